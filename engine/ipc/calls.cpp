@@ -113,8 +113,11 @@ class ServerCall final : public Interceptor {
     ~ServerCall() override {
         if (!is_handled_) return;
         {
+            // gRPC may keep this longer than the context, in whose place there is another one then.
             std::lock_guard lock(calls_.mutex_);
-            calls_.handled_.erase(&context_);
+            const auto handled = calls_.handled_.find(&context_);
+            if (handled != calls_.handled_.end() && handled->second == this)
+                calls_.handled_.erase(handled);
         }
         if (is_inside_) calls_.manager_->leave(call_.call.tag, EarlyVote::off, Services::elsewhere);
     }

@@ -50,14 +50,10 @@ class Connected final : public node::Transport {
     // First nobody calls any more, then nobody is there, then the node ends.
     ~Connected() override {
         if (!node_) return;
-        if (server_) {
-            calls_.close();
-            peers_->close();
-            server_->Shutdown(std::chrono::system_clock::now());
-            server_->Wait();
-        } else {
-            peers_->close();
-        }
+        calls_.close();
+        peers_->close();
+        if (server_) server_->Shutdown(std::chrono::system_clock::now());
+        server_.reset();
         node_.reset();
     }
 

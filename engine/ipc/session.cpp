@@ -38,9 +38,10 @@ class Stream : public Session,
     // No write is open, and none will be.
     virtual void finish() {}
 
-    void stop() {
+    void stop(const std::string& why = {}) {
         std::lock_guard lock(mutex_);
         if (std::exchange(is_over_, true)) return;
+        why_ = why;
         if (waiting_.empty())
             finish();
         else
@@ -50,6 +51,8 @@ class Stream : public Session,
         hearer_.hear_end(self_, why);
         self_.reset();
     }
+
+    std::string why_;  // it was stopped, by this side; under the lock
 
   private:
     void OnReadDone(bool ok) override {
@@ -103,13 +106,7 @@ class Callee final : public Stream<grpc::ServerBidiReactor<v1::Packet, v1::Packe
     Callee(grpc::CallbackServerContext& context, Session::Hearer& hearer)
         : Stream(hearer), context_(context) {}
 
-    void end(const std::string& why) override {
-        {
-            std::lock_guard lock(why_mutex_);
-            if (why_.empty()) why_ = why;
-        }
-        stop();
-    }
+    void end(const std::string& why) override { stop(why); }
     std::shared_ptr<const grpc::AuthContext> other() const override {
         return context_.auth_context();
     }
@@ -117,15 +114,12 @@ class Callee final : public Stream<grpc::ServerBidiReactor<v1::Packet, v1::Packe
   private:
     void cancel() override { context_.TryCancel(); }
     void finish() override {
-        std::lock_guard lock(why_mutex_);
         Finish(why_.empty() ? grpc::Status::OK
                             : grpc::Status(grpc::StatusCode::FAILED_PRECONDITION, why_));
     }
-    void OnDone() override { tell_end(why_.empty() ? "the peer has closed it" : why_); }
+    void OnDone() override { tell_end("it was opened by the other side, and has ended"); }
 
     grpc::CallbackServerContext& context_;
-    std::mutex why_mutex_;
-    std::string why_;
 };
 
 }  // namespace

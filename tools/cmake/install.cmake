@@ -5,7 +5,8 @@ include(CMakePackageConfigHelpers)
 
 set(folder ${CMAKE_INSTALL_LIBDIR}/cmake/cinnabar)
 get_property(rooms GLOBAL PROPERTY CINNABAR_ROOMS)
-list(REMOVE_ITEM rooms cluster trials ipc)    # of use to this project's own programs alone
+list(REMOVE_ITEM rooms cluster trials)    # of use to this project's own programs alone
+list(REMOVE_ITEM rooms ipc)               # for who embeds the source
 list(TRANSFORM rooms PREPEND cinnabar_ OUTPUT_VARIABLE libraries)
 
 install(DIRECTORY ${cinnabar_SOURCE_DIR}/engine/include/cinnabar

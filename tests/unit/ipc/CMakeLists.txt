@@ -13,5 +13,5 @@ target_include_directories(cinnabar_branches INTERFACE
     ${CMAKE_CURRENT_SOURCE_DIR} ${cinnabar_SOURCE_DIR}/tests ${cinnabar_SOURCE_DIR}/tests/unit/node
     ${cinnabar_SOURCE_DIR}/engine ${cinnabar_SOURCE_DIR}/engine/include)
 
-cinnabar_test(ipc SOURCES calls_test.cpp peers_test.cpp trust_test.cpp
-              LIBRARIES ipc cinnabar_branches)
+cinnabar_test(ipc SOURCES calls_test.cpp handshake_test.cpp peers_test.cpp trust_test.cpp
+              LIBRARIES ipc cinnabar_branches cinnabar_ipc_proto)

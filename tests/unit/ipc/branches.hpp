@@ -99,14 +99,15 @@ class Branch final : public test::Bank::Service {
     int64_t balance() { return accounts.balance(1); }
 
     std::function<void()> before_reply;
-    std::string last_tag;  // that came with a call
+    std::string last_tag;      // that came with a call
+    bool is_careless = false;  // it does not care whether it was refused
     Accounts accounts{"accounts"};
     std::unique_ptr<GrpcNode> node;
 
   private:
     grpc::Status add_here(const grpc::ServerContext& context, const test::Change& change) {
         const auto tid = node->current(context);
-        if (!tid) return status_of(tid.error());
+        if (!tid) return is_careless ? grpc::Status::OK : status_of(tid.error());
         const auto added = accounts.add(*tid, 1, change.by());
         if (!added) return status_of(added.error());
         if (change.then_at().empty()) return grpc::Status::OK;

@@ -1,4 +1,5 @@
 // Calls take their transaction along, and what they did ends with it.
+#include <atomic>
 #include <memory>
 #include <random>
 #include <string>
@@ -247,6 +248,7 @@ TEST_P(Calls, ACallThatComesTwiceIsMadeOnce) {
         ASSERT_TRUE(add(*from, at(2), 5).ok());
     }
     const Tagged again(at(2));
+    server.is_careless = true;  // its caller hears the refusal all the same
     const grpc::Status twice = again.add(server.last_tag);
     EXPECT_EQ(twice.error_code(), grpc::StatusCode::ABORTED) << twice.error_message();
     must(change.commit());
@@ -311,6 +313,24 @@ TEST_P(Calls, ACallbackServiceIsAsGoodAsAnother) {
     while (server.accounts.balance(1) == 0) std::this_thread::sleep_for(milliseconds(1));
     EXPECT_EQ(server.accounts.balance(1), 20);
     server.node.reset();
+}
+
+// Contexts of calls come and go in the same places.
+TEST_P(Calls, EachOfManyFindsItsOwnTransaction) {
+    Branch server(town_, {2}, {});
+    const auto from = client({{2}});
+    std::atomic<int> failed = 0;
+    {
+        std::vector<std::jthread> callers;
+        for (int i = 0; i < 8; ++i)
+            callers.emplace_back([&] {
+                Transaction change = from->node().begin();
+                const Attachment attached(change.tid());
+                for (int call = 0; call < 300; ++call) failed += !add(*from, at(2), 1).ok();
+                failed += !change.commit();
+            });
+    }
+    EXPECT_EQ(failed, 0);
 }
 
 }  // namespace

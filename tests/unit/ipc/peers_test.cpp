@@ -11,7 +11,7 @@ namespace {
 class Peers : public IpcTest {};
 INSTANTIATE_TEST_SUITE_P(Ipc, Peers, testing::Values(log_test::kCacheLine), log_test::medium_name);
 
-// Each opens a session with each other one, at the same time.
+// Each opens a session with each other one, at the same time, and then they work for each other.
 TEST_P(Peers, AllFindEachOtherAtOnce) {
     const std::vector<NodeId> all = {{1}, {2}, {3}, {4}};
     for (int round = 0; round < 10; ++round) {
@@ -31,6 +31,15 @@ TEST_P(Peers, AllFindEachOtherAtOnce) {
                 EXPECT_TRUE(branches[i]->node->wait_for(town_.address(other), milliseconds(5000)))
                     << "round " << round << ": " << i + 1 << " waits for " << text_of(other);
             }
+        for (const auto& branch : branches) {
+            Transaction change = branch->node->node().begin();
+            const Attachment attached(change.tid());
+            for (const NodeId other : all) {
+                if (other == branch->node->node().life().node) continue;
+                EXPECT_TRUE(add(*branch->node, town_.address(other), 1).ok());
+            }
+            EXPECT_TRUE(change.commit()) << "round " << round;
+        }
     }
 }
 

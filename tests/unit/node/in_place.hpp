@@ -18,6 +18,19 @@ namespace cinnabar::node_test {
 class InPlace : public Service {
   public:
     using Cells = std::map<uint32_t, int32_t>;
+    struct Before {
+        uint32_t cell = 0;
+        int32_t value = 0;
+    };
+    // What a replay has found, newest first: back to what the last transaction has left that did
+    // not abort.
+    static void take_back(Cells& cells, const std::vector<std::pair<Before, Outcome>>& found) {
+        std::set<uint32_t> stands;
+        for (const auto& [before, outcome] : std::views::reverse(found)) {
+            if (outcome != Outcome::aborted) stands.insert(before.cell);
+            if (!stands.contains(before.cell)) cells[before.cell] = before.value;
+        }
+    }
 
     // The cells are the state that outlives the process.
     InPlace(std::string name, Cells& cells)
@@ -41,7 +54,6 @@ class InPlace : public Service {
     Result<void> write_checkpoint(const Tid& open) { return checkpoint({}, {&open, 1}); }
 
   protected:
-    // Newest first: back to what the last transaction has left that did not abort.
     Result<void> recover(Replay& replay) override {
         std::vector<std::pair<Before, Outcome>> found;
         for (;;) {
@@ -50,11 +62,7 @@ class InPlace : public Service {
             if (!*written) break;
             found.emplace_back(before_in(**written), (*written)->outcome);
         }
-        std::set<uint32_t> stands;
-        for (const auto& [before, outcome] : std::views::reverse(found)) {
-            if (outcome != Outcome::aborted) stands.insert(before.cell);
-            if (!stands.contains(before.cell)) cells_[before.cell] = before.value;
-        }
+        take_back(cells_, found);
         return {};
     }
 
@@ -68,10 +76,6 @@ class InPlace : public Service {
     }
 
   private:
-    struct Before {
-        uint32_t cell = 0;
-        int32_t value = 0;
-    };
     static Before before_in(const Written& written) {
         Before before;
         std::memcpy(&before, written.payload.data(), sizeof before);

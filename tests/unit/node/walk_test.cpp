@@ -10,13 +10,13 @@
 #include <map>
 #include <memory>
 #include <random>
-#include <ranges>
 #include <set>
 #include <string>
 #include <vector>
 
 #include "doubtful.hpp"
 #include "fixture.hpp"
+#include "in_place.hpp"
 
 namespace cinnabar::node_test {
 namespace {
@@ -25,11 +25,8 @@ constexpr uint32_t kCells = 12;
 constexpr size_t kOpenMax = 6;
 constexpr NodeLife kOther = Doubtful::kCoordinator;
 
-using Cells = std::map<uint32_t, int32_t>;
-struct Entry {
-    uint32_t cell = 0;  // 0: of none, to fill the log
-    int32_t value = 0;
-};
+using Cells = InPlace::Cells;
+using Entry = InPlace::Before;  // of cell 0: of none, to fill the log
 Entry entry_in(const Written& written) {
     Entry entry;
     if (written.payload.size() == sizeof entry)
@@ -91,11 +88,7 @@ class Overwriting final : public Store {
             found.emplace_back(entry_in(**written), (*written)->outcome);
             if ((*written)->outcome == Outcome::undecided) open_.insert((*written)->tid);
         }
-        std::set<uint32_t> stands;
-        for (const auto& [before, outcome] : std::views::reverse(found)) {
-            if (outcome != Outcome::aborted) stands.insert(before.cell);
-            if (!stands.contains(before.cell)) cells_[before.cell] = before.value;
-        }
+        InPlace::take_back(cells_, found);
         return {};
     }
     void end(const Tid& tid, Ending how) override {

@@ -1,21 +1,24 @@
 // Transactions over gRPC: a node whose calls take its transactions along, and whose gRPC services
 // work for those of others.
 //
-//   auto node = GrpcNode::open("pool", {.id = {1}, .services = {&files}}, {.peers = {{{2},
-//   "host:7000"}}}); grpc::ServerBuilder builder; builder.RegisterService(&files_service);
-//   (*node)->serve(builder, "0.0.0.0:7000");
+//   // A node that serves, and calls another one:
+//   auto node = GrpcNode::open("pool", {.id = {1}, .services = {&files}},
+//                              {.peers = {"localhost:7002"}, .plain_text = true});
+//   grpc::ServerBuilder builder;
+//   builder.RegisterService(&files_service);
+//   (*node)->serve(builder, "localhost:7001");
 //
-//   // A client:
+//   // It calls, with a stub on (*node)->channel("localhost:7002"):
 //   Transaction change = (*node)->node().begin();
 //   {
-//       const Attachment attached(change.tid());        // calls of this thread belong to it
-//       stub->Write(&context, request, &reply);          // stub: on (*node)->channel({2})
+//       const Attachment attached(change.tid());  // calls of this thread belong to it
+//       stub->Write(&context, request, &reply);
 //   }
 //   if (!change.commit()) ...
 //
-//   // A handler:
+//   // It is called:
 //   const auto tid = node.current(*context);
-//   if (!tid) return status_of(tid.error());             // it must leave no effect
+//   if (!tid) return status_of(tid.error());  // this call must leave no effect
 //
 // This is the one public header with types of gRPC.
 #pragma once
@@ -83,6 +86,7 @@ class GrpcNode {
     Node& node();
 
     // Serves what was registered with the builder, at this address; port 0: any. Returns the port.
+    // Once. The services outlive the node.
     // Errors: io (the address cannot be had); invalid_argument (plain text, and others could reach
     // it).
     Result<int> serve(grpc::ServerBuilder& builder, const std::string& address);
@@ -98,7 +102,8 @@ class GrpcNode {
     Result<void> wait_for(const std::string& address, std::chrono::milliseconds time) const;
 
     // The transaction of a call that is handled in this context. Errors: not_found (it belongs to
-    // none); ended, aborted, not_found: it has come too late, and must leave no effect.
+    // none); ended, aborted (it has come too late), invalid_argument, permission (it is not what it
+    // says). Then it must leave no effect.
     Result<Tid> current(const grpc::ServerContextBase& context) const;
 
   private:
