@@ -34,6 +34,8 @@ std::string_view name_of(Errc code) {
         case Errc::ended: return "ended";
         case Errc::aborted: return "aborted";
         case Errc::undecided: return "undecided";
+        case Errc::over_limit: return "over_limit";
+        case Errc::unavailable: return "unavailable";
     }
     return "unknown";
 }

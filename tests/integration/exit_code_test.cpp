@@ -8,7 +8,7 @@
 namespace cinnabar::tool {
 namespace {
 
-constexpr int kErrcLast = static_cast<int>(Errc::undecided);
+constexpr int kErrcLast = static_cast<int>(Errc::unavailable);
 
 TEST(ExitCode, OfEveryErrorCode) {
     const std::map<Errc, int> expected = {
@@ -39,6 +39,8 @@ TEST(ExitCode, OfEveryErrorCode) {
         {Errc::ended, 7},
         {Errc::aborted, 7},
         {Errc::undecided, 7},
+        {Errc::over_limit, 7},
+        {Errc::unavailable, 2},
         {Errc::gap, 4},
     };
     EXPECT_EQ(expected.size(), static_cast<size_t>(kErrcLast));

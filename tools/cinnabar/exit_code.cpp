@@ -15,6 +15,7 @@ ExitCode exit_code_of(Errc code) {
         case Errc::wrong_layout:
         case Errc::never_appended:
         case Errc::below_low_water:
+        case Errc::unavailable:
         case Errc::failed: return ExitCode::not_found_or_io;
         case Errc::truncated:
         case Errc::corrupt: return ExitCode::corrupt;
@@ -31,6 +32,7 @@ ExitCode exit_code_of(Errc code) {
         case Errc::ended:
         case Errc::aborted:
         case Errc::undecided:
+        case Errc::over_limit:
         case Errc::pinned: return ExitCode::refused;
         case Errc::gap: return ExitCode::salvaged_with_gaps;
     }

@@ -44,6 +44,8 @@ enum class Errc : int32_t {
     ended = 26,                // the transaction has ended, or is about to
     aborted = 27,              // the transaction has aborted; the message says why
     undecided = 28,            // whether it has committed is known later
+    over_limit = 29,           // a client has as much at a node as one may have
+    unavailable = 30,          // the node cannot be reached, or takes no new transactions
 };
 
 // The name of a code as it stands in the enumeration ("corrupt").
