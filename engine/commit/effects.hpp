@@ -13,7 +13,7 @@
 
 namespace cinnabar::commit {
 
-// Why a request of this node, or a call to it, cannot be.
+// Why a request of this node, a call or a message to it cannot be.
 enum class Refusal : uint8_t {
     unknown,     // no such transaction here
     not_owner,   // it began elsewhere
@@ -24,6 +24,7 @@ enum class Refusal : uint8_t {
     unnamed,     // it has no coordinator yet, who would hear who owns it
     undecided,   // nobody knows here how it ends
     restarted,   // a node has lost what it had done, or the call was meant for an earlier life
+    stranger,    // it is not for whoever sent the message to say that of the transaction
 };
 
 class Effects {
@@ -62,7 +63,7 @@ class Effects {
     // longer each time.
     virtual void watch_deadline(const Tid& tid) = 0;
     virtual void retry_later(const Tid& tid) = 0;
-    // Nothing of the transaction is left at this node.
+    // Nothing of the transaction is left at this node when this returns.
     virtual void forgotten(const Tid& tid) = 0;
     // What the protocol cannot lead to, and changes nothing; or what an operator has to know.
     virtual void alarm(const Tid& tid, const char* what) = 0;

@@ -34,8 +34,8 @@ bool Machine::with(Tid tid, Effects& out, const A& act) {
         (outcome == Outcome::committed ? committed_ : aborted_).add(tid);
     if (found->second.has_undone()) undone_.add(tid);
     noted_ = std::max(noted_, found->second.noted());
-    transactions_.erase(found);
     out.forgotten(tid);
+    transactions_.erase(found);
     return true;
 }
 
@@ -80,6 +80,7 @@ void Machine::on(const E& event, Effects& out) {
             t.vote_given(e.service, e.question, e.vote, e.is_overruled, step);
         },
         [](Transaction& t, const Step& step, const EndDone& e) { t.end_done(e.service, step); },
+        [](Transaction& t, const Step& step, const Unreached& e) { t.unreached(e.node, step); },
         [](Transaction& t, const Step& step, const DeadlinePassed&) { t.deadline_passed(step); },
         [](Transaction& t, const Step& step, const RetryDue&) { t.go_on(step); },
         [](Transaction& t, const Step& step, const Resolve& e) { t.resolve(e.outcome, step); },
@@ -133,8 +134,12 @@ void Machine::on(const Received& event, Effects& out) {
         },
     };
     const auto to_one = [&](const auto& message) {
-        return with(message.tid, out,
-                    [&](Transaction& t, const Step& step) { act(t, step, message); });
+        return with(message.tid, out, [&](Transaction& t, const Step& step) {
+            if (t.may_say(from, event.message, options_))
+                act(t, step, message);
+            else
+                out.refused(message.tid, Refusal::stranger);
+        });
     };
     if (!std::visit(to_one, event.message)) answer_unknown(from, event.message, out);
 }
@@ -176,6 +181,8 @@ void Machine::answer_unknown(const NodeLife& from, const Message& message, Effec
         },
         [&](const Inquiry& m) { out.send(from.node, reply_to(from.node, m), {}); },
         [&](const Decide& m) {
+            if (from.node != options_.decision_register)
+                return out.refused(m.tid, Refusal::stranger);
             if (options_.may_miss(m.coordinator) && !committed_.contains(m.tid))
                 out.alarm(m.tid, kNotInCopy);
             if (undone_.contains(m.tid)) {  // an operator has decided, and others have his word
@@ -190,6 +197,7 @@ void Machine::answer_unknown(const NodeLife& from, const Message& message, Effec
             const bool is_late = aborted_.contains(m.tid) || committed_.contains(m.tid);
             // Who coordinates knows it until it has ended.
             if (m.owner != options_.self || m.coordinator.node == here || is_late) return;
+            if (from != m.coordinator) return out.refused(m.tid, Refusal::stranger);
             transactions_.try_emplace(m.tid, m);
             out.watch_deadline(m.tid);
             with(m.tid, out, [&](Transaction& t, const Step& step) { t.handed_over(m, step); });

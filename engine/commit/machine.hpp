@@ -108,6 +108,11 @@ struct PeerLost {
 struct PeerFound {
     NodeLife peer;
 };
+// A question to this node, Prepare or Inquiry, has not left: there is no way there now.
+struct Unreached {
+    Tid tid;
+    NodeId node;
+};
 struct DeadlinePassed {
     Tid tid;
 };
@@ -122,10 +127,10 @@ struct Recovered {
 };
 struct Restarted {};
 
-using Event =
-    std::variant<Begin, RequestCommit, RequestAbort, HandOver, Enter, Leave, MakeCall, CallReturned,
-                 CallArrived, HandlerLeft, VoteGiven, EndDone, Received, PeerLost, PeerFound,
-                 DeadlinePassed, RetryDue, Resolve, Forget, WriteOff, Recovered, Restarted>;
+using Event = std::variant<Begin, RequestCommit, RequestAbort, HandOver, Enter, Leave, MakeCall,
+                           CallReturned, CallArrived, HandlerLeft, VoteGiven, EndDone, Received,
+                           PeerLost, PeerFound, Unreached, DeadlinePassed, RetryDue, Resolve,
+                           Forget, WriteOff, Recovered, Restarted>;
 
 class Machine {
   public:
@@ -134,6 +139,11 @@ class Machine {
     void step(const Event& event, Effects& out);
 
     const std::map<Tid, Transaction>& transactions() const { return transactions_; }
+    // Of one that has lately ended here, if that is sure: one that was dropped may have committed.
+    Outcome remembered(const Tid& tid) const {
+        if (committed_.contains(tid)) return Outcome::committed;
+        return undone_.contains(tid) ? Outcome::aborted : Outcome::undecided;
+    }
     // The whole state as JSON. Equal states give equal texts.
     std::string dump() const;
 

@@ -20,7 +20,7 @@ namespace cinnabar::commit {
     X(calls_not_compared)      /* a vote counts, whatever calls it speaks of */            \
     X(restart_not_noticed)     /* a vote of a later life counts for calls of an earlier */ \
     X(vote_stays_valid)        /* though new work has come since */                        \
-    X(vote_not_withdrawn)      /* on record, when the services are asked anew */           \
+    X(vote_not_withdrawn)      /* on record, when new work comes */                        \
     X(prepared_gives_up)       /* when its deadline passes */                              \
     X(named_early)             /* the coordinator, before it knows the transaction */      \
     X(forgotten_means_aborted) /* also to who has no log, and was given up */              \

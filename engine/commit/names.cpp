@@ -80,6 +80,7 @@ std::string_view name_of(Answer value) {
         case Answer::forgotten: return "forgotten";
         case Answer::ask_register: return "ask_register";
         case Answer::ask_operator: return "ask_operator";
+        case Answer::dropped: return "dropped";
     }
     return "?";
 }
@@ -95,6 +96,7 @@ std::string_view name_of(Refusal value) {
         case Refusal::log_full: return "log full";
         case Refusal::restarted: return "restarted";
         case Refusal::undecided: return "undecided";
+        case Refusal::stranger: return "stranger";
     }
     return "?";
 }

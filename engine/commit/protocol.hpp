@@ -97,6 +97,7 @@ enum class Answer : uint8_t {
     ask_register,  // an earlier life of this node had it decided in a register
     // This node cannot know: it was restored from a copy; or whoever asks was written off.
     ask_operator,
+    dropped,  // unasked, by a caller: it has dropped its part without hearing the outcome
 };
 struct Unanswered {
     Tid tid;
@@ -127,6 +128,13 @@ struct HandedOver {
 };
 using Message = std::variant<Prepare, Voted, Commit, Ended, Acknowledged, Inquiry, Unanswered,
                              Decide, HandedOver>;
+inline constexpr std::string_view kMessageNames[] = {"prepare",    "voted",        "commit",
+                                                     "ended",      "acknowledged", "inquiry",
+                                                     "unanswered", "decide",       "handed_over"};
+static_assert(std::size(kMessageNames) == std::variant_size_v<Message>);
+inline const Tid& subject_of(const Message& message) {
+    return std::visit([](const auto& one) -> const Tid& { return one.tid; }, message);
+}
 
 // --- records ------------------------------------------------------------------------------------
 // A node that voted recoverable, and is bound by it.
@@ -137,8 +145,8 @@ struct Prepared {
     std::vector<ServiceId> services;  // those that need the outcome after a restart
     friend bool operator==(const Prepared&, const Prepared&) = default;
 };
-// That vote is void: the services are asked anew, and one that refuses undoes what it did. A
-// restart must not find it in doubt.
+// That vote is void: new work has come, whose records follow. A restart must not find in doubt what
+// nobody has voted on.
 struct Withdrawn {
     Tid tid;
     friend bool operator==(const Withdrawn&, const Withdrawn&) = default;

@@ -130,13 +130,40 @@ void Transaction::handed_over(const HandedOver& message, const Step& step) {
     step.out.handed_over(tid_);
 }
 
-Report Transaction::report(const Step& step) {
-    if (stage_ != Stage::voted) serial_ = ++step.serial;  // each says something else until then
+// Where no coordinator is named, the owner has no log, and its Tid cannot be guessed: who knows it
+// takes part.
+bool Transaction::may_say(const NodeLife& from, const Message& message, const Options& node) const {
+    const bool is_register = from.node == node.decision_register;
+    if (std::holds_alternative<Decide>(message)) return is_register;
+    if (outcome_ != Outcome::undecided && !resolved_) return true;  // no word changes that
+    const bool decides = is_register || from.node == coordinator_.node || !coordinator_;
+    const bool owns = from.node == owner_.node || has_owned(from);
+    if (std::holds_alternative<Prepare>(message)) return decides;
+    if (std::holds_alternative<HandedOver>(message)) return decides || owns;
+    if (std::holds_alternative<Voted>(message))
+        return owns || reports_.find(from.node) != nullptr ||
+               std::ranges::find(asked_, from.node, &Asked::node) != asked_.end();
+    if (const auto* commit = std::get_if<Commit>(&message))
+        return owns || node.who_knows(commit->coordinator);
+    if (const auto* ended = std::get_if<Ended>(&message))
+        return decides || (ended->outcome == Outcome::aborted && (owns || was_called_by(from)));
+    if (const auto* unanswered = std::get_if<Unanswered>(&message))
+        return unanswered->answer == Answer::dropped ? was_called_by(from) : decides;
+    return true;  // it asks, or acknowledges for itself
+}
+
+Report Transaction::counts() const {
     Report report{.node = life_, .serial = serial_, .vote = vote_, .cause = doom_};
     if (doom_ && !is_prepared()) report.vote = Vote::abort;
     report.heard = heard_;
     for (const Callee& callee : made_)
         if (!callee.calls.empty()) report.made.push_back({callee.node, callee.calls});
+    return report;
+}
+
+Report Transaction::report(const Step& step) {
+    if (stage_ != Stage::voted) serial_ = ++step.serial;  // each says something else until then
+    Report report = counts();
     const auto is_told = [](const Service& service) {
         return service.role != ServiceClass::stateless && service.role != ServiceClass::two_phase;
     };

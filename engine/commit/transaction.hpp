@@ -75,6 +75,9 @@ class Transaction {
     void hand_over(const NodeLife& to, const Step& step);
     void handed_over(const HandedOver& message, const Step& step);
 
+    // Is it for that node to say this? If not, the message is not looked at.
+    bool may_say(const NodeLife& from, const Message& message, const Options& node) const;
+
     // Calls. transaction_calls.cpp
     void enter(ServiceId service, ServiceClass role, const Step& step);
     void leave(ServiceId service, const Step& step);
@@ -101,6 +104,7 @@ class Transaction {
     // Failures. transaction_failure.cpp
     void peer_lost(const NodeLife& peer, const Step& step);
     void peer_found(const NodeLife& peer, const Step& step);
+    void unreached(NodeId node, const Step& step);
     void deadline_passed(const Step& step);
     void go_on(const Step& step);  // asks and tells again whatever is outstanding
     void inquired(const NodeLife& from, const Step& step);
@@ -117,6 +121,22 @@ class Transaction {
     Outcome outcome() const { return outcome_; }
     const Cause& cause() const { return cause_; }
     const NodeLife& coordinator() const { return coordinator_; }
+    const NodeLife& owner() const { return owner_; }
+    const Cause& doom() const { return doom_; }
+    bool is_prepared() const {
+        return stage_ == Stage::voted &&
+               (vote_ == Vote::volatile_state || vote_ == Vote::recoverable);
+    }
+    bool is_committing() const { return committing_; }
+    bool is_orphaned() const { return orphaned_; }
+    // An operator has decided, and the coordinator has not said yet.
+    bool is_resolved() const { return resolved_; }
+    // What it knows of itself, and then of others.
+    std::vector<Report> known() const;
+    // Who is asked for a vote, and has not answered.
+    std::vector<NodeId> asked() const;
+    // Those that work, think about their vote, or are being told.
+    std::vector<ServiceId> busy_services() const;
     // It is bound by its vote, and its coordinator cannot say any more.
     bool needs_operator() const { return unknowable_ && outcome_ == Outcome::undecided; }
     // To whom the outcome is owed.
@@ -188,10 +208,6 @@ class Transaction {
         return outcome_ == Outcome::undecided && !expired_ &&
                (running_ > 0 || stage_ == Stage::voting || (owned_ && !committing_));
     }
-    bool is_prepared() const {
-        return stage_ == Stage::voted &&
-               (vote_ == Vote::volatile_state || vote_ == Vote::recoverable);
-    }
     // An owner who has not asked for commit waits for nobody.
     bool awaits_end() const { return stage_ == Stage::voted && (!owned_ || committing_); }
     std::string dump_services() const;
@@ -209,6 +225,7 @@ class Transaction {
     void refuse_vote(Reason reason, const Step& step);
     void reopen(const Step& step);
     Vote strongest_vote() const;
+    Report counts() const;
     Report report(const Step& step);
     std::vector<Report> pass_reports(const Step& step);
     void answer_held(bool released, const Step& step);
@@ -230,6 +247,9 @@ class Transaction {
 
     bool has_owned(const NodeLife& node) const {
         return std::ranges::find(former_owners_, node) != former_owners_.end();
+    }
+    bool was_called_by(const NodeLife& node) const {
+        return std::ranges::find(heard_, node, &Edge::node) != heard_.end();
     }
     bool has_told_calls(const NodeLife& peer) const;
     bool has_undurable_calls(const NodeLife& peer) const;
@@ -256,8 +276,9 @@ class Transaction {
     std::vector<Callee> made_;
     uint32_t open_ = 0;
     std::vector<Service> services_;
-    Cause doom_;            // it can only abort
-    bool expired_ = false;  // its deadline has passed: nobody calls here any more
+    Cause doom_;             // it can only abort
+    bool expired_ = false;   // its deadline has passed: nobody calls here any more
+    bool orphaned_ = false;  // a caller is lost, or has given up: so is what was reported to it
 
     Stage stage_ = Stage::working;
     NodeLife life_;        // in which the calls were heard: an earlier one after a restart
@@ -271,6 +292,7 @@ class Transaction {
 
     Reports reports_;  // of others, until they are passed on; all, at the coordinator
     std::vector<Asked> asked_;
+    std::vector<NodeLife> inquirers_;  // who heard `in_progress`: no report may name them
 
     Outcome outcome_ = Outcome::undecided;
     Cause cause_;

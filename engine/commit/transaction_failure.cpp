@@ -13,7 +13,8 @@ void Transaction::peer_lost(const NodeLife& peer, const Step& step) {
     const Cause lost{Reason::node_lost, peer.node};
     // Who has handed it over may go when it has voted, which the coordinator knows.
     const bool may_go = has_owned(peer) && (!leads(step) || has_told_calls(peer));
-    const bool called_us = !may_go && std::ranges::find(heard_, peer, &Edge::node) != heard_.end();
+    const bool called_us = !may_go && was_called_by(peer);
+    orphaned_ |= called_us;
     if (leads(step)) {
         if (peer == owner_ && !committing_)
             return abort({Reason::owner_lost, peer.node}, peer, step);
@@ -54,6 +55,9 @@ void Transaction::conclude_lost(const Step& step) {
     if (vote_ == Vote::abort) return conclude(Outcome::aborted, doom_, step);
     outcome_ = Outcome::aborted;
     ending_ = Ending::lost;
+    for (const Callee& callee : made_)  // they would wait until the deadline
+        if (orphaned_ && !callee.calls.empty() && callee.node != coordinator_)
+            step.out.send(callee.node.node, Unanswered{tid_, Answer::dropped}, {});
     if (owned_)
         step.out.finished(tid_, Outcome::undecided, {Reason::unknown, coordinator_.node}, {});
     end_services(step);
@@ -88,6 +92,17 @@ void Transaction::peer_found(const NodeLife& peer, const Step& step) {
     }
 }
 
+// Who is bound by a vote asks again; others do not wait for an answer that cannot come.
+void Transaction::unreached(NodeId node, const Step& step) {
+    if (outcome_ != Outcome::undecided) return;
+    if (leads(step)) {
+        const auto asked = std::ranges::find(asked_, node, &Asked::node);
+        if (asked != asked_.end() && asked->open) abort({Reason::node_lost, node}, {}, step);
+    } else if (orphaned_ && awaits_end() && !awaits_outcome()) {
+        conclude_lost(step);
+    }
+}
+
 void Transaction::deadline_passed(const Step& step) {
     if (outcome_ != Outcome::undecided) return;
     expired_ = true;
@@ -114,7 +129,8 @@ ServiceId Transaction::find_blocking() const {
 void Transaction::go_on(const Step& step) {
     if (resolved_) return ask_coordinator(step);
     if (outcome_ == Outcome::undecided) {
-        if (!leads(step) && awaits_outcome()) ask_coordinator(step);
+        const bool has_asked = awaits_outcome() || (orphaned_ && awaits_end() && coordinator_);
+        if (!leads(step) && has_asked) ask_coordinator(step);
         return;
     }
     // Who has no log comes back from a crash as somebody else. So long it may be away, and hear.
@@ -170,15 +186,16 @@ void Transaction::reminded(const NodeLife& from, const std::vector<Debt>& owed, 
 void Transaction::inquired(const NodeLife& from, const Step& step) {
     const bool is_own = coordinator_.node == step.node.self.node;  // of an earlier life
     if (!leads(step) && !deciding_)
-        step.out.send(from.node, Unanswered{tid_, is_own ? Answer::ask_register : Answer::not_mine},
-                      {});
-    else if (outcome_ == Outcome::undecided)
-        step.out.send(from.node, Unanswered{tid_, Answer::in_progress}, {});
-    else
-        step.out.send(from.node, Ended{tid_, outcome_, cause_}, outcome_lsn_);
+        return step.out.send(
+            from.node, Unanswered{tid_, is_own ? Answer::ask_register : Answer::not_mine}, {});
+    if (outcome_ != Outcome::undecided)
+        return step.out.send(from.node, Ended{tid_, outcome_, cause_}, outcome_lsn_);
+    if (std::ranges::find(inquirers_, from) == inquirers_.end()) inquirers_.push_back(from);
+    step.out.send(from.node, Unanswered{tid_, Answer::in_progress}, {});
 }
 
 void Transaction::unanswered(const NodeLife& from, const Unanswered& message, const Step& step) {
+    if (message.answer == Answer::dropped) return peer_lost(from, step);
     const bool has_register = step.node.decision_register.value != 0;
     const bool cannot_know =
         message.answer == Answer::ask_operator || message.answer == Answer::ask_register;

@@ -29,6 +29,29 @@ std::vector<NodeId> Transaction::awaited(NodeId decision_register) const {
     return nodes;
 }
 
+std::vector<Report> Transaction::known() const {
+    std::vector<Report> known;
+    if (life_) known.push_back(counts());  // else its log has told it the outcome, and no more
+    for (const Report& report : reports_)
+        if (report.node != life_) known.push_back(report);
+    return known;
+}
+
+std::vector<NodeId> Transaction::asked() const {
+    std::vector<NodeId> nodes;
+    for (const Asked& one : asked_)
+        if (one.open && one.node != life_.node) nodes.push_back(one.node);
+    return nodes;
+}
+
+std::vector<ServiceId> Transaction::busy_services() const {
+    std::vector<ServiceId> busy;
+    for (const Service& service : services_)
+        if (service.working > 0 || service.question != 0 || (service.told && !service.through))
+            busy.push_back(service.id);
+    return busy;
+}
+
 void Transaction::resolve(Outcome outcome, const Step& step) {
     if (deciding_) return decide_for_all(outcome, step);
     if (outcome_ != Outcome::undecided || !is_prepared() || leads(step))

@@ -21,6 +21,9 @@ void Transaction::prepare(const NodeLife& from, const Prepare& message, const St
 void Transaction::reopen(const Step& step) {
     stage_ = Stage::working;
     vote_ = Vote::none;
+    if (vote_lsn_.value != 0 && !mutant(Mutant::vote_not_withdrawn) &&
+        step.out.append(Withdrawn{tid_}))
+        vote_lsn_ = {};
     answer_held(false, step);
 }
 
@@ -34,9 +37,6 @@ void Transaction::go_on_voting(const Step& step) {
 void Transaction::start_vote(bool early, const Step& step) {
     stage_ = Stage::voting;
     early_ = early;
-    if (vote_lsn_.value != 0 && !mutant(Mutant::vote_not_withdrawn) &&
-        step.out.append(Withdrawn{tid_}))
-        vote_lsn_ = {};
     for (Service& service : services_) {
         if (service.role == ServiceClass::immediate && !early && !service.told) {
             service.told = true;

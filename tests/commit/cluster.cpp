@@ -147,11 +147,12 @@ Cluster::Cluster(const Plan& plan, Faults faults)
 }
 
 void Cluster::start(Node& node) {
-    node.machine.emplace(Options{.self = node.life,
-                                 .can_coordinate = node.life.node.has_log(),
-                                 .decision_register = plan_->registers ? kRegister.node : NodeId{},
-                                 .tells_max = plan_->tells_max,
-                                 .restored = node.restored});
+    node.machine.emplace(
+        Options{.self = node.life,
+                .can_coordinate = node.life.node.has_log() && node.life.node != plan_->declines,
+                .decision_register = plan_->registers ? kRegister.node : NodeId{},
+                .tells_max = plan_->tells_max,
+                .restored = node.restored});
     if (plan_->registers) meet_register(node);
 }
 
@@ -260,7 +261,10 @@ bool Cluster::run_task(Node& node, size_t at) {
         }
         const Node& callee = nodes_.at(call.node);
         Outputs out(*this, node);
-        node.machine->step(MakeCall{tid_, callee.life, callee.life.node.has_log()}, out);
+        node.machine->step(
+            MakeCall{tid_, callee.life,
+                     callee.life.node.has_log() && callee.life.node != plan_->declines},
+            out);
         release(node);
         if (!out.tag) continue;  // refused: it goes on without
         node.tasks[at].waits_for.push_back(*out.tag);

@@ -42,6 +42,7 @@ struct Plan {
     bool late = false;                  // messages outlive their link, and reach the next life
     std::vector<Work> joins = {};       // whose calls services may make while they vote
     uint32_t tells_max = 1;             // of Options
+    NodeId declines = {};               // has a log, and coordinates nothing
 };
 
 // What may still go wrong.

@@ -196,13 +196,15 @@ struct RandomPlan {
         faults.dooms = int(random() % 8 == 0);
         faults.meets = plan.registers ? int(random() % 3) : 0;
         if (random() % 2 == 0) plan.tells_max = kPatient;
+        if (random() % 5 == 0) plan.declines = {1};
     }
 
     // Then there is no reason to abort. (Two nodes without a log may find nobody who coordinates.)
     bool must_commit() const {
         const auto refuses = [](const Work& service) { return service.vote == Vote::abort; };
         return faults == Faults{.joins = faults.joins, .meets = faults.meets} && !plan.aborts &&
-               std::ranges::none_of(services, refuses) && plan.without_log.empty();
+               std::ranges::none_of(services, refuses) && plan.without_log.empty() &&
+               plan.declines.value == 0;
     }
     // Then nobody who lives is forgotten.
     bool is_patient() const { return plan.tells_max == kPatient && faults.restores == 0; }

@@ -194,14 +194,70 @@ TEST_F(MachineTest, AFullLogIsAnAbort) {
     EXPECT_EQ(ears.told, std::vector{Ending::aborted});
 }
 
+// T16
+TEST_F(MachineTest, AStrangerMovesNothing) {
+    constexpr NodeLife kCoordinator{{4}, 1};
+    const CallTag call{{kThere, 1}, kThere, kHere, 1, kCoordinator};
+    const Tid tid = call.tid;
+    const std::vector<Message> words = {Prepare{tid, kCoordinator},
+                                        Voted{tid, {report_of(kThere, Vote::recoverable)}},
+                                        Commit{tid, kCoordinator},
+                                        Ended{tid, Outcome::committed, {}},
+                                        Ended{tid, Outcome::aborted, {}},
+                                        Unanswered{tid, Answer::forgotten},
+                                        Unanswered{tid, Answer::dropped},
+                                        Decide{tid, kCoordinator, {}},
+                                        HandedOver{tid, kCoordinator, kHere, {kThere}}};
+    const auto expect_refused = [&](size_t from) {
+        for (size_t i = from; i < words.size(); ++i)
+            EXPECT_EQ(refuses(Received{kElsewhere, words[i]}), Refusal::stranger) << i;
+    };
+    expect_refused(words.size() - 2);  // these would begin it here
+    machine.step(CallArrived{call, kTable}, ears);
+    expect_refused(0);
+    machine.step(HandlerLeft{call, kTable, EarlyVote::always}, ears);
+    machine.step(VoteGiven{tid, kTable, ears.question, Vote::recoverable}, ears);
+    expect_refused(0);
+    // Nor does its owner say that it has committed.
+    EXPECT_EQ(refuses(Received{kThere, Ended{tid, Outcome::committed, {}}}), Refusal::stranger);
+}
+
+TEST_F(MachineTest, AVoteThatCannotBeAskedForIsNotWaitedFor) {
+    machine.step(Begin{}, ears);
+    machine.step(MakeCall{ears.tid, kThere}, ears);
+    machine.step(CallReturned{ears.tid, kThere, 1, ReplyTag{}}, ears);
+    machine.step(RequestCommit{ears.tid}, ears);
+    ignores(Unreached{ears.tid, kElsewhere.node});
+    machine.step(Unreached{ears.tid, kThere.node}, ears);
+    EXPECT_EQ(ears.cause, (Cause{Reason::node_lost, kThere.node}));
+}
+
+TEST_F(MachineTest, AnOrphanAsksUntilItsCoordinatorIsGoneToo) {
+    const CallTag call{{kThere, 1}, kThere, kHere, 1, kElsewhere};
+    machine.step(CallArrived{call, kTable, ServiceClass::standard}, ears);
+    machine.step(HandlerLeft{call, kTable}, ears);
+    ignores(Unreached{call.tid, kElsewhere.node});
+    machine.step(PeerLost{kThere}, ears);
+    machine.step(RetryDue{call.tid}, ears);
+    EXPECT_EQ(ears.sent.size(), 2u);
+    machine.step(Unreached{call.tid, kElsewhere.node}, ears);
+    EXPECT_EQ(ears.told, std::vector{Ending::lost});
+}
+
+TEST_F(MachineTest, WhoIsBoundWaitsForACoordinatorOutOfReach) {
+    const CallTag call{{kThere, 1}, kThere, kHere, 1, kElsewhere};
+    machine.step(CallArrived{call, kTable}, ears);
+    machine.step(HandlerLeft{call, kTable, EarlyVote::always}, ears);
+    machine.step(VoteGiven{call.tid, kTable, ears.question, Vote::volatile_state}, ears);
+    machine.step(PeerLost{kThere}, ears);
+    ignores(Unreached{call.tid, kElsewhere.node});
+}
+
 TEST_F(MachineTest, AnOutcomeThatContradicts) {
     const CallTag call{{kThere, 1}, kThere, kHere, 1, kThere};
     machine.step(CallArrived{call, kTable}, ears);
     machine.step(HandlerLeft{call, kTable, EarlyVote::always}, ears);
     machine.step(VoteGiven{call.tid, kTable, ears.question, Vote::recoverable}, ears);
-    // Nobody but the coordinator and the owner's node can say it.
-    ignores(Received{kElsewhere, Ended{call.tid, Outcome::committed, {}}});
-    EXPECT_NE(ears.alarmed, "");
     machine.step(Received{kThere, Ended{call.tid, Outcome::committed, {}}}, ears);
     EXPECT_EQ(ears.told, std::vector{Ending::committed});
     ears.alarmed.clear();
