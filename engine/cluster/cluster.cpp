@@ -26,6 +26,7 @@ std::vector<std::string> rare_paths() {
             "aborts: refused",
             "aborts: unsettled",
             "an operator was wrong",
+            "answers dropped",
             "answers forgotten",
             "answers in_progress",
             "fails while it opens",
@@ -279,6 +280,11 @@ void Cluster::send(Member& from, NodeId name, const commit::Message& message) {
             "heard from " + text_of(life) + ": " + commit::describe(message));
         there.manager().receive(life, message);
     };
+    if (to.value == 0 || !session(from.id(), to).is_up) {
+        const auto tell = [&from, name, message] { from.manager().undelivered(name, message); };
+        return world_.after(draw_delay(),
+                            from.in_this_life([&from, tell] { from.when_awake(tell); }));
+    }
     carry(from.id(), to, deliver);
     if (world_.chance(faults_.repeat)) carry(from.id(), to, deliver);
 }

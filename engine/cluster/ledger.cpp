@@ -101,7 +101,7 @@ Result<void> Ledger::recover(Replay& replay) {
 std::optional<Vote> Ledger::vote(const Question& question) {
     const Tid& tid = question.tid();
     const Vote vote = around_.vote(question.is_early());
-    if (vote == Vote::abort) open_.erase(tid);
+    if (vote == Vote::abort && !keeps_records_) open_.erase(tid);
     if (vote != Vote::none && vote != Vote::abort && read_.contains(tid)) {
         // It may read on elsewhere, and no lock on what was read survives a restart.
         if (question.is_early() && !around_.unlocks_early) return Vote::none;

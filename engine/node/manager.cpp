@@ -44,31 +44,21 @@ class Manager::Turn final : public commit::Effects {
         if (is_of_none) manager_.branches_[tid_of(record)].tid = tid_of(record);
         Branch& branch = manager_.branches_.at(tid_of(record));
         const bool is_vote = std::holds_alternative<commit::Prepared>(record);
-        if (is_vote && !manager_.has_room_for_outcome(branch)) return {};
-        if (is_of_none) manager_.make_room_for_outcome(branch);
-        const bool is_note = branch.room && is_small(record);
-        const std::vector<std::byte> bytes = encode(record);
-        const Bytes piece = bytes;
-        const auto lsn = manager_.append_in_step({&piece, 1},
-                                                 {.durability = Durability::lazy,
-                                                  .service = manager_.self_,
-                                                  .kind = kind_of(record),
-                                                  .reservation = is_note ? &*branch.room : nullptr},
-                                                 duties_);
+        if (is_vote && !manager_.make_room(branch, kOutcomeRecords, false)) return {};
+        if (is_of_none) (void)manager_.make_room(branch, 1, true);
+        const bool has_room = !branch.room.empty() && is_small(record);
+        const auto lsn = manager_.append_own(kind_of(record), encode(record), duties_,
+                                             has_room ? &branch.room.back() : nullptr);
         if (!lsn) return {};
-        if (is_note) branch.room.reset();
-        // The truth comes behind an operator's decision.
-        if (std::holds_alternative<commit::Resolved>(record))
-            manager_.make_room_for_outcome(branch);
+        if (has_room) branch.room.pop_back();
         forces_ = &(is_vote ? branch.cost.votes : branch.cost.outcome).forces;
-        manager_.written_ = *lsn;
         branch.record = is_needed(record) ? std::optional(*lsn) : std::nullopt;
-        duties_.release |= *lsn > manager_.release_next_;
         return *lsn;
     }
     // What was written in this step.
     void force(Lsn lsn) override {
         ++*forces_;
+        ++manager_.totals_.forces;
         wait_for(lsn);
     }
 
@@ -86,11 +76,7 @@ class Manager::Turn final : public commit::Effects {
         duties_.finishes.push_back({tid, {outcome, cause}});
         manager_.remember(tid, Outcome::undecided);  // until it is durable
     }
-    void forgotten(const Tid& tid) override {
-        const auto branch = manager_.branches_.find(tid);
-        branch->second.is_forgotten = true;
-        if (!branch->second.has_owner) manager_.branches_.erase(branch);
-    }
+    void forgotten(const Tid& tid) override { manager_.close_branch(tid, duties_); }
     void alarm(const Tid& tid, const char* what) override {
         duties_.alarms.push_back("transaction " + text_of(tid) + ": " + what);
     }
@@ -98,6 +84,7 @@ class Manager::Turn final : public commit::Effects {
     // Nothing forces a note that an acknowledgement waits for.
     void send(NodeId to, commit::Message message, Lsn after) override {
         manager_.count(message);
+        ++manager_.totals_.sent[message.index()];
         if (std::holds_alternative<commit::Acknowledged>(message))
             return manager_.acknowledge(to, std::move(message), after);
         wait_for(after);
@@ -144,17 +131,34 @@ class Manager::Turn final : public commit::Effects {
     uint32_t* forces_ = nullptr;  // where one for the last record counts
 };
 
-// Whoever is bound by a vote must be able to write the outcome down, also into a full log.
-bool Manager::has_room_for_outcome(Branch& branch) {
-    if (branch.room) return true;
-    auto room = stream_->reserve(kOutcomeBytes);
-    if (room) branch.room = std::move(*room);
-    return branch.room.has_value();
+// The protocol is through with it.
+void Manager::close_branch(const Tid& tid, Duties& duties) {
+    const commit::Transaction& transaction = *find(tid);
+    const auto found = branches_.find(tid);
+    Branch& branch = found->second;
+    const bool has_aborted = transaction.outcome() == Outcome::aborted && !branch.is_standing;
+    totals_.committed += transaction.outcome() == Outcome::committed;
+    totals_.aborted += has_aborted;
+    const NodeId client = std::exchange(branch.client, {});
+    if (client.value != 0 && !branch.is_standing) {
+        if (--open_by_client_.at(client) == 0) open_by_client_.erase(client);
+        if (has_aborted && transaction.coordinator() == life_) aborted_for_others_.add(tid);
+    }
+    if (branch.has_inherited) duties.tells.push_back({tid, trail_.delayed().id_, Ending::lost});
+    branch.is_forgotten = true;
+    if (!branch.has_owner) branches_.erase(found);
 }
 
-// Also in a full log, out of what is kept back for a restart: for what operators decide.
-void Manager::make_room_for_outcome(Branch& branch) {
-    if (auto room = stream_->reserve_again(kOutcomeBytes)) branch.room = std::move(*room);
+// Whoever is bound by a vote must be able to write the outcome down, also into a full log.
+// `also_if_full`: out of what is kept back for a restart.
+Result<void> Manager::make_room(Branch& branch, size_t records, bool also_if_full) {
+    while (branch.room.size() < records) {
+        auto room =
+            also_if_full ? stream_->reserve_again(kOutcomeBytes) : stream_->reserve(kOutcomeBytes);
+        if (!room) return fail(std::move(room.error()));
+        branch.room.push_back(std::move(*room));
+    }
+    return {};
 }
 
 // --- events and what follows --------------------------------------------------------------------
@@ -268,7 +272,6 @@ bool Manager::take_question(const Duties::Ask& asked, Duties& duties) {
         step(commit::VoteGiven{asked.tid, asked.service, asked.question, Vote::none}, duties);
         return false;
     }
-    part.asked_about = part.records.size();
     return true;
 }
 
@@ -308,8 +311,7 @@ void Manager::take_vote(commit::VoteGiven given, Duties& duties) {
         step(given, duties);
         return;
     }
-    Participation& part = part_of(given.tid, given.service);
-    const bool has_records = !part.records.empty();
+    const bool has_records = !part_of(given.tid, given.service).records.empty();
     const char* wrong = nullptr;
     if (given.vote == Vote::none && !given.is_overruled && !transaction->may_wait(given.service))
         wrong = "votes none";
@@ -322,12 +324,9 @@ void Manager::take_vote(commit::VoteGiven given, Duties& duties) {
         duties.alarms.push_back("service '" + service->name() + "' " + wrong + ": transaction " +
                                 text_of(given.tid) + " aborts");
     }
-    // It has undone what it had done when it was asked. The transaction may have called it since,
-    // and may still do so, to report the error.
-    const size_t undone = std::min(std::exchange(part.asked_about, SIZE_MAX), part.records.size());
-    if (given.vote == Vote::abort && !given.is_overruled)
-        part.records.erase(part.records.begin(),
-                           part.records.begin() + static_cast<ptrdiff_t>(undone));
+    // Who keeps records undoes in end() alone. Calls may come while it votes, and nobody could say
+    // which of its records a refusal has undone.
+    given.is_overruled |= given.vote == Vote::abort && service->keeps_ == Keeps::records;
     step(given, duties);
 }
 
@@ -350,16 +349,19 @@ void Manager::tell(const Duties::Tell& news) {
 }
 
 void Manager::alarm(const std::string& what) const {
+    ++alarms_;
     if (options_.on_alarm) options_.on_alarm(what);
 }
 
 // --- the owner ----------------------------------------------------------------------------------
 
 Branch& Manager::begin(std::optional<std::chrono::milliseconds> deadline) {
-    const Time until = executor_.now() + std::min(deadline.value_or(options_.deadline), kNever);
+    const Time now = executor_.now();
+    const Time until = now + std::min(deadline.value_or(options_.deadline), kNever);
     Duties duties;
     std::lock_guard lock(mutex_);
     Branch& branch = branches_.at(step(commit::Begin{}, duties).begun);
+    branch.since = now;
     branch.deadline = until;
     branch.has_owner = true;
     look_at(until);
@@ -448,7 +450,7 @@ void Manager::end(const Duties::Finish& finish) {
 
 // Of a transaction that is not known here, nobody asks what it costs.
 void Manager::count(const commit::Message& message) {
-    const auto found = branches_.find(std::visit([](const auto& one) { return one.tid; }, message));
+    const auto found = branches_.find(subject_of(message));
     if (found == branches_.end()) return;
     const bool is_vote = std::holds_alternative<commit::Prepare>(message) ||
                          std::holds_alternative<commit::Voted>(message) ||
@@ -473,6 +475,8 @@ Result<Outcome> Manager::outcome(const Tid& tid) {
     if (std::ranges::find(committed_before_, tid) != committed_before_.end())
         return Outcome::committed;
     if (const commit::Transaction* transaction = find(tid)) return transaction->outcome();
+    if (const Outcome known = machine_->remembered(tid); known != Outcome::undecided) return known;
+    if (aborted_for_others_.contains(tid)) return Outcome::aborted;
     return fail(Errc::not_found, "nothing is known of transaction " + text_of(tid) +
                                      ": it never committed, or ended too long ago");
 }

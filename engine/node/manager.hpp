@@ -7,11 +7,14 @@
 #pragma once
 
 #include <algorithm>
+#include <array>
+#include <atomic>
 #include <chrono>
 #include <condition_variable>
 #include <deque>
 #include <functional>
 #include <iterator>
+#include <map>
 #include <mutex>
 #include <optional>
 #include <span>
@@ -23,7 +26,8 @@
 #include "base/fork_guard.hpp"
 #include "cinnabar/node.hpp"
 #include "commit/machine.hpp"
-#include "node/breadcrumbs.hpp"
+#include "node/records.hpp"
+#include "node/trail.hpp"
 #include "node/transport.hpp"
 #include "seam/executor.hpp"
 
@@ -33,8 +37,17 @@ using Time = Executor::Clock::time_point;
 
 // Of so many transactions that have ended a node tells what has become.
 inline constexpr size_t kEndsMax = 4096;
-// In which all records of a node stand.
-inline constexpr std::string_view kStream = "transactions";
+
+// A voter keeps room for so many records: an operator's decision, and the outcome behind it.
+inline constexpr size_t kOutcomeRecords = 2;
+
+// Whose pool is this? Nothing: no node's.
+std::optional<NodeId> node_of(const Log& log);
+
+// Why a session, a call or a message was refused.
+enum class Refused : uint8_t { identity, stranger, malformed, limit, draining };
+inline constexpr std::string_view kRefusedNames[] = {"identity", "stranger", "malformed", "limit",
+                                                     "draining"};
 
 // A service's part in a transaction.
 struct Participation {
@@ -44,7 +57,6 @@ struct Participation {
     std::vector<Lsn> records = {};  // of Works that have ended, by origin
     uint64_t bytes = 0;             // that copies of them would take, about
     uint32_t unasked = 0;           // a question that nobody has put to it yet; 0: none
-    size_t asked_about = SIZE_MAX;  // so many records, as long as it has not answered
     bool told = false;              // of the end, or is being told
 };
 
@@ -62,7 +74,13 @@ struct Branch {
     std::vector<Participation> participations = {};
     std::optional<Lsn> record = {};  // of the manager, by origin: a restart needs it
     Cost cost = {};
-    std::optional<Reservation> room = {};  // for the outcome, of a node that is bound by its vote
+    std::vector<Reservation> room = {};  // for the outcome, of a node that is bound by its vote
+    std::optional<Time> since = {};      // nothing: an earlier life
+    NodeId client = {};
+    uint64_t key = 0;            // Transport::draw_key
+    bool is_standing = false;    // for the breadcrumbs of that client
+    bool has_inherited = false;  // breadcrumbs, of which the protocol does not know
+    std::string operator_reason = {};
     // The owner, of a transaction that began here.
     bool has_owner = false;
     bool is_adopted = false;  // it was handed over to this process, which may not know it yet
@@ -177,12 +195,15 @@ struct Surroundings {
     std::function<void(Branch&)> on_handed_over = {};
     // Of a restored pool; nothing: the time.
     std::optional<uint32_t> last_life = {};
+    // False: though it has a log, others decide for its transactions, as for a node without one.
+    bool can_coordinate = true;
 };
 
 // A call to another node, which a transport takes there.
 struct Call {
     commit::CallTag tag;
     std::chrono::milliseconds time_left{0};  // of the transaction
+    uint64_t key = 0;
 };
 
 class Manager {
@@ -200,6 +221,8 @@ class Manager {
     static Result<std::unique_ptr<Manager>> open_without_log(const NodeLife& life,
                                                              const NodeOptions& options,
                                                              const Surroundings& surroundings);
+    // Of a log that is open to be read: for transactions(), counters() and outcome() alone.
+    static Result<std::unique_ptr<Manager>> open_to_look(Log log, NodeId id);
     // Its public side.
     static std::unique_ptr<Node> face(std::unique_ptr<Manager> manager);
     ~Manager();
@@ -233,7 +256,8 @@ class Manager {
     // Nothing: it failed, and nobody knows how far it came.
     void call_returned(const commit::CallTag& call, const std::optional<commit::ReplyTag>& reply,
                        Services called = Services::in_this_thread);
-    // A call has come: its handler is counted in, or must not run. Errors: as make_call.
+    // A call has come: its handler is counted in, or must not run. Errors: as make_call;
+    // over_limit, unavailable (it drains), permission (it has another key).
     Result<void> admit(const Call& call);
     // The handler is through. The transport hears when the reply may leave.
     void leave(const commit::CallTag& call, EarlyVote early,
@@ -244,6 +268,16 @@ class Manager {
     // transport ends the session.
     Result<void> peer_found(const NodeLife& peer);
     void peer_lost(const NodeLife& peer);
+    // There is no session in which it could leave. Services are called elsewhere.
+    void undelivered(NodeId to, const commit::Message& message);
+    // Works for the transaction that stands as long as the session with this node does, which it
+    // must during this call.
+    Result<Work> enter_standing(NodeId client);
+    // Counts it, tells the program, and is as fail(). Without the lock, as notice().
+    tl::unexpected<Error> refuse(Refused why, Errc code, const std::string& what);
+    void notice(const std::string& what) const;
+    // Those that wait for the log leave now.
+    void force_acknowledgements();
     // Its threads, as long as it is there.
     Executor& executor() const { return executor_; }
 
@@ -260,27 +294,30 @@ class Manager {
                            const std::function<void(const Written&)>& look);
     Result<void> checkpoint(const Service& service, Bytes state, std::span<const Tid> open);
 
-    // For operators. operators.cpp. All are durable at return, but for what a decision register
-    // holds: that is told. Errors: also full, and as Stream::force.
-    //
-    // Decides for a transaction of which this node needs to be told the end, as long as nobody can
-    // be reached who would know it. Its services are told. If the coordinator says otherwise later,
-    // that is an alarm. Errors: undecided (somebody can be reached), ended, not_found.
-    Result<void> resolve(const Tid& tid, Outcome outcome);
-    // Of a transaction that has ended: nobody waits any more for those who have not acknowledged
-    // it, nor for the coordinator to say whether an operator was right. Errors: undecided (it has
-    // not ended; or who is waited for can be reached), ended (nobody is), not_found.
+    // For Trail.
+    Trail& trail() { return trail_; }
+    NodeId client_of(const Tid& tid);
+
+    // Notes, of a node with a log. notes.cpp. One is durable when it is kept; one that was dropped
+    // may be there again after a crash. Errors: as Stream::append.
+    Result<Lsn> keep(uint16_t kind, Bytes bytes);
+    void drop(Lsn note);
+    std::map<Lsn, std::vector<std::byte>> notes(uint16_t kind);
+
+    // For operators, as Node has them. status.cpp, clients.cpp, operators.cpp. What a decision
+    // register holds is not durable at return: that is told.
+    std::vector<TransactionStatus> transactions();
+    NodeCounters counters();
+    Result<void> drain(std::chrono::milliseconds time);
+    Result<void> resolve(const Tid& tid, Outcome outcome, const std::string& reason = {});
     Result<void> forget(const Tid& tid);
-    // A node was wiped, or is gone: the same for all that waits for it. If it comes back with votes
-    // it hears what has committed, or that an operator has to decide; but a decision register may
-    // tell it "aborted". Errors: invalid_argument (it can be reached, or is this one).
     Result<void> write_off(NodeId node);
-    // Node::remove_service.
     Result<void> remove_service(const std::string& name);
 
     // Why it has not committed, in words.
     Error error_of(const Tid& tid, const End& end) const;
     const NodeLife& life() const { return life_; }
+    bool can_coordinate() const { return can_coordinate_ && life_.node.has_log(); }
     // Of a node nothing is of use in a child of its process: the threads are the parent's, and any
     // lock may be held by one of them.
     bool is_forked() const { return alive_word().load(std::memory_order_relaxed) != process_; }
@@ -301,8 +338,12 @@ class Manager {
     Result<void> take_in(Service& service);
     // recovery.cpp
     Result<void> recover();
+    Result<void> look_back();
     struct History;
     Result<History> read_history(Duties& duties);
+    Result<void> reserve_for_outcomes();
+    Result<void> reclaim_inherited();
+    bool recover_note(const Record& record);
     Result<void> replay(Service& service, const History& history);
     Result<void> have_recover(Service& service, Replaying& replaying);
     ServiceInfo info_of(ServiceId service) const;
@@ -330,7 +371,14 @@ class Manager {
     void remember(const Tid& tid, Outcome outcome);
     void bring(const commit::Event& event, Services called = Services::in_this_thread);
     void carry_out(Duties duties, Services called);
-    Result<void> decide(const Tid& tid, const commit::Event& decision);
+    Result<void> decide(const Tid& tid, const commit::Event& decision, const std::string& reason);
+    Result<Lsn> append_own(uint16_t kind, Bytes bytes, Duties& duties, Reservation* room = nullptr);
+    void close_branch(const Tid& tid, Duties& duties);
+    Result<void> check_newcomer(NodeId client) const;
+    uint64_t key_of(const Tid& tid);
+    std::vector<NodeId> awaited_by(const commit::Transaction& transaction) const;
+    TransactionState state_of(const commit::Transaction& transaction) const;
+    TransactionStatus status_of(const commit::Transaction& transaction) const;
     Result<void> make_durable();
     Error refusal_of(const Tid& tid, commit::Refusal refusal) const;
     const commit::Transaction* find(const Tid& tid) const;
@@ -341,8 +389,7 @@ class Manager {
     Participation& part_of(const Tid& tid, ServiceId service);
     Result<Reader> read_at(Lsn origin) const;
     void start_work(Participation& part) const;
-    bool has_room_for_outcome(Branch& branch);
-    void make_room_for_outcome(Branch& branch);
+    Result<void> make_room(Branch& branch, size_t records, bool also_if_full);
     static void end_work(Participation& part, std::span<const Lsn> records, uint64_t bytes);
     void tell_low_space(const LowSpace& low);
     void alarm(const std::string& what) const;
@@ -356,11 +403,11 @@ class Manager {
     void look(Time planned);
     void drop_questions(const Tid& tid, Duties& duties);
     void acknowledge(NodeId to, commit::Message message, Lsn after);
-    void force_acknowledgements();
     void send_acknowledgements();
 
     // Space. space.cpp
     Result<Lsn> lowest(std::span<const Lsn> origins, std::vector<Lsn>& standing) const;
+    Lsn middle() const;
     bool has_room_for(uint64_t bytes) const;
     Result<Lsn> carry(std::span<const Lsn> origins, uint64_t bytes, Lsn release_to);
     Result<Lsn> carry_own(std::span<const Lsn> needed, Lsn release_to);
@@ -370,6 +417,7 @@ class Manager {
     Result<void> write_checkpoint(const Service& service, Bytes state, std::span<const Tid> open);
     enum class Due : uint8_t { now, when_it_is };
     Result<void> release_own(Due due);
+    void release_soon();
 
     const NodeOptions options_;
     std::optional<Log> log_;  // nothing, as the stream: a node without a log
@@ -377,12 +425,11 @@ class Manager {
     const NodeId decision_register_;
     const std::function<void(Branch&)> on_handed_over_;
     const std::optional<uint32_t> last_life_;
+    const bool can_coordinate_;
     ServiceId self_;  // the manager's own records
     NodeLife life_;
     std::vector<Service*> services_;  // by number
-    Breadcrumbs breadcrumbs_[3]{Breadcrumbs(ServiceClass::immediate),
-                                Breadcrumbs(ServiceClass::standard),
-                                Breadcrumbs(ServiceClass::delayed)};
+    Trail trail_{*this, options_};
     std::mutex releasing_;  // the log's space: marks only grow
 
     std::mutex mutex_;
@@ -390,7 +437,8 @@ class Manager {
     std::unordered_map<Tid, Branch> branches_;
     // Of this life's transactions, lately: each at its sequence, modulo their number.
     std::vector<std::pair<Tid, Outcome>> ends_ = std::vector<std::pair<Tid, Outcome>>(kEndsMax);
-    std::deque<Tid> committed_before_;  // in earlier lives, the last few thousand
+    std::deque<Tid> committed_before_;               // in earlier lives, the last few thousand
+    commit::LastTids aborted_for_others_{kEndsMax};  // as their coordinator
     std::condition_variable ended_;
     Time next_look_ = Time::max();
     struct Acknowledgement {
@@ -400,6 +448,7 @@ class Manager {
     struct Peer {
         uint32_t last_life = 0;
         bool is_here = false;  // there is a session
+        Tid standing = {};
     };
     std::unordered_map<uint64_t, Peer> peers_;       // by node
     std::vector<Acknowledgement> acknowledgements_;  // wait for somebody to force the log
@@ -407,12 +456,33 @@ class Manager {
     Lsn written_;                                    // the manager's last record
     Lsn released_;                                   // its mark
     Lsn release_next_;                               // what is written behind this raises it
+    bool will_release_ = false;
+    struct Note {
+        uint16_t kind = 0;
+        std::vector<std::byte> bytes;
+    };
+    std::map<Lsn, Note> notes_;
+    std::map<NodeId, uint64_t> open_by_client_;
+    bool is_draining_ = false;
+
+    struct {
+        uint64_t committed = 0, aborted = 0, forces = 0;
+        std::array<uint64_t, std::size(commit::kMessageNames)> sent = {};
+    } totals_;
+    struct Refusals {
+        uint64_t count = 0;
+        uint32_t told = 0;  // in the second that ends at `until`
+        Time until;
+    };
+    std::array<Refusals, std::size(kRefusedNames)> refusals_;
+    mutable std::atomic<uint64_t> alarms_ = 0;
 
     const uint32_t process_ = begin_life();
     const std::shared_ptr<Gate> gate_ = std::make_shared<Gate>();
     std::unique_ptr<Executor> threads_;
     Executor& executor_;
     Transport& transport_;
+    const Time opened_ = executor_.now();
 };
 
 }  // namespace cinnabar::node

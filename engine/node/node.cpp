@@ -171,6 +171,30 @@ Result<void> Node::on_end(const Tid& tid, ServiceClass when, std::string what,
                           std::function<void(Ending)> handler) {
     return manager_->on_end(tid, when, std::move(what), std::move(handler));
 }
+std::vector<TransactionStatus> Node::transactions() {
+    if (manager_->is_forked()) return {};
+    return manager_->transactions();
+}
+NodeCounters Node::counters() {
+    if (manager_->is_forked()) return {};
+    return manager_->counters();
+}
+Result<void> Node::drain(std::chrono::milliseconds time) {
+    if (manager_->is_forked()) return fail(forked());
+    return manager_->drain(time);
+}
+Result<void> Node::resolve(const Tid& tid, Outcome outcome, const std::string& reason) {
+    if (manager_->is_forked()) return fail(forked());
+    return manager_->resolve(tid, outcome, reason);
+}
+Result<void> Node::forget(const Tid& tid) {
+    if (manager_->is_forked()) return fail(forked());
+    return manager_->forget(tid);
+}
+Result<void> Node::write_off(NodeId node) {
+    if (manager_->is_forked()) return fail(forked());
+    return manager_->write_off(node);
+}
 Result<Outcome> Node::outcome(const Tid& tid) {
     if (manager_->is_forked()) return fail(forked());
     return manager_->outcome(tid);

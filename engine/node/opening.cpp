@@ -52,6 +52,7 @@ Manager::Manager(const NodeOptions& options, const Surroundings& surroundings)
       decision_register_(surroundings.decision_register),
       on_handed_over_(surroundings.on_handed_over),
       last_life_(surroundings.last_life),
+      can_coordinate_(surroundings.can_coordinate),
       threads_(surroundings.executor == nullptr ? std::make_unique<Threads>() : nullptr),
       executor_(threads_ ? *threads_ : *surroundings.executor),
       transport_(surroundings.transport == nullptr ? nowhere : *surroundings.transport) {}
@@ -94,6 +95,23 @@ Result<std::unique_ptr<Manager>> Manager::open_without_log(const NodeLife& life,
     return manager;
 }
 
+Result<std::unique_ptr<Manager>> Manager::open_to_look(Log log, NodeId id) {
+    std::unique_ptr<Manager> manager(new Manager({.id = id}, {}));
+    // What is not found would be taken for aborted.
+    if (!log.report().damage.empty())
+        return fail(Errc::corrupt,
+                    "the pool is damaged, and outcomes may have stood there: check and salvage it");
+    auto stream = log.stream(kStream);
+    if (!stream) return fail(std::move(stream.error()));
+    for (const ServiceInfo& service : log.services())
+        if (is_self(service)) manager->self_ = service.service;
+    manager->log_.emplace(std::move(log));
+    manager->stream_.emplace(std::move(*stream));
+    manager->live_as({id, 0});
+    if (auto done = manager->look_back(); !done) return fail(std::move(done.error()));
+    return manager;
+}
+
 Result<void> Manager::start(Log log) {
     if (options_.id.value == 0 || !options_.id.has_log())
         return fail(Errc::invalid_argument, "a node with a log has a number from 1 to 2^47 - 1");
@@ -108,7 +126,7 @@ Result<void> Manager::start(Log log) {
 void Manager::live_as(const NodeLife& life, uint32_t restored) {
     life_ = life;
     machine_.emplace(commit::Options{.self = life,
-                                     .can_coordinate = life.node.has_log(),
+                                     .can_coordinate = can_coordinate(),
                                      .decision_register = decision_register_,
                                      .restored = restored});
 }
@@ -165,7 +183,7 @@ Result<void> Manager::take_in_services() {
             return fail(Errc::invalid_argument, "one of the services is a null pointer");
         if (auto done = take_in(*service); !done) return done;
     }
-    for (Breadcrumbs& service : breadcrumbs_)
+    for (Service& service : trail_.keepers())
         if (auto done = take_in(service); !done) return done;
     return {};
 }
@@ -205,6 +223,12 @@ Result<void> Manager::take_in(Service& service) {
     if (services_.size() <= service.id_.value) services_.resize(service.id_.value + size_t{1});
     services_[service.id_.value] = &service;
     service.manager_ = this;
+    return {};
+}
+
+std::optional<NodeId> node_of(const Log& log) {
+    for (const ServiceInfo& service : log.services())
+        if (is_self(service)) return parse_node(service.name.substr(kSelf.size()));
     return {};
 }
 

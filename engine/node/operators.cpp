@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "node/manager.hpp"
+#include "node/records.hpp"
 
 namespace cinnabar::node {
 
@@ -19,7 +20,8 @@ Error still_here(const std::string& who, NodeId node) {
 }  // namespace
 
 // One that ends a transaction, or its last traces.
-Result<void> Manager::decide(const Tid& tid, const commit::Event& decision) {
+Result<void> Manager::decide(const Tid& tid, const commit::Event& decision,
+                             const std::string& reason) {
     Duties duties;
     {
         std::lock_guard lock(mutex_);
@@ -27,17 +29,32 @@ Result<void> Manager::decide(const Tid& tid, const commit::Event& decision) {
             for (const NodeId node : transaction->awaited(decision_register_))
                 if (can_reach(node)) return fail(still_here("transaction " + text_of(tid), node));
         const auto refusal = step(decision, duties).refusal;
+        if (refusal == commit::Refusal::ending)
+            return fail(Errc::ended, "transaction " + text_of(tid) +
+                                         " waits for no such decision here: nothing was changed");
         if (refusal) return fail(refusal_of(tid, *refusal));
+        if (!reason.empty() && stream_)
+            (void)append_own(kReason, encode(GivenReason{tid, reason}), duties);
+        if (const auto branch = branches_.find(tid); branch != branches_.end() && !reason.empty())
+            branch->second.operator_reason = reason;
     }
     carry_out(std::move(duties));
     return make_durable();
 }
 
-Result<void> Manager::resolve(const Tid& tid, Outcome outcome) {
-    return decide(tid, commit::Resolve{tid, outcome});
+Result<void> Manager::resolve(const Tid& tid, Outcome outcome, const std::string& reason) {
+    if (outcome == Outcome::undecided || reason.size() > kNameBytesMax)
+        return fail(Errc::invalid_argument,
+                    "a decision is to commit or to abort, with a reason of 1024 bytes at most");
+    return decide(tid, commit::Resolve{tid, outcome}, reason).map([&] {
+        notice("an operator has " + std::string(name_of(outcome)) + " transaction " + text_of(tid) +
+               ": " + reason);
+    });
 }
 Result<void> Manager::forget(const Tid& tid) {
-    return decide(tid, commit::Forget{tid});
+    return decide(tid, commit::Forget{tid}, {}).map([&] {
+        notice("an operator has forgotten transaction " + text_of(tid));
+    });
 }
 
 Result<void> Manager::write_off(NodeId node) {
@@ -57,6 +74,8 @@ Result<void> Manager::write_off(NodeId node) {
     if (full)
         return fail(Errc::full, "the log has no room for what is written off with node " +
                                     text_of(node) + ": make some, and try again");
+    transport_.give_up(node);
+    notice("an operator has written off node " + text_of(node));
     return make_durable();
 }
 
@@ -81,6 +100,7 @@ Result<void> Manager::remove_service(const std::string& name) {
     // Another service may get its number, and is not to hear how these transactions have ended.
     if (auto done = make_durable(); !done) return done;
     if (auto done = log_->remove_service(found->service); !done) return done;
+    notice("an operator has removed service '" + name + "'");
     return release_own(Due::now);
 }
 

@@ -11,7 +11,14 @@ Result<Call> Manager::make_call(const Tid& tid, const NodeLife& callee, bool can
     std::lock_guard lock(mutex_);
     const Answer answer = step(commit::MakeCall{tid, callee, can_coordinate}, duties);
     if (answer.refusal) return fail(refusal_of(tid, *answer.refusal));
-    return Call{answer.tag, time_left(tid)};
+    return Call{answer.tag, time_left(tid), key_of(tid)};
+}
+
+// Drawn where it began, when it is first needed.
+uint64_t Manager::key_of(const Tid& tid) {
+    uint64_t& key = branches_.at(tid).key;
+    if (key == 0 && tid.birth == life_) key = transport_.draw_key();
+    return key;
 }
 
 bool Manager::has_called(const Tid& tid, NodeId node) {
@@ -29,7 +36,9 @@ std::chrono::milliseconds Manager::time_left(const Tid& tid) const {
 void Manager::take_deadline(const Tid& tid, std::chrono::milliseconds time_left) {
     const auto branch = branches_.find(tid);
     if (branch == branches_.end() || branch->second.deadline != Time::max()) return;
-    branch->second.deadline = executor_.now() + time_left;
+    const Time now = executor_.now();
+    if (!branch->second.since) branch->second.since = now;
+    branch->second.deadline = now + time_left;
     look_at(branch->second.deadline);
 }
 
@@ -41,10 +50,30 @@ void Manager::call_returned(const commit::CallTag& call,
 // The handler itself is no service: those that it uses enter the transaction.
 Result<void> Manager::admit(const Call& call) {
     Duties duties;
-    std::lock_guard lock(mutex_);
+    const NodeId client = call.tag.caller.node;
+    std::unique_lock lock(mutex_);
+    const bool is_new = find(call.tag.tid) == nullptr;
+    if (auto welcome = is_new ? check_newcomer(client) : Result<void>{}; !welcome) {
+        const Refused why = is_draining_ ? Refused::draining : Refused::limit;
+        lock.unlock();
+        return refuse(why, welcome.error().code, welcome.error().message);
+    }
+    // Of an earlier life the protocol refuses all calls.
+    if (!is_new && branches_.at(call.tag.tid).since && call.key != key_of(call.tag.tid)) {
+        lock.unlock();
+        return refuse(Refused::stranger, Errc::permission,
+                      "node " + text_of(client) + " calls for transaction " +
+                          text_of(call.tag.tid) + ", in which nobody has called it");
+    }
     const Answer answer = step(commit::CallArrived{call.tag, {}, ServiceClass::stateless}, duties);
     leave_to_others(std::move(duties));
     if (answer.refusal) return fail(refusal_of(call.tag.tid, *answer.refusal));
+    if (is_new) {
+        Branch& branch = branches_.at(call.tag.tid);
+        branch.client = client;
+        branch.key = call.key;
+        ++open_by_client_[client];
+    }
     take_deadline(call.tag.tid, call.time_left);
     return {};
 }
@@ -56,13 +85,26 @@ void Manager::leave(const commit::CallTag& call, EarlyVote early, Services calle
 void Manager::receive(const NodeLife& from, const commit::Message& message, Services called) {
     Duties duties;
     {
-        std::lock_guard lock(mutex_);
+        std::unique_lock lock(mutex_);
         count(message);
-        step(commit::Received{from, message}, duties);
+        if (step(commit::Received{from, message}, duties).refusal == commit::Refusal::stranger) {
+            lock.unlock();
+            refuse(Refused::stranger, Errc::permission,
+                   "it is not for node " + text_of(from.node) + " to say '" +
+                       std::string(commit::kMessageNames[message.index()]) + "' of transaction " +
+                       text_of(subject_of(message)));
+            return;
+        }
         if (const auto* handed = std::get_if<commit::HandedOver>(&message))
             take_deadline(handed->tid, handed->time_left);
     }
     carry_out(std::move(duties), called);
+}
+
+void Manager::undelivered(NodeId to, const commit::Message& message) {
+    if (std::holds_alternative<commit::Prepare>(message) ||
+        std::holds_alternative<commit::Inquiry>(message))
+        bring(commit::Unreached{subject_of(message), to}, Services::elsewhere);
 }
 
 Result<void> Manager::peer_found(const NodeLife& peer) {
@@ -75,8 +117,10 @@ Result<void> Manager::peer_found(const NodeLife& peer) {
                             std::to_string(peer.incarnation) + " and was here in life " +
                             std::to_string(known.last_life) +
                             " before: its pool is a copy; open it as restored");
-        known = {peer.incarnation, true};
+        known.last_life = peer.incarnation;
+        known.is_here = true;
     }
+    notice("met node " + text_of(peer));
     bring(commit::PeerFound{peer});
     return {};
 }
@@ -90,12 +134,15 @@ void Manager::peer_lost(const NodeLife& peer) {
     Duties duties;
     {
         std::lock_guard lock(mutex_);
+        if (const Tid standing = std::exchange(peers_[peer.node.value].standing, {}))
+            step(commit::RequestAbort{standing}, duties);
         if (peer.node.has_log())
             peers_[peer.node.value].is_here = false;
         else
             peers_.erase(peer.node.value);  // it never comes back
         step(commit::PeerLost{peer}, duties);
     }
+    notice("lost node " + text_of(peer));
     // For each transaction by itself: a service that blocks holds up no other.
     std::map<Tid, Duties> apart;
     for (Duties::Ask& one : duties.asks) apart[one.tid].asks.push_back(one);

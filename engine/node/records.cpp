@@ -19,6 +19,10 @@ class ByteWriter {
         number(life.node.value, 6);
         number(life.incarnation, 4);
     }
+    void text(const std::string& text) {
+        number(text.size(), 2);
+        for (const char letter : text) number(static_cast<unsigned char>(letter), 1);
+    }
     void tid(const Tid& tid) {
         const TidBytes encoded = encode(tid);
         bytes_.insert(bytes_.end(), encoded.begin(), encoded.end());
@@ -60,6 +64,11 @@ class ByteReader {
     NodeLife life() {
         const NodeId node{number(6)};
         return {node, static_cast<uint32_t>(number(4))};
+    }
+    std::string text() {
+        std::string text(count(2, 1), ' ');
+        for (char& letter : text) letter = static_cast<char>(number(1));
+        return text;
     }
     Tid tid() {
         const NodeLife birth = life();
@@ -232,6 +241,68 @@ std::optional<commit::Record> decode(uint16_t kind, Bytes bytes) {
     std::optional<commit::Record> record = read(in, kind);
     if (!in.is_right()) return {};
     return record;
+}
+
+std::vector<std::byte> encode(const Lasting& lasting) {
+    ByteWriter out(kTidBytes + 5 + lasting.reclaimer.size() + lasting.name.size());
+    out.tid(lasting.tid);
+    out.number(static_cast<uint64_t>(lasting.kind), 1);
+    out.text(lasting.reclaimer);
+    out.text(lasting.name);
+    return out.take();
+}
+std::optional<Lasting> decode_lasting(Bytes bytes) {
+    ByteReader in(bytes);
+    Lasting lasting{in.tid(), static_cast<BreadcrumbKind>(in.number(1)), in.text(), in.text()};
+    const bool lasts =
+        lasting.kind >= BreadcrumbKind::temporary_file && lasting.kind <= BreadcrumbKind::user;
+    if (!in.is_right() || !lasts) return {};
+    return lasting;
+}
+
+std::vector<std::byte> encode(const Address& address) {
+    ByteWriter out(8 + address.address.size());
+    out.number(address.node.value, 6);
+    out.text(address.address);
+    return out.take();
+}
+std::optional<Address> decode_address(Bytes bytes) {
+    ByteReader in(bytes);
+    Address address{{in.number(6)}, in.text()};
+    if (!in.is_right()) return {};
+    return address;
+}
+
+std::vector<std::byte> encode(const Dropped& dropped) {
+    ByteWriter out(8);
+    out.number(dropped.note.value, 8);
+    return out.take();
+}
+std::optional<Dropped> decode_dropped(Bytes bytes) {
+    ByteReader in(bytes);
+    const Dropped dropped{{in.number(8)}};
+    if (!in.is_right()) return {};
+    return dropped;
+}
+
+std::vector<std::byte> encode(const GivenReason& reason) {
+    ByteWriter out(kTidBytes + 2 + reason.text.size());
+    out.tid(reason.tid);
+    out.text(reason.text);
+    return out.take();
+}
+std::optional<GivenReason> decode_reason(Bytes bytes) {
+    ByteReader in(bytes);
+    GivenReason reason{in.tid(), in.text()};
+    if (!in.is_right()) return {};
+    return reason;
+}
+
+Error not_of_a_node(Lsn lsn, const std::string& what) {
+    return {Errc::corrupt,
+            "the record at LSN " + std::to_string(lsn.value) + " of stream '" +
+                std::string(kStream) + "' " + what + ": it was not written by a node",
+            lsn, std::nullopt};
 }
 
 std::vector<std::byte> encode(const Checkpoint& checkpoint) {

@@ -6,11 +6,15 @@
 #include <span>
 #include <vector>
 
+#include "cinnabar/breadcrumbs.hpp"
 #include "cinnabar/result.hpp"
 #include "cinnabar/tid.hpp"
 #include "commit/protocol.hpp"
 
 namespace cinnabar::node {
+
+// In which all records of a node stand.
+inline constexpr std::string_view kStream = "transactions";
 
 // The frame's `kind`. Of the manager's own records:
 inline constexpr uint16_t kPrepared = 1;
@@ -19,6 +23,10 @@ inline constexpr uint16_t kForgotten = 3;
 inline constexpr uint16_t kResolved = 4;
 inline constexpr uint16_t kWrittenOff = 5;
 inline constexpr uint16_t kWithdrawn = 6;
+inline constexpr uint16_t kBreadcrumb = 7;  // a note, as the next one: notes.cpp
+inline constexpr uint16_t kAddress = 8;     // the transport's
+inline constexpr uint16_t kDropped = 9;
+inline constexpr uint16_t kReason = 10;
 // Of a service's records: its own, below this; or a checkpoint.
 inline constexpr uint16_t kKindsEnd = 0xFF00;
 inline constexpr uint16_t kCheckpoint = 0xFFFF;
@@ -41,6 +49,40 @@ std::optional<commit::Record> decode(uint16_t kind, Bytes bytes);
 // Of a voter's note of the outcome, which owes nobody anything; or of an operator's decision. A
 // withdrawal takes less.
 inline constexpr uint64_t kOutcomeBytes = kTidBytes + 21;
+
+// Of a name, an address or a reason in the manager's records.
+inline constexpr size_t kNameBytesMax = 1024;
+
+// A breadcrumb that outlives the process.
+struct Lasting {
+    Tid tid;
+    BreadcrumbKind kind = BreadcrumbKind::user;
+    std::string reclaimer, name;
+};
+// Where a node was met that no option names.
+struct Address {
+    NodeId node;
+    std::string address;
+};
+struct Dropped {
+    Lsn note;
+};
+// An operator's, for his decision.
+struct GivenReason {
+    Tid tid;
+    std::string text;
+};
+std::vector<std::byte> encode(const Lasting& lasting);
+std::vector<std::byte> encode(const Address& address);
+std::vector<std::byte> encode(const Dropped& dropped);
+std::vector<std::byte> encode(const GivenReason& reason);
+std::optional<Lasting> decode_lasting(Bytes bytes);
+std::optional<Address> decode_address(Bytes bytes);
+std::optional<Dropped> decode_dropped(Bytes bytes);
+std::optional<GivenReason> decode_reason(Bytes bytes);
+
+// For a record that cannot be.
+Error not_of_a_node(Lsn lsn, const std::string& what);
 
 // A service's checkpoint, behind which its state stands.
 struct Checkpoint {

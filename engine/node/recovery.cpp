@@ -10,13 +10,6 @@ namespace cinnabar::node {
 
 namespace {
 
-Error corrupt(const Record& record, const std::string& what) {
-    return {Errc::corrupt,
-            "the record at LSN " + std::to_string(record.lsn.value) + " of stream '" +
-                std::string(kStream) + "' " + what + ": it was not written by a node",
-            record.lsn, std::nullopt};
-}
-
 Outcome outcome_in(const commit::Record& record) {
     if (const auto* decided = std::get_if<commit::Decided>(&record)) return decided->outcome;
     if (const auto* resolved = std::get_if<commit::Resolved>(&record)) return resolved->outcome;
@@ -54,7 +47,7 @@ class Replaying {
         const auto record = reader_->next();
         if (!record) return fail(record.error());
         const auto found = decode_checkpoint((*record)->payload);
-        if (!found) return fail(corrupt(**record, "is no checkpoint"));
+        if (!found) return fail(not_of_a_node((*record)->lsn, "is no checkpoint"));
         state.emplace(found->state.begin(), found->state.end());
         named_ = found->open;
         rest_from_ = found->rest_from.value == 0 ? *checkpoint : found->rest_from;
@@ -87,7 +80,7 @@ class Replaying {
             if (found.service != service_ || found.kind == kCheckpoint) continue;
             if (is_rest && found.lsn < rest_from_) continue;
             if (found.payload.size() < kTidBytes)
-                return fail(corrupt(found, "names no transaction"));
+                return fail(not_of_a_node(found.lsn, "names no transaction"));
             const Tid tid = decode_tid(found.payload);
             // Of those that are named, what was written before comes first. A copy of it may stand
             // in the rest, made for a checkpoint that a crash has cut off.
@@ -149,14 +142,37 @@ Result<void> Manager::recover() {
     Duties duties;
     auto history = read_history(duties);
     if (!history) return fail(std::move(history.error()));
+    if (auto done = reserve_for_outcomes(); !done) return done;
     for (Service* service : services_)
         if (service != nullptr && service->keeps_ == Keeps::records)
             if (auto done = replay(*service, *history); !done) return done;
     if (auto done = release_own(Due::now); !done) return done;
+    if (auto done = reclaim_inherited(); !done) return done;
     // Asks for outcomes, and tells those that others are owed.
     std::lock_guard lock(mutex_);
     step(commit::Restarted{}, duties);
     leave_to_others(std::move(duties));
+    return {};
+}
+
+Result<void> Manager::look_back() {
+    Duties none;
+    if (auto history = read_history(none); !history) return fail(std::move(history.error()));
+    return trail_.inherit().map([](const auto&) {});
+}
+
+// Services come first: one may make of a temporary file what has committed.
+Result<void> Manager::reclaim_inherited() {
+    const auto tids = trail_.inherit();
+    if (!tids) return fail(tids.error());
+    for (const ServiceInfo& known : log_->services())
+        if (known.stream == kStream && known.service != self_ && !service_at(known.service))
+            return {};
+    for (const Tid& tid : *tids)
+        if (is_undecided(tid))
+            branches_.at(tid).has_inherited = true;
+        else
+            tell({tid, trail_.delayed().id_, Ending::lost});
     return {};
 }
 
@@ -166,6 +182,7 @@ Result<Manager::History> Manager::read_history(Duties& duties) {
     auto reader = stream_->read();
     if (!reader) return fail(std::move(reader.error()));
     std::unordered_map<Tid, Lsn> records;  // the manager's last, of transactions that are not over
+    std::unordered_map<Tid, std::string> reasons;
     for (;;) {
         auto next = reader->next();
         if (!next && next.error().code == Errc::gap && info_of(self_).restored != 0) {
@@ -180,16 +197,21 @@ Result<Manager::History> Manager::read_history(Duties& duties) {
         if (record.kind == kCheckpoint) {
             if (record.service.value < history.checkpoints.size())
                 history.checkpoints[record.service.value] = record.lsn;
-        } else if (record.service == self_) {
+        } else if (record.service == self_ && record.kind == kReason) {
+            const auto given = decode_reason(record.payload);
+            if (!given) return fail(not_of_a_node(record.lsn, "is no reason"));
+            reasons[given->tid] = given->text;
+        } else if (record.service == self_ && !recover_note(record)) {
             const auto decoded = decode(record.kind, record.payload);
-            if (!decoded) return fail(corrupt(record, "is unknown"));
+            if (!decoded) return fail(not_of_a_node(record.lsn, "is unknown"));
             const Tid tid = tid_of(*decoded);
             const Outcome outcome = outcome_in(*decoded);
             if (outcome != Outcome::undecided &&
                 history.outcomes.try_emplace(tid, outcome).first->second != outcome)
-                return fail(corrupt(record, "says of transaction " + text_of(tid) +
-                                                " that it has " + std::string(name_of(outcome)) +
-                                                ", and one before it says the opposite"));
+                return fail(not_of_a_node(record.lsn, "says of transaction " + text_of(tid) +
+                                                          " that it has " +
+                                                          std::string(name_of(outcome)) +
+                                                          ", and one before it says the opposite"));
             if (outcome == Outcome::committed) {
                 if (tid.birth.node == life_.node) committed_before_.push_back(tid);
                 if (committed_before_.size() > kEndsMax) committed_before_.pop_front();
@@ -205,14 +227,20 @@ Result<Manager::History> Manager::read_history(Duties& duties) {
         Branch& branch = branches_[tid];
         branch.tid = tid;
         branch.record = lsn;
+        if (const auto reason = reasons.extract(tid)) branch.operator_reason = reason.mapped();
+    }
+    return history;
+}
+
+Result<void> Manager::reserve_for_outcomes() {
+    for (auto& [tid, branch] : branches_) {
         const commit::Transaction* transaction = find(tid);
         if (transaction == nullptr || !transaction->owed().empty())
             continue;  // it waits for nothing
-        auto room = stream_->reserve_again(kOutcomeBytes);
-        if (!room) return fail(std::move(room.error()));
-        branch.room = std::move(*room);
+        const size_t records = transaction->is_resolved() ? 1 : kOutcomeRecords;
+        if (auto done = make_room(branch, records, true); !done) return done;
     }
-    return history;
+    return {};
 }
 
 Result<void> Manager::have_recover(Service& service, Replaying& replaying) {

@@ -51,11 +51,8 @@ Result<Work> Manager::enter(const Service& service, const Tid& tid) {
 
 Result<void> Manager::on_end(const Tid& tid, ServiceClass when, std::string what,
                              std::function<void(Ending)> handler) {
-    for (Breadcrumbs& service : breadcrumbs_)
-        if (service.when() == when) return service.leave(tid, std::move(what), std::move(handler));
-    return fail(Errc::invalid_argument, "the class " + std::string(name_of(when)) +
-                                            " is told of no end: choose immediate, standard or "
-                                            "delayed");
+    return trail_.leave(tid, when, BreadcrumbKind::user, std::move(what), std::move(handler))
+        .map([](const Breadcrumb&) {});
 }
 
 // A service may end its Work under locks that it takes in end() as well.
@@ -136,15 +133,7 @@ Result<void> Manager::read_back(const Service& service, const Tid& tid,
     std::vector<Lsn> records;
     {
         std::lock_guard lock(mutex_);
-        if (branches_.contains(tid)) {
-            Participation& part = part_of(tid, service.id_);
-            // Within vote(): what works stands above what it would undo.
-            if (part.asked_about != SIZE_MAX && part.working > 0)
-                return fail(Errc::working, "transaction " + text_of(tid) +
-                                               " is worked for again: it is undone at its end");
-            records = part.records;
-            if (part.asked_about != SIZE_MAX) part.asked_about = records.size();
-        }
+        if (branches_.contains(tid)) records = part_of(tid, service.id_).records;
     }
     if (records.empty()) return {};
     std::ranges::sort(records, std::greater{});

@@ -1,6 +1,7 @@
 // The log's space: services write checkpoints, and what transactions under way need is carried
 // forward, so that none of them keeps the log from its first record on.
 #include <algorithm>
+#include <numeric>
 #include <utility>
 
 #include "node/manager.hpp"
@@ -75,12 +76,8 @@ Result<Manager::LeftOut> Manager::leave_out(const Service& service, std::span<co
         if (branch.is_forgotten) continue;
         for (const Participation& part : branch.participations) {
             if (part.service != service.id_) continue;
-            // Who is asked for its vote, and does not name it, refuses, and has undone its part.
-            const bool is_known = std::ranges::find(open, tid) != open.end();
-            if (part.told && !is_known) continue;
-            const bool refuses = !is_known && part.asked_about != SIZE_MAX;
-            const std::span<const Lsn> written =
-                std::span(part.records).subspan(refuses ? part.asked_about : 0);
+            if (part.told && std::ranges::find(open, tid) == open.end()) continue;
+            const std::vector<Lsn>& written = part.records;
             if (part.working == 0 && written.empty()) continue;
             const bool stays = part.working > 0 || !is_undecided(tid);
             Lsn from = part.working > 0 ? part.from : written.front();
@@ -95,22 +92,27 @@ Result<Manager::LeftOut> Manager::leave_out(const Service& service, std::span<co
     const auto stay = lowest(kept, standing);
     if (!stay) return fail(stay.error());
     out.needed_from = std::min(out.needed_from, *stay);
-    // Into a full log they are copied only if that frees the oldest segment for this service: once.
-    const bool has_room = has_room_for(carried_bytes) || frees_oldest(service, out.needed_from);
-    const auto from = has_room ? carry(carried, carried_bytes, stream_->appended())
-                               : fail(Errc::full, "copies would free nothing");
-    if (from && !carried.empty()) {
+    if (carried.empty()) return out;
+    // Into a full log they are copied only if that frees the oldest segment for this service, and
+    // once, however many attempts fail behind the copies. Then they stand anywhere, and are named.
+    const bool has_room = has_room_for(carried_bytes);
+    Result<Lsn> from = fail(Errc::full, "copies would free nothing");
+    if (has_room || frees_oldest(service, out.needed_from))
+        from = carry(carried, carried_bytes,
+                     has_room ? stream_->appended() : std::max(middle(), stream_->oldest_end()));
+    if (from && has_room)
         out.named.rest_from = *from;
-        out.needed_from = std::min(out.needed_from, *from);
-    } else if (!from && from.error().code == Errc::full) {
+    else
         out.named.open.insert(out.named.open.end(), carried_of.begin(), carried_of.end());
-        const auto left = lowest(carried, standing);
-        if (!left) return fail(left.error());
-        out.needed_from = std::min(out.needed_from, *left);
-    } else if (!from) {
-        return fail(from.error());
-    }
+    if (!from && from.error().code == Errc::full) from = lowest(carried, standing);
+    if (!from) return fail(from.error());
+    out.needed_from = std::min(out.needed_from, *from);
     return out;
+}
+
+// What stands in the younger half of the log may stay: so copies are made of few.
+Lsn Manager::middle() const {
+    return {std::midpoint(stream_->low_water().value, stream_->appended().value)};
 }
 
 // Does this service hold the oldest segment, and not any more when it needs nothing below?
@@ -197,6 +199,19 @@ Result<void> Manager::make_durable() {
     return written.value == 0 ? Result<void>{} : stream_->force(written);
 }
 
+// Under the lock, when the log was full. A node without services has no checkpoint to do this.
+void Manager::release_soon() {
+    constexpr std::chrono::milliseconds kSoon{50};
+    if (std::exchange(will_release_, true)) return;
+    executor_.run_at(executor_.now() + kSoon, [this] {
+        {
+            std::lock_guard lock(mutex_);
+            will_release_ = false;
+        }
+        (void)release_own(Due::now);  // who finds the log still full says so
+    });
+}
+
 // The manager's own records are needed as long as those that they speak of, which services hold;
 // but for those of transactions that are not over.
 Result<void> Manager::release_own(Due due) {
@@ -209,10 +224,14 @@ Result<void> Manager::release_own(Due due) {
         std::vector<Lsn> needed;
         for (const auto& [tid, branch] : branches_)
             if (branch.record) needed.push_back(*branch.record);
+        for (const auto& [lsn, note] : notes_) needed.push_back(lsn);
+        // An earlier life was through with these, and had no room to say so.
+        std::erase_if(needed, [&](Lsn origin) {
+            const auto lsn = stream_->locate(origin);
+            return !lsn && lsn.error().code == Errc::below_low_water;
+        });
         to = stream_->durable();
-        // What stands in the younger half of the log may stay: so copies are made of few.
-        const uint64_t begin = stream_->low_water().value, end = stream_->appended().value;
-        const auto from = carry_own(needed, {begin + (end - begin) / 2});
+        const auto from = carry_own(needed, middle());
         if (!from) return fail(from.error());
         to = std::min(to, *from);
         release_next_ = {stream_->appended().value + kSegmentsHeld * log_->segment_bytes()};

@@ -12,6 +12,9 @@ constexpr std::chrono::milliseconds kLookMin{10};  // from one look to the next
 // After which the protocol asks again: at first, and at most.
 constexpr std::chrono::milliseconds kRetryMin{100};
 constexpr std::chrono::milliseconds kRetryMax{10'000};
+// An outcome is told again later than that: a session loses nothing unnoticed, and a node that is
+// only slow is sent nothing twice.
+constexpr uint32_t kTellDoublings = 4;
 // So long an acknowledgement waits for somebody else to force the log.
 constexpr std::chrono::milliseconds kAcknowledge{10};
 
@@ -19,6 +22,8 @@ constexpr std::chrono::milliseconds kAcknowledge{10};
 
 // Later each time.
 void Manager::retry(Branch& branch) {
+    if (!find(branch.tid)->owed().empty())
+        branch.retries = std::max(branch.retries, kTellDoublings);
     const auto wait = std::min(kRetryMin * (1 << std::min(branch.retries++, 16U)), kRetryMax);
     branch.retry = executor_.now() + wait;
     look_at(branch.retry);

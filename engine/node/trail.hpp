@@ -1,38 +1,91 @@
-// What somebody holds for a transaction and gives back at its end, without a service of its own: a
-// service of each one-phase class keeps the handlers that do it.
+// The breadcrumbs of a node: who holds what, and the one path by which it is given back. A service
+// of each one-phase class hears of the ends. What lasts has a note in the log.
 #pragma once
 
+#include <array>
 #include <functional>
+#include <map>
 #include <mutex>
+#include <optional>
+#include <span>
 #include <string>
-#include <unordered_map>
 #include <vector>
 
 #include "cinnabar/node.hpp"
 
 namespace cinnabar::node {
 
-class Breadcrumbs final : public Service {
+class Manager;
+
+// Of the library's lasting kinds: gives back the one of this name, if it is still there. Throws if
+// it stays. breadcrumbs.cpp
+void reclaim_by_name(BreadcrumbKind kind, const std::string& name);
+
+class Trail {
   public:
-    explicit Breadcrumbs(ServiceClass when)
-        : Service("on_end " + std::string(name_of(when)), when), when_(when) {}
+    using Handler = std::function<void(Ending)>;
 
-    ServiceClass when() const { return when_; }
-    Result<void> leave(const Tid& tid, std::string what, std::function<void(Ending)> handler);
+    class Keeper final : public Service {
+      public:
+        Keeper(Trail& trail, ServiceClass told)
+            : Service("on_end " + std::string(name_of(told)), told), when(told), trail_(trail) {}
+        using Service::enter;
+        const ServiceClass when;
 
-  protected:
-    // The newest first, as destructors do. Throws what the handlers threw, when all have run.
-    void end(const Tid& tid, Ending how) override;
-
-  private:
-    struct Breadcrumb {
-        std::string what;
-        std::function<void(Ending)> handler;
+      private:
+        void end(const Tid& tid, Ending how) override { trail_.end(tid, when, how); }
+        Trail& trail_;
     };
 
-    const ServiceClass when_;
-    std::mutex mutex_;
-    std::unordered_map<Tid, std::vector<Breadcrumb>> left_;
+    Trail(Manager& manager, const NodeOptions& options) : manager_(manager), options_(options) {}
+    std::span<Keeper> keepers() { return keepers_; }
+    // As long as a Work of it stands, nothing of Breadcrumbs is reclaimed.
+    Keeper& delayed() { return keepers_[2]; }
+
+    Result<Breadcrumb> leave(const Tid& tid, ServiceClass when, BreadcrumbKind kind,
+                             std::string what, Handler handler);
+    // Writes it down, then has it made. `reclaimer`: of the kind `user`.
+    Result<Breadcrumb> leave_lasting(const Tid& tid, BreadcrumbKind kind,
+                                     const std::string& reclaimer, const std::string& name,
+                                     const std::function<Result<void>()>& make = {});
+    Result<void> reclaim(const Tid& tid, uint64_t number);
+
+    // Takes over what earlier lives have left, and says for which transactions. Errors: corrupt.
+    Result<std::vector<Tid>> inherit();
+
+    std::map<Tid, std::vector<Breadcrumb>> list() const;
+    void count(NodeCounters& counters) const;
+
+  private:
+    struct Crumb {
+        Breadcrumb face;
+        ServiceClass when = ServiceClass::delayed;
+        Handler handler = {};  // nothing: this program does not know its kind, and it stays
+        std::optional<Lsn> note = {};
+        NodeId client = {};
+    };
+    using Crumbs = std::map<std::pair<Tid, uint64_t>, Crumb>;
+
+    Crumb lasting(BreadcrumbKind kind, const std::string& reclaimer, const std::string& name) const;
+    Result<Breadcrumb> take(const Tid& tid, Crumb crumb,
+                            const std::function<Result<void>(Crumb&)>& make);
+    bool charge(NodeId client);
+    void discharge(NodeId client);
+    Breadcrumb add(const Tid& tid, Crumb crumb);
+    void end(const Tid& tid, ServiceClass when, Ending how);
+    std::string give_back(Crumb crumb, Ending how);
+
+    Manager& manager_;
+    const NodeOptions& options_;
+    Keeper keepers_[3]{{*this, ServiceClass::immediate},
+                       {*this, ServiceClass::standard},
+                       {*this, ServiceClass::delayed}};
+
+    mutable std::mutex mutex_;  // no other is taken under it
+    Crumbs crumbs_;
+    std::map<NodeId, uint64_t> of_client_;
+    uint64_t last_number_ = 0;
+    std::array<uint64_t, kBreadcrumbKinds> held_ = {}, reclaimed_ = {};
 };
 
 }  // namespace cinnabar::node

@@ -20,6 +20,13 @@ class Transport {
     // The reply to this call leaves now, and takes the tag along. Once for each call that was
     // admitted and whose handler has left.
     virtual void reply(const commit::CallTag& call, const commit::ReplyTag& tag) = 0;
+    // A Tid can be guessed. So its calls carry a secret, too, which only those learn who are called
+    // in it. 0: nodes believe each other. Under the manager's lock.
+    virtual uint64_t draw_key() { return 0; }
+    // This node takes no new transactions: others may like to know.
+    virtual void drains() {}
+    // An operator says that this one never comes back: nobody needs to look for it.
+    virtual void give_up(NodeId) {}
 };
 
 }  // namespace cinnabar::node

@@ -60,8 +60,8 @@ TEST(Mutant, RestartNotNoticed) {
     EXPECT_TRUE(commit::settle(owner, reports).settled());  // and the work of a life is lost
 }
 
-// The simulation's services take nothing back when they refuse: a service that does would do so
-// twice. So the node's next life is asked what it knows.
+// It does harm only where an operator commits what nobody has voted on. So the node's next life is
+// asked what it knows.
 TEST(Mutant, VoteNotWithdrawn) {
     using namespace commit;
     const NodeLife caller{{1}, 1}, voter{{2}, 1};

@@ -25,6 +25,7 @@
 #include <cstdint>
 #include <filesystem>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <span>
@@ -32,8 +33,10 @@
 #include <string_view>
 #include <vector>
 
+#include "cinnabar/breadcrumbs.hpp"
 #include "cinnabar/log.hpp"
 #include "cinnabar/result.hpp"
+#include "cinnabar/status.hpp"
 #include "cinnabar/tid.hpp"
 #include "cinnabar/vote.hpp"
 
@@ -167,10 +170,11 @@ class Service {
     // Class two_phase: may the transaction commit? Returns the vote; or nothing, and answers the
     // question later. A service that has written records for it votes `recoverable`, or `abort`;
     // what it throws counts as `abort`. By default: `recoverable` if it keeps records, else
-    // `volatile_state`.
+    // `volatile_state`. A service that keeps records undoes nothing here: it hears the end also
+    // when it votes `abort`.
     virtual std::optional<Vote> vote(const Question& question);
     // It has ended: undo, or make visible, before this returns. Not told: the class stateless, and
-    // who voted read_only or abort. What it throws is an alarm.
+    // who voted read_only; nor who voted abort, and keeps no records. What it throws is an alarm.
     virtual void end(const Tid& tid, Ending how) = 0;
 
     // The service takes part in the transaction from here on, and works for it until the Work ends.
@@ -179,18 +183,17 @@ class Service {
     [[nodiscard]] Result<Work> enter(const Tid& tid);
 
     // Calls `look` with each record that the service wrote for a transaction under way, newest
-    // first: to undo them. Within vote() and end(). Errors: as Reader::next; working (within
-    // vote(): another call works for it by now. Throw: then it is undone at the end).
+    // first: to undo them. Within end(). Errors: as Reader::next.
     Result<void> read_back(const Tid& tid, const std::function<void(const Written&)>& look) const;
 
     // Writes the service's state down, durably, and releases the log before it. `state` is what the
     // transactions have left that have committed, and nothing of those under way; `open` are those
-    // that the service knows to be under way: one that it is asked about, and that is not there,
-    // counts as undone. No end must be applied between the making of `state`
-    // and the return of this call: hold the lock under which end() does it. What transactions under
-    // way have written is copied to the end of the log, if there is room. Errors: as Stream::append
-    // (record_too_large: a state is one record) and Log::release; invalid_argument (the service
-    // keeps no records; a transaction in `open` has ended); failed (the service is in no node).
+    // that it has worked for and not ended, each from before its first Work ends. Neither may
+    // change from their making until this returns: hold the one lock under which Works add to
+    // `open` and end() applies. What transactions under way have written is copied to the end of
+    // the log, if there is room. Errors: as Stream::append (record_too_large: a state is one
+    // record) and Log::release; invalid_argument (the service keeps no records; a transaction in
+    // `open` has ended); failed (the service is in no node).
     Result<void> checkpoint(Bytes state, std::span<const Tid> open);
 
   private:
@@ -270,6 +273,13 @@ class [[nodiscard]] Attachment {
 // Of the calling thread; none: it is attached to no transaction.
 Tid current_tid();
 
+// What one client may have at a node at once; 0: no limit. A transaction's client is the node that
+// first calls for it. More is refused with `over_limit`.
+struct Limits {
+    uint64_t transactions = 0;
+    uint64_t breadcrumbs = 0;
+};
+
 struct NodeOptions {
     NodeId id = {1};  // the pool's for ever: 1 to 2^47 - 1
     // The pool was restored from a copy, salvaged, or made anew in place of one that is lost: say
@@ -285,6 +295,13 @@ struct NodeOptions {
     std::vector<Service*> services = {};
     // What must never be, in words: for the log file of the program. Any thread.
     std::function<void(const std::string&)> on_alarm = {};
+    // The same for what may well be: nodes that come and go, refusals (ten of a kind a second at
+    // most), acts of operators. It must not block, nor call the node.
+    std::function<void(const std::string&)> on_notice = {};
+    Limits limits = {};
+    // For Breadcrumbs::lasting, by kind. After a crash one may be called for what it has reclaimed
+    // before, or what was never made. What it throws is an alarm, and the next life tries again.
+    std::map<std::string, std::function<void(const std::string& name)>> reclaimers = {};
 };
 
 // Do the records of this stream belong to a node? Then it alone appends there, and its services
@@ -313,8 +330,9 @@ class Node {
     // Has something given back when the transaction ends at this node: memory, a handle, a lock,
     // whatever was taken for it. `when` is one of the classes immediate, standard and delayed, and
     // says at which moment. `handler` is called once, as Service::end is, the newest first; an
-    // alarm calls it `what` if it throws. Errors: as Service::enter; invalid_argument (another
-    // class). Then it is not called.
+    // alarm calls it `what` if it throws. Errors: as Service::enter; over_limit; invalid_argument
+    // (another class). Then it is not called. Only `delayed` waits for a call's handler that still
+    // runs: what that uses is better kept by Breadcrumbs.
     Result<void> on_end(const Tid& tid, ServiceClass when, std::string what,
                         std::function<void(Ending)> handler);
 
@@ -323,6 +341,32 @@ class Node {
     // after a restart, commits alone, as far as the log reaches back. Errors: not_found (it was
     // killed before it committed, or ended too long ago).
     Result<Outcome> outcome(const Tid& tid);
+
+    // For operators (engine/doc/OPERATING.md). Both look at every transaction, under the node's
+    // lock. Empty in a forked child.
+    std::vector<TransactionStatus> transactions();
+    NodeCounters counters();
+
+    // From here on calls of transactions that are new here are refused; begin() is the program's
+    // own affair. Returns when none is left, so that closing the node leaves nobody waiting.
+    // Errors: timed_out (it goes on draining).
+    Result<void> drain(std::chrono::milliseconds time);
+
+    // Decides, for this node alone, a transaction that is in doubt; its services are told. If the
+    // coordinator says otherwise later, that is an alarm. Durable at return, with the reason if the
+    // log has room. Errors: undecided (somebody can be reached who knows), ended (it is not in
+    // doubt), not_found, invalid_argument (no outcome; a reason of more than 1024 bytes), full, as
+    // Stream::force.
+    Result<void> resolve(const Tid& tid, Outcome outcome, const std::string& reason);
+    // Of a transaction that has ended: nobody waits any more for those who have not acknowledged
+    // it, nor for the coordinator to say whether an operator was right. Durable at return.
+    // Errors: undecided (it has not ended; or who is waited for can be reached), ended (nobody is),
+    // not_found, full, as Stream::force.
+    Result<void> forget(const Tid& tid);
+    // A node was wiped, or is gone: the same for all that waits for it. If it comes back with votes
+    // it hears what has committed, or that an operator has to decide.
+    // Errors: invalid_argument (it can be reached, or is this one), full, as Stream::force.
+    Result<void> write_off(NodeId node);
 
     // Drops what a service has in the pool that is in this node no more, and never will be again:
     // its records, and the space that they keep. Durable at return. Errors: not_found,
@@ -338,6 +382,7 @@ class Node {
 
   private:
     friend class node::Manager;
+    friend class Breadcrumbs;
     explicit Node(std::unique_ptr<node::Manager> manager);
     std::unique_ptr<node::Manager> manager_;
 };

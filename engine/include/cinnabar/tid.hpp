@@ -13,7 +13,9 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <string>
+#include <string_view>
 
 namespace cinnabar {
 
@@ -48,6 +50,9 @@ struct Tid {
 std::string text_of(NodeId node);
 std::string text_of(const NodeLife& life);
 std::string text_of(const Tid& tid);
+// The other way round. Nothing: no node, or no transaction, is named so.
+std::optional<NodeId> parse_node(std::string_view text);
+std::optional<Tid> parse_tid(std::string_view text);
 
 }  // namespace cinnabar
 

@@ -28,7 +28,7 @@ enum class Vote : uint8_t {
     read_only,       // whatever the outcome is: nothing to undo, nothing to keep
     volatile_state,  // must hear the outcome; has nothing that would survive a crash
     recoverable,     // can go either way, also after a crash
-    abort,           // has undone its part, or will not keep it
+    abort,           // will not keep its part
 };
 
 // May a node vote on the reply to a call, before it is asked? It saves two messages, and a force of

@@ -2,5 +2,6 @@ find_package(rapidcheck REQUIRED)
 cinnabar_test(node SOURCES commit_test.cpp executor_test.cpp full_log_test.cpp peers_test.cpp
                            records_test.cpp restored_test.cpp trouble_test.cpp undo_test.cpp
                            walk_test.cpp without_log_test.cpp ../log/msync.cpp
+                           breadcrumbs_test.cpp status_test.cpp
               LIBRARIES node rapidcheck)
 target_include_directories(test_node PRIVATE ${cinnabar_SOURCE_DIR}/tests)

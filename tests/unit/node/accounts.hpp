@@ -95,11 +95,7 @@ class Accounts : public Service {
         }
     }
 
-    std::optional<Vote> vote(const Question& question) override {
-        std::lock_guard lock(mutex_);
-        if (answer == Vote::abort) open_.erase(question.tid());
-        return answer;
-    }
+    std::optional<Vote> vote(const Question&) override { return answer; }
 
     void end(const Tid& tid, Ending how) override {
         std::lock_guard lock(mutex_);

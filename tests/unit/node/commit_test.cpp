@@ -232,7 +232,7 @@ TEST_P(Commit, OneVoteAgainstUndoesAll) {
     EXPECT_TRUE(contains(refused.error().message, "refused, service 'right'"));
     EXPECT_EQ(transaction.end().cause.reason, Reason::refused);
     EXPECT_EQ(left_.told, std::vector{Ending::aborted});
-    EXPECT_TRUE(right_.told.empty());
+    EXPECT_EQ(right_.told, std::vector{Ending::aborted});
     EXPECT_EQ(left_.balance(1), 0);
     EXPECT_EQ(code_of(transaction.commit()), Errc::aborted);  // it stays so
 }

@@ -3,6 +3,7 @@
 
 #include <mutex>
 #include <string>
+#include <thread>
 #include <vector>
 
 #include "accounts.hpp"
@@ -18,6 +19,17 @@ using log_test::kBoth;
 using log_test::must;
 using log_test::offset_in_file;
 using std::chrono::milliseconds;
+
+// Does it come true, by what other threads or processes do?
+template <class Condition>
+bool soon(const Condition& is_so) {
+    const auto until = std::chrono::steady_clock::now() + std::chrono::seconds(15);
+    while (!is_so()) {
+        if (std::chrono::steady_clock::now() > until) return false;
+        std::this_thread::sleep_for(milliseconds(1));
+    }
+    return true;
+}
 
 class NodeTest : public log_test::LogTest {
   protected:

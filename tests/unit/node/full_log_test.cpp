@@ -74,6 +74,23 @@ TEST_P(FullLog, ManyLivesLeaveRoom) {
     EXPECT_TRUE(can_commit(*node, left));
 }
 
+// Each makes copies first, as one does that a crash cuts off.
+TEST_P(FullLog, CheckpointsThatFailLeaveRoom) {
+    auto node = open_node({&left_}, path_);
+    Transaction old = node->begin();
+    for (int i = 0; i < 200; ++i) must(left_.add(old.tid(), 1, 1));
+    fill(*node, left_);
+    for (int i = 0; i < 20; ++i)
+        EXPECT_EQ(code_of(left_.write_checkpoint_of(std::vector<std::byte>(20'000))),
+                  Errc::record_too_large);
+    must(left_.write_checkpoint());
+    must(old.commit());
+    Accounts again("left");
+    node.reset();
+    open_node({&again}, path_);
+    EXPECT_EQ(again.balance(1), 200);
+}
+
 // Of a node that others have something to do with.
 class Owing : public FullLog {
   protected:
@@ -102,6 +119,53 @@ class Owing : public FullLog {
     }
 };
 INSTANTIATE_TEST_SUITE_P(Node, Owing, kBoth, log_test::medium_name);
+
+TEST_P(Owing, APoolOpensWhateverWasDecidedInItsFullLog) {
+    Doubtful node(path_, options());
+    for (uint64_t i = 1; i <= 3000; ++i) node.vote(i);
+    fill(node);
+    for (uint64_t i = 1; i <= 3000; ++i)
+        must(node.manager->resolve({Doubtful::kCoordinator, i}, Outcome::committed));
+    const auto killed = as_killed();
+    node.manager.reset();
+    Doubtful again(killed, options());
+    EXPECT_EQ(again.accounts.balance(1), 3000);
+    must(again.manager->write_off({2}));
+    must(again.accounts.write_checkpoint());
+    EXPECT_TRUE(commit(again, 8));
+}
+
+// There was no room to say that it is written off, and another service has kept its record.
+TEST_P(Owing, ADebtThatComesBackKeepsNoLog) {
+    {
+        Doubtful node(path_, options(), {&left_});
+        for (int i = 0; i < 40; ++i) commit(node, 15'000);
+        must(left_.write_checkpoint());
+        node.commit_there();
+        fill(node);
+        must(node.manager->write_off({2}));
+        must(node.accounts.write_checkpoint());
+    }
+    Accounts left("left");
+    Doubtful node(path_, options(), {&left});
+    must(left.write_checkpoint());
+    fill(node);
+    must(left.write_checkpoint());
+    must(node.accounts.write_checkpoint());
+    EXPECT_TRUE(commit(node, 8));
+}
+
+TEST_P(Owing, ANodeWithoutServicesFreesItsFullLog) {
+    Deaf deaf;
+    const auto manager = must(node::Manager::open(path_, node_options({}), {.transport = &deaf}));
+    const std::vector<std::byte> much(1000);
+    std::vector<Lsn> notes;
+    for (const size_t bytes : {1000, 8})
+        while (const auto note = manager->keep(node::kAddress, Bytes(much).first(bytes)))
+            notes.push_back(*note);
+    for (const Lsn note : notes) manager->drop(note);
+    EXPECT_TRUE(soon([&] { return manager->keep(node::kAddress, much).has_value(); }));
+}
 
 // Both are gone.
 TEST_P(Owing, AnOperatorWritesOffWhoKeepsTheLog) {

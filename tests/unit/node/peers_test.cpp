@@ -348,9 +348,8 @@ TEST_P(Peers, ALostNodesTransactionsEndBesideEachOther) {
     while (ended < 2) std::this_thread::sleep_for(milliseconds(1));
 }
 
-// What a service has undone when it refused is not its work any more, also after a restart that
-// knows of the earlier vote.
-TEST_P(Peers, WhatWasUndoneIsNotReadBack) {
+// What a service has refused is not in doubt after a restart that knows of the earlier vote.
+TEST_P(Peers, WhatWasRefusedIsNotInDoubt) {
     const auto path = make_pool(1);
     for (const bool refuses : {false, true}) {
         const uint64_t sequence = refuses ? 2 : 1;

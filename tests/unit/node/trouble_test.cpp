@@ -318,11 +318,11 @@ TEST_P(Trouble, WhatComesWhileAServiceRefusesIsUndoneToo) {
     std::thread refusing([&] {
         late.is_asked.wait(false);
         must(late.add(transaction.tid(), 1, 1));
-        late.question->answer(Vote::abort);  // for what it had done when it was asked
+        late.question->answer(Vote::abort);
     });
     EXPECT_EQ(code_of(transaction.commit()), Errc::aborted);
     refusing.join();
-    EXPECT_EQ(late.undone, 1);
+    EXPECT_EQ(late.undone, 2);
 }
 
 TEST_P(Trouble, ADeadlineMayBeNever) {

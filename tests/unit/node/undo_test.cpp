@@ -1,5 +1,5 @@
-// Services that overwrite their state, and take that back when they refuse: what was undone is
-// undone once, since others may have committed in the same place.
+// Services that overwrite their state, and refuse: what they did is undone once, at the end,
+// since others may have committed in the same place.
 #include <filesystem>
 #include <functional>
 #include <string>
@@ -17,19 +17,12 @@ class Refusing final : public InPlace {
   public:
     using InPlace::InPlace;
     bool refuses = false;
-    std::function<void()> when_asked, when_undone;  // once, before it has answered
-
-    // It knows of nothing that is open.
-    Result<void> save() { return checkpoint({}, {}); }
+    std::function<void()> when_asked;  // once, before it has answered
 
   protected:
-    std::optional<Vote> vote(const Question& question) override {
+    std::optional<Vote> vote(const Question&) override {
         if (const auto then = std::exchange(when_asked, nullptr)) then();
-        if (!refuses) return Vote::recoverable;
-        end(question.tid(), Ending::aborted);
-        refuses = false;
-        if (const auto then = std::exchange(when_undone, nullptr)) then();
-        return Vote::abort;
+        return std::exchange(refuses, false) ? Vote::abort : Vote::recoverable;
     }
 };
 
@@ -102,56 +95,32 @@ class Undo : public NodeTest {
 };
 INSTANTIATE_TEST_SUITE_P(Node, Undo, kBoth, log_test::medium_name);
 
-// Its caller calls again, and a checkpoint names it.
-TEST_P(Undo, ACheckpointBringsNothingBack) {
+// Whatever comes while it votes, or behind its refusal: another call, and a checkpoint.
+TEST_P(Undo, WhoRefusesUndoesAllAtTheEndAndOnce) {
+    const auto set_and_save = [&](uint32_t number) {
+        call(number, [&](const Tid& tid) { must(in_place_.set(tid, kCell, 3)); });
+        must(in_place_.write_checkpoint(tid_));
+    };
     commit(1);
     in_place_.refuses = true;
+    in_place_.when_asked = [&] { set_and_save(2); };
     call(1, [&](const Tid& tid) { must(in_place_.set(tid, kCell, 2)); });
-    EXPECT_EQ(cells_[kCell], 1);
-    commit(5);
-    call(2, [&](const Tid& tid) {
-        const Work work = in_place_.work(tid);
-        must(in_place_.write_checkpoint(tid));
-        crash();
-    });
-    expect_kept();
-}
-
-// It had voted, which is on record: a restart must not find it in doubt.
-TEST_P(Undo, ARefusalWithdrawsTheVoteBefore) {
-    commit(1);
-    call(1, [&](const Tid& tid) { must(in_place_.set(tid, kCell, 2)); });
-    in_place_.refuses = true;
-    call(2, [&](const Tid& tid) { must(in_place_.set(tid, kCell + 1, 2)); });
+    set_and_save(3);
+    EXPECT_EQ(cells_[kCell], 3);
+    abort();
     EXPECT_EQ(cells_[kCell], 1);
     commit(5);
     crash();
     expect_kept();
 }
 
-// The same, when others are as fast as can be.
-TEST_P(Undo, TheVoteIsWithdrawnBeforeTheServiceIsAsked) {
-    commit(1);
+// An operator could commit it otherwise.
+TEST_P(Undo, WorkBehindAVoteIsNotInDoubtAfterACrash) {
+    commit(5);
     call(1, [&](const Tid& tid) { must(in_place_.set(tid, kCell, 2)); });
-    in_place_.refuses = true;
-    in_place_.when_undone = [&] {
-        commit(5);
-        crash();
-    };
-    call(2, [&](const Tid& tid) { must(in_place_.set(tid, kCell + 1, 2)); });
-    expect_kept();
-}
-
-// Before its refusal is heard others have committed, and it has written a checkpoint.
-TEST_P(Undo, ACheckpointDuringTheRefusalBringsNothingBack) {
-    commit(1);
-    in_place_.refuses = true;
-    in_place_.when_undone = [&] {
-        commit(5);
-        must(in_place_.save());
-        crash();
-    };
-    call(1, [&](const Tid& tid) { must(in_place_.set(tid, kCell, 2)); });
+    node_->serve(1, 2, EarlyVote::off, [&](const Tid& tid) { must(in_place_.set(tid, kCell, 3)); });
+    std::filesystem::copy_file(path_, crashed_);
+    crashed_cells_ = cells_;
     expect_kept();
 }
 
@@ -175,13 +144,8 @@ TEST_P(Undo, NobodyIsAskedWhileItWorks) {
     work.reset();
     node_->manager->leave(second->tag, EarlyVote::always);
     EXPECT_FALSE(in_place_.refuses);
-    EXPECT_EQ(cells_[kCell], 1);
-    commit(5);
-    must(in_place_.write_checkpoint(tid_));
-    crash();
     abort();
-    EXPECT_EQ(cells_[kCell], 5);
-    expect_kept();
+    EXPECT_EQ(cells_[kCell], 1);
 }
 
 // The service waits before it refuses, and the transaction changes the same place again meanwhile.

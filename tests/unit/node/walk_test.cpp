@@ -34,7 +34,7 @@ Entry entry_in(const Written& written) {
     return entry;
 }
 
-// What both services have in common. One that refuses takes back what it did.
+// What both services have in common.
 class Store : public Service {
   public:
     explicit Store(std::string name)
@@ -52,9 +52,8 @@ class Store : public Service {
     bool refuses = false, has_refused = false;
 
   protected:
-    std::optional<Vote> vote(const Question& question) override {
+    std::optional<Vote> vote(const Question&) override {
         if (!refuses) return Vote::recoverable;
-        end(question.tid(), Ending::aborted);
         has_refused = true;
         return Vote::abort;
     }
@@ -285,7 +284,6 @@ class Walk : public NodeTest {
         for (const size_t store : {0, 1}) {
             stores_[store]->refuses = false;
             if (!std::exchange(stores_[store]->has_refused, false)) continue;
-            one.set[store].clear();
             has_refused = one.is_doomed = true;
         }
         refused_ += has_refused;

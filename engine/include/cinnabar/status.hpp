@@ -1,0 +1,78 @@
+// What a node knows and has counted, for operators and their monitoring. Plain values of one
+// moment; a node asks no other one for them.
+#pragma once
+
+#include <chrono>
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "cinnabar/breadcrumbs.hpp"
+#include "cinnabar/tid.hpp"
+#include "cinnabar/vote.hpp"
+
+namespace cinnabar {
+
+// Of a transaction at one node.
+enum class TransactionState : uint8_t {
+    active,      // the node may still give it up
+    committing,  // commit was asked for, and votes or the answer are on their way
+    prepared,    // bound by its vote; who decides can be reached
+    in_doubt,    // bound, and nobody can be reached who knows
+    heuristic,   // an operator has decided, and the coordinator has not said yet
+    ended,       // services are being told, or other nodes have not acknowledged
+    standing,    // it holds the breadcrumbs of a client, and ends with its session
+};
+std::string_view name_of(TransactionState state);
+
+struct TransactionStatus {
+    struct Member {
+        NodeId node;
+        Vote vote = Vote::none;
+        std::vector<NodeId> callers = {};
+        std::vector<NodeId> callees = {};
+    };
+    struct Awaited {
+        NodeId node;
+        bool is_reachable = false;
+    };
+
+    Tid tid;
+    TransactionState state = TransactionState::active;
+    Outcome outcome = Outcome::undecided;
+    Cause cause = {};  // why it has aborted, or can only abort
+    NodeId owner = {};
+    NodeId coordinator = {};  // 0: not named yet
+    NodeId client = {};       // who first called this node for it; 0: nobody in this life
+    bool is_orphan = false;   // undecided, and a caller is lost: also by this node's restart
+    std::optional<std::chrono::steady_clock::time_point> since = {};  // nothing: an earlier life
+    std::string operator_reason = {};             // as long as the log reaches back
+    std::vector<Member> members = {};             // this node, and those whose reports it has
+    std::vector<Awaited> awaited = {};            // for votes, the outcome, or acknowledgements
+    std::vector<std::string> busy_services = {};  // they work, vote or are being told
+    std::vector<Breadcrumb> breadcrumbs = {};
+};
+
+// Totals are of this life. Each set of keys is fixed and small, so they can be labels of metrics.
+struct NodeCounters {
+    using Counts = std::map<std::string, uint64_t>;
+
+    bool is_draining = false;
+    Counts transactions = {};                      // now, by state
+    std::chrono::milliseconds oldest_in_doubt{0};  // its age, within this life
+    uint64_t peers = 0;                            // with which there is a session
+    uint64_t committed = 0;                        // of those that the node is through with
+    uint64_t aborted = 0;                          // also those that it dropped as lost
+    uint64_t forces = 0;                           // of the protocol
+    uint64_t alarms = 0;
+    Counts messages_sent = {};  // "prepare", "voted", ...
+    // Sessions, calls and messages: "identity", "stranger", "malformed", "limit", "draining".
+    Counts refused = {};
+    Counts breadcrumbs_held = {};  // now, by kind
+    Counts breadcrumbs_reclaimed = {};
+};
+
+}  // namespace cinnabar
