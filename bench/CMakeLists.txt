@@ -33,6 +33,9 @@ target_link_libraries(cinnabar_bench_force
             $<$<TARGET_EXISTS:PkgConfig::PMEMLOG>:PkgConfig::PMEMLOG>
             $<$<TARGET_EXISTS:PkgConfig::URING>:PkgConfig::URING>)
 
+if(TARGET cinnabar_ipc)
+    add_subdirectory(nodes)
+endif()
 if(CINNABAR_BUILD_BENCH AND EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/micro/CMakeLists.txt)
     add_subdirectory(micro)
 endif()

@@ -21,10 +21,6 @@ std::string time_text(double ns) {
     return buffer;
 }
 
-nlohmann::json commit_quartiles_json(const Quartiles& q) {
-    return {{"q1", q.q1}, {"median", q.median}, {"q3", q.q3}};
-}
-
 void print_row(const CommitRow& row, std::ostream& out) {
     char line[160];
     std::snprintf(line, sizeof line, "  %8u  %-12s %9s %9s %11.0f %9.1f %8.2f\n", row.services,
@@ -81,10 +77,10 @@ nlohmann::json to_json(const CommitBenchReport& report) {
                            {"services", row.services},
                            {"votes", row.votes},
                            {"rounds", row.round_ns.size()},
-                           {"p50_ns", commit_quartiles_json(row.p50_ns())},
-                           {"commits_per_s", commit_quartiles_json(row.commits_per_s())},
+                           {"p50_ns", to_json(row.p50_ns())},
+                           {"commits_per_s", to_json(row.commits_per_s())},
                            {"p99_ns", row.p99_ns},
-                           {"ratio_to_forced_append", commit_quartiles_json(row.ratio_to_append())},
+                           {"ratio_to_forced_append", to_json(row.ratio_to_append())},
                            {"forces_per_commit", row.forces_per_commit}});
     }
     nlohmann::json environment = to_json(report.environment);

@@ -245,7 +245,8 @@ class CommitRun {
         if (!scratch) return fail(scratch.error());
         auto stand = Stand::open(scratch->path(), emulate, medium.fence_ns);
         if (!stand) return fail(stand.error());
-        if (report_.media.empty()) note_medium(*place, emulate, (*stand)->medium());
+        if (report_.media.empty())
+            note_medium(report_.environment, *place, emulate, (*stand)->medium());
         report_.media.push_back(medium);
         if (!medium.on_disk)
             if (auto done = (*stand)->warm_up(); !done) return done;
@@ -255,14 +256,6 @@ class CommitRun {
         if (!verified) return fail(verified.error());
         report_.verified = report_.verified && *verified;
         return {};
-    }
-
-    void note_medium(const MediumPlace& place, Emulate emulate, const MediumInfo& medium) {
-        Environment& e = report_.environment;
-        e.medium = place;
-        e.emulate = medium.emulated ? emulate : Emulate::no;
-        e.floor.domain = medium.domain;
-        e.floor.emulated = medium.emulated || medium.domain == Domain::page;
     }
 
     Result<void> measure(Stand& stand, const CommitMedium& medium, const CommitCell& cell) {

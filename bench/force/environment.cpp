@@ -61,4 +61,12 @@ Environment find_environment(const Clock& clock) {
     return e;
 }
 
+void note_medium(Environment& e, const MediumPlace& place, Emulate emulate,
+                 const MediumInfo& medium) {
+    e.medium = place;
+    e.emulate = medium.emulated ? emulate : Emulate::no;
+    e.floor.domain = medium.domain;
+    e.floor.emulated = medium.emulated || medium.domain == Domain::page;
+}
+
 }  // namespace cinnabar::bench

@@ -11,5 +11,8 @@ unsigned cores_allowed();
 
 // All of the environment block that does not depend on the run.
 Environment find_environment(const Clock& clock);
+// And where its logs were, which were opened with `emulate`.
+void note_medium(Environment& e, const MediumPlace& place, Emulate emulate,
+                 const MediumInfo& medium);
 
 }  // namespace cinnabar::bench

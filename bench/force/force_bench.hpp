@@ -170,5 +170,6 @@ nlohmann::json to_json(const ForceBenchReport& report);
 
 // The part of the environment that every benchmark's results have.
 nlohmann::json to_json(const Environment& environment);
+nlohmann::json to_json(const Quartiles& q);
 
 }  // namespace cinnabar::bench

@@ -7,6 +7,7 @@ namespace cinnabar::bench {
 
 namespace {
 
+using bench::to_json;
 using nlohmann::json;
 
 const char* name_of(Segments segments) {
@@ -20,10 +21,6 @@ const char* name_of(Counts counts) {
         case Counts::counted: return "counted";
     }
     return "none";
-}
-
-json to_json(const Quartiles& q) {
-    return {{"q1", q.q1}, {"median", q.median}, {"q3", q.q3}};
 }
 
 json or_null(const std::optional<Quartiles>& q) {
@@ -127,6 +124,10 @@ json skipped_json(const Skipped& s) {
 }
 
 }  // namespace
+
+json to_json(const Quartiles& q) {
+    return {{"q1", q.q1}, {"median", q.median}, {"q3", q.q3}};
+}
 
 json to_json(const Environment& e) {
     return {{"version", e.version},

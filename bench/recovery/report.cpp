@@ -27,10 +27,6 @@ Quartiles in_ms(const std::vector<double>& round_ns) {
     return quartiles(ms);
 }
 
-json quartiles_json(const Quartiles& q) {
-    return {{"q1", q.q1}, {"median", q.median}, {"q3", q.q3}};
-}
-
 std::string text(const Quartiles& q) {
     char buffer[96];
     std::snprintf(buffer, sizeof buffer, "%.2f [%.2f, %.2f]", q.median, q.q1, q.q3);
@@ -97,9 +93,9 @@ json to_json(const RecoveryBenchReport& report) {
                            {"bytes", row.bytes},
                            {"frames", row.frames},
                            {"rounds", row.round_scan_ns.size()},
-                           {"scan_gb_per_s", quartiles_json(row.scan_gb_per_s())},
-                           {"read_gb_per_s", quartiles_json(row.read_gb_per_s())},
-                           {"ratio_to_read", quartiles_json(row.ratio_to_read())},
+                           {"scan_gb_per_s", to_json(row.scan_gb_per_s())},
+                           {"read_gb_per_s", to_json(row.read_gb_per_s())},
+                           {"ratio_to_read", to_json(row.ratio_to_read())},
                            {"verified", row.verified}});
     for (const ReopenRow& row : report.reopens)
         results.push_back({{"what", "reopen"},
@@ -107,8 +103,8 @@ json to_json(const RecoveryBenchReport& report) {
                            {"record_bytes", kRecoveryRecordBytes},
                            {"log_bytes", row.log_bytes},
                            {"rounds", row.round_open_ns.size()},
-                           {"open_ms", quartiles_json(in_ms(row.round_open_ns))},
-                           {"recovery_ms", quartiles_json(in_ms(row.round_recovery_ns))},
+                           {"open_ms", to_json(in_ms(row.round_open_ns))},
+                           {"recovery_ms", to_json(in_ms(row.round_recovery_ns))},
                            {"bytes_verified", row.bytes_verified},
                            {"bytes_flushed", row.bytes_flushed},
                            {"verified", row.verified}});

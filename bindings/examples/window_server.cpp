@@ -15,10 +15,10 @@ class Windows final : public windows::Windows::Service {
                       windows::Opened*) override {
         const auto tid = node->current(*context);  // or why this call must leave nothing behind
         if (!tid) return status_of(tid.error());
-        // It is told when this call is through, at the earliest.
-        const auto kept = node->node().on_end(
-            *tid, ServiceClass::standard, "window",
-            [title = window->title()](Ending) { std::printf("closed '%s'\n", title.c_str()); });
+        const auto close = [title = window->title()] {
+            std::printf("closed '%s'\n", title.c_str());
+        };
+        const auto kept = Breadcrumbs(node->node(), *tid).user("window " + window->title(), close);
         if (!kept) return status_of(kept.error());
         std::printf("opened '%s'\n", window->title().c_str());
         return grpc::Status::OK;

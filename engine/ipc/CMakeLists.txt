@@ -2,12 +2,15 @@
 if(NOT CINNABAR_WITH_GRPC)
     return()
 endif()
-cinnabar_proto(cinnabar_ipc_proto ipc/peer.proto ${cinnabar_SOURCE_DIR}/engine)
+cinnabar_proto(cinnabar_ipc_proto ${cinnabar_SOURCE_DIR}/engine ipc/peer.proto ipc/operator.proto)
 cinnabar_room(ipc
-    SOURCES calls.cpp grpc.cpp peers.cpp session.cpp trust.cpp wire.cpp
-            $<TARGET_OBJECTS:cinnabar_ipc_proto>
+    SOURCES calls.cpp grpc.cpp operator.cpp orders.cpp peers.cpp session.cpp trust.cpp ways.cpp
+            wire.cpp $<TARGET_OBJECTS:cinnabar_ipc_proto>
     USES node
     LIBRARIES PkgConfig::GRPC)
+# Its public header names gRPC, whose headers take longer to compile than all of the room.
+target_link_libraries(cinnabar_ipc INTERFACE PkgConfig::GRPC)
+set_target_properties(cinnabar_ipc PROPERTIES UNITY_BUILD_BATCH_SIZE 0)
 target_include_directories(cinnabar_ipc
     PUBLIC $<BUILD_INTERFACE:${CMAKE_CURRENT_SOURCE_DIR}/include>)
 target_include_directories(cinnabar_ipc SYSTEM PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/generated)

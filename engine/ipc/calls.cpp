@@ -37,38 +37,44 @@ std::optional<std::string_view> value_at(
 
 // --- where calls leave --------------------------------------------------------------------------
 
-// What the calling thread works for says which transaction a call belongs to. It is counted before
-// it leaves, and once more when its status has come, or never will.
+// What the calling thread works for says which transaction a call belongs to. It is counted when
+// the stub makes it, and once more when its status has come, or never will.
 class ClientCall final : public Interceptor {
   public:
-    ClientCall(Calls& calls, const std::string& address) : calls_(calls), address_(address) {}
+    ClientCall(Calls& calls, const std::string& address) : calls_(calls) {
+        refusal_ = count(address);
+    }
     ~ClientCall() override { has_returned({}); }
 
     void Intercept(InterceptorBatchMethods* methods) override {
-        if (methods->QueryInterceptionHookPoint(InterceptionHookPoints::PRE_SEND_INITIAL_METADATA))
-            refusal_ = tag(*methods->GetSendInitialMetadata());
+        if (methods->QueryInterceptionHookPoint(
+                InterceptionHookPoints::PRE_SEND_INITIAL_METADATA) &&
+            call_)
+            methods->GetSendInitialMetadata()->emplace(kCallKey, encode(*call_));
         if (methods->QueryInterceptionHookPoint(InterceptionHookPoints::POST_RECV_STATUS)) {
             if (refusal_)
                 *methods->GetRecvStatus() = *refusal_;
             else if (call_)
                 has_returned(value_at(*methods->GetRecvTrailingMetadata(), kReplyKey));
         }
-        if (refusal_) return refuse(methods);
+        // A cancel comes from any thread, and cannot be hijacked.
+        const bool is_cancel =
+            methods->QueryInterceptionHookPoint(InterceptionHookPoints::PRE_SEND_CANCEL);
+        if (refusal_ && !is_cancel) return refuse(methods);
         methods->Proceed();
     }
 
   private:
     // Why the call cannot be.
-    std::optional<grpc::Status> tag(std::multimap<std::string, std::string>& metadata) {
+    std::optional<grpc::Status> count(const std::string& address) {
         const Tid tid = current_tid();
         if (!tid) return {};
-        const auto peer = calls_.peers_.find(address_);
+        const auto peer = calls_.peers_.find(address);
         if (!peer)
-            return grpc::Status(grpc::StatusCode::UNAVAILABLE, "no node answers at " + address_);
+            return grpc::Status(grpc::StatusCode::UNAVAILABLE, "no node answers at " + address);
         const auto made = calls_.manager_->make_call(tid, peer->life, peer->can_coordinate);
         if (!made) return status_of(made.error());
         call_ = TaggedCall{*made, peer->session};
-        metadata.emplace(kCallKey, encode(*call_));
         return {};
     }
 
@@ -88,7 +94,11 @@ class ClientCall final : public Interceptor {
         const auto call = std::exchange(call_, std::nullopt);
         if (!call) return;
         const commit::CallTag& tag = call->call.tag;
-        const auto reply = stated ? decode_reply(*stated) : std::nullopt;
+        std::optional<commit::ReplyTag> reply;
+        if (auto read = stated ? decode_reply(*stated) : std::nullopt) {
+            calls_.peers_.hear_of(read->addresses);
+            reply = std::move(read->tag);
+        }
         const auto tell = [&](const std::optional<commit::ReplyTag>& heard) {
             calls_.manager_->call_returned(tag, heard, Services::elsewhere);
         };
@@ -96,7 +106,6 @@ class ClientCall final : public Interceptor {
     }
 
     Calls& calls_;
-    const std::string& address_;
     std::optional<TaggedCall> call_;
     std::optional<grpc::Status> refusal_;
     bool is_hijacked_ = false;
@@ -111,25 +120,27 @@ class ServerCall final : public Interceptor {
     ServerCall(Calls& calls, ServerRpcInfo& info)
         : calls_(calls), info_(info), context_(*info.server_context()) {}
     ~ServerCall() override {
-        if (!is_handled_) return;
-        {
-            // gRPC may keep this longer than the context, in whose place there is another one then.
-            std::lock_guard lock(calls_.mutex_);
-            const auto handled = calls_.handled_.find(&context_);
-            if (handled != calls_.handled_.end() && handled->second == this)
-                calls_.handled_.erase(handled);
-        }
+        if (is_handled_) end_handling();
         if (is_inside_) calls_.manager_->leave(call_.call.tag, EarlyVote::off, Services::elsewhere);
     }
 
     const Result<Tid>& tid() const { return tid_; }
+    Result<Tid> client() {
+        if (!tid_) return tid_;
+        const NodeLife& caller = call_.call.tag.caller;
+        const auto enter = [&] { standing_.emplace(calls_.manager_->enter_standing(caller.node)); };
+        if (!standing_ && !calls_.peers_.during(caller, call_.session, enter))
+            return session_over();
+        return standing_->map(&Work::tid);
+    }
 
     void Intercept(InterceptorBatchMethods* methods) override {
         if (methods->QueryInterceptionHookPoint(InterceptionHookPoints::POST_RECV_INITIAL_METADATA))
             if (const auto stated = value_at(*methods->GetRecvInitialMetadata(), kCallKey))
                 admit(*stated);
-        if (is_handled_ &&
-            methods->QueryInterceptionHookPoint(InterceptionHookPoints::PRE_SEND_STATUS)) {
+        if (methods->QueryInterceptionHookPoint(InterceptionHookPoints::PRE_SEND_STATUS) &&
+            is_handled_) {
+            end_handling();
             if (!tid_) methods->ModifySendStatus(status_of(tid_.error()));
             if (is_inside_) return leave(methods);
         }
@@ -145,33 +156,59 @@ class ServerCall final : public Interceptor {
         calls_.handled_[&context_] = this;
     }
     Result<Tid> try_to_admit(std::string_view stated) {
-        const auto call = decode_call(stated);
-        if (!call) return fail(Errc::invalid_argument, "the call's tag cannot be read");
+        const auto other = calls_.trust_.is_plain() ? nullptr : context_.auth_context();
+        const auto call = calls_.read_tag(stated, other.get());
+        if (!call) return fail(call.error());
         call_ = *call;
         const commit::CallTag& tag = call_.call.tag;
-        if (!calls_.trust_.is(*context_.auth_context(), tag.caller.node))
-            return fail(Errc::permission, "the certificate is not that of node " +
-                                              text_of(tag.caller.node) + ", which calls");
         Result<void> admitted;
         if (!calls_.peers_.during(tag.caller, call_.session,
                                   [&] { admitted = calls_.manager_->admit(call_.call); }))
-            return fail(Errc::ended, "the session with node " + text_of(tag.caller.node) +
-                                         " in which the call was made has ended");
+            return session_over();
         if (!admitted) return fail(admitted.error());
         return tag.tid;
+    }
+
+    tl::unexpected<Error> session_over() const {
+        return fail(Errc::ended, "the session with node " + text_of(call_.call.tag.caller.node) +
+                                     " in which the call was made has ended");
+    }
+
+    // gRPC may keep this longer than the context, in whose place there is another one then.
+    void end_handling() {
+        is_handled_ = false;
+        standing_.reset();
+        std::lock_guard lock(calls_.mutex_);
+        const auto handled = calls_.handled_.find(&context_);
+        if (handled != calls_.handled_.end() && handled->second == this)
+            calls_.handled_.erase(handled);
+    }
+
+    // Nobody binds himself to a coordinator that he could not ask, and that does not know where he
+    // is.
+    EarlyVote early_vote() const {
+        const commit::CallTag& tag = call_.call.tag;
+        const bool is_linked =
+            tag.coordinator == tag.caller || calls_.peers_.is_linked(tag.coordinator.node);
+        return is_linked && info_.method() != nullptr ? calls_.early_votes_(info_.method())
+                                                      : EarlyVote::off;
     }
 
     // The status waits until Calls::reply says what goes with it.
     void leave(InterceptorBatchMethods* methods) {
         is_inside_ = false;
-        const commit::CallTag& tag = call_.call.tag;
+        // Once it is among those that leave, another thread may let it go, and this object with it.
+        const commit::CallTag tag = call_.call.tag;
+        const EarlyVote early = early_vote();
+        const Services called = services_called();
+        node::Manager& manager = *calls_.manager_;
         bool is_closed = false;
         {
             std::lock_guard lock(calls_.mutex_);
             is_closed = calls_.is_closed_;
             if (!is_closed) calls_.leaving_[Calls::name_of(tag)] = methods;
         }
-        calls_.manager_->leave(tag, calls_.early_votes_(info_.method()), services_called());
+        manager.leave(tag, early, called);
         if (is_closed) methods->Proceed();
     }
 
@@ -186,6 +223,7 @@ class ServerCall final : public Interceptor {
     const grpc::ServerContextBase& context_;
     TaggedCall call_;
     Result<Tid> tid_;
+    std::optional<Result<Work>> standing_;  // keeps its client's breadcrumbs while the handler runs
     bool is_handled_ = false;
     bool is_inside_ = false;  // counted in, and not out yet
 };
@@ -198,7 +236,9 @@ void Calls::reply(const commit::CallTag& call, const commit::ReplyTag& tag) {
         if (!leaving) return;  // its handler was given up
         methods = leaving.mapped();
     }
-    std::string bytes = encode(tag);
+    Addresses addresses;
+    peers_.introduce(tag.reports, addresses);
+    std::string bytes = encode(tag, addresses);
     if (bytes.size() <= kTagBytesMax)
         methods->GetSendTrailingMetadata()->emplace(kReplyKey, std::move(bytes));
     crash_place("reply");
@@ -216,14 +256,35 @@ void Calls::close() {
     for (const auto& [name, methods] : leaving) methods->Proceed();
 }
 
-Result<Tid> Calls::current(const grpc::ServerContextBase& context) const {
+// `other`: null in plain text.
+Result<TaggedCall> Calls::read_tag(std::string_view stated, const grpc::AuthContext* other) const {
+    const auto call = decode_call(stated);
+    if (!call)
+        return manager_->refuse(node::Refused::malformed, Errc::invalid_argument,
+                                "the call's tag cannot be read");
+    const NodeId caller = call->call.tag.caller.node;
+    if (!trust_.is_plain() && (other == nullptr || !trust_.is(*other, caller)))
+        return manager_->refuse(
+            node::Refused::identity, Errc::permission,
+            "the certificate is not that of node " + text_of(caller) + ", which calls");
+    return *call;
+}
+
+Result<ServerCall*> Calls::handled_in(const grpc::ServerContextBase& context) const {
     std::lock_guard lock(mutex_);
     const auto call = handled_.find(&context);
     if (call == handled_.end())
         return fail(Errc::not_found,
                     "the call belongs to no transaction: its caller is attached "
                     "to none, or its channel is not a node's");
-    return call->second->tid();
+    return call->second;
+}
+
+Result<Tid> Calls::current(const grpc::ServerContextBase& context) const {
+    return handled_in(context).and_then([](ServerCall* call) { return call->tid(); });
+}
+Result<Tid> Calls::client(const grpc::ServerContextBase& context) const {
+    return handled_in(context).and_then([](ServerCall* call) { return call->client(); });
 }
 
 // --- factories ----------------------------------------------------------------------------------
@@ -250,6 +311,22 @@ std::unique_ptr<grpc::experimental::ServerInterceptorFactoryInterface> Calls::se
         Calls& calls;
     };
     return std::make_unique<Factory>(*this);
+}
+
+std::shared_ptr<grpc::AuthMetadataProcessor> Calls::doorkeeper() {
+    struct Doorkeeper final : grpc::AuthMetadataProcessor {
+        explicit Doorkeeper(Calls& calls_of) : calls(calls_of) {}
+        bool IsBlocking() const override { return false; }
+        grpc::Status Process(const InputMetadata& metadata, grpc::AuthContext* other,
+                             OutputMetadata*, OutputMetadata*) override {
+            const auto stated = value_at(metadata, kCallKey);
+            if (!stated) return grpc::Status::OK;
+            const auto call = calls.read_tag(*stated, other);
+            return call ? grpc::Status::OK : status_of(call.error());
+        }
+        Calls& calls;
+    };
+    return std::make_shared<Doorkeeper>(*this);
 }
 
 }  // namespace cinnabar::ipc

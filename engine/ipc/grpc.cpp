@@ -1,9 +1,14 @@
 #include "cinnabar/grpc.hpp"
 
+#include <sys/socket.h>
+#include <sys/un.h>
+#include <unistd.h>
+
 #include <atomic>
 #include <utility>
 
 #include "ipc/calls.hpp"
+#include "ipc/operator.hpp"
 #include "ipc/peers.hpp"
 #include "ipc/trust.hpp"
 #include "node/manager.hpp"
@@ -19,8 +24,9 @@ namespace {
 constexpr std::pair<const char*, int> kArguments[] = {
     {GRPC_ARG_ENABLE_RETRIES, 0},
     {GRPC_ARG_ALLOW_REUSEPORT, 0},
+    {GRPC_ARG_ENABLE_HTTP_PROXY, 0},
     {GRPC_ARG_INITIAL_RECONNECT_BACKOFF_MS, 100},
-    {GRPC_ARG_MAX_RECONNECT_BACKOFF_MS, 1000},
+    {GRPC_ARG_MAX_RECONNECT_BACKOFF_MS, 100},
     {GRPC_ARG_KEEPALIVE_TIME_MS, 2000},
     {GRPC_ARG_KEEPALIVE_TIMEOUT_MS, 3000},
     {GRPC_ARG_KEEPALIVE_PERMIT_WITHOUT_CALLS, 1},
@@ -29,6 +35,18 @@ constexpr std::pair<const char*, int> kArguments[] = {
     {GRPC_ARG_MAX_METADATA_SIZE, static_cast<int>(2 * kTagBytesMax)},
 };
 
+// gRPC would take the socket's name from who serves there.
+bool is_served_socket(std::string_view address) {
+    sockaddr_un name = {.sun_family = AF_UNIX, .sun_path = {}};
+    if (!address.starts_with("unix:")) return false;
+    address.substr(5).copy(name.sun_path, sizeof name.sun_path - 1);
+    const int probe = ::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+    const bool answers =
+        ::connect(probe, reinterpret_cast<sockaddr*>(&name), sizeof name) == 0 || errno == EAGAIN;
+    ::close(probe);
+    return answers;
+}
+
 }  // namespace
 
 // The parts of a connected node, in the order in which they need each other.
@@ -36,9 +54,9 @@ class Connected final : public node::Transport {
   public:
     Connected(const GrpcOptions& options, Trust trust)
         : trust_(std::move(trust)),
-          peers_(std::make_shared<Peers>(sessions_to(options.peers), trust_)),
+          peers_(std::make_shared<Peers>(options.peers, connect(), trust_)),
           sessions_(*peers_),
-          calls_(*peers_, trust_, early_votes(options)) {
+          calls_(*peers_, trust_) {
         for (const std::string& address : options.peers) {
             std::vector<std::unique_ptr<grpc::experimental::ClientInterceptorFactoryInterface>>
                 tagging;
@@ -51,6 +69,7 @@ class Connected final : public node::Transport {
     ~Connected() override {
         if (!node_) return;
         calls_.close();
+        manager_->force_acknowledgements();
         peers_->close();
         if (server_) server_->Shutdown(std::chrono::system_clock::now());
         server_.reset();
@@ -65,7 +84,7 @@ class Connected final : public node::Transport {
             const auto peer = peers_->find(server);
             if (!peer) continue;
             if (tid && manager_->has_called(tid, peer->life.node)) return channel(server);
-            here.push_back(server);
+            if (!peers_->is_draining(peer->life.node)) here.push_back(server);
         }
         return here.empty() ? nullptr : channel(here[next_server_++ % here.size()]);
     }
@@ -78,26 +97,31 @@ class Connected final : public node::Transport {
         return std::make_unique<Connected>(options, std::move(*trust));
     }
 
-    node::Surroundings surroundings() { return {.transport = this}; }
-    void begin(std::unique_ptr<node::Manager> manager, bool can_coordinate) {
+    void begin(std::unique_ptr<node::Manager> manager, const GrpcOptions& options) {
         manager_ = manager.get();
         node_ = node::Manager::face(std::move(manager));
-        calls_.open(*manager_);
-        peers_->open(*manager_, can_coordinate && manager_->log() != nullptr);
+        operator_ = make_operator_service(*node_, *manager_, trust_);
+        calls_.open(*manager_, early_votes(options));
+        peers_->open(*manager_);
     }
 
     Result<int> serve(grpc::ServerBuilder& builder, const std::string& address) {
         if (auto right = trust_.check_address(address); !right) return fail(right.error());
+        if (server_) return fail(Errc::invalid_argument, "this node serves already");
+        if (is_served_socket(address))
+            return fail(Errc::io, "cannot serve at " + address + ": the address is in use");
+        if (!trust_.is_plain()) trust_.for_server()->SetAuthMetadataProcessor(calls_.doorkeeper());
         std::vector<std::unique_ptr<grpc::experimental::ServerInterceptorFactoryInterface>>
             admitting;
         admitting.push_back(calls_.server_side());
         builder.experimental().SetInterceptorCreators(std::move(admitting));
         builder.RegisterService(&sessions_);
+        builder.RegisterService(operator_.get());
         for (const auto& [name, value] : kArguments) builder.AddChannelArgument(name, value);
         int port = 0;
         builder.AddListeningPort(address, trust_.for_server(), &port);
         server_ = builder.BuildAndStart();
-        if (!server_ || port == 0)
+        if (!server_)
             return fail(Errc::io, "cannot serve at " + address +
                                       ": the address is in use, or not this machine's");
         return port;
@@ -105,6 +129,7 @@ class Connected final : public node::Transport {
 
     Node& node() { return *node_; }
     const Peers& peers() const { return *peers_; }
+    bool can_coordinate() const { return manager_->can_coordinate(); }
     const Calls& calls() const { return calls_; }
     std::shared_ptr<grpc::Channel> channel(const std::string& address) const {
         const auto found = channels_.find(address);
@@ -112,30 +137,39 @@ class Connected final : public node::Transport {
     }
 
   private:
-    static grpc::ChannelArguments arguments() {
+    grpc::ChannelArguments arguments() const {
         grpc::ChannelArguments arguments;
         for (const auto& [name, value] : kArguments) arguments.SetInt(name, value);
+        // Its calls and sessions share connections, and those of other nodes of the process do not.
+        arguments.SetString("cinnabar.node", name_);
         return arguments;
     }
-    static Calls::EarlyVotes early_votes(const GrpcOptions& options) {
-        return [usual = options.early_vote, some = options.early_votes](std::string_view path) {
+    // Where a force costs more than a message, one for each call is too many.
+    Calls::EarlyVotes early_votes(const GrpcOptions& options) const {
+        const Log* log = manager_->log();
+        const bool is_slow = log != nullptr && log->medium().domain == Domain::page;
+        const EarlyVote usual =
+            options.early_vote.value_or(is_slow ? EarlyVote::off : EarlyVote::leaf);
+        return [usual, some = options.early_votes](std::string_view path) {
             const auto found = some.find(path);
             return found == some.end() ? usual : found->second;
         };
     }
-    Peers::Channels sessions_to(const std::vector<std::string>& addresses) const {
-        Peers::Channels channels;
-        for (const std::string& address : addresses)
-            channels[address] =
-                grpc::CreateCustomChannel(address, trust_.for_channels(), arguments());
-        return channels;
+    Peers::Connect connect() const {
+        return [this](const std::string& address) {
+            return grpc::CreateCustomChannel(address, trust_.for_channels(), arguments());
+        };
     }
 
+    uint64_t draw_key() override { return draw_secret(); }
+    void drains() override { peers_->drains(); }
+    void give_up(NodeId node) override { peers_->give_up(node); }
     void send(NodeId to, const commit::Message& message) override { peers_->send(to, message); }
     void reply(const commit::CallTag& call, const commit::ReplyTag& tag) override {
         calls_.reply(call, tag);
     }
 
+    const std::string name_ = std::to_string(draw_secret());
     const Trust trust_;
     const std::shared_ptr<Peers> peers_;
     SessionService sessions_;
@@ -144,13 +178,19 @@ class Connected final : public node::Transport {
     std::atomic<size_t> next_server_ = 0;
     std::unique_ptr<Node> node_;
     node::Manager* manager_ = nullptr;
+    std::unique_ptr<grpc::Service> operator_;
     std::unique_ptr<grpc::Server> server_;
 };
 
 }  // namespace ipc
 
 grpc::Status status_of(const Error& error) {
-    return {grpc::StatusCode::ABORTED, error.message};
+    switch (error.code) {
+        case Errc::over_limit: return {grpc::StatusCode::RESOURCE_EXHAUSTED, error.message};
+        case Errc::unavailable: return {grpc::StatusCode::UNAVAILABLE, error.message};
+        case Errc::permission: return {grpc::StatusCode::PERMISSION_DENIED, error.message};
+        default: return {grpc::StatusCode::ABORTED, error.message};
+    }
 }
 
 GrpcNode::GrpcNode(std::unique_ptr<ipc::Connected> parts) : parts_(std::move(parts)) {}
@@ -175,9 +215,9 @@ template <class Open>
 Result<std::unique_ptr<GrpcNode>> GrpcNode::make(const GrpcOptions& calls, const Open& open) {
     auto parts = ipc::Connected::make(calls);
     if (!parts) return fail(std::move(parts.error()));
-    auto manager = open((*parts)->surroundings());
+    auto manager = open({.transport = parts->get(), .can_coordinate = calls.can_coordinate});
     if (!manager) return fail(std::move(manager.error()));
-    (*parts)->begin(std::move(*manager), calls.can_coordinate);
+    (*parts)->begin(std::move(*manager), calls);
     return std::unique_ptr<GrpcNode>(new GrpcNode(std::move(*parts)));
 }
 
@@ -199,6 +239,29 @@ Result<void> GrpcNode::wait_for(const std::string& address, std::chrono::millise
 }
 Result<Tid> GrpcNode::current(const grpc::ServerContextBase& context) const {
     return parts_->calls().current(context);
+}
+Result<Tid> GrpcNode::client(const grpc::ServerContextBase& context) const {
+    return parts_->calls().client(context);
+}
+
+Result<Transaction> GrpcNode::begin_at(const std::string& coordinator,
+                                       std::optional<std::chrono::milliseconds> deadline) {
+    if (parts_->can_coordinate())
+        return fail(Errc::invalid_argument,
+                    "this node coordinates its own transactions: use Node::begin");
+    if (!channel(coordinator)) return fail(wait_for(coordinator, {}).error());
+    if (const auto peer = parts_->peers().find(coordinator); peer && !peer->can_coordinate)
+        return fail(Errc::invalid_argument,
+                    "the node at '" + coordinator + "' does not coordinate for others");
+    Transaction transaction = node().begin(deadline);
+    const Attachment attached(transaction.tid());
+    grpc::ClientContext context;
+    v1::Nothing nothing;
+    const grpc::Status status =
+        v1::Peer::NewStub(channel(coordinator))->Join(&context, {}, &nothing);
+    if (status.ok()) return transaction;
+    const bool is_limit = status.error_code() == grpc::StatusCode::RESOURCE_EXHAUSTED;
+    return fail(is_limit ? Errc::over_limit : Errc::unavailable, status.error_message());
 }
 
 }  // namespace cinnabar

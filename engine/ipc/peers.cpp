@@ -1,7 +1,6 @@
 #include "ipc/peers.hpp"
 
 #include <algorithm>
-#include <random>
 #include <span>
 #include <utility>
 
@@ -18,58 +17,23 @@ using std::chrono::milliseconds;
 constexpr uint32_t kVersionMin = 1;
 constexpr uint32_t kVersionMax = 1;
 
-// Between two attempts to reach a node; it doubles.
-constexpr milliseconds kPauseMin{10};
-constexpr milliseconds kPauseMax{1000};
-// Who has not answered a hello by then is not there.
-constexpr milliseconds kAnswerMax{2000};
-
-uint64_t draw_number() {
-    std::random_device random;
-    return uint64_t{random()} << 32 | random();
-}
-
-// For crash_place().
-std::string_view name_of(const commit::Message& message) {
-    constexpr std::string_view kNames[] = {"prepare",    "voted",        "commit",
-                                           "ended",      "acknowledged", "inquiry",
-                                           "unanswered", "decide",       "handed over"};
-    static_assert(std::size(kNames) == std::variant_size_v<commit::Message>);
-    return kNames[message.index()];
-}
-
 // As few packets as can be: each is far below what gRPC takes.
 constexpr size_t kMessagesInPacket = 1000;
-
-void send_all(Session& session, std::span<const commit::Message> messages) {
-    while (!messages.empty()) {
-        const auto now = messages.first(std::min(messages.size(), kMessagesInPacket));
-        messages = messages.subspan(now.size());
-        v1::Packet packet;
-        for (const commit::Message& message : now) encode(message, *packet.add_messages());
-        for (const commit::Message& message : now) crash_place("send", name_of(message));
-        session.send(std::move(packet));
-        for (const commit::Message& message : now) crash_place("sent", name_of(message));
-    }
-}
-
-v1::Packet ready() {
-    v1::Packet packet;
-    packet.mutable_ready();
-    return packet;
-}
+// So long a node that closes waits for others to take its last words.
+constexpr milliseconds kFarewell{1000};
 
 }  // namespace
 
-Peers::Peers(const Channels& channels, const Trust& trust) : trust_(trust) {
-    for (const auto& [address, channel] : channels) ways_[address].channel = channel;
+Peers::Peers(const std::vector<std::string>& addresses, Connect connect, const Trust& trust)
+    : connect_(std::move(connect)), trust_(trust) {
+    for (const std::string& address : addresses) way_at(address).is_configured = true;
 }
 
-void Peers::open(node::Manager& manager, bool can_coordinate) {
+void Peers::open(node::Manager& manager) {
     std::lock_guard lock(mutex_);
     manager_ = &manager;
-    can_coordinate_ = can_coordinate;
     writer_ = std::thread([this] { write_messages(); });
+    recall_ways();
     for (auto& [address, way] : ways_) call(way);
 }
 
@@ -82,12 +46,19 @@ void Peers::close() {
     writer_.join();
     Lock lock(mutex_);
     is_closing_ = true;
+    for (const auto& [node, line] : lines_)
+        if (line.session) line.session->close();
+    changed_.wait_for(lock, kFarewell, [&] { return nodes_.empty(); });
     for (const auto& session : sessions_) session->end("this node closes");
     changed_.wait(lock, [&] {
         return sessions_.empty() && std::ranges::none_of(lines_, [](const auto& line) {
                    return line.second.is_tended || line.second.visitors > 0;
                });
     });
+    // The last channel of a process joins the threads of gRPC, so none of these may be who drops
+    // it.
+    for (const auto& [address, way] : ways_)
+        while (way.channel.use_count() > 1) changed_.wait_for(lock, milliseconds(1));
 }
 
 void Peers::in_a_while(milliseconds time, const std::function<void(Peers&)>& what) {
@@ -105,48 +76,9 @@ v1::Packet Peers::hello(uint64_t session) const {
     hello.set_version_min(kVersionMin);
     hello.set_version_max(kVersionMax);
     *hello.mutable_life() = encode(manager_->life());
-    hello.set_can_coordinate(can_coordinate_);
+    hello.set_can_coordinate(manager_->can_coordinate());
     hello.set_session(session);
     return packet;
-}
-
-void Peers::call(Way& way) {
-    if (is_closing_ || way.opening) return;
-    way.opening = open_session(way.channel, *this);
-    sessions_.insert(way.opening);
-    way.opening->send(hello(draw_number()));
-    in_a_while(kAnswerMax, [&way, opening = std::weak_ptr(way.opening)](Peers& peers) {
-        const auto session = opening.lock();
-        std::lock_guard lock(peers.mutex_);
-        if (session && way.opening == session) session->end("no answer");
-    });
-}
-
-void Peers::call_later(const std::string& address, Way& way) {
-    if (is_closing_) return;
-    way.pause = std::clamp(2 * way.pause, kPauseMin, kPauseMax);
-    in_a_while(way.pause, [address](Peers& peers) {
-        std::lock_guard lock(peers.mutex_);
-        Way& again = peers.ways_.at(address);
-        const auto line = peers.lines_.find(again.node);
-        if (line == peers.lines_.end() || !line->second.session) peers.call(again);
-    });
-}
-
-void Peers::call_again(NodeId lost) {
-    for (auto& [address, way] : ways_)
-        if (way.node == lost && !way.opening) call_later(address, way);
-}
-
-// Whoever answers there may have opened a session itself.
-std::string Peers::answered(Way& way, const std::shared_ptr<Session>& session, const Peer& peer) {
-    way.opening = nullptr;
-    way.node = peer.life.node;
-    way.pause = {};
-    const Line& line = lines_[peer.life.node];
-    if (line.session && line.peer.life == peer.life) return "there is a session already";
-    take(session, peer, true);
-    return {};
 }
 
 // Takes part in the opening of a session, or says why not.
@@ -156,41 +88,53 @@ std::string Peers::called(const std::shared_ptr<Session>& session, const v1::Pac
         const Peer peer = caller->second;
         callers_.erase(caller);
         const Line& line = lines_[peer.life.node];
-        const bool at_once = line.session && line.is_ours && !line.is_ready;
+        const bool at_once = line.session && !line.is_ready;
         if (at_once && line.peer.life == peer.life && manager_->life().node < peer.life.node)
             return "both nodes have opened a session, and the other one stays";
-        take(session, peer, false);
+        take(session, peer, {});
         return {};
     }
-    const v1::Hello& hello = packet.hello();
-    if (!packet.has_hello()) return "a session begins with a hello";
-    if (hello.version_min() > kVersionMax || hello.version_max() < kVersionMin)
-        return "one side speaks versions " + std::to_string(hello.version_min()) + " to " +
-               std::to_string(hello.version_max()) + " of the protocol, the other " +
-               std::to_string(kVersionMin) + " to " + std::to_string(kVersionMax);
-    const auto life = decode(hello.life());
-    if (!life) return "no node is named so";
-    if (!trust_.is(*session->other(), life->node))
-        return "the certificate is not that of node " + text_of(life->node);
-    if (life->node == manager_->life().node)
-        return "this is node " + text_of(life->node) + " itself, or one named alike";
-    const Peer peer{*life, hello.can_coordinate(), hello.session()};
-    for (auto& [address, way] : ways_)
-        if (way.opening == session) return answered(way, session, peer);
-    callers_[session.get()] = peer;
-    session->send(this->hello(peer.session));
+    const auto peer = check_hello(*session, packet);
+    if (!peer) return peer.error().message;
+    if (Way* way = way_of(session)) return answered(*way, session, *peer);
+    callers_[session.get()] = *peer;
+    session->send(hello(peer->session));
     return {};
 }
 
-void Peers::take(const std::shared_ptr<Session>& session, const Peer& peer, bool is_ours) {
+Result<Peer> Peers::check_hello(const Session& session, const v1::Packet& packet) {
+    const auto malformed = [&](const std::string& why) {
+        return manager_->refuse(node::Refused::malformed, Errc::invalid_argument, why);
+    };
+    const v1::Hello& hello = packet.hello();
+    if (!packet.has_hello()) return malformed("a session begins with a hello");
+    if (hello.version_min() > kVersionMax || hello.version_max() < kVersionMin)
+        return malformed("one side speaks versions " + std::to_string(hello.version_min()) +
+                         " to " + std::to_string(hello.version_max()) +
+                         " of the protocol, the other " + std::to_string(kVersionMin) + " to " +
+                         std::to_string(kVersionMax));
+    const auto life = decode(hello.life());
+    if (!life) return malformed("no node is named so");
+    if (!trust_.is(*session.other(), life->node))
+        return manager_->refuse(node::Refused::identity, Errc::permission,
+                                "the certificate is not that of node " + text_of(life->node));
+    if (life->node == manager_->life().node)
+        return malformed("this is node " + text_of(life->node) + " itself, or one named alike");
+    return Peer{*life, hello.can_coordinate() && life->node.has_log(), hello.session()};
+}
+
+void Peers::take(const std::shared_ptr<Session>& session, const Peer& peer,
+                 const std::string& address) {
     Line& line = lines_[peer.life.node];
     if (line.session) line.session->end("another session has begun");
+    line.session = nullptr;
+    post_all(std::exchange(line.held, {}));  // they are lost with it
     nodes_[session.get()] = peer.life.node;
     line.session = session;
     line.peer = peer;
-    line.is_ours = is_ours;
-    line.is_ready = !is_ours;
-    line.held.clear();
+    line.address = address;
+    line.is_ready = address.empty();
+    line.drains = false;
     start_to_tend(peer.life.node, line);
 }
 
@@ -222,6 +166,7 @@ void Peers::tend(NodeId node) {
     line.is_tended = false;
     changed_.notify_all();
     if (line.session) return;
+    post_all(std::exchange(line.held, {}));
     call_again(node);
     if (!node.has_log()) lines_.erase(node);  // it never comes back
 }
@@ -229,18 +174,24 @@ void Peers::tend(NodeId node) {
 void Peers::meet(Line& line, Lock& lock) {
     const auto session = line.session;
     const Peer peer = line.peer;
-    line.known = peer;
-    lock.unlock();
-    const auto met = manager_->peer_found(peer.life);
-    lock.lock();
+    auto met = note_way(std::string(line.address), peer.life.node, lock);
+    if (met) {
+        lock.unlock();
+        met = manager_->peer_found(peer.life);
+        lock.lock();
+    }
     if (!met) {
-        line.known.reset();
+        manager_->notice("no session with node " + text_of(peer.life) + ": " + met.error().message);
         if (line.session == session) line.session = nullptr;
         session->end(met.error().message);
         return;
     }
+    line.known = peer;
     if (line.session != session) return;
-    session->send(ready());
+    v1::Packet ready;
+    ready.mutable_ready();
+    ready.set_drains(is_draining_);
+    session->send(std::move(ready));
     changed_.notify_all();
 }
 
@@ -257,34 +208,36 @@ void Peers::hear(const std::shared_ptr<Session>& session, const v1::Packet& pack
     const auto node = nodes_.find(session.get());
     if (node == nodes_.end()) {
         const std::string why = called(session, packet);
-        if (!why.empty()) refuse(session, why);
+        if (!why.empty()) turn_away(session, why);
         return;
     }
-    Line& line = lines_[node->second];
-    if (line.session != session) return;  // another has taken its place
+    Line* const line = line_to(node->second);
+    if (line == nullptr || line->session != session) return;  // another has taken its place
+    line->drains |= packet.drains();
     if (packet.has_ready()) {
-        line.is_ready = true;
-        send_all(*session, std::exchange(line.held, {}));
+        line->is_ready = true;
+        post_all(std::exchange(line->held, {}));
         changed_.notify_all();
     }
-    const Peer peer = line.peer;
+    const Peer peer = line->peer;
     lock.unlock();
+    hear_of(decode(packet.addresses()));
     for (const v1::Message& stated : packet.messages()) {
         const auto message = decode(stated);
-        if (!message) return session->end("a message that cannot be");
+        if (!message) {
+            const std::string why =
+                "node " + text_of(peer.life) + " has sent a message that cannot be";
+            manager_->refuse(node::Refused::malformed, Errc::invalid_argument, why);
+            return session->end(why);
+        }
         during(peer.life, peer.session,
                [&] { manager_->receive(peer.life, *message, node::Manager::Services::elsewhere); });
     }
 }
 
-void Peers::refuse(const std::shared_ptr<Session>& session, const std::string& why) {
+void Peers::turn_away(const std::shared_ptr<Session>& session, const std::string& why) {
     session->end(why);
-    for (auto& [address, way] : ways_) {
-        if (way.opening != session) continue;
-        way.opening = nullptr;
-        way.why = why;
-        call_later(address, way);
-    }
+    if (Way* way = way_of(session)) unanswered(*way, why);
 }
 
 void Peers::hear_end(const std::shared_ptr<Session>& session, const std::string& why) {
@@ -292,34 +245,81 @@ void Peers::hear_end(const std::shared_ptr<Session>& session, const std::string&
     sessions_.erase(session);
     callers_.erase(session.get());
     changed_.notify_all();
-    for (auto& [address, way] : ways_)
-        if (way.opening == session) {
-            way.opening = nullptr;
-            way.why = why;
-            call_later(address, way);
-        }
+    if (Way* way = way_of(session)) unanswered(*way, why);
     const auto node = nodes_.extract(session.get());
     if (!node) return;
     const auto line = lines_.find(node.mapped());
     if (line == lines_.end() || line->second.session != session) return;
     line->second.session = nullptr;
+    if (const auto way = ways_.find(line->second.address); way != ways_.end())
+        way->second.why = why;
     start_to_tend(node.mapped(), line->second);
 }
 
 // --- messages -----------------------------------------------------------------------------------
 
 void Peers::send(NodeId to, commit::Message message) {
-    std::shared_ptr<Session> session;
-    {
-        std::lock_guard lock(mutex_);
-        const auto line = lines_.find(to);
-        if (line == lines_.end() || !line->second.session) return;
-        if (!line->second.is_ready) return line->second.held.push_back(std::move(message));
-        session = line->second.session;
+    Lock lock(mutex_);
+    if (manager_ == nullptr) return;  // it says all again to whom it meets
+    if (Line* line = line_to(to)) return post(*line, {to, std::move(message)});
+    if (Way* way = way_to(to)) {
+        way->held.push_back({to, std::move(message)});
+        return call(*way);
     }
+    lock.unlock();
+    manager_->undelivered(to, message);
+}
+
+void Peers::post(Line& line, Letter letter) {
+    if (!line.is_ready) return line.held.push_back(std::move(letter));
     std::lock_guard lock(sending_);
-    to_send_[session].push_back(std::move(message));
+    if (is_sending_) to_send_[line.session].push_back(std::move(letter.message));
     more_to_send_.notify_one();
+}
+
+// Those that have waited for a session: now there is one, or none.
+void Peers::post_all(std::vector<Letter> letters) {
+    std::vector<Letter> lost;
+    for (Letter& letter : letters) {
+        if (Line* line = line_to(letter.to))
+            post(*line, std::move(letter));
+        else
+            lost.push_back(std::move(letter));
+    }
+    if (lost.empty()) return;
+    manager_->executor().run_soon([manager = manager_, lost = std::move(lost)] {
+        for (const Letter& letter : lost) manager->undelivered(letter.to, letter.message);
+    });
+}
+
+void Peers::write(Session& session, std::span<const commit::Message> messages) const {
+    while (!messages.empty()) {
+        const auto now = messages.first(std::min(messages.size(), kMessagesInPacket));
+        messages = messages.subspan(now.size());
+        v1::Packet packet;
+        Addresses addresses;
+        const auto name_nodes = [&](const auto& message) {
+            if constexpr (requires { message.reports; }) introduce(message.reports, addresses);
+        };
+        for (const commit::Message& message : now) {
+            encode(message, *packet.add_messages());
+            std::visit(name_nodes, message);
+            crash_place("send", commit::kMessageNames[message.index()]);
+        }
+        encode(addresses, *packet.mutable_addresses());
+        session.send(std::move(packet));
+        for (const commit::Message& message : now)
+            crash_place("sent", commit::kMessageNames[message.index()]);
+    }
+}
+
+void Peers::drains() {
+    std::lock_guard lock(mutex_);
+    if (std::exchange(is_draining_, true)) return;
+    v1::Packet packet;
+    packet.set_drains(true);
+    for (const auto& [node, line] : lines_)  // the others hear it with Ready
+        if (line.session && line.known == line.peer) line.session->send(packet);
 }
 
 void Peers::write_messages() {
@@ -329,12 +329,30 @@ void Peers::write_messages() {
         if (to_send_.empty()) return;
         const auto now = std::exchange(to_send_, {});
         sending.unlock();
-        for (const auto& [session, messages] : now) send_all(*session, messages);
+        for (const auto& [session, messages] : now) write(*session, messages);
         sending.lock();
     }
 }
 
 // --- who is there -------------------------------------------------------------------------------
+
+// Null: there is no session.
+Peers::Line* Peers::line_to(NodeId node) {
+    const auto line = lines_.find(node);
+    return line != lines_.end() && line->second.session ? &line->second : nullptr;
+}
+
+bool Peers::is_linked(NodeId node) const {
+    std::lock_guard lock(mutex_);
+    const auto line = lines_.find(node);
+    return line != lines_.end() && line->second.session && line->second.known;
+}
+
+bool Peers::is_draining(NodeId node) const {
+    std::lock_guard lock(mutex_);
+    const auto line = lines_.find(node);
+    return line != lines_.end() && line->second.drains;
+}
 
 std::optional<Peer> Peers::at(const std::string& address) const {
     const auto way = ways_.find(address);
@@ -351,11 +369,11 @@ std::optional<Peer> Peers::find(const std::string& address) const {
 
 Result<void> Peers::wait_for(const std::string& address, milliseconds time) const {
     Lock lock(mutex_);
-    if (changed_.wait_for(lock, time, [&] { return at(address).has_value(); })) return {};
     const auto way = ways_.find(address);
-    if (way == ways_.end())
+    if (way == ways_.end() || !way->second.is_configured)
         return fail(Errc::invalid_argument,
                     "'" + address + "' is not among the peers of this node (GrpcOptions)");
+    if (changed_.wait_for(lock, time, [&] { return at(address).has_value(); })) return {};
     return fail(Errc::timed_out, "no node answers at '" + address +
                                      (way->second.why.empty() ? "'" : "': " + way->second.why));
 }

@@ -12,11 +12,13 @@
 #include <chrono>
 #include <condition_variable>
 #include <cstdint>
+#include <deque>
 #include <functional>
 #include <map>
 #include <memory>
 #include <mutex>
 #include <optional>
+#include <span>
 #include <string>
 #include <thread>
 #include <unordered_map>
@@ -25,6 +27,7 @@
 
 #include "ipc/session.hpp"
 #include "ipc/trust.hpp"
+#include "ipc/wire.hpp"
 #include "node/manager.hpp"
 #include "seam/executor.hpp"
 
@@ -40,19 +43,30 @@ struct Peer {
 
 class Peers final : public Session::Hearer, public std::enable_shared_from_this<Peers> {
   public:
-    using Channels = std::map<std::string, std::shared_ptr<grpc::Channel>>;
+    using Connect = std::function<std::shared_ptr<grpc::Channel>(const std::string& address)>;
 
-    // By address: whoever answers there, this node keeps a session with it.
-    Peers(const Channels& channels, const Trust& trust);
+    // Whoever answers at one of these addresses, this node keeps a session with it.
+    Peers(const std::vector<std::string>& addresses, Connect connect, const Trust& trust);
 
     // From here on sessions begin, and the manager hears of them.
-    void open(node::Manager& manager, bool can_coordinate);
-    // Ends them all. The manager has heard it at return, and hears no more.
+    void open(node::Manager& manager);
+    // Ends them all, behind what was sent. The manager has heard it at return, and hears no more.
     void close();
 
-    // In the session that stands now, or never. A thread puts together what goes to one node: so
-    // who ends a transaction does not wait until all others are told.
+    // In the session that stands now, or is opened for it; or never, which the manager hears. A
+    // thread puts together what goes to one node: so who ends a transaction does not wait until all
+    // others are told.
     void send(NodeId to, commit::Message message);
+    // Adds where the nodes are that these reports name; and takes what another one says so.
+    void introduce(const std::vector<commit::Report>& reports, Addresses& addresses) const;
+    void hear_of(const Addresses& addresses);
+    // As node::Transport.
+    void drains();
+    void give_up(NodeId node);
+
+    // Both ends have met, and one of them will call the other again after any failure.
+    bool is_linked(NodeId node) const;
+    bool is_draining(NodeId node) const;
     // Nothing: nobody is there.
     std::optional<Peer> find(const std::string& address) const;
     // Waits until somebody is. Errors: timed_out, with what was heard from there last.
@@ -62,21 +76,29 @@ class Peers final : public Session::Hearer, public std::enable_shared_from_this<
     bool during(const NodeLife& peer, uint64_t session, const std::function<void()>& what);
 
   private:
+    using Letter = node::Duties::Send;
     // To an address.
     struct Way {
+        std::string address;
         std::shared_ptr<grpc::Channel> channel;
+        bool is_configured = false;
+        std::optional<Lsn> note = {};  // in the log, that this node is there:
+        NodeId noted = {};
+        NodeId node = {};                       // that has answered last
         std::shared_ptr<Session> opening = {};  // nobody has answered yet
-        std::chrono::milliseconds pause{0};     // before the next attempt
-        NodeId node = {};                       // that was there last
+        std::vector<Letter> held = {};          // until then
+        uint32_t failures = 0;                  // since the last answer
         std::string why = {};                   // it came to no session
+        bool will_call = false;
     };
     // What there is with one node. `known` follows `session`: tend().
     struct Line {
         std::shared_ptr<Session> session = {};
-        Peer peer = {};                          // its other end
-        bool is_ours = false;                    // this node has opened it
-        bool is_ready = false;                   // the other end has met this node
-        std::vector<commit::Message> held = {};  // until then
+        Peer peer = {};                 // its other end
+        std::string address = {};       // at which this node has opened it; or empty
+        bool is_ready = false;          // the other end has met this node
+        std::vector<Letter> held = {};  // until then
+        bool drains = false;
 
         std::optional<Peer> known = {};  // whom the manager has met
         uint32_t visitors = 0;           // of during()
@@ -88,35 +110,53 @@ class Peers final : public Session::Hearer, public std::enable_shared_from_this<
     void hear(const std::shared_ptr<Session>& session, const v1::Packet& packet) override;
     void hear_end(const std::shared_ptr<Session>& session, const std::string& why) override;
 
+    // ways.cpp
+    Way* way_to(NodeId node);
+    Way& way_at(const std::string& address);
+    Way* way_of(const std::shared_ptr<Session>& opening);
+    void recall_ways();
+    Result<void> note_way(const std::string& address, NodeId node, Lock& lock);
+    void drop_note(Way& way);
     void call(Way& way);
-    void call_later(const std::string& address, Way& way);
+    void call_later(Way& way);
     void call_again(NodeId lost);
     std::string answered(Way& way, const std::shared_ptr<Session>& session, const Peer& peer);
+    void unanswered(Way& way, const std::string& why);
+
     std::string called(const std::shared_ptr<Session>& session, const v1::Packet& packet);
-    void take(const std::shared_ptr<Session>& session, const Peer& peer, bool is_ours);
+    Result<Peer> check_hello(const Session& session, const v1::Packet& packet);
+    void take(const std::shared_ptr<Session>& session, const Peer& peer,
+              const std::string& address);
+    Line* line_to(NodeId node);
+    void post(Line& line, Letter letter);
+    void post_all(std::vector<Letter> letters);
+    void write(Session& session, std::span<const commit::Message> messages) const;
     void start_to_tend(NodeId node, Line& line);
     void tend(NodeId node);
     void meet(Line& line, Lock& lock);
     v1::Packet hello(uint64_t session) const;
     void in_a_while(std::chrono::milliseconds time, const std::function<void(Peers&)>& what);
     void write_messages();
-    void refuse(const std::shared_ptr<Session>& session, const std::string& why);
+    void turn_away(const std::shared_ptr<Session>& session, const std::string& why);
     std::optional<Peer> at(const std::string& address) const;
 
+    const Connect connect_;
     const Trust& trust_;
     node::Manager* manager_ = nullptr;
-    bool can_coordinate_ = false;
 
     mutable std::mutex mutex_;
     mutable std::condition_variable changed_;
     std::map<std::string, Way> ways_;
+    Addresses heard_;
+    std::deque<NodeId> heard_in_order_;
     std::map<NodeId, Line> lines_;
     std::unordered_map<const Session*, Peer> callers_;  // that have said no more than Hello
     std::unordered_map<const Session*, NodeId> nodes_;  // of those that have been taken
     std::unordered_set<std::shared_ptr<Session>> sessions_;
+    bool is_draining_ = false;
     bool is_closing_ = false;
 
-    std::mutex sending_;
+    std::mutex sending_;  // taken under the other one
     std::condition_variable more_to_send_;
     std::map<std::shared_ptr<Session>, std::vector<commit::Message>> to_send_;
     bool is_sending_ = true;

@@ -32,27 +32,35 @@ class Stream : public Session,
         if (waiting_.size() == 1) this->StartWrite(&waiting_.front());
         if (waiting_.size() > kWaitingMax) cancel();
     }
+    void close() override {
+        std::lock_guard lock(mutex_);
+        if (std::exchange(is_over_, true)) return;
+        is_closing_ = true;
+        if (waiting_.empty()) finish();
+    }
 
   protected:
     virtual void cancel() = 0;  // what is open fails, soon
     // No write is open, and none will be.
-    virtual void finish() {}
+    virtual void finish() = 0;
 
     void stop(const std::string& why = {}) {
         std::lock_guard lock(mutex_);
-        if (std::exchange(is_over_, true)) return;
-        why_ = why;
-        if (waiting_.empty())
-            finish();
-        else
+        const bool was_over = std::exchange(is_over_, true);
+        is_closing_ = false;
+        if (!was_over) why_ = why;
+        if (!waiting_.empty())
             cancel();
+        else if (!was_over)
+            finish();
     }
     void tell_end(const std::string& why) {
         hearer_.hear_end(self_, why);
         self_.reset();
     }
 
-    std::string why_;  // it was stopped, by this side; under the lock
+    std::string why_;          // it was stopped, by this side; under the lock
+    bool is_closing_ = false;  // what waits is still written
 
   private:
     void OnReadDone(bool ok) override {
@@ -63,7 +71,7 @@ class Stream : public Session,
     void OnWriteDone(bool ok) override {
         std::lock_guard lock(mutex_);
         waiting_.pop_front();
-        if (!ok || is_over_) waiting_.clear();
+        if (!ok || (is_over_ && !is_closing_)) waiting_.clear();
         if (!waiting_.empty())
             this->StartWrite(&waiting_.front());
         else if (is_over_)
@@ -95,6 +103,9 @@ class Caller final : public Stream<grpc::ClientBidiReactor<v1::Packet, v1::Packe
 
   private:
     void cancel() override { context_.TryCancel(); }
+    void finish() override {
+        if (is_closing_) StartWritesDone();
+    }
     void OnDone(const grpc::Status& status) override { tell_end(status.error_message()); }
 
     const std::unique_ptr<v1::Peer::Stub> stub_;
@@ -137,6 +148,13 @@ grpc::ServerBidiReactor<v1::Packet, v1::Packet>* SessionService::Session(
     hearer_.hear_begin(session);
     session->start();
     return session.get();
+}
+
+grpc::ServerUnaryReactor* SessionService::Join(grpc::CallbackServerContext* context,
+                                               const v1::Nothing*, v1::Nothing*) {
+    grpc::ServerUnaryReactor* reactor = context->DefaultReactor();
+    reactor->Finish(grpc::Status::OK);
+    return reactor;
 }
 
 }  // namespace cinnabar::ipc

@@ -38,6 +38,8 @@ class Session {
     virtual std::shared_ptr<const grpc::AuthContext> other() const = 0;
     // The other side hears why, if it has opened the session, and nothing is on its way to it.
     virtual void end(const std::string& why) = 0;
+    // Ends it behind what was sent, if the other side takes that.
+    virtual void close() = 0;
 };
 
 // The hearer outlives the session.
@@ -50,6 +52,8 @@ class SessionService final : public v1::Peer::CallbackService {
     explicit SessionService(ipc::Session::Hearer& hearer) : hearer_(hearer) {}
     grpc::ServerBidiReactor<v1::Packet, v1::Packet>* Session(
         grpc::CallbackServerContext* context) override;
+    grpc::ServerUnaryReactor* Join(grpc::CallbackServerContext* context, const v1::Nothing*,
+                                   v1::Nothing*) override;
 
   private:
     ipc::Session::Hearer& hearer_;

@@ -1,12 +1,20 @@
 #include "ipc/trust.hpp"
 
+#include <arpa/inet.h>
+#include <openssl/err.h>
+#include <openssl/pem.h>
+#include <sys/random.h>
+
 #include <algorithm>
-#include <fstream>
+#include <cstdio>
 #include <string_view>
+#include <system_error>
 
 #include <grpcpp/security/tls_certificate_provider.h>
 #include <grpcpp/security/tls_certificate_verifier.h>
 #include <grpcpp/security/tls_credentials_options.h>
+
+#include "base/check.hpp"
 
 namespace cinnabar::ipc {
 
@@ -20,10 +28,58 @@ std::string name_in_certificate(NodeId node) {
     return node.has_log() ? "cinnabar://node/" + std::to_string(node.value) : "cinnabar://client";
 }
 
+bool has_name(const grpc::AuthContext& other, const std::string& name) {
+    const auto names = other.FindPropertyValues("peer_uri");
+    return std::ranges::any_of(names, [&](const grpc::string_ref& one) { return one == name; });
+}
+
+// The whole host: "127.example.org" is none of these, nor is a list.
 bool is_of_this_machine(std::string_view address) {
-    constexpr std::string_view kLocal[] = {"unix:",  "unix-abstract:", "localhost:", "127.",
-                                           "[::1]:", "ipv4:127.",      "ipv6:[::1]"};
-    return std::ranges::any_of(kLocal, [&](auto prefix) { return address.starts_with(prefix); });
+    if (address.starts_with("unix:") || address.starts_with("unix-abstract:")) return true;
+    if (address.find(',') != std::string_view::npos) return false;
+    if (address.starts_with("ipv4:") || address.starts_with("ipv6:")) address.remove_prefix(5);
+    const std::string host(address.substr(0, address.rfind(':')));
+    in_addr number = {};
+    return host == "localhost" || host == "[::1]" ||
+           (host.starts_with("127.") && ::inet_pton(AF_INET, host.c_str(), &number) == 1);
+}
+
+template <class T>
+Result<std::shared_ptr<T>> read_pem(const std::string& file, const char* what,
+                                    T* (*read)(FILE*, T**, pem_password_cb*, void*),
+                                    void (*free)(T*)) {
+    FILE* const open = std::fopen(file.c_str(), "re");
+    if (open == nullptr)
+        return fail(Errc::not_found, "cannot read '" + file + "', " + what + ": " +
+                                         std::generic_category().message(errno));
+    T* const found = read(
+        open, nullptr, [](char*, int, int, void*) { return 0; }, nullptr);
+    std::fclose(open);
+    ERR_clear_error();
+    if (found == nullptr)
+        return fail(Errc::invalid_argument,
+                    "'" + file + "' does not hold " + what + " as PEM without a password");
+    return std::shared_ptr<T>(found, free);
+}
+
+// gRPC takes any files, and then fails each handshake without a reason.
+Result<void> check_files(const Certificates& files) {
+    const auto authority =
+        read_pem(files.authority, "the authority's certificate", PEM_read_X509, X509_free);
+    if (!authority) return fail(authority.error());
+    const auto own = read_pem(files.certificate, "the certificate", PEM_read_X509, X509_free);
+    if (!own) return fail(own.error());
+    const auto key = read_pem(files.key, "the key", PEM_read_PrivateKey, EVP_PKEY_free);
+    if (!key) return fail(key.error());
+    const std::string name = "the certificate '" + files.certificate + "' ";
+    if (X509_cmp_current_time(X509_get0_notAfter(own->get())) <= 0)
+        return fail(Errc::permission, name + "has expired: have a new one signed");
+    if (X509_cmp_current_time(X509_get0_notBefore(own->get())) >= 0)
+        return fail(Errc::permission, name + "is not valid yet: look at the clock");
+    const bool fits = X509_check_private_key(own->get(), key->get()) == 1;
+    ERR_clear_error();
+    if (!fits) return fail(Errc::permission, name + "is not that of the key '" + files.key + "'");
+    return {};
 }
 
 // Who somebody is stands in the certificate, and not in the address.
@@ -36,6 +92,10 @@ void demand_certificates(tls::TlsCredentialsOptions& options) {
 }  // namespace
 
 Result<Trust> Trust::make(const GrpcOptions& options) {
+    if (options.plain_text == options.certificates.has_value())
+        return fail(Errc::invalid_argument,
+                    "a node has certificates, or speaks plain text with processes of this machine: "
+                    "choose one of the two");
     Trust trust;
     trust.is_plain_ = options.plain_text;
     if (options.plain_text) {
@@ -43,14 +103,8 @@ Result<Trust> Trust::make(const GrpcOptions& options) {
         trust.server_ = grpc::InsecureServerCredentials();
         return trust;
     }
-    if (!options.certificates)
-        return fail(Errc::invalid_argument,
-                    "a node has certificates, or speaks plain text with processes of this machine "
-                    "(GrpcOptions)");
     const Certificates& files = *options.certificates;
-    for (const std::string& file : {files.authority, files.certificate, files.key})
-        if (!std::ifstream(file))
-            return fail(Errc::not_found, "cannot read '" + file + "', of the node's certificates");
+    if (auto right = check_files(files); !right) return fail(right.error());
     const auto provider = std::make_shared<tls::FileWatcherCertificateProvider>(
         files.key, files.certificate, files.authority, kReadAgainSeconds);
     tls::TlsChannelCredentialsOptions calling;
@@ -70,17 +124,22 @@ Result<void> Trust::check_address(const std::string& address) const {
     if (!is_plain_ || is_of_this_machine(address)) return {};
     return fail(Errc::invalid_argument,
                 "plain text is for this machine alone, which '" + address +
-                    "' does not name: choose certificates (GrpcOptions), or an address such as "
+                    "' does not name: choose certificates, or an address such as "
                     "localhost:7000");
 }
 
 bool Trust::is(const grpc::AuthContext& other, NodeId node) const {
-    if (is_plain_) return true;
-    const std::string name = name_in_certificate(node);
-    const auto names = other.FindPropertyValues("x509_subject_alternative_name");
-    return std::ranges::any_of(names, [&](const grpc::string_ref& one) {
-        return std::string_view(one.data(), one.size()) == name;
-    });
+    return is_plain_ || has_name(other, name_in_certificate(node));
+}
+
+bool Trust::is_operator(const grpc::AuthContext& other) const {
+    return is_plain_ || has_name(other, "cinnabar://operator");
+}
+
+uint64_t draw_secret() {
+    uint64_t secret = 0;
+    while (secret == 0) CNB_CHECK(::getrandom(&secret, sizeof secret, 0) == sizeof secret);
+    return secret;
 }
 
 }  // namespace cinnabar::ipc

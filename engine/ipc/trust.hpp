@@ -13,10 +13,14 @@
 
 namespace cinnabar::ipc {
 
+// A number that nobody can guess; never 0.
+uint64_t draw_secret();
+
 class Trust {
   public:
-    // Errors: invalid_argument (neither certificates nor plain text were chosen), not_found (a file
-    // cannot be read).
+    // Errors: invalid_argument (neither certificates nor plain text were chosen, or both; a file is
+    // no PEM of its kind), not_found (a file cannot be read), permission (the certificate is not
+    // valid now, or not of this key).
     static Result<Trust> make(const GrpcOptions& options);
 
     // Errors: invalid_argument (plain text, and the address is not this machine's).
@@ -26,6 +30,8 @@ class Trust {
 
     // May the other end of a connection speak for this node?
     bool is(const grpc::AuthContext& other, NodeId node) const;
+    bool is_operator(const grpc::AuthContext& other) const;
+    bool is_plain() const { return is_plain_; }
 
   private:
     bool is_plain_ = false;

@@ -9,7 +9,7 @@ namespace cinnabar::ipc {
 namespace {
 
 constexpr uint64_t kNodesEnd = uint64_t{1} << 48;
-constexpr uint64_t kSequencesEnd = uint64_t{1} << 48;
+constexpr uint64_t kSequencesEnd = commit::kOfNoTransaction;
 // Of a transaction's time: a year. More would not fit a clock.
 constexpr uint64_t kTimeLeftMax = uint64_t{366} * 24 * 3600 * 1000;
 
@@ -166,6 +166,9 @@ class WireReader {
         return edge;
     }
     commit::Report read(const v1::Report& report) {
+        // The coordinator aborts by the cause.
+        if (report.vote() == static_cast<uint32_t>(Vote::abort) && report.cause().reason() == 0)
+            is_right_ = false;
         return {.node = some_life(report.node()),
                 .serial = report.serial(),
                 .vote = choice(report.vote(), Vote::abort),
@@ -192,7 +195,7 @@ std::optional<commit::Message> read(WireReader& in, const v1::Message& whole) {
     switch (whole.content_case()) {
         case v1::Message::kPrepare: {
             const v1::Prepare& stated = whole.prepare();
-            return commit::Prepare{in.tid(stated.tid()), in.some_life(stated.coordinator())};
+            return commit::Prepare{in.tid(stated.tid()), in.life(stated.coordinator())};
         }
         case v1::Message::kVoted:
             return commit::Voted{in.tid(whole.voted().tid()),
@@ -204,6 +207,7 @@ std::optional<commit::Message> read(WireReader& in, const v1::Message& whole) {
         }
         case v1::Message::kEnded: {
             const v1::Ended& stated = whole.ended();
+            if (stated.outcome() == static_cast<uint32_t>(Outcome::undecided)) return {};
             return commit::Ended{in.tid(stated.tid()),
                                  in.choice(stated.outcome(), Outcome::aborted),
                                  in.cause(stated.cause()), in.life(stated.voter())};
@@ -218,7 +222,7 @@ std::optional<commit::Message> read(WireReader& in, const v1::Message& whole) {
         case v1::Message::kUnanswered:
             return commit::Unanswered{
                 in.tid(whole.unanswered().tid()),
-                in.choice(whole.unanswered().answer(), commit::Answer::ask_operator)};
+                in.choice(whole.unanswered().answer(), commit::Answer::dropped)};
         case v1::Message::kDecide: {
             const v1::Decide& stated = whole.decide();
             return commit::Decide{in.tid(stated.tid()), in.some_life(stated.coordinator()),
@@ -250,6 +254,21 @@ std::optional<commit::Message> decode(const v1::Message& stated) {
     return message;
 }
 
+void encode(const Addresses& addresses, StatedAddresses& out) {
+    for (const auto& [node, address] : addresses) {
+        v1::Address& one = *out.Add();
+        one.set_node(node.value);
+        one.set_address(address);
+    }
+}
+Addresses decode(const StatedAddresses& stated) {
+    Addresses addresses;
+    for (const v1::Address& one : stated)
+        if (one.node() < kNodesEnd && one.address().size() <= node::kNameBytesMax)
+            addresses.emplace(NodeId{one.node()}, one.address());
+    return addresses;
+}
+
 v1::Life encode(const NodeLife& life) {
     v1::Life out;
     write(out, life);
@@ -273,6 +292,7 @@ std::string encode(const TaggedCall& tagged) {
     out.set_time_left_ms(
         static_cast<uint64_t>(std::max<int64_t>(tagged.call.time_left.count(), 0)));
     out.set_session(tagged.session);
+    out.set_key(tagged.call.key);
     return out.SerializeAsString();
 }
 
@@ -285,28 +305,30 @@ std::optional<TaggedCall> decode_call(std::string_view bytes) {
                         .callee = in.some_life(stated.callee()),
                         .number = stated.number(),
                         .coordinator = in.life(stated.coordinator())},
-                       in.time_left(stated.time_left_ms())},
+                       in.time_left(stated.time_left_ms()),
+                       stated.key()},
                       stated.session()};
     if (!in.is_right() || stated.number() == 0) return {};
     return tagged;
 }
 
-std::string encode(const commit::ReplyTag& reply) {
+std::string encode(const commit::ReplyTag& reply, const Addresses& addresses) {
     v1::Reply out;
     out.set_settled(reply.settled);
     if (reply.doom) write(*out.mutable_doom(), reply.doom);
     write_all(*out.mutable_reports(), reply.reports);
+    encode(addresses, *out.mutable_addresses());
     return out.SerializeAsString();
 }
 
-std::optional<commit::ReplyTag> decode_reply(std::string_view bytes) {
+std::optional<TaggedReply> decode_reply(std::string_view bytes) {
     v1::Reply stated;
     if (!stated.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) return {};
     WireReader in;
     commit::ReplyTag reply{stated.settled(), in.cause(stated.doom()),
                            in.all<commit::Report>(stated.reports())};
     if (!in.is_right()) return {};
-    return reply;
+    return TaggedReply{std::move(reply), decode(stated.addresses())};
 }
 
 }  // namespace cinnabar::ipc

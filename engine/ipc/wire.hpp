@@ -5,6 +5,7 @@
 
 #include <chrono>
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -21,6 +22,17 @@ struct TaggedCall {
     uint64_t session = 0;
 };
 
+using Addresses = std::map<NodeId, std::string>;
+using StatedAddresses = google::protobuf::RepeatedPtrField<v1::Address>;
+void encode(const Addresses& addresses, StatedAddresses& out);
+// Without those that cannot be.
+Addresses decode(const StatedAddresses& stated);
+
+struct TaggedReply {
+    commit::ReplyTag tag;
+    Addresses addresses;
+};
+
 void encode(const commit::Message& message, v1::Message& out);
 // Nothing: no node says so.
 std::optional<commit::Message> decode(const v1::Message& stated);
@@ -31,7 +43,7 @@ std::optional<NodeLife> decode(const v1::Life& life);
 // As metadata of a call and of its reply.
 std::string encode(const TaggedCall& tagged);
 std::optional<TaggedCall> decode_call(std::string_view bytes);
-std::string encode(const commit::ReplyTag& reply);
-std::optional<commit::ReplyTag> decode_reply(std::string_view bytes);
+std::string encode(const commit::ReplyTag& reply, const Addresses& addresses);
+std::optional<TaggedReply> decode_reply(std::string_view bytes);
 
 }  // namespace cinnabar::ipc

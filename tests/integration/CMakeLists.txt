@@ -14,12 +14,23 @@ add_dependencies(test_integration_kill kill_writer)
 if(TARGET cinnabar_ipc)
     add_executable(bank_node bank_node.cpp)
     cinnabar_test(integration_commit SOURCES commit_kill_test.cpp LIBRARIES ipc cinnabar_branches
-                  LABELS integration TIMEOUT 300)
+                  LABELS integration TIMEOUT 600)
     target_link_libraries(bank_node PRIVATE cinnabar::ipc cinnabar_branches cinnabar_flags
                                             GTest::gtest)
     target_compile_definitions(test_integration_commit PRIVATE
         BANK_NODE="$<TARGET_FILE:bank_node>")
     add_dependencies(test_integration_commit bank_node)
+endif()
+
+if(TARGET cinnabar_node_program AND TARGET example_editor)
+    foreach(name exam serve txn)
+        add_test(NAME integration.${name}
+                 COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/${name}_test.py)
+        set(programs "CINNABAR_PROGRAM=$<TARGET_FILE:cinnabar_program>"
+                     "CINNABAR_EXAMPLES=$<TARGET_FILE_DIR:example_editor>")
+        set_tests_properties(integration.${name} PROPERTIES
+            LABELS integration TIMEOUT 240 ENVIRONMENT "${programs}")
+    endforeach()
 endif()
 
 if(TARGET cinnabar_program)

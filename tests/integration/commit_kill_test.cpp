@@ -1,6 +1,6 @@
 // Five processes transfer money between their pools. They are killed at every force and message of
 // the protocol, and killed, or stopped for a while, at random. When all have settled the sum is
-// what it was, and nothing waits for anybody. CINNABAR_KILLS=n: so many at random; CINNABAR_SEED.
+// what it was, and nothing waits for anybody. CINNABAR_RUNS=n: so many rounds; CINNABAR_SEED.
 #include <gtest/gtest.h>
 #include <signal.h>
 #include <spawn.h>
@@ -23,15 +23,11 @@ namespace cinnabar::integration {
 namespace {
 
 using ipc_test::must;
+using ipc_test::number_from;
 using node_test::Accounts;
 using std::chrono::milliseconds;
 
 constexpr uint64_t kNodes = 5;
-
-uint64_t number_from(const char* name, uint64_t otherwise) {
-    const char* given = std::getenv(name);
-    return given == nullptr ? otherwise : std::stoull(given);
-}
 
 class Process {
   public:
@@ -76,13 +72,23 @@ class Process {
     int status_ = 0;
 };
 
-// The places where a node can be killed in a transfer, or in asking how one has ended.
-std::vector<std::string> places() {
-    std::vector<std::string> places = {"force", "forced", "reply", "replied"};
-    for (const char* message : {"prepare", "voted", "ended", "acknowledged", "inquiry"})
-        for (const char* verb : {"send ", "sent "}) places.push_back(verb + std::string(message));
-    return places;
-}
+// Where a transaction has a vote, and not all acknowledgements.
+const std::vector<std::string> kInCommit = {"forced",       "send voted",  "sent voted",
+                                            "send commit",  "sent commit", "send acknowledged",
+                                            "send inquiry", "sent inquiry"};
+// All other places that gRPC's nodes come to: these may be before that, or behind.
+const std::vector<std::string> kAround = {"note",
+                                          "noted",
+                                          "force",
+                                          "reply",
+                                          "replied",
+                                          "send prepare",
+                                          "sent prepare",
+                                          "send ended",
+                                          "sent ended",
+                                          "sent acknowledged",
+                                          "send unanswered",
+                                          "sent unanswered"};
 
 class CommitKill : public testing::Test {
   protected:
@@ -90,13 +96,13 @@ class CommitKill : public testing::Test {
         const uint64_t seed = number_from("CINNABAR_SEED", std::random_device()());
         std::printf("CINNABAR_SEED=%llu\n", static_cast<unsigned long long>(seed));
         random_.seed(seed);
-        std::string pattern =
-            (std::filesystem::temp_directory_path() / "cinnabar-bank.XXXXXX").string();
+        std::string pattern = "/dev/shm/cinnabar-bank.XXXXXX";
         folder_ = ::mkdtemp(pattern.data());
         town_ = ipc_test::Town(folder_);
+        std::filesystem::create_directory(folder_ / "held");
         for (uint64_t id = 1; id <= kNodes; ++id) {
-            must(Log::create(town_.pool({id}),
-                             {.pool_bytes = 64 << 20, .segment_bytes = 256 << 10}));
+            must(
+                Log::create(town_.pool({id}), {.pool_bytes = 12 << 20, .segment_bytes = 64 << 10}));
             segments_free_ = must(Log::open(town_.pool({id}))).segments_free();
             nodes_.push_back(std::make_unique<Process>(std::vector<std::string>{
                 BANK_NODE, folder_.string(), std::to_string(id), std::to_string(kNodes), ""}));
@@ -108,39 +114,34 @@ class CommitKill : public testing::Test {
 
     // A node that is there soon, while the others go on. Not every one comes to every place.
     void kill_at(const std::string& place) {
-        const bool is_rare = place.ends_with("inquiry");  // who knows is gone
-        for (int attempt = 0; attempt < 20; ++attempt) {
-            Process& node = any_node();
-            node.kill();
-            node.start(random_(), place + ":" + std::to_string(is_rare ? 1 : 1 + random_() % 20));
-            for (int waited = 0; node.is_running() && waited < 200; ++waited) {
-                if (is_rare && waited % 20 == 19) kill_another(node);
-                std::this_thread::sleep_for(milliseconds(10));
+        const bool needs_loss = place.ends_with("inquiry") || place.ends_with("unanswered");
+        for (int attempt = 0; attempt < 40; ++attempt) {
+            Process& node =
+                place.ends_with("commit") ? *nodes_.back() : *nodes_[random_() % (kNodes - 1)];
+            restart(node, place + ":" + std::to_string(needs_loss ? 1 : 1 + random_() % 5));
+            for (int waited = 1; node.is_running() && waited < 300; ++waited) {
+                if (Process& other = any_node(); needs_loss && waited % 40 == 0 && &other != &node)
+                    restart(other);
+                std::this_thread::sleep_for(milliseconds(5));
             }
             const bool is_hit = !node.is_running();
-            ASSERT_TRUE(!is_hit || node.signal() == SIGKILL) << "at the place '" << place << "'";
-            node.kill();
-            node.start(random_());
-            kills_ += is_hit;
+            restart(node);
             if (is_hit) return;
         }
         FAIL() << "no node is ever at the place '" << place << "'";
     }
-    void kill_another(const Process& than) {
-        Process& other = any_node();
-        if (&other == &than) return;
-        other.kill();
-        other.start(random_());
+    void restart(Process& node, const std::string& crash_at = {}, milliseconds away = {}) {
+        node.kill();
+        EXPECT_EQ(node.signal(), SIGKILL) << "a node has ended by itself";
+        ++kills_;
+        std::this_thread::sleep_for(away);
+        node.start(random_(), crash_at);
     }
 
-    void kill_or_stop_one() {
+    void kill_one_and_stop_one() {
         std::this_thread::sleep_for(milliseconds(random_() % 200));
-        Process& node = any_node();
-        ASSERT_TRUE(node.is_running()) << "a node has ended by itself";
-        if (random_() % 4 == 0) return node.pause(milliseconds(random_() % 300));
-        node.kill();
-        if (random_() % 2 == 0) std::this_thread::sleep_for(milliseconds(random_() % 100));
-        node.start(random_());
+        restart(any_node(), {}, milliseconds(random_() % 100));
+        any_node().pause(milliseconds(random_() % 300));
     }
 
     void settle() {
@@ -157,20 +158,26 @@ class CommitKill : public testing::Test {
     }
 
     void check_pools() {
-        int64_t sum = 0, moved = 0;
+        EXPECT_TRUE(std::filesystem::is_empty(folder_ / "held"));
+        EXPECT_FALSE(std::filesystem::exists(folder_ / "alarms"))
+            << std::ifstream(folder_ / "alarms").rdbuf();
+        int64_t sum = 0, transfers = 0;
         for (uint64_t id = 1; id <= kNodes; ++id) {
             Accounts accounts("accounts");
             const auto node =
                 must(Node::open(town_.pool({id}), {.id = {id}, .services = {&accounts}}));
             sum += accounts.balance(1);
-            moved += std::abs(accounts.balance(1));
-            EXPECT_EQ(accounts.open(), 0u) << "node " << id;
+            transfers += accounts.balance(ipc_test::kTransfers);
+            EXPECT_EQ(node->transactions().size(), 0u) << "node " << id;
             must(accounts.write_checkpoint());
             EXPECT_GE(node->log()->segments_free() + 3, segments_free_) << "node " << id;
         }
         EXPECT_EQ(sum, 0);
-        EXPECT_GT(moved, 0);
-        std::filesystem::remove_all(folder_);
+        const auto heard = static_cast<int64_t>(std::filesystem::file_size(folder_ / "committed"));
+        std::cout << transfers << " transfers, of which owners heard " << heard << "\n";
+        EXPECT_GT(heard, 0);
+        EXPECT_GE(transfers, heard);
+        if (!HasFailure()) std::filesystem::remove_all(folder_);
     }
 
     std::mt19937_64 random_;
@@ -182,16 +189,19 @@ class CommitKill : public testing::Test {
 };
 
 TEST_F(CommitKill, MoneyIsNeitherMadeNorLost) {
-    const uint64_t at_random = number_from("CINNABAR_KILLS", 40);
-    for (uint64_t i = 0; i < at_random; ++i) {
-        if (i % 40 == 0) {
-            for (const std::string& place : places()) ASSERT_NO_FATAL_FAILURE(kill_at(place));
-        }
-        ASSERT_NO_FATAL_FAILURE(kill_or_stop_one());
+    const uint64_t rounds = number_from("CINNABAR_RUNS", 13);
+    uint64_t at_places = 0;
+    for (uint64_t round = 0; round < rounds; ++round) {
+        std::vector<std::string> places = kInCommit;
+        if (round % 5 == 0) places.insert(places.end(), kAround.begin(), kAround.end());
+        for (const std::string& place : places) ASSERT_NO_FATAL_FAILURE(kill_at(place));
+        at_places += places.size();
+        for (int i = 0; i < 2; ++i) kill_one_and_stop_one();
     }
-    std::printf(
-        "%llu kills at a force or a message of the protocol, %llu kills and stops at random\n",
-        static_cast<unsigned long long>(kills_), static_cast<unsigned long long>(at_random));
+    std::cout << kills_ << " kills: " << kills_ - at_places << " at random, " << at_places << " at "
+              << kInCommit.size() + kAround.size() << " places, of these "
+              << rounds * kInCommit.size() << " between a first vote and the last acknowledgement; "
+              << 2 * rounds << " stops\n";
     ASSERT_NO_FATAL_FAILURE(settle());
     check_pools();
 }

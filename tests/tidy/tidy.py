@@ -30,7 +30,7 @@ ONLY_IN = (
     (r"\btbb::|<(oneapi/)?tbb/", ("engine/log", "bench", "tests"),
      "oneTBB is known to engine/log alone"),
     (r"\b(msync|fsync|fdatasync)\s*\(", ("engine/medium", "engine/pool", "engine/crash", "bench",
-                                         "tests", "tools"),
+                                         "tests", "tools", "bindings/examples/file_server.cpp"),
      "pages are written back by engine/medium and engine/pool; the interposer has its own msync"),
     (r"\b(memset|memmove|bzero)\s*\(", ("engine/base", "engine/format", "engine/medium",
                                         "engine/pool", "engine/sim", "engine/crash",

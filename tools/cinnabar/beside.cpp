@@ -1,6 +1,7 @@
 // Verbs that are programs of their own, which stand beside this one: it hands over to them.
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <cstring>
 #include <filesystem>
@@ -14,26 +15,41 @@
 
 namespace cinnabar::tool {
 
-void add_crash(CLI::App& program, Chosen&) {
-    program.add_subcommand("crash", "Test that recovery survives every crash");
-}
-void add_simulate(CLI::App& program, Chosen&) {
-    program.add_subcommand("simulate", "Test the commit protocol: many nodes in a simulated world");
+namespace {
+
+bool needs_grpc(int argc, char** argv) {
+    const std::vector<std::string_view> words(argv + 1, argv + argc);
+    return words[0] == "serve" || words[0] == "txn" ||
+           (argc > 3 && words[0] == "bench" && words[1] == "commit" &&
+            std::ranges::find(words, "--processes") != words.end());
 }
 
-bool is_program(std::string_view verb) {
-    return verb == "crash" || verb == "simulate";
+}  // namespace
+
+void add_programs(CLI::App& program) {
+    program.add_subcommand("crash", "Test that recovery survives every crash");
+    program.add_subcommand("simulate", "Test the commit protocol: many nodes in a simulated world");
+    program.add_subcommand("serve", "Run a node that coordinates for others");
+    program.add_subcommand("txn", "Look at a node's transactions, and decide");
+}
+
+bool is_program(int argc, char** argv) {
+    const std::string_view verb = argv[1];
+    return verb == "crash" || verb == "simulate" || needs_grpc(argc, argv);
 }
 
 ExitCode become_program(int argc, char** argv) {
+    const bool is_node = needs_grpc(argc, argv);  // it has several verbs, and is told which
     std::error_code error;
     const auto self = std::filesystem::read_symlink("/proc/self/exe", error);
-    const std::string path = (self.parent_path() / "cinnabar-").string() + argv[1];
-    std::vector<char*> words(argv + 1, argv + argc);
+    const std::string path =
+        (self.parent_path() / "cinnabar-").string() + (is_node ? "node" : argv[1]);
+    std::vector<char*> words(argv + (is_node ? 0 : 1), argv + argc);
     words.push_back(nullptr);
     ::execv(path.c_str(), words.data());
     return end_with_usage("'" + path + "' cannot be started: " + std::strerror(errno) +
-                              "; it is built and installed beside this program",
+                              "; it is built and installed beside this program" +
+                              (is_node ? ", with CINNABAR_WITH_GRPC=ON" : ""),
                           argc, argv);
 }
 

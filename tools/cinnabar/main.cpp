@@ -32,8 +32,7 @@ int run(int argc, char** argv) {
 #if CINNABAR_TOOL_BENCH
     add_bench(program, chosen);
 #endif
-    add_crash(program, chosen);
-    add_simulate(program, chosen);
+    add_programs(program);
     return run_verb(program, chosen, argc, argv);
 }
 
@@ -51,7 +50,7 @@ int main(int argc, char** argv) {
     if (argc > 1 && std::string_view(argv[1]) == cinnabar::bench::kRecoveryWriterVerb)
         return cinnabar::bench::recovery_writer_main(argc, argv);
 #endif
-    if (argc > 1 && cinnabar::tool::is_program(argv[1]))
+    if (argc > 1 && cinnabar::tool::is_program(argc, argv))
         return static_cast<int>(cinnabar::tool::become_program(argc, argv));
     return cinnabar::tool::run(argc, argv);
 }

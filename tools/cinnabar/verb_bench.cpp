@@ -186,6 +186,8 @@ void add_commit(CLI::App& group, Chosen& chosen) {
                                      "and what it would on slower media: about 20 s");
     auto verb = std::make_shared<CommitVerb>();
     app->add_flag("--quick", verb->options.quick, "Fewer services and rounds");
+    app->add_flag("--processes")
+        ->description("Between processes instead; --help with it says more");
     add_medium(*app, *verb);
     app->add_option("--disk-directory", verb->options.disk_directory,
                     "Where the log on a disk is [likewise, on a disk]")

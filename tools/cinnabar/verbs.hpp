@@ -23,12 +23,11 @@ void add_release(CLI::App& program, Chosen& chosen);
 void add_copy(CLI::App& program, Chosen& chosen);
 void add_salvage(CLI::App& program, Chosen& chosen);
 void add_bench(CLI::App& program, Chosen& chosen);
-void add_crash(CLI::App& program, Chosen& chosen);
-void add_simulate(CLI::App& program, Chosen& chosen);
 
-// Some verbs are programs of their own (tools/crash, tools/simulate), which stand beside this one:
-// so this one holds nothing of the simulator.
-bool is_program(std::string_view verb);
+// Some verbs are programs of their own (tools/crash, tools/simulate, tools/node), which stand
+// beside this one: so this one holds nothing of the simulator, nor of gRPC.
+void add_programs(CLI::App& program);
+bool is_program(int argc, char** argv);
 // Becomes the program that the first word names; what is returned is why that failed.
 ExitCode become_program(int argc, char** argv);
 

@@ -6,7 +6,7 @@ include(CMakePackageConfigHelpers)
 set(folder ${CMAKE_INSTALL_LIBDIR}/cmake/cinnabar)
 get_property(rooms GLOBAL PROPERTY CINNABAR_ROOMS)
 list(REMOVE_ITEM rooms cluster trials)    # of use to this project's own programs alone
-list(REMOVE_ITEM rooms ipc)               # for who embeds the source
+list(REMOVE_ITEM rooms ipc)               # below, for those who have gRPC
 list(TRANSFORM rooms PREPEND cinnabar_ OUTPUT_VARIABLE libraries)
 
 install(DIRECTORY ${cinnabar_SOURCE_DIR}/engine/include/cinnabar
@@ -62,6 +62,15 @@ cinnabar_pc(cinnabar-crash DESCRIPTION "Crash tests of structures on storage-cla
 cinnabar_pc(cinnabar-crash-interposer
             DESCRIPTION "Crash tests of structures of others, in files"
             REQUIRES cinnabar-crash = ${PROJECT_VERSION} LIBS -lcinnabar_crash_interposer)
+if(TARGET cinnabar_ipc)
+    install(FILES ${cinnabar_SOURCE_DIR}/engine/ipc/include/cinnabar/grpc.hpp
+            DESTINATION ${CMAKE_INSTALL_INCLUDEDIR}/cinnabar)
+    install(TARGETS cinnabar_ipc EXPORT cinnabar-ipc ARCHIVE DESTINATION ${CMAKE_INSTALL_LIBDIR})
+    install(EXPORT cinnabar-ipc NAMESPACE cinnabar:: DESTINATION ${folder})
+    cinnabar_pc(cinnabar-ipc DESCRIPTION "Calls that carry transactions, over gRPC"
+                REQUIRES cinnabar = ${PROJECT_VERSION} grpc++ protobuf libcrypto
+                LIBS -lcinnabar_ipc)
+endif()
 if(TARGET cinnabar_crash_hooks)
     # What the compiler links by default is named, behind all that takes of it, since among that
     # would be libtsan where one command compiles and links.

@@ -2,9 +2,14 @@ cmake_minimum_required(VERSION 3.25)
 project(consumer LANGUAGES CXX)
 set(WANTED "" CACHE STRING "Version of cinnabar to ask for")
 
-find_package(cinnabar ${WANTED} REQUIRED)
+find_package(cinnabar ${WANTED} REQUIRED OPTIONAL_COMPONENTS ipc)
 add_executable(consumer main.cpp)
 target_link_libraries(consumer PRIVATE cinnabar::cinnabar)
+
+if(TARGET cinnabar::ipc)
+    add_executable(calls_consumer calls.cpp)
+    target_link_libraries(calls_consumer PRIVATE cinnabar::ipc)
+endif()
 
 # A crash test, with libpmem's functions taken over.
 add_executable(crash_consumer crash.cpp)

@@ -2,8 +2,7 @@
 if(NOT TARGET cinnabar_ipc)
     return()
 endif()
-include(${cinnabar_SOURCE_DIR}/tools/cmake/proto.cmake)
-cinnabar_proto(cinnabar_bank_proto bank.proto ${CMAKE_CURRENT_SOURCE_DIR})
+cinnabar_proto(cinnabar_bank_proto ${CMAKE_CURRENT_SOURCE_DIR} bank.proto)
 
 # branches.hpp, and what it needs.
 add_library(cinnabar_branches INTERFACE)
@@ -13,5 +12,6 @@ target_include_directories(cinnabar_branches INTERFACE
     ${CMAKE_CURRENT_SOURCE_DIR} ${cinnabar_SOURCE_DIR}/tests ${cinnabar_SOURCE_DIR}/tests/unit/node
     ${cinnabar_SOURCE_DIR}/engine ${cinnabar_SOURCE_DIR}/engine/include)
 
-cinnabar_test(ipc SOURCES calls_test.cpp handshake_test.cpp peers_test.cpp trust_test.cpp
+cinnabar_test(ipc SOURCES calls_test.cpp clients_test.cpp fuzz_test.cpp handshake_test.cpp
+                          peers_test.cpp trust_test.cpp ways_test.cpp
               LIBRARIES ipc cinnabar_branches cinnabar_ipc_proto)

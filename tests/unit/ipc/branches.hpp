@@ -19,8 +19,22 @@
 namespace cinnabar::ipc_test {
 
 using node_test::Accounts;
+using node_test::code_of;
 using node_test::must;
+using node_test::soon;
 using std::chrono::milliseconds;
+
+// The account in which an owner counts its transactions; money is in account 1.
+inline constexpr uint32_t kTransfers = 2;
+
+inline uint64_t number_from(const char* variable, uint64_t otherwise) {
+    const char* given = std::getenv(variable);
+    return given == nullptr ? otherwise : std::stoull(given);
+}
+
+inline bool is_soon_idle(Node& node) {
+    return soon([&] { return node.transactions().empty(); });
+}
 
 // Adds to an account there, and lets that node call the next one, and so on. The call belongs to
 // the transaction to which the thread is attached.
@@ -62,25 +76,36 @@ class Town {
 
 class Branch final : public test::Bank::Service {
   public:
-    Branch(const Town& town, NodeId id, const std::vector<NodeId>& peers,
-           GrpcOptions options = {}) {
+    Branch(const Town& town, NodeId id, const std::vector<NodeId>& peers, GrpcOptions options = {},
+           NodeOptions own = {}, std::filesystem::path held = {})
+        : held_(std::move(held)) {
         town_ = town;
         options.peers = town.peers(peers).peers;
         options.plain_text = !options.certificates;
-        node = must(GrpcNode::open(town.pool(id), {.id = id, .services = {&accounts}}, options));
+        own.id = id;
+        own.services = {&accounts};
+        own.log.emulate = Emulate::cache_line;
+        own.on_notice = [this](const std::string& what) {
+            std::lock_guard lock(mutex_);
+            notices_ += what + "\n";
+        };
+        owned_ = must(GrpcNode::open(town.pool(id), own, options));
+        node = owned_.get();
         grpc::ServerBuilder builder;
         builder.RegisterService(this);
         must(node->serve(builder, town.address(id)));
     }
-    ~Branch() override { node.reset(); }
+    ~Branch() override { owned_.reset(); }
 
     grpc::Status Add(grpc::ServerContext* context, const test::Change* change,
                      test::Done*) override {
         const auto tag = context->client_metadata().find("cinnabar-call-bin");
-        if (tag != context->client_metadata().end())
+        if (tag != context->client_metadata().end()) {
+            std::lock_guard lock(mutex_);
             last_tag.assign(tag->second.data(), tag->second.size());
+        }
         const grpc::Status status = add_here(*context, *change);
-        if (before_reply) before_reply();
+        if (before_reply) before_reply(*context);
         return status;
     }
     // Answers each change when it is made.
@@ -92,22 +117,31 @@ class Branch final : public test::Bank::Service {
     }
     // An owner hears of its commit before others do.
     int64_t balance_after(int64_t before) {
-        for (int i = 0; i < 2000 && accounts.balance(1) == before; ++i)
-            std::this_thread::sleep_for(milliseconds(1));
+        soon([&] { return accounts.balance(1) != before; });
         return accounts.balance(1);
     }
     int64_t balance() { return accounts.balance(1); }
+    uint64_t refused(const char* why) const { return node->node().counters().refused.at(why); }
+    bool has_noticed(const std::string& what) {
+        return soon([&] {
+            std::lock_guard lock(mutex_);
+            return log_test::contains(notices_, what);
+        });
+    }
 
-    std::function<void()> before_reply;
+    std::function<void(grpc::ServerContext&)> before_reply;
     std::string last_tag;      // that came with a call
     bool is_careless = false;  // it does not care whether it was refused
     Accounts accounts{"accounts"};
-    std::unique_ptr<GrpcNode> node;
+    GrpcNode* node = nullptr;  // also for handlers that run while it closes
 
   private:
     grpc::Status add_here(const grpc::ServerContext& context, const test::Change& change) {
         const auto tid = node->current(context);
         if (!tid) return is_careless ? grpc::Status::OK : status_of(tid.error());
+        if (!held_.empty())
+            if (const auto file = Breadcrumbs(node->node(), *tid).temporary_file(held_); !file)
+                return status_of(file.error());
         const auto added = accounts.add(*tid, 1, change.by());
         if (!added) return status_of(added.error());
         if (change.then_at().empty()) return grpc::Status::OK;
@@ -117,6 +151,10 @@ class Branch final : public test::Bank::Service {
     }
 
     Town town_;
+    const std::filesystem::path held_;  // where each call leaves a temporary file; or empty
+    std::mutex mutex_;
+    std::string notices_;
+    std::unique_ptr<GrpcNode> owned_;
 };
 
 class IpcTest : public node_test::NodeTest {

@@ -1,5 +1,6 @@
 // Calls take their transaction along, and what they did ends with it.
 #include <atomic>
+#include <future>
 #include <memory>
 #include <random>
 #include <string>
@@ -81,16 +82,92 @@ TEST_P(Calls, WhoIsAttachedToNothingCallsWithoutATransaction) {
 // did.
 TEST_P(Calls, AReplyThatIsLostLosesNothing) {
     Branch server(town_, {2}, {});
-    server.before_reply = [] { std::this_thread::sleep_for(milliseconds(300)); };
+    server.before_reply = [](grpc::ServerContext& context) {
+        soon([&] { return context.IsCancelled(); });
+        std::this_thread::sleep_for(milliseconds(100));
+    };
     const auto from = client({{2}});
     Transaction change = from->node().begin();
     {
         const Attachment attached(change.tid());
-        const grpc::Status status = add(*from, at(2), 5, {}, milliseconds(100));
+        const grpc::Status status = add(*from, at(2), 5, {}, milliseconds(1000));
         EXPECT_EQ(status.error_code(), grpc::StatusCode::DEADLINE_EXCEEDED);
     }
     must(change.commit());
     EXPECT_EQ(server.balance_after(0), 5);
+}
+
+// The call fails behind the work, and the vote is lost with the trailers; gRPC may drop the
+// connection, too. The server keeps what its owner hears to have committed.
+TEST_P(Calls, MetadataOverTheLimitLeavesNoHalf) {
+    Branch server(town_, {2}, {}), owner(town_, {1}, {{2}});
+    expect_peers(*owner.node, {{2}});
+    int kept = 0;
+    for (const size_t bytes : {20'000, 70'000}) {
+        server.before_reply = [&](auto& context) {
+            context.AddTrailingMetadata("a", std::string(bytes, 'x'));
+        };
+        Transaction change = owner.node->node().begin();
+        const Attachment attached(change.tid());
+        EXPECT_EQ(add(*owner.node, at(2), 5).ok(), bytes == 20'000);
+        if (change.commit()) kept += 5;
+        ASSERT_TRUE(is_soon_idle(server.node->node()));
+        EXPECT_EQ(server.balance(), kept);
+    }
+    EXPECT_GE(kept, 5);
+}
+
+TEST_P(Calls, ANodeWithTwoParentsVotesForBoth) {
+    Branch last(town_, {4}, {}), left(town_, {2}, {{4}}), right(town_, {3}, {{4}});
+    for (const Branch* parent : {&left, &right}) expect_peers(*parent->node, {{4}});
+    const auto from = client({{2}, {3}});
+    Transaction change = from->node().begin();
+    const Attachment attached(change.tid());
+    for (const uint64_t parent : {2, 3}) ASSERT_TRUE(add(*from, at(parent), 1, {4}).ok());
+    must(change.commit());
+    EXPECT_EQ(last.balance_after(0), 2);
+}
+
+// They belong to the transaction of the thread that made them, whoever asks for the reply, if
+// anybody.
+TEST_P(Calls, RepliesAreFetchedLaterOrNever) {
+    Branch server(town_, {2}, {});
+    const auto from = client({{2}});
+    const auto stub = test::Bank::NewStub(from->channel(at(2)));
+    Transaction change = from->node().begin();
+    test::Change by_one;
+    by_one.set_by(1);
+    test::Done done[2];
+    std::promise<void> is_through;
+    grpc::CompletionQueue queue;
+    grpc::ClientContext contexts[2];
+    std::optional<Attachment> attached(change.tid());
+    const auto later = stub->AsyncAdd(&contexts[0], by_one, &queue);
+    stub->async()->Add(&contexts[1], &by_one, &done[1],
+                       [&](const grpc::Status&) { is_through.set_value(); });
+    attached.reset();
+    EXPECT_EQ(code_of(change.commit()), Errc::working);
+    grpc::Status status;
+    void* tag = &status;
+    bool ok = false;
+    later->Finish(&done[0], &status, tag);
+    EXPECT_TRUE(queue.Next(&tag, &ok) && status.ok());
+    EXPECT_TRUE(soon([&] { return change.commit().has_value(); }));
+    EXPECT_EQ(server.balance_after(0), 2);
+    is_through.get_future().wait();
+}
+
+// It passes the interceptors, and no handler.
+TEST_P(Calls, AMethodThatIsNotThereLeavesNothing) {
+    const auto server = must(GrpcNode::open_without_log({}, {.plain_text = true}));
+    grpc::ServerBuilder builder;
+    must(server->serve(builder, at(2)));
+    const auto from = client({{2}});
+    Transaction change = from->node().begin();
+    const Attachment attached(change.tid());
+    EXPECT_EQ(add(*from, at(2), 1).error_code(), grpc::UNIMPLEMENTED);
+    must(change.commit());
+    EXPECT_TRUE(is_soon_idle(server->node()));
 }
 
 // It has lost what it had done.
@@ -150,6 +227,7 @@ TEST_P(Calls, AStreamOfATransactionThatHasEndedFails) {
     const Attachment attached(tid);
     const auto stream = stub->AddAll(&context);
     EXPECT_FALSE(add_by(*stream, 2));
+    context.TryCancel();
     const grpc::Status status = stream->Finish();
     EXPECT_EQ(status.error_code(), grpc::StatusCode::ABORTED) << status.error_message();
 }
@@ -272,6 +350,7 @@ TEST_P(Calls, TagsThatCannotBeAreRefused) {
     const std::string tag = server.last_tag;
     const Tagged stranger(at(2));
     std::mt19937_64 random(1);
+    EXPECT_FALSE(stranger.add(std::string(100'000, 'x')).ok());
     for (size_t bytes = 0; bytes < tag.size(); ++bytes)
         EXPECT_FALSE(stranger.add(tag.substr(0, bytes)).ok()) << bytes;
     for (int i = 0; i < 500; ++i) {

@@ -1,10 +1,14 @@
 // How a session begins, packet by packet: the test is node 5.
+#include <sys/socket.h>
+#include <sys/un.h>
+
 #include <future>
 #include <memory>
 #include <string>
 
 #include "branches.hpp"
 #include "ipc/peer.grpc.pb.h"
+#include "ipc/wire.hpp"
 
 namespace cinnabar::ipc_test {
 namespace {
@@ -40,6 +44,11 @@ class Opening {
         if (!stream_->Write(packet) || !stream_->Read(&answer)) return {};
         return answer;
     }
+    void tell(const commit::Message& message) {
+        Packet packet;
+        ipc::encode(message, *packet.add_messages());
+        stream_->Write(packet);
+    }
     std::string why() { return stream_->Finish().error_message(); }
 
   private:
@@ -57,7 +66,9 @@ class Hesitating final : public v1::Peer::Service {
     grpc::Status Session(grpc::ServerContext*,
                          grpc::ServerReaderWriter<Packet, Packet>* stream) override {
         for (Packet packet; stream->Read(&packet);) {
-            if (packet.has_hello()) stream->Write(hello());
+            Packet answer = hello();
+            answer.mutable_hello()->set_session(packet.hello().session());
+            if (packet.has_hello()) stream->Write(answer);
             if (packet.has_ready() && !std::exchange(has_heard_, true)) is_ready.set_value();
         }
         return grpc::Status::OK;
@@ -89,7 +100,7 @@ TEST_P(Handshake, OfTwoSessionsAtOnceOneStays) {
         ASSERT_TRUE(opening.say(hello()));
         const auto answer = opening.say(ready());
         EXPECT_EQ(answer.has_value(), id == 9) << "node " << id;
-        if (!answer) EXPECT_TRUE(log_test::contains(opening.why(), "the other one stays"));
+        EXPECT_TRUE(answer || log_test::contains(opening.why(), "the other one stays"));
         server->Shutdown(std::chrono::system_clock::now());
     }
 }
@@ -105,6 +116,86 @@ TEST_P(Handshake, WhoCannotBeUnderstoodIsTold) {
     EXPECT_TRUE(log_test::contains(refusal(hello(1, 0)), "no node is named so"));
     EXPECT_TRUE(log_test::contains(refusal(hello(1, 2)), "this is node 2 itself"));
     EXPECT_TRUE(log_test::contains(refusal(ready()), "begins with a hello"));
+}
+
+// A call as node 5 makes it, which has this session.
+grpc::Status call_as_five(const std::string& address, const node::Call& call) {
+    grpc::ClientContext context;
+    context.AddMetadata("cinnabar-call-bin", ipc::encode(ipc::TaggedCall{call, 77}));
+    test::Done done;
+    return test::Bank::NewStub(grpc::CreateChannel(address, grpc::InsecureChannelCredentials()))
+        ->Add(&context, {}, &done);
+}
+
+// T16
+TEST_P(Handshake, AKnownNodeHasNoSayInTheTransactionsOfOthers) {
+    Branch server(town_, {2}, {}), owner(town_, {1}, {{2}});
+    expect_peers(*owner.node, {{2}});
+    Transaction change = owner.node->node().begin();
+    const Tid tid = change.tid();
+    const Attachment attached(tid);
+    ASSERT_TRUE(add(*owner.node, at(2), 5).ok());
+    Opening stranger(at(2));
+    ASSERT_TRUE(stranger.say(hello()) && stranger.say(ready()));
+    const commit::CallTag guessed{tid, {{5}, 1}, server.node->node().life(), 1, tid.birth};
+    EXPECT_EQ(call_as_five(at(2), {guessed}).error_code(), grpc::PERMISSION_DENIED);
+    stranger.tell(commit::Ended{tid, Outcome::aborted, {}});
+    EXPECT_TRUE(server.has_noticed("not for node 5 to say 'ended' of transaction " + text_of(tid)));
+    EXPECT_EQ(server.refused("stranger"), 2u);
+    must(change.commit());
+    EXPECT_EQ(server.balance_after(0), 5);
+}
+
+// T17; and T28: the deadline has come with the call, and the voter asks then.
+TEST_P(Handshake, AVoterAsksAtTheDeadlineAndNoCallOutlivesItsSession) {
+    Branch server(town_, {2}, {});
+    const NodeLife five{{5}, 1};
+    node::Call call{{{five, 1}, five, server.node->node().life(), 1, five}, milliseconds(1000)};
+    {
+        Opening opening(at(2));
+        ASSERT_TRUE(opening.say(hello()) && opening.say(ready()));
+        ASSERT_TRUE(call_as_five(at(2), call).ok());
+        EXPECT_TRUE(opening.say({}).value().messages(0).has_inquiry());
+    }
+    EXPECT_TRUE(server.has_noticed("lost node 5.1"));
+    call.tag.tid.sequence = 2;
+    EXPECT_EQ(call_as_five(at(2), call).error_code(), grpc::ABORTED);
+    EXPECT_EQ(server.accounts.open(), 1u);
+}
+
+TEST_P(Handshake, AMessageThatCannotBeEndsItsSessionAlone) {
+    Branch server(town_, {2}, {});
+    const auto other = client({{2}});
+    Transaction change = must(other->begin_at(at(2)));
+    Packet unknown, huge;
+    unknown.add_messages();  // as one of a later version is read
+    huge.add_addresses()->set_address(std::string(5 << 20, 'x'));
+    for (const Packet& packet : {unknown, huge}) {
+        Opening opening(at(2));
+        ASSERT_TRUE(opening.say(hello()) && opening.say(ready()));
+        EXPECT_FALSE(opening.say(packet));
+    }
+    EXPECT_EQ(server.refused("malformed"), 1u);
+    must(change.commit());
+}
+
+TEST_P(Handshake, ALaterVersionThatKnowsThisOneIsMet) {
+    const Branch server(town_, {2}, {});
+    Packet newer = hello();
+    newer.mutable_hello()->set_version_max(7);
+    EXPECT_EQ(Opening(at(2)).say(newer).value().hello().version_max(), 1u);
+}
+
+TEST_P(Handshake, WhoNeverAnswersIsNamed) {
+    const int mute = ::socket(AF_UNIX, SOCK_STREAM, 0);
+    sockaddr_un name = {.sun_family = AF_UNIX, .sun_path = {}};
+    (folder_ / "5").string().copy(name.sun_path, sizeof name.sun_path - 1);
+    ASSERT_TRUE(::bind(mute, reinterpret_cast<sockaddr*>(&name), sizeof name) == 0 &&
+                ::listen(mute, 9) == 0);
+    Branch server(town_, {2}, {{5}});
+    must(client({{2}})->begin_at(at(2)));
+    EXPECT_TRUE(server.has_noticed(at(5) + ": it has not answered"));
+    ::close(mute);
 }
 
 }  // namespace

@@ -66,12 +66,25 @@ TEST_P(Trust, WhoHasCertificatesIsServed) {
 TEST_P(Trust, StrangersAreTurnedAway) {
     make_authority("other");
     Branch server(town_, {2}, {}, {.certificates = sign("server", "node/2")});
-    // Plain text; another authority's; of a node, used by somebody else; and one that is over.
+    // Plain text; another authority's; of a node, used by somebody else.
     EXPECT_FALSE(is_there(*must(GrpcNode::open_without_log({}, town_.peers({{2}}))), at(2)));
     EXPECT_FALSE(is_there(*client_with(sign("foreign", "client", "other")), at(2)));
     EXPECT_FALSE(is_there(*client_with(sign("borrowed", "node/3")), at(2)));
-    EXPECT_FALSE(is_there(*client_with(sign("expired", "client", "authority", -1)), at(2)));
+    EXPECT_TRUE(server.has_noticed("refused: the certificate is not that of node ~"));
+    EXPECT_GT(server.refused("identity"), 0u);
     EXPECT_TRUE(is_there(*client_with(sign("right", "client")), at(2), 5000));
+}
+
+// No node opens with such a certificate, but one may expire while it runs.
+TEST_P(Trust, AnExpiredCertificateOpensNoConnection) {
+    const Branch server(town_, {2}, {}, {.certificates = sign("server", "node/2")});
+    const auto from = must(GrpcNode::open_without_log(
+        {}, {.peers = {at(2), at(3)}, .certificates = sign("client", "client")}));
+    EXPECT_TRUE(is_there(*from, at(2), 5000));
+    sign("client", "client", "authority", -1);
+    std::this_thread::sleep_for(milliseconds(3000));  // it is read every second
+    const Branch later(town_, {3}, {}, {.certificates = sign("later", "node/3")});
+    EXPECT_FALSE(is_there(*from, at(3)));
 }
 
 // Who answers must be whom its certificate names.
@@ -94,10 +107,11 @@ TEST_P(Trust, ACallIsItsCallersOwn) {
     ASSERT_TRUE(is_there(*thief, at(2), 5000));
     const auto stub = test::Bank::NewStub(thief->channel(at(2)));
     grpc::ClientContext context;
-    context.AddMetadata("cinnabar-call-bin", server.last_tag);
+    context.AddMetadata("cinnabar-call-bin", std::exchange(server.last_tag, {}));
     test::Done done;
     const grpc::Status status = stub->Add(&context, {}, &done);
-    EXPECT_EQ(status.error_code(), grpc::StatusCode::ABORTED);
+    EXPECT_EQ(status.error_code(), grpc::StatusCode::PERMISSION_DENIED);
+    EXPECT_EQ(server.last_tag, "") << "its handler has run";
     EXPECT_TRUE(log_test::contains(status.error_message(), "not that of node 3"))
         << status.error_message();
     must(change.commit());
@@ -131,6 +145,15 @@ TEST_P(Trust, WhatCannotBeIsSaid) {
     EXPECT_TRUE(log_test::contains(
         said({.certificates = Certificates{"no authority.pem", "a.pem", "a.key"}}),
         "cannot read 'no authority.pem'"));
+    for (const char* address : {"127.invalid:1", "ipv4:127.0.0.1:1,[::2]:1"})
+        EXPECT_NE(said({.peers = {address}, .plain_text = true}), "");
+    const Certificates old = sign("old", "client", "authority", -1), right = sign("new", "client");
+    for (const auto& [files, why] :
+         {std::pair(old, "has expired"),
+          {{right.authority, right.certificate, old.key}, "not that of the key"},
+          {{right.key, right.certificate, right.key}, "does not hold"}})
+        EXPECT_TRUE(log_test::contains(said({.certificates = files}), why)) << why;
+    EXPECT_NE(said({.certificates = right, .plain_text = true}), "");
     const auto node = must(GrpcNode::open_without_log({}, {.plain_text = true}));
     grpc::ServerBuilder builder;
     EXPECT_EQ(node_test::code_of(node->serve(builder, "0.0.0.0:0")), Errc::invalid_argument);

@@ -20,6 +20,10 @@
 //   const auto tid = node.current(*context);
 //   if (!tid) return status_of(tid.error());  // this call must leave no effect
 //
+// Threads: everything may be called from any thread, but serve() and the destructor from one at a
+// time. Ownership: channels, stubs and Transactions end before the node. gRPC does not survive a
+// fork. engine/doc/RPC.md has the rules, engine/doc/OPERATING.md what operators see.
+//
 // This is the one public header with types of gRPC.
 #pragma once
 
@@ -47,7 +51,7 @@ class Connected;
 struct Certificates {
     std::string authority;  // of those who sign for all nodes
     // This process's, with the URI "cinnabar://node/3" for node 3, and "cinnabar://client" for one
-    // without a log. It may speak for no other.
+    // without a log. It may speak for no other. Operators have "cinnabar://operator".
     std::string certificate;
     std::string key;
 };
@@ -55,47 +59,57 @@ struct Certificates {
 // A node has certificates, or speaks plain text.
 struct GrpcOptions {
     // Addresses where other nodes serve, as gRPC writes them ("host:port", "unix:/path"). This node
-    // keeps a session with each; those that it does not name may open one with it.
+    // keeps a session with each; those that it does not name may open one with it. Name
+    // those that it calls: of the others in its transactions it hears from their callers.
     std::vector<std::string> peers = {};
     std::optional<Certificates> certificates = {};
     bool plain_text = false;  // between processes of this machine, which believe each other
     // It has a log and an address that stays, and comes back after a crash: so it may decide for
-    // transactions of nodes that cannot.
+    // transactions of nodes that cannot. False: another one decides for its own, too.
     bool can_coordinate = true;
     // When it votes on the replies to calls that it serves; and of some of them, by their path
-    // ("/package.Service/Method").
-    EarlyVote early_vote = EarlyVote::leaf;
+    // ("/package.Service/Method"). Nothing: `leaf`, but `off` with a log in the page domain.
+    std::optional<EarlyVote> early_vote = {};
     std::map<std::string, EarlyVote, std::less<>> early_votes = {};
 };
 
-// For a handler that cannot go on: ABORTED, with the error's words.
+// For a handler that cannot go on, with the error's words: RESOURCE_EXHAUSTED (over_limit),
+// UNAVAILABLE, PERMISSION_DENIED, and else ABORTED.
 grpc::Status status_of(const Error& error);
 
 class GrpcNode {
   public:
-    // Errors: as Node::open; invalid_argument (neither certificates nor plain text; plain text, and
-    // a peer is on another machine), not_found (a file of the certificates).
+    // Errors: as Node::open; invalid_argument (neither certificates nor plain text, or both; a file
+    // is no PEM; plain text, and a peer is on another machine), not_found (a file of the
+    // certificates), permission (the certificate has expired, or is not of the key).
     static Result<std::unique_ptr<GrpcNode>> open(const std::filesystem::path& path,
                                                   const NodeOptions& options,
                                                   const GrpcOptions& calls);
     static Result<std::unique_ptr<GrpcNode>> open_without_log(const NodeOptions& options,
                                                               const GrpcOptions& calls);
+    // Sends what it still has to say, for a second at most, and cancels the calls that it serves.
+    // Node::drain before it leaves nobody in doubt.
     ~GrpcNode();
 
     // Begins transactions, and knows what has become of them.
     Node& node();
+    // For a node that cannot coordinate: begins one that this peer coordinates, which takes one
+    // call. (After Node::begin it is the first that is called, and can.) Errors: unavailable,
+    // over_limit, invalid_argument (this node can; that is no peer, or does not coordinate).
+    Result<Transaction> begin_at(const std::string& coordinator,
+                                 std::optional<std::chrono::milliseconds> deadline = {});
 
     // Serves what was registered with the builder, at this address; port 0: any. Returns the port.
-    // Once. The services outlive the node.
-    // Errors: io (the address cannot be had); invalid_argument (plain text, and others could reach
-    // it).
+    // Once. The services outlive the node. It sets the builder's interceptors,
+    // and adds services for other nodes and for operators. Errors: io (the address cannot be had);
+    // invalid_argument (plain text, and others could reach it).
     Result<int> serve(grpc::ServerBuilder& builder, const std::string& address);
 
     // To an address in GrpcOptions::peers; null: it is not there. Calls that a thread makes with it
     // while it is attached to a transaction belong to that; others pass. No call outlives the node.
     std::shared_ptr<grpc::Channel> channel(const std::string& address) const;
     // To one of several servers of a service: to that which this thread's transaction has called,
-    // else to one that is there, each in its turn. Null: none is there.
+    // else to one that is there and does not drain, each in its turn. Null: none is there.
     std::shared_ptr<grpc::Channel> channel_to_one_of(const std::vector<std::string>& servers) const;
     // Waits until a node answers there: calls are refused before. Errors: timed_out (with what was
     // heard from there last), invalid_argument (it is not in GrpcOptions::peers).
@@ -103,8 +117,12 @@ class GrpcNode {
 
     // The transaction of a call that is handled in this context. Errors: not_found (it belongs to
     // none); ended, aborted (it has come too late), invalid_argument, permission (it is not what it
-    // says). Then it must leave no effect.
+    // says); over_limit, unavailable (this node drains). Then it must leave no effect.
     Result<Tid> current(const grpc::ServerContextBase& context) const;
+    // For Breadcrumbs that outlast that transaction: one that stands as long as the session with
+    // the calling process does, and then aborts. One thread of a call at a time. Errors: as
+    // current().
+    Result<Tid> client(const grpc::ServerContextBase& context) const;
 
   private:
     template <class Open>

@@ -1,0 +1,128 @@
+#include "nodes/actor.hpp"
+
+#include <cstdio>
+
+#include "force/place.hpp"
+#include "nodes/nodes_bench.hpp"
+
+namespace cinnabar::bench {
+
+void or_throw(const grpc::Status& status) {
+    if (!status.ok())
+        throw Error{Errc::failed, "a call has failed: " + status.error_message(), {}, {}};
+}
+
+// Writes 64 bytes for a transaction, and has no state.
+class Actor::Records final : public cinnabar::Service {
+  public:
+    Records() : Service("records", ServiceClass::two_phase, Keeps::records) {}
+    Result<Lsn> write(const Tid& tid) {
+        static constexpr std::byte kRecord[64] = {};
+        return enter(tid).and_then([](cinnabar::Work work) { return work.append(kRecord); });
+    }
+    Result<void> release() { return checkpoint({}, {}); }
+
+  private:
+    Result<void> recover(Replay&) override { return {}; }
+    void end(const Tid&, Ending) override {}
+};
+
+Actor::Actor(const std::string& folder, NodeId id, std::vector<std::string> peers)
+    : folder_(folder), peers_(std::move(peers)), records_(std::make_unique<Records>()) {
+    const GrpcOptions calls{
+        .peers = peers_,
+        .plain_text = true,
+        .early_vote = EarlyVote::off,
+        .early_votes = {{"/cinnabar.stage.Stage/WriteAndVote", EarlyVote::always}}};
+    if (id.value == 0) {
+        node_ = or_throw(GrpcNode::open_without_log({}, calls));
+    } else {
+        const std::string pool = folder + "/" + text_of(id) + ".pool";
+        if (!std::filesystem::exists(pool))
+            or_throw(Log::create(pool, {kActorPoolBytes, 256 << 10}));
+        NodeOptions options{.id = id, .services = {records_.get()}};
+        if (is_memory(file_system_of(folder))) options.log.emulate = Emulate::cache_line;
+        node_ = or_throw(GrpcNode::open(pool, options, calls));
+    }
+    for (const std::string& peer : peers_)
+        stubs_.push_back(stage::Stage::NewStub(node_->channel(peer)));
+}
+Actor::~Actor() = default;
+
+std::string Actor::serve() {
+    grpc::ServerBuilder builder;
+    builder.RegisterService(this);
+    return "127.0.0.1:" + std::to_string(or_throw(node_->serve(builder, "127.0.0.1:0")));
+}
+
+void Actor::wait_for_peers() const {
+    for (const std::string& peer : peers_)
+        or_throw(node_->wait_for(peer, std::chrono::seconds(20)));
+}
+
+grpc::Status Actor::call(size_t peer, Method method, uint32_t below) {
+    grpc::ClientContext context;
+    stage::Depth depth, ignored;
+    depth.set_below(below);
+    return (*stubs_.at(peer).*method)(&context, depth, &ignored);
+}
+
+grpc::Status Actor::write(const Context& context, Method method, uint32_t below) {
+    const auto tid = node_->current(context);
+    if (!tid) return status_of(tid.error());
+    if (const auto lsn = records_->write(*tid); !lsn) return status_of(lsn.error());
+    const Attachment attached(*tid);
+    return below == 0 ? grpc::Status::OK : call(0, method, below - 1);
+}
+
+grpc::Status Actor::Hold(Context* context, const stage::Depth*, stage::Depth*) {
+    const auto held = node_->current(*context).and_then(
+        [&](const Tid& tid) { return Breadcrumbs(node(), tid).temporary_file(folder_ + "/held"); });
+    return held ? grpc::Status::OK : status_of(held.error());
+}
+
+stage::Counted Actor::count() {
+    const NodeCounters counters = node().counters();
+    stage::Counted counted;
+    for (const auto& [state, count] : counters.transactions)
+        counted.set_open(counted.open() + count);
+    for (const auto& [type, count] : counters.messages_sent)
+        counted.set_messages(counted.messages() + count);
+    counted.set_forces(counters.forces);
+    if (counted.open() == 0) or_throw(records_->release());
+    return counted;
+}
+
+grpc::Status Actor::Count(Context*, const stage::Depth*, stage::Counted* counted) {
+    *counted = count();
+    return grpc::Status::OK;
+}
+
+// ROLE FOLDER NODE PEER...: plays its role, says a line, and lives until its input ends.
+int actor_main(const std::vector<std::string>& words) try {
+    if (words.size() < 3) return 1;
+    std::setvbuf(stdout, nullptr, _IOLBF, 0);
+    const std::string& role = words[0];
+    Actor actor(words[1], parse_node(words[2]).value_or(NodeId{}),
+                {words.begin() + 3, words.end()});
+    if (role != "restart") actor.wait_for_peers();
+    std::optional<Transaction> transaction;
+    if (role == "commit" || role == "hold") {
+        const Attachment attached(transaction.emplace(actor.node().begin()).tid());
+        for (size_t peer = 0; peer + 3 < words.size(); ++peer)
+            or_throw(actor.call(peer, role == "hold" ? &Stub::Hold : &Stub::Write));
+        if (role == "commit") or_throw(transaction->commit());
+    }
+    std::puts(role == "serve" ? actor.serve().c_str() : "done");
+    if (role == "restart") {
+        or_throw(actor.node().drain(std::chrono::seconds(20)));
+        std::puts("drained");
+    }
+    std::getchar();
+    return 0;
+} catch (const Error& error) {
+    std::fprintf(stderr, "cinnabar: %s\n", error.message.c_str());
+    return 1;
+}
+
+}  // namespace cinnabar::bench

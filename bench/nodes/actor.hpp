@@ -1,0 +1,65 @@
+// A node of the benchmark: it serves stage.proto, and calls others that do. What fails is thrown as
+// an Error, which ends the run.
+#pragma once
+
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "cinnabar/grpc.hpp"
+#include "nodes/stage.grpc.pb.h"
+
+namespace cinnabar::bench {
+
+inline constexpr uint64_t kActorPoolBytes = uint64_t{16} << 20;
+
+template <class T>
+T or_throw(Result<T> result) {
+    if (!result) throw std::move(result.error());
+    if constexpr (!std::is_void_v<T>) return std::move(*result);
+}
+void or_throw(const grpc::Status& status);
+
+using Stub = stage::Stage::Stub;
+using Method = grpc::Status (Stub::*)(grpc::ClientContext*, const stage::Depth&, stage::Depth*);
+
+class Actor final : public stage::Stage::Service {
+  public:
+    // Its pool is in the folder, and is made if need be. Node 0: it has none.
+    Actor(const std::string& folder, NodeId id, std::vector<std::string> peers);
+    ~Actor() override;
+
+    std::string serve();  // says where
+    void wait_for_peers() const;
+    Node& node() { return node_->node(); }
+    Stub& peer(size_t number) { return *stubs_.at(number); }
+    grpc::Status call(size_t peer, Method method, uint32_t below = 0);
+    stage::Counted count();
+
+  private:
+    class Records;
+    using Context = grpc::ServerContext;
+    grpc::Status Empty(Context*, const stage::Depth*, stage::Depth*) override { return {}; }
+    grpc::Status Echo(Context* context, const stage::Depth*, stage::Depth*) override {
+        context->AddTrailingMetadata("standing-reply-bin", "ok");
+        return {};
+    }
+    grpc::Status Write(Context* context, const stage::Depth* depth, stage::Depth*) override {
+        return write(*context, &Stub::Write, depth->below());
+    }
+    grpc::Status WriteAndVote(Context* context, const stage::Depth* depth, stage::Depth*) override {
+        return write(*context, &Stub::WriteAndVote, depth->below());
+    }
+    grpc::Status Hold(Context* context, const stage::Depth*, stage::Depth*) override;
+    grpc::Status Count(Context*, const stage::Depth*, stage::Counted* counted) override;
+    grpc::Status write(const Context& context, Method method, uint32_t below);
+
+    const std::string folder_;
+    const std::vector<std::string> peers_;
+    const std::unique_ptr<Records> records_;
+    std::unique_ptr<GrpcNode> node_;
+    std::vector<std::unique_ptr<Stub>> stubs_;
+};
+
+}  // namespace cinnabar::bench

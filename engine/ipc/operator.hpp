@@ -1,0 +1,22 @@
+// Orders of operators over gRPC: every node that serves takes them, from who has the role.
+#pragma once
+
+#include <chrono>
+#include <memory>
+#include <string>
+
+#include "ipc/orders.hpp"
+#include "ipc/trust.hpp"
+
+namespace cinnabar::ipc {
+
+// All three outlive it.
+std::unique_ptr<grpc::Service> make_operator_service(Node& node, node::Manager& manager,
+                                                     const Trust& trust);
+
+// Errors: as obey(), Trust::make and check_address; permission; unavailable (no answer: the order
+// may have been obeyed or not).
+Result<std::string> send_order(const std::string& address, const GrpcOptions& options,
+                               const Order& order, std::chrono::milliseconds time);
+
+}  // namespace cinnabar::ipc

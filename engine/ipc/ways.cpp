@@ -1,0 +1,179 @@
+// The addresses at which this node opens sessions: those of its options, and those that it hears
+// of.
+//
+// A coordinator speaks with every node of a transaction, also with those that others have called.
+// So whoever passes on a report says where he has reached the nodes in it, and the first message
+// for one of them opens a session. That node may then wait for an outcome without knowing any
+// address: so the one that has answered is written down first, and later lives call there again.
+#include <algorithm>
+#include <utility>
+
+#include "ipc/peers.hpp"
+
+namespace cinnabar::ipc {
+
+namespace {
+
+using std::chrono::milliseconds;
+
+// Between two attempts: short while a restart may take, then long.
+constexpr milliseconds kPauseShort{25}, kPauseLong{1000};
+constexpr uint32_t kShortPauses = 400;
+// Who has no log and is away so long, some minutes, is not looked for any more.
+constexpr uint32_t kAttemptsWithoutLog = kShortPauses + 200;
+// Who has not answered a hello by then is not there.
+constexpr milliseconds kAnswerMax{2000};
+// Of what others say.
+constexpr size_t kAddressesMax = 4096;
+
+}  // namespace
+
+// --- hearsay ------------------------------------------------------------------------------------
+
+void Peers::introduce(const std::vector<commit::Report>& reports, Addresses& addresses) const {
+    const auto add = [&](NodeId node) {
+        if (node == manager_->life().node || addresses.contains(node)) return;
+        std::lock_guard lock(mutex_);
+        const auto way = std::ranges::find_if(ways_, [&](const auto& one) {
+            return one.second.node == node && one.second.failures == 0;
+        });
+        if (way != ways_.end())
+            addresses.emplace(node, way->first);
+        else if (const auto heard = heard_.find(node); heard != heard_.end())
+            addresses.insert(*heard);
+    };
+    for (const commit::Report& report : reports) {
+        add(report.node.node);
+        for (const commit::Edge& edge : report.made) add(edge.node.node);
+    }
+}
+
+void Peers::hear_of(const Addresses& addresses) {
+    for (const auto& [node, address] : addresses) {
+        if (!trust_.check_address(address)) continue;
+        std::lock_guard lock(mutex_);
+        if (heard_.insert_or_assign(node, address).second) heard_in_order_.push_back(node);
+        if (heard_in_order_.size() <= kAddressesMax) continue;
+        heard_.erase(heard_in_order_.front());
+        heard_in_order_.pop_front();
+    }
+}
+
+// Null: nobody has said where it is.
+Peers::Way* Peers::way_to(NodeId node) {
+    const auto heard = heard_.find(node);
+    if (is_closing_ || heard == heard_.end()) return nullptr;
+    if (ways_.size() >= kAddressesMax && !ways_.contains(heard->second)) return nullptr;
+    return &way_at(heard->second);
+}
+
+Peers::Way& Peers::way_at(const std::string& address) {
+    Way& way = ways_[address];
+    if (!way.channel) way = {address, connect_(address)};
+    return way;
+}
+
+// --- in the log ---------------------------------------------------------------------------------
+
+void Peers::recall_ways() {
+    for (const auto& [lsn, bytes] : manager_->notes(node::kAddress)) {
+        const auto noted = node::decode_address(bytes);
+        if (!noted || !trust_.check_address(noted->address)) continue;
+        Way& way = way_at(noted->address);
+        if (way.note) manager_->drop(*way.note);
+        way.note = lsn;
+        way.noted = noted->node;
+    }
+}
+
+// Gives the lock up while the log is forced.
+Result<void> Peers::note_way(const std::string& address, NodeId node, Lock& lock) {
+    auto way = ways_.find(address);
+    if (way == ways_.end() || way->second.is_configured || way->second.noted == node ||
+        manager_->log() == nullptr)
+        return {};
+    lock.unlock();
+    const auto note = manager_->keep(node::kAddress, encode(node::Address{node, address}));
+    lock.lock();
+    if (!note) return fail(note.error());
+    Way& again = way_at(address);
+    if (again.note) manager_->drop(*again.note);
+    again.note = *note;
+    again.noted = node;
+    return {};
+}
+
+void Peers::give_up(NodeId node) {
+    std::lock_guard lock(mutex_);
+    for (auto& [address, way] : ways_)
+        if (way.noted == node) drop_note(way);  // its next failure is its last
+}
+
+void Peers::drop_note(Way& way) {
+    if (way.note) manager_->drop(*std::exchange(way.note, std::nullopt));
+    way.noted = {};
+}
+
+// --- calling ------------------------------------------------------------------------------------
+
+void Peers::call(Way& way) {
+    if (is_closing_ || way.opening) return;
+    way.opening = open_session(way.channel, *this);
+    sessions_.insert(way.opening);
+    way.opening->send(hello(draw_secret()));
+    in_a_while(kAnswerMax, [opening = std::weak_ptr(way.opening)](Peers& peers) {
+        const auto session = opening.lock();
+        std::lock_guard lock(peers.mutex_);
+        if (session && peers.way_of(session))
+            peers.turn_away(session, "it has not answered within two seconds");
+    });
+}
+
+Peers::Way* Peers::way_of(const std::shared_ptr<Session>& opening) {
+    for (auto& [address, way] : ways_)
+        if (way.opening == opening) return &way;
+    return nullptr;
+}
+
+void Peers::call_later(Way& way) {
+    if (is_closing_ || std::exchange(way.will_call, true)) return;
+    const milliseconds pause = way.failures < kShortPauses ? kPauseShort : kPauseLong;
+    in_a_while(pause, [address = way.address](Peers& peers) {
+        std::lock_guard lock(peers.mutex_);
+        const auto again = peers.ways_.find(address);
+        if (again == peers.ways_.end()) return;
+        again->second.will_call = false;
+        if (!peers.line_to(again->second.node)) peers.call(again->second);
+    });
+}
+
+void Peers::call_again(NodeId lost) {
+    for (auto& [address, way] : ways_)
+        if (way.node == lost && !way.opening) call_later(way);
+}
+
+// Whoever answers there may have opened a session itself.
+std::string Peers::answered(Way& way, const std::shared_ptr<Session>& session, const Peer& peer) {
+    way.opening = nullptr;
+    way.node = peer.life.node;
+    way.failures = 0;
+    const Line* line = line_to(peer.life.node);
+    const bool is_second = line != nullptr && line->peer.life == peer.life;
+    if (!is_second) take(session, peer, way.address);
+    post_all(std::exchange(way.held, {}));
+    changed_.notify_all();
+    return is_second ? "there is a session already" : "";
+}
+
+void Peers::unanswered(Way& way, const std::string& why) {
+    way.opening = nullptr;
+    way.why = why;
+    if (way.failures++ == 0 && !is_closing_)
+        manager_->notice("no session with " + way.address + ": " + why);
+    post_all(std::exchange(way.held, {}));
+    if (!way.noted.has_log() && way.failures > kAttemptsWithoutLog) drop_note(way);
+    if (way.is_configured || way.note || is_closing_) return call_later(way);
+    ways_.erase(ways_.find(way.address));
+}
+
+}  // namespace cinnabar::ipc

@@ -1,0 +1,115 @@
+"""cinnabar serve: its file, its metrics, its end, and whom it obeys."""
+import http.client
+import json
+import pathlib
+import subprocess
+import unittest
+
+from nodes import CONFIG, NodesTest
+from program import IO, LOCKED, USAGE
+
+METRICS = 'metrics = "127.0.0.1:0"\n'
+
+
+class Serve(NodesTest):
+    def metrics(self):
+        connection = http.client.HTTPConnection("127.0.0.1", self.served["metrics_port"])
+        self.addCleanup(connection.close)
+        connection.request("GET", "/metrics")
+        lines = connection.getresponse().read().decode().splitlines()
+        return {line.split()[0].removeprefix("cinnabar_"): float(line.split()[1])
+                for line in lines if line.startswith("cinnabar_")}
+
+    def test_it_coordinates_counts_and_drains_before_it_ends(self):
+        self.windows()
+        self.file_server(2)
+        node = self.serve(CONFIG + METRICS + "drain_s = 60\n")
+        series = self.metrics().keys()
+        self.edit(9, 2)[0].communicate(b"\n")
+        self.settle(9)
+        editor, _ = self.edit(9, 2, text=b"late")
+        now = self.metrics()
+        self.assertEqual(now.keys(), series, "no label grows")
+        for name in ('outcomes_total{outcome="committed"}', "forces_total",
+                     'transactions{state="active"}', 'messages_sent_total{type="prepare"}'):
+            self.assertEqual(now[name], 1, name)
+        node.terminate()
+        self.soon(lambda: self.metrics()["draining"])
+        editor.communicate(b"\n")
+        self.assertEqual((editor.returncode, node.wait(20)), (0, 0))
+        self.hears(9, "drained")
+        self.assertEqual(self.files(2), {"ore": "late\n"})
+
+    def test_what_is_wrong_with_its_file_is_said_with_the_line(self):
+        self.serve(CONFIG + METRICS)
+        self.ok("create", "8.pool", "--size", "16M", "--segment-size", "64K")
+        other = CONFIG.replace("9.pool", "8.pool")
+        for code, text, config in (
+                (USAGE, "bad.toml:5: 'lissen' is no key", CONFIG + "lissen = 1"),
+                (USAGE, ":6: 'txns' is no key", CONFIG + "[limits]\ntxns = 1"),
+                (USAGE, ":1: 'id' must be a whole number", CONFIG.replace("= 9", '= "9"')),
+                (USAGE, ":1: 'id' must be a whole number", CONFIG.replace("= 9", "= 0")),
+                (USAGE, ":5: 'peers' must be a list", CONFIG + 'peers = ["a", 1]'),
+                (USAGE, ":5: 'limits' must be a table", CONFIG + "limits = 1"),
+                (USAGE, ":5: 'emulate' must be", CONFIG + 'emulate = "yes"'),
+                (USAGE, "'id' is missing", ""),
+                (USAGE, "bad.toml:5:", CONFIG + "= ="),
+                (USAGE, "one of the two", CONFIG.replace("true", "false")),
+                (USAGE, "this machine alone", other.replace("unix:9", "0.0.0.0:0")),
+                (IO, "none.pool", CONFIG.replace("9.pool", "none.pool")),
+                (LOCKED, "9.pool", CONFIG),
+                (IO, "address is in use", other),
+                (IO, "cannot serve metrics",
+                 other + f'metrics = "127.0.0.1:{self.served["metrics_port"]}"')):
+            with self.subTest(config):
+                pathlib.Path("bad.toml").write_text(config)
+                self.refused(code, text, "serve", "--config", "bad.toml")
+        self.refused(IO, "none.toml", "serve", "--config", "none.toml")
+        self.assertEqual(self.listed(*self.at(9)), [])
+
+    def certify(self, name, uri=None, by=None):
+        signed = ["-CA", f"{by}.pem", "-CAkey", f"{by}.key",
+                  "-addext", "basicConstraints=CA:FALSE",
+                  "-addext", f"subjectAltName=URI:cinnabar://{uri}"] if by else []
+        subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "group:P-256",
+                        "-nodes", "-subj", f"/CN={name}", "-keyout", f"{name}.key",
+                        "-out", f"{name}.pem", *signed], check=True, capture_output=True)
+        return "--authority", "ca.pem", "--certificate", f"{name}.pem", "--key", f"{name}.key"
+
+    def test_only_operators_are_obeyed_and_others_are_counted_and_logged(self):
+        for words in (("ca",), ("other",), ("node", "node/9", "ca")):
+            self.certify(*words)
+        self.serve('id = 9\npool = "9.pool"\nlisten = "127.0.0.1:0"\n' + METRICS +
+                   '[certificates]\nauthority = "ca.pem"\n'
+                   'certificate = "node.pem"\nkey = "node.key"\n')
+        drain = "txn", "drain", self.served["address"]
+        self.refused(IO, "cinnabar://operator", *drain, *self.certify("peer", "node/2", "ca"))
+        self.refused(IO, "no node answers", *drain, *self.certify("foreign", "operator", "other"))
+        self.refused(IO, "no node answers", *drain, "--plain-text")
+        self.soon(lambda: self.metrics()['refused_total{reason="handshake"}'] >= 2)
+        self.assertEqual(self.metrics()['refused_total{reason="identity"}'], 1)
+        self.assertEqual(self.metrics()["draining"], 0)
+        self.hears(9, "refused: orders need")
+        self.hears(9, "Handshake failed")
+        self.ok(*drain, *self.certify("operator", "operator", "ca"))
+        self.assertEqual(self.metrics()["draining"], 1)
+
+
+class Bench(NodesTest):
+    def test_messages_and_forces_between_processes_are_those_of_the_budget(self):
+        pathlib.Path("bench").mkdir()
+        table = self.ok("bench", "commit", "--processes", "--quick", "--rounds", 1,
+                        "--directory", "bench", "--json", "out.json")
+        self.assertIn(b"emulated", table)
+        report = json.loads(pathlib.Path("out.json").read_text())
+        self.assertEqual((len(report["results"]), len(report["coordinator_killed"])), (8, 6))
+        for row in report["results"]:
+            nodes, each = row["participants"], {"asked": 4, "on reply": 2}[row["votes"]]
+            self.assertEqual((row["messages_per_commit"], row["forces_per_commit"]),
+                             (each * nodes, nodes + 1), row)
+        self.assertEqual(list(pathlib.Path("bench").iterdir()), [])
+        self.refused(IO, "nowhere", "bench", "commit", "--processes", "--directory", "nowhere")
+
+
+if __name__ == "__main__":
+    unittest.main()

@@ -1,0 +1,113 @@
+#include "config.hpp"
+
+#include <toml++/toml.h>
+
+#include <algorithm>
+#include <fstream>
+
+namespace cinnabar::tool {
+
+namespace {
+
+// Reads one table. What is wrong is thrown as the parser's own errors are, with its place.
+class Section {
+  public:
+    Section(const toml::table& table, std::initializer_list<std::string_view> keys)
+        : table_(table) {
+        std::string known;
+        for (const std::string_view key : keys) known.append(known.empty() ? "" : ", ").append(key);
+        for (const auto& [key, value] : table)
+            if (std::ranges::find(keys, key.str()) == keys.end())
+                wrong(key.str(), "is no key here; there are: " + known);
+    }
+
+    [[noreturn]] void wrong(std::string_view key, const std::string& what) const {
+        const toml::node* at = table_.contains(key) ? table_.get(key) : &table_;
+        throw toml::parse_error(("'" + std::string(key) + "' " + what).c_str(), at->source());
+    }
+
+    // Without `otherwise` it must be there.
+    std::string text(std::string_view key, std::optional<std::string> otherwise = {}) const {
+        return value(key, std::move(otherwise), "a string, in quotes");
+    }
+    bool flag(std::string_view key) const { return value<bool>(key, false, "true or false"); }
+    uint64_t number(std::string_view key, int64_t least, int64_t most,
+                    std::optional<int64_t> otherwise = {}) const {
+        const std::string wanted =
+            "a whole number from " + std::to_string(least) + " to " + std::to_string(most);
+        const int64_t found = value(key, otherwise, wanted);
+        if (found < least || found > most) wrong(key, "must be " + wanted);
+        return static_cast<uint64_t>(found);
+    }
+    std::vector<std::string> texts(std::string_view key) const {
+        std::vector<std::string> all;
+        if (!table_.contains(key)) return all;
+        const toml::array* list = table_.get_as<toml::array>(key);
+        if (list == nullptr || !(list->empty() || list->is_homogeneous<std::string>()))
+            wrong(key, "must be a list of strings");
+        for (const toml::node& one : *list) all.push_back(one.ref<std::string>());
+        return all;
+    }
+    std::optional<Section> section(std::string_view key,
+                                   std::initializer_list<std::string_view> keys) const {
+        if (!table_.contains(key)) return {};
+        if (!table_[key].is_table()) wrong(key, "must be a table: [" + std::string(key) + "]");
+        return Section(*table_[key].as_table(), keys);
+    }
+
+  private:
+    template <class T>
+    T value(std::string_view key, std::optional<T> otherwise, const std::string& wanted) const {
+        const bool is_there = table_.contains(key);
+        const auto found = is_there ? table_[key].value_exact<T>() : otherwise;
+        if (!found) wrong(key, (is_there ? "must be " : "is missing: ") + wanted);
+        return *found;
+    }
+
+    const toml::table& table_;
+};
+
+ServeConfig config_of(const toml::table& table, const std::filesystem::path& folder) {
+    const Section top(table, {"id", "pool", "listen", "peers", "plain_text", "metrics", "emulate",
+                              "drain_s", "certificates", "limits"});
+    ServeConfig config;
+    config.node.id = {top.number("id", 1, NodeId::kWithoutLog - 1)};
+    config.pool = folder / top.text("pool");
+    config.listen = top.text("listen");
+    config.metrics = top.text("metrics", "");
+    config.drain = std::chrono::seconds(top.number("drain_s", 0, 86'400, 10));
+    const std::string emulate = top.text("emulate", "no");
+    if (emulate == "cache_line")
+        config.node.log.emulate = Emulate::cache_line;
+    else if (emulate == "byte")
+        config.node.log.emulate = Emulate::byte;
+    else if (emulate != "no")
+        top.wrong("emulate", R"(must be "no", "cache_line" or "byte")");
+    config.calls.peers = top.texts("peers");
+    config.calls.plain_text = top.flag("plain_text");
+    if (const auto files = top.section("certificates", {"authority", "certificate", "key"}))
+        config.calls.certificates = {folder / files->text("authority"),
+                                     folder / files->text("certificate"),
+                                     folder / files->text("key")};
+    if (config.calls.plain_text == config.calls.certificates.has_value())
+        top.wrong("plain_text", "= true, or a table [certificates]: state one of the two");
+    if (const auto limits = top.section("limits", {"transactions"}))
+        config.node.limits.transactions = limits->number("transactions", 0, INT32_MAX, 0);
+    return config;
+}
+
+}  // namespace
+
+Result<ServeConfig> read_config(const std::string& path) {
+    std::error_code ignored;
+    if (!std::filesystem::is_regular_file(path, ignored) || !std::ifstream(path))
+        return fail(Errc::not_found, "'" + path + "' is no file that can be read");
+    try {
+        return config_of(toml::parse_file(path), std::filesystem::path(path).parent_path());
+    } catch (const toml::parse_error& error) {
+        return fail(Errc::invalid_argument, path + ":" + std::to_string(error.source().begin.line) +
+                                                ": " + std::string(error.description()));
+    }
+}
+
+}  // namespace cinnabar::tool

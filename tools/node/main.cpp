@@ -1,0 +1,22 @@
+// cinnabar serve, txn, and bench commit --processes. Started by `cinnabar`, with all its words.
+#include <csignal>
+
+#include "cinnabar/bus_error.hpp"
+#include "node_verbs.hpp"
+#include "nodes/nodes_bench.hpp"
+#include "usage.hpp"
+
+int main(int argc, char** argv) {
+    namespace tool = cinnabar::tool;
+    (void)cinnabar::end_on_bus_error(static_cast<int>(tool::ExitCode::corrupt));
+    std::signal(SIGXFSZ, SIG_IGN);  // an error with a sentence, not the end
+    if (argc > 1 && argv[1] == cinnabar::bench::kActorVerb)
+        return cinnabar::bench::actor_main({argv + 2, argv + argc});
+    CLI::App program("Nodes that call each other", "cinnabar");
+    program.footer("Exit codes: as cinnabar --help says.\n");
+    program.require_subcommand(1);
+    tool::Chosen chosen;
+    for (const auto add : {tool::add_serve, tool::add_txn, tool::add_bench_processes})
+        add(program, chosen);
+    return tool::run_verb(program, chosen, argc, argv);
+}

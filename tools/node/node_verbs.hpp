@@ -1,0 +1,12 @@
+// The verbs that speak gRPC, as verbs.hpp has the others.
+#pragma once
+
+#include "verbs.hpp"
+
+namespace cinnabar::tool {
+
+void add_serve(CLI::App& program, Chosen& chosen);
+void add_txn(CLI::App& program, Chosen& chosen);
+void add_bench_processes(CLI::App& program, Chosen& chosen);
+
+}  // namespace cinnabar::tool

@@ -1,0 +1,186 @@
+#include "txn_text.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <map>
+#include <set>
+#include <vector>
+
+namespace cinnabar::tool {
+
+namespace {
+
+// Clients choose names of breadcrumbs, and are not to write on an operator's terminal.
+std::string word(const Json& object, const char* key) {
+    std::string text = object.at(key).is_null() ? "-" : object.at(key).get<std::string>();
+    std::ranges::replace_if(
+        text, [](unsigned char c) { return c < ' ' || c == 0x7F; }, '?');
+    return text;
+}
+
+std::string age_of(const Json& object) {
+    if (object.at("age_ms").is_null()) return "an earlier life";
+    const double s = object.at("age_ms").get<double>() / 1000;
+    if (s < 120) return fmt::format("{:.1f} s", s);
+    return s < 7200 ? fmt::format("{:.0f} min", s / 60) : fmt::format("{:.0f} h", s / 3600);
+}
+
+std::string waited_for(const Json& transaction) {
+    std::vector<std::string> all = transaction.at("busy_services");
+    for (const Json& one : transaction.at("awaited"))
+        all.push_back("node " + word(one, "node") + (one.at("reachable") ? "" : " (away)"));
+    if (!all.empty()) return fmt::format("{}", fmt::join(all, ", "));
+    return transaction.at("state") == "active" ? "its owner" : "-";
+}
+
+std::string state_of(const Json& transaction) {
+    const std::string outcome = word(transaction, "outcome");
+    return word(transaction, "state") + (outcome == "undecided" ? "" : ", " + outcome) +
+           (transaction.at("orphan") ? ", orphan" : "");
+}
+
+void print_columns(const std::vector<std::vector<std::string>>& rows) {
+    std::vector<size_t> widths(rows.front().size());
+    for (const auto& row : rows)
+        for (size_t i = 0; i < row.size(); ++i) widths[i] = std::max(widths[i], row[i].size());
+    for (const auto& row : rows) {
+        for (size_t i = 0; i + 1 < row.size(); ++i) put(fmt::format("{:{}}  ", row[i], widths[i]));
+        put_line(row.back());
+    }
+}
+
+// Calls may meet again, or come back: each node is drawn out once.
+class Tree {
+  public:
+    Tree(const Json& transaction, const std::string& here) {
+        for (const char* role : {"owner", "coordinator"})
+            if (!transaction.at(role).is_null())
+                nodes_[word(transaction, role)].facts.emplace_back(role);
+        nodes_[here].facts.emplace_back("this node");
+        for (const Json& member : transaction.at("members")) {
+            const std::string name = word(member, "node"), vote = word(member, "vote");
+            nodes_[name].facts.push_back(vote == "none" ? "has not voted" : "voted " + vote);
+            for (const std::string caller : member.at("callers")) link(caller, name);
+            for (const std::string callee : member.at("callees")) link(name, callee);
+        }
+        for (const Json& one : transaction.at("awaited"))
+            nodes_[word(one, "node")].facts.emplace_back(
+                one.at("reachable") ? "waited for" : "waited for, and away");
+    }
+
+    void print(const std::string& owner) {
+        draw(owner, "", "");
+        for (const bool also_called :
+             {false, true})  // of whom it is not known here who called them
+            for (const auto& [name, node] : nodes_)
+                if (!node.is_drawn && (also_called || !node.is_called)) draw(name, "", "");
+    }
+
+  private:
+    struct Member {
+        std::vector<std::string> facts;
+        std::set<std::string> callees;
+        bool is_called = false, is_drawn = false;
+    };
+
+    void link(const std::string& caller, const std::string& callee) {
+        nodes_[caller].callees.insert(callee);
+        nodes_[callee].is_called = true;
+    }
+    void draw(const std::string& name, const std::string& lead, const std::string& below) {
+        Member& node = nodes_[name];
+        if (std::exchange(node.is_drawn, true))
+            return put_line(lead + "node " + name + ", as above");
+        put_line(fmt::format("{}node {}{}{}", lead, name, node.facts.empty() ? "" : ": ",
+                             fmt::join(node.facts, ", ")));
+        for (const std::string& callee : node.callees) {
+            const bool is_last = callee == *node.callees.rbegin();
+            draw(callee, below + (is_last ? "`- " : "|- "), below + (is_last ? "   " : "|  "));
+        }
+    }
+
+    std::map<std::string, Member> nodes_;
+};
+
+std::string explanation_of_end(const Json& transaction) {
+    if (transaction.at("outcome") == "undecided")
+        return "It has ended and left breadcrumbs: they go when the node is opened with all its "
+               "services and reclaimers.";
+    const std::string has =
+        "It has " + word(transaction, "outcome") + ", and waits for " + waited_for(transaction);
+    if (std::ranges::all_of(transaction.at("awaited"),
+                            [](const Json& one) -> bool { return one.at("reachable"); }))
+        return has + ": there is nothing to decide.";
+    return has +
+           " to acknowledge that: waiting is safe and holds no locks here; 'forget' it only if who "
+           "is away never comes back.";
+}
+
+}  // namespace
+
+void print_list(const Json& transactions) {
+    std::vector<std::vector<std::string>> rows = {
+        {"tid", "state", "age", "coordinator", "breadcrumbs", "waits for"}};
+    for (const Json& one : transactions)
+        rows.push_back({word(one, "tid"), state_of(one), age_of(one), word(one, "coordinator"),
+                        std::to_string(one.at("breadcrumbs").size()), waited_for(one)});
+    rows.size() > 1 ? print_columns(rows) : say("no such transactions");
+}
+
+void print_breadcrumbs(const Json& transactions) {
+    std::vector<std::vector<std::string>> rows = {{"client", "tid", "age", "kind", "what"}};
+    for (const Json& one : transactions)
+        for (const Json& held : one.at("breadcrumbs"))
+            rows.push_back({word(one, "client"), word(one, "tid"), age_of(held), word(held, "kind"),
+                            word(held, "what")});
+    rows.size() > 1 ? print_columns(rows) : say("no breadcrumbs");
+}
+
+void print_counters(const Json& counters) {
+    std::vector<std::vector<std::string>> rows = {{"what", "count"}};
+    const Json flat = counters.flatten();
+    for (const auto& [path, count] : flat.items()) rows.push_back({path.substr(1), count.dump()});
+    print_columns(rows);
+}
+
+void print_tree(const Json& transaction, const std::string& here) {
+    put_line(fmt::format("{}: {}; age: {}; waits for: {}", word(transaction, "tid"),
+                         state_of(transaction), age_of(transaction), waited_for(transaction)));
+    if (!word(transaction, "cause").empty()) put_line("cause: " + word(transaction, "cause"));
+    if (const std::string reason = word(transaction, "operator_reason"); !reason.empty())
+        put_line("the operator's reason: " + reason);
+    Tree(transaction, here).print(word(transaction, "owner"));
+    for (const Json& held : transaction.at("breadcrumbs"))
+        put_line(fmt::format("holds {} {}; age: {}", word(held, "kind"), word(held, "what"),
+                             age_of(held)));
+}
+
+std::string explanation_of(const Json& transaction, bool is_running) {
+    const std::string state = word(transaction, "state");
+    const std::string coordinator = "node " + word(transaction, "coordinator");
+    if (state == "ended") return explanation_of_end(transaction);
+    if (state == "standing")
+        return "It holds the breadcrumbs of client " + word(transaction, "client") +
+               ", and ends when that leaves: there is nothing to do.";
+    if (state == "heuristic")
+        return "An operator has " + word(transaction, "outcome") + " it here, and " + coordinator +
+               " has not said yet whether that was right: 'forget' it only if that node never "
+               "comes back.";
+    if (state == "prepared")
+        return "This node has voted, and " + coordinator +
+               " can be reached and will tell it the outcome: leave it, or look there.";
+    if (state != "in_doubt")
+        return "This node is bound by no vote, and waits for " + waited_for(transaction) +
+               ": leave it, it ends by itself.";
+    if (transaction.at("awaited").empty())
+        return "This node has voted, and " + coordinator +
+               " cannot know the outcome any more: ask the other nodes for its 'outcome', and "
+               "'resolve' it alike at all of them.";
+    return "This node has voted, and only " + coordinator + " knows the outcome: it is safe to " +
+           (is_running ? "bring that node back" : "run both nodes") +
+           ", or to 'resolve' it as 'outcome' says of that node's pool; a guess may commit here "
+           "what has aborted elsewhere, or the reverse.";
+}
+
+}  // namespace cinnabar::tool

@@ -1,0 +1,59 @@
+// cinnabar bench commit --processes: what transactions cost between processes, and failures.
+#include <iostream>
+#include <memory>
+
+#include "node_verbs.hpp"
+#include "nodes/nodes_bench.hpp"
+#include "option_checks.hpp"
+#include "output.hpp"
+#include "pool_options.hpp"
+#include "results.hpp"
+
+namespace cinnabar::tool {
+
+namespace {
+
+struct BenchProcesses {
+    bench::NodesBenchOptions options;
+    std::string json_file;
+
+    ExitCode run() const {
+        const bool json = json_file == "-";
+        if (auto ok = check_results(json_file); !ok) return end_with(ok.error(), false);
+        const auto report = [&] {
+            bench::TerminalProgress progress;
+            return bench::run_nodes_bench(options, progress);
+        }();
+        if (!report) return end_with(report.error(), json);
+        if (!json) bench::print_table(*report, std::cout);
+        if (json_file.empty()) return end_with(ExitCode::ok, json);
+        return end_with(write_results(bench::to_json(*report).dump(1) + "\n", json_file), json);
+    }
+};
+
+}  // namespace
+
+void add_bench_processes(CLI::App& program, Chosen& chosen) {
+    auto* app =
+        program.add_subcommand("bench", "Measure")
+            ->require_subcommand(1)
+            ->add_subcommand(
+                "commit",
+                "What a transaction costs between processes, and a failure: about a minute");
+    auto verb = std::make_shared<BenchProcesses>();
+    app->add_flag("--processes")
+        ->description("Nodes are processes, which call each other over loopback");
+    app->add_flag("--quick", verb->options.quick, "Fewer rows, rounds and transactions");
+    app->add_option("--directory", verb->options.directory,
+                    "Where the pools go, which are removed at the end; tmpfs is emulated "
+                    "persistent memory [/dev/shm]")
+        ->type_name("DIR");
+    app->add_option("--rounds", verb->options.rounds,
+                    "Slices of each row, and kills of each kind [9]")
+        ->check(number_between(1, 1000))
+        ->type_name("N");
+    add_results_option(*app, verb->json_file);
+    run_when_chosen(*app, chosen, [verb] { return verb->run(); });
+}
+
+}  // namespace cinnabar::tool

@@ -1,0 +1,252 @@
+// cinnabar txn: the transactions of a node that runs, or of the pool of one that does not.
+#include <memory>
+#include <thread>
+
+#include "ipc/operator.hpp"
+#include "node/manager.hpp"
+#include "node_verbs.hpp"
+#include "option_checks.hpp"
+#include "pool_options.hpp"
+#include "txn_text.hpp"
+
+namespace cinnabar::tool {
+
+namespace {
+
+using Verb = ipc::Order::Verb;
+
+// Whom an order goes to.
+struct Target {
+    std::vector<std::string> addresses;
+    PoolOptions pool;
+    Certificates certificates;
+    bool plain_text = false;
+    bool restored = false;
+    uint32_t timeout_s = 10;
+
+    Result<Json> ask(const ipc::Order& order) const {
+        if (addresses.size() + !pool.path.empty() != 1)
+            return fail(
+                Errc::invalid_argument,
+                "state one of --node ADDRESS, where it runs, and --pool FILE, where it does not");
+        Json out = document();
+        const auto answer = addresses.empty() ? ask_pool(order, out) : ask_node(order);
+        if (!answer) return fail(answer.error());
+        out.update(Json::parse(*answer));
+        return out;
+    }
+
+    Result<std::string> ask_node(const ipc::Order& order) const {
+        const auto& [authority, certificate, key] = certificates;
+        if (!authority.empty() + !certificate.empty() + !key.empty() != (plain_text ? 0 : 3))
+            return fail(Errc::invalid_argument,
+                        "state either --plain-text, or --authority, --certificate and --key");
+        GrpcOptions options{.plain_text = plain_text};
+        if (!plain_text) options.certificates = certificates;
+        return ipc::send_order(addresses.front(), options, order, std::chrono::seconds(timeout_s));
+    }
+
+    // To decide, the node lives a short life without services: they find the outcome in the log.
+    Result<std::string> ask_pool(const ipc::Order& order, Json& out) const {
+        auto log = pool.open(order.only_looks());
+        if (!log && log.error().code == Errc::locked)
+            log.error().message += "; --node asks a node that runs";
+        if (!log) return fail(log.error());
+        const auto id = node::node_of(*log);
+        if (!id)
+            return fail(Errc::not_found,
+                        "no node has ever opened '" + pool.path + "': it holds no transactions");
+        out = document(*log);
+        say_if_emulated(*log);
+        auto manager = order.only_looks() ? node::Manager::open_to_look(std::move(*log), *id)
+                                          : node::Manager::open(
+                                                std::move(*log),
+                                                {.id = *id, .restored = restored, .on_alarm = say});
+        if (!manager) return fail(manager.error());
+        return ipc::obey(*node::Manager::face(std::move(*manager)), order);
+    }
+};
+
+// Each verb gives its document, and has printed it for people unless JSON was asked for.
+struct Txn {
+    Target target;
+    std::string tid, reason, service, drained;
+    Verb decision = Verb::abort;
+    bool in_doubt = false, orphans = false, heuristic = false;
+
+    template <class Print>
+    Result<Json> shown(Result<Json> answer, const Print& print) const {
+        if (answer && !target.pool.json) print(*answer);
+        return answer;
+    }
+    Result<Json> done(Result<Json> answer, const std::string& what) const {
+        return shown(std::move(answer), [&](const Json& out) {
+            say("node " + out.at("node").get<std::string>() + " " + what);
+        });
+    }
+
+    Result<Json> list() {
+        auto answer = target.ask({Verb::list});
+        if (answer && (in_doubt || orphans || heuristic))
+            std::erase_if(answer->at("transactions").get_ref<Json::array_t&>(),
+                          [&](const Json& one) {
+                              return !(in_doubt && one.at("state") == "in_doubt") &&
+                                     !(orphans && one.at("orphan")) &&
+                                     !(heuristic && one.at("state") == "heuristic");
+                          });
+        return shown(answer, [](const Json& out) { print_list(out.at("transactions")); });
+    }
+    Result<Json> breadcrumbs() {
+        return shown(target.ask({Verb::list}),
+                     [](const Json& out) { print_breadcrumbs(out.at("transactions")); });
+    }
+    Result<Json> counters() {
+        return shown(target.ask({Verb::counters}),
+                     [](const Json& out) { print_counters(out.at("counters")); });
+    }
+    Result<Json> show() {
+        return shown(target.ask({Verb::show, tid}),
+                     [](const Json& out) { print_tree(out.at("transaction"), out.at("node")); });
+    }
+    Result<Json> explain() {
+        auto answer = target.ask({Verb::show, tid});
+        if (!answer) return answer;
+        const std::string text =
+            explanation_of(answer->at("transaction"), target.pool.path.empty());
+        (*answer)["explanation"] = text;
+        return shown(answer, [&](const Json&) { put_line(text); });
+    }
+    Result<Json> outcome() {
+        auto answer = target.ask({Verb::outcome, tid});
+        if (!answer && answer.error().message.starts_with("nothing is known"))
+            answer.error().message +=
+                ". For a node that is in doubt this means aborted, if this is the coordinator, its "
+                "pool is no copy, and nobody has forgotten that node or transaction";
+        return shown(answer, [](const Json& out) {
+            put_line(out.at("outcome").get<std::string>());
+            if (out.at("heuristic")) say("that is an operator's decision, not the coordinator's");
+        });
+    }
+    Result<Json> resolve() {
+        return done(target.ask({decision, tid, reason}),
+                    std::string(decision == Verb::commit ? "has committed " : "has aborted ") +
+                        tid + "; other nodes in doubt need the same decision");
+    }
+
+    // --node names whom to ask by an address, and whom to forget by a number.
+    Result<Json> forget() {
+        std::vector<ipc::Order> orders;
+        std::erase_if(target.addresses, [&](const std::string& word) {
+            if (parse_node(word)) orders.push_back({Verb::write_off, word});
+            return parse_node(word).has_value();
+        });
+        if (!tid.empty() && !service.empty())
+            return fail(Errc::invalid_argument,
+                        "no transaction waits for a service that is gone; without a TID, --service "
+                        "drops all of its records for good");
+        if (!tid.empty()) orders.push_back({Verb::forget, tid});
+        if (!service.empty()) orders.push_back({Verb::remove_service, service});
+        if (orders.size() != 1)
+            return fail(Errc::invalid_argument,
+                        "state one thing to forget: TID, --node NUMBER or --service NAME");
+        return done(target.ask(orders.front()), "has forgotten " + orders.front().subject);
+    }
+
+    Result<Json> drain() {
+        if (!drained.empty()) target.addresses.push_back(drained);
+        if (!target.pool.path.empty())
+            return fail(Errc::invalid_argument, "only a node that runs drains: state its address");
+        const auto until =
+            std::chrono::steady_clock::now() + std::chrono::seconds(target.timeout_s);
+        for (;; std::this_thread::sleep_for(std::chrono::milliseconds(50))) {
+            auto answer = target.ask({Verb::drain});
+            if (answer || answer.error().code != Errc::timed_out ||
+                std::chrono::steady_clock::now() >= until)
+                return done(answer, "is drained, and takes no new transactions until it restarts");
+        }
+    }
+
+    ExitCode run(Result<Json> (Txn::*verb)()) {
+        Result<Json> answer;
+        try {
+            answer = (this->*verb)();
+        } catch (const Json::exception& error) {
+            answer = fail(Errc::unsupported_version,
+                          std::string("the node's answer is of another version: ") + error.what());
+        }
+        if (!answer) return end_with(answer.error(), target.pool.json);
+        if (target.pool.json) put_json(*answer);
+        return end_with(ExitCode::ok, target.pool.json);
+    }
+};
+
+void add_target(CLI::App& app, Target& target) {
+    app.add_option("--node", target.addresses, "Where the node serves")
+        ->type_name("ADDRESS")
+        ->allow_extra_args(false);
+    app.add_flag("--plain-text", target.plain_text, "It is on this machine, without certificates");
+    app.add_option("--authority", target.certificates.authority, "PEM of who signs for all nodes")
+        ->type_name("FILE");
+    app.add_option("--certificate", target.certificates.certificate,
+                   "PEM with the URI cinnabar://operator")
+        ->type_name("FILE");
+    app.add_option("--key", target.certificates.key, "PEM of its key")->type_name("FILE");
+    app.add_option("--timeout", target.timeout_s, "So long to wait for it [10]")
+        ->check(number_between(1, 86'400))
+        ->type_name("SECONDS");
+    app.add_option("--pool", target.pool.path, "Or the pool of a node that does not run")
+        ->type_name("FILE");
+    add_lock_timeout_option(app, target.pool.lock_timeout_ms);
+    add_json_option(app, target.pool.json);
+}
+
+}  // namespace
+
+void add_txn(CLI::App& program, Chosen& chosen) {
+    static const std::map<std::string, Verb> kDecisions = {{"commit", Verb::commit},
+                                                           {"abort", Verb::abort}};
+    auto* group = program.add_subcommand("txn", "Look at a node's transactions, and decide");
+    group->require_subcommand(1);
+    auto txn = std::make_shared<Txn>();
+    const auto add = [&](const char* name, Result<Json> (Txn::*verb)(), const char* help) {
+        CLI::App* app = group->add_subcommand(name, help);
+        add_target(*app, txn->target);
+        run_when_chosen(*app, chosen, [txn, verb] { return txn->run(verb); });
+        return app;
+    };
+    auto* list = add("list", &Txn::list, "Those under way");
+    list->add_flag("--in-doubt", txn->in_doubt, "Bound by a vote, and cut off from who decides");
+    list->add_flag("--orphans", txn->orphans, "Undecided, and a caller is lost");
+    list->add_flag("--heuristic", txn->heuristic, "Decided by an operator, and not confirmed");
+    auto* show = add("show", &Txn::show, "The tree of one: votes, age, who is waited for");
+    auto* explain = add("explain", &Txn::explain, "What is safe to do about one");
+    auto* outcome = add("outcome", &Txn::outcome, "How one has ended");
+    auto* resolve = add("resolve", &Txn::resolve, "Decide one that is in doubt, for this node");
+    auto* forget =
+        add("forget", &Txn::forget,
+            "Stop waiting for what never comes: about one TID, or from a node (--node NUMBER)");
+    for (auto* app : {show, explain, outcome, resolve, forget})
+        app->add_option("tid", txn->tid, "The transaction")
+            ->required(app != forget)
+            ->type_name("TID");
+    for (auto* app : {resolve, forget})
+        app->add_flag("--restored", txn->target.restored,
+                      "The pool is a copy, and not opened since");
+    resolve->add_option("decision", txn->decision, "What becomes of it")
+        ->required()
+        ->transform(one_of(kDecisions))
+        ->type_name("commit|abort");
+    resolve->add_option("--reason", txn->reason, "Kept in the log")
+        ->required()
+        ->check(not_empty())
+        ->type_name("TEXT");
+    forget->add_option("--service", txn->service, "Drop all records of a service that is gone")
+        ->type_name("NAME");
+    add("drain", &Txn::drain, "Take no new transactions, and wait until the others have ended")
+        ->add_option("address", txn->drained, "As --node")
+        ->type_name("ADDRESS");
+    add("breadcrumbs", &Txn::breadcrumbs, "Who holds what, since when");
+    add("counters", &Txn::counters, "What the node has counted");
+}
+
+}  // namespace cinnabar::tool
