@@ -1,6 +1,7 @@
 // Opens a window, and saves a line as a file at each of some servers, in one transaction. It leaves
 // the coordination to a server. Its pool is for its own breadcrumb, a scratch file: if it is
-// killed, that goes when it is started again.
+// killed, that goes when it is started again. It is node 100: so there is one editor, with one
+// pool.
 //
 //   editor NAME COORDINATOR WINDOWS FILES ...     the text is its first line; a second one commits
 #include <cinnabar/grpc.hpp>
@@ -17,17 +18,23 @@ int failed(const std::string& why) {
     return 1;
 }
 
-grpc::Status save(GrpcNode& node, const files::File& file, std::span<const std::string> servers) {
+grpc::Status show(const std::shared_ptr<grpc::Channel>& screen, const std::string& title) {
     grpc::ClientContext context;
     windows::Window window;
-    window.set_title(file.name());
+    window.set_title(title);
     windows::Opened opened;
-    auto status =
-        windows::Windows::NewStub(node.channel(servers[0]))->Open(&context, window, &opened);
+    return windows::Windows::NewStub(screen)->Open(&context, window, &opened);
+}
+
+// A failure does not end the transaction: it can still be reported.
+grpc::Status save(GrpcNode& node, const files::File& file, std::span<const std::string> servers) {
+    const auto screen = node.channel(servers[0]);
+    auto status = show(screen, file.name());
     for (size_t i = 1; status.ok() && i < servers.size(); ++i) {
         grpc::ClientContext call;
         files::Written written;
         status = files::Files::NewStub(node.channel(servers[i]))->Write(&call, file, &written);
+        if (!status.ok()) show(screen, "not saved at " + servers[i]);
     }
     return status;
 }

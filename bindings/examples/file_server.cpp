@@ -32,7 +32,7 @@ class Folder final : public Service {
                        const std::string& content) {
         if (name.empty() || name.size() > 200 || name.starts_with('.') ||
             name.starts_with("cinnabar.") || name.find('/') != name.npos ||
-            name.find('\0') != name.npos)
+            name.find('\0') != name.npos || fs::is_directory(path_ / name))
             return fail(Errc::invalid_argument, "no file can be named '" + name + "'");
         auto work = enter(tid);
         if (!work) return fail(work.error());

@@ -93,7 +93,6 @@ std::string Transaction::dump() const {
             .add("calls", one.calls.text())
             .add("last", uint64_t{one.last})
             .add("open", uint64_t{one.open})
-            .add("passed", uint64_t{one.passed})
             .text();
     };
     const auto asked = [](const Asked& one) {

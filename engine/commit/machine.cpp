@@ -158,13 +158,15 @@ void Machine::answer_unknown(const NodeLife& from, const Message& message, Effec
             out.send(from.node, Voted{m.tid, {nothing}}, {});
         },
         [&](const Commit& m) {
+            if (m.coordinator.node != here) return out.refused(m.tid, Refusal::stranger);
             if (committed_.contains(m.tid))
                 return out.send(from.node, Unanswered{m.tid, Answer::forgotten}, {});
             if (const auto who = options_.who_knows(m.coordinator))
                 return out.send(from.node, Unanswered{m.tid, *who}, {});
-            aborted_.add(m.tid);  // a call of it may still come
             const Ended aborted{m.tid, Outcome::aborted, {Reason::unknown, here}};
             out.send(from.node, aborted, {});
+            if (from != m.tid.birth) return;        // an heir, or anybody
+            aborted_.add(m.tid);                    // a call of it may still come
             for (const Report& report : m.reports)  // of whom the owner leaves it to this node
                 if (report.node != from && report.node.node != here)
                     out.send(report.node.node, aborted, {});

@@ -139,11 +139,8 @@ class Machine {
     void step(const Event& event, Effects& out);
 
     const std::map<Tid, Transaction>& transactions() const { return transactions_; }
-    // Of one that has lately ended here, if that is sure: one that was dropped may have committed.
-    Outcome remembered(const Tid& tid) const {
-        if (committed_.contains(tid)) return Outcome::committed;
-        return undone_.contains(tid) ? Outcome::aborted : Outcome::undecided;
-    }
+    // Lately, for another node. (Of those that count as aborted here, some were only dropped.)
+    bool has_committed(const Tid& tid) const { return committed_.contains(tid); }
     // The whole state as JSON. Equal states give equal texts.
     std::string dump() const;
 

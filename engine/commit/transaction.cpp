@@ -51,7 +51,7 @@ Transaction::Transaction(const Prepared& record, Lsn lsn)
     for (const ServiceId service : record.services)
         services_.push_back({service, ServiceClass::two_phase, Vote::recoverable});
     for (const Edge& edge : record.report.made)
-        made_.push_back({.node = edge.node, .calls = edge.calls, .passed = true});
+        made_.push_back({.node = edge.node, .calls = edge.calls});
 }
 
 Transaction::Transaction(const Decided& record, const Options& node)
@@ -130,8 +130,7 @@ void Transaction::handed_over(const HandedOver& message, const Step& step) {
     step.out.handed_over(tid_);
 }
 
-// Where no coordinator is named, the owner has no log, and its Tid cannot be guessed: who knows it
-// takes part.
+// Until a coordinator is named here, anybody may be that.
 bool Transaction::may_say(const NodeLife& from, const Message& message, const Options& node) const {
     const bool is_register = from.node == node.decision_register;
     if (std::holds_alternative<Decide>(message)) return is_register;
@@ -183,7 +182,6 @@ std::vector<Report> Transaction::pass_reports(const Step& step) {
     std::vector<Report> reports(reports_.begin(), reports_.end());
     reports_ = {};
     reports.push_back(report(step));
-    for (Callee& callee : made_) callee.passed = true;
     return reports;
 }
 

@@ -186,7 +186,6 @@ class Transaction {
         CallSet calls = {};  // that left something behind, or were not answered
         uint32_t last = 0;   // number given away
         uint32_t open = 0;
-        bool passed = false;  // others know of these calls, by a report of this node
     };
     struct Asked {
         NodeId node;
@@ -239,7 +238,7 @@ class Transaction {
     void tell_commit(const Step& step);
 
     void abort(Cause cause, const NodeLife& told_by, const Step& step);
-    std::vector<NodeLife> who_hears_of_an_abort(bool everybody, const Step& step) const;
+    std::vector<NodeLife> who_hears_of_an_abort(bool decides, const Step& step) const;
     void conclude(Outcome outcome, Cause cause, const Step& step);
     void forget_debts(const Step& step);
     void owe(const NodeLife& told_by, const Step& step);
@@ -278,7 +277,7 @@ class Transaction {
     std::vector<Service> services_;
     Cause doom_;             // it can only abort
     bool expired_ = false;   // its deadline has passed: nobody calls here any more
-    bool orphaned_ = false;  // a caller is lost, or has given up: so is what was reported to it
+    bool orphaned_ = false;  // a caller is lost
 
     Stage stage_ = Stage::working;
     NodeLife life_;        // in which the calls were heard: an earlier one after a restart

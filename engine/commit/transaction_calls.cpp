@@ -57,7 +57,6 @@ void Transaction::make_call(const NodeLife& callee, bool can_coordinate, const S
     const bool is_named = knows_ || callee == coordinator_ || mutant(Mutant::named_early);
     const uint32_t number = ++found->last;
     found->calls.insert(number);
-    found->passed = false;
     ++found->open;
     ++open_;
     step.out.tagged({tid_, step.node.self, callee, number, is_named ? coordinator_ : NodeLife{}});

@@ -75,6 +75,10 @@ std::vector<Debt> Transaction::debts(const Step& step) const {
 }
 
 void Transaction::decide_commit(const Step& step) {
+    // Reports come by way of others; of its own vote this node knows better.
+    const Report* own = reports_.find(step.node.self.node);
+    if (has_role(ServiceClass::two_phase) && (stage_ != Stage::voted || !own || own->vote != vote_))
+        return abort({Reason::unsettled, step.node.self.node}, {}, step);
     const bool must_record = std::ranges::any_of(reports_, [&](const Report& report) {
         return report.vote == Vote::recoverable ||
                (report.vote == Vote::volatile_state && report.node != step.node.self);

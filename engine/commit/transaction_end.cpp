@@ -30,14 +30,14 @@ void Transaction::ended(const NodeLife& from, const Ended& message, const Step& 
     const bool may_decide =
         is_register || from.node == coordinator_.node || from.node == owner_.node || !coordinator_;
     if (message.outcome == Outcome::committed) {
-        if (stage_ != Stage::voted) return step.out.alarm(tid_, "told to commit without a vote");
+        if (stage_ != Stage::voted || vote_ == Vote::abort || leads(step))
+            return step.out.alarm(tid_, "told to commit without a vote");
         if (is_prepared() && step.node.may_miss(life_)) step.out.alarm(tid_, kNotInCopy);
         if (is_prepared() || owned_) owe(from, step);
         return conclude(Outcome::committed, {}, step);
     }
     // The owner's abort is final, since it has not asked for commit; so is any where nobody named a
     // coordinator, since nobody is prepared then. Else a node that had not voted has given up.
-    orphaned_ |= from.node != coordinator_.node && from.node != owner_.node && !is_register;
     if (may_decide || (!leads(step) && !is_prepared())) return abort(message.cause, from, step);
     if (!leads(step)) return ask_coordinator(step);
     if (!doom_) doom_ = message.cause;
@@ -63,10 +63,9 @@ void Transaction::abort(Cause cause, const NodeLife& told_by, const Step& step) 
         step.out.send(asked_by_.node, Voted{tid_, {report(step)}}, {});
 }
 
-// Those that nobody else knows of: the calls and reports that this node has not passed on, and, if
-// it decides, all. Only the coordinator and the owner are believed by who was not called by them:
-// the word of others goes from caller to callee.
-std::vector<NodeLife> Transaction::who_hears_of_an_abort(bool everybody, const Step& step) const {
+// The word goes from caller to callee, where there is always a session. The coordinator and the
+// owner, whom all believe, also tell whomever else they know of.
+std::vector<NodeLife> Transaction::who_hears_of_an_abort(bool decides, const Step& step) const {
     std::vector<NodeLife> nodes;
     const auto add = [&](const NodeLife& node) {
         const Report* report = reports_.find(node.node);
@@ -74,9 +73,8 @@ std::vector<NodeLife> Transaction::who_hears_of_an_abort(bool everybody, const S
             std::ranges::find(nodes, node) == nodes.end())
             nodes.push_back(node);
     };
-    const bool knows_more = everybody || orphaned_ || !reports_.empty();
     for (const Callee& callee : made_)
-        if ((knows_more || !callee.passed) && !callee.calls.empty()) add(callee.node);
+        if (!callee.calls.empty()) add(callee.node);
     if (!owned_ && coordinator_.node != step.node.self.node) return nodes;
     for (const NodeLife& inquirer : inquirers_) add(inquirer);
     for (const Report& report : reports_) {
@@ -84,7 +82,7 @@ std::vector<NodeLife> Transaction::who_hears_of_an_abort(bool everybody, const S
         for (const Edge& edge : report.made) add(edge.node);
     }
     if (leads(step)) add(owner_);  // former ones have a report
-    if (everybody && owned_ && !former_owners_.empty()) add(coordinator_);  // it never called it
+    if (decides && owned_ && !former_owners_.empty()) add(coordinator_);  // it never called it
     return nodes;
 }
 

@@ -34,9 +34,8 @@ void Peers::introduce(const std::vector<commit::Report>& reports, Addresses& add
     const auto add = [&](NodeId node) {
         if (node == manager_->life().node || addresses.contains(node)) return;
         std::lock_guard lock(mutex_);
-        const auto way = std::ranges::find_if(ways_, [&](const auto& one) {
-            return one.second.node == node && one.second.failures == 0;
-        });
+        const auto way =
+            std::ranges::find_if(ways_, [&](const auto& one) { return one.second.node == node; });
         if (way != ways_.end())
             addresses.emplace(node, way->first);
         else if (const auto heard = heard_.find(node); heard != heard_.end())
@@ -147,9 +146,13 @@ void Peers::call_later(Way& way) {
     });
 }
 
+// It may come back elsewhere, and another one here.
 void Peers::call_again(NodeId lost) {
-    for (auto& [address, way] : ways_)
-        if (way.node == lost && !way.opening) call_later(way);
+    for (auto& [address, way] : ways_) {
+        if (way.node != lost) continue;
+        way.node = {};
+        if (!way.opening) call_later(way);
+    }
 }
 
 // Whoever answers there may have opened a session itself.

@@ -4,6 +4,8 @@
 #include <type_traits>
 #include <utility>
 
+#include "base/check.hpp"
+
 namespace cinnabar::ipc {
 
 namespace {
@@ -34,10 +36,6 @@ void write(v1::Edge& out, const commit::Edge& edge) {
         out.add_runs(run.first);
         out.add_runs(run.last);
     }
-}
-void write(v1::Debt& out, const commit::Debt& debt) {
-    write(*out.mutable_node(), debt.node);
-    out.set_recoverable(debt.recoverable);
 }
 void write(v1::Report& out, const commit::Report& report);
 
@@ -97,20 +95,9 @@ void write(v1::Message& whole, const commit::Unanswered& message) {
     write(*out.mutable_tid(), message.tid);
     out.set_answer(static_cast<uint32_t>(message.answer));
 }
-void write(v1::Message& whole, const commit::Decide& message) {
-    v1::Decide& out = *whole.mutable_decide();
-    write(*out.mutable_tid(), message.tid);
-    write(*out.mutable_coordinator(), message.coordinator);
-    write_all(*out.mutable_owed(), message.owed);
-}
-void write(v1::Message& whole, const commit::HandedOver& message) {
-    v1::HandedOver& out = *whole.mutable_handed_over();
-    write(*out.mutable_tid(), message.tid);
-    write(*out.mutable_coordinator(), message.coordinator);
-    write(*out.mutable_owner(), message.owner);
-    write_all(*out.mutable_former_owners(), message.former_owners);
-    write_all(*out.mutable_reports(), message.reports);
-    out.set_time_left_ms(static_cast<uint64_t>(std::max<int64_t>(message.time_left.count(), 0)));
+// Decide and HandedOver: these nodes have no register, and hand nothing over.
+void write(v1::Message&, const commit::Message& message) {
+    CNB_CHECK(false, {"message", message.index()});
 }
 
 // --- from the wire ------------------------------------------------------------------------------
@@ -151,8 +138,6 @@ class WireReader {
                 {below(cause.node(), kNodesEnd)},
                 {static_cast<uint16_t>(below(cause.service(), 1 << 16))}};
     }
-    commit::Debt read(const v1::Debt& debt) { return {some_life(debt.node()), debt.recoverable()}; }
-    NodeLife read(const v1::Life& life) { return some_life(life); }
     commit::Edge read(const v1::Edge& stated) {
         commit::Edge edge{some_life(stated.node()), {}};
         is_right_ = is_right_ && stated.runs_size() % 2 == 0;
@@ -223,20 +208,6 @@ std::optional<commit::Message> read(WireReader& in, const v1::Message& whole) {
             return commit::Unanswered{
                 in.tid(whole.unanswered().tid()),
                 in.choice(whole.unanswered().answer(), commit::Answer::dropped)};
-        case v1::Message::kDecide: {
-            const v1::Decide& stated = whole.decide();
-            return commit::Decide{in.tid(stated.tid()), in.some_life(stated.coordinator()),
-                                  in.all<commit::Debt>(stated.owed())};
-        }
-        case v1::Message::kHandedOver: {
-            const v1::HandedOver& stated = whole.handed_over();
-            return commit::HandedOver{in.tid(stated.tid()),
-                                      in.some_life(stated.coordinator()),
-                                      in.some_life(stated.owner()),
-                                      in.all<NodeLife>(stated.former_owners()),
-                                      in.all<commit::Report>(stated.reports()),
-                                      in.time_left(stated.time_left_ms())};
-        }
         default: return {};
     }
 }

@@ -36,7 +36,7 @@ std::string new_name(const Tid& tid) {
     return "cinnabar." + text_of(tid) + "." + std::to_string(uint64_t{random()} << 32 | random());
 }
 
-// Its number, when it began, and in which life of the machine. Empty: there is no such process.
+// Its number, when it began, and in which life of the machine. Empty: that cannot be read.
 std::string name_of_process(int pid) {
     constexpr int kStartField = 20;  // behind the command, which may hold anything
     std::string stat, start, boot;
@@ -44,12 +44,16 @@ std::string name_of_process(int pid) {
     std::istringstream fields(stat.substr(stat.rfind(')') + 1));
     for (int field = 0; field < kStartField; ++field) fields >> start;
     std::ifstream("/proc/sys/kernel/random/boot_id") >> boot;
-    return fields ? std::to_string(pid) + " since " + start + " of boot " + boot : "";
+    return fields && !boot.empty() ? std::to_string(pid) + " since " + start + " of boot " + boot
+                                   : "";
 }
 
 int end_process(const std::string& name) {
     const int pid = std::atoi(name.c_str());
-    if (pid <= 0 || name_of_process(pid) != name) return 0;
+    const std::string now = name_of_process(pid);
+    if (now.empty() && pid > 0 && ::kill(pid, 0) == 0)
+        throw std::runtime_error("/proc cannot be read to see whether it is the same process");
+    if (now.empty() || now != name) return 0;
     if (::kill(pid, SIGKILL) != 0) return -1;
     // One of an earlier life has another parent, which waits for it.
     while (::waitpid(pid, nullptr, 0) < 0 && errno == EINTR) continue;

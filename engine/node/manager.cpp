@@ -46,13 +46,15 @@ class Manager::Turn final : public commit::Effects {
         const bool is_vote = std::holds_alternative<commit::Prepared>(record);
         if (is_vote && !manager_.make_room(branch, kOutcomeRecords, false)) return {};
         if (is_of_none) (void)manager_.make_room(branch, 1, true);
+        const std::vector<std::byte> bytes = encode(record);
         const bool has_room = !branch.room.empty() && is_small(record);
-        const auto lsn = manager_.append_own(kind_of(record), encode(record), duties_,
+        const auto lsn = manager_.append_own(kind_of(record), bytes, duties_,
                                              has_room ? &branch.room.back() : nullptr);
         if (!lsn) return {};
         if (has_room) branch.room.pop_back();
         forces_ = &(is_vote ? branch.cost.votes : branch.cost.outcome).forces;
-        branch.record = is_needed(record) ? std::optional(*lsn) : std::nullopt;
+        branch.record =
+            is_needed(record) ? std::optional(Needed{*lsn, bytes.size()}) : std::nullopt;
         return *lsn;
     }
     // What was written in this step.
@@ -471,14 +473,17 @@ void Manager::remember(const Tid& tid, Outcome outcome) {
 
 Result<Outcome> Manager::outcome(const Tid& tid) {
     std::lock_guard lock(mutex_);
+    if (operated_.contains(tid) && find(tid) == nullptr)
+        return fail(Errc::not_found, "an operator has decided transaction " + text_of(tid) +
+                                         " for this node: ask its coordinator");
     if (const auto& [last, end] = ends_[tid.sequence % kEndsMax]; tid && last == tid) return end;
     if (std::ranges::find(committed_before_, tid) != committed_before_.end())
         return Outcome::committed;
     if (const commit::Transaction* transaction = find(tid)) return transaction->outcome();
-    if (const Outcome known = machine_->remembered(tid); known != Outcome::undecided) return known;
+    if (machine_->has_committed(tid)) return Outcome::committed;
     if (aborted_for_others_.contains(tid)) return Outcome::aborted;
     return fail(Errc::not_found, "nothing is known of transaction " + text_of(tid) +
-                                     ": it never committed, or ended too long ago");
+                                     ": it has not committed here, or too long ago");
 }
 
 Error Manager::error_of(const Tid& tid, const End& end) const {

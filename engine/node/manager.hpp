@@ -65,6 +65,12 @@ inline uint64_t copy_bytes(uint64_t payload_bytes) {
     return payload_bytes + 128;
 }
 
+// A record of the manager that a restart needs.
+struct Needed {
+    Lsn origin;
+    uint64_t payload_bytes = 0;
+};
+
 // What the manager knows of a transaction beside the protocol.
 struct Branch {
     Tid tid;
@@ -72,7 +78,7 @@ struct Branch {
     Time retry = Time::max();  // the protocol asks or tells again
     uint32_t retries = 0;
     std::vector<Participation> participations = {};
-    std::optional<Lsn> record = {};  // of the manager, by origin: a restart needs it
+    std::optional<Needed> record = {};
     Cost cost = {};
     std::vector<Reservation> room = {};  // for the outcome, of a node that is bound by its vote
     std::optional<Time> since = {};      // nothing: an earlier life
@@ -373,6 +379,7 @@ class Manager {
     void carry_out(Duties duties, Services called);
     Result<void> decide(const Tid& tid, const commit::Event& decision, const std::string& reason);
     Result<Lsn> append_own(uint16_t kind, Bytes bytes, Duties& duties, Reservation* room = nullptr);
+    void close_resolved(const Tid& tid);
     void close_branch(const Tid& tid, Duties& duties);
     Result<void> check_newcomer(NodeId client) const;
     uint64_t key_of(const Tid& tid);
@@ -410,7 +417,7 @@ class Manager {
     Lsn middle() const;
     bool has_room_for(uint64_t bytes) const;
     Result<Lsn> carry(std::span<const Lsn> origins, uint64_t bytes, Lsn release_to);
-    Result<Lsn> carry_own(std::span<const Lsn> needed, Lsn release_to);
+    Result<Lsn> carry_own(std::span<const Needed> needed, Lsn release_to);
     bool frees_oldest(const Service& service, Lsn needed_from) const;
     struct LeftOut;
     Result<LeftOut> leave_out(const Service& service, std::span<const Tid> open);
@@ -439,6 +446,7 @@ class Manager {
     std::vector<std::pair<Tid, Outcome>> ends_ = std::vector<std::pair<Tid, Outcome>>(kEndsMax);
     std::deque<Tid> committed_before_;               // in earlier lives, the last few thousand
     commit::LastTids aborted_for_others_{kEndsMax};  // as their coordinator
+    commit::LastTids operated_{kEndsMax};            // what became of them here may be a guess
     std::condition_variable ended_;
     Time next_look_ = Time::max();
     struct Acknowledgement {

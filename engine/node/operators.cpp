@@ -42,11 +42,23 @@ Result<void> Manager::decide(const Tid& tid, const commit::Event& decision,
     return make_durable();
 }
 
+// Its services are through with it, though the protocol goes on asking.
+void Manager::close_resolved(const Tid& tid) {
+    std::unique_lock lock(mutex_);
+    const commit::Transaction* transaction = find(tid);
+    if (transaction != nullptr && !transaction->is_resolved()) return;  // its word is the outcome
+    operated_.add(tid);
+    if (transaction == nullptr || !std::exchange(branches_.at(tid).has_inherited, false)) return;
+    lock.unlock();
+    tell({tid, trail_.delayed().id_, Ending::lost});
+}
+
 Result<void> Manager::resolve(const Tid& tid, Outcome outcome, const std::string& reason) {
     if (outcome == Outcome::undecided || reason.size() > kNameBytesMax)
         return fail(Errc::invalid_argument,
                     "a decision is to commit or to abort, with a reason of 1024 bytes at most");
     return decide(tid, commit::Resolve{tid, outcome}, reason).map([&] {
+        close_resolved(tid);
         notice("an operator has " + std::string(name_of(outcome)) + " transaction " + text_of(tid) +
                ": " + reason);
     });

@@ -181,7 +181,8 @@ Result<Manager::History> Manager::read_history(Duties& duties) {
     history.checkpoints.resize(services_.size());
     auto reader = stream_->read();
     if (!reader) return fail(std::move(reader.error()));
-    std::unordered_map<Tid, Lsn> records;  // the manager's last, of transactions that are not over
+    std::unordered_map<Tid, Needed>
+        records;  // the manager's last, of transactions that are not over
     std::unordered_map<Tid, std::string> reasons;
     for (;;) {
         auto next = reader->next();
@@ -216,17 +217,18 @@ Result<Manager::History> Manager::read_history(Duties& duties) {
                 if (tid.birth.node == life_.node) committed_before_.push_back(tid);
                 if (committed_before_.size() > kEndsMax) committed_before_.pop_front();
             }
+            if (record.kind == kResolved) operated_.add(tid);
             step(commit::Recovered{*decoded, record.lsn}, duties);
             if (find(tid) != nullptr || record.kind == kWrittenOff)
-                records[tid] = record.origin;
+                records[tid] = {record.origin, record.payload.size()};
             else
                 records.erase(tid);
         }
     }
-    for (const auto& [tid, lsn] : records) {
+    for (const auto& [tid, needed] : records) {
         Branch& branch = branches_[tid];
         branch.tid = tid;
-        branch.record = lsn;
+        branch.record = needed;
         if (const auto reason = reasons.extract(tid)) branch.operator_reason = reason.mapped();
     }
     return history;

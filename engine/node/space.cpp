@@ -13,8 +13,6 @@ namespace {
 
 // The manager's mark follows when at least so many segments have been filled.
 constexpr uint64_t kSegmentsHeld = 2;
-// Of a copy of one of its records, about.
-constexpr uint64_t kOwnBytes = 320;
 
 }  // namespace
 
@@ -171,20 +169,28 @@ Result<void> Manager::write_checkpoint(const Service& service, Bytes state,
 
 // Of the manager's own records each stands for itself. So in a full log those of the oldest segment
 // go alone.
-Result<Lsn> Manager::carry_own(std::span<const Lsn> needed, Lsn release_to) {
-    if (has_room_for(needed.size() * kOwnBytes))
-        return carry(needed, needed.size() * kOwnBytes, release_to);
-    std::vector<Lsn> standing, oldest;
-    const auto from = lowest(needed, standing);
+Result<Lsn> Manager::carry_own(std::span<const Needed> needed, Lsn release_to) {
     const Lsn end = stream_->oldest_end();
-    if (!from) return from;
-    Lsn behind{UINT64_MAX};
-    for (size_t i = 0; i < needed.size(); ++i)
-        if (standing[i] < end)
-            oldest.push_back(needed[i]);
-        else
-            behind = std::min(behind, standing[i]);
-    const auto copies = carry(oldest, oldest.size() * kOwnBytes, end);
+    std::vector<Lsn> all, oldest;
+    uint64_t all_bytes = 0, oldest_bytes = 0;
+    Lsn from{UINT64_MAX}, behind{UINT64_MAX};
+    for (const Needed& one : needed) {
+        auto standing = stream_->locate(one.origin);
+        // An earlier life was through with it, and had no room to say so.
+        if (!standing && standing.error().code == Errc::below_low_water) continue;
+        if (!standing) return standing;
+        all.push_back(one.origin);
+        all_bytes += copy_bytes(one.payload_bytes);
+        from = std::min(from, *standing);
+        if (*standing >= end) {
+            behind = std::min(behind, *standing);
+        } else {
+            oldest.push_back(one.origin);
+            oldest_bytes += copy_bytes(one.payload_bytes);
+        }
+    }
+    if (has_room_for(all_bytes)) return carry(all, all_bytes, release_to);
+    const auto copies = carry(oldest, oldest_bytes, end);
     if (!copies) return copies.error().code == Errc::full ? from : copies;
     return std::min(behind, *copies);
 }
@@ -221,15 +227,10 @@ Result<void> Manager::release_own(Due due) {
         std::lock_guard lock(mutex_);
         if (stream_->low_water() < released_) return {};  // a service holds the log
         if (due == Due::when_it_is && stream_->appended() <= release_next_) return {};
-        std::vector<Lsn> needed;
+        std::vector<Needed> needed;
         for (const auto& [tid, branch] : branches_)
             if (branch.record) needed.push_back(*branch.record);
-        for (const auto& [lsn, note] : notes_) needed.push_back(lsn);
-        // An earlier life was through with these, and had no room to say so.
-        std::erase_if(needed, [&](Lsn origin) {
-            const auto lsn = stream_->locate(origin);
-            return !lsn && lsn.error().code == Errc::below_low_water;
-        });
+        for (const auto& [lsn, note] : notes_) needed.push_back({lsn, note.bytes.size()});
         to = stream_->durable();
         const auto from = carry_own(needed, middle());
         if (!from) return fail(from.error());

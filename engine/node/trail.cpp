@@ -2,6 +2,7 @@
 
 #include <exception>
 #include <ranges>
+#include <set>
 #include <stdexcept>
 #include <utility>
 
@@ -95,14 +96,23 @@ Breadcrumb Trail::add(const Tid& tid, Crumb crumb) {
 
 Result<std::vector<Tid>> Trail::inherit() {
     std::vector<Tid> tids;
-    for (const auto& [lsn, bytes] : manager_.notes(kBreadcrumb)) {
+    std::set<std::string> names;
+    std::vector<Crumb> newest_first;
+    const auto notes = manager_.notes(kBreadcrumb);
+    for (const auto& [lsn, bytes] : notes | std::views::reverse) {
         const auto left = decode_lasting(bytes);
         if (!left) return fail(not_of_a_node(lsn, "is no breadcrumb"));
         Crumb crumb = lasting(left->kind, left->reclaimer, left->name);
         crumb.note = lsn;
-        add(left->tid, std::move(crumb));
+        // A full log has not taken the word that it was dropped, and the name is another's now.
+        if (!names.insert(left->reclaimer + '\0' + left->name).second) {
+            manager_.drop(lsn);
+            continue;
+        }
+        newest_first.push_back(std::move(crumb));
         tids.push_back(left->tid);
     }
+    for (size_t i = tids.size(); i-- > 0;) add(tids[i], std::move(newest_first[i]));
     return tids;
 }
 

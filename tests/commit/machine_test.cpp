@@ -222,6 +222,33 @@ TEST_F(MachineTest, AStrangerMovesNothing) {
     EXPECT_EQ(refuses(Received{kThere, Ended{tid, Outcome::committed, {}}}), Refusal::stranger);
 }
 
+// Others would believe this node, as the owner or the coordinator.
+TEST_F(MachineTest, AStrangerMakesNobodySayAborted) {
+    const std::vector<Report> voters = {report_of(kThere, Vote::recoverable)};
+    EXPECT_EQ(refuses(Received{kElsewhere, Commit{{kHere, 1}, kThere, voters}}), Refusal::stranger);
+    const std::string before = machine.dump();
+    machine.step(Received{kElsewhere, Commit{{kThere, 1}, kHere, voters}}, ears);
+    EXPECT_EQ(ears.sent.size(), 1u);
+    EXPECT_EQ(machine.dump(), before);
+}
+
+TEST_F(MachineTest, AnOwnerThatHidesItsCallCommitsNothing) {
+    const CallTag call{{kThere, 1}, kThere, kHere, 1, kHere};
+    machine.step(CallArrived{call, kTable}, ears);
+    machine.step(HandlerLeft{call, kTable}, ears);
+    machine.step(Received{kThere, Commit{call.tid, kHere, {{kThere, 1, Vote::read_only}}}}, ears);
+    EXPECT_EQ(ears.told, std::vector{Ending::aborted});
+}
+
+TEST_F(MachineTest, WhoHasRefusedCannotBeToldToCommit) {
+    const CallTag call{{kThere, 1}, kThere, kHere, 1, kThere};
+    machine.step(CallArrived{call, kTable}, ears);
+    machine.step(HandlerLeft{call, kTable, EarlyVote::always}, ears);
+    machine.step(VoteGiven{call.tid, kTable, ears.question, Vote::abort}, ears);
+    ignores(Received{kThere, Ended{call.tid, Outcome::committed, {}}});
+    EXPECT_NE(ears.alarmed, "");
+}
+
 TEST_F(MachineTest, AVoteThatCannotBeAskedForIsNotWaitedFor) {
     machine.step(Begin{}, ears);
     machine.step(MakeCall{ears.tid, kThere}, ears);

@@ -20,20 +20,19 @@ using ipc_test::Branch;
 using ipc_test::kTransfers;
 using std::chrono::milliseconds;
 
-// Takes from two accounts, of which the first one's node calls the other, what it puts into a
-// third. Each commit that it hears of is a byte in the file.
-void transfer(Branch& branch, const ipc_test::Town& town, std::vector<NodeId> others,
+// Takes from the next two nodes what it puts into the next three; each calls the one behind it.
+// Each commit that it hears of is a byte in the file.
+void transfer(Branch& branch, const ipc_test::Town& town, const std::vector<uint64_t>& next,
               std::mt19937& random, int committed) {
     Transaction transaction = branch.node->node().begin(milliseconds(2000));
     const Attachment attached(transaction.tid());
     const int amount = static_cast<int>(random() % 100) + 1;
-    std::ranges::shuffle(others, random);
-    const auto add = [&](NodeId at, int by, const std::vector<uint64_t>& then_at) {
-        return ipc_test::add(*branch.node, town.address(at), by, then_at, milliseconds(2000)).ok();
+    const auto add = [&](int by, const std::vector<uint64_t>& then_at) {
+        return ipc_test::add(*branch.node, town.address({next[0]}), by, then_at, milliseconds(2000))
+            .ok();
     };
     const bool is_done = branch.accounts.add(transaction.tid(), kTransfers, 1) &&
-                         add(others[0], -amount, {others[1].value}) &&
-                         add(others[random() % others.size()], 2 * amount, {});
+                         add(-3 * amount, {next[1]}) && add(2 * amount, {next[1], next[2]});
     if (is_done && transaction.commit() && ::write(committed, "+", 1) != 1) std::abort();
     std::this_thread::sleep_for(milliseconds(random() % 10));  // who restarts needs a processor
 }
@@ -46,9 +45,9 @@ int main(int argc, char** argv) {
     const std::filesystem::path folder = argv[1];
     const NodeId self{std::stoull(argv[2])};
     const uint64_t last = std::stoull(argv[3]);
-    std::vector<NodeId> others;
-    for (uint64_t id = 1; id <= last; ++id)
-        if (id != self.value) others.push_back({id});
+    // A ring: each knows one address, and hears of the others.
+    std::vector<uint64_t> next;
+    for (uint64_t step = 0; step < 3; ++step) next.push_back((self.value + step) % last + 1);
     const auto is_quiet = [&] { return std::filesystem::exists(folder / "quiet"); };
     const ipc_test::Town town(folder);
     const auto alarm = [&](const std::string& what) {
@@ -56,9 +55,9 @@ int main(int argc, char** argv) {
     };
     // Every other node is asked for its votes, instead of giving them on replies. The last one
     // leaves its transactions to others.
-    Branch branch(town, self, others,
+    Branch branch(town, self, {{next[0]}},
                   {.can_coordinate = self.value != last,
-                   .early_vote = self.value % 2 == 0 ? EarlyVote::off : EarlyVote::leaf},
+                   .early_vote = self.value % 2 == 0 ? EarlyVote::off : EarlyVote::always},
                   {.on_alarm = alarm}, folder / "held");
     ipc_test::must(branch.accounts.write_checkpoint());
     const int committed =
@@ -68,7 +67,7 @@ int main(int argc, char** argv) {
         for (unsigned i = 0; i < 2; ++i)
             clients.emplace_back([&, seed = std::stoul(argv[4]) + i] {
                 std::mt19937 random(static_cast<uint32_t>(seed));
-                while (!is_quiet()) transfer(branch, town, others, random, committed);
+                while (!is_quiet()) transfer(branch, town, next, random, committed);
             });
     }
     ipc_test::must(branch.node->node().drain(std::chrono::minutes(1)));

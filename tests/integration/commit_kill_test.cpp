@@ -10,6 +10,7 @@
 #include <cstdlib>
 #include <filesystem>
 #include <fstream>
+#include <map>
 #include <random>
 #include <string>
 #include <thread>
@@ -27,7 +28,7 @@ using ipc_test::number_from;
 using node_test::Accounts;
 using std::chrono::milliseconds;
 
-constexpr uint64_t kNodes = 5;
+constexpr uint64_t kNodes = 5, kRounds = 13;
 
 class Process {
   public:
@@ -126,6 +127,7 @@ class CommitKill : public testing::Test {
             }
             const bool is_hit = !node.is_running();
             restart(node);
+            hits_[place] += is_hit;
             if (is_hit) return;
         }
         FAIL() << "no node is ever at the place '" << place << "'";
@@ -186,22 +188,24 @@ class CommitKill : public testing::Test {
     std::vector<std::unique_ptr<Process>> nodes_;
     uint32_t segments_free_ = 0;  // at first
     uint64_t kills_ = 0;
+    std::map<std::string, uint64_t> hits_;  // of these, by the place at which a node killed itself
 };
 
 TEST_F(CommitKill, MoneyIsNeitherMadeNorLost) {
-    const uint64_t rounds = number_from("CINNABAR_RUNS", 13);
-    uint64_t at_places = 0;
+    const uint64_t rounds = number_from("CINNABAR_RUNS", kRounds);
     for (uint64_t round = 0; round < rounds; ++round) {
         std::vector<std::string> places = kInCommit;
         if (round % 5 == 0) places.insert(places.end(), kAround.begin(), kAround.end());
         for (const std::string& place : places) ASSERT_NO_FATAL_FAILURE(kill_at(place));
-        at_places += places.size();
         for (int i = 0; i < 2; ++i) kill_one_and_stop_one();
     }
-    std::cout << kills_ << " kills: " << kills_ - at_places << " at random, " << at_places << " at "
-              << kInCommit.size() + kAround.size() << " places, of these "
-              << rounds * kInCommit.size() << " between a first vote and the last acknowledgement; "
-              << 2 * rounds << " stops\n";
+    uint64_t in_commit = 0, around = 0;
+    for (const std::string& place : kInCommit) in_commit += hits_[place];
+    for (const std::string& place : kAround) around += hits_[place];
+    std::cout << kills_ << " kills: " << in_commit
+              << " at places between a first vote and the last acknowledgement, " << around
+              << " at other places, the rest from outside, also of nodes that were just starting\n";
+    EXPECT_TRUE(rounds < kRounds || (kills_ >= 300 && in_commit >= 100));
     ASSERT_NO_FATAL_FAILURE(settle());
     check_pools();
 }

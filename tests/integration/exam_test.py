@@ -67,11 +67,12 @@ class Exam(NodesTest):
         self.file_server(3)
         self.assertEqual([self.files(2), self.files(3)], [{}, {}])
 
-    def test_a_call_to_a_server_that_dies_fails(self):
+    def test_a_call_to_a_server_that_dies_fails_and_is_reported_in_a_window(self):
         self.file_server(1, crash_at="noted")
         self.editor(2, 2, 1).communicate(b"red\n", timeout=20)
         self.assertNotIn("is written", self.said("editor"))
         self.settle(2, "w")
+        self.assertIn("closed 'not saved at unix:1'", self.said("w"))
         self.assertEqual(self.breadcrumbs(), [])
 
     def test_a_server_that_is_killed_in_its_commit_completes_it(self):

@@ -67,6 +67,7 @@ class InDoubt(NodesTest):
         self.assertEqual(self.files(2), {"ore": "red\n"})
         self.ok("txn", "forget", self.tid, *self.at(2))
         self.assertEqual(self.listed(*self.at(2)), [])
+        self.refused(IO, "an operator has decided", "txn", "outcome", self.tid, *self.at(2))
 
     def test_nodes_that_never_come_back_are_forgotten(self):
         self.kill(self.servers[3])

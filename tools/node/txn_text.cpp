@@ -179,6 +179,7 @@ std::string explanation_of(const Json& transaction, bool is_running) {
                "'resolve' it alike at all of them.";
     return "This node has voted, and only " + coordinator + " knows the outcome: it is safe to " +
            (is_running ? "bring that node back" : "run both nodes") +
+           " (if one has moved, name it among the peers of the other)" +
            ", or to 'resolve' it as 'outcome' says of that node's pool; a guess may commit here "
            "what has aborted elsewhere, or the reverse.";
 }

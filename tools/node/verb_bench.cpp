@@ -38,8 +38,7 @@ void add_bench_processes(CLI::App& program, Chosen& chosen) {
         program.add_subcommand("bench", "Measure")
             ->require_subcommand(1)
             ->add_subcommand(
-                "commit",
-                "What a transaction costs between processes, and a failure: about a minute");
+                "commit", "What a transaction costs between processes, and a failure: two minutes");
     auto verb = std::make_shared<BenchProcesses>();
     app->add_flag("--processes")
         ->description("Nodes are processes, which call each other over loopback");

@@ -78,7 +78,8 @@ class Breadcrumbs {
     Result<Breadcrumb> user(std::string what, std::function<void()> handler);
 
     // Lasting. Makes an empty file of a new name, mode 0600, and removes it unless it was renamed.
-    // `what` is its path. Errors: io.
+    // `what` is its path. The folder is not synced: a power failure right behind the removal may
+    // bring the file back. Errors: io.
     Result<Breadcrumb> temporary_file(const std::filesystem::path& folder);
     // Lasting. The same for POSIX shared memory: `what` is its name for shm_open. Errors: io.
     Result<Breadcrumb> shared_memory(uint64_t bytes);

@@ -339,7 +339,7 @@ class Node {
     // What has become of a transaction of this node: for who heard `undecided`, or was killed in
     // commit(). `undecided`: it is still not known. The last few thousand ends are remembered;
     // after a restart, commits alone, as far as the log reaches back. Errors: not_found (it was
-    // killed before it committed, or ended too long ago).
+    // killed before it committed, or ended too long ago; an operator has decided for this node).
     Result<Outcome> outcome(const Tid& tid);
 
     // For operators (engine/doc/OPERATING.md). Both look at every transaction, under the node's

@@ -1,3 +1,4 @@
+# Programs that are built on an installation.
 cmake_minimum_required(VERSION 3.25)
 project(consumer LANGUAGES CXX)
 set(WANTED "" CACHE STRING "Version of cinnabar to ask for")

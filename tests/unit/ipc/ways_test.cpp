@@ -94,6 +94,18 @@ TEST_P(Ways, WhoWasCalledBeforeTheCoordinatorIsToldByIt) {
     EXPECT_EQ(chain_[4]->balance_after(0), 5);
 }
 
+TEST_P(Ways, AnAddressIsWhoeverAnswersThere) {
+    chain_[4].reset();
+    ASSERT_TRUE(chain_[3]->has_noticed("no session with " + at(4)));
+    const auto moved = must(GrpcNode::open(town_.pool({4}), {.id = {4}}, town_.peers({{3}})));
+    expect_peers(*moved, {{3}});
+    EXPECT_FALSE(chain_[3]->node->wait_for(at(4), milliseconds(100)));
+    const auto other = must(GrpcNode::open_without_log({}, {.plain_text = true}));
+    grpc::ServerBuilder builder;
+    must(other->serve(builder, at(4)));
+    EXPECT_TRUE(chain_[3]->has_noticed("met node " + text_of(other->node().life())));
+}
+
 TEST_P(Ways, ACoordinatorThatClosesHasToldAll) {
     for (int round = 1; round <= 10; ++round) {
         must(call_all().commit());

@@ -76,8 +76,9 @@ class OneOfEach {
 class Crumbs : public NodeTest {
   protected:
     // Of the other node's transaction, for which this one has voted.
-    fs::path leave_file_in_doubt() {
+    fs::path leave_file_in_doubt(const std::function<void(node::Manager&)>& before = {}) {
         Doubtful node(path_, options());
+        if (before) before(*node.manager);
         fs::path file = folder_ / "file";
         node.serve(1, 1, EarlyVote::always, [&](const Tid& tid) {
             must(node.accounts.add(tid, 1, 1));
@@ -178,10 +179,35 @@ TEST_P(Crumbs, TheyWaitForAServiceThatIsLeftOut) {
     EXPECT_FALSE(fs::exists(file));
 }
 
-TEST_P(Crumbs, AProcessThatGotAChildsNumberLives) {
+TEST_P(Crumbs, InDoubtTheyGoWithAnOperatorsDecision) {
+    const fs::path file = leave_file_in_doubt();
+    must(
+        Doubtful(path_, options()).manager->resolve({Doubtful::kCoordinator, 1}, Outcome::aborted));
+    EXPECT_FALSE(fs::exists(file));
+}
+
+// As a full log leaves it, which had no room to drop it.
+TEST_P(Crumbs, AnOldNoteOfTheSameNameTakesNothing) {
+    const fs::path file = leave_file_in_doubt([&](node::Manager& manager) {
+        const node::Lasting old{
+            {{{1}, 1}, 1}, BreadcrumbKind::temporary_file, {}, folder_ / "file"};
+        must(manager.keep(node::kBreadcrumb, encode(old)));
+    });
+    const Doubtful node(path_, options());
+    EXPECT_TRUE(fs::exists(file));
+}
+
+TEST_P(Crumbs, AChildIsKilledOnlyIfItIsKnownToBeTheSame) {
+    const auto node = open_node();
+    const Transaction transaction = node->begin();
+    Breadcrumbs held(*node, transaction.tid());
+    const std::string first = must(held.child_process(sleeping_child())).what;
+    std::this_thread::sleep_for(milliseconds(30));
+    const int second = sleeping_child();
+    must(held.child_process(second));
     node::reclaim_by_name(BreadcrumbKind::child_process,
-                          std::to_string(::getpid()) + " since 1 of boot x");
-    EXPECT_TRUE(is_running(::getpid()));
+                          std::to_string(second) + first.substr(first.find(' ')));
+    EXPECT_TRUE(is_running(second));
 }
 
 TEST_P(Crumbs, WhatCannotBeTakenStaysTheCallers) {

@@ -91,6 +91,19 @@ TEST_P(FullLog, CheckpointsThatFailLeaveRoom) {
     EXPECT_EQ(again.balance(1), 200);
 }
 
+// Each counts with its own size: half a segment of them goes into what is kept back.
+TEST_P(FullLog, NotesAreCarried) {
+    NodeOptions with = node_options({&left_});
+    with.reclaimers["r"] = [](const std::string&) {};
+    const auto node = must(Node::open(path_, with));
+    const Transaction old = node->begin();
+    for (int i = 0; i < 150; ++i)
+        must(Breadcrumbs(*node, old.tid()).lasting("r", std::to_string(i)));
+    fill(*node, left_);
+    must(left_.write_checkpoint());
+    EXPECT_TRUE(can_commit(*node, left_));
+}
+
 // Of a node that others have something to do with.
 class Owing : public FullLog {
   protected:
