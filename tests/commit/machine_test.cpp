@@ -298,7 +298,7 @@ TEST_F(MachineTest, AnOutcomeThatContradicts) {
 
 TEST_F(MachineTest, WhoWasNeverToldOfATransactionCannotCommitIt) {
     const Tid tid{kThere, 1};
-    machine.step(Received{kThere, Commit{tid, {}, {}}}, ears);
+    machine.step(Received{kThere, Commit{tid, kHere, {}}}, ears);
     ASSERT_EQ(ears.sent.size(), 1u);
     EXPECT_EQ(std::get<Ended>(ears.sent.back().second).outcome, Outcome::aborted);
     EXPECT_TRUE(machine.transactions().empty());
