@@ -312,7 +312,6 @@ Result<Opened> probe_and_open(const std::filesystem::path& path, const OpenOptio
 Result<Pool> Pool::open(const std::filesystem::path& path, const OpenOptions& options) {
     auto opened = probe_and_open(path, options);
     if (!opened) return fail(opened.error());
-    close_on_exec(opened->probed.file);
 
     auto impl = std::make_unique<Impl>();
     impl->pool = opened->pool;

@@ -1,6 +1,5 @@
 #include "pool/system.hpp"
 
-#include <fcntl.h>
 #include <linux/magic.h>
 #include <sys/stat.h>
 #include <sys/statfs.h>
@@ -136,18 +135,6 @@ std::string lock_holder(const FileIdentity& file) {
         if (makedev(device_major, device_minor) == file.device) break;
     }
     return by_inode < 0 ? "a process that cannot be seen from here" : process_sentence(by_inode);
-}
-
-void close_on_exec(const FileIdentity& file) {
-    std::error_code error;
-    for (std::filesystem::directory_iterator at("/proc/self/fd", error), end; at != end;
-         at.increment(error)) {
-        const int descriptor = std::atoi(at->path().filename().c_str());
-        struct stat status = {};
-        if (::fstat(descriptor, &status) == 0 && status.st_dev == file.device &&
-            status.st_ino == file.inode)
-            ::fcntl(descriptor, F_SETFD, FD_CLOEXEC);
-    }
 }
 
 }  // namespace cinnabar::pool

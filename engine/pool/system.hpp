@@ -63,10 +63,6 @@ struct FileIdentity {
     ino_t inode = 0;
 };
 
-// libpmemobj opens a pool without O_CLOEXEC: a program that this one starts would keep it locked,
-// also after this one's crash.
-void close_on_exec(const FileIdentity& file);
-
 // Who holds the flock of this file: "process 123 (cinnabar)", or what can be said instead.
 std::string lock_holder(const FileIdentity& file);
 
