@@ -166,7 +166,10 @@ void Cluster::check() {
             fail(*member, machine.transactions().begin()->first,
                  "still holds a transaction: " + machine.dump());
         if (!member->ledger().is_at_rest()) fail(*member, {}, "has told its service no end");
+        if (truth_.wrong()) return;
         truth_.compare(member->id(), member->ledger().kept());
+        if (const auto& wrong = truth_.wrong())
+            return say(*member, wrong.tid, "WRONG: " + wrong.what);
     }
     if (register_.is_owing())
         fail(*members_.front(), {}, "is there, and the register holds debts: " + register_.dump());

@@ -176,6 +176,7 @@ TEST_P(Owing, ANodeWithoutServicesFreesItsFullLog) {
     for (const size_t bytes : {1000, 8})
         while (const auto note = manager->keep(node::kAddress, Bytes(much).first(bytes)))
             notes.push_back(*note);
+    std::this_thread::sleep_for(milliseconds(300));  // releases that were due before have run
     for (const Lsn note : notes) manager->drop(note);
     EXPECT_TRUE(soon([&] { return manager->keep(node::kAddress, much).has_value(); }));
 }
