@@ -108,7 +108,12 @@ Result<void> obey_about_transaction(Node& node, const Order& order, JsonObject& 
     if (order.verb == outcome) {
         answer.raw("heuristic",
                    json_flag(found != all.end() && found->state == TransactionState::heuristic));
-        return node.outcome(*tid).map([&](Outcome how) { answer.raw("outcome", json_name(how)); });
+        // Not to know is an answer: a script must tell it from not having been able to ask.
+        if (const auto how = node.outcome(*tid))
+            answer.raw("outcome", json_name(*how));
+        else
+            answer.add("outcome", "unknown").add("why", how.error().message);
+        return {};
     }
     if (found == all.end())
         return fail(Errc::not_found, "no transaction " + order.subject + " is under way at node " +

@@ -45,9 +45,9 @@ Result<Work> Manager::enter_standing(NodeId client) {
 
 Result<void> Manager::drain(std::chrono::milliseconds time) {
     constexpr std::chrono::milliseconds kLook{5};
-    {
-        std::lock_guard lock(mutex_);
-        is_draining_ = true;
+    if (std::unique_lock lock(mutex_); !std::exchange(is_draining_, true)) {
+        lock.unlock();
+        notice("draining: no new transactions are taken");
     }
     transport_.drains();
     for (const Time began = executor_.now();; std::this_thread::sleep_for(kLook)) {

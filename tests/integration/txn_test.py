@@ -4,7 +4,7 @@ import socket
 import unittest
 
 from nodes import NodesTest
-from program import CORRUPT, IO, LOCKED, REFUSED, USAGE
+from program import CORRUPT, IO, LOCKED, OK, REFUSED, USAGE
 
 
 class InDoubt(NodesTest):
@@ -67,7 +67,7 @@ class InDoubt(NodesTest):
         self.assertEqual(self.files(2), {"ore": "red\n"})
         self.ok("txn", "forget", self.tid, *self.at(2))
         self.assertEqual(self.listed(*self.at(2)), [])
-        self.refused(IO, "an operator has decided", "txn", "outcome", self.tid, *self.at(2))
+        self.assertEqual(self.text("outcome", *self.at(2)), "unknown\n")
 
     def test_nodes_that_never_come_back_are_forgotten(self):
         self.kill(self.servers[3])
@@ -97,7 +97,7 @@ class BadInput(NodesTest):
                 (USAGE, "without a TID", "forget", "1.1.1", "--service", "s", *self.at(9)),
                 (USAGE, "only a node that runs", "drain", "--pool", "9.pool"),
                 (IO, "ask for its outcome", "show", "1.1.1", *self.at(9)),
-                (IO, "this means aborted, if", "outcome", "1.1.1", *self.at(9)),
+                (OK, "means aborted only if", "outcome", "1.1.1", *self.at(9)),
                 (IO, "no service named", "forget", "--service", "s", *self.at(9)),
                 (IO, "no node answers", "list", *self.at("nobody")),
                 (IO, "none.pool", "list", "--pool", "none.pool")):

@@ -29,6 +29,8 @@ spdlog::logger& journal() {
 std::atomic<uint64_t> failed_handshakes = 0;
 void hear_grpc(gpr_log_func_args* line) {
     static std::atomic<std::time_t> last_told = 0;
+    // Certificates name nodes, not hosts.
+    if (std::string_view(line->message).starts_with("No match found for server name")) return;
     const bool is_handshake = std::string_view(line->message).starts_with("Handshake failed");
     failed_handshakes += is_handshake;
     const std::time_t now = std::time(nullptr);

@@ -117,13 +117,13 @@ struct Txn {
         return shown(answer, [&](const Json&) { put_line(text); });
     }
     Result<Json> outcome() {
-        auto answer = target.ask({Verb::outcome, tid});
-        if (!answer && answer.error().message.starts_with("nothing is known"))
-            answer.error().message +=
-                ". For a node that is in doubt this means aborted, if this is the coordinator, its "
-                "pool is no copy, and nobody has forgotten that node or transaction";
-        return shown(answer, [](const Json& out) {
+        return shown(target.ask({Verb::outcome, tid}), [](const Json& out) {
             put_line(out.at("outcome").get<std::string>());
+            if (out.contains("why"))
+                say("node " + out.at("node").get<std::string>() + ": " +
+                    out.at("why").get<std::string>() +
+                    ". For a node in doubt this means aborted only if this is the coordinator, its "
+                    "pool is no copy, and nobody has forgotten that node or transaction");
             if (out.at("heuristic")) say("that is an operator's decision, not the coordinator's");
         });
     }

@@ -8,7 +8,7 @@
 //
 // A node runs the commit protocol (engine/doc/COMMIT.md) with one stream of one pool. The records
 // of all its services stand there, and the outcome behind them: a commit forces the log once,
-// however many services took part, and not at all if nobody votes `recoverable`.
+// however many services took part, and within a process only for a vote `recoverable`.
 //
 // Threads. Everything may be called from any thread, except that a Transaction and a Work are used
 // by one thread at a time. A service is called in the thread that brought about what it is told: as
