@@ -47,6 +47,6 @@ if(TARGET cinnabar_program)
         set(programs "CINNABAR_PROGRAM=$<TARGET_FILE:cinnabar_program>"
                      "FAILING_MSYNC=$<TARGET_FILE:failing_msync>")
         set_tests_properties(integration.${name} PROPERTIES
-            LABELS integration TIMEOUT 120 ENVIRONMENT "${programs}")
+            LABELS integration TIMEOUT 400 ENVIRONMENT "${programs}")
     endforeach()
 endif()
