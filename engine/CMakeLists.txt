@@ -12,7 +12,7 @@ pkg_check_modules(PMEMOBJ REQUIRED IMPORTED_TARGET GLOBAL libpmemobj>=1.12)
 if(CINNABAR_WITH_GRPC)
     find_program(CINNABAR_PROTOC protoc REQUIRED)
     find_program(CINNABAR_GRPC_PLUGIN grpc_cpp_plugin REQUIRED)
-    pkg_check_modules(GRPC REQUIRED IMPORTED_TARGET GLOBAL grpc++>=1.51 protobuf>=3.21 libcrypto)
+    pkg_check_modules(GRPC REQUIRED IMPORTED_TARGET GLOBAL grpc++>=1.51 protobuf>=3.21 openssl>=3)
     include(${cinnabar_SOURCE_DIR}/tools/cmake/proto.cmake)
 endif()
 

@@ -33,7 +33,8 @@ Actor::Actor(const std::string& folder, NodeId id, std::vector<std::string> peer
         .peers = peers_,
         .plain_text = true,
         .early_vote = EarlyVote::off,
-        .early_votes = {{"/cinnabar.stage.Stage/WriteAndVote", EarlyVote::always}}};
+        .early_votes = {{"/cinnabar.stage.Stage/WriteAndVote", EarlyVote::always}},
+        .peers_only = true};
     if (id.value == 0) {
         node_ = or_throw(GrpcNode::open_without_log({}, calls));
     } else {

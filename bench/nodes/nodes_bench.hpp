@@ -26,6 +26,7 @@ struct NodesRow {
     uint32_t width = 1;  // servers that the owner calls, one after the other
     uint32_t depth = 1;  // of each of these calls
     bool votes_on_reply = false;
+    bool is_relayed = false;  // the owner has a connection with the first server alone
     // From the last reply until the owner knows. Quartiles are of the rounds.
     Quartiles p50_us = {};
     double p99_us = 0;

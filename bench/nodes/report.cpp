@@ -19,6 +19,9 @@ std::string with_spread(const Quartiles& q, int digits = 1) {
 const char* votes_of(const NodesRow& row) {
     return row.votes_on_reply ? "on reply" : "asked";
 }
+const char* way_of(const NodesRow& row) {
+    return row.is_relayed ? "tree" : "flat";
+}
 
 }  // namespace
 
@@ -32,16 +35,19 @@ void print_table(const NodesBenchReport& report, std::ostream& out) {
         << " s\n"
         << "p50, p99: from the last reply until the owner knows; rounds: that, in parallel rounds "
            "of\n"
-        << "empty calls to as many servers; messages and forces: counted at all nodes / budget\n\n"
-        << "votes     servers  depth                  p50 us   p99 us  rounds  commits/s  messages "
+        << "empty calls to as many servers; messages and forces: counted at all nodes / budget;\n"
+        << "tree: messages are relayed along the calls, and each counts once\n\n"
+        << "votes     way   servers  depth                  p50 us   p99 us  rounds  commits/s  "
+           "messages "
            " forces\n";
     char line[200];
     for (const NodesRow& row : report.rows) {
         std::snprintf(line, sizeof line,
-                      "%-9s %7u %6u %23s %8.0f %7.2f %10.0f %6.5g/%-2u %5.5g/%u\n", votes_of(row),
-                      row.participants(), row.depth, with_spread(row.p50_us).c_str(), row.p99_us,
-                      row.ratio_to_round.median, row.commits_per_s.median, row.messages,
-                      row.messages_budget(), row.forces, row.forces_budget());
+                      "%-9s %-5s %7u %6u %23s %8.0f %7.2f %10.0f %6.5g/%-2u %5.5g/%u\n",
+                      votes_of(row), way_of(row), row.participants(), row.depth,
+                      with_spread(row.p50_us).c_str(), row.p99_us, row.ratio_to_round.median,
+                      row.commits_per_s.median, row.messages, row.messages_budget(), row.forces,
+                      row.forces_budget());
         out << line;
     }
     out << "\nan empty call, both ends: " << with_spread(report.untagged_cpu_us)
@@ -64,6 +70,7 @@ nlohmann::json to_json(const NodesBenchReport& report) {
         results.push_back({{"votes", votes_of(row)},
                            {"participants", row.participants()},
                            {"depth", row.depth},
+                           {"way", way_of(row)},
                            {"p50_us", to_json(row.p50_us)},
                            {"p99_us", row.p99_us},
                            {"ratio_to_bare_round", to_json(row.ratio_to_round)},

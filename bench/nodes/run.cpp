@@ -31,7 +31,8 @@ std::vector<NodesRow> rows_of(bool quick) {
         for (uint32_t width = 1; width <= kServers; ++width)
             if (!quick || width == 1 || width % 4 == 0) rows.push_back({width, 1, on_reply});
         for (uint32_t depth = quick ? kDepthMax : 2; depth <= kDepthMax; ++depth)
-            rows.push_back({1, depth, on_reply});
+            for (const bool is_relayed : {false, true})
+                rows.push_back({1, depth, on_reply, is_relayed});
     }
     return rows;
 }
@@ -48,6 +49,9 @@ class NodesRun {
         }
         owner_.emplace(folder_, NodeId{kServers + 1}, addresses_);
         owner_->wait_for_peers();
+        far_owner_.emplace(folder_, NodeId{kServers + 3}, std::vector{addresses_.front()});
+        far_owner_->wait_for_peers();
+        transact({.depth = kDepthMax, .is_relayed = true});  // it meets the others
     }
 
     const MediumInfo& medium() { return owner_->node().log()->medium(); }
@@ -164,29 +168,33 @@ class NodesRun {
         }
     }
 
-    // Waits until the owner and so many servers have no transaction, and adds up their counts.
+    // Waits until the owners and so many servers have no transaction, and adds up their counts.
     stage::Counted settle(uint32_t servers) {
         stage::Counted sum;
-        wait_until([&] { return (sum = owner_->count()).open() == 0; });
-        for (uint32_t server = 0; server < servers; ++server) {
+        const auto add = [&](const auto& count) {
             stage::Counted one;
-            wait_until([&] {
-                grpc::ClientContext context;
-                or_throw(owner_->peer(server).Count(&context, {}, &one));
-                return one.open() == 0;
-            });
+            wait_until([&] { return (one = count()).open() == 0; });
             sum.set_messages(sum.messages() + one.messages());
             sum.set_forces(sum.forces() + one.forces());
-        }
+        };
+        for (Actor* owner : {&*owner_, &*far_owner_}) add([&] { return owner->count(); });
+        for (uint32_t server = 0; server < servers; ++server)
+            add([&] {
+                grpc::ClientContext context;
+                stage::Counted one;
+                or_throw(owner_->peer(server).Count(&context, {}, &one));
+                return one;
+            });
         return sum;
     }
 
     double transact(const NodesRow& row) {
-        Transaction transaction = owner_->node().begin();
+        Actor& owner = row.is_relayed ? *far_owner_ : *owner_;
+        Transaction transaction = owner.node().begin();
         const Attachment attached(transaction.tid());
         for (uint32_t server = 0; server < row.width; ++server)
-            or_throw(owner_->call(server, row.votes_on_reply ? &Stub::WriteAndVote : &Stub::Write,
-                                  row.depth - 1));
+            or_throw(owner.call(server, row.votes_on_reply ? &Stub::WriteAndVote : &Stub::Write,
+                                row.depth - 1));
         const double began = now_us();
         or_throw(transaction.commit());
         return now_us() - began;
@@ -218,7 +226,7 @@ class NodesRun {
     const StopBySignal& stop_;
     std::deque<ActorProcess> servers_;
     std::vector<std::string> addresses_;
-    std::optional<Actor> owner_;
+    std::optional<Actor> owner_, far_owner_;
     grpc::CompletionQueue queue_;
 };
 
@@ -230,7 +238,7 @@ NodesBenchReport measure_all(const NodesBenchOptions& options, const StopBySigna
     report.rounds = options.rounds != 0 ? options.rounds : options.quick ? 3 : 9;
     const MediumPlace place = or_throw(choose_place(
         options.directory.empty() ? usual_directories() : std::vector{options.directory},
-        kServers + 2, {kActorPoolBytes, kActorPoolBytes, true, 0, ""}));
+        kServers + 3, {kActorPoolBytes, kActorPoolBytes, true, 0, ""}));
     const auto scratch = or_throw(ScratchDirectory::make(place.directory));
     NodesRun run(scratch.path(), report.rounds, options.quick ? 50 : 200, stop);
     note_medium(report.environment, place, Emulate::cache_line, run.medium());

@@ -96,7 +96,7 @@ class ClientCall final : public Interceptor {
         const commit::CallTag& tag = call->call.tag;
         std::optional<commit::ReplyTag> reply;
         if (auto read = stated ? decode_reply(*stated) : std::nullopt) {
-            calls_.peers_.hear_of(read->addresses);
+            calls_.peers_.hear_of(std::move(read->addresses), tag.callee.node);
             reply = std::move(read->tag);
         }
         const auto tell = [&](const std::optional<commit::ReplyTag>& heard) {
@@ -263,7 +263,7 @@ Result<TaggedCall> Calls::read_tag(std::string_view stated, const grpc::AuthCont
         return manager_->refuse(node::Refused::malformed, Errc::invalid_argument,
                                 "the call's tag cannot be read");
     const NodeId caller = call->call.tag.caller.node;
-    if (!trust_.is_plain() && (other == nullptr || !trust_.is(*other, caller)))
+    if (!trust_.is(identity_of(other), caller))
         return manager_->refuse(
             node::Refused::identity, Errc::permission,
             "the certificate is not that of node " + text_of(caller) + ", which calls");

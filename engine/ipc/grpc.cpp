@@ -54,7 +54,7 @@ class Connected final : public node::Transport {
   public:
     Connected(const GrpcOptions& options, Trust trust)
         : trust_(std::move(trust)),
-          peers_(std::make_shared<Peers>(options.peers, connect(), trust_)),
+          peers_(std::make_shared<Peers>(options, connect(), trust_)),
           sessions_(*peers_),
           calls_(*peers_, trust_) {
         for (const std::string& address : options.peers) {

@@ -24,7 +24,7 @@ class OperatorService final : public v1::Operator::Service {
 
     Result<std::string> obey_if_operator(const grpc::ServerContext& context,
                                          const v1::Order& order) {
-        if (!trust_.is_operator(*context.auth_context()))
+        if (!trust_.is_operator(identity_of(context.auth_context().get())))
             return manager_.refuse(node::Refused::identity, Errc::permission,
                                    "orders need a certificate with the URI cinnabar://operator");
         return obey(node_,

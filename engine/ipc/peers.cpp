@@ -24,14 +24,18 @@ constexpr milliseconds kFarewell{1000};
 
 }  // namespace
 
-Peers::Peers(const std::vector<std::string>& addresses, Connect connect, const Trust& trust)
-    : connect_(std::move(connect)), trust_(trust) {
-    for (const std::string& address : addresses) way_at(address).is_configured = true;
+Peers::Peers(const GrpcOptions& options, Connect connect, const Trust& trust)
+    : connect_(std::move(connect)), trust_(trust), peers_only_(options.peers_only) {
+    for (const std::string& address : options.peers) way_at(address).is_configured = true;
 }
 
 void Peers::open(node::Manager& manager) {
     std::lock_guard lock(mutex_);
     manager_ = &manager;
+    relay_.emplace(Tunnel::Around{*this, manager, trust_}, [this](NodeId node) {
+        const Line* line = line_to(node);
+        return line != nullptr && line->is_ready ? line->session : nullptr;
+    });
     writer_ = std::thread([this] { write_messages(); });
     recall_ways();
     for (auto& [address, way] : ways_) call(way);
@@ -88,7 +92,9 @@ std::string Peers::called(const std::shared_ptr<Session>& session, const v1::Pac
         const Peer peer = caller->second;
         callers_.erase(caller);
         const Line& line = lines_[peer.life.node];
-        const bool at_once = line.session && !line.is_ready;
+        const bool is_alike = line.session && line.session->is_relayed() == session->is_relayed();
+        if (line.session && !is_alike && session->is_relayed()) return "there is a session already";
+        const bool at_once = is_alike && !line.is_ready;
         if (at_once && line.peer.life == peer.life && manager_->life().node < peer.life.node)
             return "both nodes have opened a session, and the other one stays";
         take(session, peer, {});
@@ -115,11 +121,12 @@ Result<Peer> Peers::check_hello(const Session& session, const v1::Packet& packet
                          std::to_string(kVersionMax));
     const auto life = decode(hello.life());
     if (!life) return malformed("no node is named so");
-    if (!trust_.is(*session.other(), life->node))
+    if (!trust_.is(session.other(), life->node))
         return manager_->refuse(node::Refused::identity, Errc::permission,
                                 "the certificate is not that of node " + text_of(life->node));
-    if (life->node == manager_->life().node)
-        return malformed("this is node " + text_of(life->node) + " itself, or one named alike");
+    if (life->node == manager_->life().node)  // as where it has heard of another's "localhost"
+        return fail(Errc::invalid_argument,
+                    "this is node " + text_of(life->node) + " itself, or one named alike");
     return Peer{*life, hello.can_coordinate() && life->node.has_log(), hello.session()};
 }
 
@@ -135,6 +142,7 @@ void Peers::take(const std::shared_ptr<Session>& session, const Peer& peer,
     line.address = address;
     line.is_ready = address.empty();
     line.drains = false;
+    if (session->is_relayed()) call_again(peer.life.node);  // it may have had an address just now
     start_to_tend(peer.life.node, line);
 }
 
@@ -174,7 +182,7 @@ void Peers::tend(NodeId node) {
 void Peers::meet(Line& line, Lock& lock) {
     const auto session = line.session;
     const Peer peer = line.peer;
-    auto met = note_way(std::string(line.address), peer.life.node, lock);
+    auto met = note_ways(std::string(line.address), peer.life.node, lock);
     if (met) {
         lock.unlock();
         met = manager_->peer_found(peer.life);
@@ -188,6 +196,8 @@ void Peers::meet(Line& line, Lock& lock) {
     }
     line.known = peer;
     if (line.session != session) return;
+    if (session->is_relayed() && !line.address.empty())
+        manager_->notice("node " + text_of(peer.life) + " is reached " + line.address);
     v1::Packet ready;
     ready.mutable_ready();
     ready.set_drains(is_draining_);
@@ -213,6 +223,7 @@ void Peers::hear(const std::shared_ptr<Session>& session, const v1::Packet& pack
     }
     Line* const line = line_to(node->second);
     if (line == nullptr || line->session != session) return;  // another has taken its place
+    if (packet.has_piece()) return hear_piece(session, packet.piece(), lock);
     line->drains |= packet.drains();
     if (packet.has_ready()) {
         line->is_ready = true;
@@ -221,7 +232,7 @@ void Peers::hear(const std::shared_ptr<Session>& session, const v1::Packet& pack
     }
     const Peer peer = line->peer;
     lock.unlock();
-    hear_of(decode(packet.addresses()));
+    hear_of(decode(packet.addresses()), peer.life.node);
     for (const v1::Message& stated : packet.messages()) {
         const auto message = decode(stated);
         if (!message) {
@@ -235,6 +246,16 @@ void Peers::hear(const std::shared_ptr<Session>& session, const v1::Packet& pack
     }
 }
 
+void Peers::hear_piece(const std::shared_ptr<Session>& carrier, const v1::Piece& piece,
+                       Lock& lock) {
+    if (is_closing_ && piece.has_open()) return;
+    const auto tunnel = relay_->hear(carrier, piece);
+    if (!tunnel) return;
+    if (piece.has_open()) sessions_.insert(tunnel);
+    lock.unlock();
+    if (piece.has_data()) tunnel->take(piece.data());
+}
+
 void Peers::turn_away(const std::shared_ptr<Session>& session, const std::string& why) {
     session->end(why);
     if (Way* way = way_of(session)) unanswered(*way, why);
@@ -244,6 +265,7 @@ void Peers::hear_end(const std::shared_ptr<Session>& session, const std::string&
     std::lock_guard lock(mutex_);
     sessions_.erase(session);
     callers_.erase(session.get());
+    relay_->hear_end(session);
     changed_.notify_all();
     if (Way* way = way_of(session)) unanswered(*way, why);
     const auto node = nodes_.extract(session.get());
@@ -262,10 +284,7 @@ void Peers::send(NodeId to, commit::Message message) {
     Lock lock(mutex_);
     if (manager_ == nullptr) return;  // it says all again to whom it meets
     if (Line* line = line_to(to)) return post(*line, {to, std::move(message)});
-    if (Way* way = way_to(to)) {
-        way->held.push_back({to, std::move(message)});
-        return call(*way);
-    }
+    if (Way* way = way_to(to)) return hold(*way, {to, std::move(message)});
     lock.unlock();
     manager_->undelivered(to, message);
 }

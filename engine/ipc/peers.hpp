@@ -6,7 +6,8 @@
 // neither hears of a node, by a call or a message, that it has not met.
 //
 // Each pair of nodes has one session. Where both open one at once, that of the lower node stays.
-// Who opens another one later has lost the first.
+// Who opens another one later has lost the first. But one with a connection of its own always
+// takes the place of a relayed one, and never gives way to one: calls need the connection.
 #pragma once
 
 #include <chrono>
@@ -25,6 +26,7 @@
 #include <unordered_set>
 #include <vector>
 
+#include "ipc/relay.hpp"
 #include "ipc/session.hpp"
 #include "ipc/trust.hpp"
 #include "ipc/wire.hpp"
@@ -45,8 +47,8 @@ class Peers final : public Session::Hearer, public std::enable_shared_from_this<
   public:
     using Connect = std::function<std::shared_ptr<grpc::Channel>(const std::string& address)>;
 
-    // Whoever answers at one of these addresses, this node keeps a session with it.
-    Peers(const std::vector<std::string>& addresses, Connect connect, const Trust& trust);
+    // Whoever answers at an address of the options, this node keeps a session with it.
+    Peers(const GrpcOptions& options, Connect connect, const Trust& trust);
 
     // From here on sessions begin, and the manager hears of them.
     void open(node::Manager& manager);
@@ -59,7 +61,7 @@ class Peers final : public Session::Hearer, public std::enable_shared_from_this<
     void send(NodeId to, commit::Message message);
     // Adds where the nodes are that these reports name; and takes what another one says so.
     void introduce(const std::vector<commit::Report>& reports, Addresses& addresses) const;
-    void hear_of(const Addresses& addresses);
+    void hear_of(Addresses addresses, NodeId from);
     // As node::Transport.
     void drains();
     void give_up(NodeId node);
@@ -77,14 +79,15 @@ class Peers final : public Session::Hearer, public std::enable_shared_from_this<
 
   private:
     using Letter = node::Duties::Send;
-    // To an address.
+    // To an address; or by other nodes, which makes it a detour.
     struct Way {
         std::string address;
-        std::shared_ptr<grpc::Channel> channel;
+        Route route;                             // of a detour
+        std::shared_ptr<grpc::Channel> channel;  // of others
         bool is_configured = false;
         std::optional<Lsn> note = {};  // in the log, that this node is there:
         NodeId noted = {};
-        NodeId node = {};                       // that has answered last
+        NodeId node = {};                       // that has answered last; to which a detour leads
         std::shared_ptr<Session> opening = {};  // nobody has answered yet
         std::vector<Letter> held = {};          // until then
         uint32_t failures = 0;                  // since the last answer
@@ -112,12 +115,19 @@ class Peers final : public Session::Hearer, public std::enable_shared_from_this<
 
     // ways.cpp
     Way* way_to(NodeId node);
+    Way* detour_to(NodeId node);
+    Way* way_if_room(const std::string& address);
+    Route route_to(NodeId node, const Whereabouts& where) const;
+    bool may_connect(const std::string& address) const;
     Way& way_at(const std::string& address);
     Way* way_of(const std::shared_ptr<Session>& opening);
     void recall_ways();
+    Result<void> note_ways(const std::string& address, NodeId node, Lock& lock);
     Result<void> note_way(const std::string& address, NodeId node, Lock& lock);
     void drop_note(Way& way);
     void call(Way& way);
+    void hold(Way& way, Letter letter);
+    void release(Way& way);
     void call_later(Way& way);
     void call_again(NodeId lost);
     std::string answered(Way& way, const std::shared_ptr<Session>& session, const Peer& peer);
@@ -127,6 +137,7 @@ class Peers final : public Session::Hearer, public std::enable_shared_from_this<
     Result<Peer> check_hello(const Session& session, const v1::Packet& packet);
     void take(const std::shared_ptr<Session>& session, const Peer& peer,
               const std::string& address);
+    void hear_piece(const std::shared_ptr<Session>& carrier, const v1::Piece& piece, Lock& lock);
     Line* line_to(NodeId node);
     void post(Line& line, Letter letter);
     void post_all(std::vector<Letter> letters);
@@ -142,6 +153,7 @@ class Peers final : public Session::Hearer, public std::enable_shared_from_this<
 
     const Connect connect_;
     const Trust& trust_;
+    const bool peers_only_;
     node::Manager* manager_ = nullptr;
 
     mutable std::mutex mutex_;
@@ -150,6 +162,7 @@ class Peers final : public Session::Hearer, public std::enable_shared_from_this<
     Addresses heard_;
     std::deque<NodeId> heard_in_order_;
     std::map<NodeId, Line> lines_;
+    std::optional<Relay> relay_;
     std::unordered_map<const Session*, Peer> callers_;  // that have said no more than Hello
     std::unordered_map<const Session*, NodeId> nodes_;  // of those that have been taken
     std::unordered_set<std::shared_ptr<Session>> sessions_;

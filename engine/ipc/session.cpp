@@ -97,9 +97,7 @@ class Caller final : public Stream<grpc::ClientBidiReactor<v1::Packet, v1::Packe
         StartCall();
     }
     void end(const std::string&) override { context_.TryCancel(); }
-    std::shared_ptr<const grpc::AuthContext> other() const override {
-        return context_.auth_context();
-    }
+    Identity other() const override { return identity_of(context_.auth_context().get()); }
 
   private:
     void cancel() override { context_.TryCancel(); }
@@ -118,9 +116,7 @@ class Callee final : public Stream<grpc::ServerBidiReactor<v1::Packet, v1::Packe
         : Stream(hearer), context_(context) {}
 
     void end(const std::string& why) override { stop(why); }
-    std::shared_ptr<const grpc::AuthContext> other() const override {
-        return context_.auth_context();
-    }
+    Identity other() const override { return identity_of(context_.auth_context().get()); }
 
   private:
     void cancel() override { context_.TryCancel(); }

@@ -8,6 +8,7 @@
 #include <grpcpp/grpcpp.h>
 
 #include "ipc/peer.grpc.pb.h"
+#include "ipc/trust.hpp"
 
 namespace cinnabar::ipc {
 
@@ -35,11 +36,13 @@ class Session {
     // Any thread. What is sent to the end, or later, is lost.
     virtual void send(v1::Packet packet) = 0;
     // Who the other side is, as far as it was proved. When something was heard.
-    virtual std::shared_ptr<const grpc::AuthContext> other() const = 0;
+    virtual Identity other() const = 0;
     // The other side hears why, if it has opened the session, and nothing is on its way to it.
     virtual void end(const std::string& why) = 0;
     // Ends it behind what was sent, if the other side takes that.
     virtual void close() = 0;
+    // It has no connection of its own (tunnel.hpp).
+    virtual bool is_relayed() const { return false; }
 };
 
 // The hearer outlives the session.

@@ -3,6 +3,7 @@
 #include <arpa/inet.h>
 #include <openssl/err.h>
 #include <openssl/pem.h>
+#include <openssl/x509v3.h>
 #include <sys/random.h>
 
 #include <algorithm>
@@ -28,9 +29,8 @@ std::string name_in_certificate(NodeId node) {
     return node.has_log() ? "cinnabar://node/" + std::to_string(node.value) : "cinnabar://client";
 }
 
-bool has_name(const grpc::AuthContext& other, const std::string& name) {
-    const auto names = other.FindPropertyValues("peer_uri");
-    return std::ranges::any_of(names, [&](const grpc::string_ref& one) { return one == name; });
+bool has_name(const Identity& identity, const std::string& name) {
+    return std::ranges::find(identity, name) != identity.end();
 }
 
 // The whole host: "127.example.org" is none of these, nor is a list.
@@ -91,13 +91,33 @@ void demand_certificates(tls::TlsCredentialsOptions& options) {
 
 }  // namespace
 
+Identity identity_of(const X509& certificate) {
+    auto* const names = static_cast<GENERAL_NAMES*>(
+        X509_get_ext_d2i(&certificate, NID_subject_alt_name, nullptr, nullptr));
+    Identity identity;
+    for (int i = 0; i < sk_GENERAL_NAME_num(names); ++i)
+        if (const GENERAL_NAME* name = sk_GENERAL_NAME_value(names, i); name->type == GEN_URI)
+            identity.emplace_back(reinterpret_cast<const char*>(ASN1_STRING_get0_data(name->d.ia5)),
+                                  ASN1_STRING_length(name->d.ia5));
+    GENERAL_NAMES_free(names);
+    return identity;
+}
+
+Identity identity_of(const grpc::AuthContext* other) {
+    Identity identity;
+    if (other == nullptr) return identity;
+    for (const grpc::string_ref& name : other->FindPropertyValues("peer_uri"))
+        identity.emplace_back(name.data(), name.size());
+    return identity;
+}
+
 Result<Trust> Trust::make(const GrpcOptions& options) {
     if (options.plain_text == options.certificates.has_value())
         return fail(Errc::invalid_argument,
                     "a node has certificates, or speaks plain text with processes of this machine: "
                     "choose one of the two");
     Trust trust;
-    trust.is_plain_ = options.plain_text;
+    trust.certificates_ = options.certificates;
     if (options.plain_text) {
         trust.channels_ = grpc::InsecureChannelCredentials();
         trust.server_ = grpc::InsecureServerCredentials();
@@ -121,19 +141,19 @@ Result<Trust> Trust::make(const GrpcOptions& options) {
 }
 
 Result<void> Trust::check_address(const std::string& address) const {
-    if (!is_plain_ || is_of_this_machine(address)) return {};
+    if (!is_plain() || is_of_this_machine(address)) return {};
     return fail(Errc::invalid_argument,
                 "plain text is for this machine alone, which '" + address +
                     "' does not name: choose certificates, or an address such as "
                     "localhost:7000");
 }
 
-bool Trust::is(const grpc::AuthContext& other, NodeId node) const {
-    return is_plain_ || has_name(other, name_in_certificate(node));
+bool Trust::is(const Identity& other, NodeId node) const {
+    return is_plain() || has_name(other, name_in_certificate(node));
 }
 
-bool Trust::is_operator(const grpc::AuthContext& other) const {
-    return is_plain_ || has_name(other, "cinnabar://operator");
+bool Trust::is_operator(const Identity& other) const {
+    return is_plain() || has_name(other, "cinnabar://operator");
 }
 
 uint64_t draw_secret() {

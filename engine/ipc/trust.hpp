@@ -2,8 +2,12 @@
 // Plain text is for processes of one machine.
 #pragma once
 
+#include <openssl/types.h>
+
 #include <memory>
+#include <optional>
 #include <string>
+#include <vector>
 
 #include <grpcpp/grpcpp.h>
 
@@ -15,6 +19,12 @@ namespace cinnabar::ipc {
 
 // A number that nobody can guess; never 0.
 uint64_t draw_secret();
+
+// The URIs in a certificate.
+using Identity = std::vector<std::string>;
+Identity identity_of(const X509& certificate);
+// Of the other end of a connection; null: it has shown none.
+Identity identity_of(const grpc::AuthContext* other);
 
 class Trust {
   public:
@@ -29,12 +39,13 @@ class Trust {
     std::shared_ptr<grpc::ServerCredentials> for_server() const { return server_; }
 
     // May the other end of a connection speak for this node?
-    bool is(const grpc::AuthContext& other, NodeId node) const;
-    bool is_operator(const grpc::AuthContext& other) const;
-    bool is_plain() const { return is_plain_; }
+    bool is(const Identity& other, NodeId node) const;
+    bool is_operator(const Identity& other) const;
+    bool is_plain() const { return !certificates_; }
+    const std::optional<Certificates>& certificates() const { return certificates_; }
 
   private:
-    bool is_plain_ = false;
+    std::optional<Certificates> certificates_;
     std::shared_ptr<grpc::ChannelCredentials> channels_;
     std::shared_ptr<grpc::ServerCredentials> server_;
 };

@@ -5,6 +5,9 @@
 // So whoever passes on a report says where he has reached the nodes in it, and the first message
 // for one of them opens a session. That node may then wait for an outcome without knowing any
 // address: so the one that has answered is written down first, and later lives call there again.
+//
+// Where that node does not answer there, the session takes the way that the report has come:
+// a detour, which is written down and called like an address.
 #include <algorithm>
 #include <utility>
 
@@ -34,10 +37,10 @@ void Peers::introduce(const std::vector<commit::Report>& reports, Addresses& add
     const auto add = [&](NodeId node) {
         if (node == manager_->life().node || addresses.contains(node)) return;
         std::lock_guard lock(mutex_);
-        const auto way =
-            std::ranges::find_if(ways_, [&](const auto& one) { return one.second.node == node; });
+        const auto way = std::ranges::find_if(
+            ways_, [&](const auto& one) { return one.second.node == node && one.second.channel; });
         if (way != ways_.end())
-            addresses.emplace(node, way->first);
+            addresses.emplace(node, Whereabouts{way->first});
         else if (const auto heard = heard_.find(node); heard != heard_.end())
             addresses.insert(*heard);
     };
@@ -47,28 +50,63 @@ void Peers::introduce(const std::vector<commit::Report>& reports, Addresses& add
     }
 }
 
-void Peers::hear_of(const Addresses& addresses) {
-    for (const auto& [node, address] : addresses) {
-        if (!trust_.check_address(address)) continue;
+void Peers::hear_of(Addresses addresses, NodeId from) {
+    for (auto& [node, where] : addresses) {
+        where.via.insert(where.via.begin(), from);
         std::lock_guard lock(mutex_);
-        if (heard_.insert_or_assign(node, address).second) heard_in_order_.push_back(node);
+        const auto [known, is_new] = heard_.try_emplace(node, where);
+        if (known->second == where && !is_new) continue;
+        known->second.address = where.address;
+        if (!route_to(node, where).empty()) known->second.via = where.via;
+        if (is_new) heard_in_order_.push_back(node);
         if (heard_in_order_.size() <= kAddressesMax) continue;
         heard_.erase(heard_in_order_.front());
         heard_in_order_.pop_front();
     }
 }
 
+// Empty: that is none.
+Route Peers::route_to(NodeId node, const Whereabouts& where) const {
+    Route route = where.via;
+    route.push_back(node);
+    const bool comes_back = std::ranges::find(route, manager_->life().node) != route.end();
+    return is_passable(route) && !comes_back ? route : Route{};
+}
+
+// To an address that is none of its options.
+bool Peers::may_connect(const std::string& address) const {
+    return !peers_only_ && trust_.check_address(address);
+}
+
 // Null: nobody has said where it is.
 Peers::Way* Peers::way_to(NodeId node) {
     const auto heard = heard_.find(node);
-    if (is_closing_ || heard == heard_.end()) return nullptr;
-    if (ways_.size() >= kAddressesMax && !ways_.contains(heard->second)) return nullptr;
-    return &way_at(heard->second);
+    if (heard == heard_.end()) return nullptr;
+    const std::string& address = heard->second.address;
+    return may_connect(address) ? way_if_room(address) : detour_to(node);
+}
+
+Peers::Way* Peers::detour_to(NodeId node) {
+    const auto heard = heard_.find(node);
+    const Route route = heard == heard_.end() ? Route{} : route_to(node, heard->second);
+    return route.empty() ? nullptr : way_if_room(address_of(route));
+}
+
+Peers::Way* Peers::way_if_room(const std::string& address) {
+    if (is_closing_ || (ways_.size() >= kAddressesMax && !ways_.contains(address))) return nullptr;
+    return &way_at(address);
 }
 
 Peers::Way& Peers::way_at(const std::string& address) {
-    Way& way = ways_[address];
-    if (!way.channel) way = {address, connect_(address)};
+    const auto [found, is_new] = ways_.try_emplace(address);
+    Way& way = found->second;
+    if (!is_new) return way;
+    way.address = address;
+    way.route = route_at(address);
+    if (way.route.empty())
+        way.channel = connect_(address);
+    else
+        way.node = way.route.back();
     return way;
 }
 
@@ -77,12 +115,25 @@ Peers::Way& Peers::way_at(const std::string& address) {
 void Peers::recall_ways() {
     for (const auto& [lsn, bytes] : manager_->notes(node::kAddress)) {
         const auto noted = node::decode_address(bytes);
-        if (!noted || !trust_.check_address(noted->address)) continue;
+        // Also with peers_only: somebody may be in doubt there.
+        if (!noted || (route_at(noted->address).empty() && !trust_.check_address(noted->address)))
+            continue;
         Way& way = way_at(noted->address);
         if (way.note) manager_->drop(*way.note);
         way.note = lsn;
         way.noted = noted->node;
     }
+}
+
+// Behind a detour the node's address is tried again and again: it may have failed but once.
+Result<void> Peers::note_ways(const std::string& address, NodeId node, Lock& lock) {
+    if (auto noted = note_way(address, node, lock); !noted) return noted;
+    const Way* const direct = route_at(address).empty() ? nullptr : way_to(node);
+    if (direct == nullptr || !direct->channel || direct->note) return {};
+    const std::string better = direct->address;
+    (void)note_way(better, node, lock);  // nobody depends on this one
+    call_later(way_at(better));
+    return {};
 }
 
 // Gives the lock up while the log is forced.
@@ -115,9 +166,26 @@ void Peers::drop_note(Way& way) {
 
 // --- calling ------------------------------------------------------------------------------------
 
+void Peers::hold(Way& way, Letter letter) {
+    way.held.push_back(std::move(letter));
+    call(way);
+}
+
+// The attempt is over. What is for a node that has not answered at this address takes a detour.
+void Peers::release(Way& way) {
+    std::vector<Letter> rest;
+    for (Letter& letter : std::exchange(way.held, {})) {
+        if (Way* detour = way.channel && !line_to(letter.to) ? detour_to(letter.to) : nullptr)
+            hold(*detour, std::move(letter));
+        else
+            rest.push_back(std::move(letter));
+    }
+    post_all(std::move(rest));
+}
+
 void Peers::call(Way& way) {
     if (is_closing_ || way.opening) return;
-    way.opening = open_session(way.channel, *this);
+    way.opening = way.channel ? open_session(way.channel, *this) : relay_->open(way.route);
     sessions_.insert(way.opening);
     way.opening->send(hello(draw_secret()));
     in_a_while(kAnswerMax, [opening = std::weak_ptr(way.opening)](Peers& peers) {
@@ -150,20 +218,23 @@ void Peers::call_later(Way& way) {
 void Peers::call_again(NodeId lost) {
     for (auto& [address, way] : ways_) {
         if (way.node != lost) continue;
-        way.node = {};
+        if (way.channel) way.node = {};
         if (!way.opening) call_later(way);
     }
 }
 
 // Whoever answers there may have opened a session itself.
 std::string Peers::answered(Way& way, const std::shared_ptr<Session>& session, const Peer& peer) {
+    if (!way.channel && way.node != peer.life.node) return "another node has answered";
     way.opening = nullptr;
     way.node = peer.life.node;
     way.failures = 0;
     const Line* line = line_to(peer.life.node);
-    const bool is_second = line != nullptr && line->peer.life == peer.life;
+    const bool is_second = line != nullptr && (line->session->is_relayed() == session->is_relayed()
+                                                   ? line->peer.life == peer.life
+                                                   : session->is_relayed());
     if (!is_second) take(session, peer, way.address);
-    post_all(std::exchange(way.held, {}));
+    release(way);
     changed_.notify_all();
     return is_second ? "there is a session already" : "";
 }
@@ -173,7 +244,7 @@ void Peers::unanswered(Way& way, const std::string& why) {
     way.why = why;
     if (way.failures++ == 0 && !is_closing_)
         manager_->notice("no session with " + way.address + ": " + why);
-    post_all(std::exchange(way.held, {}));
+    release(way);
     if (!way.noted.has_log() && way.failures > kAttemptsWithoutLog) drop_note(way);
     if (way.is_configured || way.note || is_closing_) return call_later(way);
     ways_.erase(ways_.find(way.address));

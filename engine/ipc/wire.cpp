@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "base/check.hpp"
+#include "ipc/route.hpp"
 
 namespace cinnabar::ipc {
 
@@ -226,17 +227,25 @@ std::optional<commit::Message> decode(const v1::Message& stated) {
 }
 
 void encode(const Addresses& addresses, StatedAddresses& out) {
-    for (const auto& [node, address] : addresses) {
+    for (const auto& [node, where] : addresses) {
         v1::Address& one = *out.Add();
         one.set_node(node.value);
-        one.set_address(address);
+        one.set_address(where.address);
+        for (const NodeId between : where.via) one.add_via(between.value);
     }
 }
 Addresses decode(const StatedAddresses& stated) {
     Addresses addresses;
-    for (const v1::Address& one : stated)
-        if (one.node() < kNodesEnd && one.address().size() <= node::kNameBytesMax)
-            addresses.emplace(NodeId{one.node()}, one.address());
+    for (const v1::Address& one : stated) {
+        WireReader in;
+        const NodeId node{in.below(one.node(), kNodesEnd)};
+        Whereabouts where{one.address()};
+        for (const uint64_t between : one.via())  // a longer one is no more passable
+            if (where.via.size() < kRouteMax) where.via.push_back({in.below(between, kNodesEnd)});
+        if (in.is_right() && where.address.size() <= node::kNameBytesMax &&
+            route_at(where.address).empty())
+            addresses.emplace(node, std::move(where));
+    }
     return addresses;
 }
 

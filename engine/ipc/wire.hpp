@@ -22,7 +22,12 @@ struct TaggedCall {
     uint64_t session = 0;
 };
 
-using Addresses = std::map<NodeId, std::string>;
+struct Whereabouts {
+    std::string address;
+    std::vector<NodeId> via = {};  // the nodes between who says so and that one
+    friend bool operator==(const Whereabouts&, const Whereabouts&) = default;
+};
+using Addresses = std::map<NodeId, Whereabouts>;
 using StatedAddresses = google::protobuf::RepeatedPtrField<v1::Address>;
 void encode(const Addresses& addresses, StatedAddresses& out);
 // Without those that cannot be.

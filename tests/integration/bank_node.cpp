@@ -54,10 +54,11 @@ int main(int argc, char** argv) {
         std::ofstream(folder / "alarms", std::ios::app) << what << "\n";
     };
     // Every other node is asked for its votes, instead of giving them on replies. The last one
-    // leaves its transactions to others.
+    // leaves its transactions to others. What 1 has to do with 3 and 4 is relayed.
     Branch branch(town, self, {{next[0]}},
                   {.can_coordinate = self.value != last,
-                   .early_vote = self.value % 2 == 0 ? EarlyVote::off : EarlyVote::always},
+                   .early_vote = self.value % 2 == 0 ? EarlyVote::off : EarlyVote::always,
+                   .peers_only = self.value != 2 && self.value != last},
                   {.on_alarm = alarm}, folder / "held");
     ipc_test::must(branch.accounts.write_checkpoint());
     const int committed =

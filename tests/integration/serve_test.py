@@ -102,7 +102,7 @@ class Bench(NodesTest):
                         "--directory", "bench", "--json", "out.json")
         self.assertIn(b"emulated", table)
         report = json.loads(pathlib.Path("out.json").read_text())
-        self.assertEqual((len(report["results"]), len(report["coordinator_killed"])), (8, 6))
+        self.assertEqual((len(report["results"]), len(report["coordinator_killed"])), (10, 6))
         for row in report["results"]:
             nodes, each = row["participants"], {"asked": 4, "on reply": 2}[row["votes"]]
             self.assertEqual((row["messages_per_commit"], row["forces_per_commit"]),

@@ -68,7 +68,7 @@ if(TARGET cinnabar_ipc)
     install(TARGETS cinnabar_ipc EXPORT cinnabar-ipc ARCHIVE DESTINATION ${CMAKE_INSTALL_LIBDIR})
     install(EXPORT cinnabar-ipc NAMESPACE cinnabar:: DESTINATION ${folder})
     cinnabar_pc(cinnabar-ipc DESCRIPTION "Calls that carry transactions, over gRPC"
-                REQUIRES cinnabar = ${PROJECT_VERSION} grpc++ protobuf libcrypto
+                REQUIRES cinnabar = ${PROJECT_VERSION} grpc++ protobuf openssl
                 LIBS -lcinnabar_ipc)
 endif()
 if(TARGET cinnabar_crash_hooks)

@@ -68,8 +68,8 @@ class Section {
 };
 
 ServeConfig config_of(const toml::table& table, const std::filesystem::path& folder) {
-    const Section top(table, {"id", "pool", "listen", "peers", "plain_text", "metrics", "emulate",
-                              "drain_s", "certificates", "limits"});
+    const Section top(table, {"id", "pool", "listen", "peers", "peers_only", "plain_text",
+                              "metrics", "emulate", "drain_s", "certificates", "limits"});
     ServeConfig config;
     config.node.id = {top.number("id", 1, NodeId::kWithoutLog - 1)};
     config.pool = folder / top.text("pool");
@@ -84,6 +84,7 @@ ServeConfig config_of(const toml::table& table, const std::filesystem::path& fol
     else if (emulate != "no")
         top.wrong("emulate", R"(must be "no", "cache_line" or "byte")");
     config.calls.peers = top.texts("peers");
+    config.calls.peers_only = top.flag("peers_only");
     config.calls.plain_text = top.flag("plain_text");
     if (const auto files = top.section("certificates", {"authority", "certificate", "key"}))
         config.calls.certificates = {folder / files->text("authority"),

@@ -52,7 +52,9 @@ class Babbler {
                                             : *of.MutableMessage(&in, &field));
         const uint64_t value = number(field);
         const auto low = static_cast<uint32_t>(value);
-        if (field.cpp_type() == Field::CPPTYPE_UINT64) of.SetUInt64(&in, &field, value);
+        if (field.cpp_type() == Field::CPPTYPE_UINT64)
+            field.is_repeated() ? of.AddUInt64(&in, &field, value)
+                                : of.SetUInt64(&in, &field, value);
         if (field.cpp_type() == Field::CPPTYPE_BOOL) of.SetBool(&in, &field, value == 1);
         if (field.cpp_type() != Field::CPPTYPE_UINT32) return;
         if (!field.is_repeated()) return of.SetUInt32(&in, &field, low);

@@ -7,55 +7,10 @@
 #include <string>
 
 #include "branches.hpp"
-#include "ipc/peer.grpc.pb.h"
-#include "ipc/wire.hpp"
+#include "opening.hpp"
 
 namespace cinnabar::ipc_test {
 namespace {
-
-using v1::Packet;
-
-Packet hello(uint32_t version = 1, uint64_t node = 5) {
-    Packet packet;
-    packet.mutable_hello()->set_version_min(version);
-    packet.mutable_hello()->set_version_max(version);
-    packet.mutable_hello()->mutable_life()->set_node(node);
-    packet.mutable_hello()->mutable_life()->set_incarnation(1);
-    packet.mutable_hello()->set_session(77);
-    return packet;
-}
-Packet ready() {
-    Packet packet;
-    packet.mutable_ready();
-    return packet;
-}
-
-// Opens a session, as node 5 would.
-class Opening {
-  public:
-    explicit Opening(const std::string& address)
-        : stub_(
-              v1::Peer::NewStub(grpc::CreateChannel(address, grpc::InsecureChannelCredentials()))),
-          stream_(stub_->Session(&context_)) {}
-
-    // Nothing: the other side has ended it.
-    std::optional<Packet> say(const Packet& packet) {
-        Packet answer;
-        if (!stream_->Write(packet) || !stream_->Read(&answer)) return {};
-        return answer;
-    }
-    void tell(const commit::Message& message) {
-        Packet packet;
-        ipc::encode(message, *packet.add_messages());
-        stream_->Write(packet);
-    }
-    std::string why() { return stream_->Finish().error_message(); }
-
-  private:
-    const std::unique_ptr<v1::Peer::Stub> stub_;
-    grpc::ClientContext context_;
-    const std::unique_ptr<grpc::ClientReaderWriter<Packet, Packet>> stream_;
-};
 
 // Answers one with Hello, and never says that it is ready.
 class Hesitating final : public v1::Peer::Service {

@@ -1,44 +1,14 @@
 // Who may speak for whom: certificates that an authority of the test signs.
-#include <cstdlib>
 #include <filesystem>
-#include <fstream>
 #include <string>
 
-#include "branches.hpp"
+#include "certified.hpp"
 
 namespace cinnabar::ipc_test {
 namespace {
 
-class Trust : public IpcTest {
+class Trust : public CertifiedTest {
   protected:
-    void SetUp() override {
-        IpcTest::SetUp();
-        make_authority("authority");
-    }
-
-    void run(const std::string& command) const {
-        const std::string quiet =
-            "cd '" + folder_.string() + "' && openssl " + command + " 2>>said";
-        ASSERT_EQ(std::system(quiet.c_str()), 0) << quiet;
-    }
-    void make_authority(const std::string& name) const {
-        run("req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 2 -subj /CN=" +
-            name + " -keyout " + name + ".key -out " + name + ".pem");
-    }
-    // For whoever is named so ("node/2", "client").
-    Certificates sign(const std::string& file, const std::string& name,
-                      const std::string& authority = "authority", int days = 2) const {
-        run("req -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -subj /CN=" + file +
-            " -keyout " + file + ".key -out " + file + ".csr");
-        std::ofstream(folder_ / (file + ".ext"))
-            << "subjectAltName=URI:cinnabar://" << name << "\n";
-        run("x509 -req -in " + file + ".csr -CA " + authority + ".pem -CAkey " + authority +
-            ".key -CAcreateserial -days " + std::to_string(days) + " -extfile " + file +
-            ".ext -out " + file + ".pem");
-        return {file_at("authority.pem"), file_at(file + ".pem"), file_at(file + ".key")};
-    }
-    std::string file_at(const std::string& name) const { return (folder_ / name).string(); }
-
     std::unique_ptr<GrpcNode> client_with(const Certificates& certificates) const {
         return must(
             GrpcNode::open_without_log({}, {.peers = {at(2)}, .certificates = certificates}));

@@ -71,10 +71,9 @@ TEST_P(Ways, WhoIsWrittenOffIsNotCalledAnyMore) {
 
 TEST_P(Ways, AVoteOutOfReachAbortsAtOnce) {
     Transaction change = call_all();
-    std::filesystem::remove(folder_ / "4");  // its caller keeps the connection
+    chain_[4].reset();
     EXPECT_EQ(code_of(change.commit()), Errc::aborted);
     EXPECT_EQ(change.end().cause, (Cause{Reason::node_lost, {4}}));
-    EXPECT_TRUE(is_soon_idle(node(4)));
 }
 
 // T25: the first one called cannot coordinate, and knows nothing of the one that does.

@@ -71,6 +71,9 @@ struct GrpcOptions {
     // ("/package.Service/Method"). Nothing: `leaf`, but `off` with a log in the page domain.
     std::optional<EarlyVote> early_vote = {};
     std::map<std::string, EarlyVote, std::less<>> early_votes = {};
+    // It connects to no address that it hears of: all that it has to say to other nodes than its
+    // peers is relayed by their callers. Else that is done only where no connection can be had.
+    bool peers_only = false;
 };
 
 // For a handler that cannot go on, with the error's words: RESOURCE_EXHAUSTED (over_limit),

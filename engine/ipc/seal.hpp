@@ -1,0 +1,39 @@
+// TLS over bytes that somebody else carries: he can neither read nor change them, and both ends
+// show their certificates as on a connection of their own. One thread at a time.
+#pragma once
+
+#include <openssl/ssl.h>
+
+#include <memory>
+#include <string>
+#include <string_view>
+
+#include "ipc/trust.hpp"
+
+namespace cinnabar::ipc {
+
+enum class Side : uint8_t { opens, answers };
+
+class Seal {
+  public:
+    // With the files as they are now. Errors: permission.
+    static Result<Seal> make(const Certificates& files, Side side);
+
+    struct Turn {
+        std::string to_carry;  // to the other end
+        std::string heard;     // from there
+    };
+    // Takes what this end says, and what was carried here; either may be empty. What is said during
+    // the handshake waits for its end. Errors: permission; nothing passes after that.
+    Result<Turn> turn(std::string_view said, std::string_view carried);
+    // When something was heard.
+    Identity other() const;
+
+  private:
+    explicit Seal(SSL* tls) : tls_(tls, SSL_free) {}
+
+    std::unique_ptr<SSL, decltype(&SSL_free)> tls_;
+    std::string unsaid_;
+};
+
+}  // namespace cinnabar::ipc
