@@ -14,6 +14,14 @@ std::string json_string(const std::string& text);
 // What a string was made of, of which a parser gives the letters.
 std::string bytes_of_json(std::string_view letters);
 
+// `each` gives the JSON of one.
+template <class Range, class Each>
+std::string json_array(const Range& all, const Each& each) {
+    std::string text;
+    for (const auto& one : all) text += (text.empty() ? "" : ", ") + each(one);
+    return "[" + text + "]";
+}
+
 // The members of one JSON object, in order.
 class JsonObject {
   public:

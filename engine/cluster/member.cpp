@@ -254,7 +254,7 @@ void Member::run_due() {
         tasks_.extract(tasks_.begin()).mapped()();
 }
 
-void Member::send(NodeId to, const commit::Message& message) {
+void Member::send(NodeId to, const commit::Message& message, uint64_t) {
     cluster_.may_crash(*this, "a message");
     if (!is_dying_) cluster_.send(*this, to, message);
     cluster_.may_crash(*this, "a message that has left");

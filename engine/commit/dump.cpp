@@ -10,13 +10,6 @@ namespace cinnabar::commit {
 
 namespace {
 
-template <class List, class Text>
-std::string array_of(const List& list, const Text& text) {
-    std::string out;
-    for (const auto& one : list) out += (out.empty() ? "" : ", ") + text(one);
-    return "[" + out + "]";
-}
-
 std::string quoted(std::string_view name) {
     return json_string(std::string(name));
 }
@@ -48,8 +41,8 @@ std::string json_of(const Report& report) {
         .add("anew", uint64_t{report.anew})
         .add("told", uint64_t{report.told})
         .raw("cause", json_of(report.cause))
-        .raw("heard", array_of(report.heard, [](const Edge& edge) { return json_of(edge); }))
-        .raw("made", array_of(report.made, [](const Edge& edge) { return json_of(edge); }))
+        .raw("heard", json_array(report.heard, [](const Edge& edge) { return json_of(edge); }))
+        .raw("made", json_array(report.made, [](const Edge& edge) { return json_of(edge); }))
         .text();
 }
 
@@ -83,7 +76,7 @@ std::string Transaction::dump_services() const {
             .add("through", uint64_t{one.through})
             .text();
     };
-    return array_of(services_, service);
+    return json_array(services_, service);
 }
 
 std::string Transaction::dump() const {
@@ -107,7 +100,7 @@ std::string Transaction::dump() const {
         .add("coordinator", text_of(coordinator_))
         .add("knows", uint64_t{knows_})
         .add("owner", text_of(owner_))
-        .raw("former_owners", array_of(former_owners_, json_of_life))
+        .raw("former_owners", json_array(former_owners_, json_of_life))
         .add("owned", uint64_t{owned_})
         .add("committing", uint64_t{committing_})
         .raw("stage", quoted(kStages[static_cast<size_t>(stage_)]))
@@ -118,9 +111,9 @@ std::string Transaction::dump() const {
         .add("expired", uint64_t{expired_})
         .add("orphaned", uint64_t{orphaned_})
         .add("heard_in", text_of(life_))
-        .raw("heard", array_of(heard_, [](const Edge& edge) { return json_of(edge); }))
+        .raw("heard", json_array(heard_, [](const Edge& edge) { return json_of(edge); }))
         .add("running", uint64_t{running_})
-        .raw("made", array_of(made_, callee))
+        .raw("made", json_array(made_, callee))
         .add("open", uint64_t{open_})
         .raw("services", dump_services())
         .add("serial", uint64_t{serial_})
@@ -128,13 +121,13 @@ std::string Transaction::dump() const {
         .add("vote_lsn", vote_lsn_.value)
         .add("was_bound", uint64_t{was_bound_})
         .add("asked_by", text_of(asked_by_))
-        .raw("held", array_of(held_, [](const CallTag& call) { return json_of(call); }))
-        .raw("reports", array_of(reports_, [](const Report& report) { return json_of(report); }))
-        .raw("asked", array_of(asked_, asked))
-        .raw("inquirers", array_of(inquirers_, json_of_life))
+        .raw("held", json_array(held_, [](const CallTag& call) { return json_of(call); }))
+        .raw("reports", json_array(reports_, [](const Report& report) { return json_of(report); }))
+        .raw("asked", json_array(asked_, asked))
+        .raw("inquirers", json_array(inquirers_, json_of_life))
         .raw("ending", quoted(name_of(ending_)))
         .add("outcome_lsn", outcome_lsn_.value)
-        .raw("owed", array_of(owed_, [](const Debt& debt) { return json_of(debt); }))
+        .raw("owed", json_array(owed_, [](const Debt& debt) { return json_of(debt); }))
         .add("tells", uint64_t{tells_})
         .add("debts_in", static_cast<uint64_t>(debts_in_))
         .add("deciding", uint64_t{deciding_})
@@ -150,7 +143,8 @@ std::string DecisionRegister::dump() const {
     const auto lives = [](const auto& one) {
         return JsonObject()
             .add("node", text_of(one.first))
-            .raw("lives", array_of(one.second, [](uint32_t life) { return std::to_string(life); }))
+            .raw("lives",
+                 json_array(one.second, [](uint32_t life) { return std::to_string(life); }))
             .text();
     };
     const auto entry = [](const auto& one) {
@@ -158,12 +152,13 @@ std::string DecisionRegister::dump() const {
             .add("tid", text_of(one.first))
             .add("coordinator", text_of(one.second.coordinator))
             .raw("outcome", quoted(name_of(one.second.outcome)))
-            .raw("owed", array_of(one.second.owed, [](const Debt& debt) { return json_of(debt); }))
+            .raw("owed",
+                 json_array(one.second.owed, [](const Debt& debt) { return json_of(debt); }))
             .text();
     };
     return JsonObject()
-        .raw("lives", array_of(lives_, lives))
-        .raw("entries", array_of(entries_, entry))
+        .raw("lives", json_array(lives_, lives))
+        .raw("entries", json_array(entries_, entry))
         .text();
 }
 
@@ -180,11 +175,11 @@ std::string Machine::dump() const {
         .add("begun", begun_)
         .add("serial", uint64_t{serial_})
         .add("noted", noted_.value)
-        .raw("transactions", array_of(transactions_, transaction))
-        .raw("aborted", array_of(aborted_, name))
-        .raw("committed", array_of(committed_, name))
-        .raw("undone", array_of(undone_, name))
-        .raw("written_off", array_of(written_off_, life))
+        .raw("transactions", json_array(transactions_, transaction))
+        .raw("aborted", json_array(aborted_, name))
+        .raw("committed", json_array(committed_, name))
+        .raw("undone", json_array(undone_, name))
+        .raw("written_off", json_array(written_off_, life))
         .text();
 }
 

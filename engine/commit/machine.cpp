@@ -135,7 +135,7 @@ void Machine::on(const Received& event, Effects& out) {
     };
     const auto to_one = [&](const auto& message) {
         return with(message.tid, out, [&](Transaction& t, const Step& step) {
-            if (t.may_say(from, event.message, options_))
+            if (t.may_say(from, event.is_insider, event.message, options_))
                 act(t, step, message);
             else
                 out.refused(message.tid, Refusal::stranger);

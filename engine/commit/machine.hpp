@@ -101,6 +101,7 @@ struct WriteOff {
 struct Received {
     NodeLife from;
     Message message;
+    bool is_insider = true;  // its sender knows the secret that travels with the calls
 };
 struct PeerLost {
     NodeLife peer;

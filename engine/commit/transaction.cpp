@@ -130,12 +130,14 @@ void Transaction::handed_over(const HandedOver& message, const Step& step) {
     step.out.handed_over(tid_);
 }
 
-// Until a coordinator is named here, anybody may be that.
-bool Transaction::may_say(const NodeLife& from, const Message& message, const Options& node) const {
+// Until a coordinator is named here, anybody who takes part may be that.
+bool Transaction::may_say(const NodeLife& from, bool is_insider, const Message& message,
+                          const Options& node) const {
     const bool is_register = from.node == node.decision_register;
     if (std::holds_alternative<Decide>(message)) return is_register;
     if (outcome_ != Outcome::undecided && !resolved_) return true;  // no word changes that
-    const bool decides = is_register || from.node == coordinator_.node || !coordinator_;
+    const bool decides =
+        is_register || from.node == coordinator_.node || (!coordinator_ && is_insider);
     const bool owns = from.node == owner_.node || has_owned(from);
     if (std::holds_alternative<Prepare>(message)) return decides;
     if (std::holds_alternative<HandedOver>(message)) return decides || owns;

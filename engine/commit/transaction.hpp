@@ -76,7 +76,8 @@ class Transaction {
     void handed_over(const HandedOver& message, const Step& step);
 
     // Is it for that node to say this? If not, the message is not looked at.
-    bool may_say(const NodeLife& from, const Message& message, const Options& node) const;
+    bool may_say(const NodeLife& from, bool is_insider, const Message& message,
+                 const Options& node) const;
 
     // Calls. transaction_calls.cpp
     void enter(ServiceId service, ServiceClass role, const Step& step);

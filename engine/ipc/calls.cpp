@@ -263,7 +263,7 @@ Result<TaggedCall> Calls::read_tag(std::string_view stated, const grpc::AuthCont
         return manager_->refuse(node::Refused::malformed, Errc::invalid_argument,
                                 "the call's tag cannot be read");
     const NodeId caller = call->call.tag.caller.node;
-    if (!trust_.is(identity_of(other), caller))
+    if (!trust_.may_be(identity_of(other), caller))
         return manager_->refuse(
             node::Refused::identity, Errc::permission,
             "the certificate is not that of node " + text_of(caller) + ", which calls");

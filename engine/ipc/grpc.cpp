@@ -89,9 +89,10 @@ class Connected final : public node::Transport {
         return here.empty() ? nullptr : channel(here[next_server_++ % here.size()]);
     }
 
-    static Result<std::unique_ptr<Connected>> make(const GrpcOptions& options) {
+    static Result<std::unique_ptr<Connected>> make(const GrpcOptions& options, NodeId self) {
         auto trust = Trust::make(options);
         if (!trust) return fail(std::move(trust.error()));
+        if (auto own = trust->check_own(self); !own) return fail(own.error());
         for (const std::string& address : options.peers)
             if (auto right = trust->check_address(address); !right) return fail(right.error());
         return std::make_unique<Connected>(options, std::move(*trust));
@@ -128,6 +129,7 @@ class Connected final : public node::Transport {
     }
 
     Node& node() { return *node_; }
+    const Trust& trust() const { return trust_; }
     const Peers& peers() const { return *peers_; }
     bool can_coordinate() const { return manager_->can_coordinate(); }
     const Calls& calls() const { return calls_; }
@@ -162,9 +164,14 @@ class Connected final : public node::Transport {
     }
 
     uint64_t draw_key() override { return draw_secret(); }
+    uint64_t proof_of(uint64_t key, NodeId sender) const override {
+        return proof_of_key(key, sender);
+    }
     void drains() override { peers_->drains(); }
     void give_up(NodeId node) override { peers_->give_up(node); }
-    void send(NodeId to, const commit::Message& message) override { peers_->send(to, message); }
+    void send(NodeId to, const commit::Message& message, uint64_t key) override {
+        peers_->send({to, message, key});
+    }
     void reply(const commit::CallTag& call, const commit::ReplyTag& tag) override {
         calls_.reply(call, tag);
     }
@@ -199,23 +206,27 @@ GrpcNode::~GrpcNode() = default;
 Result<std::unique_ptr<GrpcNode>> GrpcNode::open(const std::filesystem::path& path,
                                                  const NodeOptions& options,
                                                  const GrpcOptions& calls) {
-    return make(calls, [&](const node::Surroundings& around) {
+    return make(calls, options.id, [&](const node::Surroundings& around, const ipc::Trust&) {
         return node::Manager::open(path, options, around);
     });
 }
 
 Result<std::unique_ptr<GrpcNode>> GrpcNode::open_without_log(const NodeOptions& options,
                                                              const GrpcOptions& calls) {
-    return make(calls, [&](const node::Surroundings& around) {
-        return node::Manager::open_without_log(options, around);
-    });
+    return make(calls, {NodeId::kWithoutLog},
+                [&](const node::Surroundings& around, const ipc::Trust& trust) {
+                    return node::Manager::open_without_log(trust.life_without_log(), options,
+                                                           around);
+                });
 }
 
 template <class Open>
-Result<std::unique_ptr<GrpcNode>> GrpcNode::make(const GrpcOptions& calls, const Open& open) {
-    auto parts = ipc::Connected::make(calls);
+Result<std::unique_ptr<GrpcNode>> GrpcNode::make(const GrpcOptions& calls, NodeId self,
+                                                 const Open& open) {
+    auto parts = ipc::Connected::make(calls, self);
     if (!parts) return fail(std::move(parts.error()));
-    auto manager = open({.transport = parts->get(), .can_coordinate = calls.can_coordinate});
+    auto manager = open({.transport = parts->get(), .can_coordinate = calls.can_coordinate},
+                        (*parts)->trust());
     if (!manager) return fail(std::move(manager.error()));
     (*parts)->begin(std::move(*manager), calls);
     return std::unique_ptr<GrpcNode>(new GrpcNode(std::move(*parts)));

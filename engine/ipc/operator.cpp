@@ -43,16 +43,17 @@ std::unique_ptr<grpc::Service> make_operator_service(Node& node, node::Manager& 
     return std::make_unique<OperatorService>(node, manager, trust);
 }
 
-Result<std::string> send_order(const std::string& address, const GrpcOptions& options,
-                               const Order& order, std::chrono::milliseconds time) {
+Result<std::string> send_order(const std::string& address, const std::string& name,
+                               const GrpcOptions& options, const Order& order,
+                               std::chrono::milliseconds time) {
     const auto trust = Trust::make(options);
     if (!trust) return fail(trust.error());
     if (auto right = trust->check_address(address); !right) return fail(right.error());
     grpc::ChannelArguments arguments;
     arguments.SetMaxReceiveMessageSize(-1);  // a list is as long as it is
     arguments.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, 0);
-    const auto stub =
-        v1::Operator::NewStub(grpc::CreateCustomChannel(address, trust->for_channels(), arguments));
+    const auto stub = v1::Operator::NewStub(
+        grpc::CreateCustomChannel(address, trust->for_channels_to(name), arguments));
     v1::Order stated;
     stated.set_verb(static_cast<uint32_t>(order.verb));
     stated.set_subject(order.subject);
@@ -61,10 +62,11 @@ Result<std::string> send_order(const std::string& address, const GrpcOptions& op
     context.set_deadline(std::chrono::system_clock::now() + time);
     v1::Obeyed answer;
     if (const grpc::Status status = stub->Obey(&context, stated, &answer); !status.ok())
-        return fail(Errc::unavailable,
-                    "no node answers at '" + address + "' (" + status.error_message() +
-                        "): see that it runs, and that it takes " +
-                        (options.plain_text ? "plain text" : "this certificate"));
+        return fail(
+            Errc::unavailable,
+            "no node answers at '" + address + "' (" + status.error_message() +
+                "): see that it runs, and that it takes " +
+                (options.plain_text ? "plain text" : "this certificate, and is who --expect says"));
     if (answer.error() != 0) return fail(static_cast<Errc>(answer.error()), answer.text());
     return answer.text();
 }

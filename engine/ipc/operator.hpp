@@ -14,9 +14,11 @@ namespace cinnabar::ipc {
 std::unique_ptr<grpc::Service> make_operator_service(Node& node, node::Manager& manager,
                                                      const Trust& trust);
 
+// `name`: who must answer there, as Trust::for_channels_to.
 // Errors: as obey(), Trust::make and check_address; permission; unavailable (no answer: the order
 // may have been obeyed or not).
-Result<std::string> send_order(const std::string& address, const GrpcOptions& options,
-                               const Order& order, std::chrono::milliseconds time);
+Result<std::string> send_order(const std::string& address, const std::string& name,
+                               const GrpcOptions& options, const Order& order,
+                               std::chrono::milliseconds time);
 
 }  // namespace cinnabar::ipc

@@ -8,12 +8,6 @@ namespace cinnabar::ipc {
 
 namespace {
 
-template <class Range, class Each>
-std::string json_array(const Range& all, const Each& each) {
-    std::string text;
-    for (const auto& one : all) text += (text.empty() ? "" : ", ") + each(one);
-    return "[" + text + "]";
-}
 std::string json_flag(bool flag) {
     return flag ? "true" : "false";
 }

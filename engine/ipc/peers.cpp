@@ -82,6 +82,7 @@ v1::Packet Peers::hello(uint64_t session) const {
     *hello.mutable_life() = encode(manager_->life());
     hello.set_can_coordinate(manager_->can_coordinate());
     hello.set_session(session);
+    hello.set_salt(trust_.salt());
     return packet;
 }
 
@@ -108,6 +109,12 @@ std::string Peers::called(const std::shared_ptr<Session>& session, const v1::Pac
     return {};
 }
 
+// A salt can be found that gives the 47 bits of another's name, but none for all 79 of its life.
+bool Peers::is_taken(const NodeLife& life) const {
+    const auto line = lines_.find(life.node);
+    return !life.node.has_log() && line != lines_.end() && line->second.peer.life != life;
+}
+
 Result<Peer> Peers::check_hello(const Session& session, const v1::Packet& packet) {
     const auto malformed = [&](const std::string& why) {
         return manager_->refuse(node::Refused::malformed, Errc::invalid_argument, why);
@@ -121,7 +128,7 @@ Result<Peer> Peers::check_hello(const Session& session, const v1::Packet& packet
                          std::to_string(kVersionMax));
     const auto life = decode(hello.life());
     if (!life) return malformed("no node is named so");
-    if (!trust_.is(session.other(), life->node))
+    if (!trust_.is(session.other(), *life, hello.salt()) || is_taken(*life))
         return manager_->refuse(node::Refused::identity, Errc::permission,
                                 "the certificate is not that of node " + text_of(life->node));
     if (life->node == manager_->life().node)  // as where it has heard of another's "localhost"
@@ -241,8 +248,10 @@ void Peers::hear(const std::shared_ptr<Session>& session, const v1::Packet& pack
             manager_->refuse(node::Refused::malformed, Errc::invalid_argument, why);
             return session->end(why);
         }
-        during(peer.life, peer.session,
-               [&] { manager_->receive(peer.life, *message, node::Manager::Services::elsewhere); });
+        during(peer.life, peer.session, [&] {
+            manager_->receive(peer.life, *message, node::Manager::Services::elsewhere,
+                              stated.proof());
+        });
     }
 }
 
@@ -280,19 +289,19 @@ void Peers::hear_end(const std::shared_ptr<Session>& session, const std::string&
 
 // --- messages -----------------------------------------------------------------------------------
 
-void Peers::send(NodeId to, commit::Message message) {
+void Peers::send(Letter letter) {
     Lock lock(mutex_);
     if (manager_ == nullptr) return;  // it says all again to whom it meets
-    if (Line* line = line_to(to)) return post(*line, {to, std::move(message)});
-    if (Way* way = way_to(to)) return hold(*way, {to, std::move(message)});
+    if (Line* line = line_to(letter.to)) return post(*line, std::move(letter));
+    if (Way* way = way_to(letter.to)) return hold(*way, std::move(letter));
     lock.unlock();
-    manager_->undelivered(to, message);
+    manager_->undelivered(letter.to, letter.message);
 }
 
 void Peers::post(Line& line, Letter letter) {
     if (!line.is_ready) return line.held.push_back(std::move(letter));
     std::lock_guard lock(sending_);
-    if (is_sending_) to_send_[line.session].push_back(std::move(letter.message));
+    if (is_sending_) to_send_[line.session].push_back(std::move(letter));
     more_to_send_.notify_one();
 }
 
@@ -311,23 +320,25 @@ void Peers::post_all(std::vector<Letter> letters) {
     });
 }
 
-void Peers::write(Session& session, std::span<const commit::Message> messages) const {
-    while (!messages.empty()) {
-        const auto now = messages.first(std::min(messages.size(), kMessagesInPacket));
-        messages = messages.subspan(now.size());
+void Peers::write(Session& session, std::span<const Letter> letters) const {
+    while (!letters.empty()) {
+        const auto now = letters.first(std::min(letters.size(), kMessagesInPacket));
+        letters = letters.subspan(now.size());
         v1::Packet packet;
         Addresses addresses;
         const auto name_nodes = [&](const auto& message) {
             if constexpr (requires { message.reports; }) introduce(message.reports, addresses);
         };
-        for (const commit::Message& message : now) {
-            encode(message, *packet.add_messages());
+        for (const auto& [to, message, key] : now) {
+            v1::Message& stated = *packet.add_messages();
+            encode(message, stated);
+            if (key != 0) stated.set_proof(proof_of_key(key, manager_->life().node));
             std::visit(name_nodes, message);
             crash_place("send", commit::kMessageNames[message.index()]);
         }
         encode(addresses, *packet.mutable_addresses());
         session.send(std::move(packet));
-        for (const commit::Message& message : now)
+        for (const auto& [to, message, key] : now)
             crash_place("sent", commit::kMessageNames[message.index()]);
     }
 }
@@ -348,7 +359,7 @@ void Peers::write_messages() {
         if (to_send_.empty()) return;
         const auto now = std::exchange(to_send_, {});
         sending.unlock();
-        for (const auto& [session, messages] : now) write(*session, messages);
+        for (const auto& [session, letters] : now) write(*session, letters);
         sending.lock();
     }
 }

@@ -45,6 +45,7 @@ struct Peer {
 
 class Peers final : public Session::Hearer, public std::enable_shared_from_this<Peers> {
   public:
+    using Letter = node::Duties::Send;
     using Connect = std::function<std::shared_ptr<grpc::Channel>(const std::string& address)>;
 
     // Whoever answers at an address of the options, this node keeps a session with it.
@@ -58,7 +59,7 @@ class Peers final : public Session::Hearer, public std::enable_shared_from_this<
     // In the session that stands now, or is opened for it; or never, which the manager hears. A
     // thread puts together what goes to one node: so who ends a transaction does not wait until all
     // others are told.
-    void send(NodeId to, commit::Message message);
+    void send(Letter letter);
     // Adds where the nodes are that these reports name; and takes what another one says so.
     void introduce(const std::vector<commit::Report>& reports, Addresses& addresses) const;
     void hear_of(Addresses addresses, NodeId from);
@@ -78,7 +79,6 @@ class Peers final : public Session::Hearer, public std::enable_shared_from_this<
     bool during(const NodeLife& peer, uint64_t session, const std::function<void()>& what);
 
   private:
-    using Letter = node::Duties::Send;
     // To an address; or by other nodes, which makes it a detour.
     struct Way {
         std::string address;
@@ -134,6 +134,7 @@ class Peers final : public Session::Hearer, public std::enable_shared_from_this<
     void unanswered(Way& way, const std::string& why);
 
     std::string called(const std::shared_ptr<Session>& session, const v1::Packet& packet);
+    bool is_taken(const NodeLife& life) const;
     Result<Peer> check_hello(const Session& session, const v1::Packet& packet);
     void take(const std::shared_ptr<Session>& session, const Peer& peer,
               const std::string& address);
@@ -141,7 +142,7 @@ class Peers final : public Session::Hearer, public std::enable_shared_from_this<
     Line* line_to(NodeId node);
     void post(Line& line, Letter letter);
     void post_all(std::vector<Letter> letters);
-    void write(Session& session, std::span<const commit::Message> messages) const;
+    void write(Session& session, std::span<const Letter> letters) const;
     void start_to_tend(NodeId node, Line& line);
     void tend(NodeId node);
     void meet(Line& line, Lock& lock);
@@ -171,7 +172,7 @@ class Peers final : public Session::Hearer, public std::enable_shared_from_this<
 
     std::mutex sending_;  // taken under the other one
     std::condition_variable more_to_send_;
-    std::map<std::shared_ptr<Session>, std::vector<commit::Message>> to_send_;
+    std::map<std::shared_ptr<Session>, std::vector<Letter>> to_send_;
     bool is_sending_ = true;
     std::thread writer_;
 };

@@ -7,6 +7,7 @@
 #include <sys/random.h>
 
 #include <algorithm>
+#include <array>
 #include <cstdio>
 #include <string_view>
 #include <system_error>
@@ -25,12 +26,43 @@ namespace tls = grpc::experimental;
 
 constexpr unsigned kReadAgainSeconds = 1;
 
+constexpr std::string_view kScheme = "cinnabar://";
+
 std::string name_in_certificate(NodeId node) {
-    return node.has_log() ? "cinnabar://node/" + std::to_string(node.value) : "cinnabar://client";
+    return node.has_log() ? "node/" + std::to_string(node.value) : "client";
+}
+
+// The first URI with this name, or below it. Empty: there is none.
+std::string find_uri(const Identity& identity, const std::string& name) {
+    const std::string wanted = std::string(kScheme) + name + "/";
+    for (const std::string& uri : identity)
+        if ((uri + "/").starts_with(wanted)) return uri;
+    return {};
 }
 
 bool has_name(const Identity& identity, const std::string& name) {
-    return std::ranges::find(identity, name) != identity.end();
+    return std::ranges::find(identity, std::string(kScheme) + name) != identity.end();
+}
+
+std::string is_not(const Identity& identity, const std::string& name) {
+    return "has " + (identity.empty() ? "no URI" : "the URI " + identity.front()) + ", and not " +
+           std::string(kScheme) + name;
+}
+
+std::array<uint64_t, 4> hash_of(uint64_t secret, std::string_view text) {
+    static const EVP_MD* const sha256 = EVP_MD_fetch(nullptr, "SHA256", nullptr);
+    const auto bytes =
+        std::string(reinterpret_cast<const char*>(&secret), sizeof secret).append(text);
+    std::array<uint64_t, 4> hash = {};
+    CNB_CHECK(EVP_Digest(bytes.data(), bytes.size(), reinterpret_cast<unsigned char*>(hash.data()),
+                         nullptr, sha256, nullptr) == 1);
+    return hash;
+}
+
+NodeLife life_of(const Identity& client, uint64_t salt) {
+    const auto hash = hash_of(salt, find_uri(client, "client"));
+    return {{NodeId::kWithoutLog | (hash[0] % NodeId::kWithoutLog)},
+            static_cast<uint32_t>(hash[1])};
 }
 
 // The whole host: "127.example.org" is none of these, nor is a list.
@@ -63,7 +95,7 @@ Result<std::shared_ptr<T>> read_pem(const std::string& file, const char* what,
 }
 
 // gRPC takes any files, and then fails each handshake without a reason.
-Result<void> check_files(const Certificates& files) {
+Result<Identity> check_files(const Certificates& files) {
     const auto authority =
         read_pem(files.authority, "the authority's certificate", PEM_read_X509, X509_free);
     if (!authority) return fail(authority.error());
@@ -79,7 +111,7 @@ Result<void> check_files(const Certificates& files) {
     const bool fits = X509_check_private_key(own->get(), key->get()) == 1;
     ERR_clear_error();
     if (!fits) return fail(Errc::permission, name + "is not that of the key '" + files.key + "'");
-    return {};
+    return identity_of(**own);
 }
 
 // Who somebody is stands in the certificate, and not in the address.
@@ -88,6 +120,36 @@ void demand_certificates(tls::TlsCredentialsOptions& options) {
     options.watch_identity_key_cert_pairs();
     options.set_certificate_verifier(std::make_shared<tls::NoOpCertificateVerifier>());
 }
+
+tls::TlsChannelCredentialsOptions calling_with(
+    const std::shared_ptr<tls::CertificateProviderInterface>& provider) {
+    tls::TlsChannelCredentialsOptions calling;
+    calling.set_certificate_provider(provider);
+    calling.set_verify_server_certs(true);
+    calling.set_check_call_host(false);
+    demand_certificates(calling);
+    return calling;
+}
+
+class NameVerifier final : public tls::ExternalCertificateVerifier {
+  public:
+    explicit NameVerifier(std::string name) : name_(std::move(name)) {}
+
+    bool Verify(tls::TlsCustomVerificationCheckRequest* request, std::function<void(grpc::Status)>,
+                grpc::Status* verdict) override {
+        Identity other;
+        for (const grpc::string_ref& uri : request->uri_names())
+            other.emplace_back(uri.data(), uri.size());
+        if (find_uri(other, name_).empty())
+            *verdict = {grpc::StatusCode::UNAUTHENTICATED,
+                        "its certificate " + is_not(other, name_)};
+        return true;  // at once
+    }
+    void Cancel(tls::TlsCustomVerificationCheckRequest*) override {}
+
+  private:
+    const std::string name_;
+};
 
 }  // namespace
 
@@ -124,16 +186,13 @@ Result<Trust> Trust::make(const GrpcOptions& options) {
         return trust;
     }
     const Certificates& files = *options.certificates;
-    if (auto right = check_files(files); !right) return fail(right.error());
-    const auto provider = std::make_shared<tls::FileWatcherCertificateProvider>(
+    const auto own = check_files(files);
+    if (!own) return fail(own.error());
+    trust.own_ = *own;
+    trust.provider_ = std::make_shared<tls::FileWatcherCertificateProvider>(
         files.key, files.certificate, files.authority, kReadAgainSeconds);
-    tls::TlsChannelCredentialsOptions calling;
-    calling.set_certificate_provider(provider);
-    calling.set_verify_server_certs(true);
-    calling.set_check_call_host(false);
-    demand_certificates(calling);
-    trust.channels_ = tls::TlsCredentials(calling);
-    tls::TlsServerCredentialsOptions serving(provider);
+    trust.channels_ = tls::TlsCredentials(calling_with(trust.provider_));
+    tls::TlsServerCredentialsOptions serving(trust.provider_);
     serving.set_cert_request_type(GRPC_SSL_REQUEST_AND_REQUIRE_CLIENT_CERTIFICATE_AND_VERIFY);
     demand_certificates(serving);
     trust.server_ = tls::TlsServerCredentials(serving);
@@ -148,12 +207,40 @@ Result<void> Trust::check_address(const std::string& address) const {
                     "localhost:7000");
 }
 
-bool Trust::is(const Identity& other, NodeId node) const {
-    return is_plain() || has_name(other, name_in_certificate(node));
+std::shared_ptr<grpc::ChannelCredentials> Trust::for_channels_to(const std::string& name) const {
+    if (is_plain()) return channels_;
+    tls::TlsChannelCredentialsOptions calling = calling_with(provider_);
+    calling.set_certificate_verifier(tls::ExternalCertificateVerifier::Create<NameVerifier>(name));
+    return tls::TlsCredentials(calling);
+}
+
+Result<void> Trust::check_own(NodeId self) const {
+    if (may_be(own_, self)) return {};
+    return fail(Errc::permission, "the certificate '" + certificates_->certificate + "' " +
+                                      is_not(own_, name_in_certificate(self)) +
+                                      ": have one signed for this process");
+}
+
+NodeLife Trust::life_without_log() const {
+    return life_of(own_, salt_);
+}
+
+bool Trust::is(const Identity& other, const NodeLife& life, uint64_t salt) const {
+    return may_be(other, life.node) && (life.node.has_log() || life == life_of(other, salt));
+}
+
+bool Trust::may_be(const Identity& other, NodeId node) const {
+    if (is_plain()) return true;
+    const std::string name = name_in_certificate(node);
+    return node.has_log() ? has_name(other, name) : !find_uri(other, name).empty();
 }
 
 bool Trust::is_operator(const Identity& other) const {
-    return is_plain() || has_name(other, "cinnabar://operator");
+    return is_plain() || has_name(other, "operator");
+}
+
+uint64_t proof_of_key(uint64_t key, NodeId sender) {
+    return hash_of(key, text_of(sender))[0];
 }
 
 uint64_t draw_secret() {

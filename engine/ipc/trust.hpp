@@ -19,6 +19,8 @@ namespace cinnabar::ipc {
 
 // A number that nobody can guess; never 0.
 uint64_t draw_secret();
+// node::Transport::proof_of: the first 8 bytes of SHA-256 over the key and text_of(sender).
+uint64_t proof_of_key(uint64_t key, NodeId sender);
 
 // The URIs in a certificate.
 using Identity = std::vector<std::string>;
@@ -32,20 +34,35 @@ class Trust {
     // no PEM of its kind), not_found (a file cannot be read), permission (the certificate is not
     // valid now, or not of this key).
     static Result<Trust> make(const GrpcOptions& options);
+    // For who opens no session, in which he would learn who answers: channels take a server only
+    // with the URI "cinnabar://" + `name`, or one below that ("node" takes "node/3").
+    std::shared_ptr<grpc::ChannelCredentials> for_channels_to(const std::string& name) const;
+
+    // Errors: permission (this process's certificate is another's).
+    Result<void> check_own(NodeId self) const;
+    // No authority has signed the name of a process without a log. So that is a hash of the URI in
+    // its certificate and of a random salt, which it shows to those with whom it has a session.
+    NodeLife life_without_log() const;
+    uint64_t salt() const { return salt_; }
 
     // Errors: invalid_argument (plain text, and the address is not this machine's).
     Result<void> check_address(const std::string& address) const;
     std::shared_ptr<grpc::ChannelCredentials> for_channels() const { return channels_; }
     std::shared_ptr<grpc::ServerCredentials> for_server() const { return server_; }
 
-    // May the other end of a connection speak for this node?
-    bool is(const Identity& other, NodeId node) const;
+    // May the other end of a session speak for this life?
+    bool is(const Identity& other, const NodeLife& life, uint64_t salt) const;
+    // Of a call, which has no salt: that it knows the name of the session tells the rest.
+    bool may_be(const Identity& other, NodeId node) const;
     bool is_operator(const Identity& other) const;
     bool is_plain() const { return !certificates_; }
     const std::optional<Certificates>& certificates() const { return certificates_; }
 
   private:
     std::optional<Certificates> certificates_;
+    Identity own_;
+    uint64_t salt_ = draw_secret();
+    std::shared_ptr<grpc::experimental::CertificateProviderInterface> provider_;
     std::shared_ptr<grpc::ChannelCredentials> channels_;
     std::shared_ptr<grpc::ServerCredentials> server_;
 };

@@ -92,7 +92,9 @@ class Manager::Turn final : public commit::Effects {
         wait_for(after);
         if (auto* handed = std::get_if<commit::HandedOver>(&message))
             handed->time_left = manager_.time_left(handed->tid);
-        duties_.sends.push_back({to, std::move(message)});
+        const auto branch = manager_.branches_.find(subject_of(message));
+        duties_.sends.push_back(
+            {to, std::move(message), branch == manager_.branches_.end() ? 0 : branch->second.key});
     }
     void reply(const commit::CallTag& call, commit::ReplyTag reply, Lsn after) override {
         wait_for(after);
@@ -238,7 +240,7 @@ Duties Manager::carry_out_once(const Duties& duties, std::vector<Duties::Finish>
     }
     Duties next;
     if (!is_durable) return next;
-    for (const Duties::Send& send : duties.sends) transport_.send(send.to, send.message);
+    for (const Duties::Send& send : duties.sends) transport_.send(send.to, send.message, send.key);
     for (const Duties::Reply& reply : duties.replies) transport_.reply(reply.call, reply.tag);
     send_acknowledgements();
     for (const Duties::Tell& news : duties.tells) {

@@ -154,6 +154,7 @@ struct Duties {
     struct Send {
         NodeId to;
         commit::Message message;
+        uint64_t key = 0;
     };
     struct Reply {
         commit::CallTag call;
@@ -268,8 +269,9 @@ class Manager {
     // The handler is through. The transport hears when the reply may leave.
     void leave(const commit::CallTag& call, EarlyVote early,
                Services called = Services::in_this_thread);
+    // `proof`: Transport::proof_of, as the message states it.
     void receive(const NodeLife& from, const commit::Message& message,
-                 Services called = Services::in_this_thread);
+                 Services called = Services::in_this_thread, uint64_t proof = 0);
     // Errors: invalid_argument (a later life of it was here: its pool is a copy). Then the
     // transport ends the session.
     Result<void> peer_found(const NodeLife& peer);

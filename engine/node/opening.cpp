@@ -24,7 +24,7 @@ constexpr uint16_t kFirstWithoutRow = 1000;
 
 // Where there are no other nodes: a pool may hold transactions that wait for some.
 class Nowhere final : public Transport {
-    void send(NodeId, const commit::Message&) override {}
+    void send(NodeId, const commit::Message&, uint64_t) override {}
     void reply(const commit::CallTag&, const commit::ReplyTag&) override {}
 };
 Nowhere nowhere;

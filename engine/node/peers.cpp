@@ -82,17 +82,23 @@ void Manager::leave(const commit::CallTag& call, EarlyVote early, Services calle
     bring(commit::HandlerLeft{call, {}, early}, called);
 }
 
-void Manager::receive(const NodeLife& from, const commit::Message& message, Services called) {
+void Manager::receive(const NodeLife& from, const commit::Message& message, Services called,
+                      uint64_t proof) {
     Duties duties;
     {
         std::unique_lock lock(mutex_);
         count(message);
-        if (step(commit::Received{from, message}, duties).refusal == commit::Refusal::stranger) {
+        const Tid& tid = subject_of(message);
+        // Where a coordinator is named, names say who may speak.
+        const bool is_insider = is_undecided(tid) && !find(tid)->coordinator() &&
+                                proof == transport_.proof_of(key_of(tid), from.node);
+        if (step(commit::Received{from, message, is_insider}, duties).refusal ==
+            commit::Refusal::stranger) {
             lock.unlock();
             refuse(Refused::stranger, Errc::permission,
                    "it is not for node " + text_of(from.node) + " to say '" +
                        std::string(commit::kMessageNames[message.index()]) + "' of transaction " +
-                       text_of(subject_of(message)));
+                       text_of(tid));
             return;
         }
         if (const auto* handed = std::get_if<commit::HandedOver>(&message))

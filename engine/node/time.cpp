@@ -111,7 +111,7 @@ void Manager::send_acknowledgements() {
             return true;
         });
     }
-    for (const Duties::Send& send : sends) transport_.send(send.to, send.message);
+    for (const Duties::Send& send : sends) transport_.send(send.to, send.message, send.key);
 }
 
 }  // namespace cinnabar::node

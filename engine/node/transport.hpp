@@ -16,13 +16,16 @@ class Transport {
     virtual ~Transport() = default;
 
     // Any thread. What cannot be delivered is lost, and whoever needs an answer asks again.
-    virtual void send(NodeId to, const commit::Message& message) = 0;
+    // `key`: of its transaction, as below; 0: not known here.
+    virtual void send(NodeId to, const commit::Message& message, uint64_t key) = 0;
     // The reply to this call leaves now, and takes the tag along. Once for each call that was
     // admitted and whose handler has left.
     virtual void reply(const commit::CallTag& call, const commit::ReplyTag& tag) = 0;
     // A Tid can be guessed. So its calls carry a secret, too, which only those learn who are called
     // in it. 0: nodes believe each other. Under the manager's lock.
     virtual uint64_t draw_key() { return 0; }
+    // What a message of this node shows if it knows the key. It is of no use to any other.
+    virtual uint64_t proof_of(uint64_t /*key*/, NodeId /*sender*/) const { return 0; }
     // This node takes no new transactions: others may like to know.
     virtual void drains() {}
     // An operator says that this one never comes back: nobody needs to look for it.

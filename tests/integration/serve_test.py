@@ -88,10 +88,13 @@ class Serve(NodesTest):
         self.refused(IO, "no node answers", *drain, "--plain-text")
         self.soon(lambda: self.metrics()['refused_total{reason="handshake"}'] >= 2)
         self.assertEqual(self.metrics()['refused_total{reason="identity"}'], 1)
+        operator = self.certify("operator", "operator", "ca")
+        for other in ("node/90", "client"):
+            self.refused(IO, "has the URI cinnabar://node/9,", *drain, *operator, "--expect", other)
         self.assertEqual(self.metrics()["draining"], 0)
         self.hears(9, "refused: orders need")
         self.hears(9, "Handshake failed")
-        self.ok(*drain, *self.certify("operator", "operator", "ca"))
+        self.ok(*drain, *operator, "--expect", "node/9")
         self.assertEqual(self.metrics()["draining"], 1)
 
 

@@ -20,6 +20,7 @@ struct Target {
     std::vector<std::string> addresses;
     PoolOptions pool;
     Certificates certificates;
+    std::string expected = "node";
     bool plain_text = false;
     bool restored = false;
     uint32_t timeout_s = 10;
@@ -43,7 +44,8 @@ struct Target {
                         "state either --plain-text, or --authority, --certificate and --key");
         GrpcOptions options{.plain_text = plain_text};
         if (!plain_text) options.certificates = certificates;
-        return ipc::send_order(addresses.front(), options, order, std::chrono::seconds(timeout_s));
+        return ipc::send_order(addresses.front(), expected, options, order,
+                               std::chrono::seconds(timeout_s));
     }
 
     // To decide, the node lives a short life without services: they find the outcome in the log.
@@ -191,6 +193,9 @@ void add_target(CLI::App& app, Target& target) {
                    "PEM with the URI cinnabar://operator")
         ->type_name("FILE");
     app.add_option("--key", target.certificates.key, "PEM of its key")->type_name("FILE");
+    app.add_option("--expect", target.expected,
+                   "Whose certificate it must have: node/9, client/NAME [node: any node's]")
+        ->type_name("NAME");
     app.add_option("--timeout", target.timeout_s, "So long to wait for it [10]")
         ->check(number_between(1, 86'400))
         ->type_name("SECONDS");

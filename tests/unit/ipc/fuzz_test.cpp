@@ -39,8 +39,8 @@ class Babbler {
 
     void fill(google::protobuf::Message& message) {
         const auto& type = *message.GetDescriptor();
-        if (type.oneof_decl_count() > 0)
-            return fill(message, *type.field(static_cast<int>(below(type.field_count()))));
+        if (const auto* one = type.FindOneofByName("content"))
+            return fill(message, *one->field(static_cast<int>(below(one->field_count()))));
         for (int i = 0; i < type.field_count(); ++i)
             for (uint64_t n = type.field(i)->is_repeated() ? below(3) : below(30) != 0; n > 0; --n)
                 fill(message, *type.field(i));

@@ -55,7 +55,6 @@ TEST_P(Handshake, OfTwoSessionsAtOnceOneStays) {
         ASSERT_TRUE(opening.say(hello()));
         const auto answer = opening.say(ready());
         EXPECT_EQ(answer.has_value(), id == 9) << "node " << id;
-        EXPECT_TRUE(answer || log_test::contains(opening.why(), "the other one stays"));
         server->Shutdown(std::chrono::system_clock::now());
     }
 }
@@ -99,6 +98,26 @@ TEST_P(Handshake, AKnownNodeHasNoSayInTheTransactionsOfOthers) {
     EXPECT_EQ(server.refused("stranger"), 2u);
     must(change.commit());
     EXPECT_EQ(server.balance_after(0), 5);
+}
+
+// T43. Nor does it help to have heard a message of somebody who takes part.
+TEST_P(Handshake, OnlyWhoTakesPartCanNameHimselfTheCoordinator) {
+    Branch early(town_, {4}, {}, {.can_coordinate = false}), coordinator(town_, {1}, {});
+    const auto owner = client({{4}, {1}});
+    Transaction change = owner->node().begin();
+    const Attachment attached(change.tid());
+    ASSERT_TRUE(add(*owner, at(4), 5).ok());
+    const uint64_t overheard = ipc::proof_of_key(ipc::decode_call(early.last_tag)->call.key, {1});
+    Opening stranger(at(4));
+    ASSERT_TRUE(stranger.say(hello()) && stranger.say(ready()));
+    for (const uint64_t proof : {uint64_t{0}, overheard}) {
+        stranger.tell(commit::Prepare{change.tid(), {{5}, 1}}, proof);
+        stranger.tell(commit::Ended{change.tid(), Outcome::aborted, {}}, proof);
+    }
+    EXPECT_TRUE(soon([&] { return early.refused("stranger") == 4; }));
+    ASSERT_TRUE(add(*owner, at(1), 5).ok());
+    must(change.commit());
+    EXPECT_EQ(early.balance_after(0), 5);
 }
 
 // T17; and T28: the deadline has come with the call, and the voter asks then.

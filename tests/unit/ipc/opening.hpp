@@ -43,10 +43,18 @@ class Opening {
         return answer;
     }
     void tell(const Packet& packet) { stream_->Write(packet); }
-    void tell(const commit::Message& message) {
+    void tell(const commit::Message& message, uint64_t proof = 0) {
         Packet packet;
         ipc::encode(message, *packet.add_messages());
+        packet.mutable_messages(0)->set_proof(proof);
         stream_->Write(packet);
+    }
+    // As a process without a log.
+    bool is_taken_for(const NodeLife& life, uint64_t salt) {
+        Packet packet = hello();
+        *packet.mutable_hello()->mutable_life() = ipc::encode(life);
+        packet.mutable_hello()->set_salt(salt);
+        return say(packet).has_value();
     }
     std::string why() { return stream_->Finish().error_message(); }
 

@@ -3,6 +3,7 @@
 #include <string>
 
 #include "certified.hpp"
+#include "opening.hpp"
 
 namespace cinnabar::ipc_test {
 namespace {
@@ -39,8 +40,8 @@ TEST_P(Trust, StrangersAreTurnedAway) {
     // Plain text; another authority's; of a node, used by somebody else.
     EXPECT_FALSE(is_there(*must(GrpcNode::open_without_log({}, town_.peers({{2}}))), at(2)));
     EXPECT_FALSE(is_there(*client_with(sign("foreign", "client", "other")), at(2)));
-    EXPECT_FALSE(is_there(*client_with(sign("borrowed", "node/3")), at(2)));
-    EXPECT_TRUE(server.has_noticed("refused: the certificate is not that of node ~"));
+    EXPECT_FALSE(Opening(at(2), {.certificates = sign("borrowed", "node/3")}).say(hello()));
+    EXPECT_TRUE(server.has_noticed("refused: the certificate is not that of node 5"));
     EXPECT_GT(server.refused("identity"), 0u);
     EXPECT_TRUE(is_there(*client_with(sign("right", "client")), at(2), 5000));
 }
@@ -59,8 +60,28 @@ TEST_P(Trust, AnExpiredCertificateOpensNoConnection) {
 
 // Who answers must be whom its certificate names.
 TEST_P(Trust, ANodeSpeaksForItselfAlone) {
-    Branch server(town_, {2}, {}, {.certificates = sign("server", "node/3")});
-    EXPECT_FALSE(is_there(*client_with(sign("client", "client")), at(2)));
+    const GrpcOptions wrong{.certificates = sign("server", "node/3")};
+    EXPECT_EQ(code_of(GrpcNode::open(town_.pool({2}), {.id = {2}}, wrong)), Errc::permission);
+    Branch server(town_, {2}, {}, {.certificates = sign("server", "node/2")});
+    sign("server", "node/3");  // renewed amiss
+    const Certificates client = sign("client", "client");
+    EXPECT_TRUE(soon([&] {
+        const auto met = client_with(client)->wait_for(at(2), milliseconds(500));
+        return !met && log_test::contains(met.error().message, "not that of node 2");
+    }));
+}
+
+// T42
+TEST_P(Trust, AClientCannotPoseAsAnother) {
+    Branch server(town_, {2}, {}, {.certificates = sign("server", "node/2")});
+    const GrpcOptions ann{.certificates = sign("ann", "client/ann")},
+        bob{.certificates = sign("bob", "client/bob")};
+    const auto hers = must(ipc::Trust::make(ann));
+    const NodeLife life = hers.life_without_log();
+    EXPECT_FALSE(Opening(at(2), bob).is_taken_for(life, hers.salt()));
+    EXPECT_FALSE(Opening(at(2), ann).is_taken_for(life, hers.salt() + 1));
+    EXPECT_TRUE(Opening(at(2), ann).is_taken_for(life, hers.salt()));
+    EXPECT_EQ(server.refused("identity"), 2u);
 }
 
 // A known node that makes a call in another one's name.
@@ -121,6 +142,8 @@ TEST_P(Trust, WhatCannotBeIsSaid) {
     for (const auto& [files, why] :
          {std::pair(old, "has expired"),
           {{right.authority, right.certificate, old.key}, "not that of the key"},
+          {sign("other", "node/3"), "has the URI cinnabar://node/3, and not cinnabar://client"},
+          {sign("near", "clients"), "and not cinnabar://client"},
           {{right.key, right.certificate, right.key}, "does not hold"}})
         EXPECT_TRUE(log_test::contains(said({.certificates = files}), why)) << why;
     EXPECT_NE(said({.certificates = right, .plain_text = true}), "");

@@ -20,7 +20,7 @@ using commit::ReplyTag;
 // To a coordinator that never answers.
 class Deaf final : public node::Transport {
   public:
-    void send(NodeId, const commit::Message& message) override {
+    void send(NodeId, const commit::Message& message, uint64_t) override {
         inquiries += std::holds_alternative<commit::Inquiry>(message);
         const auto* unanswered = std::get_if<commit::Unanswered>(&message);
         if (unanswered != nullptr) answer = unanswered->answer;

@@ -41,7 +41,7 @@ class Wire final : public node::Transport {
   public:
     explicit Wire(Sites& all) : sites(all) {}
 
-    void send(NodeId to, const commit::Message& message) override;
+    void send(NodeId to, const commit::Message& message, uint64_t) override;
     void reply(const CallTag& call, const ReplyTag& tag) override;
 
     Sites& sites;
@@ -138,7 +138,7 @@ class Site {
     std::thread thread_;
 };
 
-void Wire::send(NodeId to, const commit::Message& message) {
+void Wire::send(NodeId to, const commit::Message& message, uint64_t) {
     sites.with(to, [&](Site& there) {
         there.post([&there, from = self, message] { there.manager->receive(from, message); });
     });

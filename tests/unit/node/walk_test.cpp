@@ -156,7 +156,7 @@ class Remaking final : public Store {
 // What the other node hears of a call: may its transaction still commit?
 class Ear final : public node::Transport {
   public:
-    void send(NodeId, const commit::Message&) override {}
+    void send(NodeId, const commit::Message&, uint64_t) override {}
     void reply(const CallTag&, const ReplyTag& tag) override {
         is_doomed = static_cast<bool>(tag.doom);
         for (const commit::Report& report : tag.reports)

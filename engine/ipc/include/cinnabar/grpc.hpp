@@ -50,8 +50,9 @@ class Connected;
 // runs.
 struct Certificates {
     std::string authority;  // of those who sign for all nodes
-    // This process's, with the URI "cinnabar://node/3" for node 3, and "cinnabar://client" for one
-    // without a log. It may speak for no other. Operators have "cinnabar://operator".
+    // This process's, with the URI "cinnabar://node/3" for node 3, and "cinnabar://client/NAME" or
+    // "cinnabar://client" for one without a log. It may speak for no other; a renewed one has the
+    // same URI. Operators have "cinnabar://operator".
     std::string certificate;
     std::string key;
 };
@@ -84,7 +85,7 @@ class GrpcNode {
   public:
     // Errors: as Node::open; invalid_argument (neither certificates nor plain text, or both; a file
     // is no PEM; plain text, and a peer is on another machine), not_found (a file of the
-    // certificates), permission (the certificate has expired, or is not of the key).
+    // certificates), permission (the certificate has expired, is not of the key, or names another).
     static Result<std::unique_ptr<GrpcNode>> open(const std::filesystem::path& path,
                                                   const NodeOptions& options,
                                                   const GrpcOptions& calls);
@@ -129,7 +130,8 @@ class GrpcNode {
 
   private:
     template <class Open>
-    static Result<std::unique_ptr<GrpcNode>> make(const GrpcOptions& calls, const Open& open);
+    static Result<std::unique_ptr<GrpcNode>> make(const GrpcOptions& calls, NodeId self,
+                                                  const Open& open);
     explicit GrpcNode(std::unique_ptr<ipc::Connected> parts);
     const std::unique_ptr<ipc::Connected> parts_;
 };
