@@ -178,6 +178,7 @@ std::string Machine::dump() const {
         .raw("transactions", json_array(transactions_, transaction))
         .raw("aborted", json_array(aborted_, name))
         .raw("committed", json_array(committed_, name))
+        .raw("decided", json_array(decided_, name))
         .raw("undone", json_array(undone_, name))
         .raw("written_off", json_array(written_off_, life))
         .text();

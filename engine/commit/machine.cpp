@@ -32,6 +32,9 @@ bool Machine::with(Tid tid, Effects& out, const A& act) {
     const bool may_be_asked = found->second.may_come_again(options_) || !written_off_.empty();
     if (outcome != Outcome::undecided && may_be_asked)
         (outcome == Outcome::committed ? committed_ : aborted_).add(tid);
+    if (outcome == Outcome::committed && may_be_asked &&
+        found->second.coordinator().node == options_.self.node)
+        decided_.add(tid);
     if (found->second.has_undone()) undone_.add(tid);
     noted_ = std::max(noted_, found->second.noted());
     out.forgotten(tid);
@@ -45,9 +48,9 @@ void Machine::with_all(Effects& out, const A& act) {
         with((next++)->first, out, act);
 }
 
-// An earlier life of this node should coordinate, and what it knew is gone.
-bool Machine::has_lost(const NodeLife& coordinator) const {
-    return coordinator.node == options_.self.node && coordinator != options_.self;
+// It is an earlier life of this node, and what it knew is gone.
+bool Machine::has_lost(const NodeLife& life) const {
+    return life.node == options_.self.node && life != options_.self;
 }
 
 void Machine::on(const Begin&, Effects& out) {
@@ -108,6 +111,7 @@ void Machine::on(const CallArrived& event, Effects& out) {
         if (aborted_.contains(tag.tid) || committed_.contains(tag.tid))
             return out.refused(tag.tid, Refusal::ending);
         if (tag.tid.birth == options_.self) return out.refused(tag.tid, Refusal::unknown);
+        if (has_lost(tag.tid.birth)) return out.refused(tag.tid, Refusal::restarted);
         transactions_.try_emplace(tag.tid, tag);
         out.watch_deadline(tag.tid);
     }
@@ -126,7 +130,11 @@ void Machine::on(const Received& event, Effects& out) {
         },
         [&](Transaction& t, const Step& step, const Ended& m) { t.ended(from, m, step); },
         [&](Transaction& t, const Step& step, const Acknowledged&) { t.acknowledged(from, step); },
-        [&](Transaction& t, const Step& step, const Inquiry&) { t.inquired(from, step); },
+        [&](Transaction& t, const Step& step, const Inquiry& m) {
+            if (t.is_namesake(m.coordinator, options_))
+                return out.send(from.node, reply_to(from.node, m), {});
+            t.inquired(from, step);
+        },
         [&](Transaction& t, const Step& step, const Unanswered& m) { t.unanswered(from, m, step); },
         [&](Transaction& t, const Step& step, const Decide& m) { t.reminded(from, m.owed, step); },
         [&](Transaction& t, const Step& step, const HandedOver& m) {
@@ -220,7 +228,7 @@ Message Machine::reply_to(NodeId asker, const Inquiry& m) const {
     const bool may_be_written_off =
         m.is_prepared && asker.has_log() && !mutant(Mutant::written_off_and_lied_to);
     if (m.coordinator.node != options_.self.node) return Unanswered{m.tid, Answer::not_mine};
-    if (may_be_written_off && committed_.contains(m.tid)) return has(Outcome::committed);
+    if (may_be_written_off && decided_.contains(m.tid)) return has(Outcome::committed);
     if (m.is_prepared && undone_.contains(m.tid)) return has(Outcome::aborted, unknown);
     if (!m.is_prepared || (may_be_forgotten && who != Answer::ask_register))
         return Unanswered{m.tid, Answer::forgotten};
@@ -301,6 +309,7 @@ void Machine::on(const Recovered& event, Effects&) {
         [&](const Forgotten& record) {
             transactions_.erase(record.tid);
             committed_.add(record.tid);  // its owner may repeat its request
+            decided_.add(record.tid);
         },
         [&](const WrittenOff& record) { remember(record); },
         [&](const Withdrawn& record) { transactions_.erase(record.tid); },

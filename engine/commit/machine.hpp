@@ -167,7 +167,7 @@ class Machine {
     void with_all(Effects& out, const A& act);
     Message reply_to(NodeId asker, const Inquiry& message) const;
     void answer_unknown(const NodeLife& from, const Message& message, Effects& out);
-    bool has_lost(const NodeLife& coordinator) const;
+    bool has_lost(const NodeLife& life) const;
     bool is_written_off(const NodeLife& voter, const NodeLife& coordinator) const;
     bool write_off(const std::vector<Debt>& debts, Effects& out);
     void remember(const WrittenOff& record);
@@ -178,6 +178,8 @@ class Machine {
     std::map<Tid, Transaction> transactions_;
     // Lately: a late call must not begin them anew, and nobody may hear otherwise.
     LastTids aborted_{options_.ended_max}, committed_{options_.ended_max};
+    // Of the committed ones, those that this node has decided: for no other does it answer.
+    LastTids decided_{options_.ended_max};
     // What this node was bound to: who says "committed" is wrong.
     LastTids undone_{options_.ended_max};
     // Of nodes that operators have written off: the last life, and that of this node then.

@@ -138,7 +138,7 @@ bool Transaction::may_say(const NodeLife& from, bool is_insider, const Message& 
     if (outcome_ != Outcome::undecided && !resolved_) return true;  // no word changes that
     const bool decides =
         is_register || from.node == coordinator_.node || (!coordinator_ && is_insider);
-    const bool owns = from.node == owner_.node || has_owned(from);
+    const bool owns = from == owner_ || has_owned(from);
     if (std::holds_alternative<Prepare>(message)) return decides;
     if (std::holds_alternative<HandedOver>(message)) return decides || owns;
     if (std::holds_alternative<Voted>(message))

@@ -152,6 +152,10 @@ class Transaction {
         return tid_.birth != node.self || !heard_.empty() || !former_owners_.empty() ||
                node.decision_register.value != 0;
     }
+    // A call has begun it here, under the Tid of one that `named` has coordinated and forgotten.
+    bool is_namesake(const NodeLife& named, const Options& node) const {
+        return life_ == node.self && (coordinator_ ? coordinator_ : node.self) != named;
+    }
     bool has_service(ServiceId id) const;
     bool has_called(NodeId node) const;
     // Does the service still owe the answer to this question?

@@ -28,7 +28,7 @@ void Transaction::ended(const NodeLife& from, const Ended& message, const Step& 
         return;
     }
     const bool may_decide =
-        is_register || from.node == coordinator_.node || from.node == owner_.node || !coordinator_;
+        is_register || from.node == coordinator_.node || from == owner_ || !coordinator_;
     if (message.outcome == Outcome::committed) {
         if (stage_ != Stage::voted || vote_ == Vote::abort || leads(step))
             return step.out.alarm(tid_, "told to commit without a vote");

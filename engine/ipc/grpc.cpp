@@ -121,6 +121,7 @@ class Connected final : public node::Transport {
         for (const auto& [name, value] : kArguments) builder.AddChannelArgument(name, value);
         int port = 0;
         builder.AddListeningPort(address, trust_.for_server(), &port);
+        peers_->serves();
         server_ = builder.BuildAndStart();
         if (!server_)
             return fail(Errc::io, "cannot serve at " + address +

@@ -32,7 +32,9 @@ Peers::Peers(const GrpcOptions& options, Connect connect, const Trust& trust)
 void Peers::open(node::Manager& manager) {
     std::lock_guard lock(mutex_);
     manager_ = &manager;
-    relay_.emplace(Tunnel::Around{*this, manager, trust_}, [this](NodeId node) {
+    const auto seals =
+        trust_.is_plain() ? nullptr : std::make_shared<Seals>(*trust_.certificates());
+    relay_.emplace(Tunnel::Around{*this, manager, seals}, [this](NodeId node) {
         const Line* line = line_to(node);
         return line != nullptr && line->is_ready ? line->session : nullptr;
     });
@@ -104,7 +106,7 @@ std::string Peers::called(const std::shared_ptr<Session>& session, const v1::Pac
     const auto peer = check_hello(*session, packet);
     if (!peer) return peer.error().message;
     if (Way* way = way_of(session)) return answered(*way, session, *peer);
-    callers_[session.get()] = *peer;
+    if (!callers_.emplace(session.get(), *peer).second) return "a session has one hello";
     session->send(hello(peer->session));
     return {};
 }
@@ -230,7 +232,7 @@ void Peers::hear(const std::shared_ptr<Session>& session, const v1::Packet& pack
     }
     Line* const line = line_to(node->second);
     if (line == nullptr || line->session != session) return;  // another has taken its place
-    if (packet.has_piece()) return hear_piece(session, packet.piece(), lock);
+    if (packet.has_piece()) return hear_piece(*line, packet.piece(), lock);
     line->drains |= packet.drains();
     if (packet.has_ready()) {
         line->is_ready = true;
@@ -255,10 +257,10 @@ void Peers::hear(const std::shared_ptr<Session>& session, const v1::Packet& pack
     }
 }
 
-void Peers::hear_piece(const std::shared_ptr<Session>& carrier, const v1::Piece& piece,
-                       Lock& lock) {
+void Peers::hear_piece(const Line& carrier, const v1::Piece& piece, Lock& lock) {
     if (is_closing_ && piece.has_open()) return;
-    const auto tunnel = relay_->hear(carrier, piece);
+    const auto tunnel =
+        relay_->hear(carrier.session, piece, is_serving_ && carrier.peer.life.node.has_log());
     if (!tunnel) return;
     if (piece.has_open()) sessions_.insert(tunnel);
     lock.unlock();

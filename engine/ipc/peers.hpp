@@ -10,6 +10,7 @@
 // takes the place of a relayed one, and never gives way to one: calls need the connection.
 #pragma once
 
+#include <atomic>
 #include <chrono>
 #include <condition_variable>
 #include <cstdint>
@@ -53,6 +54,8 @@ class Peers final : public Session::Hearer, public std::enable_shared_from_this<
 
     // From here on sessions begin, and the manager hears of them.
     void open(node::Manager& manager);
+    // Until then nobody can open a session with this node, nor have one relayed to it.
+    void serves() { is_serving_ = true; }
     // Ends them all, behind what was sent. The manager has heard it at return, and hears no more.
     void close();
 
@@ -85,8 +88,7 @@ class Peers final : public Session::Hearer, public std::enable_shared_from_this<
         Route route;                             // of a detour
         std::shared_ptr<grpc::Channel> channel;  // of others
         bool is_configured = false;
-        std::optional<Lsn> note = {};  // in the log, that this node is there:
-        NodeId noted = {};
+        std::map<NodeId, Lsn> notes = {};       // in the log, that these were there
         NodeId node = {};                       // that has answered last; to which a detour leads
         std::shared_ptr<Session> opening = {};  // nobody has answered yet
         std::vector<Letter> held = {};          // until then
@@ -124,7 +126,8 @@ class Peers final : public Session::Hearer, public std::enable_shared_from_this<
     void recall_ways();
     Result<void> note_ways(const std::string& address, NodeId node, Lock& lock);
     Result<void> note_way(const std::string& address, NodeId node, Lock& lock);
-    void drop_note(Way& way);
+    void drop_notes(Way& way, const std::function<bool(NodeId)>& of);
+    bool waits_for_first(const Route& route);
     void call(Way& way);
     void hold(Way& way, Letter letter);
     void release(Way& way);
@@ -138,7 +141,7 @@ class Peers final : public Session::Hearer, public std::enable_shared_from_this<
     Result<Peer> check_hello(const Session& session, const v1::Packet& packet);
     void take(const std::shared_ptr<Session>& session, const Peer& peer,
               const std::string& address);
-    void hear_piece(const std::shared_ptr<Session>& carrier, const v1::Piece& piece, Lock& lock);
+    void hear_piece(const Line& carrier, const v1::Piece& piece, Lock& lock);
     Line* line_to(NodeId node);
     void post(Line& line, Letter letter);
     void post_all(std::vector<Letter> letters);
@@ -169,6 +172,7 @@ class Peers final : public Session::Hearer, public std::enable_shared_from_this<
     std::unordered_set<std::shared_ptr<Session>> sessions_;
     bool is_draining_ = false;
     bool is_closing_ = false;
+    std::atomic<bool> is_serving_ = false;
 
     std::mutex sending_;  // taken under the other one
     std::condition_variable more_to_send_;

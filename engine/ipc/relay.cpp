@@ -6,15 +6,16 @@ namespace cinnabar::ipc {
 
 namespace {
 
-// In one carrier.
-constexpr size_t kTunnelsMax = 1024;
+// In one carrier, and in all.
+constexpr size_t kTunnelsMax = 1024, kLegsMax = 8 * kTunnelsMax;
 constexpr size_t kReasonBytesMax = 200;
+constexpr const char* kCongested = " has too much to pass on";
 
 }  // namespace
 
 std::shared_ptr<Session> Relay::open(const Route& route) {
     const Result<Leg> leg = lay(route);
-    const auto tunnel = std::make_shared<Tunnel>(around_, leg.value_or(Leg{}), Side::opens);
+    const auto tunnel = Tunnel::make(around_, leg.value_or(Leg{}), Side::opens);
     if (leg)
         legs_[*leg].here = tunnel;
     else
@@ -28,6 +29,7 @@ Result<Leg> Relay::lay(const Route& route) {
     if (!leg.carrier)
         return fail(Errc::unavailable,
                     name() + " has no session with node " + text_of(route.front()));
+    if (leg.carrier->is_congested()) return fail(Errc::over_limit, name() + kCongested);
     v1::Piece piece;
     v1::Route& rest = *piece.mutable_open();
     for (size_t i = 1; i < route.size(); ++i) rest.add_nodes(route[i].value);
@@ -35,13 +37,13 @@ Result<Leg> Relay::lay(const Route& route) {
     return leg;
 }
 
-std::shared_ptr<Tunnel> Relay::hear(const std::shared_ptr<Session>& carrier,
-                                    const v1::Piece& piece) {
+std::shared_ptr<Tunnel> Relay::hear(const std::shared_ptr<Session>& carrier, const v1::Piece& piece,
+                                    bool may_end_here) {
     const Leg leg{carrier, piece.tunnel()};
     const auto known = legs_.find(leg);
     if (known == legs_.end()) {
         if (!piece.has_open()) return nullptr;  // it has crossed the word of the end
-        const Result<Next> next = lead_on(leg, piece.open());
+        const Result<Next> next = lead_on(leg, piece.open(), may_end_here);
         if (next) return (legs_[leg] = *next).here;
         leg.end(next.error().message);
     } else if (piece.has_end()) {
@@ -53,6 +55,9 @@ std::shared_ptr<Tunnel> Relay::hear(const std::shared_ptr<Session>& carrier,
         cut(leg, why);
     } else if (known->second.here) {
         return known->second.here;
+    } else if (known->second.onward.carrier->is_congested()) {  // or that would end
+        leg.end(name() + kCongested);
+        cut(leg, name() + kCongested);
     } else {
         v1::Piece data;
         data.set_data(piece.data());
@@ -61,12 +66,15 @@ std::shared_ptr<Tunnel> Relay::hear(const std::shared_ptr<Session>& carrier,
     return nullptr;
 }
 
-Result<Relay::Next> Relay::lead_on(const Leg& from, const v1::Route& rest) {
+Result<Relay::Next> Relay::lead_on(const Leg& from, const v1::Route& rest, bool may_end_here) {
     node::Manager& manager = around_.manager;
-    if (legs_in(from.carrier).size() >= kTunnelsMax)
+    if (legs_in(from.carrier).size() >= kTunnelsMax || legs_.size() >= kLegsMax)
         return manager.refuse(node::Refused::limit, Errc::over_limit,
-                              name() + " takes no more relayed sessions from one neighbour");
-    if (rest.nodes().empty()) return Next{std::make_shared<Tunnel>(around_, from, Side::answers)};
+                              name() + " takes no more relayed sessions");
+    if (rest.nodes().empty() && !may_end_here)
+        return manager.refuse(node::Refused::stranger, Errc::permission,
+                              name() + " takes no session by this route");
+    if (rest.nodes().empty()) return Next{Tunnel::make(around_, from, Side::answers)};
     Route route{manager.life().node};
     for (const uint64_t node : rest.nodes()) route.push_back({node});
     if (!is_passable(route))

@@ -22,7 +22,8 @@ class Relay {
     // Where the route is broken it ends, and says where.
     std::shared_ptr<Session> open(const Route& route);
     // Returns the tunnel that ends here, if the piece opens it or has data for it.
-    std::shared_ptr<Tunnel> hear(const std::shared_ptr<Session>& carrier, const v1::Piece& piece);
+    std::shared_ptr<Tunnel> hear(const std::shared_ptr<Session>& carrier, const v1::Piece& piece,
+                                 bool may_end_here);
     // Of any session: a carrier, a tunnel, or both.
     void hear_end(const std::shared_ptr<Session>& session);
 
@@ -34,7 +35,7 @@ class Relay {
     };
 
     Result<Leg> lay(const Route& route);
-    Result<Next> lead_on(const Leg& from, const v1::Route& rest);
+    Result<Next> lead_on(const Leg& from, const v1::Route& rest, bool may_end_here);
     void cut(const Leg& leg, const std::string& why);
     std::vector<Leg> legs_in(const std::shared_ptr<Session>& carrier) const;
     std::string name() const { return "node " + text_of(around_.manager.life().node); }

@@ -13,11 +13,8 @@ tl::unexpected<Error> tls_failure(const char* what) {
     return fail(Errc::permission, what + (reason != nullptr ? ": " + std::string(reason) : ""));
 }
 
-}  // namespace
-
-Result<Seal> Seal::make(const Certificates& files, Side side) {
-    const std::unique_ptr<SSL_CTX, decltype(&SSL_CTX_free)> owned(SSL_CTX_new(TLS_method()),
-                                                                  SSL_CTX_free);
+Result<std::shared_ptr<SSL_CTX>> read_rules(const Certificates& files) {
+    std::shared_ptr<SSL_CTX> owned(SSL_CTX_new(TLS_method()), SSL_CTX_free);
     SSL_CTX* const rules = owned.get();
     if (rules == nullptr) return tls_failure("no TLS");
     SSL_CTX_set_default_passwd_cb(rules, [](char*, int, int, void*) { return 0; });
@@ -28,7 +25,19 @@ Result<Seal> Seal::make(const Certificates& files, Side side) {
         SSL_CTX_use_certificate_chain_file(rules, files.certificate.c_str()) != 1 ||
         SSL_CTX_use_PrivateKey_file(rules, files.key.c_str(), SSL_FILETYPE_PEM) != 1)
         return tls_failure("the certificates cannot be read");
-    SSL* const tls = SSL_new(rules);
+    return owned;
+}
+
+}  // namespace
+
+Result<Seal> Seals::make(Side side) {
+    std::lock_guard lock(mutex_);
+    if (const auto now = std::chrono::steady_clock::now(); now >= read_again_) {
+        rules_ = read_rules(files_);
+        read_again_ = now + std::chrono::seconds(1);
+    }
+    if (!rules_) return fail(rules_.error());
+    SSL* const tls = SSL_new(rules_->get());
     if (tls == nullptr) return tls_failure("no TLS");
     SSL_set_bio(tls, BIO_new(BIO_s_mem()), BIO_new(BIO_s_mem()));
     side == Side::opens ? SSL_set_connect_state(tls) : SSL_set_accept_state(tls);

@@ -4,7 +4,9 @@
 
 #include <openssl/ssl.h>
 
+#include <chrono>
 #include <memory>
+#include <mutex>
 #include <string>
 #include <string_view>
 
@@ -16,9 +18,6 @@ enum class Side : uint8_t { opens, answers };
 
 class Seal {
   public:
-    // With the files as they are now. Errors: permission.
-    static Result<Seal> make(const Certificates& files, Side side);
-
     struct Turn {
         std::string to_carry;  // to the other end
         std::string heard;     // from there
@@ -30,10 +29,25 @@ class Seal {
     Identity other() const;
 
   private:
+    friend class Seals;
     explicit Seal(SSL* tls) : tls_(tls, SSL_free) {}
 
     std::unique_ptr<SSL, decltype(&SSL_free)> tls_;
     std::string unsaid_;
+};
+
+// Makes them, with the files as they were a second ago at most. Any thread.
+class Seals {
+  public:
+    explicit Seals(Certificates files) : files_(std::move(files)) {}
+    // Errors: permission.
+    Result<Seal> make(Side side);
+
+  private:
+    const Certificates files_;
+    std::mutex mutex_;
+    Result<std::shared_ptr<SSL_CTX>> rules_;
+    std::chrono::steady_clock::time_point read_again_;
 };
 
 }  // namespace cinnabar::ipc

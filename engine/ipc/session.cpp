@@ -32,6 +32,10 @@ class Stream : public Session,
         if (waiting_.size() == 1) this->StartWrite(&waiting_.front());
         if (waiting_.size() > kWaitingMax) cancel();
     }
+    bool is_congested() const override {
+        std::lock_guard lock(mutex_);
+        return waiting_.size() > kWaitingMax / 2;
+    }
     void close() override {
         std::lock_guard lock(mutex_);
         if (std::exchange(is_over_, true)) return;
@@ -80,7 +84,7 @@ class Stream : public Session,
 
     Session::Hearer& hearer_;
     v1::Packet incoming_;
-    std::mutex mutex_;
+    mutable std::mutex mutex_;
     std::deque<v1::Packet> waiting_;  // the first is being written
     bool is_over_ = false;
     std::shared_ptr<Session> self_;  // until all is done

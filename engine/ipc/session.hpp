@@ -41,6 +41,8 @@ class Session {
     virtual void end(const std::string& why) = 0;
     // Ends it behind what was sent, if the other side takes that.
     virtual void close() = 0;
+    // So much waits that nothing should be added for the sake of others.
+    virtual bool is_congested() const = 0;
     // It has no connection of its own (tunnel.hpp).
     virtual bool is_relayed() const { return false; }
 };

@@ -11,6 +11,12 @@ namespace {
 using PacketLength = uint32_t;
 // What gRPC takes on a connection.
 constexpr PacketLength kPacketBytesMax = 4 << 20;
+// Of Hello and Ready.
+constexpr PacketLength kFirstBytesMax = 1 << 10;
+// Those between may swallow pieces. So each end sends an empty packet now and then, and gives up
+// who is silent, or does not begin.
+constexpr std::chrono::seconds kLookAgain{2};
+constexpr uint32_t kSilentMax = 3;
 
 }  // namespace
 
@@ -25,6 +31,30 @@ void Leg::end(const std::string& why) const {
     v1::Piece piece;
     piece.set_end(why);
     send(std::move(piece));
+}
+
+std::shared_ptr<Tunnel> Tunnel::make(const Around& around, Leg leg, Side side) {
+    auto tunnel = std::make_shared<Tunnel>(around, std::move(leg), side);
+    tunnel->watch();
+    return tunnel;
+}
+
+void Tunnel::watch() {
+    Executor& executor = around_.manager.executor();
+    executor.run_at(executor.now() + kLookAgain, [weak = weak_from_this()] {
+        if (const auto tunnel = weak.lock()) tunnel->look();
+    });
+}
+
+void Tunnel::look() {
+    {
+        std::lock_guard lock(mutex_);
+        if (++silent_ >= kSilentMax) stop("nothing has come by the route for some seconds");
+        if (is_over_) return;
+        watch();
+        if (!has_begun()) return;
+    }
+    send({});
 }
 
 void Tunnel::send(v1::Packet packet) {
@@ -54,8 +84,8 @@ void Tunnel::take(std::string_view piece) {
 }
 
 Result<void> Tunnel::turn(std::string said, std::string_view carried) {
-    if (!seal_ && around_.trust.certificates()) {
-        auto made = Seal::make(*around_.trust.certificates(), side_);
+    if (!seal_ && around_.seals) {
+        auto made = around_.seals->make(side_);
         if (!made) return fail(made.error());
         seal_ = std::move(*made);
     }
@@ -75,12 +105,15 @@ Result<std::vector<v1::Packet>> Tunnel::whole_packets() {
     std::vector<v1::Packet> packets;
     for (PacketLength length = 0; heard_.size() >= sizeof length;) {
         std::memcpy(&length, heard_.data(), sizeof length);
-        if (length > kPacketBytesMax) return fail(Errc::invalid_argument, "a packet is too long");
+        if (length > (has_begun() ? kPacketBytesMax : kFirstBytesMax))
+            return fail(Errc::invalid_argument, "a packet is too long");
         if (heard_.size() < sizeof length + length) break;
         if (!packets.emplace_back().ParseFromArray(&heard_[sizeof length],
                                                    static_cast<int>(length)))
             return fail(Errc::invalid_argument, "a packet cannot be read");
         heard_.erase(0, sizeof length + length);
+        ++packets_;
+        silent_ = 0;
     }
     return packets;
 }

@@ -33,8 +33,9 @@ class Tunnel final : public Session, public std::enable_shared_from_this<Tunnel>
     struct Around {
         Hearer& hearer;
         node::Manager& manager;
-        const Trust& trust;
+        std::shared_ptr<Seals> seals;  // null: plain text
     };
+    static std::shared_ptr<Tunnel> make(const Around& around, Leg leg, Side side);
     Tunnel(const Around& around, Leg leg, Side side)
         : around_(around), leg_(std::move(leg)), side_(side) {}
 
@@ -45,10 +46,14 @@ class Tunnel final : public Session, public std::enable_shared_from_this<Tunnel>
     Identity other() const override;
     void end(const std::string& why) override;
     void close() override { end("its other end closes"); }
+    bool is_congested() const override { return leg_.carrier && leg_.carrier->is_congested(); }
     bool is_relayed() const override { return true; }
 
   private:
+    void watch();
+    void look();
     // Under the lock.
+    bool has_begun() const { return packets_ >= 2; }  // with Hello and Ready
     Result<void> turn(std::string said, std::string_view carried);
     Result<std::vector<v1::Packet>> whole_packets();
     void stop(const std::string& why);
@@ -60,7 +65,9 @@ class Tunnel final : public Session, public std::enable_shared_from_this<Tunnel>
     std::mutex hearing_;  // while the hearer is called
     mutable std::mutex mutex_;
     std::optional<Seal> seal_;
-    std::string heard_;  // and not yet a whole packet
+    std::string heard_;     // and not yet a whole packet
+    uint64_t packets_ = 0;  // heard
+    uint32_t silent_ = 0;   // looks since the last one
     bool is_over_ = false;
 };
 

@@ -29,6 +29,10 @@ constexpr milliseconds kAnswerMax{2000};
 // Of what others say.
 constexpr size_t kAddressesMax = 4096;
 
+bool is_without_log(NodeId node) {
+    return !node.has_log();
+}
+
 }  // namespace
 
 // --- hearsay ------------------------------------------------------------------------------------
@@ -65,12 +69,12 @@ void Peers::hear_of(Addresses addresses, NodeId from) {
     }
 }
 
-// Empty: that is none.
+// Behind the last one that cannot relay for this node. Empty: that is none.
 Route Peers::route_to(NodeId node, const Whereabouts& where) const {
-    Route route = where.via;
+    const auto cannot = [&](NodeId one) { return !one.has_log() || one == manager_->life().node; };
+    Route route(std::find_if(where.via.rbegin(), where.via.rend(), cannot).base(), where.via.end());
     route.push_back(node);
-    const bool comes_back = std::ranges::find(route, manager_->life().node) != route.end();
-    return is_passable(route) && !comes_back ? route : Route{};
+    return is_passable(route) ? route : Route{};
 }
 
 // To an address that is none of its options.
@@ -118,10 +122,7 @@ void Peers::recall_ways() {
         // Also with peers_only: somebody may be in doubt there.
         if (!noted || (route_at(noted->address).empty() && !trust_.check_address(noted->address)))
             continue;
-        Way& way = way_at(noted->address);
-        if (way.note) manager_->drop(*way.note);
-        way.note = lsn;
-        way.noted = noted->node;
+        if (!way_at(noted->address).notes.emplace(noted->node, lsn).second) manager_->drop(lsn);
     }
 }
 
@@ -129,7 +130,7 @@ void Peers::recall_ways() {
 Result<void> Peers::note_ways(const std::string& address, NodeId node, Lock& lock) {
     if (auto noted = note_way(address, node, lock); !noted) return noted;
     const Way* const direct = route_at(address).empty() ? nullptr : way_to(node);
-    if (direct == nullptr || !direct->channel || direct->note) return {};
+    if (direct == nullptr || !direct->channel) return {};
     const std::string better = direct->address;
     (void)note_way(better, node, lock);  // nobody depends on this one
     call_later(way_at(better));
@@ -139,7 +140,7 @@ Result<void> Peers::note_ways(const std::string& address, NodeId node, Lock& loc
 // Gives the lock up while the log is forced.
 Result<void> Peers::note_way(const std::string& address, NodeId node, Lock& lock) {
     auto way = ways_.find(address);
-    if (way == ways_.end() || way->second.is_configured || way->second.noted == node ||
+    if (way == ways_.end() || way->second.is_configured || way->second.notes.contains(node) ||
         manager_->log() == nullptr)
         return {};
     lock.unlock();
@@ -147,27 +148,30 @@ Result<void> Peers::note_way(const std::string& address, NodeId node, Lock& lock
     lock.lock();
     if (!note) return fail(note.error());
     Way& again = way_at(address);
-    if (again.note) manager_->drop(*again.note);
-    again.note = *note;
-    again.noted = node;
+    // One with a log may come back here, in doubt.
+    drop_notes(again, [&](NodeId one) { return is_without_log(one) || one == node; });
+    again.notes[node] = *note;
     return {};
 }
 
+// The next failure of its ways is their last.
 void Peers::give_up(NodeId node) {
     std::lock_guard lock(mutex_);
-    for (auto& [address, way] : ways_)
-        if (way.noted == node) drop_note(way);  // its next failure is its last
+    for (auto& [address, way] : ways_) drop_notes(way, [&](NodeId one) { return one == node; });
 }
 
-void Peers::drop_note(Way& way) {
-    if (way.note) manager_->drop(*std::exchange(way.note, std::nullopt));
-    way.noted = {};
+void Peers::drop_notes(Way& way, const std::function<bool(NodeId)>& of) {
+    for (const auto& [node, lsn] : way.notes)
+        if (of(node)) manager_->drop(lsn);
+    std::erase_if(way.notes, [&](const auto& note) { return of(note.first); });
 }
 
 // --- calling ------------------------------------------------------------------------------------
 
 void Peers::hold(Way& way, Letter letter) {
     way.held.push_back(std::move(letter));
+    if (!way.channel && !line_to(way.route.front()))
+        if (Way* first = way_to(way.route.front())) call(*first);
     call(way);
 }
 
@@ -183,8 +187,17 @@ void Peers::release(Way& way) {
     post_all(std::move(rest));
 }
 
+// A session with its first node is just beginning.
+bool Peers::waits_for_first(const Route& route) {
+    if (const Line* line = line_to(route.front())) return !line->is_ready;
+    const auto heard = heard_.find(route.front());
+    const auto way = heard == heard_.end() ? ways_.end() : ways_.find(heard->second.address);
+    return way != ways_.end() && way->second.opening && way->second.failures == 0;
+}
+
 void Peers::call(Way& way) {
     if (is_closing_ || way.opening) return;
+    if (!way.channel && waits_for_first(way.route)) return call_later(way);
     way.opening = way.channel ? open_session(way.channel, *this) : relay_->open(way.route);
     sessions_.insert(way.opening);
     way.opening->send(hello(draw_secret()));
@@ -210,7 +223,10 @@ void Peers::call_later(Way& way) {
         const auto again = peers.ways_.find(address);
         if (again == peers.ways_.end()) return;
         again->second.will_call = false;
-        if (!peers.line_to(again->second.node)) peers.call(again->second);
+        if (!peers.line_to(again->second.node))
+            peers.call(again->second);
+        else if (!again->second.opening)
+            peers.release(again->second);
     });
 }
 
@@ -245,8 +261,8 @@ void Peers::unanswered(Way& way, const std::string& why) {
     if (way.failures++ == 0 && !is_closing_)
         manager_->notice("no session with " + way.address + ": " + why);
     release(way);
-    if (!way.noted.has_log() && way.failures > kAttemptsWithoutLog) drop_note(way);
-    if (way.is_configured || way.note || is_closing_) return call_later(way);
+    if (way.failures > kAttemptsWithoutLog) drop_notes(way, is_without_log);
+    if (way.is_configured || !way.notes.empty() || is_closing_) return call_later(way);
     ways_.erase(ways_.find(way.address));
 }
 

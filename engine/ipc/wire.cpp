@@ -129,6 +129,12 @@ class WireReader {
         is_right_ = is_right_ && read;
         return read;
     }
+    // Perhaps none. A client that could name itself would commit whatever it likes.
+    NodeLife coordinator(const v1::Life& stated) {
+        const NodeLife read = life(stated);
+        is_right_ = is_right_ && read.node.has_log();
+        return read;
+    }
     Tid tid(const v1::Tid& stated) {
         const Tid read{some_life(stated.birth()), below(stated.sequence(), kSequencesEnd)};
         is_right_ = is_right_ && read;
@@ -181,7 +187,7 @@ std::optional<commit::Message> read(WireReader& in, const v1::Message& whole) {
     switch (whole.content_case()) {
         case v1::Message::kPrepare: {
             const v1::Prepare& stated = whole.prepare();
-            return commit::Prepare{in.tid(stated.tid()), in.life(stated.coordinator())};
+            return commit::Prepare{in.tid(stated.tid()), in.coordinator(stated.coordinator())};
         }
         case v1::Message::kVoted:
             return commit::Voted{in.tid(whole.voted().tid()),
@@ -284,7 +290,7 @@ std::optional<TaggedCall> decode_call(std::string_view bytes) {
                         .caller = in.some_life(stated.caller()),
                         .callee = in.some_life(stated.callee()),
                         .number = stated.number(),
-                        .coordinator = in.life(stated.coordinator())},
+                        .coordinator = in.coordinator(stated.coordinator())},
                        in.time_left(stated.time_left_ms()),
                        stated.key()},
                       stated.session()};

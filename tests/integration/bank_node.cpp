@@ -53,13 +53,17 @@ int main(int argc, char** argv) {
     const auto alarm = [&](const std::string& what) {
         std::ofstream(folder / "alarms", std::ios::app) << what << "\n";
     };
+    const auto notice = [&](const std::string& what) {
+        if (log_test::contains(what, "is reached via:"))
+            std::ofstream(folder / "relayed", std::ios::app) << '+';
+    };
     // Every other node is asked for its votes, instead of giving them on replies. The last one
     // leaves its transactions to others. What 1 has to do with 3 and 4 is relayed.
     Branch branch(town, self, {{next[0]}},
                   {.can_coordinate = self.value != last,
                    .early_vote = self.value % 2 == 0 ? EarlyVote::off : EarlyVote::always,
                    .peers_only = self.value != 2 && self.value != last},
-                  {.on_alarm = alarm}, folder / "held");
+                  {.on_alarm = alarm, .on_notice = notice}, folder / "held");
     ipc_test::must(branch.accounts.write_checkpoint());
     const int committed =
         ::open((folder / "committed").c_str(), O_WRONLY | O_APPEND | O_CREAT, 0600);

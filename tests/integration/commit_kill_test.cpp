@@ -178,6 +178,8 @@ class CommitKill : public testing::Test {
         const auto heard = static_cast<int64_t>(std::filesystem::file_size(folder_ / "committed"));
         std::cout << transfers << " transfers, of which owners heard " << heard << "\n";
         EXPECT_GT(heard, 0);
+        ASSERT_TRUE(std::filesystem::exists(folder_ / "relayed"));
+        std::cout << std::filesystem::file_size(folder_ / "relayed") << " relayed sessions\n";
         EXPECT_GE(transfers, heard);
         if (!HasFailure()) std::filesystem::remove_all(folder_);
     }

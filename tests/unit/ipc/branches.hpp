@@ -85,7 +85,8 @@ class Branch final : public test::Bank::Service {
         own.id = id;
         own.services = {&accounts};
         own.log.emulate = Emulate::cache_line;
-        own.on_notice = [this](const std::string& what) {
+        own.on_notice = [this, also = own.on_notice](const std::string& what) {
+            if (also) also(what);
             std::lock_guard lock(mutex_);
             notices_ += what + "\n";
         };
@@ -122,11 +123,12 @@ class Branch final : public test::Bank::Service {
     }
     int64_t balance() { return accounts.balance(1); }
     uint64_t refused(const char* why) const { return node->node().counters().refused.at(why); }
+    std::string notices() {
+        std::lock_guard lock(mutex_);
+        return notices_;
+    }
     bool has_noticed(const std::string& what) {
-        return soon([&] {
-            std::lock_guard lock(mutex_);
-            return log_test::contains(notices_, what);
-        });
+        return soon([&] { return log_test::contains(notices(), what); });
     }
 
     std::function<void(grpc::ServerContext&)> before_reply;

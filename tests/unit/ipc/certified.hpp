@@ -31,7 +31,7 @@ class CertifiedTest : public IpcTest {
         run("req -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -subj /CN=" + file +
             " -keyout " + file + ".key -out " + file + ".csr");
         std::ofstream(folder_ / (file + ".ext"))
-            << "subjectAltName=URI:cinnabar://" << name << "\n";
+            << "subjectAltName=URI:cinnabar://" << name << ",DNS:localhost\n";
         run("x509 -req -in " + file + ".csr -CA " + authority + ".pem -CAkey " + authority +
             ".key -CAcreateserial -days " + std::to_string(days) + " -extfile " + file +
             ".ext -out " + file + ".pem");

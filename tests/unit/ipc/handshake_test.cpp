@@ -120,6 +120,53 @@ TEST_P(Handshake, OnlyWhoTakesPartCanNameHimselfTheCoordinator) {
     EXPECT_EQ(early.balance_after(0), 5);
 }
 
+// T44: the coordinator has restarted, and a voter has not heard of the abort.
+TEST_P(Handshake, ATransactionUnderAnOldTidDoesNotAnswerForThat) {
+    for (const bool commits : {true, false}) {
+        std::optional<Branch> voter, coordinator;
+        voter.emplace(town_, NodeId{2}, std::vector<NodeId>{});
+        expect_peers(*coordinator.emplace(town_, NodeId{1}, std::vector<NodeId>{{2}}).node, {{2}});
+        const auto owner = client({{1}, {2}});
+        Transaction change = must(owner->begin_at(at(1)));
+        const Attachment attached(change.tid());
+        ASSERT_TRUE(add(*owner, at(2), 5).ok());
+        voter.reset();
+        const NodeLife earlier = coordinator->node->node().life(), five{{5}, 1};
+        Node& again = coordinator.emplace(town_, NodeId{1}, std::vector<NodeId>{{2}}).node->node();
+        Opening stranger(at(1));
+        ASSERT_TRUE(stranger.say(hello()) && stranger.say(ready()));
+        const auto call = [&](const Tid& tid, const NodeLife& named) {
+            return call_as_five(at(1), {{tid, five, again.life(), 1, named}, std::chrono::hours(1)})
+                .ok();
+        };
+        EXPECT_FALSE(call({earlier, 1}, five)) << "it would speak as the owner";
+        EXPECT_FALSE(call(change.tid(), owner->node().life())) << "no client coordinates";
+        ASSERT_TRUE(call(change.tid(), five));
+        if (commits) stranger.tell(commit::Ended{change.tid(), Outcome::committed, {}});
+        ASSERT_TRUE(!commits || is_soon_idle(again));
+        EXPECT_TRUE(
+            is_soon_idle(voter.emplace(town_, NodeId{2}, std::vector<NodeId>{}).node->node()));
+        EXPECT_EQ(voter->balance(), 0);
+    }
+}
+
+TEST_P(Handshake, ALaterLifeOfTheOwnerIsAStranger) {
+    Branch server(town_, {2}, {});
+    const NodeLife five{{5}, 1};
+    Opening first(at(2));
+    ASSERT_TRUE(first.say(hello()) && first.say(ready()));
+    const Tid tid{{{6}, 1}, 1};
+    ASSERT_TRUE(call_as_five(at(2), {{tid, five, server.node->node().life(), 1, five},
+                                     std::chrono::hours(1)})
+                    .ok());
+    Packet later = hello(1, 6);
+    later.mutable_hello()->mutable_life()->set_incarnation(2);
+    Opening owner(at(2));
+    ASSERT_TRUE(owner.say(later) && owner.say(ready()));
+    owner.tell(commit::Ended{tid, Outcome::aborted, {}});
+    EXPECT_TRUE(server.has_noticed("not for node 6 to say 'ended'"));
+}
+
 // T17; and T28: the deadline has come with the call, and the voter asks then.
 TEST_P(Handshake, AVoterAsksAtTheDeadlineAndNoCallOutlivesItsSession) {
     Branch server(town_, {2}, {});

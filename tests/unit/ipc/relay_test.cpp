@@ -57,7 +57,9 @@ TEST_P(Relayed, WhoDoesNotAnswerAtItsAddressIsReachedByItsCallersUntilItDoes) {
     std::filesystem::rename(folder_ / "hidden", folder_ / "4");
     ASSERT_TRUE(chain_[4]->has_noticed("lost node 1.1\nmet node 1.1"));
     chain_[3].reset();
-    EXPECT_TRUE(has_soon_peers(4, 1));
+    EXPECT_TRUE(chain_[4]->has_noticed("lost node 3"));
+    std::this_thread::sleep_for(milliseconds(200));
+    EXPECT_EQ(node(4).counters().peers, 1u);
 }
 
 // As "localhost:7000" is on another machine: the coordinator itself, or some other node.
@@ -144,6 +146,21 @@ TEST_P(Relayed, NobodyIsBoundBehindAProcessWithoutALog) {
     EXPECT_TRUE(is_soon_idle(node(4)));
 }
 
+// As with `cinnabar serve`: the reports come by the client, and the coordinator knows nobody.
+TEST_P(Relayed, TheRouteBeginsBehindTheClient) {
+    start_all(false);
+    chain_[1].emplace(town_, NodeId{1}, std::vector<NodeId>{}, as_node(1));
+    for (const char* name : {"3", "4"}) std::filesystem::remove(folder_ / name);
+    const auto from = must(GrpcNode::open_without_log(
+        {}, {.peers = {at(1), at(2)}, .certificates = sign("client", "client")}));
+    expect_peers(*from, {{1}, {2}});
+    Transaction change = must(from->begin_at(at(1)));
+    const Attachment attached(change.tid());
+    ASSERT_TRUE(add(*from, at(2), 1, {3, 4}).ok());
+    must(change.commit());
+    EXPECT_EQ(chain_[4]->balance_after(0), 1);
+}
+
 // --- a neighbour that does as it likes ----------------------------------------------------------
 
 Packet piece_of(uint64_t tunnel, const std::string& data) {
@@ -171,7 +188,7 @@ TEST_P(Relayed, WhoIsBetweenCannotSpeakForTheCoordinator) {
     uint64_t tunnel = 0;
     const auto pose_with = [&](const Certificates& files) {
         between.tell(opening_of(++tunnel));
-        ipc::Seal seal = must(ipc::Seal::make(files, ipc::Side::opens));
+        ipc::Seal seal = must(ipc::Seals(files).make(ipc::Side::opens));
         for (auto turn = must(seal.turn(framed(hello(1, 1)), {})); turn.heard.empty();) {
             const v1::Piece answer = between.say(piece_of(tunnel, turn.to_carry)).value().piece();
             if (answer.has_end()) return answer.end();
@@ -199,6 +216,37 @@ TEST_P(Relayed, ASessionWithAConnectionDoesNotGiveWay) {
     EXPECT_TRUE(between.say(piece_of(1, said.substr(9))).value().piece().has_data());
     EXPECT_EQ(between.say(piece_of(1, framed(ready()))).value().piece().end(),
               "there is a session already");
+}
+
+// Its hello would give its salt away.
+TEST_P(Relayed, WhoDoesNotServeTakesNone) {
+    const Branch server(town_, {2}, {});
+    const auto victim = client({{2}});
+    Opening other(at(2));
+    ASSERT_TRUE(other.say(hello()) && other.say(ready()));
+    const auto answer = other.say(opening_of(1, {victim->node().life().node.value}));
+    EXPECT_TRUE(log_test::contains(answer.value().piece().end(), "takes no session"));
+}
+
+TEST_P(Relayed, OneThatIsSwallowedEndsAndOneThatIsIdleStays) {
+    start_all();
+    commit_all();
+    Opening between(at(4), as_node(5));
+    ASSERT_TRUE(between.say(hello()) && between.say(ready()));
+    EXPECT_TRUE(
+        log_test::contains(between.say(opening_of(1)).value().piece().end(), "nothing has come"));
+    EXPECT_FALSE(log_test::contains(chain_[1]->notices(), "lost node"));
+}
+
+TEST_P(Relayed, AFloodEndsItsTunnelAndNotTheCarrier) {
+    Branch server(town_, {2}, {});
+    Opening slow(at(2)), other(at(2));
+    ASSERT_TRUE(slow.say(hello(1, 6)) && slow.say(ready()));
+    ASSERT_TRUE(other.say(hello()) && other.say(ready()));
+    other.tell(opening_of(1, {6}));
+    for (int i = 0; i < 25'000; ++i) other.tell(piece_of(1, std::string(2000, 'x')));
+    EXPECT_EQ(other.say({}).value().piece().end(), "node 2 has too much to pass on");
+    EXPECT_FALSE(log_test::contains(server.notices(), "lost node"));
 }
 
 TEST_P(Relayed, WhatCannotBeEndsItsTunnelAlone) {

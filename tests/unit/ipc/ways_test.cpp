@@ -69,6 +69,22 @@ TEST_P(Ways, WhoIsWrittenOffIsNotCalledAnyMore) {
     EXPECT_EQ(node::decode_address(notes.begin()->second)->address, at(3));
 }
 
+TEST_P(Ways, AnotherAtItsAddressDoesNotTakeAVotersNote) {
+    must(call_all().commit());
+    chain_[4].reset();
+    const auto other = must(GrpcNode::open_without_log({}, {.plain_text = true}));
+    grpc::ServerBuilder builder;
+    must(other->serve(builder, at(4)));
+    ASSERT_TRUE(chain_[1]->has_noticed("met node ~"));
+    chain_[1].reset();
+    Accounts accounts("accounts");
+    const auto notes = must(node::Manager::open(town_.pool({1}), {.services = {&accounts}}))
+                           ->notes(node::kAddress);
+    EXPECT_TRUE(std::ranges::any_of(notes, [](const auto& note) {
+        return node::decode_address(note.second)->node == NodeId{4};
+    }));
+}
+
 TEST_P(Ways, AVoteOutOfReachAbortsAtOnce) {
     Transaction change = call_all();
     chain_[4].reset();
