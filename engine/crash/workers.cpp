@@ -116,7 +116,9 @@ void Workers::be_zygote(pid_t parent) {
         if (order == Order::none) continue;
         const pid_t before = desk_->worker.load();
         if (before > 0) TEMP_FAILURE_RETRY(::waitpid(before, nullptr, 0));
-        const pid_t worker = ::fork();
+        // Without the handlers of fork: some wait for threads that this process does not have, as
+        // OpenBLAS's does. But the interposer, which follows files, needs its own.
+        const pid_t worker = test_.recover_file ? ::fork() : ::_Fork();
         if (worker == 0) {
             ::setpgid(0, 0);
             ::sigaction(SIGTERM, &handler_before, nullptr);

@@ -258,7 +258,6 @@ class Engine final : public EngineBase {
         start.mark = stream.mark;
         start.first_ordinal = stream.first_ordinal;
         start.end = stream.cut;
-        start.known_durable = UINT64_MAX;
         if (options_.read_only)
             start.known_durable =
                 medium_.testimony_counts() ? std::min(stream.testified, stream.cut) : 0;

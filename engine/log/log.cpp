@@ -3,10 +3,30 @@
 
 #include <unistd.h>
 
+#include <algorithm>
+
 #include "log/log_core.hpp"
 #include "log/reader_core.hpp"
 
 namespace cinnabar {
+
+namespace {
+
+bool same_place(const Damage& a, const Damage& b) {
+    return a.stream == b.stream && a.verdict == b.verdict && a.lsn == b.lsn && a.range == b.range;
+}
+
+// What the open found and what the check found, each once.
+std::vector<Damage> all_damage(const OpenReport& report, std::vector<Damage> found) {
+    std::vector<Damage> all = report.damage;
+    for (Damage& damage : found)
+        if (std::none_of(all.begin(), all.end(),
+                         [&](const Damage& known) { return same_place(known, damage); }))
+            all.push_back(std::move(damage));
+    return all;
+}
+
+}  // namespace
 
 // --- Reader -------------------------------------------------------------------------------------
 Reader::Reader(std::unique_ptr<ReaderCore> core) : core_(std::move(core)) {}
@@ -248,7 +268,7 @@ Result<void> Log::release(ServiceId service, Lsn to) {
 
 Result<std::vector<Damage>> Log::check() const {
     if (auto ok = core_->usable(); !ok) return fail(std::move(ok.error()));
-    return core_->engine().check();
+    return all_damage(report(), core_->engine().check());
 }
 
 Result<void> Log::close() {

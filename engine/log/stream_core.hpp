@@ -47,7 +47,7 @@ struct StreamStart {
     uint64_t first_ordinal = 0;
     std::vector<PreparedSegment> segments;  // oldest first
     uint64_t end = 0;                       // the cut
-    uint64_t known_durable = 0;
+    uint64_t known_durable = UINT64_MAX;
 };
 
 struct StreamMode {

@@ -141,7 +141,9 @@ Result<void> Pool::Impl::close() {
     // Before it is unmapped: what is mapped at this place afterwards is somebody else's.
     mapping.forget();
     if (!is_owner()) {
-        ::munmap(space.base, file_bytes);
+        // libpmemobj still knows these addresses, and would refuse another pool there.
+        ::mmap(space.base, file_bytes, PROT_NONE,
+               MAP_FIXED | MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
         pool = {};
         return {};
     }

@@ -1,5 +1,4 @@
 // cinnabar check POOL: reads and verifies everything, changes nothing.
-#include <algorithm>
 #include <memory>
 
 #include "gaps.hpp"
@@ -9,20 +8,6 @@
 namespace cinnabar::tool {
 
 namespace {
-
-bool same_place(const Damage& a, const Damage& b) {
-    return a.stream == b.stream && a.verdict == b.verdict && a.lsn == b.lsn && a.range == b.range;
-}
-
-// What the open found and what the check found, each once.
-std::vector<Damage> all_damage(const OpenReport& report, std::vector<Damage> found) {
-    std::vector<Damage> all = report.damage;
-    for (Damage& damage : found)
-        if (std::none_of(all.begin(), all.end(),
-                         [&](const Damage& known) { return same_place(known, damage); }))
-            all.push_back(std::move(damage));
-    return all;
-}
 
 // Says what it comes to. Gaps are what an earlier salvage could not save: no damage of this pool.
 ExitCode verdict_on(const Log& log, const std::string& path, size_t gaps, size_t places) {
@@ -90,8 +75,7 @@ ExitCode check(const PoolOptions& options) {
     if (!log) return end_with(log.error(), options.json);
     auto found = log->check();
     if (!found) return end_with(found.error(), options.json);
-    const auto damage = all_damage(log->report(), std::move(*found));
-    return end_with(tell(options, *log, damage), options.json);
+    return end_with(tell(options, *log, *found), options.json);
 }
 
 }  // namespace
