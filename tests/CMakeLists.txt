@@ -57,7 +57,7 @@ set(cost_long 1000)
 
 # Tests of the code, which also run under sanitizers.
 set(folders unit/base unit/seam unit/format unit/medium unit/pool unit/log unit/node unit/ipc
-    unit/sim unit/bench property commit cluster crash kit)
+    unit/sim unit/bench property commit cluster crash kit bindings)
 if(NOT CINNABAR_SANITIZE)
     # Tests of the house and of whole programs.
     list(APPEND folders model integration dax format golden examples layering packaging tidy)

@@ -12,7 +12,7 @@ FILE_LINES_MAX = 800
 FUNCTION_LINES_MAX = 70
 
 CODE = {".cpp", ".hpp", ".h", ".c"}
-SKIPPED_FOLDERS = re.compile(r"^(\.git|build|build-.*|__pycache__)$")
+SKIPPED_FOLDERS = re.compile(r"^(\.git|build|build-.*|__pycache__|.*\.egg-info)$")
 HEADERLESS = {"LICENSE", ".clang-format", ".clang-tidy", ".editorconfig", ".gitignore"}
 
 # What only some folders may write: (pattern, folders, why). Tests of a room may do as the room.
@@ -30,7 +30,8 @@ ONLY_IN = (
     (r"\btbb::|<(oneapi/)?tbb/", ("engine/log", "bench", "tests"),
      "oneTBB is known to engine/log alone"),
     (r"\b(msync|fsync|fdatasync)\s*\(", ("engine/medium", "engine/pool", "engine/crash", "bench",
-                                         "tests", "tools", "bindings/examples/file_server.cpp"),
+                                         "tests", "tools", "bindings/examples/file_server.cpp",
+                                         "bindings/pmemlog/byte_log.cpp"),
      "pages are written back by engine/medium and engine/pool; the interposer has its own msync"),
     (r"\b(memset|memmove|bzero)\s*\(", ("engine/base", "engine/format", "engine/medium",
                                         "engine/pool", "engine/sim", "engine/crash",

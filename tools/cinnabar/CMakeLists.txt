@@ -6,7 +6,7 @@ add_library(cinnabar_tool STATIC
     beside.cpp exit_code.cpp gaps.cpp interruption.cpp names.cpp output.cpp pool_options.cpp
     record_input.cpp usage.cpp values.cpp
     verb_append.cpp verb_check.cpp verb_copy.cpp verb_create.cpp verb_dump.cpp
-    verb_info.cpp verb_release.cpp verb_service.cpp verb_stream.cpp
+    verb_import.cpp verb_info.cpp verb_release.cpp verb_service.cpp verb_stream.cpp
     $<$<TARGET_EXISTS:cinnabar_bench_force>:results.cpp>
     $<$<TARGET_EXISTS:cinnabar_bench_force>:verb_bench.cpp>)
 target_include_directories(cinnabar_tool PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
@@ -16,11 +16,11 @@ target_compile_definitions(cinnabar_tool PUBLIC
 target_link_libraries(cinnabar_tool
     PUBLIC cinnabar::cinnabar CLI11::CLI11 nlohmann_json::nlohmann_json
            $<$<TARGET_EXISTS:cinnabar_bench_force>:cinnabar_bench_force>
-    PRIVATE cinnabar_flags)
+    PRIVATE cinnabar_byte_log cinnabar_flags)
 
 add_executable(cinnabar_program main.cpp)
 set_target_properties(cinnabar_program PROPERTIES OUTPUT_NAME cinnabar)
 target_link_libraries(cinnabar_program PRIVATE cinnabar_tool cinnabar_flags)
 if(CINNABAR_INSTALL)
-    install(TARGETS cinnabar_program RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})
+    install(TARGETS cinnabar_program RUNTIME COMPONENT tools)
 endif()

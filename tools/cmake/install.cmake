@@ -30,9 +30,6 @@ install(FILES ${PROJECT_BINARY_DIR}/package/cinnabar-config.cmake
               ${PROJECT_BINARY_DIR}/package/cinnabar-config-version.cmake
         DESTINATION ${folder})
 
-file(RELATIVE_PATH PC_UP /${CMAKE_INSTALL_LIBDIR}/pkgconfig /)
-string(REGEX REPLACE "/+$" "" PC_UP "${PC_UP}")
-
 # cinnabar_pc(NAME DESCRIPTION text REQUIRES packages LIBS flags [CFLAGS flags])
 function(cinnabar_pc NAME)
     cmake_parse_arguments(PARSE_ARGV 1 PC "" "DESCRIPTION" "REQUIRES;LIBS;CFLAGS")
@@ -40,6 +37,8 @@ function(cinnabar_pc NAME)
         list(JOIN PC_${words} " " PC_${words})
     endforeach()
     set(PC_NAME ${NAME})
+    file(RELATIVE_PATH PC_UP /${CMAKE_INSTALL_LIBDIR}/pkgconfig /)
+    string(REGEX REPLACE "/+$" "" PC_UP "${PC_UP}")
     configure_file(${cinnabar_SOURCE_DIR}/tools/cmake/cinnabar.pc.in
                    ${PROJECT_BINARY_DIR}/package/${NAME}.pc @ONLY)
     install(FILES ${PROJECT_BINARY_DIR}/package/${NAME}.pc

@@ -1,0 +1,32 @@
+# libcinnabar.so.0: the C ABI, with all of the engine within it. The other bindings stand on the
+# same code, as static libraries.
+find_package(nlohmann_json 3.11 REQUIRED)
+
+add_library(cinnabar_handles STATIC errors.cpp handles.cpp)
+target_include_directories(cinnabar_handles PUBLIC include)
+target_link_libraries(cinnabar_handles PUBLIC cinnabar::base PRIVATE cinnabar_flags)
+
+add_library(cinnabar_c_static STATIC crash.cpp log.cpp node.cpp participant.cpp reports.cpp
+            stream.cpp)
+set_target_properties(cinnabar_handles cinnabar_c_static PROPERTIES POSITION_INDEPENDENT_CODE ON)
+target_compile_definitions(cinnabar_c_static PRIVATE CINNABAR_VERSION="${PROJECT_VERSION}")
+target_link_libraries(cinnabar_c_static PUBLIC cinnabar_handles
+    PRIVATE cinnabar::cinnabar cinnabar::crash nlohmann_json::nlohmann_json cinnabar_flags)
+
+add_library(cinnabar_c SHARED $<TARGET_OBJECTS:cinnabar_c_static>)
+add_library(cinnabar::c ALIAS cinnabar_c)
+set_target_properties(cinnabar_c PROPERTIES OUTPUT_NAME cinnabar EXPORT_NAME c
+                      VERSION ${PROJECT_VERSION} SOVERSION 0)
+target_include_directories(cinnabar_c
+    INTERFACE $<BUILD_INTERFACE:${CMAKE_CURRENT_SOURCE_DIR}/include>)
+target_link_libraries(cinnabar_c PRIVATE cinnabar_handles cinnabar::cinnabar cinnabar::crash)
+cinnabar_shows(cinnabar_c cinnabar.map)
+
+if(CINNABAR_INSTALL)
+    install(FILES include/cinnabar.h DESTINATION ${CMAKE_INSTALL_INCLUDEDIR})
+    install(TARGETS cinnabar_c EXPORT cinnabar-c LIBRARY COMPONENT runtime NAMELINK_COMPONENT dev
+            INCLUDES DESTINATION ${CMAKE_INSTALL_INCLUDEDIR})
+    install(EXPORT cinnabar-c NAMESPACE cinnabar:: FILE cinnabar-c-targets.cmake
+            DESTINATION ${CMAKE_INSTALL_LIBDIR}/cmake/cinnabar)
+    cinnabar_pc(cinnabar-c DESCRIPTION "${PROJECT_DESCRIPTION}, for C" LIBS -lcinnabar)
+endif()

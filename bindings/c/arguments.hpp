@@ -1,0 +1,93 @@
+// What C hands in is looked at here, and what it gets is put in place (conventions 6 to 8).
+#pragma once
+
+#include <algorithm>
+#include <cstdlib>
+#include <span>
+#include <string_view>
+
+#include "errors.hpp"
+
+namespace cinnabar::c {
+
+[[noreturn]] inline void refuse_argument(const char* name, const char* how) {
+    refuse(CNB_E_INVALID_ARGUMENT, std::string("'") + name + "' " + how);
+}
+
+template <class T>
+T* given(T* pointer, const char* name) {
+    if (pointer == nullptr) refuse_argument(name, "is NULL");
+    return pointer;
+}
+
+template <class T>
+std::span<T> list_of(T* first, size_t count, const char* name) {
+    constexpr size_t kMemoryBytes = size_t{1} << 47;
+    if (count > kMemoryBytes / sizeof(T)) refuse_argument(name, "is longer than all memory");
+    return {count == 0 ? first : given(first, name), count};
+}
+inline Bytes bytes_of(const void* data, size_t length) {
+    return list_of(static_cast<const std::byte*>(data), length, "data");
+}
+
+// Where the constants of C have the numbers of the enumeration.
+template <class Enum>
+Enum choice_of(uint32_t value, Enum last, const char* name) {
+    if (value > static_cast<uint32_t>(last)) refuse_argument(name, "is none of its constants");
+    return static_cast<Enum>(value);
+}
+
+inline void check_flags(uint32_t flags, uint32_t highest) {
+    if (flags >= 2 * highest) refuse_argument("flags", "has a bit that means nothing here");
+}
+
+// All structs have their first size so far. One that grows is read as far as its caller has it.
+template <class T>
+void check_size(const T* sized) {
+    constexpr size_t kSizeMax = 1024;
+    if (sized != nullptr && (sized->size < sizeof(T) || sized->size > kSizeMax))
+        refuse_argument("size", "is not that of its struct: begin it with {.size = sizeof ...}");
+}
+
+template <class T>
+[[gnu::cold]] void check_later(const T* stated) {
+    check_size(stated);
+    const auto* const bytes = reinterpret_cast<const char*>(stated);
+    if (std::any_of(bytes + sizeof(T), bytes + stated->size, [](char byte) { return byte != 0; }))
+        refuse(CNB_E_UNSUPPORTED_VERSION, "an option is set that needs a later libcinnabar");
+}
+
+template <class T>
+inline const T& options_of(const T* stated) {
+    static_assert(std::has_unique_object_representations_v<T>, "padding could hide a later field");
+    static constexpr T kDefaults = {};
+    if (stated == nullptr) return kDefaults;
+    if (stated->size != sizeof(T)) check_later(stated);
+    return *stated;
+}
+
+// 0 leaves the default.
+template <class T, class Stated>
+void take(T& option, Stated stated) {
+    if (stated) option = T(stated);
+}
+
+template <class T>
+void give(T* to, const std::type_identity_t<T>& value) {
+    if (to != nullptr) *to = value;
+}
+
+inline void give_copy(char** to, std::string_view text) {
+    if (to == nullptr) return;
+    *to = static_cast<char*>(std::calloc(text.size() + 1, 1));
+    if (*to == nullptr) throw std::bad_alloc();
+    text.copy(*to, text.size());
+}
+
+// Where a new handle goes.
+template <class Handle>
+Handle*& place_for(Handle** handle) {
+    return *given(handle, "the place for the handle") = nullptr;
+}
+
+}  // namespace cinnabar::c

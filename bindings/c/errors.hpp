@@ -1,0 +1,44 @@
+// Within the bindings an Error is thrown. At the border it becomes a number, and a sentence of the
+// thread's.
+#pragma once
+
+#include <string>
+#include <type_traits>
+#include <utility>
+
+#include "cinnabar.h"
+#include "cinnabar/result.hpp"
+
+namespace cinnabar::c {
+
+inline constexpr int32_t kErrorsFrom = -310'000;
+constexpr int32_t code_of(Errc code) {
+    return kErrorsFrom - static_cast<int32_t>(code);
+}
+
+// With one of CNB_E_*.
+[[noreturn]] void refuse(int32_t code, std::string why);
+
+template <class T>
+T must(Result<T>&& result) {
+    if (!result) throw std::move(result.error());
+    if constexpr (!std::is_void_v<T>) return std::move(*result);
+}
+
+// Within a handler of any exception.
+int32_t note_error() noexcept;
+
+// The body of each function of the ABI.
+template <class Body>
+int32_t guarded(const Body& body) noexcept {
+    try {
+        if constexpr (std::is_void_v<decltype(body())>)
+            return body(), CNB_OK;
+        else
+            return body();
+    } catch (...) {
+        return note_error();
+    }
+}
+
+}  // namespace cinnabar::c

@@ -1,0 +1,424 @@
+// cinnabar for C, and for languages that call C: the log, transactions, and the crash kit. Link
+// -lcinnabar (CMake: cinnabar::c; pkg-config: cinnabar-c). Each call is the one of the C++ headers
+// that its comment names: what that promises, and each error that it has, holds here.
+//
+//  1. Results. A call returns CNB_OK, CNB_END where it says so, or an error, which is negative.
+//     cnb_error_message() then has a sentence. Nothing throws. Any call may give CNB_E_CLOSED,
+//     CNB_E_INVALID_ARGUMENT, CNB_E_FORKED and CNB_E_NO_MEMORY.
+//  2. Handles are names, not addresses. One that is NULL or of another type is
+//     CNB_E_INVALID_ARGUMENT; one that is closed, or never was, CNB_E_CLOSED. A call that makes one
+//     gives NULL when it fails.
+//  3. cnb_close() closes any handle, and all that were made from it.
+//  4. Threads. Any, and several at once, unless the type says otherwise. Then a second call at once
+//     is CNB_E_BUSY, and a thread that may not call CNB_E_WRONG_THREAD. No call is for signal
+//     handlers, nor may its thread be cancelled.
+//  5. After fork() the child's inherited handles give CNB_E_FORKED. It may close them, which leaves
+//     the parent's as they are, and open other pools. One of the parent's stays locked until the
+//     child has ended, or started another program.
+//  6. Bytes are a pointer and a length; names and paths end with a zero. All are copied before the
+//     call returns. Of a record that changes meanwhile some mixture is stored, and that verifies.
+//  7. A struct that may grow begins with its size: `cnb_open_options o = {.size = sizeof o};`.
+//     A field that is 0 has its default, and NULL has all defaults. Too small a size is
+//     CNB_E_INVALID_ARGUMENT; a field of a later version that is not 0, CNB_E_UNSUPPORTED_VERSION.
+//  8. A result that is not wanted may be NULL, but for handles. Reports are JSON, with the names of
+//     the C++ structs. They, and all else that comes as `char**`, are the caller's to free().
+//  9. Callbacks get the `context` that stands beside them, may call the library, and must return.
+//     What they are given is theirs until then.
+// 10. Within libcinnabar.so.0 functions, fields, constants and keys of JSON are added, and never
+//     changed. Each addition raises CNB_ABI_VERSION.
+#ifndef CINNABAR_H
+#define CINNABAR_H
+
+#include <stddef.h>
+#include <stdint.h>
+
+#ifdef __cplusplus
+extern "C" {
+#endif
+
+// --- versions, errors, handles ------------------------------------------------------------------
+
+#define CNB_ABI_VERSION 1
+// Of the library that runs: it has all that a header of this version or an earlier one names.
+uint32_t cnb_abi_version(void);
+const char* cnb_version(void);  // "0.1.0"
+
+// -310000 minus the number in cinnabar/result.hpp, which says what each means.
+enum {
+    CNB_OK = 0,
+    CNB_END = 1,  // there is no further record
+    CNB_E_INVALID_ARGUMENT = -310001,
+    CNB_E_NOT_FOUND = -310002,
+    CNB_E_ALREADY_EXISTS = -310003,
+    CNB_E_PERMISSION = -310004,
+    CNB_E_IO = -310005,
+    CNB_E_DISK_FULL = -310006,
+    CNB_E_CANNOT_MAP = -310007,
+    CNB_E_LOCKED = -310008,
+    CNB_E_NOT_A_POOL = -310009,
+    CNB_E_WRONG_LAYOUT = -310010,
+    CNB_E_TRUNCATED = -310011,
+    CNB_E_UNSUPPORTED_VERSION = -310012,
+    CNB_E_CORRUPT = -310013,
+    CNB_E_FULL = -310014,
+    CNB_E_RECORD_TOO_LARGE = -310015,
+    CNB_E_READ_ONLY = -310016,
+    CNB_E_NEVER_APPENDED = -310017,
+    CNB_E_BELOW_LOW_WATER = -310018,
+    CNB_E_WRONG_THREAD = -310019,
+    CNB_E_FORKED = -310020,
+    CNB_E_FAILED = -310021,
+    CNB_E_TIMED_OUT = -310022,
+    CNB_E_PINNED = -310023,
+    CNB_E_GAP = -310024,
+    CNB_E_WORKING = -310025,
+    CNB_E_ENDED = -310026,
+    CNB_E_ABORTED = -310027,
+    CNB_E_UNDECIDED = -310028,
+    CNB_E_OVER_LIMIT = -310029,
+    CNB_E_UNAVAILABLE = -310030,
+    CNB_E_CLOSED = -310101,
+    CNB_E_BUSY = -310102,
+    CNB_E_NO_MEMORY = -310103,
+};
+
+#define CNB_NO_LSN UINT64_MAX
+
+// "corrupt"; "unknown" of what is no error.
+const char* cnb_error_name(int32_t code);
+// Of this thread's last call that failed, until its next one does.
+const char* cnb_error_message(void);
+// Where: in the stream, or CNB_NO_LSN; and in the file, or a length of 0.
+void cnb_error_position(uint64_t* lsn, uint64_t* offset_bytes, uint64_t* length_bytes);
+
+// Calls of other threads are refused from here on, and those that run are waited for. A
+// transaction that has not ended aborts. NULL: nothing is done.
+// Errors, with which nothing was closed: CNB_E_PINNED (a reader of it is open, whose bytes would
+// go); CNB_E_BUSY (within a callback: of a handle that some call uses; of a node, if the callback
+// is a node's). Those of Log::close: it is closed all the same.
+int32_t cnb_close(void* handle);
+
+typedef struct cnb_bytes {
+    const void* data;
+    size_t length;
+} cnb_bytes;
+
+// --- pools (cinnabar/log.hpp, cinnabar/copy.hpp) ------------------------------------------------
+
+typedef struct cnb_log cnb_log;
+
+typedef struct cnb_create_options {
+    size_t size;
+    uint64_t pool_bytes;     // 64 MiB
+    uint64_t segment_bytes;  // 1 MiB
+} cnb_create_options;
+
+enum { CNB_EMULATE_NO, CNB_EMULATE_CACHE_LINE, CNB_EMULATE_BYTE };
+
+typedef struct cnb_open_options {
+    size_t size;
+    uint32_t read_only;
+    uint32_t emulate;  // CNB_EMULATE_*: then nothing survives a power failure
+    uint32_t modelled_fence_ns;
+    uint32_t modelled_line_ns;
+    uint32_t lock_timeout_ms;
+    uint32_t spare_segments;  // 4
+    uint32_t forced_cached;
+    uint32_t low_space_segments;
+    void (*on_low_space)(void* context, const char* stream, uint32_t segments_free,
+                         const char* holder);
+    void* context;
+} cnb_open_options;
+
+// Log::create: durable at return.
+int32_t cnb_log_create(const char* path, const cnb_create_options* options);
+// Log::open: it has recovered at return.
+int32_t cnb_log_open(const char* path, const cnb_open_options* options, cnb_log** log);
+// The sizes, "medium", "streams", "services", and the "report" of its recovery.
+int32_t cnb_log_info(cnb_log* log, char** json);
+// Log::check. Damage is no error: it is counted, and listed.
+int32_t cnb_log_check(cnb_log* log, size_t* damaged, char** json);
+// copy_pool and salvage_pool, with their report. `pool_bytes` 0: as the old one.
+int32_t cnb_log_copy(const char* from, const char* to, uint64_t pool_bytes, char** json);
+int32_t cnb_log_salvage(const char* from, const char* to, uint64_t pool_bytes, char** json);
+
+// Services hold a stream from their low-water marks on. All four are durable at return.
+enum { CNB_HOLD_FROM_LOW_WATER, CNB_HOLD_FROM_DURABLE };
+// Log::add_service
+int32_t cnb_log_add_service(cnb_log* log, const char* stream, const char* name, uint32_t hold_from,
+                            uint16_t* service);
+// Log::remove_service
+int32_t cnb_log_remove_service(cnb_log* log, uint16_t service);
+// Log::release
+int32_t cnb_log_release(cnb_log* log, uint16_t service, uint64_t to_lsn);
+// Log::new_life
+int32_t cnb_log_new_life(cnb_log* log, uint16_t service, uint32_t* life);
+// One of Log::services. Errors: CNB_E_NOT_FOUND.
+int32_t cnb_log_find_service(cnb_log* log, const char* name, uint16_t* service,
+                             uint64_t* low_water);
+
+// --- streams ------------------------------------------------------------------------------------
+
+// Without CNB_STREAM_MANY_WRITERS one thread appends and forces: the first that does.
+typedef struct cnb_stream cnb_stream;
+typedef struct cnb_reservation cnb_reservation;  // one thread at a time
+
+enum {
+    CNB_STREAM_CREATE = 1,        // add it if it is not there; the others say how
+    CNB_STREAM_EXCLUSIVE = 2,     // it must not be there
+    CNB_STREAM_MANY_WRITERS = 4,  // Writers::many
+    CNB_STREAM_RESERVE = 8,       // Reserve::yes
+};
+// Log::stream, Log::add_stream
+int32_t cnb_stream_open(cnb_log* log, const char* name, uint32_t flags, cnb_stream** stream);
+// Log::remove_stream
+int32_t cnb_log_remove_stream(cnb_log* log, const char* name);
+
+enum {
+    CNB_APPEND_LAZY = 1,        // else it is durable at return, with all before it
+    CNB_APPEND_CHECKPOINT = 2,  // with which `service` will release space
+};
+typedef struct cnb_append_options {
+    size_t size;
+    uint32_t flags;
+    uint16_t service;
+    uint16_t kind;
+    uint64_t previous;  // no record stands at 0
+    cnb_reservation* reservation;
+} cnb_append_options;
+
+// Stream::append
+int32_t cnb_stream_append(cnb_stream* stream, const void* data, size_t length,
+                          const cnb_append_options* options, uint64_t* lsn);
+// One record of several pieces.
+int32_t cnb_stream_gather(cnb_stream* stream, const cnb_bytes* pieces, size_t count,
+                          const cnb_append_options* options, uint64_t* lsn);
+// Records of `record_bytes` each, of which `length` is a multiple, with one force at the end. They
+// are no unit: a crash leaves the first ones, and so does an error, unforced. Both results are
+// given then, too; CNB_NO_LSN: none was appended.
+int32_t cnb_stream_append_many(cnb_stream* stream, const void* data, size_t length,
+                               size_t record_bytes, const cnb_append_options* options,
+                               size_t* appended, uint64_t* last_lsn);
+// Stream::force
+int32_t cnb_stream_force(cnb_stream* stream, uint64_t lsn);
+// Stream::wait_durable; a negative time is for ever. It ends when the stream is closed.
+int32_t cnb_stream_wait_durable(cnb_stream* stream, uint64_t lsn, int64_t timeout_ns);
+// Stream::signal_durable: the eventfd stays open until then.
+int32_t cnb_stream_signal_durable(cnb_stream* stream, uint64_t lsn, int event_fd);
+
+// Stream::reserve; with `again`, Stream::reserve_again.
+int32_t cnb_stream_reserve(cnb_stream* stream, uint64_t record_bytes, uint32_t records,
+                           uint32_t again, cnb_reservation** reservation);
+int32_t cnb_reservation_bytes_left(cnb_reservation* reservation, uint64_t* bytes);
+// Stream::carry_forward: each of `lsns` becomes where it stands then. `release_to` may be
+// CNB_NO_LSN.
+int32_t cnb_stream_carry_forward(cnb_stream* stream, uint64_t* lsns, size_t count,
+                                 uint64_t release_to);
+// Stream::locate
+int32_t cnb_stream_locate(cnb_stream* stream, uint64_t origin, uint64_t* lsn);
+
+typedef struct cnb_stream_state {
+    size_t size;
+    uint64_t low_water, oldest_end, durable, published, appended;  // LSNs
+    uint64_t record_bytes_max;
+    uint64_t records, forces, payload_bytes, fences, lines, bytes;  // Counters, since open
+} cnb_stream_state;
+int32_t cnb_stream_get_state(cnb_stream* stream, cnb_stream_state* state);
+
+// --- reading ------------------------------------------------------------------------------------
+
+// One thread at a time. It is closed before its stream and its log.
+typedef struct cnb_reader cnb_reader;
+
+typedef struct cnb_record {
+    size_t size;
+    cnb_bytes payload;  // in the pool itself, until the reader's next call or its close
+    uint64_t lsn, origin;
+    uint64_t previous;  // 0: none
+    uint16_t service, kind;
+    uint16_t forced, known_durable;
+} cnb_record;
+
+enum { CNB_UP_TO_DURABLE, CNB_UP_TO_PUBLISHED };
+// Stream::read; from CNB_NO_LSN: from the low-water mark.
+int32_t cnb_reader_open(cnb_stream* stream, uint64_t from, uint32_t up_to, cnb_reader** reader);
+// Reader::next. CNB_END: no more for now.
+int32_t cnb_reader_next(cnb_reader* reader, cnb_record* record);
+int32_t cnb_reader_position(cnb_reader* reader, uint64_t* lsn);
+
+// --- participants (Service of cinnabar/node.hpp) ------------------------------------------------
+
+// It serves one node, once, and is called until that is closed: so long its context must last.
+typedef struct cnb_participant cnb_participant;
+typedef struct cnb_work cnb_work;          // one thread at a time; made from the node
+typedef struct cnb_replay cnb_replay;      // of the callback and its thread
+typedef struct cnb_question cnb_question;  // until it is answered, or closed
+
+typedef struct cnb_tid {
+    uint64_t node, incarnation, sequence;
+} cnb_tid;
+
+// As in cinnabar/vote.hpp.
+enum { CNB_TWO_PHASE, CNB_STATELESS, CNB_IMMEDIATE, CNB_STANDARD, CNB_DELAYED };
+enum {
+    CNB_VOTE_READ_ONLY = 1,
+    CNB_VOTE_VOLATILE,
+    CNB_VOTE_RECOVERABLE,
+    CNB_VOTE_ABORT,
+    CNB_VOTE_LATER,  // by cnb_question_answer
+};
+enum { CNB_UNDECIDED, CNB_COMMITTED, CNB_ABORTED };
+enum { CNB_ENDING_BEGINS, CNB_ENDING_COMMITTED, CNB_ENDING_ABORTED, CNB_ENDING_LOST };
+
+typedef struct cnb_written {
+    size_t size;
+    cnb_bytes payload;  // until the next one is given
+    uint64_t lsn;
+    cnb_tid tid;
+    uint32_t kind;
+    uint32_t outcome;  // CNB_COMMITTED, ...
+} cnb_written;
+
+// The callbacks come in any thread, for several transactions at once.
+typedef struct cnb_participant_options {
+    size_t size;
+    const char* name;  // required, and its own for ever
+    uint32_t role;     // CNB_TWO_PHASE, ...
+    uint32_t keeps_records;
+    // Service::recover. `checkpoint` NULL: there is none. A negative result keeps the node closed.
+    int32_t (*recover)(void* context, const cnb_bytes* checkpoint, cnb_replay* replay);
+    // Service::vote. What is no CNB_VOTE_* is an alarm; the transaction aborts, and `end` hears it.
+    int32_t (*vote)(void* context, cnb_tid tid, cnb_question* question);
+    // Service::end, with CNB_ENDING_*; required.
+    void (*end)(void* context, cnb_tid tid, uint32_t how);
+    void* context;
+} cnb_participant_options;
+
+int32_t cnb_participant_open(const cnb_participant_options* options, cnb_participant** participant);
+// Service::enter. The work is closed before the transaction commits.
+int32_t cnb_participant_enter(cnb_participant* participant, cnb_tid tid, cnb_work** work);
+// Service::checkpoint: durable at return.
+int32_t cnb_participant_checkpoint(cnb_participant* participant, const void* state, size_t length,
+                                   const cnb_tid* open, size_t open_count);
+// Service::read_back, within its `end` alone, of that transaction.
+int32_t cnb_participant_read_back(cnb_participant* participant,
+                                  void (*look)(void* context, const cnb_written* written),
+                                  void* context);
+// Work::append, force, doom
+int32_t cnb_work_append(cnb_work* work, const void* data, size_t length, uint16_t kind,
+                        uint64_t* lsn);
+int32_t cnb_work_force(cnb_work* work);
+int32_t cnb_work_doom(cnb_work* work);
+// Replay::next. CNB_END: that was all.
+int32_t cnb_replay_next(cnb_replay* replay, cnb_written* written);
+// Question::append, answer
+int32_t cnb_question_append(cnb_question* question, const void* data, size_t length, uint16_t kind,
+                            uint64_t* lsn);
+int32_t cnb_question_answer(cnb_question* question, int32_t vote);
+
+// --- nodes and transactions (cinnabar/node.hpp) -------------------------------------------------
+
+typedef struct cnb_node cnb_node;
+typedef struct cnb_transaction cnb_transaction;  // one thread at a time
+
+typedef struct cnb_node_options {
+    size_t size;
+    uint64_t id;  // 1
+    uint32_t restored;
+    uint32_t deadline_ms;  // a minute
+    const cnb_open_options* log;
+    cnb_participant* const* participants;
+    size_t participant_count;
+    void (*on_alarm)(void* context, const char* what);
+    void* context;
+} cnb_node_options;
+
+// Node::open; without a path, Node::open_without_log.
+int32_t cnb_node_open(const char* path, const cnb_node_options* options, cnb_node** node);
+// Node::outcome: CNB_COMMITTED, ...
+int32_t cnb_node_outcome(cnb_node* node, cnb_tid tid, uint32_t* outcome);
+// Node::on_end, with CNB_IMMEDIATE, CNB_STANDARD or CNB_DELAYED.
+int32_t cnb_node_on_end(cnb_node* node, cnb_tid tid, uint32_t when,
+                        void (*handler)(void* context, uint32_t how), void* context);
+// Node::remove_service: durable at return.
+int32_t cnb_node_remove_participant(cnb_node* node, const char* name);
+
+// Node::begin; `deadline_ms` 0: the node's. It is closed also when it has ended.
+int32_t cnb_transaction_begin(cnb_node* node, uint32_t deadline_ms, cnb_transaction** transaction,
+                              cnb_tid* tid);
+// Transaction::commit: durable at return.
+int32_t cnb_transaction_commit(cnb_transaction* transaction);
+int32_t cnb_transaction_abort(cnb_transaction* transaction);
+// Transaction::end, so far. `reason`: "deadline", ...; it stays for ever.
+int32_t cnb_transaction_get_end(cnb_transaction* transaction, uint32_t* outcome,
+                                const char** reason, uint32_t* forces);
+
+// --- crash tests (cinnabar/crash.hpp) -----------------------------------------------------------
+
+typedef struct cnb_region cnb_region;    // of the thread that has opened it
+typedef struct cnb_history cnb_history;  // of the callback and its thread
+typedef struct cnb_text cnb_text;        // likewise: what a callback has to say
+
+enum { CNB_DOMAIN_BYTE, CNB_DOMAIN_CACHE_LINE, CNB_DOMAIN_PAGE };
+// Region::attach to `*memory`; if that is NULL, Region::create, whose memory it then is.
+int32_t cnb_region_open(void** memory, size_t length, uint32_t domain, cnb_region** region);
+
+// The last two arguments of the calls below, by which reports name them.
+#define CNB_HERE __FILE__, __LINE__
+
+// Region::store (of 1, 2, 4 or 8 bytes), copy, copy_nt
+enum { CNB_STORE_WORD, CNB_STORE_COPY, CNB_STORE_NON_TEMPORAL };
+int32_t cnb_region_store(cnb_region* region, uint32_t how, void* to, const void* from,
+                         size_t length, const char* file, uint32_t line);
+// Region::flush, fence, persist (which is sync in the page domain)
+int32_t cnb_region_flush(cnb_region* region, const void* from, size_t length, const char* file,
+                         uint32_t line);
+int32_t cnb_region_fence(cnb_region* region, const char* file, uint32_t line);
+int32_t cnb_region_persist(cnb_region* region, const void* from, size_t length, const char* file,
+                           uint32_t line);
+
+// History::begin, acknowledge
+int32_t cnb_history_begin(cnb_history* history, const void* what, size_t length, size_t* operation);
+int32_t cnb_history_acknowledge(cnb_history* history, size_t operation);
+int32_t cnb_text_add(cnb_text* text, const void* data, size_t length);
+
+typedef struct cnb_operation {
+    cnb_bytes what;
+    uint64_t acknowledged;
+} cnb_operation;
+
+enum { CNB_PREFIX_OF_APPENDS, CNB_ACKNOWLEDGED_SUBSET, CNB_ATOMIC_RECORDS };
+
+// crash::Test and crash::Options. A callback with a negative result counts as one that threw, and
+// its text says why.
+typedef struct cnb_crash_test {
+    size_t size;
+    int32_t (*workload)(void* context, cnb_history* history, cnb_text* why);
+    // In another process.
+    int32_t (*recover)(void* context, void* image, size_t length, cnb_text* digest);
+    // Says what is wrong, or nothing. NULL: `oracle` does.
+    int32_t (*check)(void* context, cnb_bytes digest, const cnb_operation* operations, size_t count,
+                     cnb_text* wrong);
+    void* context;
+    uint32_t oracle;                      // CNB_PREFIX_OF_APPENDS, ...
+    uint32_t recovery_time_max_ms;        // 10 s
+    uint64_t seed;                        // 1
+    uint64_t images_per_crash_point_max;  // 20,000
+    uint64_t violations_max;              // 10
+    const char* image_folder;
+    const char* page_folder;
+} cnb_crash_test;
+
+// crash::run, one at a time in a process (CNB_E_BUSY). Violations are no error: they are counted,
+// and told for people and as JSON.
+int32_t cnb_crash_run(cnb_region* region, const cnb_crash_test* test, size_t* violations,
+                      char** text, char** json);
+// crash::image_of: as many bytes as the region has.
+int32_t cnb_crash_image(cnb_region* region, const cnb_crash_test* test, const char* replay,
+                        char** image);
+
+#ifdef __cplusplus
+}
+#endif
+
+#endif

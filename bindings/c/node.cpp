@@ -1,0 +1,114 @@
+// Nodes and their transactions.
+#include "arguments.hpp"
+#include "log.hpp"
+#include "participant.hpp"
+
+namespace cinnabar::c {
+
+namespace {
+
+constexpr Kind kTransaction{"transaction", Threads::one_at_a_time};
+using HeldTransaction = Held<Transaction, kTransaction>;
+
+NodeOptions node_options_of(const cnb_node_options& stated) {
+    NodeOptions options{.restored = stated.restored != 0,
+                        .log = open_options_of(stated.log, InCallback::a_node)};
+    take(options.id.value, stated.id);
+    take(options.deadline, stated.deadline_ms);
+    if (stated.on_alarm != nullptr)
+        options.on_alarm = [stated](const std::string& what) {
+            const InCallback inside(InCallback::a_node);
+            stated.on_alarm(stated.context, what.c_str());
+        };
+    return options;
+}
+
+void open_node(HeldNode& node, const char* path, const cnb_node_options& stated) try {
+    NodeOptions options = node_options_of(stated);
+    for (cnb_participant* handle :
+         list_of(stated.participants, stated.participant_count, "participants")) {
+        const auto one = Pin<HeldParticipant>(handle)->value;
+        if (one->is_taken.exchange(true))
+            refuse(CNB_E_INVALID_ARGUMENT,
+                   "participant '" + one->name() + "' serves one node, once: make another");
+        options.services.push_back(node.participants.emplace_back(one).get());
+    }
+    node.value =
+        must(path != nullptr ? Node::open(path, options) : Node::open_without_log(options));
+} catch (...) {
+    for (const auto& one : node.participants) one->is_taken = false;
+    throw;
+}
+
+}  // namespace
+
+extern "C" {
+
+int32_t cnb_node_open(const char* path, const cnb_node_options* options, cnb_node** node) {
+    return guarded([&] {
+        cnb_node*& place = place_for(node);
+        auto held = std::make_unique<HeldNode>();
+        open_node(*held, path, options_of(options));
+        const auto participants = held->participants;
+        place = static_cast<cnb_node*>(add_object(std::move(held), HeldNode::kKind, nullptr));
+        for (const auto& one : participants) one->node = place;
+    });
+}
+
+int32_t cnb_node_outcome(cnb_node* node, cnb_tid tid, uint32_t* outcome) {
+    return guarded([&] {
+        const Outcome known = must(Pin<HeldNode>(node)->value->outcome(tid_from(tid)));
+        give(outcome, static_cast<uint32_t>(known));
+    });
+}
+
+int32_t cnb_node_on_end(cnb_node* node, cnb_tid tid, uint32_t when,
+                        void (*handler)(void* context, uint32_t how), void* context) {
+    return guarded([&] {
+        const Pin<HeldNode> held(node);
+        given(handler, "handler");
+        must(held->value->on_end(tid_from(tid), role_from(when), "a handler", [=](Ending how) {
+            const InCallback inside(InCallback::a_node);
+            handler(context, static_cast<uint32_t>(how));
+        }));
+    });
+}
+
+int32_t cnb_node_remove_participant(cnb_node* node, const char* name) {
+    return guarded([&] { must(Pin<HeldNode>(node)->value->remove_service(given(name, "name"))); });
+}
+
+int32_t cnb_transaction_begin(cnb_node* node, uint32_t deadline_ms, cnb_transaction** transaction,
+                              cnb_tid* tid) {
+    return guarded([&] {
+        cnb_transaction*& place = place_for(transaction);
+        const Pin<HeldNode> held(node);
+        std::optional<std::chrono::milliseconds> deadline;
+        take(deadline, deadline_ms);
+        Transaction begun = held->value->begin(deadline);
+        give(tid, tid_for_c(begun.tid()));
+        make_handle<HeldTransaction>(place, node, std::move(begun));
+    });
+}
+
+int32_t cnb_transaction_commit(cnb_transaction* transaction) {
+    return guarded([&] { must(Pin<HeldTransaction>(transaction)->value.commit()); });
+}
+
+int32_t cnb_transaction_abort(cnb_transaction* transaction) {
+    return guarded([&] { Pin<HeldTransaction>(transaction)->value.abort(); });
+}
+
+int32_t cnb_transaction_get_end(cnb_transaction* transaction, uint32_t* outcome,
+                                const char** reason, uint32_t* forces) {
+    return guarded([&] {
+        const End end = Pin<HeldTransaction>(transaction)->value.end();
+        give(outcome, static_cast<uint32_t>(end.outcome));
+        give(reason, name_of(end.cause.reason).data());
+        give(forces, end.cost.forces());
+    });
+}
+
+}  // extern "C"
+
+}  // namespace cinnabar::c

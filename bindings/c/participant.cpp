@@ -1,0 +1,197 @@
+#include "participant.hpp"
+
+#include <stdexcept>
+
+#include "arguments.hpp"
+
+namespace cinnabar::c {
+
+namespace {
+
+constexpr Kind kWork{"work", Threads::one_at_a_time};
+constexpr Kind kReplay{"replay", Threads::its_own};
+constexpr Kind kQuestion{"question"};
+using HeldWork = Held<Work, kWork>;
+using HeldReplay = Held<Replay*, kReplay>;
+using HeldQuestion = Held<Question, kQuestion>;
+
+static_assert(CNB_VOTE_READ_ONLY == int(Vote::read_only) && CNB_VOTE_ABORT == int(Vote::abort) &&
+              CNB_ENDING_LOST == int(Ending::lost) && CNB_ABORTED == int(Outcome::aborted));
+
+// Whose end() this thread is in. Its node is there so long, also one that closes.
+class BeingTold {
+  public:
+    BeingTold(const Participant* who, const Tid& of) : participant(who), tid(of) {}
+    ~BeingTold() { innermost = outer_; }
+
+    static inline thread_local const BeingTold* innermost = nullptr;
+    const Participant* const participant;
+    const Tid tid;
+
+  private:
+    const BeingTold* const outer_ = std::exchange(innermost, this);
+};
+
+bool is_vote(int32_t vote) {
+    return vote >= CNB_VOTE_READ_ONLY && vote <= CNB_VOTE_ABORT;
+}
+
+cnb_written written_for_c(const Written& written, size_t size) {
+    return {.size = size,
+            .payload = {written.payload.data(), written.payload.size()},
+            .lsn = written.lsn.value,
+            .tid = tid_for_c(written.tid),
+            .kind = written.kind,
+            .outcome = static_cast<uint32_t>(written.outcome)};
+}
+
+cnb_node* node_of(const Participant& participant) {
+    if (cnb_node* const node = participant.node) return node;
+    refuse(CNB_E_FAILED, "participant '" + participant.name() + "' is in no node that is open yet");
+}
+
+}  // namespace
+
+Tid tid_from(const cnb_tid& tid) {
+    if (tid.incarnation > UINT32_MAX) refuse_argument("tid", "is that of no transaction");
+    return {{{tid.node}, static_cast<uint32_t>(tid.incarnation)}, tid.sequence};
+}
+
+cnb_tid tid_for_c(const Tid& tid) {
+    return {tid.birth.node.value, tid.birth.incarnation, tid.sequence};
+}
+
+// The usual one is 0 in C.
+ServiceClass role_from(uint32_t role) {
+    return role == CNB_TWO_PHASE ? ServiceClass::two_phase
+                                 : choice_of(role - CNB_STATELESS, ServiceClass::delayed, "role");
+}
+
+Participant::Participant(const cnb_participant_options& options)
+    : Service(given(options.name, "name"), role_from(options.role),
+              options.keeps_records != 0 ? Keeps::records : Keeps::nothing),
+      callbacks_(options) {
+    given(options.end, "end");
+}
+
+Result<void> Participant::recover(Replay& replay) {
+    if (callbacks_.recover == nullptr) return Service::recover(replay);
+    const auto& state = replay.checkpoint();
+    const cnb_bytes bytes = state ? cnb_bytes{state->data(), state->size()} : cnb_bytes{};
+    const Lent<HeldReplay, cnb_replay> lent(&replay);
+    const InCallback inside(InCallback::a_node);
+    const int32_t result =
+        callbacks_.recover(callbacks_.context, state ? &bytes : nullptr, lent.get());
+    if (result >= 0) return {};
+    return fail(Errc::failed, "participant '" + name() + "' has not recovered: " +
+                                  std::to_string(result) + " (" + cnb_error_name(result) + ")");
+}
+
+std::optional<Vote> Participant::vote(const Question& question) {
+    if (callbacks_.vote == nullptr) return Service::vote(question);
+    Lent<HeldQuestion, cnb_question> lent(question);
+    const InCallback inside(InCallback::a_node);
+    const int32_t vote = callbacks_.vote(callbacks_.context, tid_for_c(question.tid()), lent.get());
+    if (is_vote(vote)) return static_cast<Vote>(vote);
+    if (vote != CNB_VOTE_LATER) throw std::runtime_error(std::to_string(vote) + " is no vote");
+    lent.leave_to_callee();
+    return {};
+}
+
+void Participant::end(const Tid& tid, Ending how) {
+    const InCallback inside(InCallback::a_node);
+    const BeingTold told(this, tid);
+    callbacks_.end(callbacks_.context, tid_for_c(tid), static_cast<uint32_t>(how));
+}
+
+extern "C" {
+
+int32_t cnb_participant_open(const cnb_participant_options* options,
+                             cnb_participant** participant) {
+    return guarded([&] {
+        cnb_participant*& place = place_for(participant);
+        make_handle<HeldParticipant>(place, nullptr,
+                                     std::make_shared<Participant>(options_of(options)));
+    });
+}
+
+int32_t cnb_participant_enter(cnb_participant* participant, cnb_tid tid, cnb_work** work) {
+    return guarded([&] {
+        cnb_work*& place = place_for(work);
+        const Pin<HeldParticipant> held(participant);
+        const Pin<HeldNode> node(node_of(*held->value));
+        make_handle<HeldWork>(place, held->value->node, must(held->value->enter(tid_from(tid))));
+    });
+}
+
+int32_t cnb_participant_checkpoint(cnb_participant* participant, const void* state, size_t length,
+                                   const cnb_tid* open, size_t open_count) {
+    return guarded([&] {
+        const Pin<HeldParticipant> held(participant);
+        const Pin<HeldNode> node(node_of(*held->value));
+        std::vector<Tid> tids;
+        for (const cnb_tid& tid : list_of(open, open_count, "open")) tids.push_back(tid_from(tid));
+        must(held->value->checkpoint(bytes_of(state, length), tids));
+    });
+}
+
+int32_t cnb_participant_read_back(cnb_participant* participant,
+                                  void (*look)(void* context, const cnb_written* written),
+                                  void* context) {
+    return guarded([&] {
+        const Pin<HeldParticipant> held(participant);
+        const BeingTold* const told = BeingTold::innermost;
+        given(look, "look");
+        if (told == nullptr || told->participant != held->value.get())
+            refuse(CNB_E_INVALID_ARGUMENT, "a participant reads back within its own 'end' alone");
+        must(held->value->read_back(told->tid, [&](const Written& one) {
+            const cnb_written written = written_for_c(one, sizeof written);
+            look(context, &written);
+        }));
+    });
+}
+
+int32_t cnb_work_append(cnb_work* work, const void* data, size_t length, uint16_t kind,
+                        uint64_t* lsn) {
+    return guarded([&] {
+        give(lsn, must(Pin<HeldWork>(work)->value.append(bytes_of(data, length), kind)).value);
+    });
+}
+
+int32_t cnb_work_force(cnb_work* work) {
+    return guarded([&] { must(Pin<HeldWork>(work)->value.force()); });
+}
+
+int32_t cnb_work_doom(cnb_work* work) {
+    return guarded([&] { Pin<HeldWork>(work)->value.doom(); });
+}
+
+int32_t cnb_replay_next(cnb_replay* replay, cnb_written* written) {
+    return guarded([&] {
+        check_size(written);
+        const std::optional<Written> next = must(Pin<HeldReplay>(replay)->value->next());
+        if (next && written != nullptr) *written = written_for_c(*next, written->size);
+        return next ? CNB_OK : CNB_END;
+    });
+}
+
+int32_t cnb_question_append(cnb_question* question, const void* data, size_t length, uint16_t kind,
+                            uint64_t* lsn) {
+    return guarded([&] {
+        const Pin<HeldQuestion> held(question);
+        give(lsn, must(held->value.append(bytes_of(data, length), kind)).value);
+    });
+}
+
+int32_t cnb_question_answer(cnb_question* question, int32_t vote) {
+    return guarded([&] {
+        const Question asked = Pin<HeldQuestion>(question)->value;
+        if (!is_vote(vote)) refuse_argument("vote", "is none of the four");
+        retire(question);
+        asked.answer(static_cast<Vote>(vote));
+    });
+}
+
+}  // extern "C"
+
+}  // namespace cinnabar::c

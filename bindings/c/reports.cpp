@@ -1,0 +1,67 @@
+#include "reports.hpp"
+
+#include <nlohmann/json.hpp>
+
+// Where the library of JSON looks for them.
+namespace cinnabar {
+
+#define CNB_FIELDS(Type, ...)                                                           \
+    static void to_json(nlohmann::json& nlohmann_json_j, const Type& nlohmann_json_t) { \
+        NLOHMANN_JSON_PASTE(NLOHMANN_JSON_TO, __VA_ARGS__)                              \
+    }
+
+static void to_json(nlohmann::json& json, Lsn lsn) {
+    json = lsn.value;
+}
+static void to_json(nlohmann::json& json, ServiceId service) {
+    json = service.value;
+}
+static void to_json(nlohmann::json& json, Domain domain) {
+    json = name_of(domain);
+}
+template <class T>
+static void to_json(nlohmann::json& json, const std::optional<T>& value) {
+    if (value) json = *value;
+}
+static void to_json(nlohmann::json& json, const StreamInfo& stream) {
+    json = {{"name", stream.name},
+            {"writers", stream.writers == Writers::many ? "many" : "one"},
+            {"reserve", stream.reserve == Reserve::yes}};
+}
+
+CNB_FIELDS(ByteRange, offset_bytes, length_bytes)
+CNB_FIELDS(Damage, stream, verdict, lsn, range)
+CNB_FIELDS(ModelledLatency, fence_ns, line_ns)
+CNB_FIELDS(MediumInfo, domain, emulated, modelled, flush, file_system, checksum_path)
+CNB_FIELDS(ServiceInfo, service, name, stream, low_water, restored)
+CNB_FIELDS(StreamReport, name, segments, begin, low_water, testified, end, end_verdict,
+           frames_verified, bytes_verified, bytes_flushed, lines_erased, segments_renewed)
+CNB_FIELDS(OpenReport, streams, damage, notes, recovery_ns)
+CNB_FIELDS(Gap, begin, end, range)
+CNB_FIELDS(StreamCopy, name, begin, end, records, payload_bytes, gaps)
+CNB_FIELDS(CopyReport, streams, notes, pool_bytes, segments_used, bytes_missing)
+
+// Names and paths need not be UTF-8.
+static std::string dumped(const nlohmann::json& json) {
+    return json.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
+}
+
+std::string c::json_of(const Log& log) {
+    return dumped({{"pool_bytes", log.pool_bytes()},
+                   {"segment_bytes", log.segment_bytes()},
+                   {"segments_total", log.segments_total()},
+                   {"segments_free", log.segments_free()},
+                   {"segments_kept_back", log.segments_kept_back()},
+                   {"medium", log.medium()},
+                   {"streams", log.streams()},
+                   {"services", log.services()},
+                   {"report", log.report()}});
+}
+std::string c::json_of(const std::vector<Damage>& damage) {
+    return dumped(damage);
+}
+std::string c::json_of(const CopyReport& report) {
+    return dumped(report);
+}
+
+}  // namespace cinnabar

@@ -1,0 +1,16 @@
+// Reports as JSON, which can grow where a struct of lists could not. The keys are part of the ABI.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "cinnabar/copy.hpp"
+#include "cinnabar/log.hpp"
+
+namespace cinnabar::c {
+
+std::string json_of(const Log& log);
+std::string json_of(const std::vector<Damage>& damage);
+std::string json_of(const CopyReport& report);
+
+}  // namespace cinnabar::c

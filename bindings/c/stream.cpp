@@ -1,0 +1,215 @@
+// Streams, their reservations and their readers.
+#include <memory_resource>
+
+#include "arguments.hpp"
+#include "log.hpp"
+
+namespace cinnabar::c {
+
+namespace {
+
+constexpr Kind kStream{"stream"};
+constexpr Kind kReservation{"reservation", Threads::one_at_a_time};
+constexpr Kind kReader{.name = "reader", .threads = Threads::one_at_a_time, .lends = true};
+using HeldStream = Held<Stream, kStream>;
+using HeldReservation = Held<Reservation, kReservation>;
+using HeldReader = Held<Reader, kReader>;
+
+// So long a close waits for who waits.
+constexpr std::chrono::nanoseconds kWaitAtOnce = std::chrono::milliseconds(50);
+
+std::optional<Lsn> lsn_or_none(uint64_t lsn) {
+    return lsn == CNB_NO_LSN ? std::nullopt : std::optional(Lsn{lsn});
+}
+
+Result<Stream> find_or_add(Log& log, const char* name, uint32_t flags) {
+    const bool is_exclusive = (flags & CNB_STREAM_EXCLUSIVE) != 0;
+    if (!is_exclusive)
+        if (auto found = log.stream(name); found || (flags & CNB_STREAM_CREATE) == 0) return found;
+    auto added =
+        log.add_stream(name, (flags & CNB_STREAM_MANY_WRITERS) != 0 ? Writers::many : Writers::one,
+                       (flags & CNB_STREAM_RESERVE) != 0 ? Reserve::yes : Reserve::no);
+    const bool was_overtaken = !added && added.error().code == Errc::already_exists;
+    return was_overtaken && !is_exclusive ? log.stream(name) : added;
+}
+
+// Calls `append(Stream&, AppendOptions&)` with all pinned that it needs.
+template <class Append>
+int32_t appending(cnb_stream* stream, const cnb_append_options* options, const Append& append) {
+    return guarded([&] {
+        const Pin<HeldStream> held(stream);
+        const cnb_append_options& stated = options_of(options);
+        check_flags(stated.flags, CNB_APPEND_CHECKPOINT);
+        AppendOptions how{.service = {stated.service}, .kind = stated.kind};
+        if ((stated.flags & CNB_APPEND_LAZY) != 0) how.durability = Durability::lazy;
+        how.checkpoint = (stated.flags & CNB_APPEND_CHECKPOINT) != 0;
+        if (stated.previous != 0) how.previous = Lsn{stated.previous};
+        if (stated.reservation == nullptr) return append(held->value, how);
+        const Pin<HeldReservation> reservation(stated.reservation);
+        how.reservation = &reservation->value;
+        append(held->value, how);
+    });
+}
+
+}  // namespace
+
+extern "C" {
+
+int32_t cnb_stream_open(cnb_log* log, const char* name, uint32_t flags, cnb_stream** stream) {
+    return guarded([&] {
+        cnb_stream*& place = place_for(stream);
+        const Pin<HeldLog> held(log);
+        check_flags(flags, CNB_STREAM_RESERVE);
+        make_handle<HeldStream>(place, log,
+                                must(find_or_add(held->value, given(name, "name"), flags)));
+    });
+}
+
+int32_t cnb_stream_append(cnb_stream* stream, const void* data, size_t length,
+                          const cnb_append_options* options, uint64_t* lsn) {
+    return appending(stream, options, [&](Stream& to, const AppendOptions& how) {
+        give(lsn, must(to.append(bytes_of(data, length), how)).value);
+    });
+}
+
+int32_t cnb_stream_gather(cnb_stream* stream, const cnb_bytes* pieces, size_t count,
+                          const cnb_append_options* options, uint64_t* lsn) {
+    return appending(stream, options, [&](Stream& to, const AppendOptions& how) {
+        const auto stated = list_of(pieces, count, "pieces");
+        alignas(Bytes) std::byte few[16 * sizeof(Bytes)];
+        std::pmr::monotonic_buffer_resource memory(few, sizeof few);
+        std::pmr::vector<Bytes> all(&memory);
+        all.reserve(count);
+        for (const cnb_bytes& piece : stated) all.push_back(bytes_of(piece.data, piece.length));
+        give(lsn, must(to.append(all, how)).value);
+    });
+}
+
+int32_t cnb_stream_append_many(cnb_stream* stream, const void* data, size_t length,
+                               size_t record_bytes, const cnb_append_options* options,
+                               size_t* appended, uint64_t* last_lsn) {
+    size_t count = 0;
+    Lsn last{CNB_NO_LSN};
+    const int32_t result = appending(stream, options, [&](Stream& to, AppendOptions& how) {
+        if (record_bytes == 0 || length % record_bytes != 0)
+            refuse_argument("record_bytes", "does not divide the length of the buffer");
+        const Durability of_last = std::exchange(how.durability, Durability::lazy);
+        for (Bytes rest = bytes_of(data, length); !rest.empty(); ++count) {
+            if (rest.size() == record_bytes) how.durability = of_last;
+            last = must(to.append(rest.first(record_bytes), how));
+            rest = rest.subspan(record_bytes);
+        }
+    });
+    give(appended, count);
+    give(last_lsn, last.value);
+    return result;
+}
+
+int32_t cnb_stream_force(cnb_stream* stream, uint64_t lsn) {
+    return guarded([&] { must(Pin<HeldStream>(stream)->value.force({lsn})); });
+}
+
+int32_t cnb_stream_wait_durable(cnb_stream* stream, uint64_t lsn, int64_t timeout_ns) {
+    return guarded([&] {
+        for (std::chrono::nanoseconds left(timeout_ns < 0 ? INT64_MAX : timeout_ns);;
+             left -= kWaitAtOnce) {
+            auto done =
+                Pin<HeldStream>(stream)->value.wait_durable({lsn}, std::min(left, kWaitAtOnce));
+            if (done || done.error().code != Errc::timed_out || left <= kWaitAtOnce)
+                return must(std::move(done));
+        }
+    });
+}
+
+int32_t cnb_stream_signal_durable(cnb_stream* stream, uint64_t lsn, int event_fd) {
+    return guarded([&] { must(Pin<HeldStream>(stream)->value.signal_durable({lsn}, event_fd)); });
+}
+
+int32_t cnb_stream_reserve(cnb_stream* stream, uint64_t record_bytes, uint32_t records,
+                           uint32_t again, cnb_reservation** reservation) {
+    return guarded([&] {
+        cnb_reservation*& place = place_for(reservation);
+        const Pin<HeldStream> held(stream);
+        make_handle<HeldReservation>(
+            place, stream,
+            must(again != 0 ? held->value.reserve_again(record_bytes, records)
+                            : held->value.reserve(record_bytes, records)));
+    });
+}
+
+int32_t cnb_reservation_bytes_left(cnb_reservation* reservation, uint64_t* bytes) {
+    return guarded([&] { give(bytes, Pin<HeldReservation>(reservation)->value.bytes_left()); });
+}
+
+int32_t cnb_stream_carry_forward(cnb_stream* stream, uint64_t* lsns, size_t count,
+                                 uint64_t release_to) {
+    return guarded([&] {
+        std::vector<Lsn> records;
+        for (const uint64_t lsn : list_of(lsns, count, "lsns")) records.push_back({lsn});
+        records =
+            must(Pin<HeldStream>(stream)->value.carry_forward(records, lsn_or_none(release_to)));
+        std::ranges::transform(records, lsns, &Lsn::value);
+    });
+}
+
+int32_t cnb_stream_locate(cnb_stream* stream, uint64_t origin, uint64_t* lsn) {
+    return guarded([&] { give(lsn, must(Pin<HeldStream>(stream)->value.locate({origin})).value); });
+}
+
+int32_t cnb_stream_get_state(cnb_stream* stream, cnb_stream_state* state) {
+    return guarded([&] {
+        const Pin<HeldStream> held(stream);
+        check_size(state);
+        if (state == nullptr) return;
+        const Stream& of = held->value;
+        const Counters counted = of.counters();
+        *state = {.size = state->size,
+                  .low_water = of.low_water().value,
+                  .oldest_end = of.oldest_end().value,
+                  .durable = of.durable().value,
+                  .published = of.published().value,
+                  .appended = of.appended().value,
+                  .record_bytes_max = of.record_bytes_max(),
+                  .records = counted.records,
+                  .forces = counted.forces,
+                  .payload_bytes = counted.payload_bytes,
+                  .fences = counted.fences,
+                  .lines = counted.lines,
+                  .bytes = counted.bytes};
+    });
+}
+
+int32_t cnb_reader_open(cnb_stream* stream, uint64_t from, uint32_t up_to, cnb_reader** reader) {
+    return guarded([&] {
+        cnb_reader*& place = place_for(reader);
+        const Pin<HeldStream> held(stream);
+        const Frontier frontier = choice_of(up_to, Frontier::published, "up_to");
+        make_handle<HeldReader>(place, stream, must(held->value.read(lsn_or_none(from), frontier)));
+    });
+}
+
+int32_t cnb_reader_next(cnb_reader* reader, cnb_record* record) {
+    return guarded([&] {
+        check_size(record);
+        const std::optional<Record> next = must(Pin<HeldReader>(reader)->value.next());
+        if (next && record != nullptr)
+            *record = {.size = record->size,
+                       .payload = {next->payload.data(), next->payload.size()},
+                       .lsn = next->lsn.value,
+                       .origin = next->origin.value,
+                       .previous = next->previous.value_or(Lsn{}).value,
+                       .service = next->service.value,
+                       .kind = next->kind,
+                       .forced = next->durability == Durability::forced,
+                       .known_durable = next->known_durable};
+        return next ? CNB_OK : CNB_END;
+    });
+}
+
+int32_t cnb_reader_position(cnb_reader* reader, uint64_t* lsn) {
+    return guarded([&] { give(lsn, Pin<HeldReader>(reader)->value.position().value); });
+}
+
+}  // extern "C"
+
+}  // namespace cinnabar::c

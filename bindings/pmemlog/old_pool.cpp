@@ -1,0 +1,62 @@
+#include "pmemlog/old_pool.hpp"
+
+#include <fcntl.h>
+#include <sys/file.h>
+#include <sys/mman.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <cstring>
+
+#include "pmemlog/byte_log.hpp"
+
+namespace cinnabar::pmemlog {
+
+namespace {
+
+// Little-endian. The three are offsets in the file.
+struct OldHead {
+    char signature[8];
+    uint32_t version;
+    char others[4096 - 12];
+    uint64_t start, end, written;
+};
+
+Result<OldPool> map_old(int file, const std::string& name) {
+    struct stat status = {};
+    OldHead head = {};
+    if (::flock(file, LOCK_SH | LOCK_NB) != 0)
+        return fail(Errc::locked, name + " is open in a program: end that first");
+    if (::fstat(file, &status) != 0 || ::pread(file, &head, sizeof head, 0) != sizeof head ||
+        std::memcmp(head.signature, "PMEMLOG", 8) != 0)
+        return fail(Errc::not_a_pool, name + " is no pool of libpmemlog in one file");
+    if (head.version != 1)
+        return fail(Errc::unsupported_version,
+                    name + " has format " + std::to_string(head.version) + " of libpmemlog, not 1");
+    if (head.start != kHeadBytes || head.written < head.start || head.written > head.end)
+        return fail(Errc::corrupt, name + " is damaged at byte 4096: see 'pmempool check'");
+    if (head.end > static_cast<uint64_t>(status.st_size))
+        return fail(Errc::truncated, name + " should have " + std::to_string(head.end) +
+                                         " bytes: it was cut, or is one part of a pool set");
+    const size_t size = head.written;
+    void* const at = ::mmap(nullptr, size, PROT_READ, MAP_SHARED, file, 0);
+    if (at == MAP_FAILED) return fail(Errc::io, "cannot map " + name + ": " + std::strerror(errno));
+    return OldPool{head.end - head.start,
+                   Bytes(static_cast<std::byte*>(at), size).subspan(kHeadBytes),
+                   {at, [size](void* mapping) { ::munmap(mapping, size); }}};
+}
+
+}  // namespace
+
+Result<OldPool> OldPool::open(const std::filesystem::path& path) {
+    const std::string name = "'" + path.string() + "'";
+    const int file = ::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    if (file < 0)
+        return fail(errno == ENOENT ? Errc::not_found : Errc::io,
+                    "cannot open " + name + ": " + std::strerror(errno));
+    auto pool = map_old(file, name);
+    ::close(file);
+    return pool;
+}
+
+}  // namespace cinnabar::pmemlog

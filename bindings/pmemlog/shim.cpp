@@ -1,0 +1,220 @@
+// libpmemlog.so.1 on cinnabar: the functions of libpmemlog.h, which set errno. README.md beside
+// this says what differs.
+#include <sys/stat.h>
+#include <sys/uio.h>
+
+#include <cstdio>
+#include <fstream>
+#include <mutex>
+
+#include "c/arguments.hpp"
+#include "c/handles.hpp"
+#include "pmemlog/byte_log.hpp"
+#include "pmemlog/old_pool.hpp"
+
+namespace cinnabar::pmemlog {
+
+using namespace c;
+
+namespace {
+
+constexpr size_t kPoolBytesMin = 2 << 20, kPageBytes = 4096;
+
+struct OpenLog final : Object {
+    static constexpr Kind kKind{"pool"};
+    explicit OpenLog(ByteLog opened) : log(std::move(opened)) {}
+    ByteLog log;
+    std::recursive_mutex mutex;
+    uint32_t walks = 0;  // of the thread that has the lock
+};
+
+int errno_of(int32_t code) {
+    switch (code) {
+        case CNB_E_NOT_FOUND: return ENOENT;
+        case CNB_E_ALREADY_EXISTS: return EEXIST;
+        case CNB_E_PERMISSION: return EACCES;
+        case CNB_E_FULL:
+        case CNB_E_DISK_FULL: return ENOSPC;
+        case CNB_E_LOCKED: return EWOULDBLOCK;
+        case CNB_E_NO_MEMORY: return ENOMEM;
+        case CNB_E_BUSY: return EDEADLK;
+        case CNB_E_CLOSED:
+        case CNB_E_FORKED: return EBADF;
+        case CNB_E_IO:
+        case CNB_E_FAILED: return EIO;
+        default: return EINVAL;
+    }
+}
+
+// 0, or -1.
+template <class Body>
+int with_errno(const Body& body) {
+    const int32_t result = guarded(body);
+    if (result >= 0) return result;
+    errno = errno_of(result);
+    return -1;
+}
+
+template <class Body>
+int with_pool(void* handle, const Body& body) {
+    return with_errno([&] {
+        const Pin<OpenLog> pool(handle);
+        std::lock_guard lock(pool->mutex);
+        body(*pool);
+    });
+}
+
+ByteLog& to_change(OpenLog& pool) {
+    if (pool.walks > 0) refuse(CNB_E_BUSY, "a log is not changed within a walk over it");
+    return pool.log;
+}
+
+Result<ByteLog> open_or_advise(const char* path, bool read_only) {
+    auto log = ByteLog::open(given(path, "path"), read_only);
+    if (!log && OldPool::open(path))
+        refuse(CNB_E_NOT_A_POOL,
+               "'" + std::string(path) +
+                   "' is of the real libpmemlog: convert it with 'cinnabar import-pmemlog'");
+    return log;
+}
+
+// A size of 0 means a file that was made before, and begins with zeros.
+ByteLog::New new_log(const char* path, size_t size, mode_t mode) {
+    const bool is_there = size == 0;
+    if (struct stat file = {}; is_there) {
+        if (::stat(path, &file) != 0 || !S_ISREG(file.st_mode))
+            refuse(CNB_E_NOT_FOUND, "a size of 0 needs a regular file");
+        std::string head(kPageBytes, 'x');
+        std::ifstream(path).read(head.data(), kPageBytes);
+        if (head != std::string(kPageBytes, 0))
+            refuse(CNB_E_ALREADY_EXISTS, "the file does not begin with zeros");
+        size = static_cast<size_t>(file.st_size), mode = file.st_mode & 07777;
+    }
+    if (size < kPoolBytesMin) refuse_argument("poolsize", "is less than 2 MiB");
+    return {size / kPageBytes * kPageBytes - kHeadBytes, {}, mode, is_there};
+}
+
+void walk(const ByteLog& log, size_t chunk_bytes, const std::function<bool(Bytes)>& process) {
+    if (chunk_bytes == 0) return void(process(must(log.content())));
+    std::vector<std::byte> chunk;
+    bool goes_on = true;
+    must(log.read([&](Bytes piece) {
+        while (goes_on && !piece.empty()) {
+            const Bytes taken = piece.first(std::min(piece.size(), chunk_bytes - chunk.size()));
+            chunk.insert(chunk.end(), taken.begin(), taken.end());
+            piece = piece.subspan(taken.size());
+            if (chunk.size() == chunk_bytes) goes_on = process(chunk), chunk.clear();
+        }
+        return goes_on;
+    }));
+    if (!chunk.empty()) process(chunk);
+}
+
+int no_control() {
+    return with_errno([] { refuse_argument("name", "is no control of this library"); });
+}
+
+}  // namespace
+
+extern "C" {
+
+void* pmemlog_open(const char* path) {
+    void* pool = nullptr;
+    with_errno([&] { make_handle<OpenLog>(pool, nullptr, must(open_or_advise(path, false))); });
+    return pool;
+}
+
+void* pmemlog_create(const char* path, size_t poolsize, mode_t mode) {
+    const int result = with_errno([&] {
+        const ByteLog::New what = new_log(given(path, "path"), poolsize, mode);
+        must(ByteLog::create(path, what));
+    });
+    return result == 0 ? pmemlog_open(path) : nullptr;
+}
+
+int pmemlog_check(const char* path) {
+    const int32_t result = guarded([&] { must(open_or_advise(path, true)); });
+    if (result == CNB_OK) return 1;
+    errno = errno_of(result);
+    return result == CNB_E_CORRUPT || result == CNB_E_GAP ? 0 : -1;
+}
+
+void pmemlog_close(void* pool) {
+    with_errno([&] { close_handle(pool); });
+}
+
+size_t pmemlog_nbyte(void* pool) {
+    size_t bytes = SIZE_MAX;
+    with_pool(pool, [&](OpenLog& open) { bytes = open.log.capacity(); });
+    return bytes;
+}
+
+long long pmemlog_tell(void* pool) {
+    long long bytes = -1;
+    with_pool(pool, [&](OpenLog& open) { bytes = static_cast<long long>(open.log.size()); });
+    return bytes;
+}
+
+int pmemlog_append(void* pool, const void* buf, size_t count) {
+    return with_pool(pool, [&](OpenLog& open) {
+        const Bytes piece = bytes_of(buf, count);
+        must(to_change(open).append({&piece, 1}));
+    });
+}
+
+int pmemlog_appendv(void* pool, const iovec* iov, int iovcnt) {
+    return with_pool(pool, [&](OpenLog& open) {
+        std::vector<Bytes> pieces;
+        for (const iovec& one : list_of(iov, static_cast<size_t>(iovcnt), "iov"))
+            pieces.push_back(bytes_of(one.iov_base, one.iov_len));
+        must(to_change(open).append(pieces));
+    });
+}
+
+void pmemlog_rewind(void* pool) {
+    with_pool(pool, [](OpenLog& open) { must(to_change(open).rewind()); });
+}
+
+void pmemlog_walk(void* pool, size_t chunksize,
+                  int (*process_chunk)(const void* buf, size_t len, void* arg), void* arg) {
+    with_pool(pool, [&](OpenLog& open) {
+        given(process_chunk, "process_chunk");
+        const InCallback inside(InCallback::a_call);
+        ++open.walks;
+        with_errno([&] {
+            walk(open.log, chunksize, [&](Bytes chunk) {
+                return process_chunk(chunk.empty() ? static_cast<const void*>("") : chunk.data(),
+                                     chunk.size(), arg) != 0;
+            });
+        });
+        --open.walks;
+    });
+}
+
+const char* pmemlog_errormsg(void) {
+    return cnb_error_message();
+}
+
+const char* pmemlog_check_version(unsigned major, unsigned minor) {
+    return major == 1 && minor <= 1 ? nullptr : "this libpmemlog has version 1.1";
+}
+
+void pmemlog_set_funcs(void* (*)(size_t), void (*)(void*), void* (*)(void*, size_t),
+                       char* (*)(const char*)) {}
+
+// Hints are taken, and change nothing. What would, as copy_on_write, is refused.
+int pmemlog_ctl_set(void*, const char* name, void*) {
+    for (const char* hint : {"prefault.", "sds.", "fallocate."})
+        if (name != nullptr && std::string_view(name).starts_with(hint)) return 0;
+    return no_control();
+}
+int pmemlog_ctl_get(void*, const char*, void*) {
+    return no_control();
+}
+int pmemlog_ctl_exec(void*, const char*, void*) {
+    return no_control();
+}
+
+}  // extern "C"
+
+}  // namespace cinnabar::pmemlog

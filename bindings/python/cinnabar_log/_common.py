@@ -1,0 +1,44 @@
+"""What the modules share: owning a handle, and arguments as C wants them."""
+import array
+import math
+import mmap
+import os
+from collections.abc import Sequence
+from typing import Any, Self, Union
+
+from . import _native
+from .errors import InvalidArgument
+
+Path = str | bytes | os.PathLike[str]
+# And all else with the buffer protocol whose bytes lie in one piece.
+Buffer = Union[bytes, bytearray, memoryview, mmap.mmap, "array.array[Any]"]
+
+
+class Closing:
+    """Closed by `with`, by close(), with what it was made from, or when it is collected."""
+
+    def __init__(self, handle: _native.Handle) -> None:
+        self._handle = handle
+
+    def close(self) -> None:
+        """A second time it does nothing."""
+        self._handle.close()
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+
+def choice(name: str, value: object, choices: Sequence[object]) -> int:
+    if value not in choices:
+        raise InvalidArgument(f"{name} is one of {', '.join(map(repr, choices))}, not {value!r}")
+    return choices.index(value)
+
+
+def milliseconds(seconds: float) -> int:
+    """Never 0, which is the default in C."""
+    if not seconds >= 0:
+        raise InvalidArgument(f"{seconds} is no time")
+    return max(1, math.ceil(min(seconds * 1000, 2**32 - 1)))

@@ -1,0 +1,182 @@
+"""Does your structure survive a power failure? The kit of cinnabar/crash.hpp.
+
+A workload stores to a Region, flushes and fences. Your recovery is shown the images that a crash
+could leave, and gives a digest of each: text, a line for each record. An oracle judges that.
+
+Recoveries run in copies of this process, so they may crash or hang, and change no variable here.
+Other threads should be at rest meanwhile: a lock that one holds stays locked in the copies.
+"""
+import contextlib
+import dataclasses
+import json
+import mmap
+import os
+import sys
+import traceback
+from collections.abc import Callable, Iterator
+from typing import Any, Literal, NamedTuple, get_args
+
+from . import _native
+from ._common import Buffer, Closing, Path, choice, milliseconds
+from .errors import InvalidArgument
+
+Domain = Literal["byte", "cache_line", "page"]
+ReadyOracle = Literal["prefix_of_appends", "acknowledged_subset", "atomic_records"]
+
+
+def _caller() -> tuple[bytes, int]:
+    frame = sys._getframe(2)
+    return os.fsencode(frame.f_code.co_filename), frame.f_lineno
+
+
+class Region(Closing):
+    """Persistent memory, simulated, for the thread that makes it: so many zeros, a multiple of
+    4096; or, in a recovery that stores, its image. After a run it holds what it did before."""
+
+    def __init__(self, memory: int | memoryview, domain: Domain = "cache_line") -> None:
+        if isinstance(memory, int):
+            if memory <= 0:
+                raise InvalidArgument(f"a region has a multiple of 4096 bytes, not {memory}")
+            memory = memoryview(mmap.mmap(-1, memory, mmap.MAP_PRIVATE))
+        #: Of what is stored here between two calls, any words may survive without the others.
+        self.memory = memory.cast("B")
+        self._size = memory.nbytes
+        self._handle, self._address = _native.region_open(
+            memoryview(memory), choice("domain", domain, get_args(Domain)))
+
+    def _at(self, offset: int, length: int) -> int:
+        if not 0 <= offset <= offset + length <= self._size:
+            raise IndexError(f"{length} bytes at {offset} are outside of the region")
+        return self._address + offset
+
+    def store(self, offset: int, value: int, length: Literal[1, 2, 4, 8] = 8) -> None:
+        """One store: it survives whole or not, and never before an earlier one of its line."""
+        _native.region_store(self._handle, 0, self._at(offset, length),
+                             value.to_bytes(length, "little"), *_caller())
+
+    def copy(self, offset: int, data: Buffer, *, non_temporal: bool = False) -> None:
+        """Words in no order. Non-temporal ones need a fence, and no flush."""
+        _native.region_store(self._handle, 2 if non_temporal else 1,
+                             self._at(offset, memoryview(data).nbytes), data, *_caller())
+
+    def flush(self, offset: int, length: int) -> None:
+        _native.region_flush(self._handle, False, self._at(offset, length), length, *_caller())
+
+    def fence(self) -> None:
+        _native.region_fence(self._handle, *_caller())
+
+    def persist(self, offset: int, length: int) -> None:
+        """Flush and fence; in the page domain, msync."""
+        _native.region_flush(self._handle, True, self._at(offset, length), length, *_caller())
+
+
+class History:
+    """What a workload says of itself."""
+
+    def __init__(self, handle: _native.Handle) -> None:
+        self._handle = handle
+
+    def begin(self, what: str) -> int:
+        """From now on a crash may leave it done."""
+        return _native.history_begin(self._handle, _encoded(what))
+
+    def acknowledge(self, operation: int) -> None:
+        """From now on it must survive."""
+        _native.history_acknowledge(self._handle, operation)
+
+    @contextlib.contextmanager
+    def operation(self, what: str) -> Iterator[None]:
+        """Both."""
+        number = self.begin(what)
+        yield
+        self.acknowledge(number)
+
+
+class Operation(NamedTuple):
+    what: str
+    acknowledged: bool
+
+
+@dataclasses.dataclass(frozen=True)
+class Report:
+    """Printed, it is for people; `data` has the same as plain values."""
+
+    text: str
+    data: dict[str, Any] = dataclasses.field(repr=False)
+
+    @property
+    def violations(self) -> list[dict[str, Any]]:
+        return list(self.data["violations"])
+
+    def __str__(self) -> str:
+        return self.text
+
+
+Workload = Callable[[History], object]
+Recovery = Callable[[memoryview], str | bytes]
+#: Of a digest and the operations so far: what is wrong, or None. It may also assert.
+Oracle = Callable[[str, list[Operation]], str | None]
+
+
+def _encoded(text: str | bytes) -> bytes:
+    if not isinstance(text, (str, bytes)):
+        raise TypeError(f"a text was wanted, not {text!r}")
+    return text.encode(errors="surrogateescape") if isinstance(text, str) else text
+
+
+def _decoded(text: bytes) -> str:
+    return text.decode(errors="surrogateescape")
+
+
+@contextlib.contextmanager
+def _for_c(workload: Workload, recover: Recovery,
+           check: ReadyOracle | Oracle) -> Iterator[tuple[object, ...]]:
+    """What they raise is a violation; but Ctrl-C and its like end the run, and are raised."""
+    stops: list[BaseException] = []
+
+    def guarded(function: Callable[..., str | bytes]) -> Callable[..., tuple[int, bytes]]:
+        def call(*arguments: object) -> tuple[int, bytes]:
+            try:
+                return (-1, b"stopped") if stops else (0, _encoded(function(*arguments)))
+            except BaseException as raised:
+                if not isinstance(raised, Exception) and function is not recover:
+                    stops.append(raised)
+                last = traceback.extract_tb(raised.__traceback__)[-1]
+                return -1, _encoded(
+                    f"{raised!r} at {os.path.basename(last.filename)}:{last.lineno}")
+        return call
+
+    def work(history: _native.Handle) -> str:
+        workload(History(history))
+        return ""
+
+    def judge(digest: bytes, operations: list[tuple[bytes, bool]]) -> str:
+        assert callable(check)
+        wrong = check(_decoded(digest), [Operation(_decoded(w), a) for w, a in operations])
+        return "" if wrong is None else wrong
+
+    try:
+        yield (guarded(work), guarded(recover),
+               guarded(judge) if callable(check) else choice("check", check, get_args(ReadyOracle)))
+    finally:
+        if stops:
+            raise stops[0]
+
+
+def run(region: Region, workload: Workload, recover: Recovery,
+        check: ReadyOracle | Oracle = "prefix_of_appends", *, seed: int = 1,
+        images_per_crash_point_max: int = 20_000, violations_max: int = 10,
+        recovery_time_max: float = 10, image_folder: Path = "", page_folder: Path = "") -> Report:
+    """Where it finds violations the workload runs again, to try fixes: it must do the same each
+    time. The folders get each violation's image, and a page for the browser."""
+    with _for_c(workload, recover, check) as functions:
+        text, data = _native.crash_run(
+            region._handle, functions, seed, images_per_crash_point_max, violations_max,
+            milliseconds(recovery_time_max), os.fsencode(image_folder), os.fsencode(page_folder))
+    return Report(text, json.loads(data))
+
+
+def image_of(region: Region, workload: Workload, recover: Recovery, replay: str) -> bytes:
+    """The image that a violation's "replay" names, to recover it under a debugger."""
+    with _for_c(workload, recover, "prefix_of_appends") as functions:
+        return _native.crash_image(region._handle, functions, replay, region._size)

@@ -1,0 +1,76 @@
+"""What the library raises. Codes that programs act on have a class of their own."""
+
+
+class Error(Exception):
+    """Its text says what, where, and what to do."""
+
+    code = "failed"                  #: as in cinnabar/result.hpp; or "closed", "busy"
+    lsn: int | None = None           #: where in the stream
+    byte_range: range | None = None  #: where in the file
+    appended = 0                     #: records, by Stream.append_many before it failed
+
+
+class InvalidArgument(Error, ValueError):
+    """A value is out of its range."""
+    code = "invalid_argument"
+
+
+class Closed(Error, ValueError):
+    """It is closed, or what it was made from."""
+    code = "closed"
+
+
+class NotFound(Error, LookupError):
+    """No such file, stream, service or transaction."""
+    code = "not_found"
+
+
+class AlreadyExists(Error):
+    """Nothing is ever overwritten."""
+    code = "already_exists"
+
+
+class Locked(Error):
+    """Somebody else has the pool open."""
+    code = "locked"
+
+
+class Corrupt(Error):
+    """Bytes that must verify do not."""
+    code = "corrupt"
+
+
+class Gap(Error):
+    """A salvage could not save what stood here; reading goes on behind it."""
+    code = "gap"
+
+
+class Full(Error):
+    """The log has no space, until some is released."""
+    code = "full"
+
+
+class TimedOut(Error, TimeoutError):
+    """The stated time has passed."""
+    code = "timed_out"
+
+
+class Aborted(Error):
+    """The transaction has left nothing."""
+    code = "aborted"
+
+
+class Undecided(Error):
+    """Whether it has committed Node.outcome says later."""
+    code = "undecided"
+
+
+_CLASSES = {one.code: one for one in Error.__subclasses__()}
+
+
+def error_of(code: str, message: str, lsn: int | None, offset: int, length: int) -> Exception:
+    if code == "no_memory":
+        return MemoryError(message)
+    error = _CLASSES.get(code, Error)(message)
+    error.code, error.lsn, error.byte_range = code, lsn, range(offset, offset + length) or None
+    return error

@@ -1,0 +1,107 @@
+"""Pools: making, opening, checking and copying them, and who holds their space."""
+import dataclasses
+import json
+import os
+from collections.abc import Callable
+from typing import Any, Literal
+
+from . import _native
+from ._common import Closing, Path, choice, milliseconds
+from .errors import AlreadyExists
+from .stream import Stream, close_with_readers
+
+
+def create(path: Path, *, pool_bytes: int = 64 << 20, segment_bytes: int = 1 << 20,
+           exist_ok: bool = False) -> None:
+    """Makes a pool file, durably. A record takes a quarter of a segment at most."""
+    try:
+        _native.log_create(os.fsencode(path), pool_bytes, segment_bytes)
+    except AlreadyExists:
+        if not exist_ok:
+            raise
+
+
+def copy(old: Path, new: Path, *, pool_bytes: int = 0) -> dict[str, Any]:
+    """Copies a sound pool that nobody has open, with the same LSNs. Size 0: as the old one."""
+    return dict(json.loads(_native.log_copy(os.fsencode(old), os.fsencode(new), pool_bytes, False)))
+
+
+def salvage(old: Path, new: Path, *, pool_bytes: int = 0) -> dict[str, Any]:
+    """The same of a damaged one: what does not verify becomes a gap."""
+    return dict(json.loads(_native.log_copy(os.fsencode(old), os.fsencode(new), pool_bytes, True)))
+
+
+@dataclasses.dataclass(frozen=True, kw_only=True)
+class Options:
+    """How a pool is opened: OpenOptions of cinnabar/log.hpp."""
+
+    read_only: bool = False
+    #: Treats a file as persistent memory. Nothing survives a power failure then.
+    emulate: Literal[None, "cache_line", "byte"] = None
+    modelled_fence_ns: int = 0
+    modelled_line_ns: int = 0
+    lock_timeout: float = 0
+    spare_segments: int = 4
+    forced_cached: bool = False
+    low_space_segments: int = 0
+    #: Called with the stream, the segments that are free, and who holds the others.
+    on_low_space: Callable[[str, int, str], object] | None = None
+
+    def _for_c(self) -> tuple[object, ...]:
+        return (self.read_only, choice("emulate", self.emulate, (None, "cache_line", "byte")),
+                self.modelled_fence_ns, self.modelled_line_ns, milliseconds(self.lock_timeout),
+                self.spare_segments, self.forced_cached, self.low_space_segments, self.on_low_space)
+
+
+class Log(Closing):
+    """An open pool, recovered. Any thread may use it; a forked child may not (Error, "forked")."""
+
+    def __init__(self, path: Path, options: Options = Options()) -> None:
+        super().__init__(_native.log_open(os.fsencode(path), options._for_c()))
+        #: What the medium really is: "domain", "emulated", "file_system", ...
+        self.medium: dict[str, Any] = self.info()["medium"]
+
+    def close(self) -> None:
+        """Also its streams and readers. While a view of a record is out: Error, "pinned"."""
+        close_with_readers(self._handle)
+
+    def info(self) -> dict[str, Any]:
+        """Its sizes, "streams" and "services", and the "report" of its recovery."""
+        return dict(json.loads(_native.log_info(self._handle)))
+
+    def check(self) -> list[dict[str, Any]]:
+        """Verifies every byte that can be, and lists the damage."""
+        return list(json.loads(_native.log_check(self._handle)))
+
+    def stream(self, name: str, *, create: bool = False, writers: Literal["one", "many"] = "many",
+               reserve: bool = False) -> Stream:
+        """With `create` it is added if it is not there: for one thread or many, and with `reserve`
+        so that reservations, copies and checkpoints find room in a full log."""
+        flags = bool(create) + 4 * choice("writers", writers, ("one", "many")) + 8 * bool(reserve)
+        return Stream(_native.stream_open(self._handle, name, flags), name, self._handle,
+                      self.medium["domain"] == "page")
+
+    def remove_stream(self, name: str) -> None:
+        """One that has no service, and is not open."""
+        _native.log_remove_stream(self._handle, name)
+
+    def add_service(self, stream: str, name: str, *,
+                    hold_from: Literal["low_water", "durable"] = "low_water") -> int:
+        """Returns its number. A stream keeps all from the lowest mark of its services on."""
+        return _native.log_add_service(self._handle, stream, name,
+                                       choice("hold_from", hold_from, ("low_water", "durable")))
+
+    def find_service(self, name: str) -> tuple[int, int]:
+        """Its number, and its low-water mark."""
+        return _native.log_find_service(self._handle, name)
+
+    def remove_service(self, service: int) -> None:
+        _native.log_remove_service(self._handle, service)
+
+    def release(self, service: int, to: int) -> None:
+        """It needs no record below that LSN any more. Durable at return."""
+        _native.log_release(self._handle, service, to)
+
+    def new_life(self, service: int) -> int:
+        """A number that it never gets again: 1, then 2. Durable at return."""
+        return _native.log_new_life(self._handle, service)

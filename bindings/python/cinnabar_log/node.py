@@ -1,0 +1,170 @@
+"""Transactions over the participants of a process."""
+import contextlib
+import logging
+import os
+import weakref
+from collections.abc import Callable, Iterable, MutableMapping
+from typing import Any, Literal, Self, get_args
+
+from . import _native
+from ._common import Closing, Path, choice, milliseconds
+from .errors import Aborted, Closed, Error, InvalidArgument
+from .log import Options
+from .participant import Outcome, Participant, Question, Role, Tid, Vote, written_of
+
+_logger = logging.getLogger("cinnabar_log")
+_FAILED = -1
+
+
+class Transaction:
+    """As `with` it commits at the end, and aborts for an exception; dropped, it aborts. One thread
+    at a time."""
+
+    def __init__(self, node: "Node", handle: _native.Handle, tid: Tid) -> None:
+        self._handle, self._node, self.tid = handle, node, tid
+        self._raised: BaseException | None = None  # by a vote
+        self.outcome = Outcome.UNDECIDED
+        self.reason = "none"  #: why it has not committed: "refused", "deadline", ...
+        self.forces = 0       #: what it has cost
+
+    def commit(self) -> None:
+        """Durable at return, and all participants have been told. Raises Aborted or Undecided; and
+        Error, "working", while a Work is open."""
+        try:
+            _native.transaction_commit(self._handle)
+        except Aborted as aborted:
+            if isinstance(self._raised, (KeyboardInterrupt, SystemExit)):
+                raise self._raised from None
+            raise aborted from self._raised
+        finally:
+            self._note_end()
+
+    def abort(self) -> None:
+        """Unless it has ended."""
+        _native.transaction_abort(self._handle)
+        self._note_end()
+
+    def _note_end(self) -> None:
+        try:
+            outcome, self.reason, self.forces = _native.transaction_end(self._handle)
+        except Error:
+            return  # another thread has it, or has closed the node: that fails no commit
+        self.outcome = Outcome(outcome)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, raised: object, *_: object) -> None:
+        try:
+            if not raised and self.outcome is Outcome.UNDECIDED:
+                return self.commit()
+        except BaseException:
+            self._give_up()
+            raise
+        self._give_up()
+
+    def _give_up(self) -> None:
+        with contextlib.suppress(Closed):  # with its node
+            self.abort()
+
+
+class _Callbacks:
+    """What the library calls of a participant. It must not keep the node alive."""
+
+    def __init__(self, participant: Participant, owned: MutableMapping[Tid, Transaction]) -> None:
+        self.participant, self.owned = participant, owned
+        self.has_recovered = False
+        self.raised: BaseException | None = None  # by that
+
+    def recover(self, checkpoint: bytes | None, replay: _native.Handle) -> int:
+        self.has_recovered = True
+        records = map(written_of, iter(lambda: _native.replay_next(replay), None))
+        try:
+            self.participant.recover(checkpoint, records)
+        except BaseException as raised:
+            self.raised = raised
+            return _FAILED
+        return 0
+
+    def vote(self, tid: Any, question: _native.Handle) -> int:
+        try:
+            vote = self.participant.vote(Question(question, Tid(*tid)))
+            if not isinstance(vote, Vote):
+                raise TypeError(f"vote() of '{self.participant.name}' gave {vote!r}, and no Vote")
+            return vote.value
+        except BaseException as raised:
+            if transaction := self.owned.get(tid):
+                transaction._raised = raised
+            return _FAILED
+
+    def end(self, tid: Any, outcome: int) -> None:
+        _telling(self.participant.end, Tid(*tid), Outcome(outcome))
+
+
+def _telling(handler: Callable[..., object], *arguments: object) -> None:
+    try:
+        handler(*arguments)
+    except BaseException:
+        _logger.exception("%r has raised when it was told %s", handler, arguments)
+
+
+def _close(node: _native.Handle, participants: Iterable[_native.Handle]) -> None:
+    if node.close():
+        for participant in participants:
+            participant.close()
+
+
+class Node(Closing):
+    """Opens a pool, and lets each participant recover. Without a path it has no log, and they keep
+    no records. `restored`: the pool is a copy. Alarms go to the logger "cinnabar_log". Closing it
+    aborts what is under way; the interpreter's exit closes it."""
+
+    def __init__(self, path: Path | None, participants: Iterable[Participant] = (), *, id: int = 1,
+                 deadline: float = 60, restored: bool = False,
+                 options: Options = Options()) -> None:
+        self._owned: MutableMapping[Tid, Transaction] = weakref.WeakValueDictionary()
+        taken: dict[_native.Handle, _Callbacks] = {}
+        try:
+            for one in participants:
+                if one._cinnabar_handle:
+                    raise InvalidArgument(f"'{one.name}' serves one node, once: make another")
+                callbacks = _Callbacks(one, self._owned)
+                one._cinnabar_handle = _native.participant_open(
+                    one.name, choice("role", one.role, get_args(Role)), one.keeps_records,
+                    callbacks)
+                taken[one._cinnabar_handle] = callbacks
+            self._participants = tuple(taken)
+            super().__init__(_native.node_open(
+                None if path is None else os.fsencode(path), id, restored, milliseconds(deadline),
+                options._for_c(), self._participants, _logger.error))
+        except BaseException as failure:
+            for handle, callbacks in taken.items():
+                handle.close()
+                if not callbacks.has_recovered:
+                    callbacks.participant._cinnabar_handle = None
+            raise next((one.raised for one in taken.values() if one.raised), failure)
+        weakref.finalize(self, _close, self._handle, self._participants)
+
+    def close(self) -> None:
+        _close(self._handle, self._participants)
+
+    def begin(self, deadline: float | None = None) -> Transaction:
+        """After so many seconds it aborts; by default the node's."""
+        handle, tid = _native.transaction_begin(self._handle,
+                                                0 if deadline is None else milliseconds(deadline))
+        transaction = self._owned[Tid(*tid)] = Transaction(self, handle, Tid(*tid))
+        return transaction
+
+    def on_end(self, tid: Tid, handler: Callable[[Outcome], object],
+               when: Literal["immediate", "standard", "delayed"] = "standard") -> None:
+        """Has something given back when the transaction ends, however it does; newest first."""
+        _native.node_on_end(self._handle, tid, choice("when", when, get_args(Role)),
+                            lambda outcome: _telling(handler, Outcome(outcome)))
+
+    def outcome(self, tid: Tid) -> Outcome:
+        """Of the last few thousand; after a restart, of those that have committed."""
+        return Outcome(_native.node_outcome(self._handle, tid))
+
+    def remove_participant(self, name: str) -> None:
+        """Drops the records of one that is in this node no more, and never will be."""
+        _native.node_remove_participant(self._handle, name)

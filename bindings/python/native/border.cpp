@@ -1,0 +1,71 @@
+#include "border.hpp"
+
+#include <unistd.h>
+
+#include <cstring>
+
+namespace cinnabar::python {
+
+int32_t check(int32_t result) {
+    if (result >= 0) return result;
+    uint64_t lsn = 0, offset = 0, length = 0;
+    cnb_error_position(&lsn, &offset, &length);
+    const py::str message = str_of(cnb_error_message());
+    const py::object error =
+        py::module_::import("cinnabar_log.errors")
+            .attr("error_of")(cnb_error_name(result), message,
+                              lsn == CNB_NO_LSN ? std::nullopt : std::optional(lsn), offset,
+                              length);
+    PyErr_SetObject(py::type::handle_of(error).ptr(), error.ptr());
+    throw py::error_already_set();
+}
+
+void sleep_for_ever() {
+    for (;;) ::pause();
+}
+
+py::object Handle::make(void* handle, py::object needs) {
+    return py::cast(std::make_unique<Handle>(handle, std::move(needs)));
+}
+
+Handle::~Handle() {
+    const int32_t result = without_gil([&] { return cnb_close(handle_); });
+    if (result != CNB_OK && result != CNB_E_CLOSED) needs_.release();  // it may be open still
+}
+
+bool Handle::close() {
+    const int32_t result = without_gil([&] { return cnb_close(handle_); });
+    if (result == CNB_E_CLOSED) return false;
+    check(result);
+    needs_ = py::object();
+    return true;
+}
+
+const char* c_text(const std::string& text) {
+    if (text.find('\0') != std::string::npos) throw py::value_error("embedded null character");
+    return text.c_str();
+}
+
+py::str str_of(const char* text) {
+    PyObject* const str =
+        PyUnicode_DecodeUTF8(text, static_cast<ssize_t>(std::strlen(text)), "backslashreplace");
+    if (str == nullptr) throw py::error_already_set();
+    return py::reinterpret_steal<py::str>(str);
+}
+
+py::str take_text(char* text) {
+    return str_of(std::unique_ptr<char, void (*)(void*)>(text, std::free).get());
+}
+
+py::bytes bytes_of(cnb_bytes bytes) {
+    return {static_cast<const char*>(bytes.data), bytes.length};
+}
+
+PYBIND11_MODULE(_native, module) {
+    py::class_<Handle>(module, "Handle").def("close", &Handle::close);
+    module.def("version", cnb_version);
+    for (const auto add : {add_log, add_stream, add_reader, add_participant, add_node, add_crash})
+        add(module);
+}
+
+}  // namespace cinnabar::python

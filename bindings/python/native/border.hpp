@@ -1,0 +1,115 @@
+// Between Python and cinnabar.h: the GIL, errors, handles and buffers. The module is no more than
+// the C ABI, which sees to lifetimes and threads; the package gives it the shape of Python.
+#pragma once
+
+#include <pybind11/pybind11.h>
+#include <pybind11/stl.h>
+
+#include <memory>
+#include <string>
+
+#include "cinnabar.h"
+
+namespace cinnabar::python {
+
+namespace py = pybind11;
+
+void add_log(py::module_& module);
+void add_stream(py::module_& module);
+void add_reader(py::module_& module);
+void add_participant(py::module_& module);
+void add_node(py::module_& module);
+void add_crash(py::module_& module);
+
+// Raises what is an error.
+int32_t check(int32_t result);
+
+// An interpreter that ends unwinds the threads that want the GIL, which the library cannot bear.
+[[noreturn]] void sleep_for_ever();
+
+template <class Call>
+int32_t without_gil(const Call& call) {
+    PyThreadState* const state = PyEval_SaveThread();
+    const int32_t result = call();
+    try {
+        PyEval_RestoreThread(state);
+    } catch (...) {
+        sleep_for_ever();
+    }
+    return result;
+}
+
+// For all that may block, or call back.
+template <class... Parameters, class... Arguments>
+int32_t blocking(int32_t (*function)(Parameters...), const Arguments&... arguments) {
+    return check(without_gil([&] { return function(arguments...); }));
+}
+
+// The body of a callback, in any thread. What it raises goes to sys.unraisablehook.
+template <class Body>
+int32_t called_back(const Body& body) try {
+    int32_t result = CNB_E_FAILED;
+    const PyGILState_STATE state = PyGILState_Ensure();
+    try {
+        result = body();
+    } catch (py::error_already_set& raised) {
+        raised.discard_as_unraisable("a callback of cinnabar_log");
+    } catch (const std::exception&) {  // no memory for its arguments
+    }
+    PyGILState_Release(state);
+    return result;
+} catch (...) {
+    sleep_for_ever();
+}
+
+inline py::handle object_at(void* context) {
+    return static_cast<PyObject*>(context);
+}
+
+class Handle {
+  public:
+    // `needs`: what lives as long as it is open: its parent, its callbacks, its memory.
+    static py::object make(void* handle, py::object needs = {});
+    Handle(void* handle, py::object needs) : handle_(handle), needs_(std::move(needs)) {}
+    Handle(const Handle&) = delete;
+    ~Handle();
+
+    // False: somebody has done so before.
+    bool close();
+    template <class T>
+    operator T*() const {
+        return static_cast<T*>(handle_);
+    }
+    py::object self() const { return py::cast(this, py::return_value_policy::reference); }
+
+  private:
+    void* const handle_;
+    py::object needs_;
+};
+
+// The bytes of an object, where they are. It cannot be resized meanwhile.
+class Buffer {
+  public:
+    explicit Buffer(py::handle object, int flags = PyBUF_SIMPLE) {
+        if (PyObject_GetBuffer(object.ptr(), &view_, flags) != 0) throw py::error_already_set();
+    }
+    Buffer(const Buffer&) = delete;
+    ~Buffer() { PyBuffer_Release(&view_); }
+
+    void* data() const { return view_.buf; }
+    size_t size() const { return static_cast<size_t>(view_.len); }
+
+  private:
+    Py_buffer view_ = {};
+};
+
+// Raises where C would read less.
+const char* c_text(const std::string& text);
+py::str str_of(const char* text);
+// Frees it.
+py::str take_text(char* text);
+py::bytes bytes_of(cnb_bytes bytes);
+// Of the tuple that the package makes, which outlives them.
+cnb_open_options open_options_of(const py::tuple& options);
+
+}  // namespace cinnabar::python

@@ -1,0 +1,245 @@
+// Pools, streams and readers.
+#include <list>
+
+#include "border.hpp"
+
+namespace cinnabar::python {
+
+namespace {
+
+using Name = const std::string&;
+
+// A record in the pool itself, with a reader that stands on it and that nobody else has.
+struct View {
+    py::object reader;
+    cnb_bytes payload;
+};
+
+// Of a tuple: flags, service, kind, previous, reservation.
+cnb_append_options append_options_of(py::handle stated) try {
+    const auto item = [&](int at) { return py::handle(PyTuple_GetItem(stated.ptr(), at)); };
+    cnb_reservation* reservation = nullptr;
+    if (!item(4).is_none()) reservation = item(4).cast<const Handle&>();
+    return {sizeof(cnb_append_options), item(0).cast<uint32_t>(), item(1).cast<uint16_t>(),
+            item(2).cast<uint16_t>(),   item(3).cast<uint64_t>(), reservation};
+} catch (const py::cast_error&) {
+    throw py::value_error("service and kind are numbers from 0 to 65535, and previous is an LSN");
+}
+
+// To get the GIL back from another thread takes 50,000 forces on persistent memory.
+template <class Call>
+void blocking_if(bool may_block, const Call& call) {
+    check(may_block ? without_gil(call) : call());
+}
+
+uint64_t append(const Handle& stream, bool may_block, py::handle record, py::handle options) {
+    const Buffer bytes(record);
+    const cnb_append_options how = append_options_of(options);
+    uint64_t lsn = 0;
+    blocking_if(may_block,
+                [&] { return cnb_stream_append(stream, bytes.data(), bytes.size(), &how, &lsn); });
+    return lsn;
+}
+
+uint64_t gather(const Handle& stream, bool may_block, const py::iterable& pieces,
+                py::handle options) {
+    std::list<Buffer> held;
+    std::vector<cnb_bytes> all;
+    for (const py::handle piece : pieces) {
+        const Buffer& bytes = held.emplace_back(piece);
+        all.push_back({bytes.data(), bytes.size()});
+    }
+    const cnb_append_options how = append_options_of(options);
+    uint64_t lsn = 0;
+    blocking_if(may_block,
+                [&] { return cnb_stream_gather(stream, all.data(), all.size(), &how, &lsn); });
+    return lsn;
+}
+
+std::optional<uint64_t> append_many(const Handle& stream, py::handle records, size_t record_bytes,
+                                    py::handle options) {
+    const Buffer bytes(records);
+    const cnb_append_options how = append_options_of(options);
+    size_t count = 0;
+    uint64_t last = 0;
+    try {
+        blocking(cnb_stream_append_many, stream, bytes.data(), bytes.size(), record_bytes, &how,
+                 &count, &last);
+    } catch (const py::error_already_set& error) {
+        error.value().attr("appended") = count;
+        throw;
+    }
+    return count == 0 ? std::nullopt : std::optional(last);
+}
+
+py::object open_reader(const Handle& stream, std::optional<uint64_t> from, bool published) {
+    cnb_reader* reader = nullptr;
+    const uint32_t up_to = published ? CNB_UP_TO_PUBLISHED : CNB_UP_TO_DURABLE;
+    blocking(cnb_reader_open, stream, from.value_or(CNB_NO_LSN), up_to, &reader);
+    return Handle::make(reader, stream.self());
+}
+
+// Its fields as the package's Record has them. None: there is none.
+template <class Payload>
+py::object next_record(const Handle& reader, const Payload& payload_of) {
+    cnb_record record = {};
+    record.size = sizeof record;
+    if (blocking(cnb_reader_next, reader, &record) == CNB_END) return py::none();
+    const py::object payload = payload_of(record.payload);
+    return py::make_tuple(record.lsn, payload, record.origin, record.service, record.kind,
+                          record.previous == 0 ? std::nullopt : std::optional(record.previous),
+                          record.forced != 0, record.known_durable != 0);
+}
+
+}  // namespace
+
+cnb_open_options open_options_of(const py::tuple& options) try {
+    const auto number = [&](size_t at) { return options[at].cast<uint32_t>(); };
+    const auto on_low_space = [](void* context, const char* stream, uint32_t free,
+                                 const char* holder) {
+        called_back(
+            [&] { return object_at(context)(str_of(stream), free, str_of(holder)), CNB_OK; });
+    };
+    return {.size = sizeof(cnb_open_options),
+            .read_only = number(0),
+            .emulate = number(1),
+            .modelled_fence_ns = number(2),
+            .modelled_line_ns = number(3),
+            .lock_timeout_ms = number(4),
+            .spare_segments = number(5),
+            .forced_cached = number(6),
+            .low_space_segments = number(7),
+            .on_low_space = options[8].is_none() ? nullptr : +on_low_space,
+            .context = options[8].ptr()};
+} catch (const py::cast_error&) {
+    throw py::value_error("the numbers of Options are whole ones, from 0 to 2**32 - 1");
+}
+
+void add_log(py::module_& module) {
+    module.def("log_create", [](Name path, uint64_t pool_bytes, uint64_t segment_bytes) {
+        const cnb_create_options options{sizeof options, pool_bytes, segment_bytes};
+        blocking(cnb_log_create, c_text(path), &options);
+    });
+    module.def("log_open", [](Name path, const py::tuple& stated) {
+        const cnb_open_options options = open_options_of(stated);
+        cnb_log* log = nullptr;
+        blocking(cnb_log_open, c_text(path), &options, &log);
+        return Handle::make(log, stated);
+    });
+    module.def("log_info", [](const Handle& log) {
+        char* json = nullptr;
+        blocking(cnb_log_info, log, &json);
+        return take_text(json);
+    });
+    module.def("log_check", [](const Handle& log) {
+        char* json = nullptr;
+        blocking(cnb_log_check, log, nullptr, &json);
+        return take_text(json);
+    });
+    module.def("log_copy", [](Name from, Name to, uint64_t pool_bytes, bool salvage) {
+        char* json = nullptr;
+        blocking(salvage ? cnb_log_salvage : cnb_log_copy, c_text(from), c_text(to), pool_bytes,
+                 &json);
+        return take_text(json);
+    });
+    module.def("log_add_service", [](const Handle& log, Name stream, Name name, uint32_t from) {
+        uint16_t service = 0;
+        blocking(cnb_log_add_service, log, c_text(stream), c_text(name), from, &service);
+        return service;
+    });
+    module.def("log_find_service", [](const Handle& log, Name name) {
+        std::pair<uint16_t, uint64_t> found;
+        blocking(cnb_log_find_service, log, c_text(name), &found.first, &found.second);
+        return found;
+    });
+    module.def("log_remove_service", [](const Handle& log, uint16_t service) {
+        blocking(cnb_log_remove_service, log, service);
+    });
+    module.def("log_release", [](const Handle& log, uint16_t service, uint64_t to) {
+        blocking(cnb_log_release, log, service, to);
+    });
+    module.def("log_new_life", [](const Handle& log, uint16_t service) {
+        uint32_t life = 0;
+        blocking(cnb_log_new_life, log, service, &life);
+        return life;
+    });
+    module.def("log_remove_stream", [](const Handle& log, Name name) {
+        blocking(cnb_log_remove_stream, log, c_text(name));
+    });
+}
+
+void add_stream(py::module_& module) {
+    module.def("stream_open", [](const Handle& log, Name name, uint32_t flags) {
+        cnb_stream* stream = nullptr;
+        blocking(cnb_stream_open, log, c_text(name), flags, &stream);
+        return Handle::make(stream, log.self());
+    });
+    module.def("stream_append", append);
+    module.def("stream_gather", gather);
+    module.def("stream_append_many", append_many);
+    module.def("stream_force", [](const Handle& stream, bool may_block, uint64_t lsn) {
+        blocking_if(may_block, [&] { return cnb_stream_force(stream, lsn); });
+    });
+    module.def("stream_wait_durable", [](const Handle& stream, uint64_t lsn, int64_t timeout_ns) {
+        blocking(cnb_stream_wait_durable, stream, lsn, timeout_ns);
+    });
+    module.def("stream_signal_durable", [](const Handle& stream, uint64_t lsn, int event_fd) {
+        blocking(cnb_stream_signal_durable, stream, lsn, event_fd);
+    });
+    module.def("stream_reserve",
+               [](const Handle& stream, uint64_t bytes, uint32_t records, bool again) {
+                   cnb_reservation* reservation = nullptr;
+                   blocking(cnb_stream_reserve, stream, bytes, records, again, &reservation);
+                   return Handle::make(reservation, stream.self());
+               });
+    module.def("reservation_bytes_left", [](const Handle& reservation) {
+        uint64_t bytes = 0;
+        check(cnb_reservation_bytes_left(reservation, &bytes));
+        return bytes;
+    });
+    module.def("stream_carry_forward", [](const Handle& stream, std::vector<uint64_t> lsns,
+                                          std::optional<uint64_t> release_to) {
+        blocking(cnb_stream_carry_forward, stream, lsns.data(), lsns.size(),
+                 release_to.value_or(CNB_NO_LSN));
+        return lsns;
+    });
+    module.def("stream_locate", [](const Handle& stream, uint64_t origin) {
+        uint64_t lsn = 0;
+        blocking(cnb_stream_locate, stream, origin, &lsn);
+        return lsn;
+    });
+    module.def("stream_state", [](const Handle& stream) {
+        cnb_stream_state s = {};
+        s.size = sizeof s;
+        blocking(cnb_stream_get_state, stream, &s);
+        return py::make_tuple(s.low_water, s.oldest_end, s.durable, s.published, s.appended,
+                              s.record_bytes_max, s.records, s.forces, s.payload_bytes, s.fences,
+                              s.lines, s.bytes);
+    });
+}
+
+void add_reader(py::module_& module) {
+    py::class_<View>(module, "View", py::buffer_protocol()).def_buffer([](View& view) {
+        return py::buffer_info(static_cast<const uint8_t*>(view.payload.data),
+                               static_cast<ssize_t>(view.payload.length));
+    });
+    module.def("reader_open", open_reader);
+    // No other thread closes it meanwhile, or reads on.
+    module.def("reader_next", [](const Handle& reader, bool with_payload) {
+        return next_record(
+            reader, [&](cnb_bytes bytes) { return bytes_of(with_payload ? bytes : cnb_bytes{}); });
+    });
+    module.def("reader_position", [](const Handle& reader) {
+        uint64_t lsn = 0;
+        check(cnb_reader_position(reader, &lsn));
+        return lsn;
+    });
+    module.def("stream_view", [](const Handle& stream, uint64_t lsn) {
+        const py::object reader = open_reader(stream, lsn, true);
+        return next_record(reader.cast<const Handle&>(), [&](cnb_bytes bytes) {
+            return py::memoryview(py::cast(View{reader, bytes}));
+        });
+    });
+}
+
+}  // namespace cinnabar::python

@@ -1,0 +1,153 @@
+// Nodes, transactions and participants. All of them may wait for a thread that is in a callback.
+#include "border.hpp"
+
+namespace cinnabar::python {
+
+namespace {
+
+using Tid = std::tuple<uint64_t, uint64_t, uint64_t>;
+
+cnb_tid c_tid(const Tid& tid) {
+    return std::make_from_tuple<cnb_tid>(tid);
+}
+Tid tid_of(const cnb_tid& tid) {
+    return {tid.node, tid.incarnation, tid.sequence};
+}
+py::object fields_of(const cnb_written& one) {
+    const py::bytes payload = bytes_of(one.payload);
+    return py::make_tuple(one.lsn, payload, tid_of(one.tid), one.kind, one.outcome);
+}
+
+int32_t recover(void* context, const cnb_bytes* checkpoint, cnb_replay* replay) {
+    return called_back([&] {
+        const py::object state =
+            checkpoint != nullptr ? py::object(bytes_of(*checkpoint)) : py::none();
+        return object_at(context).attr("recover")(state, Handle::make(replay)).cast<int32_t>();
+    });
+}
+int32_t vote(void* context, cnb_tid tid, cnb_question* question) {
+    return called_back([&] {
+        return object_at(context).attr("vote")(tid_of(tid), Handle::make(question)).cast<int32_t>();
+    });
+}
+void end(void* context, cnb_tid tid, uint32_t how) {
+    called_back([&] { return object_at(context).attr("end")(tid_of(tid), how), CNB_OK; });
+}
+
+template <auto kAppend>
+uint64_t append_to(const Handle& handle, py::handle record, uint16_t kind) {
+    const Buffer bytes(record);
+    uint64_t lsn = 0;
+    blocking(kAppend, handle, bytes.data(), bytes.size(), kind, &lsn);
+    return lsn;
+}
+
+py::object open_node(const std::optional<std::string>& path, uint64_t id, bool restored,
+                     uint32_t deadline_ms, const py::tuple& log, const py::tuple& participants,
+                     const py::object& on_alarm) {
+    const cnb_open_options log_options = open_options_of(log);
+    std::vector<cnb_participant*> all;
+    for (const py::handle one : participants)
+        all.push_back(static_cast<cnb_participant*>(one.cast<const Handle&>()));
+    const auto alarm = [](void* context, const char* what) {
+        called_back([&] { return object_at(context)(str_of(what)), CNB_OK; });
+    };
+    const cnb_node_options options{.size = sizeof options,
+                                   .id = id,
+                                   .restored = restored,
+                                   .deadline_ms = deadline_ms,
+                                   .log = &log_options,
+                                   .participants = all.data(),
+                                   .participant_count = all.size(),
+                                   .on_alarm = alarm,
+                                   .context = on_alarm.ptr()};
+    cnb_node* node = nullptr;
+    blocking(cnb_node_open, path ? c_text(*path) : nullptr, &options, &node);
+    return Handle::make(node, py::make_tuple(log, participants, on_alarm));
+}
+
+}  // namespace
+
+void add_participant(py::module_& module) {
+    module.def("participant_open", [](const std::string& name, uint32_t role, bool keeps_records,
+                                      const py::object& callbacks) {
+        const cnb_participant_options options{sizeof options, c_text(name), role, keeps_records,
+                                              recover,        vote,         end,  callbacks.ptr()};
+        cnb_participant* participant = nullptr;
+        check(cnb_participant_open(&options, &participant));
+        return Handle::make(participant, callbacks);
+    });
+    module.def("participant_enter", [](const Handle& participant, const Tid& tid) {
+        cnb_work* work = nullptr;
+        blocking(cnb_participant_enter, participant, c_tid(tid), &work);
+        return Handle::make(work);
+    });
+    module.def("participant_checkpoint",
+               [](const Handle& participant, py::handle state, const std::vector<Tid>& open) {
+                   const Buffer bytes(state);
+                   std::vector<cnb_tid> tids;
+                   for (const Tid& tid : open) tids.push_back(c_tid(tid));
+                   blocking(cnb_participant_checkpoint, participant, bytes.data(), bytes.size(),
+                            tids.data(), tids.size());
+               });
+    module.def("participant_read_back", [](const Handle& participant) {
+        const py::list all;
+        const auto look = [](void* context, const cnb_written* one) {
+            called_back([&] { return object_at(context).attr("append")(fields_of(*one)), CNB_OK; });
+        };
+        blocking(cnb_participant_read_back, participant, +look, all.ptr());
+        return all;
+    });
+    module.def("work_append", append_to<cnb_work_append>);
+    module.def("work_force", [](const Handle& work) { blocking(cnb_work_force, work); });
+    module.def("work_doom", [](const Handle& work) { blocking(cnb_work_doom, work); });
+    module.def("replay_next", [](const Handle& replay) {
+        cnb_written one = {};
+        one.size = sizeof one;
+        return blocking(cnb_replay_next, replay, &one) == CNB_END ? py::none() : fields_of(one);
+    });
+    module.def("question_append", append_to<cnb_question_append>);
+    module.def("question_answer", [](const Handle& question, int32_t given) {
+        blocking(cnb_question_answer, question, given);
+    });
+}
+
+void add_node(py::module_& module) {
+    module.def("node_open", open_node);
+    module.def("node_outcome", [](const Handle& node, const Tid& tid) {
+        uint32_t outcome = 0;
+        blocking(cnb_node_outcome, node, c_tid(tid), &outcome);
+        return outcome;
+    });
+    module.def(
+        "node_on_end", [](const Handle& node, const Tid& tid, uint32_t when, py::object handler) {
+            const auto once = [](void* context, uint32_t how) {
+                called_back([&] {
+                    return py::reinterpret_steal<py::object>(object_at(context))(how), CNB_OK;
+                });
+            };
+            blocking(cnb_node_on_end, node, c_tid(tid), when, +once, handler.ptr());
+            handler.release();  // to `once`
+        });
+    module.def("node_remove_participant", [](const Handle& node, const std::string& name) {
+        blocking(cnb_node_remove_participant, node, c_text(name));
+    });
+    module.def("transaction_begin", [](const Handle& node, uint32_t deadline_ms) {
+        cnb_transaction* transaction = nullptr;
+        cnb_tid tid = {};
+        blocking(cnb_transaction_begin, node, deadline_ms, &transaction, &tid);
+        return py::make_tuple(Handle::make(transaction), tid_of(tid));
+    });
+    module.def("transaction_commit",
+               [](const Handle& transaction) { blocking(cnb_transaction_commit, transaction); });
+    module.def("transaction_abort",
+               [](const Handle& transaction) { blocking(cnb_transaction_abort, transaction); });
+    module.def("transaction_end", [](const Handle& transaction) {
+        uint32_t outcome = 0, forces = 0;
+        const char* reason = nullptr;
+        check(cnb_transaction_get_end(transaction, &outcome, &reason, &forces));
+        return py::make_tuple(outcome, reason, forces);
+    });
+}
+
+}  // namespace cinnabar::python

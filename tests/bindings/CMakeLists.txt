@@ -1,0 +1,48 @@
+# The C ABI, from programs in C11; and with pytest its symbols, the Python package, and the calls of
+# libpmemlog beside the real ones.
+if(NOT TARGET cinnabar_c)
+    return()
+endif()
+
+function(add_bindings_test NAME)
+    add_test(NAME bindings.${NAME} COMMAND ${ARGN})
+    set_tests_properties(bindings.${NAME} PROPERTIES LABELS bindings TIMEOUT 400
+                         SKIP_RETURN_CODE 77)
+endfunction()
+
+foreach(name crash log misuse node)
+    add_executable(test_c_${name} c/${name}_test.c)
+    target_compile_options(test_c_${name} PRIVATE -Wpedantic)
+    target_link_libraries(test_c_${name} PRIVATE cinnabar::c cinnabar_flags Threads::Threads)
+    if(CINNABAR_SANITIZE)    # which has to find the functions that throw
+        set_target_properties(test_c_${name} PROPERTIES LINKER_LANGUAGE CXX)
+    endif()
+    add_bindings_test(c.${name} ${CMAKE_CURRENT_SOURCE_DIR}/in_folder $<TARGET_FILE:test_c_${name}>)
+endforeach()
+if(CINNABAR_SANITIZE)
+    return()
+endif()
+add_bindings_test(c.abi ${CMAKE_CURRENT_SOURCE_DIR}/c/abi $<TARGET_FILE:cinnabar_c>)
+if(NOT TARGET cinnabar_python)
+    return()
+endif()
+
+set(files c/symbols python/crash python/log python/node)
+if(TARGET cinnabar_program AND TARGET PkgConfig::PMEMLOG)
+    add_executable(pmemlog_user pmemlog/user.c)
+    target_link_libraries(pmemlog_user PRIVATE PkgConfig::PMEMLOG cinnabar_flags)
+    add_library(dying_msync MODULE pmemlog/dying_msync.c)
+    list(APPEND files pmemlog/pmemlog)
+    if(CINNABAR_BUILD_EXAMPLES AND CINNABAR_BUILD_BENCH)
+        list(APPEND files python/docs)
+    endif()
+endif()
+foreach(file IN LISTS files)
+    string(REPLACE / . name ${file})
+    add_bindings_test(${name} ${CMAKE_COMMAND} -E env CINNABAR_BUILD=${cinnabar_BINARY_DIR}
+        PYTHONPATH=${cinnabar_BINARY_DIR}/bindings/python PYTHONDONTWRITEBYTECODE=1
+        --modify PATH=path_list_prepend:${cinnabar_BINARY_DIR}/tools/cinnabar
+        ${CINNABAR_PYTHON} -X dev -m pytest -q --tb=short -p no:cacheprovider
+        -W error::pytest.PytestUnraisableExceptionWarning --confcutdir=${CMAKE_CURRENT_SOURCE_DIR}
+        ${CMAKE_CURRENT_SOURCE_DIR}/${file}_test.py)
+endforeach()

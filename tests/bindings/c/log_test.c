@@ -1,0 +1,109 @@
+// The log, from C11.
+#include "expect.h"
+
+#include <fcntl.h>
+#include <sys/eventfd.h>
+
+static void records_come_back(void) {
+    cnb_log* log;
+    cnb_stream* stream = open_stream("a", 0, &log);
+    uint64_t first, second, last;
+    size_t count;
+    OK(cnb_stream_append(stream, "red", 3, NULL, &first));
+    const cnb_append_options lazy = {sizeof lazy, CNB_APPEND_LAZY, 7, 9, first, NULL};
+    OK(cnb_stream_gather(stream, (cnb_bytes[]){{"quick", 5}, {NULL, 0}, {"silver", 6}}, 3, &lazy,
+                         &second));
+    const int event = eventfd(0, EFD_NONBLOCK);
+    OK(cnb_stream_signal_durable(stream, second, event));
+    FAILS(TIMED_OUT, cnb_stream_wait_durable(stream, second, 60000000));
+    EXPECT(eventfd_read(event, &last) != 0);
+    OK(cnb_stream_force(stream, second));
+    EXPECT(eventfd_read(event, &last) == 0);
+    OK(cnb_stream_append_many(stream, "aabbcc", 6, 2, NULL, &count, &last));
+    cnb_stream_state state = {.size = sizeof state};
+    OK(cnb_stream_get_state(stream, &state));
+    EXPECT(count == 3 && state.durable > last && state.records == 5 && state.forces == 3);
+    OK(cnb_close(log));
+
+    cnb_reader* reader;
+    cnb_record record = {.size = sizeof record};
+    OK(cnb_reader_open(open_stream("a", 0, &log), CNB_NO_LSN, CNB_UP_TO_DURABLE, &reader));
+    OK(cnb_reader_next(reader, &record));
+    EXPECT(equals(record.payload, "red") && record.lsn == first && record.forced);
+    OK(cnb_reader_next(reader, &record));
+    EXPECT(equals(record.payload, "quicksilver") && !record.forced && record.previous == first);
+    EXPECT(record.service == 7 && record.kind == 9);
+    for (int i = 0; i < 3; ++i) OK(cnb_reader_next(reader, &record));
+    EXPECT(equals(record.payload, "cc") && cnb_reader_next(reader, &record) == CNB_END);
+    OK(cnb_reader_position(reader, &first));
+    EXPECT(first > last);
+    FAILS(ALREADY_EXISTS, cnb_stream_open(log, "ore", CNB_STREAM_EXCLUSIVE, &stream));
+    FAILS(NOT_FOUND, cnb_stream_open(log, "none", 0, &stream));
+    EXPECT(stream == NULL && strstr(cnb_error_message(), "'none'"));
+    OK(cnb_close(reader));
+    OK(cnb_close(log));
+}
+
+static void a_full_log_is_released(void) {
+    static char much[12 << 20];
+    cnb_log* log;
+    cnb_stream* stream = open_stream("b", CNB_STREAM_RESERVE, &log);
+    cnb_append_options reserved = {.size = sizeof reserved};
+    cnb_append_options checkpoint = {.size = sizeof checkpoint, .flags = CNB_APPEND_CHECKPOINT};
+    uint64_t kept, mark, found;
+    size_t count;
+    OK(cnb_log_add_service(log, "ore", "mine", CNB_HOLD_FROM_LOW_WATER, &checkpoint.service));
+    OK(cnb_stream_append(stream, "kept", 4, NULL, &kept));
+    OK(cnb_stream_reserve(stream, 1024, 1, 0, &reserved.reservation));
+    FAILS(FULL, cnb_stream_append_many(stream, much, sizeof much, 1024, NULL, &count, NULL));
+    EXPECT(count > 1000);
+    OK(cnb_stream_append(stream, much, 1024, &reserved, NULL));
+    OK(cnb_reservation_bytes_left(reserved.reservation, &found));
+    EXPECT(found < 1024);
+    OK(cnb_stream_append(stream, much, 1024, &checkpoint, &mark));
+    uint64_t copy = kept;
+    OK(cnb_stream_carry_forward(stream, &copy, 1, mark));
+    OK(cnb_log_release(log, checkpoint.service, mark));
+    OK(cnb_stream_locate(stream, kept, &found));
+    EXPECT(found == copy && copy > mark);
+    OK(cnb_log_find_service(log, "mine", NULL, &found));
+    EXPECT(found == mark);
+    OK(cnb_stream_append(stream, much, 1024, NULL, NULL));
+    OK(cnb_log_remove_service(log, checkpoint.service));
+    FAILS(PINNED, cnb_log_remove_stream(log, "ore"));
+    OK(cnb_close(stream));
+    OK(cnb_log_remove_stream(log, "ore"));
+    char* json;
+    OK(cnb_log_info(log, &json));
+    EXPECT(says(json, "\"services\":[],\"streams\":[]"));
+    OK(cnb_close(log));
+}
+
+static void damage_has_a_position(void) {
+    static char file[12 << 20];
+    const int pool = open("a", O_RDWR);
+    EXPECT(read(pool, file, sizeof file) > 0);
+    const off_t at = (char*)memmem(file, sizeof file, "quicksilver", 11) - file;
+    EXPECT(pwrite(pool, "Q", 1, at) == 1);
+    uint64_t lsn, offset, length;
+    FAILS(CORRUPT, cnb_log_copy("a", "saved", 0, NULL));
+    cnb_error_position(&lsn, &offset, &length);
+    EXPECT(lsn == 128 && (uint64_t)at - offset < length);
+    char* json;
+    OK(cnb_log_salvage("a", "saved", 0, &json));
+    EXPECT(says(json, "\"gaps\":[{\"begin\":128"));
+    cnb_log* log;
+    size_t damaged;
+    OK(cnb_log_open("a", &(cnb_open_options){.size = sizeof(cnb_open_options), .read_only = 1},
+                    &log));
+    OK(cnb_log_check(log, &damaged, &json));
+    EXPECT(damaged == 1 && says(json, "corrupt_sum"));
+    OK(cnb_close(log));
+}
+
+int main(void) {
+    EXPECT(cnb_abi_version() == CNB_ABI_VERSION);
+    records_come_back();
+    a_full_log_is_released();
+    damage_has_a_position();
+}

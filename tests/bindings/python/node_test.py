@@ -1,0 +1,162 @@
+"""Transactions, and participants written in Python."""
+import concurrent.futures
+import pathlib
+import queue
+import subprocess
+import sys
+import threading
+
+import pytest
+
+import cinnabar_log as cnb
+from cinnabar_log import Outcome, Vote
+
+
+class Till(cnb.Participant):
+    name, keeps_records = "till", True
+
+    def __init__(self):
+        self.paid, self.ends = [], queue.SimpleQueue()
+
+    def pay(self, transaction, amount):
+        with self.enter(transaction.tid) as work:
+            work.append(bytes([amount]))
+
+    def recover(self, checkpoint, records):
+        self.paid = list(checkpoint or b"")
+        self.paid += [one.payload[0] for one in records if one.outcome is Outcome.COMMITTED]
+
+    def end(self, tid, outcome):
+        written = [one.payload[0] for one in reversed(self.read_back())]
+        if outcome is Outcome.COMMITTED:
+            self.paid += written
+        self.ends.put(outcome)
+
+
+@pytest.fixture
+def till():
+    return Till()
+
+
+@pytest.fixture
+def node(pool, till):
+    with cnb.Node(pool, [till]) as opened:
+        yield opened
+
+
+def recovered():
+    with cnb.Node("pool", [till := Till()]):
+        return till.paid
+
+
+def test_with_commits_and_an_exception_aborts(node, till):
+    heard = []
+    with node.begin() as first:
+        till.pay(first, 1)
+        node.on_end(first.tid, heard.append)
+    assert [first.outcome] == heard == [node.outcome(first.tid)] == [Outcome.COMMITTED]
+    assert first.forces == 1
+    till.checkpoint(bytes(till.paid), [])
+    with pytest.raises(KeyError), node.begin() as second:
+        till.pay(second, 2)
+        raise KeyError
+    with node.begin() as third:
+        till.pay(third, 3)
+        third.abort()
+    till.pay(node.begin(), 4)
+    with pytest.raises(cnb.Aborted), node.begin() as doomed:
+        pytest.raises(ValueError, till.pay, doomed, 256)
+    with node.begin() as last:
+        till.pay(last, 5)
+    assert (second.reason, till.ends.qsize()) == ("requested", 6)
+    node.close()
+    assert till.paid == recovered() == [1, 5]
+    cnb.Node("pool").remove_participant("till")
+    assert recovered() == []
+
+
+@pytest.mark.parametrize("vote, cause", [(lambda _: 1 / 0, ZeroDivisionError),
+                                         (lambda _: None, TypeError), (lambda _: True, TypeError),
+                                         (lambda _: Vote.ABORT, type(None))])
+def test_a_vote_that_raises_aborts_and_is_the_cause(node, till, vote, cause):
+    till.vote = vote
+    with pytest.raises(cnb.Aborted, match="till") as raised, node.begin() as transaction:
+        till.pay(transaction, 1)
+    assert isinstance(raised.value.__cause__, cause)
+    assert till.ends.get(timeout=20) is Outcome.ABORTED
+
+
+def test_an_end_that_raises_is_logged_and_changes_nothing(node, till, caplog):
+    till.end = lambda *_: node.close()
+    with node.begin() as transaction:
+        till.pay(transaction, 1)
+    assert "cannot be closed within a callback" in caplog.text
+    node.close()
+    assert recovered() == [1]
+    till = Till()
+    till.recover = lambda *_: {}["lost"]
+    pytest.raises(KeyError, cnb.Node, "pool", [till])
+    assert recovered() == [1]
+
+
+def test_a_vote_comes_later_or_never(node, till):
+    def answer(question):
+        question.append(b"\2")
+        question.answer(Vote.RECOVERABLE)
+
+    till.vote = lambda question: threading.Timer(0.02, answer, [question]).start() or Vote.LATER
+    with node.begin() as transaction:
+        till.pay(transaction, 1)
+    assert till.paid == [1, 2]
+    till.vote = lambda _: Vote.LATER
+    with pytest.raises(cnb.Aborted, match="deadline"), node.begin(0.5) as transaction:
+        till.pay(transaction, 3)
+
+
+def test_the_deadline_comes_in_a_thread_of_the_node(node, till):
+    transaction = node.begin(0.5)
+    till.pay(transaction, 1)
+    assert till.ends.get(timeout=20) is Outcome.ABORTED
+
+
+def test_a_node_is_closed_under_its_threads(node, till):
+    def pay_for_ever():
+        count = 0
+        with pytest.raises(cnb.Closed):
+            while True:
+                with node.begin() as transaction:
+                    till.pay(transaction, 1)
+                count += 1
+        return count
+
+    with concurrent.futures.ThreadPoolExecutor() as threads:
+        paying = [threads.submit(pay_for_ever) for _ in range(4)]
+        for _ in range(500):
+            till.ends.get(timeout=20)
+        node.close()
+    assert sum(one.result() for one in paying) == len(recovered()) >= 500
+
+
+def test_a_participant_serves_one_node_once(node, till):
+    pytest.raises(cnb.InvalidArgument, cnb.Node, None, [till])
+    pytest.raises(cnb.InvalidArgument, till.read_back)
+    pytest.raises(cnb.Error, Till().pay, node.begin(), 1)
+    pytest.raises(cnb.Locked, cnb.Node, "pool", [other := Till()])
+    node.close()
+    cnb.Node("pool", [other]).close()
+
+
+def test_the_interpreter_ends_in_the_middle_of_everything(pool):
+    done = subprocess.run([sys.executable, "-B", "-c", f"""if True:
+        import sys
+        sys.path.append({str(pathlib.Path(__file__).parent)!r})
+        from node_test import *
+        till = Till()
+        till.node = cnb.Node("pool", [till])
+        work = till.enter((left := till.node.begin()).tid)
+        till.node.on_end(left.tid, print)
+        cnb.create("other")
+        stream = cnb.Log("other").stream("ore", create=True)
+        threading.Thread(target=lambda: all(iter(lambda: stream.state, 0)), daemon=True).start()
+        """], capture_output=True, timeout=60)
+    assert (done.returncode, done.stdout, done.stderr) == (0, b"Outcome.ABORTED\n", b"")
