@@ -8,7 +8,7 @@ function(add_packaging_test NAME)
              COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check ${NAME} ${cinnabar_SOURCE_DIR}
                      ${CMAKE_BINARY_DIR} ${CMAKE_CURRENT_BINARY_DIR} ${CMAKE_INSTALL_LIBDIR})
     set(environment CXX=${CMAKE_CXX_COMPILER} CMAKE=${CMAKE_COMMAND}
-        CTEST=${CMAKE_CTEST_COMMAND} VERSION=${cinnabar_VERSION})
+        CTEST=${CMAKE_CTEST_COMMAND} VERSION=${cinnabar_VERSION} PYTHON=${CINNABAR_PYTHON})
     set_tests_properties(packaging.${NAME} PROPERTIES LABELS packaging TIMEOUT 900
                          ENVIRONMENT "${environment}")
 endfunction()
@@ -16,12 +16,24 @@ endfunction()
 add_packaging_test(install)
 set_tests_properties(packaging.install PROPERTIES FIXTURES_SETUP installed
                      RESOURCE_LOCK build_tree)
-foreach(name headers find_package pkg_config pkg_config_crash production)
+set(names headers find_package pkg_config pkg_config_crash production manual)
+if(TARGET cinnabar_c)
+    list(APPEND names c)
+endif()
+foreach(name IN LISTS names)
     add_packaging_test(${name})
     set_tests_properties(packaging.${name} PROPERTIES FIXTURES_REQUIRED installed)
 endforeach()
 add_packaging_test(embedded)
 set_tests_properties(packaging.embedded PROPERTIES COST ${cost_long})
+if(TARGET cinnabar_python AND CMAKE_INSTALL_LIBDIR MATCHES "-linux-")    # as Debian has it
+    add_packaging_test(deb)
+    set_tests_properties(packaging.deb PROPERTIES RESOURCE_LOCK build_tree)
+endif()
+if(TARGET cinnabar_python)
+    add_packaging_test(pip)
+    set_tests_properties(packaging.pip PROPERTIES COST ${cost_long})
+endif()
 
 find_package(Python3 REQUIRED COMPONENTS Interpreter)
 add_test(NAME packaging.setup

@@ -12,10 +12,10 @@ target_include_directories(cinnabar_crash_program PRIVATE ${cinnabar_SOURCE_DIR}
                            ${cinnabar_SOURCE_DIR}/tools)
 # Where `run` finds what it preloads: from the program's folder, installed and built.
 target_compile_definitions(cinnabar_crash_program PRIVATE
-    PRELOAD_INSTALLED="${from_programs_to_libraries}/libcinnabar_crash_preload.so"
+    PRELOAD_INSTALLED="${from_programs_to_libraries}/cinnabar/libcinnabar_crash_preload.so"
     PRELOAD_BUILT="../preload/libcinnabar_crash_preload.so")
 add_dependencies(cinnabar_crash_program cinnabar_crash_preload)
 add_dependencies(cinnabar_program cinnabar_crash_program)
 if(CINNABAR_INSTALL)
-    install(TARGETS cinnabar_crash_program RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})
+    install(TARGETS cinnabar_crash_program RUNTIME COMPONENT tools)
 endif()

@@ -10,5 +10,5 @@ target_link_libraries(cinnabar_node_program
 target_include_directories(cinnabar_node_program PRIVATE ${cinnabar_SOURCE_DIR}/engine)
 add_dependencies(cinnabar_program cinnabar_node_program)
 if(CINNABAR_INSTALL)
-    install(TARGETS cinnabar_node_program RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})
+    install(TARGETS cinnabar_node_program RUNTIME COMPONENT tools)
 endif()

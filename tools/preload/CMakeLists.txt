@@ -11,5 +11,6 @@ target_link_options(cinnabar_crash_preload PRIVATE -Wl,--exclude-libs,ALL -Wl,--
 target_link_libraries(cinnabar_crash_preload PRIVATE cinnabar_crash PkgConfig::PMEM cinnabar_flags
                       Threads::Threads ${CMAKE_DL_LIBS})
 if(CINNABAR_INSTALL)
-    install(TARGETS cinnabar_crash_preload LIBRARY DESTINATION ${CMAKE_INSTALL_LIBDIR})
+    install(TARGETS cinnabar_crash_preload LIBRARY DESTINATION ${CMAKE_INSTALL_LIBDIR}/cinnabar
+            COMPONENT tools)
 endif()

@@ -8,7 +8,7 @@ target_link_libraries(cinnabar_simulate_program
 target_include_directories(cinnabar_simulate_program PRIVATE ${cinnabar_SOURCE_DIR}/engine)
 add_dependencies(cinnabar_program cinnabar_simulate_program)
 if(CINNABAR_INSTALL)
-    install(TARGETS cinnabar_simulate_program RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})
+    install(TARGETS cinnabar_simulate_program RUNTIME COMPONENT tools)
 endif()
 
 # A failure is named by its seed, which means something with this source alone.

@@ -1,0 +1,5 @@
+cmake_minimum_required(VERSION 3.25)
+project(in_c LANGUAGES C)
+find_package(cinnabar REQUIRED COMPONENTS c)
+add_executable(consumer ten_lines.c)
+target_link_libraries(consumer PRIVATE cinnabar::c)

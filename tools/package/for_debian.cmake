@@ -1,0 +1,20 @@
+# Run by CPack before it packs: what a Debian package has, and an installation elsewhere does not.
+string(TIMESTAMP date "%a, %d %b %Y %H:%M:%S +0000" UTC)
+foreach(component IN LISTS CPACK_COMPONENTS_ALL)
+    string(TOUPPER ${component} key)
+    set(name ${CPACK_DEBIAN_${key}_PACKAGE_NAME})
+    set(usr ${CPACK_TEMPORARY_DIRECTORY}/${component}/usr)
+    set(docs ${usr}/share/doc/${name})
+    file(WRITE ${docs}/changelog "cinnabar (${CPACK_PACKAGE_VERSION}) unstable; urgency=medium\n\n"
+         "  * NEWS.gz says what has changed.\n\n -- ${CPACK_PACKAGE_CONTACT}  ${date}\n")
+    file(COPY_FILE ${CPACK_RESOURCE_FILE_LICENSE} ${docs}/copyright)
+    file(COPY_FILE ${CMAKE_CURRENT_LIST_DIR}/../../engine/doc/CHANGELOG.md ${docs}/NEWS)
+    execute_process(COMMAND gzip -9n ${docs}/changelog ${docs}/NEWS COMMAND_ERROR_IS_FATAL ANY)
+    file(GLOB overrides ${CMAKE_CURRENT_LIST_DIR}/overrides/${name})
+    if(overrides)
+        file(COPY ${overrides} DESTINATION ${usr}/share/lintian/overrides)
+    endif()
+    execute_process(COMMAND find ${usr} -name *.a -exec strip --strip-debug -R .comment {} +
+                    COMMAND_ERROR_IS_FATAL ANY)
+    execute_process(COMMAND chmod -R u=rwX,go=rX ${usr} COMMAND_ERROR_IS_FATAL ANY)
+endforeach()
