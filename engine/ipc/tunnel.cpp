@@ -11,7 +11,7 @@ namespace {
 using PacketLength = uint32_t;
 // What gRPC takes on a connection.
 constexpr PacketLength kPacketBytesMax = 4 << 20;
-// Of Hello and Ready.
+// Of Hello and Ready, from who opens it.
 constexpr PacketLength kFirstBytesMax = 1 << 10;
 // Those between may swallow pieces. So each end sends an empty packet now and then, and gives up
 // who is silent, or does not begin.
@@ -105,7 +105,7 @@ Result<std::vector<v1::Packet>> Tunnel::whole_packets() {
     std::vector<v1::Packet> packets;
     for (PacketLength length = 0; heard_.size() >= sizeof length;) {
         std::memcpy(&length, heard_.data(), sizeof length);
-        if (length > (has_begun() ? kPacketBytesMax : kFirstBytesMax))
+        if (length > (has_begun() || side_ == Side::opens ? kPacketBytesMax : kFirstBytesMax))
             return fail(Errc::invalid_argument, "a packet is too long");
         if (heard_.size() < sizeof length + length) break;
         if (!packets.emplace_back().ParseFromArray(&heard_[sizeof length],

@@ -61,7 +61,9 @@ void Peers::hear_of(Addresses addresses, NodeId from) {
         const auto [known, is_new] = heard_.try_emplace(node, where);
         if (known->second == where && !is_new) continue;
         known->second.address = where.address;
-        if (!route_to(node, where).empty()) known->second.via = where.via;
+        const Route route = route_to(node, where);
+        if (route_to(node, known->second).empty() || (!route.empty() && line_to(route.front())))
+            known->second.via = where.via;
         if (is_new) heard_in_order_.push_back(node);
         if (heard_in_order_.size() <= kAddressesMax) continue;
         heard_.erase(heard_in_order_.front());

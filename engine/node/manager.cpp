@@ -52,6 +52,7 @@ class Manager::Turn final : public commit::Effects {
                                              has_room ? &branch.room.back() : nullptr);
         if (!lsn) return {};
         if (has_room) branch.room.pop_back();
+        manager_.note_outcome(record, *lsn);
         forces_ = &(is_vote ? branch.cost.votes : branch.cost.outcome).forces;
         branch.record =
             is_needed(record) ? std::optional(Needed{*lsn, bytes.size()}) : std::nullopt;

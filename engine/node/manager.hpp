@@ -26,6 +26,7 @@
 #include "base/fork_guard.hpp"
 #include "cinnabar/node.hpp"
 #include "commit/machine.hpp"
+#include "node/on_record.hpp"
 #include "node/records.hpp"
 #include "node/trail.hpp"
 #include "node/transport.hpp"
@@ -351,6 +352,7 @@ class Manager {
     Result<History> read_history(Duties& duties);
     Result<void> reserve_for_outcomes();
     Result<void> reclaim_inherited();
+    void note_outcome(const commit::Record& record, Lsn lsn);
     bool recover_note(const Record& record);
     Result<void> replay(Service& service, const History& history);
     Result<void> have_recover(Service& service, Replaying& replaying);
@@ -446,7 +448,8 @@ class Manager {
     std::unordered_map<Tid, Branch> branches_;
     // Of this life's transactions, lately: each at its sequence, modulo their number.
     std::vector<std::pair<Tid, Outcome>> ends_ = std::vector<std::pair<Tid, Outcome>>(kEndsMax);
-    std::deque<Tid> committed_before_;               // in earlier lives, the last few thousand
+    std::deque<Tid> committed_before_;  // in earlier lives, the last few thousand
+    OnRecord on_record_;
     commit::LastTids aborted_for_others_{kEndsMax};  // as their coordinator
     commit::LastTids operated_{kEndsMax};            // what became of them here may be a guess
     std::condition_variable ended_;

@@ -53,6 +53,8 @@ Result<void> Manager::admit(const Call& call) {
     const NodeId client = call.tag.caller.node;
     std::unique_lock lock(mutex_);
     const bool is_new = find(call.tag.tid) == nullptr;
+    if (is_new && on_record_.contains(call.tag.tid))
+        return fail(refusal_of(call.tag.tid, commit::Refusal::ending));
     if (auto welcome = is_new ? check_newcomer(client) : Result<void>{}; !welcome) {
         const Refused why = is_draining_ ? Refused::draining : Refused::limit;
         lock.unlock();

@@ -218,6 +218,7 @@ Result<Manager::History> Manager::read_history(Duties& duties) {
                 if (committed_before_.size() > kEndsMax) committed_before_.pop_front();
             }
             if (record.kind == kResolved) operated_.add(tid);
+            note_outcome(*decoded, record.lsn);
             step(commit::Recovered{*decoded, record.lsn}, duties);
             if (find(tid) != nullptr || record.kind == kWrittenOff)
                 records[tid] = {record.origin, record.payload.size()};
@@ -232,6 +233,14 @@ Result<Manager::History> Manager::read_history(Duties& duties) {
         if (const auto reason = reasons.extract(tid)) branch.operator_reason = reason.mapped();
     }
     return history;
+}
+
+// An outcome that is carried forward stands before its Forgotten.
+void Manager::note_outcome(const commit::Record& record, Lsn lsn) {
+    const bool has_ended = outcome_in(record) != Outcome::undecided ||
+                           std::holds_alternative<commit::Forgotten>(record);
+    if (has_ended && tid_of(record).birth.node != life_.node)
+        on_record_.add(tid_of(record), lsn, stream_->low_water());
 }
 
 Result<void> Manager::reserve_for_outcomes() {

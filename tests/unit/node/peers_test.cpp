@@ -304,6 +304,28 @@ TEST_P(Peers, ManyTransactionsInDoubt) {
     }
 }
 
+// T45: also when the protocol has long forgotten it, and in the next life.
+TEST_P(Peers, NoCallBeginsAnewWhatHasItsOutcomeInTheLog) {
+    const auto path = make_pool(1);
+    const NodeLife there = Doubtful::kCoordinator;
+    for (int life = 1; life <= 2; ++life) {
+        Doubtful node(path, options());
+        for (uint64_t i = 1; life == 1 && i <= 5000; ++i)
+            node.manager->receive(there, commit::Ended{node.vote(i), Outcome::committed, {}});
+        EXPECT_EQ(code_of(node.manager->admit({{{there, 1}, there, node.manager->life(), 2, {}}})),
+                  Errc::ended);
+    }
+}
+
+TEST(OnRecord, ForgetsWhatTheLogHasReleased) {
+    node::OnRecord all;
+    const Tid once{{{2}, 1}, 1}, twice{{{2}, 1}, 2};
+    all.add(once, {64}, {});
+    for (const uint64_t lsn : {128, 192}) all.add(twice, {lsn}, {});
+    all.add({{{2}, 1}, 3}, {256}, {192});
+    EXPECT_TRUE(!all.contains(once) && all.contains(twice));
+}
+
 // They cost the log nothing, however often the node restarts before a service writes a checkpoint.
 TEST_P(Peers, LivesWithTransactionsInDoubtCostNoSpace) {
     const auto path = make_pool(1);
