@@ -41,7 +41,13 @@ inline void check_flags(uint32_t flags, uint32_t highest) {
     if (flags >= 2 * highest) refuse_argument("flags", "has a bit that means nothing here");
 }
 
-// All structs have their first size so far. One that grows is read as far as its caller has it.
+static_assert(sizeof(cnb_create_options) == 24 && sizeof(cnb_open_options) == 56 &&
+                  sizeof(cnb_append_options) == 32 && sizeof(cnb_stream_state) == 104 &&
+                  sizeof(cnb_record) == 56 && sizeof(cnb_written) == 64 &&
+                  sizeof(cnb_participant_options) == 56 && sizeof(cnb_node_options) == 64 &&
+                  sizeof(cnb_crash_test) == 88,
+              "old programs state these sizes: take them still, and touch nothing behind");
+
 template <class T>
 void check_size(const T* sized) {
     constexpr size_t kSizeMax = 1024;

@@ -107,14 +107,16 @@ void check_may_close(const Slot& head, const std::vector<Slot*>& family) {
 }
 
 // Of one that this thread has marked. It asks again and again, so that calls need wake nobody.
-Result<void> destroy(Slot& slot, std::unique_lock<std::mutex>& lock) {
+Result<void> destroy(Slot& slot, bool is_cut_short, std::unique_lock<std::mutex>& lock) {
     while ((slot.word & kPins) != 0 || !slot.children.empty()) {
         lock.unlock();
         std::this_thread::sleep_for(std::chrono::microseconds(200));
         lock.lock();
     }
     lock.unlock();
-    Result<void> closed = (slot.word & kInherited) != 0 ? Result<void>{} : slot.object->close();
+    const bool is_own = (slot.word & kInherited) == 0;
+    if (is_own && is_cut_short) slot.object->cut_short();
+    Result<void> closed = is_own ? slot.object->close() : Result<void>{};
     slot.object.reset();
     lock.lock();
     if (slot.parent != nullptr) slot.parent->children.erase(slot.serial);
@@ -176,7 +178,7 @@ void close_handle(const void* handle) {
     for (Slot* slot : family)  // others are being closed by another thread
         if ((slot->word.fetch_or(kClosed) & kClosed) == 0) marked.push_back(slot);
     Result<void> last;
-    for (Slot* slot : marked) last = destroy(*slot, lock);
+    for (Slot* slot : marked) last = destroy(*slot, slot != head, lock);
     must(std::move(last));
 }
 
@@ -185,7 +187,7 @@ void retire(const void* handle) noexcept {
     Slot* const slot = open_slot(handle);
     if (slot == nullptr) return;
     slot->word |= kClosed;
-    (void)destroy(*slot, lock);
+    (void)destroy(*slot, false, lock);
 }
 
 InCallback::InCallback(Of of) : before_(std::exchange(in_callback, std::max(in_callback, of))) {}

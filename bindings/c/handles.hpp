@@ -28,6 +28,8 @@ struct Kind {
 class Object {
   public:
     virtual ~Object() = default;
+    // Before it ends with what it was made from, and not because its user is through with it.
+    virtual void cut_short() {}
     // What may fail of its end.
     virtual Result<void> close() { return {}; }
 };

@@ -8,10 +8,16 @@ namespace cinnabar::c {
 
 namespace {
 
-constexpr Kind kWork{"work", Threads::one_at_a_time};
+struct HeldWork final : Object {
+    static constexpr Kind kKind{"work", Threads::one_at_a_time};
+    explicit HeldWork(Work work) : value(std::move(work)) {}
+    // A commit may wait for it, and would take the half for the whole.
+    void cut_short() override { value.doom(); }
+    Work value;
+};
+
 constexpr Kind kReplay{"replay", Threads::its_own};
 constexpr Kind kQuestion{"question"};
-using HeldWork = Held<Work, kWork>;
 using HeldReplay = Held<Replay*, kReplay>;
 using HeldQuestion = Held<Question, kQuestion>;
 

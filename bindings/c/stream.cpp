@@ -1,4 +1,6 @@
 // Streams, their reservations and their readers.
+#include <fcntl.h>
+
 #include <memory_resource>
 
 #include "arguments.hpp"
@@ -122,7 +124,11 @@ int32_t cnb_stream_wait_durable(cnb_stream* stream, uint64_t lsn, int64_t timeou
 }
 
 int32_t cnb_stream_signal_durable(cnb_stream* stream, uint64_t lsn, int event_fd) {
-    return guarded([&] { must(Pin<HeldStream>(stream)->value.signal_durable({lsn}, event_fd)); });
+    return guarded([&] {
+        const Pin<HeldStream> held(stream);
+        if (::fcntl(event_fd, F_GETFD) < 0) refuse_argument("event_fd", "is not open");
+        must(held->value.signal_durable({lsn}, event_fd));
+    });
 }
 
 int32_t cnb_stream_reserve(cnb_stream* stream, uint64_t record_bytes, uint32_t records,

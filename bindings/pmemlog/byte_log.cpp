@@ -18,7 +18,7 @@ constexpr uint64_t kSegmentBytes = 256 << 10;
 constexpr uint64_t kRecordBytes = kSegmentBytes / 32 - 32;
 // For libpmemobj and the tables.
 constexpr uint64_t kPoolHeadBytes = 12 << 20;
-constexpr uint64_t kCapacityMax = uint64_t{1} << 44;
+constexpr uint64_t kCapacityMax = uint64_t{90} << 30;  // of the largest pool
 
 // That one append takes, at most.
 uint64_t segments_for(uint64_t bytes) {
@@ -88,7 +88,7 @@ Result<void> ByteLog::create(const std::filesystem::path& path, const New& what)
     if (!what.replaces && ::access(path.c_str(), F_OK) == 0)
         return fail(Errc::already_exists, "'" + path.string() + "' exists: name another file");
     if (what.capacity > kCapacityMax)
-        return fail(Errc::invalid_argument, "a log of bytes holds 16 TiB at most");
+        return fail(Errc::invalid_argument, "a log of bytes holds 90 GiB at most");
     const std::string made = path.string() + ".new-" + std::to_string(::gettid());
     ::unlink(made.c_str());  // of a process that was killed here
     const uint64_t segments = segments_for(what.capacity) * 5 / 2;

@@ -1,5 +1,6 @@
 // libpmemlog.so.1 on cinnabar: the functions of libpmemlog.h, which set errno. README.md beside
 // this says what differs.
+#include <pthread.h>
 #include <sys/stat.h>
 #include <sys/uio.h>
 
@@ -46,13 +47,15 @@ int errno_of(int32_t code) {
     }
 }
 
-// 0, or -1.
+// What the body returns, 0, or -1.
 template <class Body>
 int with_errno(const Body& body) {
+    int cancels = 0;
+    ::pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &cancels);
     const int32_t result = guarded(body);
-    if (result >= 0) return result;
-    errno = errno_of(result);
-    return -1;
+    ::pthread_setcancelstate(cancels, nullptr);
+    if (result < 0) errno = errno_of(result);
+    return result < 0 ? -1 : result;
 }
 
 template <class Body>
@@ -127,16 +130,17 @@ void* pmemlog_open(const char* path) {
 void* pmemlog_create(const char* path, size_t poolsize, mode_t mode) {
     const int result = with_errno([&] {
         const ByteLog::New what = new_log(given(path, "path"), poolsize, mode);
-        must(ByteLog::create(path, what));
+        must(ByteLog::create(what.replaces ? std::filesystem::canonical(path) : path, what));
     });
     return result == 0 ? pmemlog_open(path) : nullptr;
 }
 
 int pmemlog_check(const char* path) {
-    const int32_t result = guarded([&] { must(open_or_advise(path, true)); });
-    if (result == CNB_OK) return 1;
-    errno = errno_of(result);
-    return result == CNB_E_CORRUPT || result == CNB_E_GAP ? 0 : -1;
+    return with_errno([&] {
+        auto log = open_or_advise(path, true);
+        if (!log && (log.error().code == Errc::corrupt || log.error().code == Errc::gap)) return 0;
+        return must(std::move(log)), 1;
+    });
 }
 
 void pmemlog_close(void* pool) {

@@ -91,8 +91,8 @@ const char* cnb_error_message(void);
 // Where: in the stream, or CNB_NO_LSN; and in the file, or a length of 0.
 void cnb_error_position(uint64_t* lsn, uint64_t* offset_bytes, uint64_t* length_bytes);
 
-// Calls of other threads are refused from here on, and those that run are waited for. A
-// transaction that has not ended aborts. NULL: nothing is done.
+// Calls of other threads are refused from here on, and those that run are waited for: a commit
+// until its deadline at most. Other transactions that have not ended abort. NULL: nothing is done.
 // Errors, with which nothing was closed: CNB_E_PINNED (a reader of it is open, whose bytes would
 // go); CNB_E_BUSY (within a callback: of a handle that some call uses; of a node, if the callback
 // is a node's). Those of Log::close: it is closed all the same.
@@ -382,6 +382,7 @@ int32_t cnb_history_begin(cnb_history* history, const void* what, size_t length,
 int32_t cnb_history_acknowledge(cnb_history* history, size_t operation);
 int32_t cnb_text_add(cnb_text* text, const void* data, size_t length);
 
+// It never grows; nor do cnb_bytes and cnb_tid.
 typedef struct cnb_operation {
     cnb_bytes what;
     uint64_t acknowledged;

@@ -15,7 +15,8 @@ Buffer = Union[bytes, bytearray, memoryview, mmap.mmap, "array.array[Any]"]
 
 
 class Closing:
-    """Closed by `with`, by close(), with what it was made from, or when it is collected."""
+    """Closed by `with`, by close(), or with what it was made from. Also when it is dropped, but do
+    not count on that: the collector sees no cycle through a callback or a participant."""
 
     def __init__(self, handle: _native.Handle) -> None:
         self._handle = handle

@@ -13,7 +13,7 @@ import mmap
 import os
 import sys
 import traceback
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Coroutine, Generator, Iterator
 from typing import Any, Literal, NamedTuple, get_args
 
 from . import _native
@@ -147,7 +147,8 @@ def _for_c(workload: Workload, recover: Recovery,
         return call
 
     def work(history: _native.Handle) -> str:
-        workload(History(history))
+        if isinstance(workload(History(history)), (Generator, Coroutine)):
+            raise TypeError("a workload is a plain function: this one has not run")
         return ""
 
     def judge(digest: bytes, operations: list[tuple[bytes, bool]]) -> str:

@@ -7,7 +7,7 @@ from typing import Any, Literal
 
 from . import _native
 from ._common import Closing, Path, choice, milliseconds
-from .errors import AlreadyExists
+from .errors import AlreadyExists, InvalidArgument
 from .stream import Stream, close_with_readers
 
 
@@ -41,13 +41,15 @@ class Options:
     modelled_fence_ns: int = 0
     modelled_line_ns: int = 0
     lock_timeout: float = 0
-    spare_segments: int = 4
+    spare_segments: int = 4  #: 1 or more
     forced_cached: bool = False
     low_space_segments: int = 0
     #: Called with the stream, the segments that are free, and who holds the others.
     on_low_space: Callable[[str, int, str], object] | None = None
 
     def _for_c(self) -> tuple[object, ...]:
+        if self.spare_segments == 0:
+            raise InvalidArgument("spare_segments is 1 or more")
         return (self.read_only, choice("emulate", self.emulate, (None, "cache_line", "byte")),
                 self.modelled_fence_ns, self.modelled_line_ns, milliseconds(self.lock_timeout),
                 self.spare_segments, self.forced_cached, self.low_space_segments, self.on_low_space)

@@ -17,8 +17,8 @@ _FAILED = -1
 
 
 class Transaction:
-    """As `with` it commits at the end, and aborts for an exception; dropped, it aborts. One thread
-    at a time."""
+    """As `with` it commits at the end, and aborts for an exception. One thread at a time.
+    Dropped, it aborts wherever the collector runs, which may be under a participant's lock."""
 
     def __init__(self, node: "Node", handle: _native.Handle, tid: Tid) -> None:
         self._handle, self._node, self.tid = handle, node, tid
@@ -33,8 +33,6 @@ class Transaction:
         try:
             _native.transaction_commit(self._handle)
         except Aborted as aborted:
-            if isinstance(self._raised, (KeyboardInterrupt, SystemExit)):
-                raise self._raised from None
             raise aborted from self._raised
         finally:
             self._note_end()
@@ -92,20 +90,13 @@ class _Callbacks:
             if not isinstance(vote, Vote):
                 raise TypeError(f"vote() of '{self.participant.name}' gave {vote!r}, and no Vote")
             return vote.value
-        except BaseException as raised:
+        except Exception as raised:
             if transaction := self.owned.get(tid):
                 transaction._raised = raised
             return _FAILED
 
     def end(self, tid: Any, outcome: int) -> None:
-        _telling(self.participant.end, Tid(*tid), Outcome(outcome))
-
-
-def _telling(handler: Callable[..., object], *arguments: object) -> None:
-    try:
-        handler(*arguments)
-    except BaseException:
-        _logger.exception("%r has raised when it was told %s", handler, arguments)
+        self.participant.end(Tid(*tid), Outcome(outcome))
 
 
 def _close(node: _native.Handle, participants: Iterable[_native.Handle]) -> None:
@@ -117,11 +108,14 @@ def _close(node: _native.Handle, participants: Iterable[_native.Handle]) -> None
 class Node(Closing):
     """Opens a pool, and lets each participant recover. Without a path it has no log, and they keep
     no records. `restored`: the pool is a copy. Alarms go to the logger "cinnabar_log". Closing it
-    aborts what is under way; the interpreter's exit closes it."""
+    waits for commits that run, until their deadline at most, and aborts the rest. The interpreter's
+    exit closes it."""
 
     def __init__(self, path: Path | None, participants: Iterable[Participant] = (), *, id: int = 1,
                  deadline: float = 60, restored: bool = False,
                  options: Options = Options()) -> None:
+        if id == 0:
+            raise InvalidArgument("a node has a number from 1 on")
         self._owned: MutableMapping[Tid, Transaction] = weakref.WeakValueDictionary()
         taken: dict[_native.Handle, _Callbacks] = {}
         try:
@@ -159,7 +153,7 @@ class Node(Closing):
                when: Literal["immediate", "standard", "delayed"] = "standard") -> None:
         """Has something given back when the transaction ends, however it does; newest first."""
         _native.node_on_end(self._handle, tid, choice("when", when, get_args(Role)),
-                            lambda outcome: _telling(handler, Outcome(outcome)))
+                            lambda outcome: handler(Outcome(outcome)))
 
     def outcome(self, tid: Tid) -> Outcome:
         """Of the last few thousand; after a restart, of those that have committed."""

@@ -92,6 +92,7 @@ class Participant(abc.ABC):
     role: Role = "two_phase"
     keeps_records = False
     _cinnabar_handle: _native.Handle | None = None
+    _cinnabar_missed_an_end = False
 
     def recover(self, checkpoint: bytes | None, records: Iterator[Written]) -> None:
         """Makes its state of its last checkpoint and of the records behind it, also those of
@@ -105,8 +106,10 @@ class Participant(abc.ABC):
 
     @abc.abstractmethod
     def end(self, tid: Tid, outcome: Outcome) -> None:
-        """Makes visible, or undoes. What it raises is logged, and changes no outcome. Who keeps no
-        records and has voted ABORT is not told."""
+        """Makes visible, or undoes. Who keeps no records and has voted ABORT is not told.
+
+        What it raises changes no outcome, and goes to sys.unraisablehook; Ctrl-C goes on to the
+        caller. Its state may be wrong then, so it can write no checkpoint: open the node again."""
 
     def enter(self, tid: Tid) -> Work:
         """It takes part from here on."""
@@ -119,6 +122,9 @@ class Participant(abc.ABC):
     def checkpoint(self, state: Buffer, under_way: Iterable[Tid]) -> None:
         """Writes down what all committed transactions have left, durably, and releases the log.
         `under_way` are those that it has worked for and not ended. Neither may change meanwhile."""
+        if self._cinnabar_missed_an_end:
+            raise Error(f"end() of '{self.name}' has raised, and its state may lack a commit: open "
+                        "the node again")
         _native.participant_checkpoint(self.__handle(), state, list(under_way))
 
     def __handle(self) -> _native.Handle:

@@ -1,6 +1,7 @@
 """Appending and reading."""
 import math
 import os
+import sys
 import threading
 import time
 import weakref
@@ -117,7 +118,7 @@ class Stream(Closing):
     def read(self, start: int | None = None, *, published: bool = False,
              copy: bool = True) -> "Reader":
         """The durable records from that LSN on, or from the low-water mark; with `published`, lazy
-        ones too. Without `copy`, each is as of view()."""
+        ones too. Without `copy`, each is as of view(), and must not be below the mark."""
         with _opening:
             if self._handle in _closing or self._log in _closing:
                 raise Closed("the stream is being closed")
@@ -163,8 +164,9 @@ class Reader(Closing):
             return _native.reader_position(self._handle)
 
     def close(self) -> None:
-        with self._lock:
-            super().close()
+        if not sys.is_finalizing():  # a daemon thread may have the lock for ever
+            with self._lock:
+                super().close()
 
 
 _readers: set["weakref.ref[Reader]"] = set()
@@ -177,6 +179,8 @@ def _all_readers() -> list[Reader]:
 
 
 def close_with_readers(handle: _native.Handle) -> None:
+    if sys.is_finalizing():
+        return
     with _opening:
         _closing.append(handle)
     try:

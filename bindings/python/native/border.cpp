@@ -6,7 +6,37 @@
 
 namespace cinnabar::python {
 
+namespace {
+
+thread_local PyObject* interruption = nullptr;
+
+[[noreturn]] void raise_object(const py::object& error) {
+    PyErr_SetObject(py::type::handle_of(error).ptr(), error.ptr());
+    throw py::error_already_set();
+}
+
+}  // namespace
+
+void keep_or_report(py::error_already_set& raised) {
+    if (raised.matches(PyExc_Exception) || interruption != nullptr)
+        return raised.discard_as_unraisable("a callback of cinnabar_log");
+    interruption = raised.value().inc_ref().ptr();
+}
+
+py::object call_with(py::handle function, const py::tuple& arguments) {
+    PyObject* result = nullptr;
+    try {
+        result = PyObject_Call(function.ptr(), arguments.ptr(), nullptr);
+    } catch (...) {
+        sleep_for_ever();
+    }
+    if (result == nullptr) throw py::error_already_set();
+    return py::reinterpret_steal<py::object>(result);
+}
+
 int32_t check(int32_t result) {
+    if (interruption != nullptr)
+        raise_object(py::reinterpret_steal<py::object>(std::exchange(interruption, nullptr)));
     if (result >= 0) return result;
     uint64_t lsn = 0, offset = 0, length = 0;
     cnb_error_position(&lsn, &offset, &length);
@@ -16,8 +46,7 @@ int32_t check(int32_t result) {
             .attr("error_of")(cnb_error_name(result), message,
                               lsn == CNB_NO_LSN ? std::nullopt : std::optional(lsn), offset,
                               length);
-    PyErr_SetObject(py::type::handle_of(error).ptr(), error.ptr());
-    throw py::error_already_set();
+    raise_object(error);
 }
 
 void sleep_for_ever() {

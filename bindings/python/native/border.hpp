@@ -21,7 +21,7 @@ void add_participant(py::module_& module);
 void add_node(py::module_& module);
 void add_crash(py::module_& module);
 
-// Raises what is an error.
+// Raises what is an error; and first what a callback of this thread has left.
 int32_t check(int32_t result);
 
 // An interpreter that ends unwinds the threads that want the GIL, which the library cannot bear.
@@ -45,7 +45,17 @@ int32_t blocking(int32_t (*function)(Parameters...), const Arguments&... argumen
     return check(without_gil([&] { return function(arguments...); }));
 }
 
-// The body of a callback, in any thread. What it raises goes to sys.unraisablehook.
+// For callbacks: no object is dropped without the GIL if the interpreter ends meanwhile.
+py::object call_with(py::handle function, const py::tuple& arguments);
+template <class... Arguments>
+py::object call_python(const py::object& function, const Arguments&... arguments) {
+    return call_with(function, py::make_tuple(arguments...));
+}
+
+// Ctrl-C and its like are kept for check(); the rest goes to sys.unraisablehook.
+void keep_or_report(py::error_already_set& raised);
+
+// The body of a callback, in any thread.
 template <class Body>
 int32_t called_back(const Body& body) try {
     int32_t result = CNB_E_FAILED;
@@ -53,7 +63,7 @@ int32_t called_back(const Body& body) try {
     try {
         result = body();
     } catch (py::error_already_set& raised) {
-        raised.discard_as_unraisable("a callback of cinnabar_log");
+        keep_or_report(raised);
     } catch (const std::exception&) {  // no memory for its arguments
     }
     PyGILState_Release(state);
@@ -62,8 +72,8 @@ int32_t called_back(const Body& body) try {
     sleep_for_ever();
 }
 
-inline py::handle object_at(void* context) {
-    return static_cast<PyObject*>(context);
+inline py::object object_at(void* context) {
+    return py::reinterpret_borrow<py::object>(static_cast<PyObject*>(context));
 }
 
 class Handle {

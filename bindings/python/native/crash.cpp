@@ -23,7 +23,8 @@ int32_t tell(const py::tuple& said, cnb_text* text) {
 
 int32_t run_workload(void* context, cnb_history* history, cnb_text* why) {
     const auto& test = *static_cast<CrashTest*>(context);
-    return called_back([&] { return tell(test.workload(Handle::make(history)), why); });
+    return called_back(
+        [&] { return tell(call_python(test.workload, Handle::make(history)), why); });
 }
 
 int32_t recover_image(void* context, void* image, size_t length, cnb_text* digest) {
@@ -31,7 +32,8 @@ int32_t recover_image(void* context, void* image, size_t length, cnb_text* diges
     // The GIL would be handed to threads that are not in this process.
     if (std::exchange(test.process, ::getpid()) != ::getpid()) PyOS_AfterFork_Child();
     return called_back([&] {
-        return tell(test.recover(py::memoryview::from_memory(image, static_cast<ssize_t>(length))),
+        return tell(call_python(test.recover,
+                                py::memoryview::from_memory(image, static_cast<ssize_t>(length))),
                     digest);
     });
 }
@@ -44,7 +46,7 @@ int32_t ask_oracle(void* context, cnb_bytes digest, const cnb_operation* operati
         for (size_t i = 0; i < count; ++i)
             all.append(
                 py::make_tuple(bytes_of(operations[i].what), operations[i].acknowledged != 0));
-        return tell(test.oracle(bytes_of(digest), all), wrong);
+        return tell(call_python(test.oracle, bytes_of(digest), all), wrong);
     });
 }
 

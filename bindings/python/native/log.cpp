@@ -97,8 +97,9 @@ cnb_open_options open_options_of(const py::tuple& options) try {
     const auto number = [&](size_t at) { return options[at].cast<uint32_t>(); };
     const auto on_low_space = [](void* context, const char* stream, uint32_t free,
                                  const char* holder) {
-        called_back(
-            [&] { return object_at(context)(str_of(stream), free, str_of(holder)), CNB_OK; });
+        called_back([&] {
+            return call_python(object_at(context), str_of(stream), free, str_of(holder)), CNB_OK;
+        });
     };
     return {.size = sizeof(cnb_open_options),
             .read_only = number(0),

@@ -22,16 +22,26 @@ int32_t recover(void* context, const cnb_bytes* checkpoint, cnb_replay* replay) 
     return called_back([&] {
         const py::object state =
             checkpoint != nullptr ? py::object(bytes_of(*checkpoint)) : py::none();
-        return object_at(context).attr("recover")(state, Handle::make(replay)).cast<int32_t>();
+        return call_python(object_at(context).attr("recover"), state, Handle::make(replay))
+            .cast<int32_t>();
     });
 }
 int32_t vote(void* context, cnb_tid tid, cnb_question* question) {
     return called_back([&] {
-        return object_at(context).attr("vote")(tid_of(tid), Handle::make(question)).cast<int32_t>();
+        return call_python(object_at(context).attr("vote"), tid_of(tid), Handle::make(question))
+            .cast<int32_t>();
     });
 }
+// Its failure is noted here, since in Python Ctrl-C can come between any two lines.
 void end(void* context, cnb_tid tid, uint32_t how) {
-    called_back([&] { return object_at(context).attr("end")(tid_of(tid), how), CNB_OK; });
+    called_back([&] {
+        try {
+            return call_python(object_at(context).attr("end"), tid_of(tid), how), CNB_OK;
+        } catch (const std::exception&) {
+            object_at(context).attr("participant").attr("_cinnabar_missed_an_end") = true;
+            throw;
+        }
+    });
 }
 
 template <auto kAppend>
@@ -50,7 +60,7 @@ py::object open_node(const std::optional<std::string>& path, uint64_t id, bool r
     for (const py::handle one : participants)
         all.push_back(static_cast<cnb_participant*>(one.cast<const Handle&>()));
     const auto alarm = [](void* context, const char* what) {
-        called_back([&] { return object_at(context)(str_of(what)), CNB_OK; });
+        called_back([&] { return call_python(object_at(context), str_of(what)), CNB_OK; });
     };
     const cnb_node_options options{.size = sizeof options,
                                    .id = id,
@@ -93,7 +103,9 @@ void add_participant(py::module_& module) {
     module.def("participant_read_back", [](const Handle& participant) {
         const py::list all;
         const auto look = [](void* context, const cnb_written* one) {
-            called_back([&] { return object_at(context).attr("append")(fields_of(*one)), CNB_OK; });
+            called_back([&] {
+                return call_python(object_at(context).attr("append"), fields_of(*one)), CNB_OK;
+            });
         };
         blocking(cnb_participant_read_back, participant, +look, all.ptr());
         return all;
@@ -119,16 +131,18 @@ void add_node(py::module_& module) {
         blocking(cnb_node_outcome, node, c_tid(tid), &outcome);
         return outcome;
     });
-    module.def(
-        "node_on_end", [](const Handle& node, const Tid& tid, uint32_t when, py::object handler) {
-            const auto once = [](void* context, uint32_t how) {
-                called_back([&] {
-                    return py::reinterpret_steal<py::object>(object_at(context))(how), CNB_OK;
-                });
-            };
-            blocking(cnb_node_on_end, node, c_tid(tid), when, +once, handler.ptr());
-            handler.release();  // to `once`
-        });
+    module.def("node_on_end", [](const Handle& node, const Tid& tid, uint32_t when,
+                                 py::object handler) {
+        const auto once = [](void* context, uint32_t how) {
+            called_back([&] {
+                return call_python(
+                           py::reinterpret_steal<py::object>(static_cast<PyObject*>(context)), how),
+                       CNB_OK;
+            });
+        };
+        blocking(cnb_node_on_end, node, c_tid(tid), when, +once, handler.ptr());
+        handler.release();  // to `once`
+    });
     module.def("node_remove_participant", [](const Handle& node, const std::string& name) {
         blocking(cnb_node_remove_participant, node, c_text(name));
     });

@@ -102,7 +102,7 @@ static void damage_has_a_position(void) {
 }
 
 int main(void) {
-    EXPECT(cnb_abi_version() == CNB_ABI_VERSION);
+    EXPECT(cnb_abi_version() == CNB_ABI_VERSION && CNB_NO_LSN == UINT64_MAX);
     records_come_back();
     a_full_log_is_released();
     damage_has_a_position();

@@ -32,11 +32,14 @@ def test_each_error_of_the_engine_has_its_constant(header, source, library):
         assert library.cnb_error_name(code).decode() == name
 
 
-@pytest.mark.parametrize("handle", [0, 12345 << 24 | 1, -1])
-def test_each_function_refuses_nulls_and_what_is_no_handle(header, library, handle):
-    functions = re.findall(r"^int32_t (cnb_\w+)\((\w+)", header, re.MULTILINE)
-    assert len(functions) > 50
-    for name, first in functions:
-        if name != "cnb_close":
-            words = [handle if first.startswith("cnb_") else 0] + [0] * 10
-            assert library[name](*map(ctypes.c_void_p, words)) in (-310001, -310101), name
+@pytest.mark.parametrize("handle, said", [(0, b"is NULL"), (12345 << 24 | 1, b"is closed"),
+                                          (-1, b"is closed")])
+def test_each_function_refuses_what_is_no_handle(header, library, handle, said):
+    library.cnb_error_message.restype = ctypes.c_char_p
+    functions = re.findall(r"^int32_t (cnb_\w+)\(cnb_(\w+)\* (.*?);", header, re.M | re.S)
+    assert len(functions) > 45
+    for name, kind, parameters in functions:
+        others = [ctypes.create_string_buffer(8) if re.search(r"\*\*|char\*", one) else None
+                  for one in parameters.split(",")[1:] if "cnb_tid tid" not in one]
+        assert library[name](ctypes.c_void_p(handle), *others, *[None] * 9) < 0, name
+        assert library.cnb_error_message() == b"the %s %s" % (kind.encode(), said), name

@@ -54,8 +54,10 @@ def test_both_answer_alike_at_random(real, ours):
     words = "create:0 " + " ".join(
         f"{verb}:{draw.getrandbits(draw.randrange(21))}:{draw.getrandbits(14)}" for verb in verbs)
     for name in "new", "old":
+        os.symlink(name + ".prepared", name)
         pathlib.Path(name).write_bytes(bytes(2 << 20))
     assert ours("new", words, PMEM_IS_PMEM_FORCE="1") == real("old", words)
+    assert os.path.islink("new")
 
 
 def test_a_kill_at_each_msync_leaves_whole_appends(ours, build):

@@ -46,6 +46,7 @@ def test_a_missing_fence_is_found_with_its_line(region, check):
 
 @pytest.mark.parametrize("kind, wrong", [
     ("workload_threw", {"workload": lambda _: crash.Region(4096).store(4090, 1)}),
+    ("workload_threw", {"workload": lambda _: (yield)}),
     ("threw", {"recover": lambda _: None}),
     ("crashed", {"recover": lambda _: os._exit(3)}),
     ("hung", {"recover": lambda _: time.sleep(99), "recovery_time_max": 0.2}),

@@ -136,6 +136,8 @@ def test_bad_arguments_append_nothing(log, stream):
                        (ValueError, lambda: stream.append_many(b"x", 0)),
                        (ValueError, lambda: log.stream("ore\0s")),
                        (ValueError, lambda: cnb.Log("pool", cnb.Options(emulate="yes"))),
+                       (ValueError, lambda: stream.signal_durable(0, -1)),
+                       (ValueError, lambda: cnb.Node(None, id=0)),
                        (cnb.NotFound, lambda: stream.view(0)),
                        (cnb.NotFound, lambda: cnb.Log(b"\xff")),
                        (cnb.AlreadyExists, lambda: cnb.create("pool"))):

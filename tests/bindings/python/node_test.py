@@ -2,6 +2,7 @@
 import concurrent.futures
 import pathlib
 import queue
+import signal
 import subprocess
 import sys
 import threading
@@ -86,17 +87,47 @@ def test_a_vote_that_raises_aborts_and_is_the_cause(node, till, vote, cause):
     assert till.ends.get(timeout=20) is Outcome.ABORTED
 
 
-def test_an_end_that_raises_is_logged_and_changes_nothing(node, till, caplog):
+def test_an_end_that_raises_is_told_and_changes_nothing(node, till, monkeypatch):
+    monkeypatch.setattr(sys, "unraisablehook", lambda one: till.ends.put(one.exc_value))
     till.end = lambda *_: node.close()
     with node.begin() as transaction:
         till.pay(transaction, 1)
-    assert "cannot be closed within a callback" in caplog.text
+    assert "cannot be closed within a callback" in str(till.ends.get_nowait())
     node.close()
     assert recovered() == [1]
     till = Till()
     till.recover = lambda *_: {}["lost"]
     pytest.raises(KeyError, cnb.Node, "pool", [till])
     assert recovered() == [1]
+
+
+def test_ctrl_c_within_an_end_is_raised_and_loses_nothing(node, till):
+    till.end = lambda *_: signal.raise_signal(signal.SIGINT)
+    signal.signal(signal.SIGINT, signal.default_int_handler)
+    with pytest.raises(KeyboardInterrupt), node.begin() as transaction:
+        till.pay(transaction, 1)
+    assert transaction.outcome is Outcome.COMMITTED
+    pytest.raises(cnb.Error, till.checkpoint, b"", [])
+    node.close()
+    assert recovered() == [1]
+
+
+def test_a_close_commits_no_half_of_a_work(node, till):
+    works = queue.SimpleQueue()
+
+    def vote(question):
+        del till.vote
+        works.put(till.enter(question.tid))
+        return Vote.RECOVERABLE
+
+    till.vote, transaction = vote, node.begin()
+    till.pay(transaction, 1)
+    with concurrent.futures.ThreadPoolExecutor() as threads:
+        committing = threads.submit(transaction.commit)
+        work = works.get(timeout=20)
+        work.append(b"\2")
+        node.close()
+    assert isinstance(committing.exception(), cnb.Aborted) and recovered() == []
 
 
 def test_a_vote_comes_later_or_never(node, till):
