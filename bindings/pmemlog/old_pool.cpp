@@ -43,6 +43,7 @@ Result<OldPool> map_old(int file, const std::string& name) {
     if (at == MAP_FAILED) return fail(Errc::io, "cannot map " + name + ": " + std::strerror(errno));
     return OldPool{head.end - head.start,
                    Bytes(static_cast<std::byte*>(at), size).subspan(kHeadBytes),
+                   status.st_mode & 0777,
                    {at, [size](void* mapping) { ::munmap(mapping, size); }}};
 }
 

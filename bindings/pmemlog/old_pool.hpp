@@ -2,6 +2,8 @@
 // still have its files, and it would write to them.
 #pragma once
 
+#include <sys/types.h>
+
 #include <filesystem>
 #include <memory>
 
@@ -16,6 +18,7 @@ struct OldPool {
 
     uint64_t capacity = 0;
     Bytes content;
+    mode_t mode = 0;
     std::shared_ptr<void> mapping;  // which also keeps the lock
 };
 

@@ -56,8 +56,8 @@ Result<void> Service::recover(Replay& replay) {
         if (!*first) return {};
     }
     return fail(Errc::failed, "service '" + name_ +
-                                  "' has records in the log, and nothing reads them: its class "
-                                  "overrides recover()");
+                                  "' has records in the log, and nothing reads them: it needs "
+                                  "a recover() of its own");
 }
 std::optional<Vote> Service::vote(const Question&) {
     return keeps_ == Keeps::records ? Vote::recoverable : Vote::volatile_state;

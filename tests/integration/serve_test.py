@@ -89,6 +89,8 @@ class Serve(NodesTest):
         self.soon(lambda: self.metrics()['refused_total{reason="handshake"}'] >= 2)
         self.assertEqual(self.metrics()['refused_total{reason="identity"}'], 1)
         operator = self.certify("operator", "operator", "ca")
+        self.refused(USAGE, "--expect needs", *drain, "--plain-text", "--expect", "node/9")
+        self.refused(USAGE, "--expect needs", *drain, *operator, "--expect", "9")
         for other in ("node/90", "client"):
             self.refused(IO, "has the URI cinnabar://node/9,", *drain, *operator, "--expect", other)
         self.assertEqual(self.metrics()["draining"], 0)

@@ -16,11 +16,12 @@ struct Import {
 
     ExitCode run() const {
         using pmemlog::ByteLog;
-        const auto log = pmemlog::OldPool::open(from)
-                             .and_then([&](const pmemlog::OldPool& old) {
-                                 return ByteLog::create(to, {old.capacity, old.content});
-                             })
-                             .and_then([&] { return ByteLog::open(to, true); });
+        const auto log =
+            pmemlog::OldPool::open(from)
+                .and_then([&](const pmemlog::OldPool& old) {
+                    return ByteLog::create(to, {old.capacity, old.content, old.mode | 0600});
+                })
+                .and_then([&] { return ByteLog::open(to, true); });
         if (!log) return end_with(log.error(), json);
         if (json) {
             Json out = document();

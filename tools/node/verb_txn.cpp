@@ -20,7 +20,7 @@ struct Target {
     std::vector<std::string> addresses;
     PoolOptions pool;
     Certificates certificates;
-    std::string expected = "node";
+    std::string expected;
     bool plain_text = false;
     bool restored = false;
     uint32_t timeout_s = 10;
@@ -42,10 +42,14 @@ struct Target {
         if (!authority.empty() + !certificate.empty() + !key.empty() != (plain_text ? 0 : 3))
             return fail(Errc::invalid_argument,
                         "state either --plain-text, or --authority, --certificate and --key");
+        if (!expected.empty() &&
+            (plain_text || !(expected.starts_with("node") || expected.starts_with("client"))))
+            return fail(Errc::invalid_argument,
+                        "--expect needs certificates, and a name as node/9 or client/NAME");
         GrpcOptions options{.plain_text = plain_text};
         if (!plain_text) options.certificates = certificates;
-        return ipc::send_order(addresses.front(), expected, options, order,
-                               std::chrono::seconds(timeout_s));
+        return ipc::send_order(addresses.front(), expected.empty() ? "node" : expected, options,
+                               order, std::chrono::seconds(timeout_s));
     }
 
     // To decide, the node lives a short life without services: they find the outcome in the log.

@@ -12,6 +12,11 @@ install(FILES completion.bash RENAME cinnabar COMPONENT tools
         DESTINATION ${CMAKE_INSTALL_DATADIR}/bash-completion/completions)
 install(DIRECTORY ${cinnabar_SOURCE_DIR}/engine/doc/ TYPE DOC COMPONENT tools
         PATTERN CHANGELOG.md EXCLUDE)
+install(FILES ${cinnabar_SOURCE_DIR}/README.md TYPE DOC COMPONENT tools)
+foreach(name pmemlog python)
+    install(FILES ${cinnabar_SOURCE_DIR}/bindings/${name}/README.md RENAME README.${name}.md
+            TYPE DOC COMPONENT tools)
+endforeach()
 if(NOT PROJECT_IS_TOP_LEVEL OR NOT TARGET cinnabar_python)
     return()
 endif()

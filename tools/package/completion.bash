@@ -13,7 +13,7 @@ _cinnabar() {
     if [[ $2 == -* ]]; then
         choices=$(sed -n 's/^  \(-.,\)\{0,1\}\(--[a-z-]*\).*/\2/p' <<<"$help")
     elif [[ $3 =~ ^--[a-z-]+$ ]]; then
-        choices=$(sed -n "s/^  $3 \([a-z_]*|[a-z_|]*\).*/\1/p" <<<"$help" | tr '|' ' ')
+        choices=$(sed -n "s/^  $3 \([^ ]*|[^ ]*\).*/\1/p" <<<"$help" | tr '|[:upper:]' ' ')
     else
         choices=$(_cinnabar_verbs <<<"$help")
     fi

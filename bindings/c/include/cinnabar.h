@@ -343,7 +343,7 @@ int32_t cnb_node_on_end(cnb_node* node, cnb_tid tid, uint32_t when,
 // Node::remove_service: durable at return.
 int32_t cnb_node_remove_participant(cnb_node* node, const char* name);
 
-// Node::begin; `deadline_ms` 0: the node's. It is closed also when it has ended.
+// Node::begin; `deadline_ms` 0: the node's. Close it, also after its commit or abort.
 int32_t cnb_transaction_begin(cnb_node* node, uint32_t deadline_ms, cnb_transaction** transaction,
                               cnb_tid* tid);
 // Transaction::commit: durable at return.

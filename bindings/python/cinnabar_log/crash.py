@@ -169,7 +169,7 @@ def run(region: Region, workload: Workload, recover: Recovery,
         images_per_crash_point_max: int = 20_000, violations_max: int = 10,
         recovery_time_max: float = 10, image_folder: Path = "", page_folder: Path = "") -> Report:
     """Where it finds violations the workload runs again, to try fixes: it must do the same each
-    time. The folders get each violation's image, and a page for the browser."""
+    time. The folders, which must exist, get each violation's image and its page for a browser."""
     with _for_c(workload, recover, check) as functions:
         text, data = _native.crash_run(
             region._handle, functions, seed, images_per_crash_point_max, violations_max,

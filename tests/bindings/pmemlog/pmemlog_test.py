@@ -104,6 +104,7 @@ def test_a_pool_of_the_real_one_is_imported(real, ours, writes):
     assert "cinnabar import-pmemlog" in ours("old", "open why")[1]
     said = json.loads(cinnabar("import-pmemlog", "old", "new", "--json").stdout)
     assert said["imported_bytes"] == int(size) and pathlib.Path("old").read_bytes() == before
+    assert os.stat("new").st_mode == os.stat("old").st_mode
     words = "open nbyte walk append:5 walk:1000"
     assert ours("new", words) == real("old", words)
 
