@@ -112,15 +112,11 @@ TEST_P(BusError, WhereAForkedChildsPoolWasIsSomebodyElses) {
     Pool pool = open();
     const std::byte* base = pool.space().base;
     const End end = end_of([&] {
-        after_unmapping = [&](const std::byte* begin, size_t) {
-            if (begin != base) return;
-            const auto empty = folder_ / "empty";
-            const int file = ::open(empty.c_str(), O_RDONLY | O_CREAT | O_CLOEXEC, 0600);
-            auto* page = ::mmap(const_cast<std::byte*>(base), 4096, PROT_READ,
-                                MAP_SHARED | MAP_FIXED_NOREPLACE, file, 0);
-            (void)*static_cast<volatile std::byte*>(page);
-        };
         { const Pool mine = std::move(pool); }
+        const int file = ::open((folder_ / "empty").c_str(), O_RDONLY | O_CREAT | O_CLOEXEC, 0600);
+        auto* page =
+            ::mmap(const_cast<std::byte*>(base), 4096, PROT_READ, MAP_SHARED | MAP_FIXED, file, 0);
+        (void)*static_cast<volatile std::byte*>(page);
     });
     EXPECT_EQ(end.signal, SIGBUS) << "status " << end.status;
     EXPECT_EQ(end.words, "");

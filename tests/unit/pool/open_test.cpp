@@ -5,6 +5,7 @@
 
 #include <chrono>
 #include <cstring>
+#include <fstream>
 #include <thread>
 
 #include "fixture.hpp"
@@ -383,11 +384,14 @@ TEST_P(Open, AChildThatDestroysThePoolWritesNothing) {
     ASSERT_TRUE(pool.add_stream("a", false));
     const auto before = bytes_of(path_);
     const Outcome child = in_child([&]() -> Result<void> {
-        const void* base = pool.space().base;
+        const auto is_mapped = [&] {
+            std::string maps;
+            std::getline(std::ifstream("/proc/self/maps"), maps, '\0');
+            return maps.find(std::filesystem::canonical(path_).string()) != std::string::npos;
+        };
+        if (!is_mapped()) return fail(Errc::failed, "never mapped");
         { Pool mine = std::move(pool); }
-        unsigned char resident = 0;
-        if (::mincore(const_cast<void*>(base), 4096, &resident) == 0)
-            return fail(Errc::failed, "still mapped");
+        if (is_mapped()) return fail(Errc::failed, "still mapped");
         return {};
     });
     EXPECT_EQ(child.code, 0) << child.message;
