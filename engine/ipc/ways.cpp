@@ -265,7 +265,8 @@ void Peers::unanswered(Way& way, const std::string& why) {
     release(way);
     if (way.failures > kAttemptsWithoutLog) drop_notes(way, is_without_log);
     if (way.is_configured || !way.notes.empty() || is_closing_) return call_later(way);
-    ways_.erase(ways_.find(way.address));
+    // The first node of a detour may have the same address, and is being called there now.
+    if (!way.opening) ways_.erase(ways_.find(way.address));
 }
 
 }  // namespace cinnabar::ipc

@@ -74,6 +74,7 @@ struct GrpcOptions {
     std::map<std::string, EarlyVote, std::less<>> early_votes = {};
     // It connects to no address that it hears of: all that it has to say to other nodes than its
     // peers is relayed by their callers. Else that is done only where no connection can be had.
+    // Addresses that earlier lives have written down are still called: a voter may wait there.
     bool peers_only = false;
 };
 
