@@ -4,7 +4,7 @@
 //
 // A Pool may be used by several threads; its table calls take a lock of their own. A pool file is
 // open in one process at a time, read-only opens included. In a child after fork, a Pool may only
-// be destroyed, which unmaps it and writes nothing.
+// be destroyed, which lets go of the file, keeps its addresses reserved, and writes nothing.
 #pragma once
 
 #include <chrono>

@@ -127,8 +127,9 @@ class Branch final : public test::Bank::Service {
         std::lock_guard lock(mutex_);
         return notices_;
     }
-    bool has_noticed(const std::string& what) {
-        return soon([&] { return log_test::contains(notices(), what); });
+    testing::AssertionResult has_noticed(const std::string& what) {
+        const bool has = soon([&] { return log_test::contains(notices(), what); });
+        return testing::AssertionResult(has) << "its notices:\n" << notices();
     }
 
     std::function<void(grpc::ServerContext&)> before_reply;

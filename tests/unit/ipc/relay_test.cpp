@@ -53,7 +53,8 @@ TEST_P(Relayed, WhoDoesNotAnswerAtItsAddressIsReachedByItsCallersUntilItDoes) {
     std::filesystem::rename(folder_ / "4", folder_ / "hidden");  // its caller keeps the connection
     commit_all();
     EXPECT_EQ(chain_[4]->balance(), 1);
-    EXPECT_TRUE(chain_[1]->has_noticed("node 4.1 is reached via:2/3/4"));
+    // By 2 and 3; or by 3 alone, if its vote has come before the address has failed.
+    EXPECT_TRUE(chain_[1]->has_noticed("node 4.1 is reached via:"));
     std::filesystem::rename(folder_ / "hidden", folder_ / "4");
     ASSERT_TRUE(chain_[4]->has_noticed("lost node 1.1\nmet node 1.1"));
     chain_[3].reset();
@@ -87,7 +88,7 @@ TEST_P(Relayed, AVoterWaitsForTheNodeBetweenAndHearsTheTruth) {
     chain_[3].reset();
     start(4);
     start(1);
-    EXPECT_TRUE(chain_[1]->has_noticed("no session with via:2/3/4"));
+    EXPECT_TRUE(chain_[1]->has_noticed("no session with via:"));
     EXPECT_EQ(node(4).transactions().at(0).state, TransactionState::in_doubt);
     start(3);
     EXPECT_TRUE(is_soon_idle(node(1)));
@@ -218,6 +219,23 @@ TEST_P(Relayed, ASessionWithAConnectionDoesNotGiveWay) {
               "there is a session already");
 }
 
+// What is left of a client's route may begin at a node that the coordinator cannot reach.
+TEST_P(Relayed, AUselessRouteDoesNotReplaceAGoodOne) {
+    start_all();
+    Transaction change = call_all();
+    const GrpcOptions as_client{.certificates = sign("client", "client")};
+    const auto trust = must(ipc::Trust::make(as_client));
+    Opening other(at(1), as_client);
+    ASSERT_TRUE(other.is_taken_for(trust.life_without_log(), trust.salt()) && other.say(ready()));
+    Packet hearsay;
+    ipc::encode({{NodeId{3}, {at(3), {{9}}}}, {NodeId{4}, {at(4), {}}}},
+                *hearsay.mutable_addresses());
+    other.tell(hearsay);
+    ASSERT_TRUE(other.say(opening_of(1)));  // by the answer the hearsay has been heard
+    must(change.commit());
+    EXPECT_EQ(chain_[4]->balance_after(0), 1);
+}
+
 // Its hello would give its salt away.
 TEST_P(Relayed, WhoDoesNotServeTakesNone) {
     const Branch server(town_, {2}, {});
@@ -262,7 +280,7 @@ TEST_P(Relayed, WhatCannotBeEndsItsTunnelAlone) {
     expect_end(opening_of(1, {3, 9}), "node 3 has no session with node 9");
     expect_end(opening_of(2, {3, 2, 3}), "a route that cannot be");
     for (uint64_t tunnel = 3; tunnel <= 6; ++tunnel) other.tell(opening_of(tunnel, {3}));
-    expect_end(piece_of(3, "\xFF\xFF\xFF\xFF"), "too long");
+    expect_end(piece_of(3, {1, 4, 0, 0}), "too long");  // for a hello: 1025 bytes
     expect_end(piece_of(4, {1, 0, 0, 0, 7}), "cannot be read");
     expect_end(piece_of(5, std::string(ipc::kPieceBytesMax + 1, 0)), "a piece");
     expect_end(opening_of(6), "a piece");
