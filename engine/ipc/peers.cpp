@@ -94,6 +94,7 @@ std::string Peers::called(const std::shared_ptr<Session>& session, const v1::Pac
     if (packet.has_ready() && caller != callers_.end()) {
         const Peer peer = caller->second;
         callers_.erase(caller);
+        if (is_taken(peer.life)) return "another process has taken this name since the hello";
         const Line& line = lines_[peer.life.node];
         const bool is_alike = line.session && line.session->is_relayed() == session->is_relayed();
         if (line.session && !is_alike && session->is_relayed()) return "there is a session already";

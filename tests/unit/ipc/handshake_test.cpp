@@ -35,6 +35,31 @@ class Handshake : public IpcTest {};
 INSTANTIATE_TEST_SUITE_P(Ipc, Handshake, testing::Values(log_test::kCacheLine),
                          log_test::medium_name);
 
+// These two salts, found by trying, give one name and two incarnations.
+TEST_P(Handshake, ANamesakeDoesNotEndAClientsSession) {
+    const Branch server(town_, {2}, {});
+    const NodeId name{NodeId::kWithoutLog | 0x6072961d5192};
+    const auto namesake_is_taken = [&] {
+        return Opening(at(2)).is_taken_for({name, 0x529beece}, 2043207);
+    };
+    {
+        Opening first(at(2));
+        ASSERT_TRUE(first.is_taken_for({name, 0xaa4e900f}, 1320835) && first.say(ready()));
+        EXPECT_FALSE(namesake_is_taken());
+    }
+    EXPECT_TRUE(soon(namesake_is_taken));
+}
+
+// Both have said hello before either is ready.
+TEST_P(Handshake, ANamesakeThatHasWaitedDoesNotEither) {
+    const Branch server(town_, {2}, {});
+    const NodeId name{NodeId::kWithoutLog | 0x6072961d5192};
+    Opening first(at(2)), namesake(at(2));
+    ASSERT_TRUE(namesake.is_taken_for({name, 0x529beece}, 2043207));
+    ASSERT_TRUE(first.is_taken_for({name, 0xaa4e900f}, 1320835) && first.say(ready()));
+    EXPECT_FALSE(namesake.say(ready()));
+}
+
 // Both have opened one. That of the lower node stays.
 TEST_P(Handshake, OfTwoSessionsAtOnceOneStays) {
     for (const uint64_t id : {1, 9}) {
