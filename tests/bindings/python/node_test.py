@@ -191,3 +191,25 @@ def test_the_interpreter_ends_in_the_middle_of_everything(pool):
         threading.Thread(target=lambda: all(iter(lambda: stream.state, 0)), daemon=True).start()
         """], capture_output=True, timeout=60)
     assert (done.returncode, done.stdout, done.stderr) == (0, b"Outcome.ABORTED\n", b"")
+
+
+def test_the_interpreter_ends_within_a_callback(pool):
+    done = subprocess.run([sys.executable, "-B", "-c", """if True:
+        import sys, threading, time
+        import cinnabar_log as cnb
+        class Busy(cnb.Participant):
+            name, keeps_records = "busy", True
+            def recover(self, checkpoint, records):
+                is_within.set()
+                while True:
+                    time.sleep(0.001)
+            def end(self, tid, outcome):
+                pass
+        class Slow:  # so that the thread wakes while the interpreter ends
+            def __del__(self, sleep=time.sleep):
+                sleep(0.2)
+        is_within, sys.slow = threading.Event(), Slow()
+        threading.Thread(target=cnb.Node, args=("pool", [Busy()]), daemon=True).start()
+        is_within.wait()
+        """], capture_output=True, timeout=60)
+    assert (done.returncode, done.stderr) == (0, b"")

@@ -21,16 +21,12 @@ namespace cinnabar::ipc_test {
 using node_test::Accounts;
 using node_test::code_of;
 using node_test::must;
+using node_test::number_from;
 using node_test::soon;
 using std::chrono::milliseconds;
 
 // The account in which an owner counts its transactions; money is in account 1.
 inline constexpr uint32_t kTransfers = 2;
-
-inline uint64_t number_from(const char* variable, uint64_t otherwise) {
-    const char* given = std::getenv(variable);
-    return given == nullptr ? otherwise : std::stoull(given);
-}
 
 inline bool is_soon_idle(Node& node) {
     return soon([&] { return node.transactions().empty(); });

@@ -198,7 +198,6 @@ TEST_P(Commit, PaymentsSurviveAKillWholeOrNotAtAll) {
 #ifndef __SANITIZE_ADDRESS__
 // However many there were: CINNABAR_RUNS=10000000 for a long life.
 TEST_P(Commit, WhatHasEndedTakesNoMemory) {
-    const char* const runs = std::getenv("CINNABAR_RUNS");
     const auto node = open_node();
     const auto run = [&](uint64_t count) {
         for (uint64_t i = 1; i <= count; ++i) {
@@ -215,7 +214,7 @@ TEST_P(Commit, WhatHasEndedTakesNoMemory) {
         return static_cast<int64_t>(::mallinfo2().uordblks);
     };
     const int64_t before = run(5'000);  // the last few thousand are known by name
-    const int64_t grown = run(runs == nullptr ? 5'000 : std::strtoull(runs, nullptr, 10)) - before;
+    const int64_t grown = run(number_from("CINNABAR_RUNS", 5'000)) - before;
     std::cout << "grown by " << grown << " bytes\n";
     EXPECT_LT(grown, 64 << 10);
 }

@@ -31,6 +31,11 @@ bool soon(const Condition& is_so) {
     return true;
 }
 
+inline uint64_t number_from(const char* variable, uint64_t otherwise) {
+    const char* given = std::getenv(variable);
+    return given == nullptr ? otherwise : std::stoull(given);
+}
+
 class NodeTest : public log_test::LogTest {
   protected:
     void SetUp() override {
@@ -51,9 +56,9 @@ class NodeTest : public log_test::LogTest {
                                     const std::filesystem::path& path) {
         return must(Node::open(path, node_options(std::move(services))));
     }
-    std::filesystem::path make_pool(int number) {
+    std::filesystem::path make_pool(int number, uint64_t bytes = 32 << 20) {
         const auto path = folder_ / ("node" + std::to_string(number));
-        must(Log::create(path, {.pool_bytes = 32 << 20, .segment_bytes = 256 << 10}));
+        must(Log::create(path, {.pool_bytes = bytes, .segment_bytes = 256 << 10}));
         return path;
     }
     std::unique_ptr<Node> open_node() { return open_node({&left_, &right_}, path_); }

@@ -5,11 +5,13 @@
 #include <deque>
 #include <filesystem>
 #include <functional>
+#include <iostream>
 #include <iterator>
 #include <map>
 #include <memory>
 #include <mutex>
 #include <thread>
+#include <utility>
 
 #include "doubtful.hpp"
 #include "fixture.hpp"
@@ -280,27 +282,31 @@ size_t count_threads() {
 }
 
 // They survive restarts and a checkpoint, ask again and again, and need no thread each.
+// CINNABAR_RUNS=100000 for so many.
 TEST_P(Peers, ManyTransactionsInDoubt) {
-    constexpr int kMany = 5000;
-    const auto path = make_pool(1);
+    const uint64_t many = number_from("CINNABAR_RUNS", 5000);
+    const auto path = make_pool(1, (32 + many / 500) << 20);
     for (int life = 1; life <= 3; ++life) {
+        const auto start = std::chrono::steady_clock::now();
         Doubtful node(path, options());
-        for (uint64_t i = 1; life == 1 && i <= kMany; ++i) node.vote(i);
-        EXPECT_EQ(node.deaf.replies, life == 1 ? kMany : 0);
-        EXPECT_EQ(node.manager->machine().transactions().size(), size_t{kMany});
+        const auto took = std::chrono::steady_clock::now() - start;
+        for (uint64_t i = 1; life == 1 && i <= many; ++i) node.vote(i);
+        EXPECT_EQ(node.deaf.replies, life == 1 ? many : 0);
+        EXPECT_EQ(node.manager->machine().transactions().size(), many);
         if (life == 1) continue;
-        EXPECT_EQ(node.accounts.replayed, uint64_t{kMany});
-        while (node.deaf.inquiries < 2 * kMany) {
+        std::cout << "restarted in " << took / milliseconds(1) << " ms\n";
+        EXPECT_EQ(node.accounts.replayed, many);
+        while (std::cmp_less(node.deaf.inquiries.load(), 2 * many)) {
             EXPECT_LT(count_threads(), 50u);
             std::this_thread::sleep_for(milliseconds(10));
         }
         if (life == 2) must(node.accounts.write_checkpoint());
         if (life == 3)
-            for (uint64_t i = 1; i <= kMany; ++i)
+            for (uint64_t i = 1; i <= many; ++i)
                 node.manager->receive(
                     Doubtful::kCoordinator,
                     commit::Ended{{Doubtful::kCoordinator, i}, Outcome::committed, {}});
-        EXPECT_EQ(node.accounts.balance(1), life == 3 ? kMany : 0);
+        EXPECT_EQ(node.accounts.balance(1), life == 3 ? many : 0);
     }
 }
 

@@ -370,11 +370,6 @@ class Walk : public NodeTest {
 };
 INSTANTIATE_TEST_SUITE_P(Node, Walk, testing::Values(log_test::kCacheLine), log_test::medium_name);
 
-uint64_t number_from(const char* name, uint64_t otherwise) {
-    const char* given = std::getenv(name);
-    return given == nullptr ? otherwise : std::strtoull(given, nullptr, 10);
-}
-
 TEST_P(Walk, WhatHasCommittedIsThere) {
     const uint64_t first = number_from("CINNABAR_SEED", 1);
     const uint64_t runs = number_from("CINNABAR_RUNS", 20);
