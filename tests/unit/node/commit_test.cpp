@@ -195,7 +195,7 @@ TEST_P(Commit, PaymentsSurviveAKillWholeOrNotAtAll) {
     ::munmap(told, sizeof(Told));
 }
 
-#ifndef __SANITIZE_ADDRESS__
+#if !defined(__SANITIZE_ADDRESS__) && !defined(__SANITIZE_THREAD__)  // they have their own heaps
 // However many there were: CINNABAR_RUNS=10000000 for a long life.
 TEST_P(Commit, WhatHasEndedTakesNoMemory) {
     const auto node = open_node();
