@@ -178,6 +178,8 @@ Result<Trust> Trust::make(const GrpcOptions& options) {
         return fail(Errc::invalid_argument,
                     "a node has certificates, or speaks plain text with processes of this machine: "
                     "choose one of the two");
+    // Otherwise OpenSSL takes itself apart at exit, under threads of gRPC that have not ended yet.
+    OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, nullptr);
     Trust trust;
     trust.certificates_ = options.certificates;
     if (options.plain_text) {

@@ -1,4 +1,6 @@
 // Who may speak for whom: certificates that an authority of the test signs.
+#include <openssl/crypto.h>
+
 #include <filesystem>
 #include <string>
 
@@ -150,6 +152,18 @@ TEST_P(Trust, WhatCannotBeIsSaid) {
     const auto node = must(GrpcNode::open_without_log({}, {.plain_text = true}));
     grpc::ServerBuilder builder;
     EXPECT_EQ(node_test::code_of(node->serve(builder, "0.0.0.0:0")), Errc::invalid_argument);
+}
+
+// The threads of gRPC may still be at work when main() has returned. This handler stands for them.
+TEST(Exit, OpenSslWorksToTheLast) {
+    const auto program = [] {
+        std::atexit(
+            [] { std::_Exit(OPENSSL_init_crypto(OPENSSL_INIT_ADD_ALL_DIGESTS, nullptr) != 1); });
+        must(GrpcNode::open_without_log({}, {.plain_text = true}));
+        std::exit(2);
+    };
+    GTEST_FLAG_SET(death_test_style, "threadsafe");  // a process that has not used it yet
+    EXPECT_EXIT(program(), testing::ExitedWithCode(0), "");
 }
 
 }  // namespace

@@ -47,7 +47,8 @@ class Connected;
 }
 
 // Files of PEM. They are read again when they change, so certificates are renewed while a node
-// runs.
+// runs. Threads of gRPC may outlive main(), so a node tells OpenSSL not to clean up at exit
+// (OPENSSL_INIT_NO_ATEXIT); a program that uses OpenSSL earlier has to tell it so itself.
 struct Certificates {
     std::string authority;  // of those who sign for all nodes
     // This process's, with the URI "cinnabar://node/3" for node 3, and "cinnabar://client/NAME" or
