@@ -1,4 +1,5 @@
 """Appending and reading."""
+import contextlib
 import math
 import os
 import sys
@@ -10,7 +11,7 @@ from typing import NamedTuple, Self
 
 from . import _native
 from ._common import Buffer, Closing
-from .errors import Closed, NotFound, TimedOut
+from .errors import Closed, Error, NotFound, TimedOut
 
 
 class Record(NamedTuple):
@@ -145,7 +146,8 @@ class Reader(Closing):
         super().__init__(handle)
         self._stream, self._copy = stream, copy
         self._lock = threading.RLock()  # until a payload is copied
-        _readers.add(weakref.ref(self, _readers.discard))
+        _readers[handle] = weakref.ref(self)
+        weakref.finalize(self, _close_dropped, handle).atexit = False
 
     def __iter__(self) -> Self:
         return self
@@ -169,13 +171,15 @@ class Reader(Closing):
                 super().close()
 
 
-_readers: set["weakref.ref[Reader]"] = set()
+_readers: dict[_native.Handle, "weakref.ref[Reader]"] = {}
 _opening = threading.RLock()  # no reader is open and not among these
 _closing: list[_native.Handle] = []  # logs and streams that get no more
 
 
-def _all_readers() -> list[Reader]:
-    return [reader for one in _readers.copy() if (reader := one())]
+def _close_dropped(reader: _native.Handle) -> None:
+    with contextlib.suppress(Error):  # it was in use at a fork
+        reader.close()
+    _readers.pop(reader, None)
 
 
 def close_with_readers(handle: _native.Handle) -> None:
@@ -184,8 +188,10 @@ def close_with_readers(handle: _native.Handle) -> None:
     with _opening:
         _closing.append(handle)
     try:
-        for reader in _all_readers():
-            if handle in (reader._stream._handle, reader._stream._log):
+        for its_handle, weak in _readers.copy().items():
+            if (reader := weak()) is None:  # the thread that has dropped it may not be done
+                _close_dropped(its_handle)
+            elif handle in (reader._stream._handle, reader._stream._log):
                 reader.close()
         handle.close()
     finally:
@@ -195,8 +201,9 @@ def close_with_readers(handle: _native.Handle) -> None:
 def _unlock_readers() -> None:
     global _opening
     _opening = threading.RLock()
-    for reader in _all_readers():
-        reader._lock = threading.RLock()
+    for weak in _readers.copy().values():
+        if reader := weak():
+            reader._lock = threading.RLock()
 
 
 os.register_at_fork(after_in_child=_unlock_readers)

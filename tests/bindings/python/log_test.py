@@ -8,6 +8,7 @@ import pickle
 import sys
 import threading
 import time
+import weakref
 
 import pytest
 
@@ -181,8 +182,8 @@ def test_threads_wait_read_and_are_closed_on(log, stream):
     alone = log.stream("alone", create=True, writers="one")
     alone.append(b"x")
 
-    def read_for_ever():
-        while True:
+    def read_on(until=time.monotonic() + 60):
+        while time.monotonic() < until:
             assert next(stream.read()).payload == b"x"
 
     with concurrent.futures.ThreadPoolExecutor() as threads:
@@ -190,10 +191,18 @@ def test_threads_wait_read_and_are_closed_on(log, stream):
         waiting = threads.submit(stream.wait_durable, lsn)
         stream.force(lsn)
         assert (waiting.result(), os.eventfd_read(event)) == (None, 1)
-        endless = [threads.submit(code_of, stream.wait_durable, stream.append(b"y", force=False)),
-                   *(threads.submit(code_of, read_for_ever) for _ in range(3))]
+        lazy = stream.append(b"y", force=False)
+        endless = [threads.submit(code_of, stream.wait_durable, lazy, 60),
+                   *(threads.submit(code_of, read_on) for _ in range(3))]
         log.close()
         assert {one.result() for one in endless} == {"closed"}
+
+
+def test_a_reader_that_is_just_being_dropped_does_not_keep_the_log_open(log, stream):
+    reader = stream.read()
+    weakref.finalize(reader, log.close)  # at this moment another thread may
+    del reader
+    assert code_of(log.info) == "closed"
 
 
 def test_a_forked_child(log, stream):

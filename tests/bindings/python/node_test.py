@@ -188,6 +188,7 @@ def test_the_interpreter_ends_in_the_middle_of_everything(pool):
         till.node.on_end(left.tid, print)
         cnb.create("other")
         stream = cnb.Log("other").stream("ore", create=True)
+        reader = stream.read()
         threading.Thread(target=lambda: all(iter(lambda: stream.state, 0)), daemon=True).start()
         """], capture_output=True, timeout=60)
     assert (done.returncode, done.stdout, done.stderr) == (0, b"Outcome.ABORTED\n", b"")
