@@ -61,6 +61,11 @@ Result<Lsn> Stream::append(std::span<const Bytes> pieces, const AppendOptions& o
     return core_->append(pieces, size, options);
 }
 
+Result<Lsn> Stream::append_batch(std::span<const Bytes> records, const BatchOptions& options,
+                                 std::span<Lsn> lsns) {
+    return core_->append_batch(records, options, lsns);
+}
+
 Result<Reservation> Stream::reserve(uint64_t record_bytes, uint32_t records) {
     return StreamCoreBase::reserve(core_, record_bytes, records, false);
 }

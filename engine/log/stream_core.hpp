@@ -82,6 +82,8 @@ class StreamCore final : public StreamCoreBase {
     Result<void> usable() const override;
     Result<Lsn> append(std::span<const Bytes> pieces, uint64_t size,
                        const AppendOptions& options) override;
+    Result<Lsn> append_batch(std::span<const Bytes> records, const BatchOptions& options,
+                             std::span<Lsn> lsns) override;
     Result<Lsn> append_copy(const Record& record) override;
     Result<void> force_copies(Lsn last) override {
         return M::mutant(Mutant::copies_not_forced) ? Result<void>{} : force(last);
@@ -181,6 +183,25 @@ class StreamCore final : public StreamCoreBase {
         }
     };
 
+    // What take() obtained.
+    struct Taken {
+        Place place;
+        uint32_t back_lines = 0;
+        // The caller returns these bytes of a reservation with give_back_promised() after it has
+        // published its frame. That call needs mutex_, whose holder may be waiting for the frame.
+        uint64_t promised_bytes = 0;
+    };
+
+    struct Batch {
+        std::span<const Bytes> records;
+        const BatchOptions& options;
+        std::span<Lsn> lsns;
+        size_t written = 0;  // The number of records that have been stored.
+        Lsn last = {};       // The LSN of the last of these.
+
+        bool forced() const { return options.durability == Durability::forced; }
+    };
+
     static constexpr uint64_t pack(uint32_t ordinal, uint32_t line) {
         return uint64_t{ordinal} << 32 | line;
     }
@@ -191,6 +212,13 @@ class StreamCore final : public StreamCoreBase {
     static constexpr uint32_t line_of(uint64_t word) { return static_cast<uint32_t>(word); }
     static constexpr uint32_t line_in(uint64_t word) { return line_of(word) & ~kKeptBack; }
     static constexpr bool is_kept_back(uint64_t word) { return (line_of(word) & kKeptBack) != 0; }
+
+    static uint64_t lines_of(Bytes record) {
+        return format::padded_bytes(record.size()) / format::kLineBytes;
+    }
+    uint64_t lines_left(uint64_t word) const {
+        return segment_lines_ - std::min(line_in(word), segment_lines_);
+    }
 
     uint64_t lsn_of(uint64_t word) const {
         if (line_of(word) == kClosedLine) return uint64_t{ordinal_of(word) + 1} * span_;
@@ -207,11 +235,11 @@ class StreamCore final : public StreamCoreBase {
     bool is_alive() const { return alive_.load(std::memory_order_relaxed) == life_; }
     bool is_writable() const;
     Result<void> admissible(uint64_t size);
+    Result<void> admissible(const Batch& batch);
     Error too_large(uint64_t size) const;
     Result<Draw> draw_for(uint64_t lines, const AppendOptions& options) const;
     bool try_take(uint64_t lines, Place& place);
-    Result<void> take(const Draw& draw, std::optional<Lsn> previous, Place& place,
-                      uint32_t& back_lines);
+    Result<Taken> take(const Draw& draw, std::optional<Lsn> previous);
     bool advance_tail(uint64_t word, uint64_t lines);
     Result<Step> step_locked(const Draw& draw, Place& place);
     bool may_use_kept_back(const Draw& draw) const;
@@ -227,9 +255,16 @@ class StreamCore final : public StreamCoreBase {
     format::FrameHeader header(const Place& place, const Frame& frame) const;
     void store(const Place& place, const Frame& frame, std::span<const Bytes> pieces, Site site,
                StoreKind kind);
-    bool write_forced(const Place& place, const Frame& frame, std::span<const Bytes> pieces,
-                      CounterStripes::Work& work);
-    bool write_lazy(const Place& place, const Frame& frame, std::span<const Bytes> pieces);
+    Result<Lsn> append_slowly(std::span<const Bytes> pieces, uint64_t size,
+                              const AppendOptions& options);
+    bool write_record(const Place& place, std::span<const Bytes> pieces, uint64_t size,
+                      const AppendOptions& options, uint32_t back_lines);
+    Result<Lsn> finish_append(uint64_t lsn, uint64_t end, Durability durability);
+    bool finish_lazy(const Place& place);
+    bool write_run(const Place& place, size_t count, Batch& batch);
+    Result<Lsn> append_across_segments(Batch& batch);
+    uint32_t segments_to_hold(std::span<const Bytes> records, uint64_t room) const;
+    Result<void> write_into_promised(Batch& batch);
     Result<void> catch_up(uint64_t end, bool forced);
     bool finish_forced(const Place& place, bool cached, CounterStripes::Work& work);
     Result<void> settle(uint64_t end, CounterStripes::Work& work);
@@ -283,4 +318,5 @@ class StreamCore final : public StreamCoreBase {
 
 #include "log/stream_core_admission.hpp"
 #include "log/stream_core_append.hpp"
+#include "log/stream_core_batch.hpp"
 #include "log/stream_core_segments.hpp"

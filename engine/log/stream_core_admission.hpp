@@ -32,8 +32,7 @@ uint32_t StreamCore<W>::segments_for(uint64_t reserved, uint64_t room) const {
 template <World W>
 uint64_t StreamCore<W>::kept_back_room() const {
     const uint64_t word = tail_.load(std::memory_order_acquire);
-    if (!is_kept_back(word) || line_in(word) >= segment_lines_) return 0;
-    return uint64_t{segment_lines_ - line_in(word)} * format::kLineBytes;
+    return is_kept_back(word) ? lines_left(word) * format::kLineBytes : 0;
 }
 
 template <World W>
@@ -62,8 +61,10 @@ Result<typename StreamCore<W>::Draw> StreamCore<W>::draw_for(uint64_t lines,
 
 // Space for a frame, crossing and waiting as needed. On error nothing was taken.
 template <World W>
-Result<void> StreamCore<W>::take(const Draw& draw, std::optional<Lsn> previous, Place& place,
-                                 uint32_t& back_lines) {
+Result<typename StreamCore<W>::Taken> StreamCore<W>::take(const Draw& draw,
+                                                          std::optional<Lsn> previous) {
+    Taken taken;
+    Place& place = taken.place;
     for (Step step = Step::again; step != Step::taken;) {
         const uint64_t word = tail_.load(std::memory_order_acquire);
         if (previous) {
@@ -73,7 +74,7 @@ Result<void> StreamCore<W>::take(const Draw& draw, std::optional<Lsn> previous, 
         if (line_of(word) + draw.lines <= segment_lines_) {
             frontiers_.wait([&] { return frontiers_.in_window(lsn_of(word)); });
             if (!try_take(draw.lines, place)) continue;
-            if (draw.reserved != nullptr) give_back_promised(draw.bytes());
+            if (draw.reserved != nullptr) taken.promised_bytes = draw.bytes();
             step = Step::taken;
             continue;
         }
@@ -86,9 +87,10 @@ Result<void> StreamCore<W>::take(const Draw& draw, std::optional<Lsn> previous, 
     }
     // Others may have come between: it is the place taken that counts.
     if (previous)
-        back_lines = static_cast<uint32_t>((place.lsn - previous->value) / format::kLineBytes);
+        taken.back_lines =
+            static_cast<uint32_t>((place.lsn - previous->value) / format::kLineBytes);
     if (draw.reserved != nullptr) draw.reserved->left -= draw.bytes();
-    return {};
+    return taken;
 }
 
 template <World W>

@@ -67,40 +67,42 @@ Error StreamCore<W>::too_large(uint64_t size) const {
 template <World W>
 Result<Lsn> StreamCore<W>::append(std::span<const Bytes> pieces, uint64_t size,
                                   const AppendOptions& options) {
-    if (!is_writable() || size - 1 >= record_bytes_max_) [[unlikely]]
-        if (auto ok = admissible(size); !ok) return fail(std::move(ok.error()));
-
-    Frame frame;
-    frame.payload_bytes = size;
-    frame.forced = options.durability == Durability::forced;
-    frame.service = options.service.value;
-    frame.kind = options.kind;
-    const uint64_t lines = format::padded_bytes(size) / format::kLineBytes;
+    const bool plain = !options.previous && options.reservation == nullptr && !options.checkpoint;
+    if (!plain || !is_writable() || size - 1 >= record_bytes_max_) [[unlikely]]
+        return append_slowly(pieces, size, options);
     touch(pieces);
     Place place;
-    const bool plain = !options.previous && options.reservation == nullptr && !options.checkpoint;
-    if (!plain || !try_take(lines, place)) [[unlikely]] {
-        Place there;  // of its own, so that the usual place can stay in registers
-        uint32_t back_lines = 0;
-        const auto draw = draw_for(lines, options);
-        if (!draw) return fail(std::move(draw.error()));
-        if (auto taken = take(*draw, options.previous, there, back_lines); !taken)
-            return fail(std::move(taken.error()));
-        place = there;
-        frame.back_lines = M::mutant(Mutant::previous_forgotten) ? 0 : back_lines;
-    }
+    if (!try_take(format::padded_bytes(size) / format::kLineBytes, place)) [[unlikely]]
+        return append_slowly(pieces, size, options);
+    if (write_record(place, pieces, size, options, 0)) [[likely]]
+        return Lsn{place.lsn};
+    return finish_append(place.lsn, place.end(), options.durability);
+}
 
-    CounterStripes::Work work;
-    work.records = 1;
-    work.payload_bytes = size;
-    work.bytes = lines * format::kLineBytes;
-    const bool done =
-        frame.forced ? write_forced(place, frame, pieces, work) : write_lazy(place, frame, pieces);
-    counters_.add(work);
-    if (!done) [[unlikely]]
-        if (auto caught_up = catch_up(place.end(), frame.forced); !caught_up)
-            return fail(std::move(caught_up.error()));
-    return Lsn{place.lsn};
+// The general form of append, which may refuse, wait, cross into a segment or use a reservation.
+template <World W>
+[[gnu::noinline]] Result<Lsn> StreamCore<W>::append_slowly(std::span<const Bytes> pieces,
+                                                           uint64_t size,
+                                                           const AppendOptions& options) {
+    if (auto ok = admissible(size); !ok) return fail(std::move(ok.error()));
+    touch(pieces);
+    const auto draw = draw_for(format::padded_bytes(size) / format::kLineBytes, options);
+    if (!draw) return fail(std::move(draw.error()));
+    auto taken = take(*draw, options.previous);
+    if (!taken) return fail(std::move(taken.error()));
+    const Place& place = taken->place;
+    const uint32_t back_lines = M::mutant(Mutant::previous_forgotten) ? 0 : taken->back_lines;
+    const bool done = write_record(place, pieces, size, options, back_lines);
+    if (taken->promised_bytes != 0) give_back_promised(taken->promised_bytes);
+    return done ? Lsn{place.lsn} : finish_append(place.lsn, place.end(), options.durability);
+}
+
+template <World W>
+[[gnu::noinline]] Result<Lsn> StreamCore<W>::finish_append(uint64_t lsn, uint64_t end,
+                                                           Durability durability) {
+    if (auto caught_up = catch_up(end, durability == Durability::forced); !caught_up)
+        return fail(std::move(caught_up.error()));
+    return Lsn{lsn};
 }
 
 // Appends a lazy copy of an older record, which its reader keeps pinned meanwhile.
@@ -119,9 +121,9 @@ Result<Lsn> StreamCore<W>::append_copy(const Record& record) {
     Draw draw;
     draw.lines = format::padded_bytes(frame.payload_bytes) / format::kLineBytes;
     draw.copy = true;
-    Place place;
-    if (auto taken = take(draw, std::nullopt, place, frame.back_lines); !taken)
-        return fail(std::move(taken.error()));
+    auto taken = take(draw, std::nullopt);
+    if (!taken) return fail(std::move(taken.error()));
+    const Place& place = taken->place;
     const Bytes pieces[] = {std::as_bytes(std::span(&prefix, 1)), record.payload};
     store(place, frame, pieces, Site::carried_frame_store, StoreKind::cached);
     frontiers_.publish(place.lsn, draw.lines, false);
@@ -132,23 +134,40 @@ Result<Lsn> StreamCore<W>::append_copy(const Record& record) {
 // The usual append makes no Result of its parts: one takes 88 bytes, and to make, move and destroy
 // it would cost more than all else here. False: catch_up() must follow.
 template <World W>
-[[gnu::always_inline]] inline bool StreamCore<W>::write_forced(const Place& place,
-                                                               const Frame& frame,
+[[gnu::always_inline]] inline bool StreamCore<W>::write_record(const Place& place,
                                                                std::span<const Bytes> pieces,
-                                                               CounterStripes::Work& work) {
-    const bool cached = page_domain_ || mode_.forced_cached;
-    store(place, frame, pieces, Site::forced_frame_store,
-          cached ? StoreKind::cached : StoreKind::non_temporal);
-    return finish_forced(place, cached, work);
+                                                               uint64_t size,
+                                                               const AppendOptions& options,
+                                                               uint32_t back_lines) {
+    Frame frame;
+    frame.payload_bytes = size;
+    frame.forced = options.durability == Durability::forced;
+    frame.service = options.service.value;
+    frame.kind = options.kind;
+    frame.back_lines = back_lines;
+    CounterStripes::Work work;
+    work.records = 1;
+    work.payload_bytes = size;
+    work.bytes = place.lines * format::kLineBytes;
+    if (frame.forced) {
+        const bool cached = page_domain_ || mode_.forced_cached;
+        store(place, frame, pieces, Site::forced_frame_store,
+              cached ? StoreKind::cached : StoreKind::non_temporal);
+        const bool done = finish_forced(place, cached, work);
+        counters_.add(work);
+        return done;
+    }
+    const bool early = M::mutant(Mutant::published_before_stored);
+    const bool done_early = early && finish_lazy(place);
+    store(place, frame, pieces, Site::lazy_frame_store, StoreKind::cached);
+    counters_.add(work);
+    return early ? done_early : finish_lazy(place);
 }
 
+// Publishes stored lazy frames. Returns false if catch_up() must follow.
 template <World W>
-[[gnu::always_inline]] inline bool StreamCore<W>::write_lazy(const Place& place, const Frame& frame,
-                                                             std::span<const Bytes> pieces) {
-    constexpr Mutant mutant = Mutant::published_before_stored;
-    if (M::mutant(mutant)) frontiers_.publish(place.lsn, place.lines, false);
-    store(place, frame, pieces, Site::lazy_frame_store, StoreKind::cached);
-    if (!M::mutant(mutant)) frontiers_.publish(place.lsn, place.lines, false);
+[[gnu::always_inline]] inline bool StreamCore<W>::finish_lazy(const Place& place) {
+    frontiers_.publish(place.lsn, place.lines, false);
     return page_domain_ || frontiers_.durable() + kUnflushedMax >= place.end();
 }
 

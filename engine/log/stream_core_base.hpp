@@ -35,6 +35,8 @@ class StreamCoreBase {
     virtual Result<void> usable() const = 0;
     virtual Result<Lsn> append(std::span<const Bytes> pieces, uint64_t size,
                                const AppendOptions& options) = 0;
+    virtual Result<Lsn> append_batch(std::span<const Bytes> records, const BatchOptions& options,
+                                     std::span<Lsn> lsns) = 0;
     // Appends a lazy copy of a record of this stream; its payload stays pinned meanwhile.
     virtual Result<Lsn> append_copy(const Record& record) = 0;
     // Makes copies durable, up to the one at `last`.

@@ -26,9 +26,10 @@ namespace cinnabar {
     X(copies_not_forced)       /* before what they are copies of is released */        \
     X(previous_forgotten)      /* of a record, by its frame */                         \
     X(copy_without_previous)                                                           \
-    X(testimony_too_great)  /* frames say that all before them is durable */           \
-    X(failure_forgotten)    /* a failed msync leaves the pool usable */                \
-    X(failure_flagged_late) /* once others may ask again */                            \
+    X(testimony_too_great)   /* frames say that all before them is durable */          \
+    X(batch_published_early) /* after its first frame is stored */                     \
+    X(failure_forgotten)     /* a failed msync leaves the pool usable */               \
+    X(failure_flagged_late)  /* once others may ask again */                           \
     /* a new segment */                                                                \
     X(ceiling_after_header)                                                            \
     X(headers_under_one_fence)                                                         \

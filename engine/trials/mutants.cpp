@@ -178,6 +178,7 @@ constexpr Known kKnown[] = {
     {"previous_forgotten", "appending"},
     {"copy_without_previous", "carrying_forward"},
     {"testimony_too_great", "appending"},
+    {"batch_published_early", "batching_threads"},
     {"failure_forgotten_page", "failing_and_going_on"},
     {"failure_flagged_late_page", "failing_threads"},
     {"ceiling_after_header", "new_space"},

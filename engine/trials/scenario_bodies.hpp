@@ -29,6 +29,7 @@ std::string three_threads(Trial& trial);
 std::string group_forcing(Trial& trial);
 std::string overtaken(Trial& trial);
 std::string crossing_threads(Trial& trial);
+std::string batching_threads(Trial& trial);
 std::string killed_threads(Trial& trial);
 std::string reviving_threads(Trial& trial);
 

@@ -24,6 +24,7 @@ constexpr std::array kScenarios = {
     Scenario{"group_forcing", "three, which force behind themselves", group_forcing},
     Scenario{"overtaken", "three, of which one is slow", overtaken},
     Scenario{"crossing_threads", "three, with long records", crossing_threads},
+    Scenario{"batching_threads", "two, which append batches", batching_threads},
     Scenario{"killed_threads", "kill amidst three threads, use, power loss", killed_threads},
     Scenario{"reviving_threads", "three threads, power loss, recovery, use, power loss",
              reviving_threads},

@@ -3,7 +3,9 @@
 // below a record that is there or is acknowledged, and everything below the durable frontier.
 #pragma once
 
+#include <algorithm>
 #include <optional>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -18,6 +20,10 @@ class ThreadHistory {
     // The next record of a thread, which is in flight until it is appended().
     std::vector<std::byte> next(size_t thread);
     void appended(size_t thread, Lsn lsn) { threads_[thread].lsn.back() = lsn; }
+    // The same for the thread's last records, which it appended as one batch.
+    void appended(size_t thread, std::span<const Lsn> lsns) {
+        std::ranges::copy_backward(lsns, threads_[thread].lsn.end());
+    }
     // The last record of a thread, and all that stands below it.
     void acknowledge(size_t thread);
     // Whoever looks at the durable frontier may act on what is below it.

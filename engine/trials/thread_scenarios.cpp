@@ -53,6 +53,13 @@ std::string crossing_threads(Trial& trial) {
         trial.life.domain == Domain::page ? 4 : 8, trial);
 }
 
+// Batches that fit into the present segment, cross into the next one, or span both.
+std::string batching_threads(Trial& trial) {
+    return run_threads(
+        {.threads = 2, .records = 3, .length_max = 200, .batch_max = 5, .pool = {.segments = 6}}, 6,
+        trial);
+}
+
 // Killed anywhere; the next life recovers, appends, and loses power anywhere in that.
 std::string killed_threads(Trial& trial) {
     return run_threads({.threads = 3, .records = 3, .length_max = 200, .end = ThreadRun::End::kill},

@@ -37,18 +37,36 @@ void ThreadRun::append_all(size_t thread) {
     std::mt19937_64 random(options_.seed * 100 + thread);
     for (int i = 0; i < options_.records && wrong_.empty(); ++i) {
         const bool lazy = random() % 8 < options_.lazy_of_8;
-        const std::vector<std::byte> bytes = history_.next(thread);
-        const Bytes piece(bytes);
-        auto lsn = core_->append(
-            {&piece, 1}, bytes.size(),
-            {.durability = lazy || options_.force_apart ? Durability::lazy : Durability::forced});
-        CNB_CHECK(lsn.has_value());
-        if (!lazy && options_.force_apart) CNB_CHECK(core_->force(*lsn).has_value());
+        const Durability durability =
+            lazy || options_.force_apart ? Durability::lazy : Durability::forced;
+        const Lsn last = options_.batch_max == 0
+                             ? append_one(thread, durability)
+                             : append_batch(thread, 1 + random() % options_.batch_max, durability);
+        if (!lazy && options_.force_apart) CNB_CHECK(core_->force(last).has_value());
         ++trial_.appends;
-        history_.appended(thread, *lsn);
         if (wrong_.empty()) wrong_ = check_published();
         if (!lazy) history_.acknowledge(thread);
     }
+}
+
+Lsn ThreadRun::append_one(size_t thread, Durability durability) {
+    const std::vector<std::byte> bytes = history_.next(thread);
+    const Bytes piece(bytes);
+    const auto lsn = core_->append({&piece, 1}, bytes.size(), {.durability = durability});
+    CNB_CHECK(lsn.has_value());
+    history_.appended(thread, *lsn);
+    return *lsn;
+}
+
+Lsn ThreadRun::append_batch(size_t thread, size_t count, Durability durability) {
+    std::vector<std::vector<std::byte>> payloads(count);
+    for (auto& payload : payloads) payload = history_.next(thread);
+    const std::vector<Bytes> records(payloads.begin(), payloads.end());
+    std::vector<Lsn> lsns(count);
+    const auto last = core_->append_batch(records, {.durability = durability}, lsns);
+    CNB_CHECK(last.has_value());
+    history_.appended(thread, lsns);
+    return *last;
 }
 
 // Below the published frontier every frame is written, however slow its thread is (trap L2).

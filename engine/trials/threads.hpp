@@ -26,6 +26,7 @@ class ThreadRun {
         size_t length_max = 307;
         End end = End::power_loss;
         bool force_apart = false;  // append lazily, then force what is to be durable
+        size_t batch_max = 0;      // If not 0, each append is a batch of up to this many records.
         SimPool::Options pool = {.segments = 5};
     };
 
@@ -42,6 +43,8 @@ class ThreadRun {
   private:
     void run_interleaved();
     void append_all(size_t thread);
+    Lsn append_one(size_t thread, Durability durability);
+    Lsn append_batch(size_t thread, size_t count, Durability durability);
     std::string check_published() const;
     std::string check(sim::Image& image);
     std::string crash_again(sim::Image& image);

@@ -91,6 +91,13 @@ struct AppendOptions {
     bool checkpoint = false;  // this is the checkpoint with which `service` will release space
 };
 
+// These apply to every record of a batch.
+struct BatchOptions {
+    Durability durability = Durability::forced;
+    ServiceId service = {};  // 0: none. Kept with the records; not looked up
+    uint16_t kind = 0;       // the service's own
+};
+
 // A record is known by its origin, the LSN that append returned for it. Carried forward, it stands
 // at another LSN and keeps its origin.
 struct Record {
@@ -222,6 +229,18 @@ class Stream {
     Result<Lsn> append(Bytes record, const AppendOptions& options = {});
     // The same with the record gathered from several pieces.
     Result<Lsn> append(std::span<const Bytes> pieces, const AppendOptions& options = {});
+
+    // Appends each element of `records` as a record of its own, in order and with no record of
+    // another thread between them, and returns the LSN of the last. `lsns` is empty, or has one
+    // element for each record and receives their LSNs. Threads and durability are as for append.
+    // A forced batch costs one fence, or one sync on a disk. A batch may be as large as the free
+    // space; one of more than a quarter segment may span segments, costs a fence for each of them,
+    // and makes the stream's other writers wait. A batch is not atomic: a crash before the call
+    // returns may leave any prefix of it. On error nothing was appended, but for `failed` and `io`.
+    // Errors: invalid_argument (an empty batch, an empty record, the size of `lsns`),
+    // record_too_large (the message has the index), full, read_only, wrong_thread, failed.
+    Result<Lsn> append_batch(std::span<const Bytes> records, const BatchOptions& options = {},
+                             std::span<Lsn> lsns = {});
 
     // Promises space for `records` records of up to `record_bytes` each. Any thread.
     // Errors: invalid_argument (a size or number of 0; the stream was created without
