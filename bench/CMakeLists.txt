@@ -8,8 +8,8 @@ pkg_check_modules(URING QUIET IMPORTED_TARGET GLOBAL liburing>=2.0)
 add_library(cinnabar_bench_force STATIC
     force/clock.cpp force/conductor.cpp force/environment.cpp force/json.cpp force/place.cpp
     force/plan.cpp force/progress.cpp force/records.cpp force/results_file.cpp
-    force/statistics.cpp force/stop.cpp force/table.cpp force/wire.cpp force/worker_main.cpp
-    force/worker_process.cpp
+    force/statistics.cpp force/stop.cpp force/table.cpp force/throughput.cpp force/wire.cpp
+    force/worker_main.cpp force/worker_process.cpp
     rivals/file.cpp rivals/floor.cpp rivals/lane.cpp rivals/mapping.cpp rivals/msync.cpp
     rivals/pmemobj_tx.cpp rivals/registry.cpp rivals/walk.cpp
     $<$<BOOL:${PMEMLOG_FOUND}>:rivals/pmemlog.cpp>

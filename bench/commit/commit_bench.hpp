@@ -6,6 +6,9 @@
 // to another log on the same medium: each round gives one ratio. Beside the memory at hand it runs
 // on what slower media would make of it (a delay at each fence, from published figures), and on a
 // file on a disk. At the end the log is opened again, and must know every transaction.
+//
+// On the disk, several threads then commit at once, in turns with a single thread. The ratio of
+// their rates is the gain of group commit.
 #pragma once
 
 #include <iosfwd>
@@ -25,6 +28,8 @@ struct CommitBenchOptions {
     std::optional<Emulate> emulate;  // absent: cache_line on tmpfs, no elsewhere
     bool quick = false;              // fewer services and rounds
     uint32_t rounds = 0;             // 0: 9, or 3 if quick
+    // Numbers of threads that commit at once on the disk, 1 to 256. One thread is always measured.
+    std::vector<uint32_t> threads = {8, 32};
 };
 
 struct CommitMedium {
@@ -50,12 +55,20 @@ struct CommitRow {
     Quartiles ratio_to_append() const;
 };
 
+// Threads that commit on the disk, each transaction with one recoverable participant.
+struct CommitThreadsRow {
+    uint32_t threads = 1;
+    std::vector<double> round_commits_per_s;
+    Quartiles ratio_to_one_thread;  // of the rates, round by round
+};
+
 struct CommitBenchReport {
     Environment environment;
     bool quick = false;
     std::vector<CommitMedium> media;  // that were tried
     std::vector<CommitRow> rows;
-    bool verified = true;  // what had committed was there afterwards
+    std::vector<CommitThreadsRow> disk_threads;  // empty without a disk
+    bool verified = true;                        // what had committed was there afterwards
 
     bool all_verified() const { return verified; }
 };

@@ -1,8 +1,10 @@
 // The run: transactions and forced appends in turns, on one medium after the other.
 #include <algorithm>
 #include <array>
+#include <atomic>
 #include <cstring>
 #include <memory>
+#include <set>
 #include <utility>
 
 #include "cinnabar/node.hpp"
@@ -11,6 +13,7 @@
 #include "force/histogram.hpp"
 #include "force/place.hpp"
 #include "force/stop.hpp"
+#include "force/throughput.hpp"
 
 namespace cinnabar::bench {
 
@@ -20,7 +23,9 @@ constexpr size_t kServicesMax = 60;  // a pool holds 64, the node itself among t
 constexpr uint64_t kPoolBytes = uint64_t{24} << 20;
 constexpr uint64_t kSegmentBytes = uint64_t{64} << 10;
 constexpr uint64_t kSliceNs = 10'000'000;
-constexpr uint64_t kTransactionsMin = 5;  // of a slice, where each takes long
+constexpr uint64_t kThreadsSliceNs = 50'000'000;
+constexpr uint64_t kThreadsSliceTransactionsMax = 16'384;  // fit into half of the pool
+constexpr uint64_t kTransactionsMin = 5;                   // of a slice, where each takes long
 constexpr std::array<std::byte, 64> kRecord = {};
 
 // Takes part, writes what it must, and counts what it hears.
@@ -39,15 +44,17 @@ class Part final : public Service {
         return lsn ? Result<void>{} : fail(lsn.error());
     }
     Result<void> release() {
-        const auto written = checkpoint(std::as_bytes(std::span(&committed_, 1)), {});
-        return written;
+        const uint64_t committed = committed_;
+        return checkpoint(std::as_bytes(std::span(&committed, 1)), {});
     }
     uint64_t committed() const { return committed_; }
 
   protected:
     Result<void> recover(Replay& replay) override {
+        uint64_t committed = 0;
         if (replay.checkpoint())
-            std::memcpy(&committed_, replay.checkpoint()->data(), sizeof committed_);
+            std::memcpy(&committed, replay.checkpoint()->data(), sizeof committed);
+        committed_ = committed;
         for (;;) {
             const auto written = replay.next();
             if (!written) return fail(written.error());
@@ -60,7 +67,7 @@ class Part final : public Service {
 
   private:
     const Vote vote_;
-    uint64_t committed_ = 0;
+    std::atomic<uint64_t> committed_ = 0;
 };
 
 using Parts = std::vector<std::unique_ptr<Part>>;
@@ -76,13 +83,16 @@ Parts make_parts(const std::string& name, Vote vote) {
 class Stand {
   public:
     static Result<std::unique_ptr<Stand>> open(const std::string& folder, Emulate emulate,
-                                               uint32_t fence_ns) {
+                                               const CommitMedium& medium) {
         std::unique_ptr<Stand> stand(new Stand);
         stand->path_ = folder + "/node";
         stand->options_.emulate = emulate;
-        stand->options_.modelled.fence_ns = fence_ns;
+        stand->options_.modelled.fence_ns = medium.fence_ns;
+        // On a disk a new segment costs syncs, so segments have the size that users get by default.
+        const uint64_t segment_bytes =
+            medium.on_disk ? CreateOptions{}.segment_bytes : kSegmentBytes;
         for (const std::string& path : {stand->path_, folder + "/log"})
-            if (auto made = Log::create(path, {kPoolBytes, kSegmentBytes}); !made)
+            if (auto made = Log::create(path, {kPoolBytes, segment_bytes}); !made)
                 return fail(made.error());
         if (auto done = stand->open_node(); !done) return fail(done.error());
         auto log = Log::open(folder + "/log", stand->options_);
@@ -144,7 +154,7 @@ class Stand {
     }
 
     const MediumInfo& medium() const { return node_->log()->medium(); }
-    uint64_t take_forces() { return std::exchange(forces_, 0); }
+    uint64_t take_forces() { return forces_.exchange(0); }
 
     Parts recoverable, volatile_state, read_only;
 
@@ -169,7 +179,7 @@ class Stand {
     std::optional<Log> log_;
     std::optional<Stream> stream_;
     ServiceId service_;
-    uint64_t forces_ = 0;
+    std::atomic<uint64_t> forces_ = 0;
 };
 
 // What is timed: so many services, which vote so.
@@ -243,7 +253,7 @@ class CommitRun {
             is_memory(place->file_system) ? Emulate::cache_line : Emulate::no);
         const auto scratch = ScratchDirectory::make(place->directory);
         if (!scratch) return fail(scratch.error());
-        auto stand = Stand::open(scratch->path(), emulate, medium.fence_ns);
+        auto stand = Stand::open(scratch->path(), emulate, medium);
         if (!stand) return fail(stand.error());
         if (report_.media.empty())
             note_medium(report_.environment, *place, emulate, (*stand)->medium());
@@ -252,6 +262,8 @@ class CommitRun {
             if (auto done = (*stand)->warm_up(); !done) return done;
         for (const CommitCell& cell : cells(options_.quick))
             if (auto done = measure(**stand, medium, cell); !done) return done;
+        if (medium.on_disk)
+            if (auto done = measure_threads(**stand); !done) return done;
         const auto verified = (*stand)->verify();
         if (!verified) return fail(verified.error());
         report_.verified = report_.verified && *verified;
@@ -287,6 +299,30 @@ class CommitRun {
         return {};
     }
 
+    Result<void> measure_threads(Stand& stand) {
+        std::set<uint32_t> counts(options_.threads.begin(), options_.threads.end());
+        counts.insert(1);
+        std::vector<CommitThreadsRow>& rows = report_.disk_threads;
+        for (const uint32_t threads : counts) rows.push_back({threads, {}, {}});
+        const std::array parts = {stand.recoverable.front().get()};
+        for (uint32_t round = 0; round < options_.rounds; ++round) {
+            for (CommitThreadsRow& row : rows) {
+                if (auto ok = stop_.go_on(); !ok) return ok;
+                const auto per_s =
+                    measure_throughput(row.threads, kThreadsSliceNs, kThreadsSliceTransactionsMax,
+                                       [&](unsigned) { return stand.transact(parts); });
+                if (!per_s) return fail(per_s.error());
+                row.round_commits_per_s.push_back(*per_s);
+                if (auto done = stand.make_room(); !done) return done;
+            }
+        }
+        for (CommitThreadsRow& row : rows) {
+            row.ratio_to_one_thread =
+                ratio_quartiles(row.round_commits_per_s, rows.front().round_commits_per_s);
+        }
+        return {};
+    }
+
     struct Slice {
         std::unique_ptr<Histogram> times = std::make_unique<Histogram>();
         double per_s = 0;
@@ -318,6 +354,13 @@ class CommitRun {
 }  // namespace
 
 Result<CommitBenchReport> run_commit_bench(const CommitBenchOptions& options, Progress& progress) {
+    for (const uint32_t threads : options.threads) {
+        if (threads < 1 || threads > kThreadsMax) {
+            return fail(Errc::invalid_argument, "threads " + std::to_string(threads) +
+                                                    " is not between 1 and " +
+                                                    std::to_string(kThreadsMax));
+        }
+    }
     return CommitRun(options, progress).run();
 }
 

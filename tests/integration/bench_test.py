@@ -96,7 +96,15 @@ class BenchTest(ProgramTest):
             writes = row["votes"] in ("recoverable", "half") and row["services"] > 0
             self.assertEqual(row["forces_per_commit"], 1 if writes else 0, row)
             self.assertGreater(row["commits_per_s"]["median"], 0)
+        threads = done["disk_threads"]
+        self.assertEqual([row["threads"] for row in threads], [1, 8, 32])
+        for row in threads:
+            self.assertAlmostEqual(
+                row["ratio_to_one_thread"]["median"],
+                row["commits_per_s"]["median"] / threads[0]["commits_per_s"]["median"])
         self.expect(IO, "bench", "commit", "--directory", "/nowhere")
+        refused = self.expect(USAGE, "bench", "commit", "--threads", "8,0")
+        self.assertIn(b"threads 0 is not between 1 and 256", refused.stderr)
 
     def test_a_run_that_fails_touches_no_file_of_results(self):
         kept = os.path.join(self.folder, "kept")

@@ -134,7 +134,7 @@ void add_medium(CLI::App& app, Verb& verb) {
 
 void add_rivals(CLI::App& app, bench::ForceBenchOptions& options) {
     app.add_option("--disk-directory", options.disk_directory,
-                   "Where the rivals on disk put their files [likewise, on a disk]")
+                   "Where the engines on a disk put their files [likewise, on a disk]")
         ->type_name("DIR");
     app.add_option("--fence-ns", options.modelled.fence_ns, "Delay added to each fence")
         ->type_name("NS");
@@ -192,6 +192,10 @@ void add_commit(CLI::App& group, Chosen& chosen) {
     app->add_option("--disk-directory", verb->options.disk_directory,
                     "Where the log on a disk is [likewise, on a disk]")
         ->type_name("DIR");
+    app->add_option("--threads", verb->options.threads,
+                    "Threads that commit at once on the disk, compared with one [8,32]")
+        ->delimiter(',')
+        ->type_name("N,...");
     app->add_option("--rounds", verb->options.rounds, "Slices of each row [9]")
         ->check(number_from(1))
         ->type_name("N");
