@@ -118,10 +118,11 @@ class Conductor {
 
     Result<void> choose_places() {
         unsigned in_memory = 0, on_disk = 0;
-        uint64_t beside_bytes = 0;  // on a disk there is nothing beside
+        uint64_t beside_bytes = 0, disk_beside_bytes = 0;
         for (const std::string& name : plan_.engines) {
-            ++(info_of(name)->on_disk ? on_disk : in_memory);
-            beside_bytes += uint64_t{info_of(name)->beside_mib} << 20;
+            const EngineInfo& info = engine_named(name);
+            ++(info.on_disk ? on_disk : in_memory);
+            (info.on_disk ? disk_beside_bytes : beside_bytes) += uint64_t{info.beside_mib} << 20;
         }
         auto place = choose_place(directories_or(options_.directory, usual_directories()),
                                   in_memory, area_wish(beside_bytes));
@@ -130,17 +131,17 @@ class Conductor {
         auto scratch = ScratchDirectory::make(place->directory);
         if (!scratch) return fail(scratch.error());
         scratch_.emplace(std::move(*scratch));
-        return on_disk == 0 ? Result<void>{} : choose_disk(on_disk);
+        return on_disk == 0 ? Result<void>{} : choose_disk(on_disk, disk_beside_bytes);
     }
 
     // A machine without a disk that has room still gets its other rows.
-    Result<void> choose_disk(unsigned engines) {
+    Result<void> choose_disk(unsigned engines, uint64_t beside_bytes) {
         const MediumPlace& medium = report_.environment.medium;
         std::vector<std::string> usual;
         if (!is_memory(medium.file_system)) usual = {medium.directory};
         for (std::string& d : usual_disk_directories()) usual.push_back(std::move(d));
-        auto place =
-            choose_place(directories_or(options_.disk_directory, usual), engines, area_wish(0));
+        auto place = choose_place(directories_or(options_.disk_directory, usual), engines,
+                                  area_wish(beside_bytes));
         if (place) {
             auto scratch = ScratchDirectory::make(place->directory);
             if (!scratch) return fail(scratch.error());
@@ -162,14 +163,9 @@ class Conductor {
         if (!medium.remark.empty()) progress_.begins(medium.remark);
     }
 
-    static const EngineInfo* info_of(const std::string& name) {
-        return &*std::find_if(engines().begin(), engines().end(),
-                              [&](const EngineInfo& e) { return name == e.name; });
-    }
-
     Result<void> open_engines() {
         for (size_t i = 0; i < plan_.engines.size(); ++i) {
-            const EngineInfo* info = info_of(plan_.engines[i]);
+            const EngineInfo* info = &engine_named(plan_.engines[i]);
             if (auto ok = stop_.go_on(); !ok) return ok;
             progress_.at(0, std::string("preparing ") + info->name);
             if (auto reason = reason_to_skip(*info); !reason.empty()) {
@@ -263,7 +259,7 @@ class Conductor {
 
     void configure(Competitor& competitor, const Cell& cell) {
         competitor.row.reset();
-        if (competitor.hung || !measured_in(competitor.info->name, cell)) return;
+        if (competitor.hung || !plan_.measures(competitor.info->name, cell)) return;
         if (!competitor.process) {
             if (auto ok = open_engine(competitor); !ok) {
                 return fail_cell(competitor, cell, ok.error());
@@ -311,7 +307,7 @@ class Conductor {
         Row& row = *competitor.row;
         Order order;
         order.verb = Verb::slice;
-        const uint64_t slice_ns = uint64_t{plan_.slice_ms} * 1'000'000;
+        const uint64_t slice_ns = uint64_t{plan_.slice_ms_of(cell)} * 1'000'000;
         order.slice = {warm_up ? slice_ns / 4 : slice_ns, false};
         auto mean = competitor.process->call(order);
         if (!mean) fail_cell(competitor, cell, mean.error());
@@ -356,10 +352,12 @@ class Conductor {
         }
         const Row* floor = report_.find("floor", cell);
         const Row* pmemlog = report_.find("libpmemlog", cell);
+        const Row* synced_file = report_.find("fdatasync", cell);
         for (size_t i = first; i < report_.rows.size(); ++i) {
             Row& row = report_.rows[i];
             row.ratio_to_floor = ratio(row, floor);
             row.ratio_to_libpmemlog = ratio(row, pmemlog);
+            row.ratio_to_fdatasync = ratio(row, synced_file);
         }
     }
 
@@ -398,6 +396,16 @@ Result<ForceBenchReport> run_force_bench(const ForceBenchOptions& options, Progr
     auto plan = make_plan(options, cores_allowed());
     if (!plan) return fail(plan.error());
     return Conductor(options, std::move(*plan), progress).run();
+}
+
+std::optional<double> Row::bytes_written_per_force() const {
+    if (work.kernel_bytes == 0 || taken.domain != Domain::page) return std::nullopt;
+    return static_cast<double>(work.kernel_bytes) / static_cast<double>(work.forces);
+}
+
+std::optional<double> Row::records_per_sync() const {
+    if (work.fences == 0 || taken.domain != Domain::page) return std::nullopt;
+    return static_cast<double>(work.records) / static_cast<double>(work.fences);
 }
 
 bool ForceBenchReport::all_verified() const {

@@ -69,12 +69,18 @@ struct Row {
     double records_per_s = 0;             // of all threads
     Histogram force_ns;
     Work work;                                     // over all untimed slices
-    std::optional<Quartiles> ratio_to_floor;       // absent: the floor failed in this cell
+    std::optional<Quartiles> ratio_to_floor;       // absent: the floor has no result in this cell
     std::optional<Quartiles> ratio_to_libpmemlog;  // below 1: faster than libpmemlog
+    std::optional<Quartiles> ratio_to_fdatasync;   // below 1: faster than pwrite and fdatasync
     bool verified = false;
     std::string verify_message;  // why not
     // The engine failed in this cell: nothing was measured. The other cells are not touched by it.
     std::optional<Error> error;
+
+    // Both are absent outside the page domain. The bytes are the kernel's count, and are absent
+    // where it counts none.
+    std::optional<double> bytes_written_per_force() const;
+    std::optional<double> records_per_sync() const;
 };
 
 struct Skipped {

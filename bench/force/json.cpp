@@ -27,6 +27,10 @@ json or_null(const std::optional<Quartiles>& q) {
     return q ? to_json(*q) : json(nullptr);
 }
 
+json or_null(const std::optional<double>& number) {
+    return number ? json(*number) : json(nullptr);
+}
+
 json or_null(const std::optional<Error>& error) {
     if (!error) return nullptr;
     return {{"code", cinnabar::name_of(error->code)}, {"message", error->message}};
@@ -105,6 +109,9 @@ json row_json(const Row& row) {
          per(row.work.maintenance_fences, row.work.records, counted)},
         {"lines_per_record", per(row.work.lines, row.work.records, counted)},
         {"bytes_written_per_byte", per(row.work.medium_bytes, row.work.bytes, counted)},
+        {"bytes_written_per_force", or_null(row.bytes_written_per_force())},
+        {"records_per_sync", or_null(row.records_per_sync())},
+        {"ratio_to_fdatasync", or_null(row.ratio_to_fdatasync)},
         {"ratio_to_floor", or_null(row.ratio_to_floor)},
         {"ratio_to_libpmemlog", or_null(row.ratio_to_libpmemlog)},
         {"verified", if_measured(row.verified)},

@@ -109,7 +109,39 @@ std::vector<std::string> engines_asked(const ForceBenchOptions& o) {
     return names;
 }
 
+bool runs_in_disk_cells(std::string_view engine) {
+    return engine == "cinnabar_disk" || engine == "cinnabar_disk_shared" || engine == "fdatasync";
+}
+
+template <class T>
+bool holds(const std::vector<T>& all, const T& one) {
+    return std::find(all.begin(), all.end(), one) != all.end();
+}
+
+// Completes the series of 1 to 32 threads at 256 B. The new cells follow the series of sizes, so
+// that a quick run that is short of time drops less important cells first.
+void add_disk_cells(Plan& plan, bool quick) {
+    if (std::none_of(plan.engines.begin(), plan.engines.end(), runs_in_disk_cells)) return;
+    for (const uint32_t threads : {2u, 4u, 8u, 16u, 32u}) {
+        if (quick && (threads == 4 || threads == 16)) continue;
+        const Cell cell{256, threads};
+        if (!holds(plan.cells, cell)) plan.disk_cells.push_back(cell);
+    }
+    const auto after_sizes =
+        std::find_if(plan.cells.begin(), plan.cells.end(),
+                     [](const Cell& cell) { return cell != Cell{cell.record_bytes}; });
+    plan.cells.insert(after_sizes, plan.disk_cells.begin(), plan.disk_cells.end());
+}
+
 }  // namespace
+
+bool Plan::measures(std::string_view engine, const Cell& cell) const {
+    return holds(disk_cells, cell) ? runs_in_disk_cells(engine) : measured_in(engine, cell);
+}
+
+uint32_t Plan::slice_ms_of(const Cell& cell) const {
+    return holds(disk_cells, cell) ? disk_slice_ms : slice_ms;
+}
 
 Result<Plan> make_plan(const ForceBenchOptions& o, unsigned cores) {
     if (auto ok = check(o); !ok) return fail(ok.error());
@@ -121,6 +153,7 @@ Result<Plan> make_plan(const ForceBenchOptions& o, unsigned cores) {
     plan.engines = engines_asked(o);
     plan.rounds = o.rounds != 0 ? o.rounds : o.quick ? 5 : 11;
     plan.slice_ms = o.slice_ms != 0 ? o.slice_ms : 20;
+    plan.disk_slice_ms = plan.slice_ms;
     if (o.quick) {
         plan.budget_s = kQuickBudget_s;
         const double slices =
@@ -129,18 +162,21 @@ Result<Plan> make_plan(const ForceBenchOptions& o, unsigned cores) {
         const uint32_t most = std::min(plan.slice_ms, kQuickSliceMax_ms);
         plan.slice_ms = std::clamp(static_cast<uint32_t>(fitting_ms), 1u, most);
     }
+    if (!asked) add_disk_cells(plan, o.quick);
     return plan;
 }
 
 double estimated_s(const Plan& plan, uint64_t area_bytes) {
-    double rows = 0;
-    for (const Cell& cell : plan.cells) {
-        for (const std::string& engine : plan.engines) rows += measured_in(engine, cell) ? 1 : 0;
-    }
     const double slices = 0.25 + 1.5 * plan.rounds;  // one to warm up; a timed one has half
     const double area_gib = static_cast<double>(area_bytes) / (1u << 30);
-    const double row_s = slices * plan.slice_ms / 1000 + kRow_s + kRow_s_per_gib * area_gib;
-    const double seconds = rows * row_s;
+    double seconds = 0;
+    for (const Cell& cell : plan.cells) {
+        const double row_s =
+            slices * plan.slice_ms_of(cell) / 1000 + kRow_s + kRow_s_per_gib * area_gib;
+        for (const std::string& engine : plan.engines) {
+            if (plan.measures(engine, cell)) seconds += row_s;
+        }
+    }
     return plan.budget_s != 0 ? std::min(seconds, plan.budget_s) : seconds;
 }
 

@@ -11,6 +11,15 @@ struct Plan {
     uint32_t rounds = 0;
     uint32_t slice_ms = 0;  // of an untimed slice; a timed one has half of it
     double budget_s = 0;    // a quick run cuts rounds to end by then; 0: none
+
+    // These cells, which are also in `cells`, show group commit. Only cinnabar on the disk and the
+    // fdatasync baseline run in them, in slices long enough for many threads to reach a steady
+    // state.
+    std::vector<Cell> disk_cells;
+    uint32_t disk_slice_ms = 0;
+
+    bool measures(std::string_view engine, const Cell& cell) const;
+    uint32_t slice_ms_of(const Cell& cell) const;
 };
 
 // About how long a plan takes: what the engines cannot do faster than they do is not known before.

@@ -4,6 +4,7 @@
 #include <cstdio>
 #include <ostream>
 #include <span>
+#include <utility>
 
 #include "force/force_bench.hpp"
 #include "force/place.hpp"
@@ -79,7 +80,7 @@ std::vector<std::string> engines_in(const ForceBenchReport& report, const Cell& 
 }
 
 constexpr size_t kSizesAcross = 6;
-constexpr int kNameWidth = 19;
+constexpr int kNameWidth = 21;
 constexpr int kColumn = 16;
 
 std::string time_text(const Row* row) {
@@ -92,15 +93,15 @@ std::string time_text(const Row* row) {
 }
 
 // Engines down, sizes across, as many sizes as a line holds.
-void print_sizes(const ForceBenchReport& report, std::span<const Row* const> floors,
+void print_sizes(const ForceBenchReport& report, std::span<const Row* const> firsts,
                  std::ostream& out) {
     out << print("%-*s", kNameWidth, "");
-    for (const Row* floor : floors) out << print("%*s", kColumn, size_text(*floor).c_str());
+    for (const Row* first : firsts) out << print("%*s", kColumn, size_text(*first).c_str());
     out << "\n";
-    for (const std::string& name : engines_in(report, floors.front()->cell)) {
+    for (const std::string& name : engines_in(report, firsts.front()->cell)) {
         out << print("%-*s", kNameWidth, name.c_str());
-        for (const Row* floor : floors) {
-            const Row* row = report.find(name, floor->cell);
+        for (const Row* first : firsts) {
+            const Row* row = report.find(name, first->cell);
             out << print("%*s", kColumn, time_text(row).c_str());
         }
         out << "\n";
@@ -144,27 +145,47 @@ void print_details(const ForceBenchReport& report, const Cell& cell, std::ostrea
     }
 }
 
-// The size whose details say most: 256 B if measured, the first otherwise.
-const Cell& showpiece(std::span<const Row* const> floors) {
-    for (const Row* floor : floors) {
-        if (floor->cell.record_bytes == 256) return floor->cell;
+// Prints the rows of one cell that are on the disk, compared with the fdatasync baseline.
+void print_disk_details(const ForceBenchReport& report, const Cell& cell, std::ostream& out) {
+    bool has_heading = false;
+    for (const Row& row : report.rows) {
+        if (row.cell != cell || row.error || !engine_named(row.engine).on_disk) continue;
+        if (!std::exchange(has_heading, true)) {
+            out << print("\n%-*s%12s%18s%14s%13s\n", kNameWidth, "on the disk", "records/s",
+                         "fdatasync time x", "records/sync", "bytes/force");
+        }
+        const auto& ratio = row.ratio_to_fdatasync;
+        const auto per_sync = row.records_per_sync();
+        const auto bytes = row.bytes_written_per_force();
+        out << print("%-*s%12.0f%18s%14s%13s\n", kNameWidth, row.engine.c_str(), row.records_per_s,
+                     ratio ? factor(ratio->median).c_str() : "-",
+                     per_sync ? factor(*per_sync).c_str() : "-",
+                     bytes ? print("%.0f", *bytes).c_str() : "-");
     }
-    return floors.front()->cell;
+}
+
+// The size whose details say most: 256 B if measured, the first otherwise.
+const Cell& showpiece(std::span<const Row* const> firsts) {
+    for (const Row* first : firsts) {
+        if (first->cell.record_bytes == 256) return first->cell;
+    }
+    return firsts.front()->cell;
 }
 
 void print_group(const ForceBenchReport& report, const Cell& group, std::ostream& out) {
-    std::vector<const Row*> floors;
+    std::vector<const Row*> firsts;  // the first row of each cell
     for (const Row& row : report.rows) {
-        if (row.engine == "floor" && same_group(row.cell, group)) floors.push_back(&row);
+        const bool first_of_cell = firsts.empty() || firsts.back()->cell != row.cell;
+        if (first_of_cell && same_group(row.cell, group)) firsts.push_back(&row);
     }
-    if (floors.empty()) return;
     out << "\n== " << group_text(group) << "\n";
-    const std::span<const Row* const> all = floors;
+    const std::span<const Row* const> all = firsts;
     if (all.size() > 1) out << "\ntime of a record (times the floor)\n";
     for (size_t i = 0; all.size() > 1 && i < all.size(); i += kSizesAcross) {
         print_sizes(report, all.subspan(i, std::min(kSizesAcross, all.size() - i)), out);
     }
     print_details(report, showpiece(all), out);
+    print_disk_details(report, showpiece(all), out);
 }
 
 void print_environment(const ForceBenchReport& report, std::ostream& out) {

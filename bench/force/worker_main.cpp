@@ -4,14 +4,17 @@
 #include <sys/prctl.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <barrier>
 #include <condition_variable>
 #include <csignal>
 #include <cstdlib>
+#include <fstream>
 #include <memory>
 #include <mutex>
 #include <thread>
 
+#include "force/environment.hpp"
 #include "force/force_bench.hpp"
 #include "force/wire.hpp"
 
@@ -33,12 +36,29 @@ void pin_to_core(unsigned thread) {
     }
 }
 
+// Returns the bytes that this process has sent to storage so far, or 0 if the kernel does not say.
+// The kernel counts a page-cache folio in full each time that it becomes dirty.
+uint64_t kernel_written_bytes() {
+    std::ifstream file("/proc/self/io");
+    std::string key;
+    for (uint64_t value = 0; file >> key >> value;) {
+        if (key == "write_bytes:") return value;
+    }
+    return 0;
+}
+
 // The measured threads of a cell. They live as long as the cell, since a log may bind its writer,
-// and sleep between slices.
+// and sleep between slices. Threads that outnumber the cores are not pinned. They also do not start
+// together, so each is charged the time from the first start to the last end.
 class Crew {
   public:
     Crew(Engine& engine, unsigned threads, const Clock& clock)
-        : engine_(engine), clock_(clock), start_(threads), results_(threads), histograms_(threads) {
+        : engine_(engine),
+          clock_(clock),
+          oversubscribed_(threads > cores_allowed()),
+          start_(threads),
+          results_(threads),
+          histograms_(threads) {
         for (unsigned t = 0; t < threads; ++t) members_.emplace_back([this, t] { live(t); });
     }
     ~Crew() {
@@ -57,6 +77,9 @@ class Crew {
             if (results_[t].error) all.error = results_[t].error;
             force_ns.merge(*histograms_[t]);
         }
+        if (oversubscribed_) {
+            all.thread_ns = static_cast<double>((last_end_ns_ - first_start_ns_) * members_.size());
+        }
         return all;
     }
 
@@ -66,12 +89,14 @@ class Crew {
         slice_ = slice;
         end_ = end;
         done_ = 0;
+        first_start_ns_ = UINT64_MAX;
+        last_end_ns_ = 0;
         ++order_;
         order_changed_.notify_all();
     }
 
     void live(unsigned thread) {
-        pin_to_core(thread);
+        if (!oversubscribed_) pin_to_core(thread);
         histograms_[thread] = std::make_unique<Histogram>();
         for (uint64_t seen = 0;;) {
             Slice slice;
@@ -84,14 +109,19 @@ class Crew {
             }
             *histograms_[thread] = Histogram();
             start_.arrive_and_wait();
+            const uint64_t start_ns = Clock::monotonic_ns();
             results_[thread] = engine_.run(thread, slice, clock_, *histograms_[thread]);
+            const uint64_t end_ns = Clock::monotonic_ns();
             const std::lock_guard lock(mutex_);
+            first_start_ns_ = std::min(first_start_ns_, start_ns);
+            last_end_ns_ = std::max(last_end_ns_, end_ns);
             if (++done_ == members_.size()) done_changed_.notify_all();
         }
     }
 
     Engine& engine_;
     const Clock& clock_;
+    const bool oversubscribed_;
     std::barrier<> start_;
     std::mutex mutex_;
     std::condition_variable order_changed_;
@@ -100,6 +130,8 @@ class Crew {
     bool end_ = false;
     uint64_t order_ = 0;
     size_t done_ = 0;
+    uint64_t first_start_ns_ = 0;
+    uint64_t last_end_ns_ = 0;
     std::vector<SliceResult> results_;
     std::vector<std::unique_ptr<Histogram>> histograms_;
     std::vector<std::thread> members_;
@@ -144,11 +176,13 @@ class Worker {
     Result<void> slice(const Order& order, Reply& reply) {
         if (auto ready = engine_->prepare(); !ready) return ready;
         const Work before = engine_->work();
+        const uint64_t written_before = kernel_written_bytes();
         const SliceResult result = crew_->run(order.slice, reply.force_ns);
         if (result.error) return fail(*result.error);
         reply.work = engine_->work();
         reply.work -= before;
         reply.work += result.work;
+        reply.work.kernel_bytes = std::max(kernel_written_bytes(), written_before) - written_before;
         reply.thread_ns = result.thread_ns;
         return {};
     }

@@ -15,6 +15,14 @@ namespace {
 
 constexpr uint64_t kPoolBeside = 7u << 20;  // with the segments beside: kLogBeside_mib
 constexpr uint64_t kSegmentsBeside = 8;     // the restart reserve, tails, links
+constexpr uint64_t kSegmentBytesMin = 512u << 10;
+constexpr uint64_t kSegmentBytesMax = 4u << 20;
+
+struct CinnabarVariant {
+    Writers writers = Writers::one;
+    bool forced_cached = false;
+    bool on_disk = false;
+};
 
 // A stream with the service that releases it. Lives through all cells.
 struct Lane {
@@ -82,21 +90,28 @@ class CinnabarWorker {
 
 class CinnabarEngine final : public EngineOf<CinnabarWorker> {
   public:
-    CinnabarEngine(Writers writers, bool forced_cached) : writers_(writers) {
-        options_.forced_cached = forced_cached;
+    explicit CinnabarEngine(const CinnabarVariant& variant)
+        : writers_(variant.writers), on_disk_(variant.on_disk) {
+        options_.forced_cached = variant.forced_cached;
     }
 
     Result<Taken> open(const Setup& setup) override {
         file_.own(setup.path);
         area_bytes_ = setup.area_bytes;
         CreateOptions create;
-        create.segment_bytes =
-            std::clamp<uint64_t>(std::bit_floor(area_bytes_ / 64), 512u << 10, 4u << 20);
+        create.segment_bytes = on_disk_ ? kSegmentBytesMin
+                                        : std::clamp(std::bit_floor(area_bytes_ / 64),
+                                                     kSegmentBytesMin, kSegmentBytesMax);
         create.pool_bytes = area_bytes_ + kSegmentsBeside * create.segment_bytes + kPoolBeside;
+        if (on_disk_ && writers_ == Writers::one) create.pool_bytes += kStreamsBeside_mib << 20;
         if (auto made = Log::create(setup.path, create); !made) return fail(made.error());
-        options_.emulate = setup.emulate;
+        options_.emulate = on_disk_ ? Emulate::no : setup.emulate;
         options_.modelled = setup.modelled;
-        options_.spare_segments = static_cast<uint32_t>(create.pool_bytes / create.segment_bytes);
+        // On a disk the default stays, since preparing every segment would slow each reopening.
+        if (!on_disk_) {
+            options_.spare_segments =
+                static_cast<uint32_t>(create.pool_bytes / create.segment_bytes);
+        }
         if (auto ok = open_log(); !ok) return fail(ok.error());
         Taken taken;
         taken.domain = log_->medium().domain;
@@ -110,12 +125,18 @@ class CinnabarEngine final : public EngineOf<CinnabarWorker> {
     Result<void> configure(const Cell& cell, const Records& records) override {
         start_cell(cell, records);
         const unsigned streams = writers_ == Writers::many ? 1 : cell.threads;
+        // Every stream may cross into a second segment during a slice.
+        if (2 * streams > log_->segments_total()) {
+            return fail(Errc::full, "the pool is too small for the streams of this cell");
+        }
         for (auto i = static_cast<unsigned>(lanes_.size()); i < streams; ++i) {
             if (auto added = add_lane(i); !added) return added;
         }
         // A stream that is not measured in this cell still holds a segment.
         const uint64_t kept = (lanes_.size() + 2) * log_->segment_bytes();
-        const uint64_t room = area_bytes_ - std::min(area_bytes_ / 2, kept);
+        uint64_t room = area_bytes_ - std::min(area_bytes_ / 2, kept);
+        // The end of each segment stays empty where the next record does not fit.
+        room -= room / log_->segment_bytes() * records.bytes_max();
         const uint64_t group = uint64_t{records.bytes_max() + 96} * cell.records_per_force;
         if (room / cell.threads / 4 < group) {
             return fail(Errc::full, "the pool is too small for the groups of this cell");
@@ -226,6 +247,7 @@ class CinnabarEngine final : public EngineOf<CinnabarWorker> {
     }
 
     Writers writers_;
+    bool on_disk_;
     OpenOptions options_;
     FileGuard file_;
     uint64_t area_bytes_ = 0;
@@ -236,7 +258,11 @@ class CinnabarEngine final : public EngineOf<CinnabarWorker> {
 }  // namespace
 
 std::unique_ptr<Engine> make_cinnabar(Writers writers, bool forced_cached) {
-    return std::make_unique<CinnabarEngine>(writers, forced_cached);
+    return std::make_unique<CinnabarEngine>(CinnabarVariant{writers, forced_cached, false});
+}
+
+std::unique_ptr<Engine> make_cinnabar_disk(Writers writers) {
+    return std::make_unique<CinnabarEngine>(CinnabarVariant{writers, false, true});
 }
 
 }  // namespace cinnabar::bench

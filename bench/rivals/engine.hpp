@@ -73,6 +73,7 @@ struct Work {
     uint64_t lines = 0;               // flushed or stored non-temporally
     uint64_t medium_bytes = 0;        // what the medium was given to keep, in its own units
     uint64_t maintenance_fences = 0;  // for space, not for records
+    uint64_t kernel_bytes = 0;        // sent to storage, as the kernel counts them
     Work& operator+=(const Work& other);
     Work& operator-=(const Work& other);
 };
@@ -222,6 +223,9 @@ struct EngineInfo {
 
 // Every engine there is, floor first, in the order of the table.
 const std::vector<EngineInfo>& engines();
+
+// The name must be that of an engine.
+const EngineInfo& engine_named(std::string_view name);
 
 // "floor, cinnabar, ...": for whoever named one that there is not.
 std::string engine_names();

@@ -78,7 +78,9 @@ void prefault(void* begin, uint64_t bytes) {
 Result<int> create_written_file(const std::string& path, uint64_t bytes, int flags) {
     const int fd = ::open(path.c_str(), O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (fd < 0) return fail(errc_of_errno(), errno_text(path));
-    const std::vector<char> zeros(1 << 20);
+    // The kernel sizes a page-cache folio by the write that creates it, and later accounts and
+    // walks the whole folio for each small write. Writing single pages keeps the folios small.
+    const std::vector<char> zeros(static_cast<size_t>(::sysconf(_SC_PAGESIZE)));
     bool written = true;
     for (uint64_t at = 0; written && at < bytes;) {
         const size_t length = static_cast<size_t>(std::min<uint64_t>(zeros.size(), bytes - at));

@@ -1,6 +1,8 @@
 // Which engines there are, and which of them are in this build.
 #include "rivals/registry.hpp"
 
+#include "base/check.hpp"
+
 #if CINNABAR_BENCH_LOG
 #include "cinnabar/log.hpp"
 #endif
@@ -36,14 +38,24 @@ const std::vector<EngineInfo>& engines() {
          "a libpmemobj transaction for each force, over the tail of a preallocated area"},
         {"msync", false, false, false, 0, nullptr,
          "a mapped file, copied into; a force is msync of the pages written"},
+        {"cinnabar_disk", true, false, false, kLogBeside_mib + kStreamsBeside_mib, kLogAbsent,
+         "this log in a file on a disk, a stream for each thread; never emulated"},
+        {"cinnabar_disk_shared", true, false, false, kLogBeside_mib, kLogAbsent,
+         "this log in a file on a disk, one stream that all threads append to"},
         {"fdatasync", true, false, false, 0, nullptr,
-         "a file on a disk; a force is a write and fdatasync"},
+         "a file on a disk; a force is a write into blocks written before, and fdatasync"},
         {"o_dsync", true, false, false, 0, nullptr,
          "a file on a disk, opened with O_DSYNC; a force is a write"},
         {"io_uring", true, false, false, 0, kUringAbsent,
          "a file on a disk; a force is a write and an fdatasync linked to it, in one system call"},
     };
     return all;
+}
+
+const EngineInfo& engine_named(std::string_view name) {
+    const auto found = std::ranges::find(engines(), name, &EngineInfo::name);
+    CNB_CHECK(found != engines().end());
+    return *found;
 }
 
 std::string engine_names() {
@@ -60,6 +72,8 @@ std::unique_ptr<Engine> make_engine(std::string_view name) {
     if (name == "cinnabar") return make_cinnabar(Writers::one, false);
     if (name == "cinnabar_cached") return make_cinnabar(Writers::one, true);
     if (name == "cinnabar_shared") return make_cinnabar(Writers::many, false);
+    if (name == "cinnabar_disk") return make_cinnabar_disk(Writers::one);
+    if (name == "cinnabar_disk_shared") return make_cinnabar_disk(Writers::many);
 #endif
 #if CINNABAR_BENCH_PMEMLOG
     if (name == "libpmemlog") return make_pmemlog(false);
@@ -88,7 +102,8 @@ constexpr uint64_t Work::*kFields[] = {&Work::records,
                                        &Work::fences,
                                        &Work::lines,
                                        &Work::medium_bytes,
-                                       &Work::maintenance_fences};
+                                       &Work::maintenance_fences,
+                                       &Work::kernel_bytes};
 
 }  // namespace
 

@@ -14,6 +14,8 @@ namespace cinnabar::bench {
 // What a pool needs beside a small area; beside a large one segments are larger too, by an eighth
 // of it at most.
 inline constexpr uint32_t kLogBeside_mib = 11;
+// On a disk, areas are small and threads are many, so each stream's open segment needs extra room.
+inline constexpr uint32_t kStreamsBeside_mib = 20;
 inline constexpr uint32_t kTxBeside_mib = 10;
 
 enum class FileSync : uint8_t { fdatasync, o_dsync };
@@ -26,5 +28,7 @@ std::unique_ptr<Engine> make_pmemlog(bool grouped);  // grouped: pmemlog_appendv
 std::unique_ptr<Engine> make_io_uring();
 // One writer: a stream for each thread. `forced_cached`: forced frames go through the caches.
 std::unique_ptr<Engine> make_cinnabar(Writers writers, bool forced_cached);
+// Never emulates persistent memory, whatever the Setup says.
+std::unique_ptr<Engine> make_cinnabar_disk(Writers writers);
 
 }  // namespace cinnabar::bench

@@ -44,12 +44,32 @@ TEST(Plan, FullCoversTheRangesOfEveryAxis) {
     EXPECT_TRUE(has([](const Cell& c) { return c.record_bytes == 8; }));
     EXPECT_TRUE(has([](const Cell& c) { return c.record_bytes == 65536; }));
     EXPECT_TRUE(has([](const Cell& c) { return c.threads == 8; }));
-    EXPECT_FALSE(has([](const Cell& c) { return c.threads > 8; }));
+    EXPECT_FALSE(has([&](const Cell& c) { return c.threads > 8 && plan->measures("floor", c); }));
     for (uint32_t group : {1u, 8u, 32u, 128u}) {
         EXPECT_TRUE(has([&](const Cell& c) { return c.records_per_force == group; })) << group;
     }
     EXPECT_TRUE(has([](const Cell& c) { return c.segments == Segments::recycled; }));
     EXPECT_LE(plan->slice_ms, 50u);
+}
+
+TEST(Plan, TheDiskIsMeasuredWithOneToThirtyTwoThreads) {
+    for (const bool quick : {true, false}) {
+        ForceBenchOptions options;
+        options.quick = quick;
+        const auto plan = make_plan(options, 2);
+        ASSERT_TRUE(plan);
+        for (const uint32_t threads : {1u, 2u, 8u, 32u}) {
+            const Cell cell{256, threads};
+            EXPECT_EQ(std::count(plan->cells.begin(), plan->cells.end(), cell), 1) << threads;
+            for (const char* engine : {"cinnabar_disk", "cinnabar_disk_shared", "fdatasync"}) {
+                EXPECT_TRUE(plan->measures(engine, cell)) << engine;
+            }
+        }
+        EXPECT_FALSE(plan->measures("cinnabar", {256, 32}));
+        EXPECT_EQ(plan->slice_ms_of({256, 32}), 20u);
+        options.only = {"cinnabar"};
+        EXPECT_TRUE(make_plan(options, 2)->disk_cells.empty());
+    }
 }
 
 TEST(Plan, GivenAxesAreCombined) {

@@ -113,6 +113,35 @@ TEST_F(Run, JsonHasEveryKeyOfTheSchema) {
     EXPECT_EQ(floor.at("bytes_written_per_byte"), 2.0);
 }
 
+TEST_F(Run, CinnabarOnTheDiskIsNeverEmulated) {
+    options_.only = {"cinnabar_disk", "cinnabar_disk_shared", "fdatasync"};
+    options_.threads = {1, 32};
+    const auto report = run();
+    ASSERT_TRUE(report) << report.error().message;
+    ASSERT_EQ(report->rows.size(), 8u);
+    for (const auto json = to_json(*report); const auto& row : json.at("results")) {
+        if (row.at("engine") == "floor") continue;
+        EXPECT_EQ(row.at("verified"), true) << row;
+        EXPECT_EQ(row.at("emulated"), false) << row;
+        if (row.at("domain") != "page") continue;
+        EXPECT_GT(row.at("ratio_to_fdatasync").at("median"), 0) << row;
+        EXPECT_GE(row.at("records_per_sync"), 1) << row;
+    }
+}
+
+// A baseline file in large folios would be charged up to 1 MiB for each force.
+TEST_F(Run, TheBaselineWritesOnlyThePagesThatItTouches) {
+    options_.only = {"fdatasync"};
+    const auto report = run();
+    ASSERT_TRUE(report) << report.error().message;
+    EXPECT_FALSE(report->find("floor", {64})->bytes_written_per_force());
+    const auto bytes = report->find("fdatasync", {64})->bytes_written_per_force();
+    if (!bytes) GTEST_SKIP() << "the kernel counts no written bytes here";
+    const auto page = static_cast<double>(::sysconf(_SC_PAGESIZE));
+    EXPECT_GE(*bytes, page);
+    EXPECT_LE(*bytes, 4 * page);  // An update of the file's times may dirty its inode's block.
+}
+
 // libpmem's process-wide switch is set where it was asked for, and every row says what it did.
 TEST_F(Run, EveryRowSaysWhichDomainItReallyTook) {
     options_.only = {"libpmemlog", "pmemobj_tx", "msync"};
