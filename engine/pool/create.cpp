@@ -9,10 +9,12 @@
 #include <cinttypes>
 #include <cstdio>
 #include <cstring>
+#include <optional>
 #include <stdexcept>
 
 #include "format/codec.hpp"
 #include "pool/find_catalogue.hpp"
+#include "pool/fork_cleanup.hpp"
 #include "pool/pmemobj_bytes.hpp"
 #include "pool/pool.hpp"
 #include "pool/root.hpp"
@@ -64,14 +66,20 @@ class TemporaryFile {
     std::filesystem::path path_;
 };
 
-// Closes the pool on every way out.
+// Closes the pool on every way out. A child that is forked meanwhile loses the mapping, which would
+// keep the new pool locked.
 class OpenPool {
   public:
-    OpenPool(const std::filesystem::path& path, uint64_t pool_bytes)
-        : pool_(pmem::obj::pool<Root>::create(path.string(), kLayoutName, pool_bytes, kMode)) {}
+    OpenPool(const std::filesystem::path& path, uint64_t pool_bytes) {
+        const ForkBarrier barrier;
+        pool_ = pmem::obj::pool<Root>::create(path.string(), kLayoutName, pool_bytes, kMode);
+        cleanup_.emplace([this, pool_bytes] { revoke_mapping(pool_.handle(), pool_bytes); });
+    }
     OpenPool(const OpenPool&) = delete;
     OpenPool& operator=(const OpenPool&) = delete;
     ~OpenPool() {
+        const ForkBarrier barrier;
+        cleanup_.reset();
         try {
             pool_.close();
         } catch (const std::exception&) {
@@ -84,6 +92,7 @@ class OpenPool {
 
   private:
     pmem::obj::pool<Root> pool_;
+    std::optional<ForkCleanup> cleanup_;
 };
 
 Result<void> random_bytes(void* to, size_t length) {

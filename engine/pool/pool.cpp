@@ -1,6 +1,5 @@
 #include "pool/pool.hpp"
 
-#include <sys/mman.h>
 #include <unistd.h>
 
 #include <libpmemobj/ctl.h>
@@ -16,6 +15,8 @@
 #include "format/codec.hpp"
 #include "medium/domain.hpp"
 #include "pool/bus_error.hpp"
+#include "pool/fork_cleanup.hpp"
+#include "pool/pool_lock.hpp"
 #include "pool/probe.hpp"
 #include "pool/root.hpp"
 #include "pool/superblock.hpp"
@@ -55,21 +56,27 @@ pmem::obj::pool<Root> open_pmemobj(const std::filesystem::path& path, bool read_
     return pmem::obj::pool<Root>::open(path.string(), kLayoutName);
 }
 
+Error not_writable(const std::filesystem::path& path) {
+    return {Errc::permission,
+            "cannot open " + quoted(path) +
+                " read-only: libpmemobj opens every pool file for writing, even to read it, and "
+                "this one may not be written to here; copy the file to a place where you "
+                "may write, and read the copy",
+            std::nullopt, std::nullopt};
+}
+
 // Why libpmemobj refused a file that the probe let pass.
-Error explain(int number, const std::string& what, const std::filesystem::path& path,
-              bool read_only) {
+Error explain(int number, const std::string& what, const std::filesystem::path& path) {
     const auto error = [](Errc code, std::string sentence) {
         return Error{code, std::move(sentence), std::nullopt, std::nullopt};
     };
     const std::string name = quoted(path);
-    if (number == EAGAIN) return error(Errc::locked, name + " is open elsewhere");
-    if ((number == EACCES || number == EPERM || number == EROFS) && read_only)
-        return error(
-            Errc::permission,
-            "cannot open " + name +
-                " read-only: libpmemobj opens every pool file for writing, even to read it, and "
-                "this one may not be written to here; copy the file to a place where you "
-                "may write, and read the copy");
+    if (number == EAGAIN) return locked_error(path);
+    if (number == EEXIST)
+        return error(Errc::io, "cannot open " + name +
+                                   ": libpmemobj opens a pool once in a process, and this process "
+                                   "has a file copy of it open, or was forked while it was open; "
+                                   "close the copy, or open the pool after exec");
     if (number == EINVAL || number <= 0)  // it leaves -1 where its heap's header does not verify
         return error(Errc::corrupt, name + " is damaged where libpmemobj keeps its own data (" +
                                         what +
@@ -84,15 +91,23 @@ Result<pmem::obj::pool<Root>> try_open(const std::filesystem::path& path, bool r
         return open_pmemobj(path, read_only);
     } catch (const pmem::pool_error& error) {
         const int number = errno;
-        return fail(explain(number, error.what(), path, read_only));
+        return fail(explain(number, error.what(), path));
     } catch (const std::exception& error) {
         return fail(Errc::io, "cannot open " + quoted(path) + ": " + error.what());
     }
 }
 
+// A file that cannot be opened for writing may be no pool at all, which is the more useful error.
+Error explain_lock_failure(Error error, const std::filesystem::path& path, bool read_only) {
+    if (error.code == Errc::locked) return error;
+    if (auto probed = probe(path); !probed) return std::move(probed.error());
+    return error.code == Errc::permission && read_only ? not_writable(path) : error;
+}
+
 }  // namespace
 
 struct Pool::Impl {
+    std::unique_ptr<PoolLock> file_lock;
     pmem::obj::pool<Root> pool;
     const uint32_t life = begin_life();
     const pid_t owner = ::getpid();
@@ -109,6 +124,7 @@ struct Pool::Impl {
 
     ~Impl();
     bool is_owner() const;
+    Result<Probed> lock_and_map(std::chrono::steady_clock::time_point deadline);
     Result<void> close();
     void lay_out(const Probed& probed);
     void find_medium(const Probed& probed, const OpenOptions& options);
@@ -140,10 +156,10 @@ Result<void> Pool::Impl::close() {
     if (pool.handle() == nullptr) return {};
     // Before it is unmapped: what is mapped at this place afterwards is somebody else's.
     mapping.forget();
+    const ForkBarrier barrier;
+    const std::unique_ptr<PoolLock> released_last = std::move(file_lock);
     if (!is_owner()) {
-        // libpmemobj still knows these addresses, and would refuse another pool there.
-        ::mmap(space.base, file_bytes, PROT_NONE,
-               MAP_FIXED | MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
+        revoke_mapping(space.base, file_bytes);
         pool = {};
         return {};
     }
@@ -287,59 +303,60 @@ Pool::Pool(Pool&&) noexcept = default;
 Pool& Pool::operator=(Pool&&) noexcept = default;
 Pool::~Pool() = default;
 
-namespace {
+// After an error nothing is locked or mapped.
+Result<Probed> Pool::Impl::lock_and_map(std::chrono::steady_clock::time_point deadline) {
+    auto acquired = PoolLock::acquire(path, PoolLock::Access::write, deadline);
+    if (!acquired) return fail(explain_lock_failure(std::move(acquired.error()), path, read_only));
+    auto probed = probe(path, (*acquired)->descriptor());
+    if (!probed) return probed;
 
-struct Opened {
-    Probed probed;
-    pmem::obj::pool<Root> pool;
-};
-
-Result<Opened> probe_and_open(const std::filesystem::path& path, const OpenOptions& options) {
-    const auto deadline = deadline_after(options.lock_timeout);
-    for (;;) {
-        auto probed = probe(path);
-        if (!probed) return fail(probed.error());
-        auto pool = try_open(path, options.read_only);
-        if (pool) return Opened{std::move(*probed), *pool};
-        if (pool.error().code != Errc::locked) return fail(pool.error());
-        if (std::chrono::steady_clock::now() >= deadline)
-            return fail(Errc::locked, quoted(path) + " is open in " + lock_holder(probed->file) +
-                                          "; wait until it is closed there");
-        std::this_thread::sleep_for(kLockPoll);
-    }
+    const ForkBarrier barrier;
+    (*acquired)->hand_over_flock();
+    auto opened = try_open(path, read_only);
+    if (!opened) return fail(std::move(opened.error()));
+    pool = *opened;
+    file_lock = std::move(*acquired);
+    file_lock->take_back_flock();
+    file_lock->replace_in_children(pool.handle(), probed->file_bytes);
+    return probed;
 }
 
-}  // namespace
-
 Result<Pool> Pool::open(const std::filesystem::path& path, const OpenOptions& options) {
-    auto opened = probe_and_open(path, options);
-    if (!opened) return fail(opened.error());
-
     auto impl = std::make_unique<Impl>();
-    impl->pool = opened->pool;
     impl->path = path;
     impl->name = quoted(path);
     impl->read_only = options.read_only;
-    impl->lay_out(opened->probed);
+    const auto deadline = deadline_after(options.lock_timeout);
+    auto probed = impl->lock_and_map(deadline);
+    // A program that knows only the flock can take it during the handover to libpmemobj.
+    while (!probed && probed.error().code == Errc::locked &&
+           std::chrono::steady_clock::now() < deadline) {
+        std::this_thread::sleep_for(kLockPoll);
+        probed = impl->lock_and_map(deadline);
+    }
+    if (!probed) return fail(probed.error());
+
+    impl->lay_out(*probed);
     impl->mapping.know(path, impl->space.base, impl->file_bytes);
     if (auto done = impl->try_reads(); !done) return fail(done.error());
     const Catalogue& catalogue = impl->catalogue();
-    if (impl->superblock != catalogue.superblock_a && impl->superblock != catalogue.superblock_b)
+    if (!impl->file_lock->is_at(path) ||
+        (impl->superblock != catalogue.superblock_a && impl->superblock != catalogue.superblock_b))
         return fail(Errc::io, impl->name + " was replaced while it was opened; try again");
     // A read-only open takes damage as it is: whoever reads reports it.
     if (!options.read_only) {
-        if (opened->probed.domain == Domain::page && options.emulate == Emulate::no &&
+        if (probed->domain == Domain::page && options.emulate == Emulate::no &&
             medium::libpmem_pretends(impl->space.base))
             return fail(Errc::invalid_argument,
                         impl->name +
                             " is no persistent memory, and PMEM_IS_PMEM_FORCE has libpmemobj take "
                             "it for that: a new stream would not reach the file; unset the "
                             "variable, or open the pool emulated");
-        impl->replace_damaged_copy(opened->probed);
+        impl->replace_damaged_copy(*probed);
         if (auto done = check_tables(impl->space, impl->superblock.pool_id, impl->name); !done)
             return fail(done.error());
     }
-    impl->find_medium(opened->probed, options);
+    impl->find_medium(*probed, options);
     return Pool(std::move(impl));
 }
 
@@ -367,6 +384,10 @@ const format::Superblock& Pool::superblock() const {
 }
 uint64_t Pool::file_bytes() const {
     return impl_->file_bytes;
+}
+int Pool::descriptor() const {
+    return impl_->file_lock && !impl_->file_lock->is_mandatory() ? impl_->file_lock->descriptor()
+                                                                 : -1;
 }
 const std::vector<std::string>& Pool::notes() const {
     return impl_->notes;

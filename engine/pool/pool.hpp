@@ -4,7 +4,8 @@
 //
 // A Pool may be used by several threads; its table calls take a lock of their own. A pool file is
 // open in one process at a time, read-only opens included. In a child after fork, a Pool may only
-// be destroyed, which lets go of the file, keeps its addresses reserved, and writes nothing.
+// be destroyed, which unmaps the file, keeps its addresses reserved, and writes nothing. The child
+// does not hold the lock (pool_lock.hpp).
 #pragma once
 
 #include <chrono>
@@ -91,6 +92,11 @@ class Pool {
     const format::PoolId& id() const;
     const format::Superblock& superblock() const;
     uint64_t file_bytes() const;
+
+    // A descriptor of the pool file, open for reading and writing also if the pool is read-only.
+    // The pool owns it. It is -1 in a child after fork, and on SMB, where libpmemobj's lock allows
+    // IO through the mapping only.
+    int descriptor() const;
 
     // What open found and survived, a sentence each.
     const std::vector<std::string>& notes() const;

@@ -70,7 +70,8 @@ constexpr const char* kHalf = "its creation was cut short, or its head is damage
 
 class Prober {
   public:
-    explicit Prober(const std::filesystem::path& path) : name_(quoted(path)), path_(path) {}
+    Prober(const std::filesystem::path& path, int descriptor)
+        : name_(quoted(path)), path_(path), file_(descriptor) {}
 
     Result<Probed> run();
 
@@ -108,7 +109,8 @@ class Prober {
 
     std::string name_;
     std::filesystem::path path_;
-    Descriptor file_{-1};
+    Descriptor opened_{-1};
+    int file_;
     uint64_t heap_offset_ = 0;
     Probed found_;
 };
@@ -133,16 +135,18 @@ Result<void> Prober::open_file() {
     if (!S_ISREG(status.st_mode))
         return refuse(Errc::not_a_pool,
                       "is " + kind_of(status.st_mode) + "; a pool is one regular file");
-    file_ = Descriptor(::open(path_.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
-    if (!file_.valid()) return fail(system_error(errno, "open " + name_));
-    if (::fstat(file_.get(), &status) != 0) return fail(system_error(errno, "examine " + name_));
+    if (file_ < 0) {
+        opened_ = Descriptor(::open(path_.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
+        if (!opened_.valid()) return fail(system_error(errno, "open " + name_));
+        file_ = opened_.get();
+    }
+    if (::fstat(file_, &status) != 0) return fail(system_error(errno, "examine " + name_));
     found_.file_bytes = static_cast<uint64_t>(status.st_size);
-    found_.file = {status.st_dev, status.st_ino};
     return {};
 }
 
 Result<void> Prober::check_mappable() {
-    const FileSystem file_system = file_system_of(file_.get());
+    const FileSystem file_system = file_system_of(file_);
     found_.file_system = file_system.name;
     if (file_system.pseudo)
         return refuse(Errc::cannot_map,
@@ -151,17 +155,17 @@ Result<void> Prober::check_mappable() {
                           "file system on a disk, on persistent memory, or tmpfs");
     if (found_.file_bytes == 0)
         return refuse(Errc::not_a_pool, "is empty; remove the file and create the pool first");
-    void* page = ::mmap(nullptr, 1, PROT_READ, MAP_SHARED, file_.get(), 0);
+    void* page = ::mmap(nullptr, 1, PROT_READ, MAP_SHARED, file_, 0);
     if (page == MAP_FAILED) return fail(system_error(errno, "map " + name_));
     ::munmap(page, 1);
-    found_.domain = medium::find_domain(file_.get());
+    found_.domain = medium::find_domain(file_);
     return {};
 }
 
 Result<void> Prober::read(uint64_t offset, void* to, size_t length) {
     size_t done = 0;
     while (done < length) {
-        const ssize_t n = ::pread(file_.get(), static_cast<std::byte*>(to) + done, length - done,
+        const ssize_t n = ::pread(file_, static_cast<std::byte*>(to) + done, length - done,
                                   static_cast<off_t>(offset + done));
         if (n < 0 && errno == EINTR) continue;
         if (n < 0) return fail(system_error(errno, "read " + name_));
@@ -384,8 +388,8 @@ Result<void> Prober::check_geometry() {
 
 }  // namespace
 
-Result<Probed> probe(const std::filesystem::path& path) {
-    return Prober(path).run();
+Result<Probed> probe(const std::filesystem::path& path, int descriptor) {
+    return Prober(path, descriptor).run();
 }
 
 }  // namespace cinnabar::pool

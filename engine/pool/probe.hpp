@@ -20,12 +20,12 @@ struct Probed {
     uint64_t file_bytes = 0;
     std::string file_system;
     Domain domain = Domain::page;  // of a shared mapping
-    FileIdentity file;
-    bool copy_a_damaged = false;  // then copy B verified, and the reverse
+    bool copy_a_damaged = false;   // then copy B verified, and the reverse
     bool copy_b_damaged = false;
     std::vector<std::string> notes;
 };
 
-Result<Probed> probe(const std::filesystem::path& path);
+// Reads through `descriptor` if one is given, and opens `path` otherwise.
+Result<Probed> probe(const std::filesystem::path& path, int descriptor = -1);
 
 }  // namespace cinnabar::pool

@@ -1,13 +1,10 @@
 #include "pool/raw_pool.hpp"
 
-#include <fcntl.h>
-#include <sys/file.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
 
 #include <algorithm>
 #include <cerrno>
-#include <thread>
 
 #include "pool/find_catalogue.hpp"
 #include "pool/pool.hpp"
@@ -19,8 +16,8 @@ namespace cinnabar::pool {
 namespace {
 
 // Why no superblock was found. What opening the file says of it is more exact, but for the advice.
-Error explain(const std::filesystem::path& path) {
-    auto probed = probe(path);
+Error explain(const std::filesystem::path& path, int descriptor = -1) {
+    auto probed = probe(path, descriptor);
     if (!probed && probed.error().code != Errc::corrupt && probed.error().code != Errc::truncated)
         return std::move(probed.error());
     Error error{Errc::corrupt,
@@ -38,23 +35,6 @@ RawPool::Mapping::~Mapping() {
     if (at_ != nullptr) ::munmap(at_, length_);
 }
 
-Result<void> RawPool::lock(const std::string& name, std::chrono::milliseconds timeout) const {
-    const auto deadline = deadline_after(timeout);
-    while (::flock(file_.get(), LOCK_EX | LOCK_NB) != 0) {
-        if (errno != EWOULDBLOCK && errno != EINTR)
-            return fail(system_error(errno, "lock " + name));
-        if (std::chrono::steady_clock::now() >= deadline) {
-            struct stat status = {};
-            ::fstat(file_.get(), &status);
-            return fail(Errc::locked, name + " is open in " +
-                                          lock_holder({status.st_dev, status.st_ino}) +
-                                          "; wait until it is closed there");
-        }
-        std::this_thread::sleep_for(kLockPoll);
-    }
-    return {};
-}
-
 // Maps the file over zeros, so that every segment can be read where the file is shorter.
 Result<void> RawPool::map(const std::string& name, uint64_t present_bytes, uint64_t wanted_bytes) {
     const uint64_t length = std::max(present_bytes, wanted_bytes);
@@ -62,7 +42,8 @@ Result<void> RawPool::map(const std::string& name, uint64_t present_bytes, uint6
         ::mmap(nullptr, length, PROT_READ, MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
     if (at == MAP_FAILED) return fail(system_error(errno, "map " + name));
     mapping_ = Mapping(at, length);
-    if (::mmap(at, present_bytes, PROT_READ, MAP_SHARED | MAP_FIXED, file_.get(), 0) == MAP_FAILED)
+    if (::mmap(at, present_bytes, PROT_READ, MAP_SHARED | MAP_FIXED, lock_->descriptor(), 0) ==
+        MAP_FAILED)
         return fail(system_error(errno, "map " + name));
     unreadable_bytes_ = 0;
     for (const Bytes& lost : find_unreadable(mapping_.at(), present_bytes)) {
@@ -109,16 +90,15 @@ Result<RawPool> RawPool::open(const std::filesystem::path& path,
     struct stat status = {};
     if (::stat(path.c_str(), &status) != 0) return fail(system_error(errno, "open " + name));
     if (!S_ISREG(status.st_mode) || status.st_size == 0) return fail(explain(path));
-    Descriptor file(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
-    if (!file.valid()) return fail(system_error(errno, "open " + name));
+    auto lock = PoolLock::acquire(path, PoolLock::Access::read, deadline_after(lock_timeout));
+    if (!lock) return fail(std::move(lock.error()));
     const FileAtHand at_hand(path);
-    RawPool pool(std::move(file));
-    if (auto done = pool.lock(name, lock_timeout); !done) return fail(std::move(done.error()));
-    if (::fstat(pool.file_.get(), &status) != 0)
+    RawPool pool(std::move(*lock));
+    if (::fstat(pool.lock_->descriptor(), &status) != 0)
         return fail(system_error(errno, "examine " + name));
     auto found = pool.lay_out(name, static_cast<uint64_t>(status.st_size));
     if (!found) return fail(std::move(found.error()));
-    if (!*found) return fail(explain(path));
+    if (!*found) return fail(explain(path, pool.lock_->descriptor()));
     pool.known_ = std::make_unique<KnownMapping>();
     pool.known_->know(path, pool.mapping_.at(), pool.file_bytes_);
     return pool;

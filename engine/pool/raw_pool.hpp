@@ -13,8 +13,8 @@
 
 #include "cinnabar/result.hpp"
 #include "pool/bus_error.hpp"
+#include "pool/pool_lock.hpp"
 #include "pool/space.hpp"
-#include "pool/system.hpp"
 
 namespace cinnabar::pool {
 
@@ -54,12 +54,11 @@ class RawPool {
         size_t length_ = 0;
     };
 
-    explicit RawPool(Descriptor file) : file_(std::move(file)) {}
-    Result<void> lock(const std::string& name, std::chrono::milliseconds timeout) const;
+    explicit RawPool(std::unique_ptr<PoolLock> lock) : lock_(std::move(lock)) {}
     Result<void> map(const std::string& name, uint64_t present_bytes, uint64_t wanted_bytes);
     Result<bool> lay_out(const std::string& name, uint64_t present_bytes);
 
-    Descriptor file_;
+    std::unique_ptr<PoolLock> lock_;
     Mapping mapping_;
     std::unique_ptr<KnownMapping> known_;
     Space space_;

@@ -19,6 +19,7 @@ struct KnownFileSystem {
     uint64_t magic;
     const char* name;
     bool pseudo;
+    Flock flock = Flock::separate;
 };
 
 // Numbers that have no name in <linux/magic.h> stand as numbers.
@@ -29,14 +30,16 @@ constexpr KnownFileSystem kFileSystems[] = {
     {TMPFS_MAGIC, "tmpfs", false},
     {RAMFS_MAGIC, "ramfs", false},
     {OVERLAYFS_SUPER_MAGIC, "overlayfs", false},
-    {NFS_SUPER_MAGIC, "nfs", false},
+    {NFS_SUPER_MAGIC, "nfs", false, Flock::advisory_range},
     {F2FS_SUPER_MAGIC, "f2fs", false},
-    {V9FS_MAGIC, "9p", false},
+    {V9FS_MAGIC, "9p", false, Flock::advisory_range},
+    {0x6B414653, "afs", false, Flock::advisory_range},
     {0x65735546, "fuse", false},
     {0x2FC12FC1, "zfs", false},
     {MSDOS_SUPER_MAGIC, "vfat", false},
     {HUGETLBFS_MAGIC, "hugetlbfs", false},
-    {0xFF534D42, "cifs", false},
+    {0xFF534D42, "cifs", false, Flock::mandatory_range},
+    {0xFE534D42, "smb2", false, Flock::mandatory_range},
     {PROC_SUPER_MAGIC, "proc", true},
     {SYSFS_MAGIC, "sysfs", true},
     {CGROUP_SUPER_MAGIC, "cgroup", true},
@@ -110,7 +113,7 @@ FileSystem file_system_of(int descriptor) {
     if (::fstatfs(descriptor, &status) != 0) return {};
     const auto magic = static_cast<uint64_t>(static_cast<uint32_t>(status.f_type));
     for (const KnownFileSystem& known : kFileSystems)
-        if (known.magic == magic) return {known.name, known.pseudo};
+        if (known.magic == magic) return {known.name, known.pseudo, known.flock};
     return {};
 }
 

@@ -41,10 +41,18 @@ std::string quoted(const std::filesystem::path& path);
 // The error for `number` (an errno value) met while `doing` ("open '/a/b'"), with advice.
 Error system_error(int number, const std::string& doing);
 
+// How a file system implements flock; see "NFS details" and "CIFS details" in flock(2).
+enum class Flock {
+    separate,         // It is independent of byte-range locks.
+    advisory_range,   // It is a byte-range lock on the whole file.
+    mandatory_range,  // It is such a lock, and IO through other descriptors fails.
+};
+
 // The file system that holds the file or directory.
 struct FileSystem {
     std::string name = "unknown";  // "ext4", "tmpfs", ...
     bool pseudo = false;           // made of the kernel's own data, no place for files
+    Flock flock = Flock::separate;
 };
 FileSystem file_system_of(int descriptor);
 

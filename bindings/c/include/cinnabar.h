@@ -13,8 +13,8 @@
 //     is CNB_E_BUSY, and a thread that may not call CNB_E_WRONG_THREAD. No call is for signal
 //     handlers, nor may its thread be cancelled.
 //  5. After fork() the child's inherited handles give CNB_E_FORKED. It may close them, which leaves
-//     the parent's as they are, and open other pools. One of the parent's stays locked until the
-//     child has ended, or started another program.
+//     the parent's as they are, and open other pools. The child holds no lock on the parent's
+//     pools, but can open one of them itself only after exec.
 //  6. Bytes are a pointer and a length; names and paths end with a zero. All are copied before the
 //     call returns. Of a record that changes meanwhile some mixture is stored, and that verifies.
 //  7. A struct that may grow begins with its size: `cnb_open_options o = {.size = sizeof o};`.

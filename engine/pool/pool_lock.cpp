@@ -1,0 +1,159 @@
+#include "pool/pool_lock.hpp"
+
+#include <fcntl.h>
+#include <sys/file.h>
+#include <sys/mman.h>
+#include <sys/stat.h>
+
+#include <cerrno>
+#include <thread>
+
+#include "base/fork_guard.hpp"
+
+namespace cinnabar::pool {
+
+namespace {
+
+// The result is never a standard descriptor. If the program has closed its standard output, what
+// it prints must not land in the pool.
+Descriptor duplicate(const Descriptor& file) {
+    return Descriptor(::fcntl(file.get(), F_DUPFD_CLOEXEC, STDERR_FILENO + 1));
+}
+
+// On overlayfs, opening for writing copies a file of a lower layer up. Locks belong to the
+// overlay's inode, which is the same before and after the copy.
+Descriptor open_pool_file(const std::filesystem::path& path, PoolLock::Access access) {
+    const int mode = access == PoolLock::Access::write ? O_RDWR : O_RDONLY;
+    Descriptor file(::open(path.c_str(), mode | O_CLOEXEC | O_NOCTTY));
+    if (file.valid() && file.get() <= STDERR_FILENO) return duplicate(file);
+    return file;
+}
+
+bool is_same_file(const struct stat& a, const struct stat& b) {
+    return a.st_dev == b.st_dev && a.st_ino == b.st_ino;
+}
+
+// Returns 0 or the error number.
+int set_writer_byte(const Descriptor& file, short type) {
+    struct flock byte = {};
+    byte.l_type = type;
+    byte.l_whence = SEEK_SET;
+    byte.l_start = kWriterLockByte;
+    byte.l_len = 1;
+    return TEMP_FAILURE_RETRY(::fcntl(file.get(), F_OFD_SETLK, &byte)) == 0 ? 0 : errno;
+}
+
+// Returns 0 or the error number.
+int set_flock(const Descriptor& file, int operation) {
+    return TEMP_FAILURE_RETRY(::flock(file.get(), operation | LOCK_NB)) == 0 ? 0 : errno;
+}
+
+// A descriptor that is open for reading can only take a read lock. That excludes writers, and the
+// flock excludes the other holders of a read lock.
+int lock_both_parts(const Descriptor& file, PoolLock::Access access, const FileSystem& place) {
+    if (place.flock == Flock::separate) {
+        const int number =
+            set_writer_byte(file, access == PoolLock::Access::write ? F_WRLCK : F_RDLCK);
+        const bool unsupported = number == EINVAL || number == ENOSYS || number == EOPNOTSUPP;
+        if (number != 0 && !unsupported) return number;
+    }
+    // NFS grants an exclusive flock only to a descriptor that is open for writing.
+    const int number = set_flock(file, LOCK_EX);
+    return number == EBADF ? set_flock(file, LOCK_SH) : number;
+}
+
+}  // namespace
+
+PoolLock::PoolLock()
+    : run_(begin_life()), process_(::getpid()), cleanup_([this] { drop_in_child(); }) {}
+
+// Closing alone would leave the lock to a child that was made without fork handlers. Such a child
+// shares the lock with its parent, and must not release it.
+PoolLock::~PoolLock() {
+    const ForkBarrier barrier;
+    if (lock_.valid() && alive_word().load() == run_ && ::getpid() == process_) {
+        set_flock(lock_, LOCK_UN);
+        set_writer_byte(lock_, F_UNLCK);
+    }
+    mapping_ = nullptr;
+    lock_ = Descriptor(-1);
+    file_ = Descriptor(-1);
+}
+
+Result<std::unique_ptr<PoolLock>> PoolLock::acquire(
+    const std::filesystem::path& path, Access access,
+    std::chrono::steady_clock::time_point deadline) {
+    for (;;) {
+        std::unique_ptr<PoolLock> lock(new PoolLock);
+        auto locked = lock->try_lock(path, access);
+        if (locked) return lock;
+        lock.reset();
+        if (locked.error().code != Errc::locked) return fail(std::move(locked.error()));
+        if (std::chrono::steady_clock::now() >= deadline) return fail(locked_error(path));
+        std::this_thread::sleep_for(kLockPoll);
+    }
+}
+
+Result<void> PoolLock::try_lock(const std::filesystem::path& path, Access access) {
+    const std::string name = quoted(path);
+    struct stat status = {};
+    if (::stat(path.c_str(), &status) != 0) return fail(system_error(errno, "open " + name));
+    // Opening a device or a FIFO can block, or have effects.
+    if (!S_ISREG(status.st_mode)) return fail(Errc::not_a_pool, name + " is no regular file");
+
+    const ForkBarrier barrier;
+    lock_ = open_pool_file(path, access);
+    if (!lock_.valid()) return fail(system_error(errno, "open " + name));
+    const FileSystem place = file_system_of(lock_.get());
+    const int number = lock_both_parts(lock_, access, place);
+    if (number == EAGAIN || number == EACCES) return fail(Errc::locked, name);
+    if (number != 0) return fail(system_error(number, "lock " + name));
+
+    // A descriptor that was opened before the lock could refer to a stale lower layer.
+    mandatory_ = place.flock == Flock::mandatory_range;
+    file_ = mandatory_ ? duplicate(lock_) : open_pool_file(path, access);
+    if (!file_.valid()) return fail(system_error(errno, "open " + name));
+    if (!is_at(path)) return fail(Errc::io, name + " was replaced while it was opened; try again");
+    return {};
+}
+
+bool PoolLock::is_at(const std::filesystem::path& path) const {
+    struct stat named = {}, locked = {}, opened = {};
+    return ::stat(path.c_str(), &named) == 0 && ::fstat(lock_.get(), &locked) == 0 &&
+           ::fstat(file_.get(), &opened) == 0 && is_same_file(named, locked) &&
+           is_same_file(named, opened);
+}
+
+void PoolLock::hand_over_flock() {
+    set_flock(lock_, LOCK_UN);
+}
+
+void PoolLock::take_back_flock() {
+    set_flock(lock_, LOCK_EX);
+}
+
+void PoolLock::replace_in_children(void* base, size_t length) {
+    const ForkBarrier barrier;
+    mapping_ = base;
+    mapping_bytes_ = length;
+}
+
+void PoolLock::drop_in_child() {
+    if (mapping_ != nullptr &&
+        ::mmap(mapping_, mapping_bytes_, PROT_READ | PROT_WRITE,
+               MAP_FIXED | MAP_PRIVATE | MAP_NORESERVE, file_.get(), 0) == MAP_FAILED)
+        revoke_mapping(mapping_, mapping_bytes_);
+    lock_ = Descriptor(-1);
+    file_ = Descriptor(-1);
+}
+
+Error locked_error(const std::filesystem::path& path) {
+    struct stat status = {};
+    ::stat(path.c_str(), &status);
+    return {Errc::locked,
+            quoted(path) + " is open in " + lock_holder({status.st_dev, status.st_ino}) +
+                "; wait until it is closed there",
+            std::nullopt, std::nullopt};
+}
+
+}  // namespace cinnabar::pool

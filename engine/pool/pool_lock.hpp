@@ -1,0 +1,79 @@
+// The lock that keeps a pool file open in one place at a time. FORMAT.md, section 12, specifies it.
+//
+// It has two parts, both taken on one descriptor that is never mapped:
+// - An open-file-description lock on one byte is held for the whole time.
+// - An exclusive flock excludes programs that know only libpmemobj's lock, and names this process
+//   in /proc/locks. libpmemobj insists on taking the flock itself, so it is handed over for that.
+//
+// A child of fork() keeps neither part (fork_cleanup.hpp).
+#pragma once
+
+#include <chrono>
+#include <filesystem>
+#include <memory>
+
+#include "cinnabar/result.hpp"
+#include "pool/fork_cleanup.hpp"
+#include "pool/system.hpp"
+
+namespace cinnabar::pool {
+
+// The offset of the locked byte. It is after the end of every pool, so that the lock obstructs no
+// IO where locks are mandatory. The bytes after it are reserved for readers.
+inline constexpr off_t kWriterLockByte = off_t{1} << 62;
+
+class PoolLock {
+  public:
+    // How the file is opened. The lock is exclusive in both cases.
+    enum class Access { read, write };
+
+    // Tries until `deadline`, and at least once.
+    // Errors: locked (naming the holder), not_found, permission, not_a_pool (no regular file), io.
+    static Result<std::unique_ptr<PoolLock>> acquire(
+        const std::filesystem::path& path, Access access,
+        std::chrono::steady_clock::time_point deadline);
+
+    PoolLock(const PoolLock&) = delete;
+    PoolLock& operator=(const PoolLock&) = delete;
+    ~PoolLock();
+
+    // A descriptor of the locked file for IO and mappings, which do not prolong the lock. It is -1
+    // in a child of fork().
+    int descriptor() const { return file_.get(); }
+
+    // Whether the file system refuses IO through all descriptors but the one that holds the flock.
+    bool is_mandatory() const { return mandatory_; }
+
+    // Whether `path` still names the locked file.
+    bool is_at(const std::filesystem::path& path) const;
+
+    // Releases the flock for libpmemobj, which is about to open the file.
+    void hand_over_flock();
+
+    // Takes the flock again if libpmemobj has lost it. libpmemobj closes its descriptor and relies
+    // on its mapping to keep the flock, which a mapping on overlayfs does not do.
+    void take_back_flock();
+
+    // Names the mapping that keeps libpmemobj's flock. A child of fork() gets a private mapping of
+    // the file in its place: records stay readable there, and stores do not reach the file.
+    void replace_in_children(void* base, size_t length);
+
+  private:
+    PoolLock();
+    Result<void> try_lock(const std::filesystem::path& path, Access access);
+    void drop_in_child();
+
+    const uint32_t run_;
+    const pid_t process_;
+    Descriptor lock_{-1};
+    Descriptor file_{-1};
+    bool mandatory_ = false;
+    void* mapping_ = nullptr;
+    size_t mapping_bytes_ = 0;
+    ForkCleanup cleanup_;
+};
+
+// The error for a pool that is open elsewhere. It names the holder if /proc/locks shows one.
+Error locked_error(const std::filesystem::path& path);
+
+}  // namespace cinnabar::pool
