@@ -76,6 +76,8 @@ void frame_sizes(benchmark::internal::Benchmark* bench) {
 
 BENCHMARK(read_only)->Apply(frame_sizes);
 BENCHMARK_CAPTURE(sum_frames, instruction, Crc32cPath::instruction)->Apply(frame_sizes);
+BENCHMARK_CAPTURE(sum_frames, fold128, Crc32cPath::fold128)->Apply(frame_sizes);
+BENCHMARK_CAPTURE(sum_frames, fold256, Crc32cPath::fold256)->Apply(frame_sizes);
 BENCHMARK_CAPTURE(sum_frames, fold512, Crc32cPath::fold512)->Apply(frame_sizes);
 
 }  // namespace

@@ -153,6 +153,8 @@ void stored_frame_sizes(benchmark::internal::Benchmark* bench) {
 }
 
 BENCHMARK_CAPTURE(store_frame_to_floor, fold512, Crc32cPath::fold512)->Apply(stored_frame_sizes);
+BENCHMARK_CAPTURE(store_frame_to_floor, fold256, Crc32cPath::fold256)->Apply(stored_frame_sizes);
+BENCHMARK_CAPTURE(store_frame_to_floor, fold128, Crc32cPath::fold128)->Apply(stored_frame_sizes);
 BENCHMARK_CAPTURE(store_frame_to_floor, instruction, Crc32cPath::instruction)
     ->Apply(stored_frame_sizes);
 

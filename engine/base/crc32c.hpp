@@ -5,12 +5,13 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <string_view>
+
+#include "base/crc32c_path.hpp"
 
 namespace cinnabar {
 
-// The sum of `length` bytes that follow what `seed` already sums. Picks the fastest path that the
-// processor has. Any alignment.
+// The sum of `length` bytes that follow what `seed` already sums. It takes crc32c_path(), and
+// any alignment.
 uint32_t crc32c(uint32_t seed, const void* bytes, size_t length);
 
 // The same with the four bytes from kHoleAt on taken as zero, for what holds its own sum there. At
@@ -18,19 +19,8 @@ uint32_t crc32c(uint32_t seed, const void* bytes, size_t length);
 inline constexpr size_t kHoleAt = 8;
 uint32_t crc32c_with_hole(uint32_t seed, const void* bytes, size_t length);
 
-// The paths, apart, so that tests can compare them and benchmarks can name them.
-enum class Crc32cPath : uint8_t {
-    table,        // portable
-    instruction,  // SSE4.2 crc32
-    fold512,      // AVX-512 VPCLMULQDQ, with the instruction for short runs and ends
-};
-
-bool available(Crc32cPath path);
+// The same by a named path, for tests and benchmarks. The path must be available().
 uint32_t crc32c_by(Crc32cPath path, uint32_t seed, const void* bytes, size_t length);
 uint32_t crc32c_with_hole_by(Crc32cPath path, uint32_t seed, const void* bytes, size_t length);
-
-// The path that crc32c() takes here.
-Crc32cPath crc32c_path();
-std::string_view name_of(Crc32cPath path);
 
 }  // namespace cinnabar

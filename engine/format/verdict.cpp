@@ -1,6 +1,8 @@
 #include "format/verdict.hpp"
 
+#include <algorithm>
 #include <array>
+#include <cstring>
 
 #include "base/check.hpp"
 
@@ -171,6 +173,36 @@ Seen look(const SegmentLife& life, uint64_t offset, bool below_testimony) {
     if (now.readable) observe(life, offset, seen, now);
     seen.verdict = judge(now);
     return seen;
+}
+
+ValidRun skip_valid_records(const SegmentLife& life, uint64_t offset) {
+    // The processor's own prefetcher stops at each page, and the next header's address is known
+    // only once this header has arrived.
+    constexpr uint64_t kPrefetchBytes = 2048;
+    if (!life.unreadable.empty() || offset == kFramesOffset) return {offset};
+    const uint64_t payload_max = payload_bytes_max(life.segment_bytes);
+    const auto generation = static_cast<uint32_t>(life.generation);
+    uint64_t frames = 0;
+    uint64_t testified = 0;
+    while (offset < life.segment_bytes) {
+        const std::byte* const frame = life.base + offset;
+        FrameHeader header;
+        std::memcpy(&header, frame, sizeof header);
+        const uint64_t payload = header.payload_bytes();
+        const uint64_t bytes = padded_bytes(payload);
+        if (header.generation != generation || header.type() != FrameType::record ||
+            header.lsn != life.lsn_at(offset) || payload - 1 >= payload_max ||
+            bytes > life.segment_bytes - offset)
+            break;
+        if (offset + 2 * kPrefetchBytes <= life.segment_bytes)
+            for (uint64_t line = 0; line < std::min(bytes, kPrefetchBytes); line += kLineBytes)
+                __builtin_prefetch(frame + kPrefetchBytes + line);
+        if (frame_sum(life.seed, frame, bytes) != header.checksum) break;
+        testified = std::max(testified, testimony(header));
+        ++frames;
+        offset += bytes;
+    }
+    return {offset, frames, testified};
 }
 
 }  // namespace cinnabar::format

@@ -107,6 +107,17 @@ struct Seen {
 
 Seen look(const SegmentLife& life, uint64_t offset, bool below_testimony);
 
+// A run of valid frames.
+struct ValidRun {
+    uint64_t end_offset = 0;
+    uint64_t frames = 0;
+    uint64_t testified = 0;  // The highest durable LSN that the frames record.
+};
+
+// Passes over the records from `offset` on that look() would call valid, and is much faster at it.
+// It may stop at any frame, so the caller asks look() about the frame at the run's end.
+ValidRun skip_valid_records(const SegmentLife& life, uint64_t offset);
+
 // The durable frontier that a valid frame testifies; 0 when it testifies nothing.
 constexpr uint64_t testimony(const FrameHeader& header) {
     if (header.distance_lines == kNoTestimony) return 0;

@@ -5,6 +5,7 @@
 
 #include <algorithm>
 
+#include "base/crc32c_path.hpp"
 #include "log/log_core.hpp"
 #include "log/reader_core.hpp"
 
@@ -149,10 +150,12 @@ Log::~Log() {
 }
 
 Result<void> Log::create(const std::filesystem::path& path, const CreateOptions& options) {
+    if (auto ok = check_crc32c_path(); !ok) return ok;
     return pool::Pool::create(path, {options.pool_bytes, options.segment_bytes});
 }
 
 Result<Log> Log::open(const std::filesystem::path& path, const OpenOptions& options) {
+    if (auto ok = check_crc32c_path(); !ok) return fail(std::move(ok.error()));
     auto core = LogCore::open(path, options);
     if (!core) return fail(std::move(core.error()));
     return Log(std::move(*core));

@@ -366,6 +366,11 @@ SegmentReading read_segment_as(const pool::Space& space, uint32_t segment,
 SegmentScan scan_segment(const SegmentLife& life, uint64_t offset) {
     SegmentScan scan;
     while (offset < life.segment_bytes) {
+        const format::ValidRun run = format::skip_valid_records(life, offset);
+        scan.testified = std::max(scan.testified, run.testified);
+        scan.frames += run.frames;
+        offset = run.end_offset;
+        if (offset == life.segment_bytes) break;
         const format::Seen seen = format::look(life, offset, false);
         if (seen.verdict != Verdict::valid) {
             scan.verdict = seen.verdict;

@@ -45,7 +45,8 @@ set_target_properties(cinnabar_hooks PROPERTIES
                       INTERFACE_LINK_DEPENDS $<TARGET_FILE:cinnabar_sim>)
 
 # Announces its ranges instead; its loads are not reported.
-add_library(cinnabar_hooked_checksum OBJECT EXCLUDE_FROM_ALL ../base/crc32c.cpp)
+add_library(cinnabar_hooked_checksum OBJECT EXCLUDE_FROM_ALL
+            ../base/crc32c.cpp ../base/crc32c_path.cpp)
 target_compile_definitions(cinnabar_hooked_checksum PRIVATE CINNABAR_HOOKS)
 
 # What the crash tests need of the rooms, as objects, with the trials' lives: an executable links

@@ -14,9 +14,6 @@
 namespace cinnabar {
 namespace {
 
-constexpr std::array<Crc32cPath, 3> kPaths = {Crc32cPath::table, Crc32cPath::instruction,
-                                              Crc32cPath::fold512};
-
 uint32_t by_definition(uint32_t sum, const uint8_t* bytes, size_t length) {
     for (size_t i = 0; i < length; ++i) {
         sum ^= bytes[i];
@@ -40,7 +37,7 @@ std::vector<uint8_t> random_bytes(std::mt19937_64& random, size_t length) {
 }
 
 TEST(Crc32c, PublishedCheckValue) {
-    for (Crc32cPath path : kPaths) {
+    for (Crc32cPath path : kCrc32cPaths) {
         if (!available(path)) continue;
         EXPECT_EQ(~crc32c_by(path, 0xFFFFFFFF, "123456789", 9), 0xE3069283u) << name_of(path);
     }
@@ -54,7 +51,7 @@ TEST(Crc32c, PublishedVectors) {
     ones.fill(0xFF);
     std::array<uint8_t, 32> rising;
     for (size_t i = 0; i < rising.size(); ++i) rising[i] = static_cast<uint8_t>(i);
-    for (Crc32cPath path : kPaths) {
+    for (Crc32cPath path : kCrc32cPaths) {
         if (!available(path)) continue;
         EXPECT_EQ(~crc32c_by(path, ~0u, zeros.data(), 32), 0x8A9136AAu) << name_of(path);
         EXPECT_EQ(~crc32c_by(path, ~0u, ones.data(), 32), 0x62A8AB43u) << name_of(path);
@@ -72,7 +69,7 @@ TEST(Crc32c, EveryShortLengthAtEveryAlignment) {
         uint32_t expected = seed;
         for (size_t length = 0; length <= 2048; ++length) {
             if (length != 0) expected = by_definition(expected, from + length - 1, 1);
-            for (Crc32cPath path : kPaths) {
+            for (Crc32cPath path : kCrc32cPaths) {
                 if (!available(path)) continue;
                 ASSERT_EQ(crc32c_by(path, seed, from, length), expected)
                     << name_of(path) << " length " << length << " shift " << shift;
@@ -88,7 +85,7 @@ TEST(Crc32c, RandomLongerRuns) {
         const std::vector<uint8_t> bytes = random_bytes(random, 2048 + random() % 300000);
         const uint32_t seed = static_cast<uint32_t>(random());
         const uint32_t expected = by_definition(seed, bytes.data(), bytes.size());
-        for (Crc32cPath path : kPaths) {
+        for (Crc32cPath path : kCrc32cPaths) {
             if (!available(path)) continue;
             ASSERT_EQ(crc32c_by(path, seed, bytes.data(), bytes.size()), expected)
                 << name_of(path) << " length " << bytes.size();
@@ -101,7 +98,7 @@ TEST(Crc32c, SumsCompose) {
     const std::vector<uint8_t> bytes = random_bytes(random, 5000);
     const uint32_t seed = static_cast<uint32_t>(random());
     const uint32_t whole = by_definition(seed, bytes.data(), bytes.size());
-    for (Crc32cPath path : kPaths) {
+    for (Crc32cPath path : kCrc32cPaths) {
         if (!available(path)) continue;
         for (int round = 0; round < 2000; ++round) {
             const size_t cut = random() % (bytes.size() + 1);
@@ -121,7 +118,7 @@ TEST(Crc32c, ReadsNothingOutsideTheRun) {
     for (size_t i = 0; i < kPage; ++i) page[i] = static_cast<uint8_t>(i * 7);
     ASSERT_EQ(munmap(pages, kPage), 0);
     ASSERT_EQ(munmap(pages + 2 * kPage, kPage), 0);
-    for (Crc32cPath path : kPaths) {
+    for (Crc32cPath path : kCrc32cPaths) {
         if (!available(path)) continue;
         for (size_t length = 0; length <= kPage; ++length) {
             ASSERT_EQ(crc32c_by(path, 1, page, length),
@@ -141,7 +138,7 @@ TEST(Crc32c, AHoleCountsAsZero) {
     for (size_t length = 64; length <= bytes.size(); ++length) {
         const uint32_t wanted = crc32c_by(Crc32cPath::table, 5, holed.data(), length);
         ASSERT_EQ(crc32c_with_hole(5, bytes.data(), length), wanted) << length;
-        for (Crc32cPath path : kPaths) {
+        for (Crc32cPath path : kCrc32cPaths) {
             if (!available(path)) continue;
             ASSERT_EQ(crc32c_with_hole_by(path, 5, bytes.data(), length), wanted) << length;
         }
@@ -154,6 +151,37 @@ TEST(Crc32c, PathHasANameAndIsAvailable) {
     EXPECT_EQ(name_of(Crc32cPath::table), "table");
     EXPECT_EQ(name_of(Crc32cPath::instruction), "instruction");
     EXPECT_EQ(name_of(Crc32cPath::fold512), "fold512");
+}
+
+TEST(Crc32c, ACapSelectsAPathByEitherName) {
+    for (const Crc32cPath path : kCrc32cPaths)
+        if (available(path)) {
+            EXPECT_EQ(select_crc32c_path(name_of(path)), path);
+        }
+    EXPECT_EQ(select_crc32c_path(" Portable\r\n"), Crc32cPath::table);
+    if (available(Crc32cPath::fold128)) {
+        EXPECT_EQ(select_crc32c_path("AVX2"), Crc32cPath::fold128);
+        EXPECT_EQ(select_crc32c_path("sse4_2"), Crc32cPath::instruction);
+    }
+    const Crc32cPath fastest = select_crc32c_path("").value();
+    for (const Crc32cPath path : kCrc32cPaths) EXPECT_EQ(available(path), path <= fastest);
+}
+
+TEST(Crc32c, ACapThatIsUnknownOrNotAvailableListsThePathsThatAre) {
+    std::vector<std::string_view> refused = {"avx3", "-", "\x1b[2J"};
+    for (const Crc32cPath path : kCrc32cPaths)
+        if (!available(path)) refused.push_back(name_of(path));
+    for (const std::string_view value : refused) {
+        const auto selected = select_crc32c_path(value);
+        ASSERT_FALSE(selected) << value;
+        EXPECT_EQ(selected.error().code, Errc::invalid_argument);
+        const std::string& message = selected.error().message;
+        EXPECT_EQ(message.find('\x1b'), std::string::npos);
+        for (const Crc32cPath path : kCrc32cPaths)
+            EXPECT_EQ(message.find(name_of(path), message.find("one of")) != std::string::npos,
+                      available(path))
+                << message;
+    }
 }
 
 }  // namespace

@@ -128,12 +128,11 @@ std::string parameter_name(const testing::TestParamInfo<FrameInstructionsTest::P
     return std::string(name_of(std::get<0>(info.param))) + (cached ? "_cached" : "_non_temporal");
 }
 
-INSTANTIATE_TEST_SUITE_P(
-    Forms, FrameInstructionsTest,
-    testing::Combine(testing::Values(Crc32cPath::table, Crc32cPath::instruction,
-                                     Crc32cPath::fold512),
-                     testing::Values(StoreKind::cached, StoreKind::non_temporal)),
-    parameter_name);
+INSTANTIATE_TEST_SUITE_P(Forms, FrameInstructionsTest,
+                         testing::Combine(testing::ValuesIn(kCrc32cPaths),
+                                          testing::Values(StoreKind::cached,
+                                                          StoreKind::non_temporal)),
+                         parameter_name);
 
 TEST_F(InstructionsTest, FramesAreNonTemporalWhereAskedForButInThePageDomain) {
     for (const Domain domain : kDomains) {

@@ -184,8 +184,7 @@ std::string form_name(const testing::TestParamInfo<StoreFrameTest::ParamType>& i
 }
 
 const auto kEveryForm = testing::Combine(
-    testing::Values(Crc32cPath::table, Crc32cPath::instruction, Crc32cPath::fold512),
-    testing::Values(StoreKind::cached, StoreKind::non_temporal));
+    testing::ValuesIn(kCrc32cPaths), testing::Values(StoreKind::cached, StoreKind::non_temporal));
 
 INSTANTIATE_TEST_SUITE_P(Forms, StoreFrameTest, kEveryForm, form_name);
 INSTANTIATE_TEST_SUITE_P(Forms, StoreFrameDeathTest, kEveryForm, form_name);

@@ -1,0 +1,151 @@
+// The CRC32C kernels that fold with carry-less multiplication. crc32c_lines.hpp explains folding
+// and the interface. The accumulators are named one by one, because an array of them would be kept
+// on the stack, and its stores would queue with those of the frame.
+#pragma once
+
+#include "base/crc32c_lines.hpp"
+
+#if defined(__x86_64__)
+
+// g++ 12 takes the undefined pass-through operands inside its own intrinsics for a mistake of ours.
+#ifndef __clang__
+#pragma GCC diagnostic ignored "-Wuninitialized"
+#pragma GCC diagnostic ignored "-Wmaybe-uninitialized"
+#endif
+#include <immintrin.h>
+
+#define CNB_TARGET_FOLD128 __attribute__((target("sse4.2,pclmul,avx2")))
+#define CNB_TARGET_FOLD256 __attribute__((target("sse4.2,pclmul,avx2,vpclmulqdq")))
+#define CNB_TARGET_FOLD512 \
+    __attribute__((target("sse4.2,pclmul,avx512f,avx512bw,avx512vl,vpclmulqdq,bmi2")))
+
+namespace cinnabar::crc {
+
+struct ReadVectors : ReadWords {
+    CNB_TARGET_FOLD128 __m128i vector128(size_t offset) const {
+        return _mm_loadu_si128(reinterpret_cast<const __m128i*>(from + offset));
+    }
+    CNB_TARGET_FOLD128 __m256i vector256(size_t offset) const {
+        return _mm256_loadu_si256(reinterpret_cast<const __m256i*>(from + offset));
+    }
+};
+
+// The two factors that move a 128-bit lane on by some bits: one for its low word, one for its high
+// word. A 32-bit remainder is stored in the upper half of a reflected 64-bit word.
+struct Factors {
+    int64_t low = 0;
+    int64_t high = 0;
+};
+
+template <unsigned kBits>
+inline constexpr Factors kFactors = {static_cast<int64_t>(uint64_t{x_to_the(kBits + 63)} << 32),
+                                     static_cast<int64_t>(uint64_t{x_to_the(kBits - 1)} << 32)};
+
+// Each fold returns sum * x^kBits + next, lane by lane.
+template <unsigned kBits>
+CNB_TARGET_FOLD128 inline __m128i fold(__m128i sum, __m128i next) {
+    const __m128i by = _mm_set_epi64x(kFactors<kBits>.high, kFactors<kBits>.low);
+    return _mm_clmulepi64_si128(sum, by, 0x00) ^ next ^ _mm_clmulepi64_si128(sum, by, 0x11);
+}
+
+template <unsigned kBits>
+CNB_TARGET_FOLD256 inline __m256i fold(__m256i sum, __m256i next) {
+    constexpr Factors kBy = kFactors<kBits>;
+    const __m256i by = _mm256_set_epi64x(kBy.high, kBy.low, kBy.high, kBy.low);
+    return _mm256_clmulepi64_epi128(sum, by, 0x00) ^ next ^ _mm256_clmulepi64_epi128(sum, by, 0x11);
+}
+
+CNB_TARGET_FOLD512 inline __m512i fold_by(__m512i sum, __m512i by, __m512i next) {
+    constexpr int kXorOfThree = 0x96;
+    return _mm512_ternarylogic_epi64(_mm512_clmulepi64_epi128(sum, by, 0x00),
+                                     _mm512_clmulepi64_epi128(sum, by, 0x11), next, kXorOfThree);
+}
+
+template <unsigned kBits>
+CNB_TARGET_FOLD512 inline __m512i fold(__m512i sum, __m512i next) {
+    constexpr Factors kBy = kFactors<kBits>;
+    return fold_by(sum,
+                   _mm512_set_epi64(kBy.high, kBy.low, kBy.high, kBy.low, kBy.high, kBy.low,
+                                    kBy.high, kBy.low),
+                   next);
+}
+
+// The checksum so far as a lane, to be added to the first bytes that follow it.
+CNB_TARGET_FOLD128 inline __m128i as_lane(uint64_t crc) {
+    return _mm_cvtsi64_si128(static_cast<int64_t>(crc));
+}
+
+// Each reduce returns sum * x^32 mod P, which is the checksum.
+CNB_TARGET_FOLD128 inline uint64_t reduce(__m128i sum) {
+    return _mm_crc32_u64(_mm_crc32_u64(0, static_cast<uint64_t>(_mm_cvtsi128_si64(sum))),
+                         static_cast<uint64_t>(_mm_extract_epi64(sum, 1)));
+}
+
+CNB_TARGET_FOLD512 inline uint64_t reduce(__m512i sum) {
+    constexpr uint8_t kLastLane = 0xC0;
+    const __m512i to_last_lane =
+        _mm512_set_epi64(0, 0, kFactors<128>.high, kFactors<128>.low, kFactors<256>.high,
+                         kFactors<256>.low, kFactors<384>.high, kFactors<384>.low);
+    const __m512i lanes = fold_by(sum, to_last_lane, _mm512_maskz_mov_epi64(kLastLane, sum));
+    const __m256i two = _mm512_castsi512_si256(lanes) ^ _mm512_extracti64x4_epi64(lanes, 1);
+    return reduce(_mm256_castsi256_si128(two) ^ _mm256_extracti128_si256(two, 1));
+}
+
+// A 128-bit multiplier alone is slower than the memory on many processors. So two of every three
+// lines go through the crc32 instruction, which runs beside the multiplier.
+struct Fold128Kernel : InstructionKernel {
+    template <class Source>
+    CNB_TARGET_FOLD128 static uint64_t add_lines(uint64_t crc, Source source, size_t lines) {
+        size_t at = 0;
+        if (lines >= 4) {
+            __m128i sum0 = source.vector128(0) ^ as_lane(crc);
+            __m128i sum1 = source.vector128(16);
+            __m128i sum2 = source.vector128(32);
+            __m128i sum3 = source.vector128(48);
+            for (at = kLine; at + 3 * kLine <= lines * kLine; at += 3 * kLine) {
+                uint64_t two_lines = add_line_by_words<InstructionKernel>(0, source, at);
+                two_lines = add_line_by_words<InstructionKernel>(two_lines, source, at + kLine);
+                const size_t third = at + 2 * kLine;
+                sum0 = fold<3 * 512>(sum0, source.vector128(third) ^ as_lane(two_lines));
+                sum1 = fold<3 * 512>(sum1, source.vector128(third + 16));
+                sum2 = fold<3 * 512>(sum2, source.vector128(third + 32));
+                sum3 = fold<3 * 512>(sum3, source.vector128(third + 48));
+            }
+            crc = reduce(fold<128>(fold<256>(sum0, sum2), fold<256>(sum1, sum3)));
+        }
+        for (; at < lines * kLine; at += kLine)
+            crc = add_line_by_words<InstructionKernel>(crc, source, at);
+        return crc;
+    }
+};
+
+struct Fold256Kernel : InstructionKernel {
+    template <class Source>
+    CNB_TARGET_FOLD256 static uint64_t add_lines(uint64_t crc, Source source, size_t lines) {
+        if (lines <= 1)
+            return lines == 0 ? crc : add_line_by_words<InstructionKernel>(crc, source, 0);
+        __m256i sum0 = source.vector256(0) ^ _mm256_zextsi128_si256(as_lane(crc));
+        __m256i sum1 = source.vector256(32);
+        for (size_t at = kLine; at < lines * kLine; at += kLine) {
+            sum0 = fold<512>(sum0, source.vector256(at));
+            sum1 = fold<512>(sum1, source.vector256(at + 32));
+        }
+        const __m256i sum = fold<256>(sum0, sum1);
+        return reduce(fold<128>(_mm256_castsi256_si128(sum), _mm256_extracti128_si256(sum, 1)));
+    }
+};
+
+struct Fold512Kernel : InstructionKernel {
+    template <class Source>
+    CNB_TARGET_FOLD512 static uint64_t add_lines(uint64_t crc, Source source, size_t lines) {
+        if (lines == 0) return crc;
+        __m512i sum = source.vector512(0) ^ _mm512_zextsi128_si512(as_lane(crc));
+        for (size_t at = kLine; at < lines * kLine; at += kLine)
+            sum = fold<512>(sum, source.vector512(at));
+        return reduce(sum);
+    }
+};
+
+}  // namespace cinnabar::crc
+
+#endif
