@@ -27,6 +27,8 @@ struct EngineOptions {
     uint32_t low_space_segments = 0;
     std::function<void(const LowSpace&)> on_low_space;  // may be empty
     std::function<void(std::byte*, size_t)> prefault;   // may be empty
+    // Prepares a range of a pool on a disk for small forces (medium/page_cache.hpp). May be empty.
+    std::function<void(const std::byte*, size_t)> prepare_pages;
     // With which check() asks before it reads; may be empty.
     std::function<std::vector<Bytes>(const std::byte*, uint64_t)> find_unreadable;
     ParallelFor parallel_for;
@@ -212,7 +214,8 @@ class Engine final : public EngineBase {
     Engine(const pool::Space& space, M& medium, EngineOptions options)
         : options_(std::move(options)),
           medium_(space, medium),
-          segments_(medium_, {options_.read_only ? 0 : options_.spares_max, options_.prefault}) {}
+          segments_(medium_, {options_.read_only ? 0 : options_.spares_max, options_.prefault,
+                              options_.prepare_pages}) {}
 
     static StreamReport report_of(const StreamScan& stream, const pool::Space& space) {
         const uint64_t span = format::frame_space(space.segment_bytes);
@@ -246,7 +249,17 @@ class Engine final : public EngineBase {
             adopt(start_of(scan, stream));
         }
         keep_back();
-        return options_.read_only ? Result<void>{} : fill_spares();
+        if (options_.read_only) return {};
+        prepare_pages();
+        return fill_spares();
+    }
+
+    // Prepares the pages that the first forces and every release will write.
+    void prepare_pages() {
+        if (!options_.prepare_pages) return;
+        options_.prepare_pages(reinterpret_cast<const std::byte*>(medium_.space().catalogue),
+                               sizeof(format::Catalogue));
+        for (const auto& [name, core] : streams_) core->prepare_pages_after(core->published());
     }
 
     StreamStart start_of(const PoolScan& scan, const StreamScan& stream) const {
@@ -293,7 +306,8 @@ class Engine final : public EngineBase {
                     if (options_.on_low_space && free < options_.low_space_segments)
                         options_.on_low_space({core.name(), free, holder_for(core.name())});
                 },
-                [this](uint32_t stream, ServiceId service) { return owns(stream, service); }};
+                [this](uint32_t stream, ServiceId service) { return owns(stream, service); },
+                options_.prepare_pages};
     }
 
     bool owns(uint32_t stream, ServiceId service) const {

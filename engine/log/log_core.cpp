@@ -1,10 +1,12 @@
 #include "log/log_core.hpp"
 
 #include <chrono>
+#include <functional>
 #include <type_traits>
 
 #include "log/parallel.hpp"
 #include "log/pmem_world.hpp"
+#include "medium/page_cache.hpp"
 
 namespace cinnabar {
 
@@ -22,6 +24,12 @@ std::vector<std::string> notes_of_fall_backs() {
             "this system cannot wipe memory on fork: a handler tells children of fork() that the "
             "log is not theirs, and a child of a bare clone() is not told");
     return notes;
+}
+
+bool is_on_disk(const pool::Pool& pool) {
+    const MediumInfo& medium = pool.medium();
+    return medium.domain == Domain::page && medium.file_system != "tmpfs" &&
+           medium.file_system != "ramfs";
 }
 
 template <class W>
@@ -58,7 +66,13 @@ Result<std::shared_ptr<LogCore>> open_on(pool::Pool pool, const OpenOptions& opt
     engine.spares_max = options.spare_segments;
     engine.low_space_segments = options.low_space_segments;
     engine.on_low_space = options.on_low_space;
-    engine.prefault = pool::prefault;
+    if (is_on_disk(pool))
+        engine.prepare_pages = std::bind_front(
+            &medium::PageCache::prepare,
+            std::make_shared<medium::PageCache>(pool.descriptor(),
+                                                std::span(pool.space().base, pool.file_bytes())));
+    else
+        engine.prefault = pool::prefault;
     engine.find_unreadable = pool::find_unreadable;
     engine.parallel_for = log::parallel_for;
     std::shared_ptr<LogCoreOn<W>> core(

@@ -1,5 +1,5 @@
-// A pool's medium with what all its streams share: one write-back leader at a time in the page
-// domain, the failure that ends the pool's life, and making things durable off the hot path.
+// A pool's medium with what all its streams share: group commit in the page domain, the failure
+// that ends the use of the pool, and making things durable off the hot path.
 #pragma once
 
 #include <atomic>
@@ -11,6 +11,7 @@
 
 #include "base/check.hpp"
 #include "format/codec.hpp"
+#include "log/group_commit.hpp"
 #include "pool/space.hpp"
 #include "seam/world.hpp"
 
@@ -33,42 +34,21 @@ class PoolMedium {
   public:
     using M = typename W::Medium;
 
-    PoolMedium(const pool::Space& space, M& medium) : space_(space), medium_(medium) {}
+    PoolMedium(const pool::Space& space, M& medium)
+        : space_(space), medium_(medium), group_(medium, [this] { notify_watchers(); }) {}
 
     const pool::Space& space() const { return space_; }
     const format::PoolId& id() const { return space_.id; }
     M& raw() { return medium_; }
     Domain domain() const { return medium_.domain(); }
 
-    bool failed() const { return failed_.load(std::memory_order_acquire); }
-    static Error failure() {
-        return {Errc::failed,
-                "an earlier force of this pool failed: close the log and open it again to learn "
-                "what survived",
-                std::nullopt, std::nullopt};
-    }
+    bool failed() const { return group_.failed(); }
+    static Error failure() { return pool_failed_error(); }
 
-    // Page domain. Linux reports a write-back error once, to whoever asks first, whatever range he
-    // asks for: so one leader writes back at a time, for the whole pool, and after a failure the
-    // flag stands before another may ask. `work(medium)` calls sync() as often as it needs.
-    template <class Work>
-    Result<void> lead_sync(Work&& work) {
-        Result<void> done;
-        {
-            std::lock_guard lock(sync_mutex_);
-            if (failed()) return fail(failure());
-            done = work(medium_);
-            if (done || M::mutant(Mutant::failure_forgotten)) return done;
-            if (!M::mutant(Mutant::failure_flagged_late))
-                failed_.store(true, std::memory_order_release);
-        }
-        if (M::mutant(Mutant::failure_flagged_late)) {
-            W::point();
-            failed_.store(true);
-        }
-        std::lock_guard lock(watchers_mutex_);
-        for (const auto& [who, told] : watchers_) told();
-        return done;
+    // Every sync of the page domain goes through the group.
+    GroupCommit<W>& group() { return group_; }
+    Result<void> sync(Site site, const std::byte* from, size_t length) {
+        return group_.finish(site, group_.join({from, from + length}));
     }
 
     // `told` is called once the pool has failed, by the thread that noticed.
@@ -86,8 +66,7 @@ class PoolMedium {
                          Maintenance& maintenance) {
         const auto* bytes = static_cast<const std::byte*>(from);
         ++maintenance.fences;
-        if (domain() == Domain::page)
-            return lead_sync([&](M& medium) { return medium.sync(sites.fence, bytes, length); });
+        if (domain() == Domain::page) return sync(sites.fence, bytes, length);
         medium_.flush(sites.flush, bytes, length);
         medium_.fence(sites.fence);
         maintenance.lines += (length + format::kLineBytes - 1) / format::kLineBytes;
@@ -131,6 +110,11 @@ class PoolMedium {
     }
 
   private:
+    void notify_watchers() {
+        std::lock_guard lock(watchers_mutex_);
+        for (const auto& [who, told] : watchers_) told();
+    }
+
     // A page that an earlier write-back failed on may count as clean: storing the same bytes again
     // makes the next msync write it.
     void dirty_pages(std::byte* bytes, size_t length) {
@@ -145,8 +129,7 @@ class PoolMedium {
 
     const pool::Space& space_;
     M& medium_;
-    typename W::Mutex sync_mutex_;
-    std::atomic<bool> failed_{false};
+    GroupCommit<W> group_;
     typename W::Mutex watchers_mutex_;
     std::map<const void*, std::function<void()>> watchers_;
 };

@@ -25,6 +25,9 @@
 
 namespace cinnabar::log {
 
+// How far ahead of a stream's end the page cache of a disk is prepared.
+inline constexpr uint64_t kPagesAheadBytes = uint64_t{1} << 20;
+
 struct PreparedSegment {
     uint32_t segment = 0;
     uint64_t generation = 0;
@@ -51,6 +54,8 @@ class SegmentPool {
         uint32_t spares_max = 0;
         // Called with a segment's bytes before it first becomes a spare, to touch its pages.
         std::function<void(std::byte*, size_t)> prefault;
+        // Called with the beginning of a segment each time that it becomes a spare.
+        std::function<void(const std::byte*, size_t)> prepare_pages;
     };
 
     SegmentPool(PoolMedium<W>& medium, Options options)
@@ -117,6 +122,7 @@ class SegmentPool {
             const uint32_t segment = free_.front();
             if (options_.prefault && !touched_[segment])
                 options_.prefault(medium_.space().segments[segment], medium_.space().segment_bytes);
+            prepare_pages_of(segment);
             auto generation = prepare(segment, maintenance);
             if (!generation) return fail(generation.error());
             touched_[segment] = true;
@@ -124,6 +130,12 @@ class SegmentPool {
             spares_.push_back({segment, *generation});
         }
         return {};
+    }
+
+    // Does for the segment that take() will return what fill_spares does for the pages of a spare.
+    void prepare_pages_of_next() {
+        std::lock_guard lock(mutex_);
+        if (spares_.empty() && !free_.empty()) prepare_pages_of(free_.front());
     }
 
     // Ends a life: whatever the segment holds belongs to an older generation from now on.
@@ -177,6 +189,12 @@ class SegmentPool {
         uint32_t kept = promised_ - before + after + (base_too ? base_ : 0);
         if (M::mutant(Mutant::promise_not_counted)) kept = 0;
         return free_now() >= taken + kept;
+    }
+
+    void prepare_pages_of(uint32_t segment) const {
+        if (!options_.prepare_pages || medium_.failed()) return;
+        options_.prepare_pages(medium_.space().segments[segment],
+                               std::min(medium_.space().segment_bytes, kPagesAheadBytes));
     }
 
     Result<uint64_t> prepare(uint32_t segment, Maintenance& maintenance) {

@@ -68,6 +68,8 @@ class StreamCore final : public StreamCoreBase {
         std::function<void(const StreamCore&)> crossed;
         // Is this a service of the stream?
         std::function<bool(uint32_t stream, ServiceId service)> owns;
+        // See EngineOptions. May be empty.
+        std::function<void(const std::byte*, size_t)> prepare_pages;
     };
 
     StreamCore(PoolMedium<W>& medium, SegmentPool<W>& segments, const StreamStart& start,
@@ -111,6 +113,8 @@ class StreamCore final : public StreamCoreBase {
     Result<Pinned> pin(uint64_t lsn) override;
     void unpin(uint64_t ordinal) override;
 
+    void prepare_pages_after(uint64_t lsn);
+
     // The stream's lowest mark was durably raised: gives back what nobody needs.
     void release_below(uint64_t mark);
     // The service is gone; its number may be another's soon.
@@ -139,6 +143,7 @@ class StreamCore final : public StreamCoreBase {
     static constexpr uint32_t kClosedLine = 0xFFFFFFFF;
     static constexpr uint64_t kOrdinalsMax = UINT32_MAX - 1;
     static constexpr uint64_t kUnflushedMax = 256 * 1024;  // of lazy bytes, per stream
+    static constexpr uint64_t kSmallForceBytes = uint64_t{128} << 10;
 
     // One life of a segment while it belongs to this stream.
     struct Live {
@@ -303,6 +308,8 @@ class StreamCore final : public StreamCoreBase {
     std::atomic<uint64_t>& tail_;  // stands beside the frontiers
     std::vector<Live> live_;
     CounterStripes counters_;
+    typename GroupCommit<W>::Request newest_sync_;
+    std::atomic<uint64_t> pages_prepared_to_{0};
 
     mutable typename W::Mutex mutex_;  // crossing, reservations, pins, marks
     uint64_t first_ordinal_ = 0;       // live segments are [first, next)

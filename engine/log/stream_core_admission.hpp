@@ -142,6 +142,9 @@ Result<typename StreamCore<W>::Step> StreamCore<W>::cross(uint64_t word, const D
     if (next_ordinal_ >= kOrdinalsMax)
         return fail(Errc::full,
                     "stream '" + name() + "' has used up its positions: go on in a new stream");
+    // A stream that made small forces near the end of its segment will go on making them.
+    if (hooks_.prepare_pages && pages_prepared_to_.load() >= next_ordinal_ * span_)
+        segments_.prepare_pages_of_next();
     uint64_t kept_back = 0;
     uint32_t promise = segments_for(reserved_bytes_, 0);
     auto segment = segments_.take(Reach::open, promised_, promise, maintenance_);

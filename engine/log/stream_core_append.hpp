@@ -307,24 +307,40 @@ Result<void> StreamCore<W>::force_published(CounterStripes::Work& work) {
     return {};
 }
 
-// Page domain: everything below `end` is published or about to be.
+// Page domain: makes everything below `end` durable, all of which is published. The thread that
+// leads the round counts the sync.
 template <World W>
 Result<void> StreamCore<W>::sync_to(uint64_t end, CounterStripes::Work& work) {
-    frontiers_.wait([&] { return frontiers_.published() >= end; });
-    return medium_.lead_sync([&](M& medium) -> Result<void> {
-        const uint64_t from = durable();
-        if (from >= end) return {};  // an earlier leader's write-back held it
-        const uint64_t to = frontiers_.published();
-        Result<void> synced;
-        for_each_piece(from, to, [&](const std::byte* bytes, uint64_t length) {
-            if (!synced) return;
-            synced = medium.sync(Site::page_sync, bytes, length);
-            ++work.fences;
-            work.lines += length / format::kLineBytes;
-        });
-        if (synced) frontiers_.raise_durable(to);
-        return synced;
+    const uint64_t from = durable();
+    if (from >= end) return {};
+    uint64_t to = frontiers_.published();
+    SyncRange range;
+    for_each_piece(from, to, [&](const std::byte* bytes, uint64_t length) {
+        range.add({bytes, bytes + length});
     });
+    if (!range.empty()) {
+        GroupCommit<W>& group = medium_.group();
+        const auto ticket = group.join(range, newest_sync_, end, to);
+        work.fences += ticket.leads ? 1 : 0;
+        if (auto synced = group.finish(Site::page_sync, ticket); !synced) return synced;
+    }
+    work.lines += (to - std::min(durable(), to)) / format::kLineBytes;
+    frontiers_.raise_durable(to);
+    if (to - from < kSmallForceBytes) prepare_pages_after(to);
+    return {};
+}
+
+// Page domain: keeps the page cache prepared for small forces ahead of `lsn`, within its segment.
+// A stream of large forces does without, because it gains nothing from single pages.
+template <World W>
+void StreamCore<W>::prepare_pages_after(uint64_t lsn) {
+    uint64_t prepared = pages_prepared_to_.load(std::memory_order_relaxed);
+    const uint64_t base_lsn = lsn / span_ * span_;
+    const uint64_t end = std::min(lsn + kPagesAheadBytes, base_lsn + span_);
+    if (!hooks_.prepare_pages || std::min(lsn + kPagesAheadBytes / 2, end) <= prepared) return;
+    const std::byte* base = base_if_live(base_lsn);
+    if (base != nullptr && pages_prepared_to_.compare_exchange_strong(prepared, end))
+        hooks_.prepare_pages(base + format::kFramesOffset + (lsn - base_lsn), end - lsn);
 }
 
 // Returns how many lines that were.

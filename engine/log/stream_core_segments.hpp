@@ -131,14 +131,13 @@ Result<void> StreamCore<W>::attach(const Place& pad, const Place& link,
     maintenance_.bytes += format::kLineBytes;
 
     ++maintenance_.fences;
-    if (page_domain_)
-        return medium_.lead_sync([&](M& medium) -> Result<void> {
-            if (pad.live != nullptr) {
-                auto synced = medium.sync(Site::pad_sync, pad.bytes(), format::kLineBytes);
-                if (!synced) return synced;
-            }
-            return medium.sync(Site::link_sync, link.bytes(), format::kLineBytes);
-        });
+    if (page_domain_) {
+        // The two lines may be far apart, and one sync would write all dirty pages between them.
+        if (pad.live != nullptr)
+            if (auto done = medium_.sync(Site::pad_sync, pad.bytes(), format::kLineBytes); !done)
+                return done;
+        return medium_.sync(Site::link_sync, link.bytes(), format::kLineBytes);
+    }
     if (pad.live != nullptr) raw_.flush(Site::pad_flush, pad.bytes(), format::kLineBytes);
     raw_.flush(Site::link_flush, link.bytes(), format::kLineBytes);
     raw_.fence(Site::attach_fence);

@@ -1,4 +1,5 @@
 cinnabar_room(medium
-    SOURCES busy_wait.cpp domain.cpp medium_info.cpp pmem_medium.cpp store_frame.cpp
+    SOURCES busy_wait.cpp domain.cpp medium_info.cpp page_cache.cpp pmem_medium.cpp
+            store_frame.cpp
     USES base seam format
     LIBRARIES PkgConfig::PMEM)

@@ -30,6 +30,12 @@ namespace cinnabar {
     X(batch_published_early) /* after its first frame is stored */                     \
     X(failure_forgotten)     /* a failed msync leaves the pool usable */               \
     X(failure_flagged_late)  /* once others may ask again */                           \
+    /* group commit */                                                                 \
+    X(running_sync_joined)                                                             \
+    X(sync_of_leader_alone)    /* the followers' bytes are left out */                 \
+    X(sync_credited_with_more) /* than its request covered */                          \
+    X(follower_does_not_wait)                                                          \
+    X(follower_ignores_failure)                                                        \
     /* a new segment */                                                                \
     X(ceiling_after_header)                                                            \
     X(headers_under_one_fence)                                                         \

@@ -31,12 +31,14 @@ constexpr Site kSynced[] = {Site::ceiling_fence, Site::header_a_fence, Site::hea
 // Nothing of them is reached in another domain than that of pages.
 constexpr Site kPageOnly[] = {Site::accept_store, Site::page_sync, Site::pad_sync, Site::link_sync};
 
-// In the page domain too.
-constexpr Mutant kPageMutants[] = {Mutant::nothing_accepted, Mutant::first_page_accepted,
-                                   Mutant::failure_forgotten, Mutant::failure_flagged_late};
-// There alone.
-constexpr Mutant kPageOnlyMutants[] = {Mutant::first_page_accepted, Mutant::failure_forgotten,
-                                       Mutant::failure_flagged_late};
+// These are tried in the page domain too.
+constexpr Mutant kPageMutants[] = {Mutant::nothing_accepted};
+// These are tried only there.
+constexpr Mutant kPageOnlyMutants[] = {
+    Mutant::first_page_accepted,    Mutant::failure_forgotten,
+    Mutant::failure_flagged_late,   Mutant::running_sync_joined,
+    Mutant::sync_of_leader_alone,   Mutant::sync_credited_with_more,
+    Mutant::follower_does_not_wait, Mutant::follower_ignores_failure};
 
 bool holds(std::span<const Site> sites, Site site) {
     return std::ranges::find(sites, site) != sites.end();
@@ -88,9 +90,10 @@ void add_mutant(std::vector<Broken>& all, Mutant mutant) {
     Broken broken;
     broken.name = name_of(mutant);
     broken.mutant = mutant;
-    if (std::ranges::find(kPageOnlyMutants, mutant) == std::end(kPageOnlyMutants))
+    if (std::ranges::find(kPageOnlyMutants, mutant) == std::end(kPageOnlyMutants)) {
         all.push_back(broken);
-    if (std::ranges::find(kPageMutants, mutant) == std::end(kPageMutants)) return;
+        if (std::ranges::find(kPageMutants, mutant) == std::end(kPageMutants)) return;
+    }
     broken.domain = Domain::page;
     broken.name += in(Domain::page);
     all.push_back(broken);
@@ -181,6 +184,11 @@ constexpr Known kKnown[] = {
     {"batch_published_early", "batching_threads"},
     {"failure_forgotten_page", "failing_and_going_on"},
     {"failure_flagged_late_page", "failing_threads"},
+    {"running_sync_joined_page", "sharing_syncs"},
+    {"sync_of_leader_alone_page", "sharing_syncs"},
+    {"sync_credited_with_more_page", "three_threads"},
+    {"follower_does_not_wait_page", "sharing_syncs"},
+    {"follower_ignores_failure_page", "failing_threads"},
     {"ceiling_after_header", "new_space"},
     {"headers_under_one_fence", "preparing_twice"},
     {"holding_header_first", "preparing_twice"},

@@ -55,6 +55,7 @@ std::string carrying_forward(Trial& trial);
 // Several streams, several services.
 std::string two_streams(Trial& trial);
 std::string two_services(Trial& trial);
+std::string sharing_syncs(Trial& trial);
 
 // Many short lives.
 std::string many_lives(Trial& trial);

@@ -41,6 +41,7 @@ bool WrittenBack::holds(const void* at, size_t length) const {
 
 extern "C" int msync(void* at, size_t length, int flags) noexcept {
     using namespace cinnabar::log_test;
+    if (before_msync) before_msync();
     if (disk_fails) {
         errno = EIO;
         return -1;

@@ -4,6 +4,7 @@
 
 #include <atomic>
 #include <cstddef>
+#include <functional>
 #include <mutex>
 #include <utility>
 #include <vector>
@@ -11,6 +12,9 @@
 namespace cinnabar::log_test {
 
 inline std::atomic<bool> disk_fails{false};
+
+// If it is set, each msync calls it first. It may be changed only while no msync is running.
+inline std::function<void()> before_msync;
 
 // What was written back while it lives.
 class WrittenBack {

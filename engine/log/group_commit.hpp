@@ -1,0 +1,203 @@
+// Group commit in the page domain: one sync serves every waiting writer of every stream of a pool.
+//
+// Writers are served in rounds. At most one round is running, which means that its sync has begun.
+// A writer that arrives adds its bytes to the next round, which is open. The first writer of a
+// round is its leader: it waits for the running round to finish, closes its own, and syncs the
+// range that spans all bytes of the round. The other writers sleep until the leader wakes them.
+// There is no timer, and a lone writer neither sleeps nor wakes another thread.
+//
+// Two rules keep acknowledgements true:
+//   1. A writer never adds bytes to a running round, whose sync may have passed them already.
+//   2. Linux reports a write-back error once, to the first caller, whatever range that caller
+//   names.
+//      So syncs do not overlap, and a failure is recorded before the next round can begin. A
+//      failure is final: it fails every writer of its round and every later one.
+#pragma once
+
+#include <algorithm>
+#include <array>
+#include <atomic>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <mutex>
+#include <utility>
+
+#include "seam/world.hpp"
+
+namespace cinnabar::log {
+
+// The smallest range of the mapping that contains all ranges added to it.
+struct SyncRange {
+    const std::byte* begin = nullptr;
+    const std::byte* end = nullptr;
+
+    bool empty() const { return begin == end; }
+    void add(const SyncRange& other) {
+        begin = empty() ? other.begin : std::min(begin, other.begin);
+        end = std::max(end, other.end);
+    }
+};
+
+inline Error pool_failed_error() {
+    return {Errc::failed,
+            "an earlier force of this pool failed: close the log and open it again to learn what "
+            "survived",
+            std::nullopt, std::nullopt};
+}
+
+template <World W>
+class GroupCommit {
+  public:
+    using M = typename W::Medium;
+
+    // A writer's place in a round. A writer that joined must call finish() without delay, because
+    // the others of the round may be waiting for it to lead.
+    struct Ticket {
+        uint64_t round = 0;
+        bool leads = false;
+    };
+
+    // The newest request of one stream. Only join() reads and writes it.
+    struct Request {
+        uint64_t end_lsn = 0;
+        uint64_t round = 0;
+    };
+
+    // `on_failure` is called once, by the leader whose sync failed, outside of this object's lock.
+    GroupCommit(M& medium, std::function<void()> on_failure)
+        : medium_(medium), on_failure_(std::move(on_failure)) {}
+
+    bool failed() const { return failed_round_.load(std::memory_order_acquire) != kNoRound; }
+
+    // Adds a range, which is not empty and has been stored completely, to the open round.
+    Ticket join(const SyncRange& range) {
+        const std::lock_guard lock(mutex_);
+        return join_locked(range);
+    }
+
+    // The same for a stream's frames below `end_lsn`, of which the writer needs those below
+    // `needed_lsn`. If the stream's newest request covers these, the writer waits for that round,
+    // even a running one, and `end_lsn` becomes that request's.
+    Ticket join(const SyncRange& range, Request& newest, uint64_t needed_lsn, uint64_t& end_lsn) {
+        const std::lock_guard lock(mutex_);
+        if (newest.end_lsn >= needed_lsn) {
+            if (!M::mutant(Mutant::sync_credited_with_more)) end_lsn = newest.end_lsn;
+            return follow_locked(newest.round);
+        }
+        const Ticket ticket = join_locked(range);
+        newest = {end_lsn, ticket.round};
+        return ticket;
+    }
+
+    // Returns when the ticket's round is durable. Errors: io (the round's own sync failed), failed
+    // (an earlier one did).
+    Result<void> finish(Site site, const Ticket& ticket) {
+        if (ticket.leads) return lead(site, ticket.round);
+        if (!M::mutant(Mutant::follower_does_not_wait))
+            await(ticket.round, followers_of(ticket.round).word);
+        const uint64_t failed_round = failed_round_.load(std::memory_order_acquire);
+        if (ticket.round < failed_round || M::mutant(Mutant::follower_ignores_failure)) return {};
+        return fail(ticket.round == failed_round ? error_ : pool_failed_error());
+    }
+
+  private:
+    static constexpr uint64_t kNoRound = UINT64_MAX;
+
+    // Threads that sleep until a round has finished.
+    struct Sleepers {
+        std::atomic<uint32_t> word{0};
+        bool any = false;  // Guarded by mutex_.
+    };
+
+    // The running and the open round sleep on different words, so that a wake-up disturbs only the
+    // writers that it concerns.
+    Sleepers& followers_of(uint64_t round) { return followers_[round % 2]; }
+
+    Ticket join_locked(const SyncRange& range) {
+        const bool running = finished_.load(std::memory_order_relaxed) + 1 < open_round_;
+        if (M::mutant(Mutant::running_sync_joined) && running)
+            return follow_locked(open_round_ - 1);
+        const bool leads = open_range_.empty();
+        if (leads || !M::mutant(Mutant::sync_of_leader_alone)) open_range_.add(range);
+        if (!leads) return follow_locked(open_round_);
+        next_leader_.any = running;
+        return {open_round_, true};
+    }
+
+    Ticket follow_locked(uint64_t round) {
+        if (round > finished_.load(std::memory_order_relaxed)) followers_of(round).any = true;
+        return {round, false};
+    }
+
+    void await(uint64_t round, std::atomic<uint32_t>& word) {
+        for (;;) {
+            const uint32_t seen = word.load(std::memory_order_acquire);
+            W::point();
+            if (finished_.load(std::memory_order_acquire) >= round) return;
+            W::point();
+            W::Park::wait(word, seen, std::nullopt);
+        }
+    }
+
+    Result<void> lead(Site site, uint64_t round) {
+        await(round - 1, next_leader_.word);
+        SyncRange range;
+        {
+            const std::lock_guard lock(mutex_);
+            range = std::exchange(open_range_, {});
+            ++open_round_;
+        }
+        if (failed()) {
+            end_round(round);
+            return fail(pool_failed_error());
+        }
+        auto synced = medium_.sync(site, range.begin, static_cast<size_t>(range.end - range.begin));
+        if (synced || M::mutant(Mutant::failure_forgotten)) {
+            end_round(round);
+            return synced;
+        }
+        const bool late = M::mutant(Mutant::failure_flagged_late);
+        if (late) end_round(round);
+        W::point();
+        error_ = synced.error();
+        failed_round_.store(round, std::memory_order_release);
+        if (!late) end_round(round);
+        on_failure_();
+        return synced;
+    }
+
+    // The next leader is woken first, so that the disk is busy while the followers wake up.
+    void end_round(uint64_t round) {
+        bool leader = false;
+        bool followers = false;
+        {
+            const std::lock_guard lock(mutex_);
+            finished_.store(round, std::memory_order_release);
+            leader = std::exchange(next_leader_.any, false);
+            followers = std::exchange(followers_of(round).any, false);
+        }
+        if (leader) wake(next_leader_.word);
+        if (followers) wake(followers_of(round).word);
+    }
+
+    static void wake(std::atomic<uint32_t>& word) {
+        W::point();
+        word.fetch_add(1, std::memory_order_release);
+        W::Park::wake_all(word);
+    }
+
+    M& medium_;
+    const std::function<void()> on_failure_;
+    std::atomic<uint64_t> failed_round_{kNoRound};
+    Error error_ = {};  // Written once, before failed_round_.
+
+    typename W::Mutex mutex_;
+    uint64_t open_round_ = 1;
+    SyncRange open_range_;
+    std::atomic<uint64_t> finished_{0};  // The last finished round. Written under mutex_.
+    Sleepers next_leader_;
+    std::array<Sleepers, 2> followers_;
+};
+
+}  // namespace cinnabar::log

@@ -1,0 +1,88 @@
+// A small force on a disk writes only the pages that it touched, whatever used the file before.
+// The kernel's own count of the bytes that this thread dirtied is the measure.
+#include <fcntl.h>
+
+#include "fixture.hpp"
+
+namespace cinnabar::log_test {
+namespace {
+
+uint64_t bytes_dirtied() {
+    std::ifstream file("/proc/thread-self/io");
+    std::string key;
+    for (uint64_t value = 0; file >> key >> value;)
+        if (key == "write_bytes:") return value;
+    return 0;
+}
+
+class DiskWrites : public LogTest {
+  protected:
+    // Fills the first segments, so that the file has written blocks, and leaves a stream "s".
+    void fill(uint64_t segment_bytes) {
+        create(segment_bytes, 64 * kMegabyte);
+        Log log = open();
+        Stream stream = must(log.add_stream("s", Writers::one));
+        for (uint64_t i = 0; i < 100; ++i) must(stream.append(pattern(i, 30'000), lazy()));
+    }
+
+    // Reads the file as a backup program does, which leaves large folios in the page cache.
+    void read_from_the_disk() {
+        const int file = ::open(path_.c_str(), O_RDONLY | O_CLOEXEC);
+        ::fdatasync(file);
+        ::posix_fadvise(file, 0, 0, POSIX_FADV_DONTNEED);
+        std::vector<char> buffer(kMegabyte);
+        while (::read(file, buffer.data(), buffer.size()) > 0) continue;
+        ::close(file);
+    }
+
+    // Each force touches two pages at most.
+    static void expect_small_forces(Stream& stream) {
+        const auto page = static_cast<uint64_t>(::sysconf(_SC_PAGESIZE));
+        constexpr uint64_t kForces = 20;
+        const uint64_t before = bytes_dirtied();
+        for (uint64_t i = 0; i < kForces; ++i) must(stream.append(pattern(i, 256)));
+        const uint64_t dirtied = bytes_dirtied() - before;
+        if (dirtied == 0) GTEST_SKIP() << "this file system or kernel counts no written bytes";
+        EXPECT_LE(dirtied, kForces * 2 * page);
+    }
+};
+INSTANTIATE_TEST_SUITE_P(Log, DiskWrites, ::testing::Values(kPage), medium_name);
+
+TEST_P(DiskWrites, AreSmallAfterTheFileWasRead) {
+    fill(kMegabyte);
+    read_from_the_disk();
+    Log log = open();
+    Stream stream = must(log.stream("s"));
+    expect_small_forces(stream);
+    read_from_the_disk();
+    expect_small_forces(stream);
+}
+
+TEST_P(DiskWrites, AreSmallInACopyThatWasNeverSynced) {
+    fill(kMegabyte);
+    const std::vector<std::byte> bytes = file_bytes(path_);
+    std::ofstream(folder_ / "copy", std::ios::binary)
+        .write(reinterpret_cast<const char*>(bytes.data()),
+               static_cast<std::streamsize>(bytes.size()));
+    Log log = open_at(folder_ / "copy");
+    Stream stream = must(log.stream("s"));
+    expect_small_forces(stream);
+}
+
+// The stream moves on, far into one segment and into segments that are no spares.
+TEST_P(DiskWrites, AreSmallFarFromWhereTheLogWasOpened) {
+    fill(8 * kMegabyte);
+    read_from_the_disk();
+    OpenOptions without_spares = options();
+    without_spares.spare_segments = 0;
+    Log log = open(without_spares);
+    Stream stream = must(log.stream("s"));
+    for (int stretch = 0; stretch < 3; ++stretch) {
+        for (uint64_t i = 0; i < 40; ++i) must(stream.append(pattern(i, 100'000)));
+        expect_small_forces(stream);
+    }
+    EXPECT_EQ(read_all(stream).size(), 100U + 3 * 60);
+}
+
+}  // namespace
+}  // namespace cinnabar::log_test
