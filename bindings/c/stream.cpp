@@ -53,6 +53,16 @@ int32_t appending(cnb_stream* stream, const cnb_append_options* options, const A
     });
 }
 
+BatchOptions batch_options_of(const cnb_append_options& stated) {
+    check_flags(stated.flags, CNB_APPEND_LAZY);
+    if (stated.previous != 0) refuse_argument("previous", "must be 0 for a batch");
+    if (stated.reservation != nullptr) refuse_argument("reservation", "must be NULL for a batch");
+    const bool is_lazy = (stated.flags & CNB_APPEND_LAZY) != 0;
+    return {.durability = is_lazy ? Durability::lazy : Durability::forced,
+            .service = {stated.service},
+            .kind = stated.kind};
+}
+
 }  // namespace
 
 extern "C" {
@@ -105,6 +115,26 @@ int32_t cnb_stream_append_many(cnb_stream* stream, const void* data, size_t leng
     give(appended, count);
     give(last_lsn, last.value);
     return result;
+}
+
+int32_t cnb_stream_append_batch(cnb_stream* stream, const cnb_bytes* records, size_t count,
+                                const cnb_append_options* options, uint64_t* lsns,
+                                uint64_t* last_lsn) {
+    return guarded([&] {
+        const Pin<HeldStream> held(stream);
+        const BatchOptions how = batch_options_of(options_of(options));
+        const auto stated = list_of(records, count, "records");
+        // A batch of up to 64 records allocates nothing.
+        alignas(Bytes) std::byte few[64 * (sizeof(Bytes) + sizeof(Lsn))];
+        std::pmr::monotonic_buffer_resource memory(few, sizeof few);
+        std::pmr::vector<Bytes> all(&memory);
+        all.reserve(count);
+        for (const cnb_bytes& record : stated) all.push_back(bytes_of(record.data, record.length));
+        std::pmr::vector<Lsn> placed(lsns == nullptr ? 0 : count, &memory);
+        const Lsn last = must(held->value.append_batch(all, how, placed));
+        std::ranges::transform(placed, lsns, &Lsn::value);
+        give(last_lsn, last.value);
+    });
 }
 
 int32_t cnb_stream_force(cnb_stream* stream, uint64_t lsn) {

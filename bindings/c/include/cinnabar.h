@@ -38,7 +38,7 @@ extern "C" {
 
 // --- versions, errors, handles ------------------------------------------------------------------
 
-#define CNB_ABI_VERSION 1
+#define CNB_ABI_VERSION 2
 // Of the library that runs: it has all that a header of this version or an earlier one names.
 uint32_t cnb_abi_version(void);
 const char* cnb_version(void);  // "0.1.0"
@@ -199,6 +199,13 @@ int32_t cnb_stream_gather(cnb_stream* stream, const cnb_bytes* pieces, size_t co
 int32_t cnb_stream_append_many(cnb_stream* stream, const void* data, size_t length,
                                size_t record_bytes, const cnb_append_options* options,
                                size_t* appended, uint64_t* last_lsn);
+// Stream::append_batch: each of `records` becomes a record, and one force serves them all. Unlike
+// cnb_stream_append_many, it takes records of any sizes, and a refused batch appends nothing. Of
+// the options it takes CNB_APPEND_LAZY, `service` and `kind`; the others must be 0. `lsns` is NULL
+// or has `count` elements. The results are written only on success. Since ABI version 2.
+int32_t cnb_stream_append_batch(cnb_stream* stream, const cnb_bytes* records, size_t count,
+                                const cnb_append_options* options, uint64_t* lsns,
+                                uint64_t* last_lsn);
 // Stream::force
 int32_t cnb_stream_force(cnb_stream* stream, uint64_t lsn);
 // Stream::wait_durable; a negative time is for ever. It ends when the stream is closed.

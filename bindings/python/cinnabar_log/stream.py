@@ -81,6 +81,14 @@ class Stream(Closing):
         return _native.stream_append_many(self._handle, records, record_bytes,
                                           (int(not force), service, kind, 0, None))
 
+    def append_batch(self, records: Iterable[Buffer], *, force: bool = True, service: int = 0,
+                     kind: int = 0) -> list[int]:
+        """Appends records of any sizes, with one force and no other thread's record between them,
+        and returns their LSNs. A batch that is empty, has an empty or too large record, or does
+        not fit raises an Error and appends nothing. A crash during the call may leave a prefix."""
+        return _native.stream_append_batch(self._handle, self._may_block, records,
+                                           (int(not force), service, kind, 0, None))
+
     def force(self, lsn: int) -> None:
         """Makes that record durable, and all before it."""
         _native.stream_force(self._handle, self._may_block, lsn)

@@ -41,19 +41,43 @@ uint64_t append(const Handle& stream, bool may_block, py::handle record, py::han
     return lsn;
 }
 
-uint64_t gather(const Handle& stream, bool may_block, const py::iterable& pieces,
-                py::handle options) {
+// The buffers of an iterable, which stay exported while this object exists.
+struct Buffers {
+    explicit Buffers(const py::iterable& objects) {
+        for (const py::handle object : objects) {
+            const Buffer& bytes = held.emplace_back(object);
+            all.push_back({bytes.data(), bytes.size()});
+        }
+    }
+
     std::list<Buffer> held;
     std::vector<cnb_bytes> all;
-    for (const py::handle piece : pieces) {
-        const Buffer& bytes = held.emplace_back(piece);
-        all.push_back({bytes.data(), bytes.size()});
-    }
+};
+
+uint64_t gather(const Handle& stream, bool may_block, const py::iterable& pieces,
+                py::handle options) {
+    const Buffers buffers(pieces);
     const cnb_append_options how = append_options_of(options);
     uint64_t lsn = 0;
-    blocking_if(may_block,
-                [&] { return cnb_stream_gather(stream, all.data(), all.size(), &how, &lsn); });
+    blocking_if(may_block, [&] {
+        return cnb_stream_gather(stream, buffers.all.data(), buffers.all.size(), &how, &lsn);
+    });
     return lsn;
+}
+
+std::vector<uint64_t> append_batch(const Handle& stream, bool may_block,
+                                   const py::iterable& records, py::handle options) {
+    constexpr size_t kBytesWithGil = size_t{1} << 20;
+    const Buffers buffers(records);
+    const cnb_append_options how = append_options_of(options);
+    size_t bytes = 0;
+    for (const cnb_bytes& record : buffers.all) bytes += record.length;
+    std::vector<uint64_t> lsns(buffers.all.size());
+    blocking_if(may_block || bytes > kBytesWithGil, [&] {
+        return cnb_stream_append_batch(stream, buffers.all.data(), lsns.size(), &how, lsns.data(),
+                                       nullptr);
+    });
+    return lsns;
 }
 
 std::optional<uint64_t> append_many(const Handle& stream, py::handle records, size_t record_bytes,
@@ -178,6 +202,7 @@ void add_stream(py::module_& module) {
     module.def("stream_append", append);
     module.def("stream_gather", gather);
     module.def("stream_append_many", append_many);
+    module.def("stream_append_batch", append_batch);
     module.def("stream_force", [](const Handle& stream, bool may_block, uint64_t lsn) {
         blocking_if(may_block, [&] { return cnb_stream_force(stream, lsn); });
     });

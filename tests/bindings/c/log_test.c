@@ -44,6 +44,70 @@ static void records_come_back(void) {
     OK(cnb_close(log));
 }
 
+static cnb_stream_state state_of(cnb_stream* stream) {
+    cnb_stream_state state = {.size = sizeof state};
+    OK(cnb_stream_get_state(stream, &state));
+    return state;
+}
+
+static void a_batch_comes_back(void) {
+    cnb_log* log;
+    cnb_stream* stream = open_stream("batch", 0, &log);
+    const char* texts[] = {"tin", "a record that is longer than the rest of its first line", "x"};
+    cnb_bytes records[100];
+    uint64_t lsns[100], last;
+    for (int i = 0; i < 100; ++i) records[i] = (cnb_bytes){texts[i % 3], strlen(texts[i % 3])};
+    const cnb_append_options tagged = {.size = sizeof tagged, .service = 7, .kind = 9};
+    OK(cnb_stream_append_batch(stream, records, 100, &tagged, lsns, &last));
+    EXPECT(last == lsns[99] && state_of(stream).durable > last && state_of(stream).forces == 1);
+
+    cnb_reader* reader;
+    cnb_record record = {.size = sizeof record};
+    OK(cnb_reader_open(stream, CNB_NO_LSN, CNB_UP_TO_DURABLE, &reader));
+    for (int i = 0; i < 100; ++i) {
+        OK(cnb_reader_next(reader, &record));
+        EXPECT(equals(record.payload, texts[i % 3]) && record.lsn == lsns[i]);
+        EXPECT(record.service == 7 && record.kind == 9);
+    }
+    OK(cnb_close(reader));
+
+    const cnb_append_options lazy = {.size = sizeof lazy, .flags = CNB_APPEND_LAZY};
+    OK(cnb_stream_append_batch(stream, records, 2, &lazy, NULL, &last));
+    EXPECT(state_of(stream).durable < last && state_of(stream).records == 102);
+    OK(cnb_stream_append_batch(stream, records, 1, NULL, NULL, NULL));
+    EXPECT(state_of(stream).durable > last);
+    OK(cnb_close(log));
+}
+
+static void a_refused_batch_appends_nothing(void) {
+    static char much[64 << 10];
+    static cnb_bytes many[2000];
+    cnb_log* log;
+    cnb_stream* stream = open_stream("refused", CNB_STREAM_RESERVE, &log);
+    const uint64_t end = state_of(stream).appended;
+    uint64_t lsns[2] = {1, 1}, last = 1;
+    cnb_bytes two[] = {{"ok", 2}, {much, sizeof much}};
+    FAILS(RECORD_TOO_LARGE, cnb_stream_append_batch(stream, two, 2, NULL, lsns, &last));
+    two[1].length = 0;
+    FAILS(INVALID_ARGUMENT, cnb_stream_append_batch(stream, two, 2, NULL, lsns, &last));
+    two[1] = (cnb_bytes){NULL, 1};
+    FAILS(INVALID_ARGUMENT, cnb_stream_append_batch(stream, two, 2, NULL, lsns, &last));
+    FAILS(INVALID_ARGUMENT, cnb_stream_append_batch(stream, two, 0, NULL, lsns, &last));
+    FAILS(INVALID_ARGUMENT, cnb_stream_append_batch(stream, NULL, 2, NULL, lsns, &last));
+    for (int i = 0; i < 2000; ++i) many[i] = (cnb_bytes){much, 8 << 10};
+    FAILS(FULL, cnb_stream_append_batch(stream, many, 2000, NULL, NULL, &last));
+
+    cnb_append_options unsupported[] = {{.flags = CNB_APPEND_CHECKPOINT}, {.previous = 64}, {0}};
+    OK(cnb_stream_reserve(stream, 8, 1, 0, &unsupported[2].reservation));
+    for (int i = 0; i < 3; ++i) {
+        unsupported[i].size = sizeof unsupported[i];
+        FAILS(INVALID_ARGUMENT,
+              cnb_stream_append_batch(stream, two, 1, &unsupported[i], lsns, &last));
+    }
+    EXPECT(state_of(stream).appended == end && lsns[0] == 1 && last == 1);
+    OK(cnb_close(log));
+}
+
 static void a_full_log_is_released(void) {
     static char much[12 << 20];
     cnb_log* log;
@@ -104,6 +168,8 @@ static void damage_has_a_position(void) {
 int main(void) {
     EXPECT(cnb_abi_version() == CNB_ABI_VERSION && CNB_NO_LSN == UINT64_MAX);
     records_come_back();
+    a_batch_comes_back();
+    a_refused_batch_appends_nothing();
     a_full_log_is_released();
     damage_has_a_position();
 }

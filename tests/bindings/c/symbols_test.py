@@ -20,7 +20,9 @@ def test_the_library_shows_what_the_header_names_and_no_more(header, source, lib
     named = sorted(re.findall(r"\b(cnb_\w+)\(", header))
     assert sorted(re.findall(r"cnb_\w+", (source / "bindings/c/cinnabar.map").read_text())) == named
     shown = subprocess.check_output(["nm", "-Dj", "--defined-only", library._name], text=True)
-    assert set(shown.split()) == {"CINNABAR_1", *(name + "@@CINNABAR_1" for name in named)}
+    added = {"cnb_stream_append_batch": 2}
+    assert set(shown.split()) == {"CINNABAR_1", "CINNABAR_2",
+                                  *(f"{name}@@CINNABAR_{added.get(name, 1)}" for name in named)}
 
 
 def test_each_error_of_the_engine_has_its_constant(header, source, library):

@@ -55,6 +55,36 @@ def test_records_come_back(pool):
         assert code_of(log.stream("ore").append, b"x") == "read_only"
 
 
+@pytest.mark.parametrize("options", [cnb.Options(), FAST])
+def test_a_batch_comes_back(pool, options):
+    records = [b"tin", bytearray(b"c" * 300), memoryview(b"lead"), array.array("H", [98])]
+    with cnb.Log(pool, options) as log:
+        stream = log.stream("ore", create=True)
+        lsns = stream.append_batch(iter(records), service=3, kind=4)
+        assert stream.state.forces == 1
+        assert [(one.lsn, one.payload, one.service, one.kind) for one in stream] == [
+            (lsn, bytes(record), 3, 4) for lsn, record in zip(lsns, records, strict=True)]
+        assert stream.append_batch([b"lazy"], force=False)[0] >= stream.state.durable
+        assert len(stream.append_batch([bytes(4096)] * 300)) == 300
+        assert stream.state.durable == stream.state.appended
+
+
+def test_a_refused_batch_appends_nothing(stream):
+    before = stream.state
+    held = bytearray(b"ok")
+    for code, records in [("invalid_argument", []), ("invalid_argument", [held, b""]),
+                          ("record_too_large", [held, bytes(before.record_bytes_max + 1)]),
+                          ("full", [bytes(4096)] * 10000)]:
+        assert code_of(stream.append_batch, records) == code
+    for records in [held, "text"], b"one record", 7:
+        with pytest.raises(TypeError):
+            stream.append_batch(records)
+    with pytest.raises(ZeroDivisionError):
+        stream.append_batch(bytes(1 // n) for n in (1, 0))
+    held.clear()  # This raises if the buffer is still exported.
+    assert (stream.state.appended, stream.state.records) == (before.appended, 0)
+
+
 def test_a_full_log(log, stream):
     service = log.add_service("ore", "mine")
     kept = stream.append(b"kept")
