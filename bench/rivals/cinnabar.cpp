@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <bit>
 #include <mutex>
+#include <utility>
 
 #include "cinnabar/log.hpp"
 #include "rivals/mapping.hpp"
@@ -14,7 +15,7 @@ namespace cinnabar::bench {
 namespace {
 
 constexpr uint64_t kPoolBeside = 7u << 20;  // with the segments beside: kLogBeside_mib
-constexpr uint64_t kSegmentsBeside = 8;     // the restart reserve, tails, links
+constexpr uint64_t kSegmentsBeside = 6;     // the restart reserve, tails, links
 constexpr uint64_t kSegmentBytesMin = 512u << 10;
 constexpr uint64_t kSegmentBytesMax = 4u << 20;
 
@@ -43,22 +44,30 @@ struct Lane {
     }
 };
 
+// With kBatch, the records of a force are collected and handed to append_batch in one call.
+template <bool kBatch>
 class CinnabarWorker {
   public:
-    CinnabarWorker(Log* log, Lane* lane, uint64_t share_bytes, bool recycles)
+    CinnabarWorker(Log* log, Lane* lane, uint64_t share_bytes, const Cell& cell)
         : log_(log),
           lane_(lane),
           stream_(lane->stream),
           share_bytes_(share_bytes),
-          release_bytes_(recycles ? share_bytes / 4 : UINT64_MAX) {}
+          release_bytes_(cell.segments == Segments::recycled ? share_bytes / 4 : UINT64_MAX),
+          batch_(kBatch ? cell.records_per_force : 0) {}
 
     void append(Bytes record, bool force) {
-        auto lsn = stream_.append(record, force ? forced_ : lazy_);
+        bytes_ += frame_bytes(record.size());
+        if constexpr (kBatch) {
+            batch_[batched_++] = record;
+            if (!force) return;
+        }
+        auto lsn = kBatch ? stream_.append_batch({batch_.data(), std::exchange(batched_, 0)})
+                          : stream_.append(record, force ? forced_ : lazy_);
         if (!lsn) [[unlikely]] {
             error_ = std::move(lsn.error());
             return;
         }
-        bytes_ += frame_bytes(record.size());
         if (force && bytes_ > release_bytes_) [[unlikely]]
             release();
     }
@@ -82,13 +91,16 @@ class CinnabarWorker {
     uint64_t share_bytes_;
     uint64_t release_bytes_;
     uint64_t bytes_ = 0;  // since the last release
+    std::vector<Bytes> batch_;
+    size_t batched_ = 0;
     AppendOptions forced_{
         .durability = Durability::forced, .service = {}, .kind = 0, .previous = {}};
     AppendOptions lazy_{.durability = Durability::lazy, .service = {}, .kind = 0, .previous = {}};
     std::optional<Error> error_;
 };
 
-class CinnabarEngine final : public EngineOf<CinnabarWorker> {
+template <bool kBatch>
+class CinnabarEngine final : public EngineOf<CinnabarWorker<kBatch>> {
   public:
     explicit CinnabarEngine(const CinnabarVariant& variant)
         : writers_(variant.writers), on_disk_(variant.on_disk) {
@@ -123,7 +135,7 @@ class CinnabarEngine final : public EngineOf<CinnabarWorker> {
     }
 
     Result<void> configure(const Cell& cell, const Records& records) override {
-        start_cell(cell, records);
+        this->start_cell(cell, records);
         const unsigned streams = writers_ == Writers::many ? 1 : cell.threads;
         // Every stream may cross into a second segment during a slice.
         if (2 * streams > log_->segments_total()) {
@@ -146,16 +158,15 @@ class CinnabarEngine final : public EngineOf<CinnabarWorker> {
             if (auto released = lane->release(*log_); !released) return released;
         }
         for (unsigned thread = 0; thread < cell.threads; ++thread) {
-            add_seat(CinnabarWorker(&*log_, lane_of(thread), room / cell.threads,
-                                    cell.segments == Segments::recycled));
+            this->add_seat({&*log_, lane_of(thread), room / cell.threads, cell});
         }
         return {};
     }
 
     // A slice of the warm kind starts with everything released and prepared.
     Result<void> prepare() override {
-        if (cell_.segments == Segments::recycled) return {};
-        for (auto& seat : seats_) {
+        if (this->cell_.segments == Segments::recycled) return {};
+        for (auto& seat : this->seats_) {
             seat->worker.release();
             if (seat->worker.error()) return fail(*seat->worker.error());
         }
@@ -176,14 +187,14 @@ class CinnabarEngine final : public EngineOf<CinnabarWorker> {
 
     Result<void> verify() override {
         std::vector<uint64_t> appended;
-        for (const auto& seat : seats_) appended.push_back(seat->cursor.index());
+        for (const auto& seat : this->seats_) appended.push_back(seat->cursor.index());
         std::vector<Lsn> from;
         bool all_released = true;  // the last append may have done so
         for (const auto& lane : lanes_) {
             from.push_back(lane->from);
             all_released = all_released && lane->from == lane->stream.durable();
         }
-        seats_.clear();  // a stream keeps its log alive, and the file locked
+        this->seats_.clear();  // a stream keeps its log alive, and the file locked
         lanes_.clear();
         if (auto closed = log_->close(); !closed) return closed;
         log_.reset();
@@ -227,7 +238,7 @@ class CinnabarEngine final : public EngineOf<CinnabarWorker> {
     }
 
     Result<void> compare(const std::vector<uint64_t>& appended, bool may_be_empty) {
-        Walk walk(*records_);
+        Walk walk(*this->records_);
         const size_t streams = writers_ == Writers::many ? 1 : appended.size();
         for (size_t i = 0; i < streams; ++i) {
             auto reader = lanes_[i]->stream.read(lanes_[i]->from);
@@ -258,11 +269,15 @@ class CinnabarEngine final : public EngineOf<CinnabarWorker> {
 }  // namespace
 
 std::unique_ptr<Engine> make_cinnabar(Writers writers, bool forced_cached) {
-    return std::make_unique<CinnabarEngine>(CinnabarVariant{writers, forced_cached, false});
+    return std::make_unique<CinnabarEngine<false>>(CinnabarVariant{writers, forced_cached, false});
 }
 
 std::unique_ptr<Engine> make_cinnabar_disk(Writers writers) {
-    return std::make_unique<CinnabarEngine>(CinnabarVariant{writers, false, true});
+    return std::make_unique<CinnabarEngine<false>>(CinnabarVariant{writers, false, true});
+}
+
+std::unique_ptr<Engine> make_cinnabar_batch() {
+    return std::make_unique<CinnabarEngine<true>>(CinnabarVariant{});
 }
 
 }  // namespace cinnabar::bench

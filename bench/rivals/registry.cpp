@@ -30,6 +30,8 @@ const std::vector<EngineInfo>& engines() {
          "as cinnabar, but through the caches and flushed (the option forced_cached)"},
         {"cinnabar_shared", false, true, true, kLogBeside_mib, kLogAbsent,
          "this log, one stream that all threads append to"},
+        {"cinnabar_batch", false, true, true, kLogBeside_mib, kLogAbsent,
+         "as cinnabar, handed a group at once (append_batch); no row where a force covers one"},
         {"libpmemlog", false, false, false, 0, kPmemlogAbsent,
          "PMDK's log, shared by all threads; it forces every record, whatever the group"},
         {"libpmemlog_appendv", false, false, false, 0, kPmemlogAbsent,
@@ -72,6 +74,7 @@ std::unique_ptr<Engine> make_engine(std::string_view name) {
     if (name == "cinnabar") return make_cinnabar(Writers::one, false);
     if (name == "cinnabar_cached") return make_cinnabar(Writers::one, true);
     if (name == "cinnabar_shared") return make_cinnabar(Writers::many, false);
+    if (name == "cinnabar_batch") return make_cinnabar_batch();
     if (name == "cinnabar_disk") return make_cinnabar_disk(Writers::one);
     if (name == "cinnabar_disk_shared") return make_cinnabar_disk(Writers::many);
 #endif
@@ -91,7 +94,8 @@ std::unique_ptr<Engine> make_engine(std::string_view name) {
 }
 
 bool measured_in(std::string_view engine, const Cell& cell) {
-    return engine != "libpmemlog_appendv" || cell.records_per_force > 1;
+    const bool takes_groups = engine == "libpmemlog_appendv" || engine == "cinnabar_batch";
+    return !takes_groups || cell.records_per_force > 1;
 }
 
 namespace {

@@ -13,7 +13,7 @@ namespace cinnabar::bench {
 
 // What a pool needs beside a small area; beside a large one segments are larger too, by an eighth
 // of it at most.
-inline constexpr uint32_t kLogBeside_mib = 11;
+inline constexpr uint32_t kLogBeside_mib = 10;
 // On a disk, areas are small and threads are many, so each stream's open segment needs extra room.
 inline constexpr uint32_t kStreamsBeside_mib = 20;
 inline constexpr uint32_t kTxBeside_mib = 10;
@@ -30,5 +30,6 @@ std::unique_ptr<Engine> make_io_uring();
 std::unique_ptr<Engine> make_cinnabar(Writers writers, bool forced_cached);
 // Never emulates persistent memory, whatever the Setup says.
 std::unique_ptr<Engine> make_cinnabar_disk(Writers writers);
+std::unique_ptr<Engine> make_cinnabar_batch();
 
 }  // namespace cinnabar::bench

@@ -68,6 +68,10 @@ TEST_F(Run, EveryEngineHasAVerifiedRowOrAReason) {
         }
     }
     EXPECT_EQ(report->find("libpmemlog_appendv", {64, 1, 1}), nullptr);
+    EXPECT_EQ(report->find("cinnabar_batch", {64, 1, 1}), nullptr);
+    const Row* batch = report->find("cinnabar_batch", {64, 1, 4});
+    ASSERT_NE(batch, nullptr);
+    EXPECT_LT(batch->work.fences, batch->work.records / 2) << "one fence serves a batch";
 }
 
 TEST_F(Run, JsonHasEveryKeyOfTheSchema) {
