@@ -307,7 +307,7 @@ class Conductor {
         Row& row = *competitor.row;
         Order order;
         order.verb = Verb::slice;
-        const uint64_t slice_ns = uint64_t{plan_.slice_ms_of(cell)} * 1'000'000;
+        const uint64_t slice_ns = uint64_t{plan_.slice_ms_of(row.engine, cell)} * 1'000'000;
         order.slice = {warm_up ? slice_ns / 4 : slice_ns, false};
         auto mean = competitor.process->call(order);
         if (!mean) fail_cell(competitor, cell, mean.error());

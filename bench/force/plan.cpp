@@ -139,8 +139,8 @@ bool Plan::measures(std::string_view engine, const Cell& cell) const {
     return holds(disk_cells, cell) ? runs_in_disk_cells(engine) : measured_in(engine, cell);
 }
 
-uint32_t Plan::slice_ms_of(const Cell& cell) const {
-    return holds(disk_cells, cell) ? disk_slice_ms : slice_ms;
+uint32_t Plan::slice_ms_of(std::string_view engine, const Cell& cell) const {
+    return runs_in_disk_cells(engine) && cell == Cell{256, cell.threads} ? disk_slice_ms : slice_ms;
 }
 
 Result<Plan> make_plan(const ForceBenchOptions& o, unsigned cores) {
@@ -171,10 +171,10 @@ double estimated_s(const Plan& plan, uint64_t area_bytes) {
     const double area_gib = static_cast<double>(area_bytes) / (1u << 30);
     double seconds = 0;
     for (const Cell& cell : plan.cells) {
-        const double row_s =
-            slices * plan.slice_ms_of(cell) / 1000 + kRow_s + kRow_s_per_gib * area_gib;
         for (const std::string& engine : plan.engines) {
-            if (plan.measures(engine, cell)) seconds += row_s;
+            if (!plan.measures(engine, cell)) continue;
+            seconds +=
+                slices * plan.slice_ms_of(engine, cell) / 1000 + kRow_s + kRow_s_per_gib * area_gib;
         }
     }
     return plan.budget_s != 0 ? std::min(seconds, plan.budget_s) : seconds;

@@ -13,13 +13,14 @@ struct Plan {
     double budget_s = 0;    // a quick run cuts rounds to end by then; 0: none
 
     // These cells, which are also in `cells`, show group commit. Only cinnabar on the disk and the
-    // fdatasync baseline run in them, in slices long enough for many threads to reach a steady
-    // state.
+    // fdatasync baseline run in them.
     std::vector<Cell> disk_cells;
+    // A quick run does not shorten these engines' slices at 256 B. Many threads need the time to
+    // reach a steady state, and one thread needs it to collect samples for the percentiles.
     uint32_t disk_slice_ms = 0;
 
     bool measures(std::string_view engine, const Cell& cell) const;
-    uint32_t slice_ms_of(const Cell& cell) const;
+    uint32_t slice_ms_of(std::string_view engine, const Cell& cell) const;
 };
 
 // About how long a plan takes: what the engines cannot do faster than they do is not known before.

@@ -66,7 +66,7 @@ TEST(Plan, TheDiskIsMeasuredWithOneToThirtyTwoThreads) {
             }
         }
         EXPECT_FALSE(plan->measures("cinnabar", {256, 32}));
-        EXPECT_EQ(plan->slice_ms_of({256, 32}), 20u);
+        EXPECT_EQ(plan->slice_ms_of("cinnabar_disk", {256, 32}), 20u);
         options.only = {"cinnabar"};
         EXPECT_TRUE(make_plan(options, 2)->disk_cells.empty());
     }
