@@ -4,12 +4,14 @@
 find_package(nlohmann_json 3.11 REQUIRED)
 pkg_check_modules(PMEMLOG QUIET IMPORTED_TARGET GLOBAL libpmemlog)
 pkg_check_modules(URING QUIET IMPORTED_TARGET GLOBAL liburing>=2.0)
+include(force/page.cmake)
 
 add_library(cinnabar_bench_force STATIC
     force/clock.cpp force/conductor.cpp force/environment.cpp force/json.cpp force/place.cpp
     force/plan.cpp force/progress.cpp force/records.cpp force/results_file.cpp
     force/statistics.cpp force/stop.cpp force/table.cpp force/throughput.cpp force/wire.cpp
     force/worker_main.cpp force/worker_process.cpp
+    force/caveats.cpp force/findings.cpp force/html.cpp force/summary.cpp force/text.cpp
     rivals/file.cpp rivals/floor.cpp rivals/lane.cpp rivals/mapping.cpp rivals/msync.cpp
     rivals/pmemobj_tx.cpp rivals/registry.cpp rivals/walk.cpp
     $<$<BOOL:${PMEMLOG_FOUND}>:rivals/pmemlog.cpp>
@@ -19,7 +21,7 @@ add_library(cinnabar_bench_force STATIC
     commit/report.cpp commit/run.cpp)
 target_include_directories(cinnabar_bench_force
     PUBLIC ${CMAKE_CURRENT_SOURCE_DIR}
-    PRIVATE ${cinnabar_SOURCE_DIR}/engine)
+    PRIVATE ${cinnabar_SOURCE_DIR}/engine ${CMAKE_CURRENT_BINARY_DIR}/generated)
 target_compile_definitions(cinnabar_bench_force PRIVATE
     CINNABAR_BENCH_PMEMLOG=$<BOOL:${PMEMLOG_FOUND}>
     CINNABAR_BENCH_URING=$<BOOL:${URING_FOUND}>

@@ -169,6 +169,8 @@ Result<ForceBenchReport> run_force_bench(const ForceBenchOptions& options, Progr
 // "  name   what it does", a line for each engine there is.
 std::string engine_lines();
 
+// The summary fits one screen, unless there are many failures to list. The table has all details.
+void print_summary(const ForceBenchReport& report, std::ostream& out);
 void print_table(const ForceBenchReport& report, std::ostream& out);
 
 // {"schema": 1, "environment": {...}, "results": [...], "skipped": [...]}

@@ -1,69 +1,21 @@
-// The report as tables, for people.
+// The report in detail, as tables: what --verbose prints.
 #include <algorithm>
-#include <cstdarg>
-#include <cstdio>
 #include <ostream>
 #include <span>
 #include <utility>
 
+#include "force/caveats.hpp"
 #include "force/force_bench.hpp"
 #include "force/place.hpp"
+#include "force/text.hpp"
 
 namespace cinnabar::bench {
 
 namespace {
 
-[[gnu::format(printf, 1, 2)]] std::string print(const char* format, ...) {
-    char buffer[512];
-    va_list arguments;
-    va_start(arguments, format);
-    std::vsnprintf(buffer, sizeof buffer, format, arguments);
-    va_end(arguments);
-    return buffer;
-}
-
-// Three digits and a unit, so that 97 ns and 2.1 ms stand in one column.
-std::string duration(double ns) {
-    const char* unit = "ns";
-    for (const char* next : {"us", "ms", "s"}) {
-        if (ns < 9995) break;
-        ns /= 1000;
-        unit = next;
-    }
-    return print(ns < 9.95 ? "%.1f %s" : "%.0f %s", ns, unit);
-}
-
 std::string count(double per_record) {
     if (per_record == 0) return "0";
-    return print(per_record < 0.1 ? "%.3f" : "%.2f", per_record);
-}
-
-std::string factor(double ratio) {
-    return print(ratio < 9.995 ? "%.2f" : ratio < 99.5 ? "%.1f" : "%.0f", ratio);
-}
-
-std::string size_text(uint32_t record_bytes) {
-    if (record_bytes == 0) return "trace";
-    return record_bytes >= 1024 && record_bytes % 1024 == 0 ? print("%u KiB", record_bytes / 1024)
-                                                            : print("%u B", record_bytes);
-}
-
-std::string size_text(const Row& row) {
-    return row.cell.record_bytes == 0 && !row.error ? print("~%.0f B", row.bytes_mean)
-                                                    : size_text(row.cell.record_bytes);
-}
-
-std::string group_text(const Cell& cell) {
-    return print("%u thread%s, %s, %s segments", cell.threads, cell.threads == 1 ? "" : "s",
-                 cell.records_per_force == 1
-                     ? "a force every record"
-                     : print("a force every %u records", cell.records_per_force).c_str(),
-                 cell.segments == Segments::warm ? "warm" : "recycled");
-}
-
-bool same_group(const Cell& a, const Cell& b) {
-    return a.threads == b.threads && a.records_per_force == b.records_per_force &&
-           a.segments == b.segments;
+    return formatted(per_record < 0.1 ? "%.3f" : "%.2f", per_record);
 }
 
 std::vector<std::string> engines_in(const ForceBenchReport& report, const Cell& group) {
@@ -87,22 +39,22 @@ std::string time_text(const Row* row) {
     if (row == nullptr) return "-";
     if (row->error) return "failed";
     const bool with_ratio = row->engine != "floor" && row->ratio_to_floor;
-    return duration(row->record_ns_mean) +
-           (with_ratio ? " (" + factor(row->ratio_to_floor->median) + ")" : "") +
+    return duration_text(row->record_ns_mean) +
+           (with_ratio ? " (" + factor_text(row->ratio_to_floor->median) + ")" : "") +
            (row->verified ? "" : "!");
 }
 
 // Engines down, sizes across, as many sizes as a line holds.
 void print_sizes(const ForceBenchReport& report, std::span<const Row* const> firsts,
                  std::ostream& out) {
-    out << print("%-*s", kNameWidth, "");
-    for (const Row* first : firsts) out << print("%*s", kColumn, size_text(*first).c_str());
+    out << formatted("%-*s", kNameWidth, "");
+    for (const Row* first : firsts) out << formatted("%*s", kColumn, size_text(*first).c_str());
     out << "\n";
     for (const std::string& name : engines_in(report, firsts.front()->cell)) {
-        out << print("%-*s", kNameWidth, name.c_str());
+        out << formatted("%-*s", kNameWidth, name.c_str());
         for (const Row* first : firsts) {
             const Row* row = report.find(name, first->cell);
-            out << print("%*s", kColumn, time_text(row).c_str());
+            out << formatted("%*s", kColumn, time_text(row).c_str());
         }
         out << "\n";
     }
@@ -110,7 +62,7 @@ void print_sizes(const ForceBenchReport& report, std::span<const Row* const> fir
 
 std::string percentile_text(const Histogram& h, double fraction) {
     const double beyond = (1 - fraction) * static_cast<double>(h.samples());
-    return beyond < 0.999 ? "-" : duration(static_cast<double>(h.percentile(fraction)));
+    return beyond < 0.999 ? "-" : duration_text(static_cast<double>(h.percentile(fraction)));
 }
 
 std::string fences_text(const Row& row) {
@@ -127,21 +79,22 @@ std::string medium_text(const Row& row, const Environment& e) {
 // One size: how long forces take, how far the rounds agree, and what medium each engine took.
 void print_details(const ForceBenchReport& report, const Cell& cell, std::ostream& out) {
     const std::string size = size_text(cell.record_bytes);
-    out << print("\n%-*s%10s%10s%9s%9s%8s%14s%8s  %s\n", kNameWidth, size.c_str(), "record",
-                 "force p50", "p99", "p99.99", "floor x", "quartiles", "fences", "medium");
+    out << formatted("\n%-*s%10s%10s%9s%9s%8s%14s%8s  %s\n", kNameWidth, size.c_str(), "record",
+                     "force p50", "p99", "p99.99", "floor x", "quartiles", "fences", "medium");
     for (const Row& row : report.rows) {
         if (row.cell != cell) continue;
-        out << print("%-*s%10s", kNameWidth, row.engine.c_str(),
-                     row.error ? "failed\n" : duration(row.record_ns_mean).c_str());
+        out << formatted("%-*s%10s", kNameWidth, row.engine.c_str(),
+                         row.error ? "failed\n" : duration_text(row.record_ns_mean).c_str());
         if (row.error) continue;
-        out << print("%10s%9s%9s", percentile_text(row.force_ns, 0.5).c_str(),
-                     percentile_text(row.force_ns, 0.99).c_str(),
-                     percentile_text(row.force_ns, 0.9999).c_str());
+        out << formatted("%10s%9s%9s", percentile_text(row.force_ns, 0.5).c_str(),
+                         percentile_text(row.force_ns, 0.99).c_str(),
+                         percentile_text(row.force_ns, 0.9999).c_str());
         const auto& ratio = row.ratio_to_floor;
-        const std::string median = ratio ? factor(ratio->median) : "-";
-        const std::string quartiles = ratio ? factor(ratio->q1) + " - " + factor(ratio->q3) : "-";
-        out << print("%8s%14s%8s  %s\n", median.c_str(), quartiles.c_str(),
-                     fences_text(row).c_str(), medium_text(row, report.environment).c_str());
+        const std::string median = ratio ? factor_text(ratio->median) : "-";
+        const std::string quartiles =
+            ratio ? factor_text(ratio->q1) + " - " + factor_text(ratio->q3) : "-";
+        out << formatted("%8s%14s%8s  %s\n", median.c_str(), quartiles.c_str(),
+                         fences_text(row).c_str(), medium_text(row, report.environment).c_str());
     }
 }
 
@@ -151,16 +104,16 @@ void print_disk_details(const ForceBenchReport& report, const Cell& cell, std::o
     for (const Row& row : report.rows) {
         if (row.cell != cell || row.error || !engine_named(row.engine).on_disk) continue;
         if (!std::exchange(has_heading, true)) {
-            out << print("\n%-*s%12s%18s%14s%13s\n", kNameWidth, "on the disk", "records/s",
-                         "fdatasync time x", "records/sync", "bytes/force");
+            out << formatted("\n%-*s%12s%18s%14s%13s\n", kNameWidth, "on the disk", "records/s",
+                             "fdatasync time x", "records/sync", "bytes/force");
         }
         const auto& ratio = row.ratio_to_fdatasync;
         const auto per_sync = row.records_per_sync();
         const auto bytes = row.bytes_written_per_force();
-        out << print("%-*s%12.0f%18s%14s%13s\n", kNameWidth, row.engine.c_str(), row.records_per_s,
-                     ratio ? factor(ratio->median).c_str() : "-",
-                     per_sync ? factor(*per_sync).c_str() : "-",
-                     bytes ? print("%.0f", *bytes).c_str() : "-");
+        out << formatted("%-*s%12.0f%18s%14s%13s\n", kNameWidth, row.engine.c_str(),
+                         row.records_per_s, ratio ? factor_text(ratio->median).c_str() : "-",
+                         per_sync ? factor_text(*per_sync).c_str() : "-",
+                         bytes ? formatted("%.0f", *bytes).c_str() : "-");
     }
 }
 
@@ -206,7 +159,7 @@ void print_environment(const ForceBenchReport& report, std::ostream& out) {
     if (e.disk) {
         out << "disk: " << e.disk->file_system << " at " << e.disk->directory << "\n";
     }
-    out << print(
+    out << formatted(
         "checksum: %s; build: %s, %s\n"
         "clock: %s, in steps of %.2g ns; %.0f ns of each timed force are its own\n"
         "half of the floor's rounds within %+.0f%% to %+.0f%%; %.0f s\n",
@@ -233,56 +186,8 @@ void print_advice(const ForceBenchReport& report, std::ostream& out) {
         << " forced records are cheaper here through the caches (the option forced_cached).\n";
 }
 
-// "64 B, 1 KiB: 2 threads, a force every record, warm segments", a line for each group.
-void print_cells(const std::vector<Cell>& cells, std::ostream& out) {
-    for (size_t i = 0; i < cells.size();) {
-        const Cell& group = cells[i];
-        out << "    ";
-        for (const char* comma = ""; i < cells.size() && same_group(cells[i], group); ++i) {
-            out << comma << size_text(cells[i].record_bytes);
-            comma = ", ";
-        }
-        out << ": " << group_text(group) << "\n";
-    }
-}
-
-// What was not measured, and why: once for all cells that one reason holds for.
-void print_skipped(const ForceBenchReport& report, std::ostream& out) {
-    std::vector<const Skipped*> told;
-    for (const Skipped& s : report.skipped) {
-        const auto same = [&](const Skipped* t) {
-            return t->engine == s.engine && t->reason == s.reason;
-        };
-        if (std::any_of(told.begin(), told.end(), same)) continue;
-        told.push_back(&s);
-        std::vector<Cell> cells;
-        for (const Skipped& other : report.skipped) {
-            if (same(&other) && other.cell) cells.push_back(*other.cell);
-        }
-        out << "Skipped: " << (s.engine == "all" ? "every engine" : s.engine) << ": " << s.reason
-            << (cells.empty() ? "\n" : ", at\n");
-        print_cells(cells, out);
-    }
-}
-
-void print_trouble(const ForceBenchReport& report, std::ostream& out) {
-    for (const Row& row : report.rows) {
-        if (row.verified) continue;
-        out << (row.error ? "FAILED: " : "NOT VERIFIED: ") << row.engine << ", " << size_text(row)
-            << ", " << group_text(row.cell) << ": "
-            << (row.error ? row.error->message : row.verify_message) << "\n";
-    }
-    const char* rows = report.first_failed() == nullptr ? "row" : "row that was measured";
-    if (report.all_verified()) {
-        out << "Every engine was reopened after every " << rows
-            << ", and held what it was given.\n";
-    } else {
-        out << "Rows marked ! did not hold what they were given.\n";
-    }
-}
-
 std::string engine_line(const EngineInfo& engine) {
-    return print("  %-*s %s\n", kNameWidth, engine.name, engine.what);
+    return formatted("  %-*s %s\n", kNameWidth, engine.name, engine.what);
 }
 
 void print_rows_meant(const ForceBenchReport& report, std::ostream& out) {
@@ -336,8 +241,7 @@ void print_words(const ForceBenchReport& report, std::ostream& out) {
             << ": its row is the price of the system call alone.\n";
     }
     print_advice(report, out);
-    print_skipped(report, out);
-    print_trouble(report, out);
+    out << caveats(report);
 }
 
 }  // namespace

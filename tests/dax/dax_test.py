@@ -119,7 +119,7 @@ def domains():
     bench = """
         cinnabar bench force --record-bytes 64 --threads 1 --records-per-force 1 --area 8M \\
             --rounds 1 --slice-ms 1 --directory /dax --disk-directory /dax \\
-            --only cinnabar,libpmemlog,pmemobj_tx
+            --only cinnabar,libpmemlog,pmemobj_tx --verbose
         """
     a_machine = new_machine("domains")
     lines = a_machine.run(MOUNT + "mount_dax /dev/pmem1 /vpmem; mount_disk\n" + ask("dax") +

@@ -78,6 +78,13 @@ class BenchTest(ProgramTest):
                     self.assertEqual(done.stdout, b"")
         self.assertEqual(os.listdir(self.folder), ["kept"])
 
+    def test_details_are_printed_on_request(self):
+        summary = self.ok(*FORCE, "--only", "cinnabar")
+        self.assertIn(b"\nchecksum path: ", summary)
+        self.assertIn(b"a forced record of 256 B takes ", summary)
+        self.assertNotIn(b"force p50", summary)
+        self.assertIn(b"force p50", self.ok(*FORCE, "--only", "cinnabar", "--verbose"))
+
     def test_numbers_that_cannot_be(self):
         for bench in ("force", "recovery", "commit"):
             for word, sentence in (("0", b"'0' is below 1"), ("x", b"'x' is no whole number")):

@@ -1,11 +1,13 @@
 // cinnabar bench: what a log force costs on this machine, beside what people use today, and what
 // recovery costs.
+#include <filesystem>
 #include <iostream>
 #include <map>
 #include <memory>
 
 #include "commit/commit_bench.hpp"
 #include "force/force_bench.hpp"
+#include "force/html.hpp"
 #include "option_checks.hpp"
 #include "output.hpp"
 #include "pool_options.hpp"
@@ -19,6 +21,9 @@ namespace {
 struct BenchVerb {
     bench::ForceBenchOptions options;
     std::string json_file;  // empty: a table; "-": the standard output
+    std::string html_file;
+    CLI::Option* html_option = nullptr;
+    bool verbose = false;
     Emulate emulate = Emulate::no;
     CLI::Option* emulate_option = nullptr;
 };
@@ -39,13 +44,15 @@ struct CommitVerb {
 
 // Prints or writes what was measured.
 template <class Report>
-ExitCode deliver(const Report& report, const std::string& json_file, const char* if_not_verified) {
+ExitCode deliver(const Report& report, const std::string& json_file, const char* if_not_verified,
+                 void (*print)(const Report&, std::ostream&) = bench::print_table) {
     const bool json = json_file == "-";
-    if (!json) bench::print_table(report, std::cout);
+    if (!json) print(report, std::cout);
     std::cout.flush();
-    const ExitCode code = json_file.empty()
-                              ? ExitCode::ok
-                              : write_results(bench::to_json(report).dump(1) + "\n", json_file);
+    // A path need not be UTF-8.
+    const std::string text =
+        bench::to_json(report).dump(1, ' ', false, nlohmann::json::error_handler_t::replace);
+    const ExitCode code = write_results(text + "\n", json_file);
     if (code != ExitCode::ok) return code;
     if (!report.all_verified()) {
         say(if_not_verified);
@@ -54,16 +61,44 @@ ExitCode deliver(const Report& report, const std::string& json_file, const char*
     return end_with(ExitCode::ok, json);
 }
 
+Result<void> check_html(const BenchVerb& verb) {
+    if (verb.html_option->count() == 0) return {};
+    if (verb.html_file.empty() || verb.html_file.front() == '-') {
+        return fail(Errc::invalid_argument, "--html: '" + verb.html_file + "' is not a file name");
+    }
+    const auto resolved = [](const std::string& path) {
+        std::error_code error;
+        const auto full =
+            std::filesystem::weakly_canonical("." / std::filesystem::path(path), error);
+        return error ? std::filesystem::path(path) : full;
+    };
+    if (!verb.json_file.empty() && resolved(verb.html_file) == resolved(verb.json_file)) {
+        return fail(Errc::invalid_argument, "--html and --json name the same file");
+    }
+    if (auto ok = bench::check_html_support(); !ok) return ok;
+    return check_results(verb.html_file);
+}
+
 ExitCode bench_force(const BenchVerb& verb) {
     bench::ForceBenchOptions options = verb.options;
     if (verb.emulate_option->count() != 0) options.emulate = verb.emulate;
     if (auto ok = check_results(verb.json_file); !ok) return end_with(ok.error(), false);
-    bench::TerminalProgress progress;
-    auto report = bench::run_force_bench(options, progress);
+    if (auto ok = check_html(verb); !ok) return end_with(ok.error(), verb.json_file == "-");
+    // The progress line is erased before the report is printed.
+    const auto report = [&] {
+        bench::TerminalProgress progress;
+        return bench::run_force_bench(options, progress);
+    }();
     if (!report) return end_with(report.error(), verb.json_file == "-");
-    const ExitCode code =
+    void (*print)(const bench::ForceBenchReport&, std::ostream&) = bench::print_summary;
+    if (verb.verbose) print = bench::print_table;
+    ExitCode code =
         deliver(*report, verb.json_file,
-                "what an engine wrote did not verify afterwards; the rows say which");
+                "what an engine wrote did not verify afterwards; the rows say which", print);
+    if (!verb.html_file.empty()) {
+        const ExitCode written = write_results(bench::to_html(*report), verb.html_file);
+        if (code == ExitCode::ok) code = written;
+    }
     const bench::Row* failed = report->first_failed();
     if (code != ExitCode::ok || failed == nullptr) return code;
     say(failed->engine + " failed: " + failed->error->message +
@@ -145,7 +180,7 @@ void add_rivals(CLI::App& app, bench::ForceBenchOptions& options) {
 void add_force(CLI::App& group, Chosen& chosen) {
     auto* app =
         group.add_subcommand("force",
-                             "What a log force costs here, beside rivals: about 2.5 minutes on two "
+                             "What a log force costs here, beside rivals: about 3 minutes on two "
                              "cores, a minute more on 16; with --quick less than 20 s");
     app->footer("Engines, which are the rows of the table:\n" + bench::engine_lines() + "\n" +
                 app->get_footer());
@@ -162,6 +197,10 @@ void add_force(CLI::App& group, Chosen& chosen) {
         ->type_name("MS");
     add_size_option(*app, "--area", verb->options.area_bytes, "Log space of each engine [256M]");
     add_results_option(*app, verb->json_file);
+    verb->html_option = app->add_option("--html", verb->html_file,
+                                        "Write a self-contained page with charts to FILE")
+                            ->type_name("FILE");
+    app->add_flag("--verbose", verb->verbose, "Print every table instead of a one-screen summary");
     run_when_chosen(*app, chosen, [verb] { return bench_force(*verb); });
 }
 
