@@ -7,3 +7,10 @@ if(TARGET cinnabar_bench_force)
                 run_test.cpp statistics_test.cpp summary_test.cpp throughput_test.cpp
         LIBRARIES cinnabar_bench_force log)
 endif()
+
+if(TARGET cinnabar_rocksdb_bench)
+    add_test(NAME bench.rocksdb COMMAND cinnabar_rocksdb_bench --benchmark_filter=writers:8
+                                        ${CMAKE_CURRENT_BINARY_DIR})
+    set_tests_properties(bench.rocksdb PROPERTIES LABELS unit TIMEOUT 120
+                         PASS_REGULAR_EXPRESSION "writers:8.* ratio=[0-9]")
+endif()
