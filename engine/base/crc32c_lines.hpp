@@ -5,9 +5,10 @@
 // A Kernel has two functions, and passes the checksum in 64 bits, as the x86 instruction does:
 //     uint64_t add_word(uint64_t crc, uint64_t word);
 //     uint64_t add_lines(uint64_t crc, Source source, size_t lines);
-// A Source has word(offset) and, on x86-64, vector128(offset) and so on. A kernel asks for each
-// byte once. Code that uses a kernel belongs in a function with that kernel's target attribute and
-// with gnu::flatten, because the compiler inlines the kernel only into such a function.
+// A Source has word(offset) and, on x86-64, vector256(offset) and vector512(offset). A kernel asks
+// for each byte once. Code that uses a kernel belongs in a function with that kernel's target
+// attribute and with gnu::flatten, because the compiler inlines the kernel only into such a
+// function.
 //
 // The mathematics. Bits are coefficients of polynomials over GF(2), reflected: the first bit of a
 // run of bytes (bit 0 of byte 0) is its highest power. In a 32-bit word bit i is x^(31-i), in a

@@ -22,9 +22,6 @@
 namespace cinnabar::crc {
 
 struct ReadVectors : ReadWords {
-    CNB_TARGET_FOLD128 __m128i vector128(size_t offset) const {
-        return _mm_loadu_si128(reinterpret_cast<const __m128i*>(from + offset));
-    }
     CNB_TARGET_FOLD128 __m256i vector256(size_t offset) const {
         return _mm256_loadu_si256(reinterpret_cast<const __m256i*>(from + offset));
     }
@@ -91,39 +88,55 @@ CNB_TARGET_FOLD512 inline uint64_t reduce(__m512i sum) {
     return reduce(_mm256_castsi256_si128(two) ^ _mm256_extracti128_si256(two, 1));
 }
 
-// A 128-bit multiplier alone is slower than the memory on many processors. So two of every three
-// lines go through the crc32 instruction, which runs beside the multiplier.
+// Adds 32 bytes with the crc32 instruction.
+CNB_TARGET_FOLD128 inline uint64_t add_vector(uint64_t crc, __m256i bytes) {
+#pragma GCC unroll 4
+    for (int i = 0; i < 4; ++i) crc = _mm_crc32_u64(crc, static_cast<uint64_t>(bytes[i]));
+    return crc;
+}
+
+// For a few lines, the crc32 instruction is faster than folding and reducing.
+template <class Source>
+CNB_TARGET_FOLD128 uint64_t add_few_lines(uint64_t crc, Source source, size_t at, size_t end) {
+    for (; at < end; at += kLine) {
+        crc = add_vector(crc, source.vector256(at));
+        crc = add_vector(crc, source.vector256(at + 32));
+    }
+    return crc;
+}
+
+// A 128-bit multiplier alone is slower than the memory on many processors. So every other line goes
+// through the crc32 instruction, which runs beside the multiplier.
 struct Fold128Kernel : InstructionKernel {
     template <class Source>
     CNB_TARGET_FOLD128 static uint64_t add_lines(uint64_t crc, Source source, size_t lines) {
-        size_t at = 0;
-        if (lines >= 4) {
-            __m128i sum0 = source.vector128(0) ^ as_lane(crc);
-            __m128i sum1 = source.vector128(16);
-            __m128i sum2 = source.vector128(32);
-            __m128i sum3 = source.vector128(48);
-            for (at = kLine; at + 3 * kLine <= lines * kLine; at += 3 * kLine) {
-                uint64_t two_lines = add_line_by_words<InstructionKernel>(0, source, at);
-                two_lines = add_line_by_words<InstructionKernel>(two_lines, source, at + kLine);
-                const size_t third = at + 2 * kLine;
-                sum0 = fold<3 * 512>(sum0, source.vector128(third) ^ as_lane(two_lines));
-                sum1 = fold<3 * 512>(sum1, source.vector128(third + 16));
-                sum2 = fold<3 * 512>(sum2, source.vector128(third + 32));
-                sum3 = fold<3 * 512>(sum3, source.vector128(third + 48));
-            }
-            crc = reduce(fold<128>(fold<256>(sum0, sum2), fold<256>(sum1, sum3)));
+        const size_t end = lines * kLine;
+        if (lines < 3) return add_few_lines(crc, source, 0, end);
+        __m256i low = source.vector256(0);
+        __m256i high = source.vector256(32);
+        __m128i sum0 = _mm256_castsi256_si128(low) ^ as_lane(crc);
+        __m128i sum1 = _mm256_extracti128_si256(low, 1);
+        __m128i sum2 = _mm256_castsi256_si128(high);
+        __m128i sum3 = _mm256_extracti128_si256(high, 1);
+        size_t at = kLine;
+        for (; at + 2 * kLine <= end; at += 2 * kLine) {
+            const uint64_t line = add_few_lines(0, source, at, at + kLine);
+            low = source.vector256(at + kLine);
+            high = source.vector256(at + kLine + 32);
+            sum0 = fold<1024>(sum0, _mm256_castsi256_si128(low) ^ as_lane(line));
+            sum1 = fold<1024>(sum1, _mm256_extracti128_si256(low, 1));
+            sum2 = fold<1024>(sum2, _mm256_castsi256_si128(high));
+            sum3 = fold<1024>(sum3, _mm256_extracti128_si256(high, 1));
         }
-        for (; at < lines * kLine; at += kLine)
-            crc = add_line_by_words<InstructionKernel>(crc, source, at);
-        return crc;
+        crc = reduce(fold<128>(fold<256>(sum0, sum2), fold<256>(sum1, sum3)));
+        return add_few_lines(crc, source, at, end);
     }
 };
 
 struct Fold256Kernel : InstructionKernel {
     template <class Source>
     CNB_TARGET_FOLD256 static uint64_t add_lines(uint64_t crc, Source source, size_t lines) {
-        if (lines <= 1)
-            return lines == 0 ? crc : add_line_by_words<InstructionKernel>(crc, source, 0);
+        if (lines < 2) return add_few_lines(crc, source, 0, lines * kLine);
         __m256i sum0 = source.vector256(0) ^ _mm256_zextsi128_si256(as_lane(crc));
         __m256i sum1 = source.vector256(32);
         for (size_t at = kLine; at < lines * kLine; at += kLine) {

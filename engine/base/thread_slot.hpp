@@ -23,9 +23,10 @@ inline uint32_t thread_slot() {
     return slot != detail::kNoSlotYet ? slot : detail::claim_thread_slot();
 }
 
-// Tells live threads apart, without limit.
+// Tells live threads apart, without limit. Unlike the address of a thread-local variable, this
+// costs no call in position-independent code.
 inline const void* thread_token() {
-    return &detail::slot_of_this_thread;
+    return __builtin_thread_pointer();
 }
 
 }  // namespace cinnabar

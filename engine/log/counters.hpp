@@ -23,16 +23,20 @@ class CounterStripes {
         uint64_t bytes = 0;
     };
 
+    // A stream with one writer needs one stripe.
+    explicit CounterStripes(bool many_writers) : many_writers_(many_writers) {}
+
     [[gnu::always_inline]] void add(const Work& work) {
-        const uint32_t slot = thread_slot();
+        const uint32_t slot = many_writers_ ? thread_slot() : 0;
         Stripe& stripe = stripes_[slot];
         if (slot < kThreadSlots) [[likely]] {
             bump(stripe.records, work.records);
-            bump(stripe.forces, work.forces);
             bump(stripe.payload_bytes, work.payload_bytes);
+            bump(stripe.bytes, work.bytes);
+            if ((work.forces | work.fences | work.lines) == 0) return;  // A lazy append.
+            bump(stripe.forces, work.forces);
             bump(stripe.fences, work.fences);
             bump(stripe.lines, work.lines);
-            bump(stripe.bytes, work.bytes);
         } else {
             stripe.records.fetch_add(work.records, std::memory_order_relaxed);
             stripe.forces.fetch_add(work.forces, std::memory_order_relaxed);
@@ -71,6 +75,7 @@ class CounterStripes {
         counter.store(counter.load(std::memory_order_relaxed) + by, std::memory_order_relaxed);
     }
 
+    const bool many_writers_;
     std::array<Stripe, kThreadSlots + 1> stripes_;
 };
 

@@ -136,7 +136,7 @@ class Frontiers {
             published_.store(end, std::memory_order_release);
     }
 
-    void publish_among(uint64_t lsn, uint64_t lines, uint64_t end, bool solid) {
+    [[gnu::noinline]] void publish_among(uint64_t lsn, uint64_t lines, uint64_t end, bool solid) {
         if (M::mutant(Mutant::slots_counted_apart)) {
             published_.fetch_add(lines * format::kLineBytes);
             return;
@@ -198,7 +198,7 @@ class Frontiers {
             wake_all();
     }
 
-    void wake_all() {
+    [[gnu::noinline]] void wake_all() {
         if (sleepers_.load(std::memory_order_seq_cst) != 0) {
             W::point();
             epoch_.fetch_add(1, std::memory_order_seq_cst);

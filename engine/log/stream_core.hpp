@@ -231,8 +231,8 @@ class StreamCore final : public StreamCoreBase {
                format::kFramesOffset;
     }
 
-    Live& live(uint64_t ordinal) { return live_[ordinal & (live_.size() - 1)]; }
-    const Live& live(uint64_t ordinal) const { return live_[ordinal & (live_.size() - 1)]; }
+    Live& live(uint64_t ordinal) { return live_[ordinal & live_mask_]; }
+    const Live& live(uint64_t ordinal) const { return live_[ordinal & live_mask_]; }
 
     Result<void> writable();
     static void touch(std::span<const Bytes> pieces);
@@ -307,7 +307,8 @@ class StreamCore final : public StreamCoreBase {
     Frontiers<W> frontiers_;
     std::atomic<uint64_t>& tail_;  // stands beside the frontiers
     std::vector<Live> live_;
-    CounterStripes counters_;
+    const uint64_t live_mask_ = live_.size() - 1;
+    CounterStripes counters_{many_};
     typename GroupCommit<W>::Request newest_sync_;
     std::atomic<uint64_t> pages_prepared_to_{0};
 

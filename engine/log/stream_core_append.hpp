@@ -7,7 +7,8 @@ namespace cinnabar::log {
 
 // What every append passes through is always inlined, so that the place, the frame and the work
 // stay in registers: whatever is stored between two forces stands in the same queue as the frame,
-// and the next frame waits for it.
+// and the next frame waits for it. The compiler's own limits on inlining depend on what else it
+// compiles, so append() is flattened and its rare paths are marked noinline.
 
 template <World W>
 Result<void> StreamCore<W>::usable() const {
@@ -65,8 +66,8 @@ Error StreamCore<W>::too_large(uint64_t size) const {
 }
 
 template <World W>
-Result<Lsn> StreamCore<W>::append(std::span<const Bytes> pieces, uint64_t size,
-                                  const AppendOptions& options) {
+[[gnu::flatten]] Result<Lsn> StreamCore<W>::append(std::span<const Bytes> pieces, uint64_t size,
+                                                   const AppendOptions& options) {
     const bool plain = !options.previous && options.reservation == nullptr && !options.checkpoint;
     if (!plain || !is_writable() || size - 1 >= record_bytes_max_) [[unlikely]]
         return append_slowly(pieces, size, options);
@@ -345,7 +346,7 @@ void StreamCore<W>::prepare_pages_after(uint64_t lsn) {
 
 // Returns how many lines that were.
 template <World W>
-uint64_t StreamCore<W>::flush_range(Site site, uint64_t from, uint64_t to) {
+[[gnu::noinline]] uint64_t StreamCore<W>::flush_range(Site site, uint64_t from, uint64_t to) {
     uint64_t lines = 0;
     for_each_piece(from, to, [&](const std::byte* bytes, uint64_t length) {
         raw_.flush(site, bytes, length);

@@ -57,7 +57,7 @@ Result<void> StreamCore<W>::admissible(const Batch& batch) {
 // Stores the next `count` records of the batch at `place`, which they fill exactly, and publishes
 // them. Returns false if catch_up() must follow.
 template <World W>
-bool StreamCore<W>::write_run(const Place& place, size_t count, Batch& batch) {
+[[gnu::flatten]] bool StreamCore<W>::write_run(const Place& place, size_t count, Batch& batch) {
     Frame frame;
     frame.forced = batch.forced();
     frame.service = batch.options.service.value;

@@ -35,6 +35,20 @@ void put(std::byte* to, uint64_t word) {
 
 #if defined(__x86_64__)
 
+CNB_TARGET_FOLD128 inline __m256i load_vector_once(const std::byte* from) {
+    __m256i value = _mm256_loadu_si256(reinterpret_cast<const __m256i*>(from));
+    CNB_KEEP_LOADED("v", value);
+    return value;
+}
+
+template <StoreKind kKind>
+CNB_TARGET_FOLD128 inline void put(std::byte* to, __m256i half) {
+    if constexpr (kKind == StoreKind::non_temporal)
+        _mm256_stream_si256(reinterpret_cast<__m256i*>(to), half);
+    else
+        _mm256_store_si256(reinterpret_cast<__m256i*>(to), half);
+}
+
 template <StoreKind kKind>
 CNB_TARGET_FOLD512 inline void put(std::byte* to, __m512i line) {
     if constexpr (kKind == StoreKind::non_temporal)
@@ -57,23 +71,9 @@ struct CopyingSource {
     }
 
 #if defined(__x86_64__)
-    CNB_TARGET_FOLD128 __m128i vector128(size_t offset) const {
-        __m128i value = crc::ReadVectors{{from}}.vector128(offset);
-        CNB_KEEP_LOADED("v", value);
-        if constexpr (kKind == StoreKind::non_temporal)
-            _mm_stream_si128(reinterpret_cast<__m128i*>(to + offset), value);
-        else
-            _mm_store_si128(reinterpret_cast<__m128i*>(to + offset), value);
-        return value;
-    }
-
     CNB_TARGET_FOLD128 __m256i vector256(size_t offset) const {
-        __m256i value = crc::ReadVectors{{from}}.vector256(offset);
-        CNB_KEEP_LOADED("v", value);
-        if constexpr (kKind == StoreKind::non_temporal)
-            _mm256_stream_si256(reinterpret_cast<__m256i*>(to + offset), value);
-        else
-            _mm256_store_si256(reinterpret_cast<__m256i*>(to + offset), value);
+        const __m256i value = load_vector_once(from + offset);
+        put<kKind>(to + offset, value);
         return value;
     }
 

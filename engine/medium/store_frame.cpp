@@ -151,16 +151,54 @@ void store_one_part(std::byte* to, const FrameWords& header, Bytes payload, uint
 
 #if defined(__x86_64__)
 
-// --- one part, with the masked loads of AVX-512 --------------------------------------------------
+// --- one part, with AVX2 -------------------------------------------------------------------------
+//
+// After a fence the processor runs ahead only as far as its store queue reaches. With wide stores
+// the next frame is summed and queued while the previous one is still on its way to the medium.
 
 // The header with its checksum zero. Loaded by words, as the caller has just stored it: a wider
 // load would wait until those stores have left for the cache.
-CNB_TARGET_FOLD512 inline __m256i load_header(const FrameWords& header) {
+CNB_TARGET_FOLD128 inline __m256i load_header(const FrameWords& header) {
     return _mm256_set_epi64x(static_cast<long long>(header.word[3]),
                              static_cast<long long>(header.word[2]),
                              static_cast<long long>(header.word[1] & kAboveChecksum),
                              static_cast<long long>(header.word[0]));
 }
+
+// As word_or_less, for 32 bytes.
+CNB_TARGET_FOLD128 inline __m256i half_or_less(const std::byte* from, size_t length,
+                                               size_t offset) {
+    if (offset + 32 <= length) return load_vector_once(from + offset);
+    if (offset >= length) return _mm256_setzero_si256();
+    const auto word = [&](size_t at) {
+        return static_cast<long long>(word_or_less(from, length, offset + at));
+    };
+    return _mm256_set_epi64x(word(24), word(16), word(8), word(0));
+}
+
+template <class Kernel, StoreKind kKind>
+CNB_TARGET_FOLD128 void store_one_part_wide(std::byte* to, const FrameWords& header, Bytes payload,
+                                            uint32_t seed) {
+    const __m256i head = load_header(header);
+    const __m256i beside = half_or_less(payload.data(), payload.size(), 0);
+    uint64_t sum = crc::add_vector(crc::add_vector(seed, head), beside);
+    if (payload.size() > kBeside) {
+        const CopyingSource<kKind> rest{to + kLineBytes, payload.data() + kBeside};
+        const size_t length = payload.size() - kBeside;
+        sum = Kernel::add_lines(sum, rest, length / kLineBytes);
+        if (const size_t at = length / kLineBytes * kLineBytes; at != length) {
+            const __m256i low = half_or_less(rest.from, length, at);
+            const __m256i high = half_or_less(rest.from, length, at + 32);
+            put<kKind>(rest.to + at, low);
+            put<kKind>(rest.to + at + 32, high);
+            sum = crc::add_vector(crc::add_vector(sum, low), high);
+        }
+    }
+    put<kKind>(to + 32, beside);
+    put<kKind>(to, head | _mm256_set_epi64x(0, 0, static_cast<long long>(sum), 0));
+}
+
+// --- one part, with the masked loads of AVX-512 --------------------------------------------------
 
 // The header and what of the payload stands beside it. Bytes masked out are not read.
 CNB_TARGET_FOLD512 inline __m512i load_first(const FrameWords& header, Bytes payload) {
@@ -234,9 +272,9 @@ CNB_STORE_PATH(ByInstruction, CNB_TARGET_CRC, InstructionKernel,
                store_one_part<crc::InstructionKernel, kKind>);
 #if defined(__x86_64__)
 CNB_STORE_PATH(ByFold128, CNB_TARGET_FOLD128, Fold128Kernel,
-               store_one_part<crc::Fold128Kernel, kKind>);
+               store_one_part_wide<crc::Fold128Kernel, kKind>);
 CNB_STORE_PATH(ByFold256, CNB_TARGET_FOLD256, Fold256Kernel,
-               store_one_part<crc::Fold256Kernel, kKind>);
+               store_one_part_wide<crc::Fold256Kernel, kKind>);
 CNB_STORE_PATH(ByFold512, CNB_TARGET_FOLD512, Fold512Kernel, store_one_part_masked<kKind>);
 #endif
 
