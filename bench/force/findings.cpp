@@ -95,10 +95,10 @@ std::string group_commit_finding(const ForceBenchReport& report, Cell cell, std:
     }
     if (most == one) return "";
     const auto per_sync = most->records_per_sync();
-    return formatted("Group commit, %u threads, %s: %.0f records/s, %s times one thread",
+    return formatted("Group commit, %u threads, %s: %.0f records/s, %sx one thread",
                      most->cell.threads, streams, most->records_per_s,
                      factor_text(most->records_per_s / one->records_per_s).c_str()) +
-           (per_sync ? formatted(", %.1f records a sync.", *per_sync) : ".");
+           (per_sync ? formatted(", %.1f records/sync.", *per_sync) : ".");
 }
 
 }  // namespace

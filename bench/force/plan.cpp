@@ -7,7 +7,7 @@ namespace cinnabar::bench {
 
 namespace {
 
-constexpr double kQuickBudget_s = 15;      // from start to end; half of it goes to slices
+constexpr double kQuickBudget_s = 16;      // from start to end; half of it goes to slices
 constexpr uint32_t kQuickSliceMax_ms = 6;  // what the smaller areas of a quick run have room for
 
 constexpr double kRow_s = 0.01;  // to reopen an engine and compare, and more with its area
@@ -17,14 +17,15 @@ constexpr uint32_t kSliceMax_ms = 50;
 constexpr uint32_t kGroupMax = 1024;
 constexpr uint64_t kAreaBytesLeast = uint64_t{1} << 20;
 
+// The cells that the summary quotes come first, since a run that is short of time drops the last.
 std::vector<Cell> quick_cells(unsigned cores) {
     std::vector<Cell> cells;
     for (uint32_t bytes : {64u, 256u, 1024u, 4096u, 16384u, 65536u}) cells.push_back({bytes});
-    cells.push_back({256, 1, 1, Segments::recycled});
+    for (uint32_t bytes : {64u, 256u}) cells.push_back({bytes, 1, 32});
     if (cores > 1) {
         for (uint32_t bytes : {64u, 256u, 1024u}) cells.push_back({bytes, 2});
     }
-    for (uint32_t bytes : {64u, 256u}) cells.push_back({bytes, 1, 32});
+    cells.push_back({256, 1, 1, Segments::recycled});
     return cells;
 }
 

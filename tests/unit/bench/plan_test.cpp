@@ -21,7 +21,7 @@ TEST(Plan, QuickFitsIntoItsBudget) {
     ASSERT_TRUE(plan);
     const double slices = 1.75 * static_cast<double>(plan->cells.size() * plan->engines.size());
     EXPECT_LE(slices * plan->rounds * plan->slice_ms / 1000, plan->budget_s);
-    EXPECT_LE(plan->budget_s, 15);
+    EXPECT_LE(plan->budget_s, 16);
 }
 
 // However few engines share the time, a slice must not outgrow the areas of a quick run.
@@ -112,7 +112,7 @@ TEST(Plan, SaysAboutHowLongItTakes) {
     EXPECT_GT(estimated_s(*make_plan(full, 2), kArea), 100);
     EXPECT_LT(estimated_s(*make_plan(full, 2), kArea), 240);
     EXPECT_GT(estimated_s(*make_plan(full, 64), kArea), estimated_s(*make_plan(full, 2), kArea));
-    EXPECT_LE(estimated_s(*make_plan(quick, 64), kArea), 15);
+    EXPECT_LE(estimated_s(*make_plan(quick, 64), kArea), 16);
     EXPECT_NEAR(estimated_s(*make_plan(one, 2), kArea), 15.25 * 0.04, 0.1);
 }
 

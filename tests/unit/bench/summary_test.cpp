@@ -71,7 +71,8 @@ TEST(Summary, ComputesItsSentencesFromTheRows) {
     expect_part(text, "On the disk, a forced record of 256 B takes 100 us (1.50 times fdatasync)");
     expect_part(text, "A force writes 4.0 KiB.");
     expect_part(text, "In a batch of 128, a record takes 120 ns");
-    expect_part(text, "32 threads, one stream: 320000 records/s, 32.0 times one thread, 32.0 rec");
+    expect_part(text,
+                "32 threads, one stream: 320000 records/s, 32.0x one thread, 32.0 records/sync");
     expect_part(text, "checksum path: some_path");
 }
 
