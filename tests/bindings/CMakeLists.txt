@@ -22,6 +22,7 @@ endforeach()
 if(CINNABAR_SANITIZE)
     return()
 endif()
+target_compile_options(cinnabar_c_static PRIVATE -g)    # abidiff reads the types from it.
 add_bindings_test(c.abi ${CMAKE_CURRENT_SOURCE_DIR}/c/abi $<TARGET_FILE:cinnabar_c>)
 if(NOT TARGET cinnabar_python)
     return()

@@ -20,6 +20,7 @@ if(TARGET example_crash_test)
                      $<TARGET_FILE:example_crash_test> ${cinnabar_SOURCE_DIR})
 endif()
 if(TARGET example_crash_test_hooked)
+    target_compile_options(example_crash_test_hooked PRIVATE -g)    # The test runs addr2line.
     add_test(NAME examples.crash_test_hooked
              COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/hooked_crash_test_test
                      $<TARGET_FILE:example_crash_test_hooked>

@@ -10,6 +10,7 @@ target_include_directories(test_kit PRIVATE ${cinnabar_SOURCE_DIR}/tests)
 # A structure with plain stores, compiled with hooks.
 if(TARGET cinnabar_crash_hooks)
     cinnabar_test(kit_hooked SOURCES hooked_test.cpp LIBRARIES crash_hooks LABELS crash)
+    target_compile_options(test_kit_hooked PRIVATE -g)    # The test runs addr2line.
     target_include_directories(test_kit_hooked PRIVATE ${cinnabar_SOURCE_DIR}/tests)
 endif()
 
