@@ -10,6 +10,8 @@ namespace cinnabar::bench {
 
 namespace {
 
+constexpr double kNoisySpread = 1.15;
+
 std::string medium_name(const Environment& e) {
     if (!e.floor.emulated) return "persistent memory";
     if (e.emulate != Emulate::no) return "emulated persistent memory";
@@ -133,6 +135,11 @@ std::vector<std::string> medium_labels(const ForceBenchReport& report) {
             (is_memory(e.disk->file_system) ? ", which is memory and NOT A DISK" : ""));
     }
     labels.push_back("checksum path: " + e.checksum_path);
+    if (e.noise.q3 > kNoisySpread * e.noise.q1) {
+        labels.push_back(
+            formatted("NOISY run: the floor's quartiles differ by %.0f%%; is the machine busy?",
+                      100 * (e.noise.q3 / e.noise.q1 - 1)));
+    }
     return labels;
 }
 

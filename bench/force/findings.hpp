@@ -8,7 +8,7 @@
 
 namespace cinnabar::bench {
 
-// Describes the machine, each medium as it really is, and the checksum path.
+// Describes the machine, each medium as it really is, and the checksum path. Warns of a noisy run.
 std::vector<std::string> medium_labels(const ForceBenchReport& report);
 
 // Says what a force costs on each medium and what group commit gains. Only verified rows are

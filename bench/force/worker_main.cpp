@@ -49,13 +49,16 @@ uint64_t kernel_written_bytes() {
 
 // The measured threads of a cell. They live as long as the cell, since a log may bind its writer,
 // and sleep between slices. Threads that outnumber the cores are not pinned. They also do not start
-// together, so each is charged the time from the first start to the last end.
+// together, so each is charged the time from the first start to the last end. Threads of an engine
+// on a disk are never pinned: after each sync, a pinned thread would wait behind its core's other
+// work.
 class Crew {
   public:
-    Crew(Engine& engine, unsigned threads, const Clock& clock)
+    Crew(Engine& engine, unsigned threads, bool on_disk, const Clock& clock)
         : engine_(engine),
           clock_(clock),
           oversubscribed_(threads > cores_allowed()),
+          pinned_(!oversubscribed_ && !on_disk),
           start_(threads),
           results_(threads),
           histograms_(threads) {
@@ -96,7 +99,7 @@ class Crew {
     }
 
     void live(unsigned thread) {
-        if (!oversubscribed_) pin_to_core(thread);
+        if (pinned_) pin_to_core(thread);
         histograms_[thread] = std::make_unique<Histogram>();
         for (uint64_t seen = 0;;) {
             Slice slice;
@@ -122,6 +125,7 @@ class Crew {
     Engine& engine_;
     const Clock& clock_;
     const bool oversubscribed_;
+    const bool pinned_;
     std::barrier<> start_;
     std::mutex mutex_;
     std::condition_variable order_changed_;
@@ -157,6 +161,7 @@ class Worker {
     Result<void> open(const Order& order, Reply& reply) {
         engine_ = make_engine(order.engine.data());
         if (!engine_) return fail(Errc::not_found, "no such engine in this build");
+        on_disk_ = engine_named(order.engine.data()).on_disk;
         auto taken =
             engine_->open({order.path.data(), order.area_bytes, order.emulate, order.modelled});
         if (!taken) return fail(taken.error());
@@ -169,7 +174,7 @@ class Worker {
         const auto* sizes = order.sizes.data();
         records_ = Records({sizes, sizes + order.size_count}, order.cell.threads);
         if (auto ready = engine_->configure(order.cell, records_); !ready) return ready;
-        crew_ = std::make_unique<Crew>(*engine_, order.cell.threads, clock_);
+        crew_ = std::make_unique<Crew>(*engine_, order.cell.threads, on_disk_, clock_);
         return {};
     }
 
@@ -194,6 +199,7 @@ class Worker {
 
     Clock clock_ = Clock::calibrated();
     Records records_;
+    bool on_disk_ = false;
     std::unique_ptr<Engine> engine_;
     std::unique_ptr<Crew> crew_;
 };

@@ -88,6 +88,14 @@ TEST(Summary, NamesEachMediumHonestly) {
     EXPECT_EQ(summary_of(report).find("1.25"), std::string::npos) << "a ratio to such a floor";
 }
 
+TEST(Summary, WarnsOfANoisyRun) {
+    ForceBenchReport report = planned_report({});
+    report.environment.noise = {0.98, 1, 1.02};
+    EXPECT_EQ(summary_of(report).find("NOISY"), std::string::npos);
+    report.environment.noise = {1, 1, 1.5};
+    expect_part(summary_of(report), "NOISY run: the floor's quartiles differ by 50%");
+}
+
 TEST(Summary, ShowsTroubleInRowsOutsideItsTables) {
     ForceBenchReport report = planned_report({});
     for (Row& row : report.rows) {
