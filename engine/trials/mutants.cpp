@@ -186,7 +186,7 @@ constexpr Known kKnown[] = {
     {"failure_flagged_late_page", "failing_threads"},
     {"running_sync_joined_page", "sharing_syncs"},
     {"sync_of_leader_alone_page", "sharing_syncs"},
-    {"sync_credited_with_more_page", "three_threads"},
+    {"sync_credited_with_more_page", "appending_during_a_sync"},
     {"follower_does_not_wait_page", "sharing_syncs"},
     {"follower_ignores_failure_page", "failing_threads"},
     {"ceiling_after_header", "new_space"},

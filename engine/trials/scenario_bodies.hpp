@@ -55,7 +55,10 @@ std::string carrying_forward(Trial& trial);
 // Several streams, several services.
 std::string two_streams(Trial& trial);
 std::string two_services(Trial& trial);
+
+// Group commit, in the page domain.
 std::string sharing_syncs(Trial& trial);
+std::string appending_during_a_sync(Trial& trial);
 
 // Many short lives.
 std::string many_lives(Trial& trial);

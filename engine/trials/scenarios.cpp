@@ -20,6 +20,8 @@ constexpr std::array kScenarios = {
              Domain::page},
     Scenario{"sharing_syncs", "three threads force a stream each, by group commit", sharing_syncs,
              Domain::page},
+    Scenario{"appending_during_a_sync", "a record that a running sync does not cover",
+             appending_during_a_sync, Domain::page},
     Scenario{"reviving", "power loss, recovery, a record, power loss", reviving},
     Scenario{"two_threads", "two threads in a shared stream", two_threads},
     Scenario{"three_threads", "three, with short records", three_threads},

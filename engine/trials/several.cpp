@@ -103,31 +103,4 @@ std::string two_services(Trial& trial) {
     return explorer.failure;
 }
 
-// Page domain: three threads force a stream each, so that one thread's sync serves the others.
-std::string sharing_syncs(Trial& trial) {
-    for (uint64_t seed = trial.seed * 1000; seed < trial.seed * 1000 + 6; ++seed) {
-        SimPool pool({.segments = 6, .age = Age::zero, .seed = trial.seed});
-        History history;
-        for (const char* stream : {"s", "t", "u"}) {
-            pool.add_stream(stream, false);
-            history[stream];
-        }
-        Life life(pool, trial.life);
-        if (auto opened = life.open(); !opened) return opened.error().message;
-        Explorer explorer(trial, life, [&](auto& image) {
-            return recover_and_compare(pool, image, history, trial.life);
-        });
-        std::vector<std::function<void()>> writers;
-        for (const auto& entry : history)
-            writers.emplace_back([&, stream = entry.first] {
-                for (int i = 0; i < 3; ++i)
-                    CNB_CHECK(life.append(history, stream, 24, Durability::forced).has_value());
-            });
-        sim::run_interleaved(seed, writers);
-        explorer.look("at the end");
-        if (!explorer.failure.empty()) return explorer.failure;
-    }
-    return "";
-}
-
 }  // namespace cinnabar::trials
