@@ -103,6 +103,24 @@ Result<void> compare(benchmark::State& state, const std::string& directory) {
     return {};
 }
 
+std::string chosen_directory;
+bool any_failed = false;
+
+void forced_append_against_synced_put(benchmark::State& state) {
+    const auto done = compare(state, chosen_directory);
+    if (done) return;
+    state.SkipWithError(done.error().message.c_str());
+    any_failed = true;
+}
+BENCHMARK(forced_append_against_synced_put)
+    ->ArgName("writers")
+    ->Arg(1)
+    ->Arg(8)
+    ->Arg(32)
+    ->Iterations(kRounds)
+    ->UseRealTime()
+    ->Unit(benchmark::kMillisecond);
+
 int run(int argc, char** argv) {
     benchmark::Initialize(&argc, argv);
     std::vector<std::string> directories = usual_disk_directories();
@@ -118,19 +136,10 @@ int run(int argc, char** argv) {
         "file_system",
         place->file_system + (is_memory(place->file_system) ? " (memory, NOT A DISK)" : ""));
     benchmark::AddCustomContext("rocksdb", rocksdb::GetRocksVersionAsString());
-    bool failed = false;
-    const auto body = [&](benchmark::State& state) {
-        const auto done = compare(state, place->directory);
-        if (!done) state.SkipWithError(done.error().message.c_str());
-        failed = failed || !done;
-    };
-    // NOLINTNEXTLINE(clang-analyzer-cplusplus.NewDeleteLeaks): the library owns what is registered.
-    auto* registered = benchmark::RegisterBenchmark("forced_append_against_synced_put", body);
-    registered->ArgName("writers")->Arg(1)->Arg(8)->Arg(32);
-    registered->Iterations(kRounds)->UseRealTime()->Unit(benchmark::kMillisecond);
+    chosen_directory = place->directory;
     benchmark::RunSpecifiedBenchmarks();
     benchmark::Shutdown();
-    return failed ? 2 : 0;
+    return any_failed ? 2 : 0;
 }
 
 }  // namespace
