@@ -3,6 +3,8 @@ cmake_minimum_required(VERSION 3.25)
 project(cinnabar VERSION 0.1.0 LANGUAGES CXX
         DESCRIPTION "A transactional log engine on storage-class memory")
 
+include(tools/cmake/processor.cmake)
+
 option(CINNABAR_BUILD_TESTS "Build the tests" ${PROJECT_IS_TOP_LEVEL})
 option(CINNABAR_BUILD_BENCH "Build the benchmarks" ${PROJECT_IS_TOP_LEVEL})
 option(CINNABAR_BUILD_TOOLS "Build the command-line program" ${PROJECT_IS_TOP_LEVEL})

@@ -62,6 +62,15 @@ if(NOT CINNABAR_SANITIZE)
     # Tests of the house and of whole programs.
     list(APPEND folders model integration dax format golden examples layering packaging tidy)
 endif()
+if(CMAKE_CROSSCOMPILING)
+    # The other tests start programs, or need more libraries than tools/aarch64 unpacks.
+    set(folders unit/base unit/seam unit/format unit/medium unit/pool unit/log unit/node)
+endif()
+if(CINNABAR_PROCESSOR STREQUAL "aarch64")
+    # These execute x86 instructions, or start an x86 kernel.
+    list(REMOVE_ITEM folders crash kit dax)
+    list(APPEND folders aarch64)
+endif()
 foreach(folder IN LISTS folders)
     if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${folder}/CMakeLists.txt)
         add_subdirectory(${folder})

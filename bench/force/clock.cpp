@@ -1,7 +1,9 @@
 // The benchmark's clock.
 #include "force/clock.hpp"
 
+#if defined(__x86_64__)
 #include <cpuid.h>
+#endif
 
 #include <algorithm>
 #include <array>
@@ -9,6 +11,8 @@
 #include <numeric>
 
 namespace cinnabar::bench {
+
+#if defined(__x86_64__)
 
 namespace {
 
@@ -36,6 +40,14 @@ Clock Clock::calibrated() {
     return clock;
 }
 
+#else
+
+Clock Clock::calibrated() {
+    return {};
+}
+
+#endif
+
 double Clock::timer_ns() const {
     std::array<uint64_t, 1001> ticks;
     for (uint64_t& t : ticks) {
@@ -50,7 +62,7 @@ double Clock::step_ns() const {
     std::map<uint64_t, unsigned> seen;  // of times that differ a little
     for (unsigned i = 0; i < 8192; ++i) {
         const uint64_t started = begin();
-        for (unsigned k = i % 16; k > 0; --k) _mm_pause();
+        for (unsigned k = i % 16; k > 0; --k) pause();
         ++seen[end() - started];
     }
     uint64_t step = 0;

@@ -3,7 +3,10 @@
 #pragma once
 
 #include <time.h>
+
+#if defined(__x86_64__)
 #include <x86intrin.h>
+#endif
 
 #include <cstdint>
 
@@ -20,8 +23,11 @@ class Clock {
         return static_cast<uint64_t>(static_cast<double>(ns) / ns_per_tick_);
     }
 
+#if defined(__x86_64__)
     // A reading that neither waits for earlier instructions nor holds up later ones.
-    uint64_t now() const { return cycles_ ? __rdtsc() : monotonic_ns(); }
+    uint64_t now() const {
+        return cycles_ ? __rdtsc() : monotonic_ns();
+    }
 
     // A pair around one operation. begin() lets nothing behind it start early; end() waits until
     // everything before it was carried out, the stores that a force's fence pushes out included.
@@ -40,6 +46,29 @@ class Clock {
         _mm_lfence();
         return ticks;
     }
+
+    // The pause in the body of a spin loop.
+    static void pause() {
+        _mm_pause();
+    }
+#else
+    // The same on aarch64, where the clock is always clock_gettime.
+    uint64_t now() const {
+        return monotonic_ns();
+    }
+    uint64_t begin() const {
+        const uint64_t ticks = now();
+        asm volatile("isb" ::: "memory");
+        return ticks;
+    }
+    uint64_t end() const {
+        asm volatile("dsb sy; isb" ::: "memory");
+        return now();
+    }
+    static void pause() {
+        asm volatile("isb" ::: "memory");
+    }
+#endif
 
     // What a begin() and end() around nothing shows, in ns: the least that a latency can read.
     double timer_ns() const;

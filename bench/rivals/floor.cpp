@@ -5,7 +5,9 @@
 // g++ 12's own 512-bit intrinsics read a value that they leave undefined on purpose.
 #pragma GCC diagnostic ignored "-Wuninitialized"
 #pragma GCC diagnostic ignored "-Wmaybe-uninitialized"
+#if defined(__x86_64__)
 #include <immintrin.h>
+#endif
 #include <libpmem.h>
 
 #include <cstring>
@@ -26,6 +28,8 @@ constexpr Framing kFraming{kHeader, kLine};
 using Header = std::array<uint64_t, 4>;
 using StoreFrame = void (*)(std::byte* to, const Header& header, const std::byte* from,
                             size_t length);
+
+#if defined(__x86_64__)
 
 __attribute__((target("avx512f,avx512bw,avx512vl"))) void store_frame_512(std::byte* to,
                                                                           const Header& header,
@@ -78,14 +82,48 @@ bool has_avx512() {
            __builtin_cpu_supports("avx512vl");
 }
 
+StoreFrame best_store() {
+    return has_avx512() ? store_frame_512 : store_frame_128;
+}
+
+void fence() {
+    _mm_sfence();
+}
+
+const char* instructions() {
+    return has_avx512() ? "64-byte non-temporal stores, sfence"
+                        : "16-byte non-temporal stores, sfence";
+}
+
+#else
+
+// No ARM store bypasses the caches, so the floor there is a copy and a flush.
+void store_and_flush(std::byte* to, const Header& header, const std::byte* from, size_t length) {
+    const uint64_t bytes = kFraming.framed(length);
+    std::memcpy(to, header.data(), kHeader);
+    std::memcpy(to + kHeader, from, length);
+    std::memset(to + kHeader + length, 0, bytes - kHeader - length);
+    pmem_flush(to, bytes);
+}
+
+StoreFrame best_store() {
+    return store_and_flush;
+}
+
+void fence() {
+    asm volatile("dsb sy" ::: "memory");
+}
+
+const char* instructions() {
+    return "cached stores, pmem_flush, dsb";
+}
+
+#endif
+
 class FloorWorker {
   public:
     FloorWorker(std::byte* area, Lane lane, ModelledLatency modelled, const Clock* clock)
-        : area_(area),
-          lane_(lane),
-          modelled_(modelled),
-          clock_(clock),
-          store_(has_avx512() ? store_frame_512 : store_frame_128) {}
+        : area_(area), lane_(lane), modelled_(modelled), clock_(clock), store_(best_store()) {}
 
     void append(Bytes record, bool force) {
         const uint64_t bytes = kFraming.framed(record.size());
@@ -94,7 +132,7 @@ class FloorWorker {
                record.size());
         bytes_ += bytes;
         if (!force) return;
-        _mm_sfence();
+        fence();
         ++fences_;
         if (modelled_.any()) [[unlikely]]
             wait_modelled();
@@ -118,7 +156,7 @@ class FloorWorker {
         const uint64_t wait =
             clock_->ticks_of(modelled_.fence_ns + lines * uint64_t{modelled_.line_ns});
         const uint64_t from = clock_->now();
-        while (clock_->now() - from < wait) _mm_pause();
+        while (clock_->now() - from < wait) Clock::pause();
     }
 
     std::byte* area_;
@@ -148,8 +186,7 @@ class FloorEngine final : public LaneEngine<FloorWorker> {
         taken.domain = pmem_has_auto_flush() == 1 ? Domain::byte : Domain::cache_line;
         taken.emulated = !mapping_.is_pmem();
         taken.counts = Counts::counted;
-        taken.say(has_avx512() ? "64-byte non-temporal stores, sfence"
-                               : "16-byte non-temporal stores, sfence");
+        taken.say(instructions());
         return taken;
     }
 

@@ -22,12 +22,16 @@ std::atomic<uint32_t>* make_word() {
         mmap(nullptr, page_bytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
     if (page != MAP_FAILED && madvise(page, page_bytes, MADV_WIPEONFORK) == 0)
         return new (page) std::atomic<uint32_t>(0);
-    pthread_atfork(nullptr, nullptr, [] { plain_word.store(0); });
     return &plain_word;
 }
 
 std::atomic<uint32_t>& word_of_process() {
-    static std::atomic<uint32_t>* const word = make_word();
+    static std::atomic<uint32_t>* const word = [] {
+        // The handler is always registered: qemu-user accepts MADV_WIPEONFORK and ignores it.
+        static std::atomic<uint32_t>* const made = make_word();
+        pthread_atfork(nullptr, nullptr, [] { made->store(0); });
+        return made;
+    }();
     return *word;
 }
 

@@ -1,6 +1,6 @@
 // A word that names the process, at the price of one load to look: in a child it differs from what
-// it was in the parent. A page that the kernel wipes on fork; where that is missing, a fork
-// handler.
+// it was in the parent. The kernel wipes the word's page on fork where it can, and a fork handler
+// clears the word in any case.
 #pragma once
 
 #include <atomic>

@@ -12,6 +12,7 @@
 #include <ctime>
 #include <optional>
 
+#include "medium/spin_pause.hpp"
 #include "seam/world.hpp"
 
 namespace cinnabar::log {
@@ -41,7 +42,7 @@ struct FutexPark {
 
     static void fence_others() { syscall(SYS_membarrier, MEMBARRIER_CMD_PRIVATE_EXPEDITED, 0, 0); }
 
-    static void relax() { __builtin_ia32_pause(); }
+    static void relax() { medium::spin_pause(); }
 };
 static_assert(Park<FutexPark>);
 

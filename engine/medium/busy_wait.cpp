@@ -21,9 +21,9 @@ Instant now() {
     Instant best = {};
     uint64_t best_gap = UINT64_MAX;
     for (int i = 0; i < 8; ++i) {
-        const uint64_t before = __rdtsc();
+        const uint64_t before = read_ticks();
         const Clock::time_point time = Clock::now();
-        const uint64_t gap = __rdtsc() - before;
+        const uint64_t gap = read_ticks() - before;
         if (gap >= best_gap) continue;
         best_gap = gap;
         best = {time, before + gap / 2};
@@ -33,7 +33,7 @@ Instant now() {
 
 double measure_ticks_per_ns() {
     const Instant start = now();
-    while (Clock::now() - start.time < kMeasuredFor) _mm_pause();
+    while (Clock::now() - start.time < kMeasuredFor) spin_pause();
     const Instant end = now();
     const std::chrono::duration<double, std::nano> passed = end.time - start.time;
     return static_cast<double>(end.ticks - start.ticks) / passed.count();

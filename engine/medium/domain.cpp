@@ -1,8 +1,13 @@
 #include "medium/domain.hpp"
 
-#include <cpuid.h>
 #include <libpmem.h>
 #include <sys/mman.h>
+
+#if defined(__x86_64__)
+#include <cpuid.h>
+#else
+#include <sys/auxv.h>
+#endif
 
 #include <string_view>
 
@@ -18,6 +23,8 @@ Domain find_domain(int descriptor) {
 bool libpmem_pretends(const void* mapped) {
     return pmem_is_pmem(mapped, 1) != 0;
 }
+
+#if defined(__x86_64__)
 
 FlushInstruction best_flush_instruction() {
     constexpr unsigned kClflushoptBit = 1u << 23;
@@ -36,5 +43,31 @@ std::string_view flush_instruction() {
     }
     return "unknown";
 }
+
+#else
+
+FlushInstruction best_flush_instruction() {
+    return (::getauxval(AT_HWCAP) & HWCAP_DCPOP) != 0 ? FlushInstruction::dc_cvap
+                                                      : FlushInstruction::dc_cvac;
+}
+
+std::string_view flush_instruction() {
+    return best_flush_instruction() == FlushInstruction::dc_cvap ? "dc cvap" : "dc cvac";
+}
+
+// A forcer also flushes lines that other threads have published. An acquire load orders later loads
+// and stores but not cache maintenance, so a full barrier comes first.
+void flush_with_libpmem(const std::byte* from, size_t length) {
+    asm volatile("dmb ish" ::: "memory");
+    pmem_flush(from, length);
+}
+
+// libpmem 1.12 drains with a dmb, which orders accesses. Only a dsb waits for cache maintenance.
+void drain_with_libpmem() {
+    pmem_drain();
+    asm volatile("dsb sy" ::: "memory");
+}
+
+#endif
 
 }  // namespace cinnabar::medium

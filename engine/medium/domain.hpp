@@ -1,6 +1,7 @@
 // What a mapping really is, and how this processor writes a cache line back.
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
 #include <string_view>
 
@@ -20,10 +21,21 @@ Domain find_domain(int descriptor);
 // memory? Asked with one that is none. Then libpmemobj flushes it, and writes no page back.
 bool libpmem_pretends(const void* mapped);
 
+#if defined(__x86_64__)
+// clwb keeps the line in the cache, clflushopt does not, clflush also waits for the one before it.
 enum class FlushInstruction : uint8_t { clflush, clflushopt, clwb };
+#else
+// dc cvac cleans a line to the point of coherency, and dc cvap to the point of persistence.
+enum class FlushInstruction : uint8_t { dc_cvac, dc_cvap };
 
-// The best one that the processor has: clwb keeps the line in the cache, clflushopt does not,
-// clflush also waits for the one before it.
+// Starts to write the range back. libpmem chooses the instruction.
+void flush_with_libpmem(const std::byte* from, size_t length);
+
+// Waits until the flushes of this thread are complete.
+void drain_with_libpmem();
+#endif
+
+// The best one that the processor has.
 FlushInstruction best_flush_instruction();
 
 // Its name.

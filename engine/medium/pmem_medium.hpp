@@ -2,7 +2,9 @@
 // object serves all threads; it holds nothing that changes.
 #pragma once
 
+#if defined(__x86_64__)
 #include <emmintrin.h>
+#endif
 
 #include <atomic>
 #include <cstddef>
@@ -13,6 +15,7 @@
 #include "base/check.hpp"
 #include "cinnabar/result.hpp"
 #include "cinnabar/types.hpp"
+#include "format/frame.hpp"
 #include "format/layout.hpp"
 #include "medium/domain.hpp"
 #include "medium/store_frame.hpp"
@@ -45,24 +48,44 @@ class PmemMedium {
     void store_frame(Site, std::byte* to, const FrameWords& header, std::span<const Bytes> parts,
                      uint32_t seed, StoreKind kind) {
         medium::store_frame(to, header, parts, seed, kind_here(kind));
+#if !defined(__x86_64__)
+        // The caller only fences a non-temporal frame, and no ARM store bypasses the caches.
+        if (kind_here(kind) == StoreKind::non_temporal) {
+            size_t payload_bytes = 0;
+            for (const Bytes& part : parts) payload_bytes += part.size();
+            flush(Site{}, to, format::padded_bytes(payload_bytes));
+        }
+#endif
     }
 
     void flush(Site, const std::byte* from, size_t length) {
         if (domain_ == Domain::byte) return;
         CNB_CHECK(domain_ == Domain::cache_line, {"domain", static_cast<uint64_t>(domain_)});
         if (length == 0) return;
+#if defined(__x86_64__)
         // The instructions ignore the place within a line, but the walk must begin at its start.
         const std::byte* line = from - reinterpret_cast<uintptr_t>(from) % format::kLineBytes;
         for (const std::byte* const end = from + length; line < end; line += format::kLineBytes)
             flush_line(line);
+#else
+        flush_with_libpmem(from, length);
+#endif
     }
 
-    void fence(Site) { _mm_sfence(); }
+    void fence(Site) {
+#if defined(__x86_64__)
+        _mm_sfence();
+#else
+        drain_with_libpmem();
+#endif
+    }
 
     // msync of the pages that the range touches.
     Result<void> sync(Site, const std::byte* from, size_t length);
 
-    static consteval bool mutant(Mutant) { return false; }
+    static consteval bool mutant(Mutant) {
+        return false;
+    }
 
     // How a frame asked for as `kind` is stored in this domain.
     StoreKind kind_here(StoreKind kind) const {
@@ -70,6 +93,7 @@ class PmemMedium {
     }
 
   private:
+#if defined(__x86_64__)
     // Written as assembly because the intrinsics may only be inlined into functions compiled for a
     // processor that has them. The choice never changes, so its branches are always foreseen.
     void flush_line(const std::byte* line) {
@@ -81,9 +105,10 @@ class PmemMedium {
             case FlushInstruction::clflush: _mm_clflush(line); return;
         }
     }
+#endif
 
     Domain domain_;
-    FlushInstruction flush_;
+    [[maybe_unused]] FlushInstruction flush_;
 };
 
 static_assert(Medium<PmemMedium>);

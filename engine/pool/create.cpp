@@ -12,6 +12,7 @@
 #include <optional>
 #include <stdexcept>
 
+#include "base/system_page.hpp"
 #include "format/codec.hpp"
 #include "pool/find_catalogue.hpp"
 #include "pool/fork_cleanup.hpp"
@@ -208,7 +209,8 @@ Result<void> make(const std::filesystem::path& path, const CreateOptions& option
     format::Superblock block;
     if (auto done = random_bytes(block.pool_id.data(), block.pool_id.size()); !done) return done;
 
-    OpenPool pool(path, options.pool_bytes / kPageBytes * kPageBytes);
+    // libpmemobj maps whole pages of the kernel, and the probe expects its heap to fill the file.
+    OpenPool pool(path, options.pool_bytes / system_page_bytes() * system_page_bytes());
     Root& root = *pool->root().get();
     if (pmemobj_alloc(pool->handle(), root.catalogue.raw_ptr(), sizeof(Catalogue) + kPageBytes,
                       kCatalogueType, nullptr, nullptr) != 0)

@@ -1,5 +1,6 @@
 #include "pool/probe.hpp"
 
+#include <elf.h>
 #include <fcntl.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
@@ -42,8 +43,18 @@ struct PmemobjHeader {
     std::array<uint32_t, 3> features;
     std::array<uint8_t, 16> poolset_id;
     std::array<std::array<uint8_t, 16>, 5> part_ids;  // own, two neighbour parts, two replicas
+    std::array<uint8_t, 22> unused;
+    uint16_t machine;  // This is the ELF number of the processor that made the pool.
 };
-static_assert(offsetof(PmemobjHeader, part_ids) == 40);
+static_assert(offsetof(PmemobjHeader, part_ids) == 40 && offsetof(PmemobjHeader, machine) == 142);
+
+#if defined(__x86_64__)
+constexpr uint16_t kOtherMachine = EM_AARCH64;
+constexpr const char* kOtherMachineName = "aarch64";
+#else
+constexpr uint16_t kOtherMachine = EM_X86_64;
+constexpr const char* kOtherMachineName = "x86-64";
+#endif
 
 struct PmemobjDescriptor {
     std::array<char, 1024> layout;
@@ -204,6 +215,11 @@ Result<void> Prober::check_header() {
                            Errc::unsupported_version,
                            says + why + ", and no superblock verifies in it");
     }
+    if (header.machine == kOtherMachine)
+        return refuse(Errc::unsupported_version,
+                      std::string("was created on ") + kOtherMachineName +
+                          ", and libpmemobj opens it only there; to move its records to this "
+                          "processor, close it there and run cinnabar salvage OLD NEW here");
     return check_part_ids(header);
 }
 

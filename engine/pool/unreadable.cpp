@@ -4,6 +4,7 @@
 #include <cerrno>
 #include <cstdint>
 
+#include "base/system_page.hpp"
 #include "pool/pool.hpp"
 
 namespace cinnabar::pool {
@@ -28,18 +29,18 @@ bool is_unreadable(uintptr_t page, uint64_t length) {
 // Halves a range in which something cannot be read, down to pages.
 void search(uintptr_t begin, uintptr_t end, std::vector<Bytes>& found) {
     if (!is_unreadable(begin, end - begin)) return;
-    if (end - begin > format::kPageBytes) {
-        const uintptr_t middle =
-            begin + (end - begin) / 2 / format::kPageBytes * format::kPageBytes;
+    const size_t page_bytes = system_page_bytes();
+    if (end - begin > page_bytes) {
+        const uintptr_t middle = begin + (end - begin) / 2 / page_bytes * page_bytes;
         search(begin, middle, found);
         search(middle, end, found);
         return;
     }
     const auto* page = reinterpret_cast<const std::byte*>(begin);
     if (!found.empty() && found.back().data() + found.back().size() == page)
-        found.back() = Bytes(found.back().data(), found.back().size() + format::kPageBytes);
+        found.back() = Bytes(found.back().data(), found.back().size() + page_bytes);
     else
-        found.emplace_back(page, format::kPageBytes);
+        found.emplace_back(page, page_bytes);
 }
 
 }  // namespace
@@ -47,7 +48,7 @@ void search(uintptr_t begin, uintptr_t end, std::vector<Bytes>& found) {
 std::vector<Bytes> find_unreadable(const std::byte* begin, uint64_t length) {
     std::vector<Bytes> found;
     if (length == 0) return found;
-    constexpr uintptr_t in_page = format::kPageBytes - 1;
+    const uintptr_t in_page = system_page_bytes() - 1;
     const uintptr_t first = reinterpret_cast<uintptr_t>(begin) & ~in_page;
     search(first, (reinterpret_cast<uintptr_t>(begin) + length + in_page) & ~in_page, found);
     return found;

@@ -10,6 +10,8 @@
 namespace cinnabar::bench {
 namespace {
 
+#if defined(__x86_64__)
+
 constexpr size_t kTimes = 2001;
 
 double median(std::array<double, kTimes>& values) {
@@ -51,6 +53,8 @@ TEST(Clock, ATimedForceLeavesNothingUnderWay) {
     }
     EXPECT_LE(behind, idle + 3 * clock.step_ns() + 5);
 }
+
+#endif
 
 TEST(Clock, ReadingsDifferByMultiplesOfItsStep) {
     const Clock clock = Clock::calibrated();

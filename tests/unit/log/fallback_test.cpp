@@ -16,6 +16,7 @@
 #include "log/frontiers.hpp"
 #include "log/futex_park.hpp"
 #include "log/pmem_world.hpp"
+#include "medium/spin_pause.hpp"
 
 namespace cinnabar::log_test {
 namespace {
@@ -125,7 +126,7 @@ TEST(FallBack, TheLockedFormLosesNoWakeUp) {
         for (uint64_t i = 1;; ++i) {
             while (asked.load() != i)
                 if (stop.load()) return;
-            for (uint64_t delay = random() % 64; delay > 0; --delay) __builtin_ia32_pause();
+            for (uint64_t delay = random() % 64; delay > 0; --delay) medium::spin_pause();
             frontiers.publish((i - 1) * kLine, 1, true);
         }
     });

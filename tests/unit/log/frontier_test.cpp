@@ -5,6 +5,7 @@
 #include <thread>
 
 #include "fixture.hpp"
+#include "medium/spin_pause.hpp"
 
 namespace cinnabar::log_test {
 namespace {
@@ -148,7 +149,7 @@ TEST_P(FrontierTest, NoWakeUpIsLost) {
         for (uint64_t i = 0; i < rounds; ++i) {
             const Lsn lsn = must(stream.append(pattern(i, 8), lazy()));
             announced = lsn.value;
-            for (uint64_t spin = 0; spin < i % 64; ++spin) __builtin_ia32_pause();
+            for (uint64_t spin = 0; spin < i % 64; ++spin) medium::spin_pause();
             if (i % 7 == 0) std::this_thread::sleep_for(std::chrono::microseconds(60));
             must(stream.force(lsn));
             while (seen.load() != lsn.value) std::this_thread::yield();

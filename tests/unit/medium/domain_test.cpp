@@ -50,6 +50,7 @@ TEST(FindDomain, PageCacheIsPageEvenIfLibpmemIsToldToPretend) {
     EXPECT_TRUE(WIFEXITED(status) && WEXITSTATUS(status) == 0) << status;
 }
 
+#if defined(__x86_64__)
 TEST(FlushInstruction, IsTheBestThatTheKernelReports) {
     std::ifstream file("/proc/cpuinfo");
     std::string line;
@@ -62,6 +63,7 @@ TEST(FlushInstruction, IsTheBestThatTheKernelReports) {
     }
     EXPECT_EQ(flush_instruction(), best);
 }
+#endif
 
 TEST(MediumInfo, OneSentence) {
     MediumInfo info;

@@ -1,3 +1,6 @@
+// The decoder exists on x86-64 only.
+#if defined(__x86_64__)
+
 #include "instruction.hpp"
 
 #include <sys/mman.h>
@@ -186,3 +189,5 @@ std::optional<Executed> about_to_execute(const gregset_t& registers) {
 }
 
 }  // namespace cinnabar::medium
+
+#endif

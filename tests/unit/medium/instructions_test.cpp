@@ -1,5 +1,7 @@
 // Which instructions the medium of production executes: what stands in no other test, since memory
 // looks the same after a cached store and a non-temporal one, flushed or not, fenced or not.
+#if defined(__x86_64__)
+
 #include <emmintrin.h>
 #include <gtest/gtest.h>
 #include <sys/mman.h>
@@ -368,3 +370,5 @@ TEST_F(InstructionsTest, ACachedStoreBesideANonTemporalOneIsSeen) {
 
 }  // namespace
 }  // namespace cinnabar::medium
+
+#endif

@@ -1,5 +1,7 @@
 #include "single_step.hpp"
 
+#if defined(__x86_64__)
+
 #include <ucontext.h>
 #include <x86intrin.h>
 
@@ -123,3 +125,24 @@ std::vector<Executed> single_step(std::span<const std::byte> watched,
 }
 
 }  // namespace cinnabar::medium
+
+#else
+
+namespace cinnabar::medium {
+
+// Only x86-64 lets a program set a trap flag for itself.
+bool can_single_step() {
+    return false;
+}
+
+std::vector<Executed> single_step(std::span<const std::byte>, const std::function<void()>&) {
+    return {};
+}
+
+std::ostream& operator<<(std::ostream& out, const Executed&) {
+    return out;
+}
+
+}  // namespace cinnabar::medium
+
+#endif

@@ -1,7 +1,6 @@
 // Every form of store_frame against the frame written down by definition.
 #include "medium/store_frame.hpp"
 
-#include <emmintrin.h>
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -12,6 +11,7 @@
 
 #include "frames.hpp"
 #include "mapping.hpp"
+#include "medium/pmem_medium.hpp"
 
 namespace cinnabar::medium {
 namespace {
@@ -35,7 +35,7 @@ class StoreFrameTest : public testing::TestWithParam<std::tuple<Crc32cPath, Stor
         std::byte* const to = target_.begin() + 64;
         std::fill(target_.begin(), to + expected.size() + 64, kUntouched);
         store_frame_by(path())(to, header, parts, seed, kind());
-        _mm_sfence();
+        PmemMedium(Domain::cache_line).fence(Site{});
         ASSERT_TRUE(std::equal(expected.begin(), expected.end(), to));
         const auto untouched = [](std::byte byte) { return byte == kUntouched; };
         ASSERT_TRUE(std::all_of(target_.begin(), to, untouched));
@@ -114,7 +114,7 @@ TEST_P(StoreFrameTest, FrameThatEndsWithItsPage) {
         const std::vector<std::byte> expected = expected_frame(header, parts, 5);
         std::byte* const to = target_.end() - expected.size();
         store_frame_by(path())(to, header, parts, 5, kind());
-        _mm_sfence();
+        PmemMedium(Domain::cache_line).fence(Site{});
         ASSERT_TRUE(std::equal(expected.begin(), expected.end(), to)) << length;
     }
 }
@@ -128,7 +128,7 @@ TEST_P(StoreFrameTest, ChecksumFieldIsTakenAsZero) {
         header.word[1] |= 0x12345678;
         const auto expected = expected_frame(header, std::span(parts).first(count), 9);
         store_frame_by(path())(target_.begin(), header, std::span(parts).first(count), 9, kind());
-        _mm_sfence();
+        PmemMedium(Domain::cache_line).fence(Site{});
         ASSERT_TRUE(std::equal(expected.begin(), expected.end(), target_.begin()));
     }
 }
@@ -155,7 +155,7 @@ TEST_P(StoreFrameTest, SumIsOfTheBytesStoredWhileTheSourceChanges) {
         const std::array<Bytes, 1> one = {whole};
         store_frame_by(path())(target_.begin(), header,
                                round % 2 == 0 ? std::span<const Bytes>(one) : parts, 5, kind());
-        _mm_sfence();
+        PmemMedium(Domain::cache_line).fence(Site{});
         uint32_t stored_sum = 0;
         std::memcpy(&stored_sum, target_.begin() + 8, sizeof stored_sum);
         std::memset(target_.begin() + 8, 0, sizeof stored_sum);

@@ -8,6 +8,7 @@
 
 #include "base/crc32c.hpp"
 #include "fixture.hpp"
+#include "medium/domain.hpp"
 
 namespace cinnabar::pool {
 namespace {
@@ -40,7 +41,7 @@ TEST_P(MediumOf, EmulationIsLabelled) {
         Pool pool = open({.emulate = Emulate::cache_line, .modelled = {300, 20}});
         EXPECT_EQ(pool.medium().domain, Domain::cache_line);
         EXPECT_TRUE(pool.medium().emulated);
-        EXPECT_EQ(pool.medium().flush.rfind("cl", 0), 0u) << pool.medium().flush;
+        EXPECT_EQ(pool.medium().flush, medium::flush_instruction());
         EXPECT_EQ(pool.medium().modelled, (ModelledLatency{300, 20}));
     }
     Pool pool = open({.emulate = Emulate::byte});

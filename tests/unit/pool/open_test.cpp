@@ -1,4 +1,5 @@
 // Opening a pool: every file that is refused, the lock, read-only opens, the child after fork.
+#include <elf.h>
 #include <libpmemobj.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
@@ -249,6 +250,17 @@ TEST_P(Open, RefusesGeometryThatCannotBe) {
     }
 }
 
+TEST_P(Open, APoolOfTheOtherProcessorIsNotCalledDamaged) {
+    make();
+    constexpr uint64_t kMachineOffset = 142;
+    const auto machine = read_at<uint16_t>(path_, kMachineOffset);
+    ASSERT_TRUE(machine == EM_X86_64 || machine == EM_AARCH64);
+    write_at<uint16_t>(path_, kMachineOffset, machine == EM_X86_64 ? EM_AARCH64 : EM_X86_64);
+    const Error error = open_error();
+    EXPECT_EQ(error.code, Errc::unsupported_version);
+    EXPECT_TRUE(contains(error.message, "salvage")) << error.message;
+}
+
 // --- the lock -----------------------------------------------------------------------------------
 
 // A child that has the pool open until it is told to go, or killed.
@@ -284,12 +296,14 @@ class Holder {
 
 TEST_P(Open, ALockedPoolNamesItsHolder) {
     make();
+    std::string command;
+    std::getline(std::ifstream("/proc/self/comm"), command);
     for (const bool read_only : {false, true}) {
         Holder holder(path_, read_only);
         const Error error = open_error();
         EXPECT_EQ(error.code, Errc::locked);
-        EXPECT_TRUE(
-            contains(error.message, "process " + std::to_string(holder.id()) + " (test_pool"))
+        EXPECT_TRUE(contains(error.message,
+                             "process " + std::to_string(holder.id()) + " (" + command + ")"))
             << error.message;
         EXPECT_EQ(open_error({.read_only = true}).code, Errc::locked);
     }
