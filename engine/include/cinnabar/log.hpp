@@ -9,10 +9,16 @@
 // may open logs of its own, which recover in one thread (oneTBB does not survive a fork: a program
 // that uses it itself opens no log in a forked child).
 //
+// Locking. A pool is open in one place at a time, on overlayfs too. A child of fork() does not keep
+// the lock. FORMAT.md, section 12, has the details.
+//
 // Ownership. A Stream and a Reader keep the log's insides alive; after Log::close they fail with
 // `failed`. Bytes handed to append are copied before it returns. Bytes of a Record stay valid as
 // long as its Reader stands on that record or a later one of the same segment, and never longer
 // than the Reader or the open log.
+//
+// Group commit. In the page domain one msync serves all threads that wait for a force, in every
+// stream of the pool. If it fails, each of them gets `io`, and none is acknowledged.
 //
 // Errors that any call may return: forked; failed (the log was closed, or an earlier force failed:
 // what was not durable then may be lost; reopen the log to learn what survived); io (this force
@@ -150,7 +156,7 @@ struct Counters {
     uint64_t records = 0;
     uint64_t forces = 0;  // forced appends and force() calls that had work to do
     uint64_t payload_bytes = 0;
-    uint64_t fences = 0;  // in the page domain: msync calls
+    uint64_t fences = 0;  // in the page domain: msync calls that this stream's writers led
     uint64_t lines = 0;   // 64-byte lines flushed or stored non-temporally
     uint64_t bytes = 0;   // stored, headers and fill included
     uint64_t maintenance_fences = 0;
@@ -330,7 +336,7 @@ class Log {
     // Creates a pool file, or leaves nothing behind. The file and its directory entry are durable
     // at return. It has no streams. Mode 0600.
     // Errors: already_exists, not_found (the directory), permission, disk_full, cannot_map,
-    // invalid_argument (sizes), io.
+    // invalid_argument (sizes; CINNABAR_CPU_PATH, as for open), io.
     static Result<void> create(const std::filesystem::path& path,
                                const CreateOptions& options = {});
 
@@ -339,7 +345,8 @@ class Log {
     // Errors: not_found, permission, locked (the message names the process), not_a_pool,
     // wrong_layout, truncated, unsupported_version, cannot_map, io; invalid_argument (libpmem is
     // told by PMEM_IS_PMEM_FORCE to take a file for persistent memory, and the open for writing is
-    // not emulated); corrupt (nothing of the log was written). Of damage in the log itself a
+    // not emulated; the environment variable CINNABAR_CPU_PATH names no checksum path that this
+    // processor has); corrupt (nothing of the log was written). Of damage in the log itself a
     // read-only open returns no error: it reads what verifies. What lies before the log no open can
     // do without, and salvage_pool can.
     static Result<Log> open(const std::filesystem::path& path, const OpenOptions& options = {});
