@@ -11,6 +11,8 @@
 #include <array>
 #include <utility>
 
+#include "base/system_page.hpp"
+
 namespace cinnabar::medium {
 
 namespace {
@@ -74,7 +76,7 @@ bool PageCache::dirty_unwritten_blocks(uint64_t offset, uint64_t length) {
     map->fm_extent_count = kExtentsAsked;
     if (::ioctl(file_, FS_IOC_FIEMAP, map) != 0) return false;
 
-    const auto page_bytes = static_cast<uint64_t>(::sysconf(_SC_PAGESIZE));
+    const uint64_t page_bytes = system_page_bytes();
     bool any = false;
     for (const fiemap_extent& extent : std::span(&map->fm_extents[0], map->fm_mapped_extents)) {
         if ((extent.fe_flags & FIEMAP_EXTENT_UNWRITTEN) == 0) continue;

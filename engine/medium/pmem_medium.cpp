@@ -6,11 +6,13 @@
 #include <string>
 #include <system_error>
 
+#include "base/system_page.hpp"
+
 namespace cinnabar::medium {
 
 Result<void> PmemMedium::sync(Site, const std::byte* from, size_t length) {
     if (length == 0) return {};
-    const size_t into_page = reinterpret_cast<uintptr_t>(from) % format::kPageBytes;
+    const size_t into_page = reinterpret_cast<uintptr_t>(from) % system_page_bytes();
     // msync takes a pointer to memory that it may change, and changes nothing.
     auto* const page = const_cast<std::byte*>(from - into_page);
     if (msync(page, into_page + length, MS_SYNC) == 0) return {};

@@ -4,13 +4,14 @@
 #include <atomic>
 #include <cstdint>
 
+#include "base/system_page.hpp"
 #include "pool/pool.hpp"
 
 namespace cinnabar::pool {
 
 void prefault(std::byte* begin, size_t length) {
     if (length == 0) return;
-    const auto first = reinterpret_cast<uintptr_t>(begin) & ~(uintptr_t{format::kPageBytes} - 1);
+    const auto first = reinterpret_cast<uintptr_t>(begin) & ~(uintptr_t{system_page_bytes()} - 1);
     const uintptr_t end = reinterpret_cast<uintptr_t>(begin) + length;
 #ifdef MADV_POPULATE_WRITE
     ::madvise(reinterpret_cast<void*>(first), end - first, MADV_POPULATE_WRITE);
