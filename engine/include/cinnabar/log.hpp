@@ -18,7 +18,7 @@
 // than the Reader or the open log.
 //
 // Group commit. In the page domain one msync serves all threads that wait for a force, in every
-// stream of the pool. If it fails, each of them gets `io`, and none is acknowledged.
+// stream of the pool. If it fails, each of them gets `io`. pthread_cancel does not interrupt it.
 //
 // Errors that any call may return: forked; failed (the log was closed, or an earlier force failed:
 // what was not durable then may be lost; reopen the log to learn what survived); io (this force

@@ -1,5 +1,7 @@
 // Group commit on a disk, with real threads. The first sync is held until all other writers sleep,
 // so that they form exactly one further round.
+#include <pthread.h>
+
 #include <atomic>
 #include <thread>
 
@@ -96,6 +98,17 @@ TEST_P(GroupCommit, OneSyncServesAllWritersOfAStream) {
 TEST_P(GroupCommit, OneSyncServesTheWritersOfAllStreams) {
     add_streams(kFollowers);
     expect_one_further_sync();
+}
+
+TEST_P(GroupCommit, ALeaderIsNotCancelledInItsSync) {
+    add_streams(1);
+    before_msync = [] {
+        ::pthread_cancel(::pthread_self());
+        ::pthread_testcancel();  // The C library's msync is a cancellation point too.
+    };
+    bool acknowledged = false;
+    std::thread([&] { acknowledged = streams_[0].append(pattern(1, 100)).has_value(); }).join();
+    EXPECT_TRUE(acknowledged);
 }
 
 TEST_P(GroupCommit, AFailedSyncFailsEveryWriterOfItsRound) {
