@@ -12,4 +12,9 @@ inline size_t system_page_bytes() {
     return static_cast<size_t>(::getpagesize());
 }
 
+// How much of a pool file libpmemobj maps: it leaves out a partial page at the end.
+inline size_t whole_pages_of(size_t file_bytes) {
+    return file_bytes / system_page_bytes() * system_page_bytes();
+}
+
 }  // namespace cinnabar

@@ -4,6 +4,7 @@
 #include <functional>
 #include <type_traits>
 
+#include "base/system_page.hpp"
 #include "log/parallel.hpp"
 #include "log/pmem_world.hpp"
 #include "medium/page_cache.hpp"
@@ -67,10 +68,11 @@ Result<std::shared_ptr<LogCore>> open_on(pool::Pool pool, const OpenOptions& opt
     engine.low_space_segments = options.low_space_segments;
     engine.on_low_space = options.on_low_space;
     if (is_on_disk(pool))
-        engine.prepare_pages = std::bind_front(
-            &medium::PageCache::prepare,
-            std::make_shared<medium::PageCache>(pool.descriptor(),
-                                                std::span(pool.space().base, pool.file_bytes())));
+        engine.prepare_pages =
+            std::bind_front(&medium::PageCache::prepare,
+                            std::make_shared<medium::PageCache>(
+                                pool.descriptor(),
+                                std::span(pool.space().base, whole_pages_of(pool.file_bytes()))));
     else
         engine.prefault = pool::prefault;
     engine.find_unreadable = pool::find_unreadable;

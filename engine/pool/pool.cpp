@@ -12,6 +12,7 @@
 #include "base/check.hpp"
 #include "base/crc32c.hpp"
 #include "base/fork_guard.hpp"
+#include "base/system_page.hpp"
 #include "format/codec.hpp"
 #include "medium/domain.hpp"
 #include "pool/bus_error.hpp"
@@ -159,7 +160,7 @@ Result<void> Pool::Impl::close() {
     const ForkBarrier barrier;
     const std::unique_ptr<PoolLock> released_last = std::move(file_lock);
     if (!is_owner()) {
-        revoke_mapping(space.base, file_bytes);
+        revoke_mapping(space.base, whole_pages_of(file_bytes));
         pool = {};
         return {};
     }
@@ -317,7 +318,7 @@ Result<Probed> Pool::Impl::lock_and_map(std::chrono::steady_clock::time_point de
     pool = *opened;
     file_lock = std::move(*acquired);
     file_lock->take_back_flock();
-    file_lock->replace_in_children(pool.handle(), probed->file_bytes);
+    file_lock->replace_in_children(pool.handle(), whole_pages_of(probed->file_bytes));
     return probed;
 }
 
@@ -337,7 +338,7 @@ Result<Pool> Pool::open(const std::filesystem::path& path, const OpenOptions& op
     if (!probed) return fail(probed.error());
 
     impl->lay_out(*probed);
-    impl->mapping.know(path, impl->space.base, impl->file_bytes);
+    impl->mapping.know(path, impl->space.base, whole_pages_of(impl->file_bytes));
     if (auto done = impl->try_reads(); !done) return fail(done.error());
     const Catalogue& catalogue = impl->catalogue();
     if (!impl->file_lock->is_at(path) ||

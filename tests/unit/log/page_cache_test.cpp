@@ -1,6 +1,8 @@
 // A small force on a disk writes only the pages that it touched, whatever used the file before.
 // The kernel's own count of the bytes that this thread dirtied is the measure.
 #include <fcntl.h>
+#include <sys/mman.h>
+#include <sys/wait.h>
 
 #include "fixture.hpp"
 
@@ -82,6 +84,32 @@ TEST_P(DiskWrites, AreSmallFarFromWhereTheLogWasOpened) {
         expect_small_forces(stream);
     }
     EXPECT_EQ(read_all(stream).size(), 100U + 3 * 60);
+}
+
+// libpmemobj does not map a partial page at the end of the file, so the program may own the memory
+// after the mapping. Neither the page cache's preparation nor a fork may touch it.
+TEST_P(DiskWrites, LeaveTheMemoryAfterAPaddedFileAlone) {
+    constexpr uint64_t kBytes = 9 * kMegabyte;
+    create(64 << 10, kBytes);
+    std::filesystem::resize_file(path_, kBytes + 100);
+    Log log = open();
+    Stream stream = must(log.add_stream("s", Writers::one));
+    const auto first = pattern(0, 10'000);
+    must(stream.append(first));
+    const std::byte* stored = must(must(stream.read()).next())->payload.data();
+    auto* const after = const_cast<std::byte*>(stored - offset_in_file(path_, first) + kBytes);
+    void* const page = ::mmap(after, 1, PROT_READ | PROT_WRITE,
+                              MAP_PRIVATE | MAP_ANONYMOUS | MAP_FIXED_NOREPLACE, -1, 0);
+    if (page != after) GTEST_SKIP() << "the memory after the pool is in use";
+    *after = std::byte{42};
+    while (stream.append(first)) continue;
+    EXPECT_EQ(*after, std::byte{42});
+    const pid_t child = ::fork();
+    if (child == 0) ::_exit(*after == std::byte{42} ? 0 : 1);
+    int status = -1;
+    ::waitpid(child, &status, 0);
+    EXPECT_EQ(status, 0);
+    ::munmap(page, 1);
 }
 
 }  // namespace
