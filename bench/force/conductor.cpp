@@ -3,6 +3,7 @@
 #include <cmath>
 #include <filesystem>
 
+#include "base/crc32c_path.hpp"
 #include "force/environment.hpp"
 #include "force/force_bench.hpp"
 #include "force/place.hpp"
@@ -393,6 +394,7 @@ class Conductor {
 }  // namespace
 
 Result<ForceBenchReport> run_force_bench(const ForceBenchOptions& options, Progress& progress) {
+    if (auto ok = check_crc32c_path(); !ok) return fail(ok.error());
     auto plan = make_plan(options, cores_allowed());
     if (!plan) return fail(plan.error());
     return Conductor(options, std::move(*plan), progress).run();

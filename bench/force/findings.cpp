@@ -103,6 +103,20 @@ std::string group_commit_finding(const ForceBenchReport& report, Cell cell, std:
            (per_sync ? formatted(", %.1f records/sync.", *per_sync) : ".");
 }
 
+// The baseline's rounds disagree, or a thread is much faster among several than alone.
+bool disk_is_unsteady(const ForceBenchReport& report) {
+    constexpr double kSpread = 2;
+    return std::ranges::any_of(report.rows, [&](const Row& row) {
+        if (row.engine != "fdatasync" || row.round_record_ns.empty()) return false;
+        const Quartiles rounds = quartiles(row.round_record_ns);
+        Cell one_thread = row.cell;
+        one_thread.threads = 1;
+        const Row* alone = report.find("fdatasync", one_thread);
+        return rounds.q3 > kSpread * rounds.q1 ||
+               (alone != nullptr && alone->record_ns_mean > kSpread * row.record_ns_mean);
+    });
+}
+
 }  // namespace
 
 bool floor_is_meaningful(const Environment& environment) {
@@ -140,6 +154,10 @@ std::vector<std::string> medium_labels(const ForceBenchReport& report) {
             formatted("NOISY run: the floor's quartiles differ by %.0f%%; is the machine busy?",
                       100 * (e.noise.q3 / e.noise.q1 - 1)));
     }
+    if (disk_is_unsteady(report))
+        labels.emplace_back(
+            "NOISY disk: the speed of fdatasync changed during the run; is it busy or "
+            "rate-limited?");
     return labels;
 }
 

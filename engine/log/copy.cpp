@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "base/crc32c_path.hpp"
 #include "log/copy_pool.hpp"
 #include "log/parallel.hpp"
 #include "log/scan.hpp"
@@ -67,6 +68,7 @@ Result<CopyReport> make_copy(const pool::Space& old, const log::PoolSurvey& surv
 
 Result<CopyReport> copy_pool(const std::filesystem::path& from, const std::filesystem::path& to,
                              const CopyOptions& options) {
+    if (auto ok = check_crc32c_path(); !ok) return fail(std::move(ok.error()));
     pool::OpenOptions open;
     open.read_only = true;
     open.lock_timeout = options.lock_timeout;
@@ -84,6 +86,7 @@ Result<CopyReport> copy_pool(const std::filesystem::path& from, const std::files
 
 Result<CopyReport> salvage_pool(const std::filesystem::path& from, const std::filesystem::path& to,
                                 const CopyOptions& options) {
+    if (auto ok = check_crc32c_path(); !ok) return fail(std::move(ok.error()));
     auto old = pool::RawPool::open(from, options.lock_timeout);
     if (!old) return fail(std::move(old.error()));
     CopyReport report;

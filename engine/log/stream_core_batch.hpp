@@ -108,8 +108,12 @@ Result<Lsn> StreamCore<W>::append_across_segments(Batch& batch) {
     }
     if (!written) return fail(std::move(written.error()));
     if (batch.written == 0)
-        return fail(full("a batch of " + std::to_string(batch.records.size()) + " records needs " +
-                         std::to_string(segments) + " more segments, and " + segments_.why_none()));
+        return fail(
+            full(segments == 0
+                     ? segments_.why_none()
+                     : "the batch needs " + std::to_string(segments) +
+                           " more segments, which are not available (a smaller batch may fit): " +
+                           segments_.why_none()));
     if (segments != 0) hooks_.crossed(*this);
     const uint64_t end = batch.last.value + format::padded_bytes(batch.records.back().size());
     if (batch.forced() || !page_domain_)

@@ -31,6 +31,22 @@ class BadInput(ProgramTest):
                       "/proc/self/mem"):
             self.expect(IO, "info", other)
 
+    def test_an_unknown_cpu_path_is_refused_and_those_listed_work(self):
+        self.create()
+        other = os.path.join(self.folder, "other")
+        for words in (["create", other], ["info", self.pool], ["copy", self.pool, other],
+                      ["salvage", self.pool, other], ["bench", "force", "--only", "floor"]):
+            done = self.expect(USAGE, *words, env={**os.environ, "CINNABAR_CPU_PATH": "avx3"})
+            self.assertIn(b"CINNABAR_CPU_PATH='avx3' names no checksum path", done.stderr)
+        listed = done.stderr.decode().split("one of: ")[1].strip().split(", ")
+        self.assertEqual(listed[0], "table (portable)")
+        for path in (entry.split()[0] for entry in listed):
+            capped = {**os.environ, "CINNABAR_CPU_PATH": path}
+            self.ok("append", self.pool, "--stream", "s", stdin=b"x" * 5000, env=capped)
+            self.assertIn(f"checksum by {path}".encode(), self.ok("info", self.pool, env=capped))
+            self.ok("check", self.pool, env=capped)
+        self.assertEqual(len(self.records()), len(listed))
+
     def test_a_pool_of_another_layout(self):
         """A libpmemobj pool that is not ours: made of our own, without superblock and layout."""
         self.create()

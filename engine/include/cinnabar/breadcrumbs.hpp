@@ -84,7 +84,7 @@ class Breadcrumbs {
     // Lasting. The same for POSIX shared memory: `what` is its name for shm_open. Errors: io.
     Result<Breadcrumb> shared_memory(uint64_t bytes);
     // Lasting. Kills the child, and waits for it; never another process that got its number.
-    // One that was forked and starts no program keeps the pool locked, and so the next life out.
+    // A child of fork() does not keep the pool locked; a child of a bare clone() does until exec.
     // Errors: invalid_argument (it is no child of this process).
     Result<Breadcrumb> child_process(int pid);
     // Lasting. Calls NodeOptions::reclaimers[kind] with the name: register it first, then make it.

@@ -96,6 +96,20 @@ TEST(Summary, WarnsOfANoisyRun) {
     expect_part(summary_of(report), "NOISY run: the floor's quartiles differ by 50%");
 }
 
+TEST(Summary, WarnsOfADiskWhoseSpeedChanges) {
+    ForceBenchReport report = planned_report({});
+    for (Row& row : report.rows) {
+        row.round_record_ns = {100, 100, 110};
+        row.record_ns_mean = 100;
+    }
+    EXPECT_EQ(summary_of(report).find("NOISY disk"), std::string::npos);
+    ForceBenchReport throttled = report;
+    for (Row& row : throttled.rows) row.record_ns_mean = row.cell.threads == 1 ? 3000 : 100;
+    expect_part(summary_of(throttled), "NOISY disk");
+    for (Row& row : report.rows) row.round_record_ns = {100, 100, 3000, 3000};
+    expect_part(summary_of(report), "NOISY disk");
+}
+
 TEST(Summary, ShowsTroubleInRowsOutsideItsTables) {
     ForceBenchReport report = planned_report({});
     for (Row& row : report.rows) {
