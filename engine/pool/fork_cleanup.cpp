@@ -122,7 +122,8 @@ ForkCleanup::~ForkCleanup() {
 }
 
 void revoke_mapping(void* base, size_t length) {
-    ::mmap(base, length, PROT_NONE, MAP_FIXED | MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
+    (void)::mmap(base, length, PROT_NONE, MAP_FIXED | MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE,
+                 -1, 0);
 }
 
 }  // namespace cinnabar::pool

@@ -5,6 +5,8 @@
 #include <sys/statfs.h>
 #include <sys/syscall.h>
 
+#include <cerrno>
+
 #include "fixture.hpp"
 
 namespace {
@@ -12,6 +14,13 @@ uint32_t pretended_magic = NFS_SUPER_MAGIC;
 }
 
 extern "C" int flock(int fd, int operation) noexcept {
+    // SMB does not merge ranges, so a lock on one byte conflicts even on the same descriptor.
+    struct flock other = {};
+    other.l_type = F_WRLCK;
+    if ((operation & LOCK_UN) == 0 && ::fcntl(fd, F_GETLK, &other) == 0 && other.l_len == 1) {
+        errno = EWOULDBLOCK;
+        return -1;
+    }
     // libpmemobj also asks for an exclusive flock on a descriptor that is open for reading.
     const bool writable = (::fcntl(fd, F_GETFL) & O_ACCMODE) != O_RDONLY;
     struct flock all = {};
