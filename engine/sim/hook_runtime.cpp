@@ -32,8 +32,11 @@ inline T swap_if(volatile T* at, T expected, T next) {
 }
 
 template <>
-__attribute__((target("cx16"))) inline Word128 swap_if(volatile Word128* at, Word128 expected,
-                                                       Word128 next) {
+#if defined(__x86_64__)
+__attribute__((target("cx16")))
+#endif
+inline Word128
+swap_if(volatile Word128* at, Word128 expected, Word128 next) {
     return __sync_val_compare_and_swap(at, expected, next);
 }
 
