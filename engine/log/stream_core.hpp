@@ -260,6 +260,10 @@ class StreamCore final : public StreamCoreBase {
     format::FrameHeader header(const Place& place, const Frame& frame) const;
     void store(const Place& place, const Frame& frame, std::span<const Bytes> pieces, Site site,
                StoreKind kind);
+    Result<Lsn> append_forced_alone(std::span<const Bytes> pieces, uint64_t size,
+                                    const AppendOptions& options);
+    Result<Lsn> append_plainly(std::span<const Bytes> pieces, uint64_t size,
+                               const AppendOptions& options);
     Result<Lsn> append_slowly(std::span<const Bytes> pieces, uint64_t size,
                               const AppendOptions& options);
     bool write_record(const Place& place, std::span<const Bytes> pieces, uint64_t size,
@@ -291,6 +295,8 @@ class StreamCore final : public StreamCoreBase {
     const bool many_;
     const StreamMode mode_;
     const bool page_domain_;
+    // One writer, whose forced frames are stored non-temporally.
+    const bool forces_alone_ = !many_ && !page_domain_ && !mode_.forced_cached;
     const bool reserve_;  // the pool keeps segments back for this stream
     const uint64_t record_bytes_max_;
     const uint64_t frame_bytes_max_;

@@ -8,7 +8,7 @@ namespace cinnabar::log {
 // What every append passes through is always inlined, so that the place, the frame and the work
 // stay in registers: whatever is stored between two forces stands in the same queue as the frame,
 // and the next frame waits for it. The compiler's own limits on inlining depend on what else it
-// compiles, so append() is flattened and its rare paths are marked noinline.
+// compiles, so the usual forms of append are flattened and the rare paths are marked noinline.
 
 template <World W>
 Result<void> StreamCore<W>::usable() const {
@@ -66,11 +66,36 @@ Error StreamCore<W>::too_large(uint64_t size) const {
 }
 
 template <World W>
-[[gnu::flatten]] Result<Lsn> StreamCore<W>::append(std::span<const Bytes> pieces, uint64_t size,
-                                                   const AppendOptions& options) {
+Result<Lsn> StreamCore<W>::append(std::span<const Bytes> pieces, uint64_t size,
+                                  const AppendOptions& options) {
     const bool plain = !options.previous && options.reservation == nullptr && !options.checkpoint;
     if (!plain || !is_writable() || size - 1 >= record_bytes_max_) [[unlikely]]
         return append_slowly(pieces, size, options);
+    if (options.durability == Durability::forced && forces_alone_ &&
+        frontiers_.durable() == frontiers_.published())
+        return append_forced_alone(pieces, size, options);
+    return append_plainly(pieces, size, options);
+}
+
+// A forced record of the only writer, with nothing before it to flush: a store and a fence.
+template <World W>
+[[gnu::flatten, gnu::noinline]] Result<Lsn> StreamCore<W>::append_forced_alone(
+    std::span<const Bytes> pieces, uint64_t size, const AppendOptions& options) {
+    touch(pieces);
+    Place place;
+    if (!try_take(format::padded_bytes(size) / format::kLineBytes, place)) [[unlikely]]
+        return append_slowly(pieces, size, options);
+    counters_.add({1, 1, size, 1, place.lines, place.lines * format::kLineBytes});
+    const Frame frame{format::FrameType::record, size, true, options.service.value, options.kind};
+    store(place, frame, pieces, Site::forced_frame_store, StoreKind::non_temporal);
+    raw_.fence(Site::forced_fence);
+    frontiers_.publish(place.lsn, place.lines, true);
+    return Lsn{place.lsn};
+}
+
+template <World W>
+[[gnu::flatten, gnu::noinline]] Result<Lsn> StreamCore<W>::append_plainly(
+    std::span<const Bytes> pieces, uint64_t size, const AppendOptions& options) {
     touch(pieces);
     Place place;
     if (!try_take(format::padded_bytes(size) / format::kLineBytes, place)) [[unlikely]]

@@ -165,32 +165,49 @@ CNB_TARGET_FOLD128 inline __m256i load_header(const FrameWords& header) {
                              static_cast<long long>(header.word[0]));
 }
 
-// As word_or_less, for 32 bytes.
-CNB_TARGET_FOLD128 inline __m256i half_or_less(const std::byte* from, size_t length,
-                                               size_t offset) {
-    if (offset + 32 <= length) return load_vector_once(from + offset);
-    if (offset >= length) return _mm256_setzero_si256();
-    const auto word = [&](size_t at) {
-        return static_cast<long long>(word_or_less(from, length, offset + at));
-    };
-    return _mm256_set_epi64x(word(24), word(16), word(8), word(0));
+// The 16 bytes at `offset` of a payload that has 16 bytes or more and is followed by zeros. Near
+// the end it loads the last 16 bytes and shifts them, so nothing after the payload is read.
+CNB_TARGET_FOLD128 inline __m128i quarter_or_less(Bytes payload, size_t offset) {
+    const size_t loaded_at = std::min(offset, payload.size() - 16);
+    __m128i bytes = _mm_loadu_si128(reinterpret_cast<const __m128i*>(payload.data() + loaded_at));
+    CNB_KEEP_LOADED("v", bytes);
+    // A shuffle index from 0x80 on gives a zero byte, and below that its low four bits select.
+    const __m128i in_order = _mm_set_epi64x(0x7F7E7D7C7B7A7978, 0x7776757473727170);
+    const __m128i shift = _mm_set1_epi8(static_cast<char>(offset - loaded_at));
+    return _mm_shuffle_epi8(bytes, _mm_adds_epu8(in_order, shift));
+}
+
+CNB_TARGET_FOLD128 inline __m256i half_or_less(Bytes payload, size_t offset) {
+    if (offset + 32 <= payload.size()) return load_vector_once(payload.data() + offset);
+    if (offset >= payload.size()) return _mm256_setzero_si256();
+    return _mm256_set_m128i(quarter_or_less(payload, offset + 16),
+                            quarter_or_less(payload, offset));
+}
+
+// This is kept apart, because its many registers would have to be saved for every record.
+template <StoreKind kKind>
+[[gnu::flatten, gnu::noinline]] CNB_TARGET_CRC void store_tiny(std::byte* to,
+                                                               const FrameWords& header,
+                                                               Bytes payload, uint32_t seed) {
+    store_one_part<crc::InstructionKernel, kKind>(to, header, payload, seed);
 }
 
 template <class Kernel, StoreKind kKind>
 CNB_TARGET_FOLD128 void store_one_part_wide(std::byte* to, const FrameWords& header, Bytes payload,
                                             uint32_t seed) {
+    if (payload.size() < 16) return store_tiny<kKind>(to, header, payload, seed);
     const __m256i head = load_header(header);
-    const __m256i beside = half_or_less(payload.data(), payload.size(), 0);
+    const __m256i beside = half_or_less(payload, 0);
     uint64_t sum = crc::add_vector(crc::add_vector(seed, head), beside);
     if (payload.size() > kBeside) {
-        const CopyingSource<kKind> rest{to + kLineBytes, payload.data() + kBeside};
-        const size_t length = payload.size() - kBeside;
-        sum = Kernel::add_lines(sum, rest, length / kLineBytes);
-        if (const size_t at = length / kLineBytes * kLineBytes; at != length) {
-            const __m256i low = half_or_less(rest.from, length, at);
-            const __m256i high = half_or_less(rest.from, length, at + 32);
-            put<kKind>(rest.to + at, low);
-            put<kKind>(rest.to + at + 32, high);
+        const size_t lines = (payload.size() - kBeside) / kLineBytes;
+        sum = Kernel::add_lines(
+            sum, CopyingSource<kKind>{to + kLineBytes, payload.data() + kBeside}, lines);
+        if (const size_t at = kBeside + lines * kLineBytes; at != payload.size()) {
+            const __m256i low = half_or_less(payload, at);
+            const __m256i high = half_or_less(payload, at + 32);
+            put<kKind>(to + sizeof header + at, low);
+            put<kKind>(to + sizeof header + at + 32, high);
             sum = crc::add_vector(crc::add_vector(sum, low), high);
         }
     }
