@@ -4,6 +4,8 @@
 // A writer that arrives adds its bytes to the next round, which is open. The first writer of a
 // round is its leader: it waits for the running round to finish, closes its own, and syncs the
 // range that spans all bytes of the round. The other writers sleep until the leader wakes them.
+// The last of them to wake up starts the next round. Most of the others have appended again by
+// then, so a busy pool syncs for nearly all writers at once instead of for two halves in turn.
 // There is no timer, and a lone writer neither sleeps nor wakes another thread.
 //
 // Two rules keep acknowledgements true:
@@ -56,6 +58,7 @@ class GroupCommit {
     struct Ticket {
         uint64_t round = 0;
         bool leads = false;
+        bool follows = false;  // A writer whose round has finished already does neither.
     };
 
     // The newest request of one stream. Only join() reads and writes it.
@@ -94,8 +97,7 @@ class GroupCommit {
     // (an earlier one did).
     Result<void> finish(Site site, const Ticket& ticket) {
         if (ticket.leads) return lead(site, ticket.round);
-        if (!M::mutant(Mutant::follower_does_not_wait))
-            await(ticket.round, followers_of(ticket.round).word);
+        if (ticket.follows) follow(ticket.round);
         const uint64_t failed_round = failed_round_.load(std::memory_order_acquire);
         if (ticket.round < failed_round || M::mutant(Mutant::follower_ignores_failure)) return {};
         return fail(ticket.round == failed_round ? error_ : pool_failed_error());
@@ -107,7 +109,7 @@ class GroupCommit {
     // Threads that sleep until a round has finished.
     struct Sleepers {
         std::atomic<uint32_t> word{0};
-        bool any = false;  // Guarded by mutex_.
+        uint32_t count = 0;  // Guarded by mutex_.
     };
 
     // The running and the open round sleep on different words, so that a wake-up disturbs only the
@@ -121,27 +123,35 @@ class GroupCommit {
         const bool leads = open_range_.empty();
         if (leads || !M::mutant(Mutant::sync_of_leader_alone)) open_range_.add(range);
         if (!leads) return follow_locked(open_round_);
-        next_leader_.any = running;
-        return {open_round_, true};
+        next_leader_.count = vacated_.load(std::memory_order_relaxed) + 1 < open_round_ ? 1 : 0;
+        return {open_round_, true, false};
     }
 
     Ticket follow_locked(uint64_t round) {
-        if (round > finished_.load(std::memory_order_relaxed)) followers_of(round).any = true;
-        return {round, false};
+        const bool follows = round > finished_.load(std::memory_order_relaxed) &&
+                             !M::mutant(Mutant::follower_does_not_wait);
+        followers_of(round).count += follows ? 1 : 0;
+        return {round, false, follows};
     }
 
-    void await(uint64_t round, std::atomic<uint32_t>& word) {
+    static void await(const std::atomic<uint64_t>& progress, uint64_t round,
+                      std::atomic<uint32_t>& word) {
         for (;;) {
             const uint32_t seen = word.load(std::memory_order_acquire);
             W::point();
-            if (finished_.load(std::memory_order_acquire) >= round) return;
+            if (progress.load(std::memory_order_acquire) >= round) return;
             W::point();
             W::Park::wait(word, seen, std::nullopt);
         }
     }
 
+    void follow(uint64_t round) {
+        await(finished_, round, followers_of(round).word);
+        if (still_asleep_.fetch_sub(1, std::memory_order_acq_rel) == 1) vacate(round);
+    }
+
     Result<void> lead(Site site, uint64_t round) {
-        await(round - 1, next_leader_.word);
+        await(vacated_, round - 1, next_leader_.word);
         SyncRange range;
         {
             const std::lock_guard lock(mutex_);
@@ -167,18 +177,27 @@ class GroupCommit {
         return synced;
     }
 
-    // The next leader is woken first, so that the disk is busy while the followers wake up.
     void end_round(uint64_t round) {
-        bool leader = false;
-        bool followers = false;
+        uint32_t followers = 0;
         {
             const std::lock_guard lock(mutex_);
+            followers = std::exchange(followers_of(round).count, 0);
+            still_asleep_.store(followers, std::memory_order_relaxed);
             finished_.store(round, std::memory_order_release);
-            leader = std::exchange(next_leader_.any, false);
-            followers = std::exchange(followers_of(round).any, false);
         }
-        if (leader) wake(next_leader_.word);
-        if (followers) wake(followers_of(round).word);
+        if (followers == 0) return vacate(round);
+        wake(followers_of(round).word);
+    }
+
+    // Lets the leader of the next round begin.
+    void vacate(uint64_t round) {
+        bool leader_waits = false;
+        {
+            const std::lock_guard lock(mutex_);
+            vacated_.store(round, std::memory_order_release);
+            leader_waits = std::exchange(next_leader_.count, 0) != 0;
+        }
+        if (leader_waits) wake(next_leader_.word);
     }
 
     static void wake(std::atomic<uint32_t>& word) {
@@ -195,7 +214,9 @@ class GroupCommit {
     typename W::Mutex mutex_;
     uint64_t open_round_ = 1;
     SyncRange open_range_;
-    std::atomic<uint64_t> finished_{0};  // The last finished round. Written under mutex_.
+    std::atomic<uint64_t> finished_{0};      // The last finished round. Written under mutex_.
+    std::atomic<uint64_t> vacated_{0};       // The same, once all its followers have woken up.
+    std::atomic<uint32_t> still_asleep_{0};  // Followers of the last finished round.
     Sleepers next_leader_;
     std::array<Sleepers, 2> followers_;
 };
