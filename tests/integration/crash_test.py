@@ -147,7 +147,7 @@ class CrashLog(ProgramTest):
         self.assertTrue(os.path.exists(page))
         self.assertFalse(os.path.exists(os.path.join(self.folder, "violation-10.html")))
         self.assertIn("\nVIOLATION: appending, cache_line: crash at second_fence: ", out)
-        self.assertRegex(out, r"\nNOT WHOLE: this command was told to end \(Interrupt\); 36 of 36 "
+        self.assertRegex(out, r"\nNOT WHOLE: this command was told to end \(Interrupt\); 37 of 37 "
                               r"runs had ended\nseed 1, ")
         self.assertIn("cinnabar: violations were found; the results say where\n", said)
 
