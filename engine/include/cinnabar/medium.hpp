@@ -29,7 +29,8 @@ struct MediumInfo {
     Domain domain = Domain::page;  // as the engine treats it
     bool emulated = false;         // treated as persistent memory, and is not
     ModelledLatency modelled;
-    std::string flush;          // "clwb", "clflushopt", "clflush", "none" or "msync"
+    // "clwb", "clflushopt" or "clflush"; on aarch64 "dc cvap" or "dc cvac"; "none" or "msync".
+    std::string flush;
     std::string file_system;    // "ext4", "tmpfs", ...; "unknown" where it has no name here
     std::string checksum_path;  // name_of(Crc32cPath)
 
