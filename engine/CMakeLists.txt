@@ -28,7 +28,7 @@ function(cinnabar_room NAME)
     list(REMOVE_ITEM ROOM_USES ${below})
     list(REMOVE_ITEM ROOM_LIBRARIES ${external})
     if(NOT NAME IN_LIST table OR ROOM_USES OR ROOM_LIBRARIES OR ROOM_UNPARSED_ARGUMENTS)
-        message(FATAL_ERROR "engine/${NAME}: tools/cmake/rooms.cmake does not allow it: "
+        message(FATAL_ERROR "${NAME}: tools/cmake/rooms.cmake does not allow it: "
                             "${ROOM_USES} ${ROOM_LIBRARIES} ${ROOM_UNPARSED_ARGUMENTS}")
     endif()
 
@@ -53,9 +53,8 @@ endfunction()
 
 get_property(table GLOBAL PROPERTY CINNABAR_TABLE)
 foreach(room IN LISTS table)
-    if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${room}/CMakeLists.txt)
-        add_subdirectory(${room})
-    endif()
+    get_property(folder GLOBAL PROPERTY CINNABAR_FOLDER_${room})
+    add_subdirectory(${folder})
 endforeach()
 
 # The whole engine, as embedders name it. Apart are ipc, which links gRPC, and the simulator with

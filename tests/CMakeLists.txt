@@ -36,9 +36,9 @@ endfunction()
 
 # cinnabar_hooked_test(NAME SOURCES file ... [LIBRARIES target ...] [LABELS label]
 #                      [TIMEOUT seconds])
-# is the same with the sources and the engine in the hook build (engine/sim/hooks.hpp); nothing
-# where that cannot be, as under a sanitizer. LIBRARIES may not name rooms: the simulator is there,
-# and a plain engine beside the hooked one would hide accesses.
+# is the same with the sources and the engine in the hook build (engine/crashkit/sim/hooks.hpp);
+# nothing where that cannot be, as under a sanitizer. LIBRARIES may not name rooms: the simulator is
+# there, and a plain engine beside the hooked one would hide accesses.
 function(cinnabar_hooked_test NAME)
     cmake_parse_arguments(PARSE_ARGV 1 TEST "" "LABELS;TIMEOUT" "SOURCES;LIBRARIES")
     get_property(rooms GLOBAL PROPERTY CINNABAR_ROOMS)
@@ -56,23 +56,21 @@ endfunction()
 set(cost_long 1000)
 
 # Tests of the code, which also run under sanitizers.
-set(folders unit/base unit/seam unit/format unit/medium unit/pool unit/log unit/node unit/ipc
-    unit/sim unit/bench property commit cluster crash kit bindings)
+set(folders base format medium pool log node ipc crashkit/sim bench property commit verify/commit
+    verify/log crashkit/crash bindings)
 if(NOT CINNABAR_SANITIZE)
     # Tests of the house and of whole programs.
-    list(APPEND folders model integration dax format golden examples layering packaging tidy)
+    list(APPEND folders model cli dax golden examples layering packaging tidy)
 endif()
 if(CMAKE_CROSSCOMPILING)
     # The other tests start programs, or need more libraries than tools/aarch64 unpacks.
-    set(folders unit/base unit/seam unit/format unit/medium unit/pool unit/log unit/node)
+    set(folders base format medium pool log node)
 endif()
 if(CINNABAR_PROCESSOR STREQUAL "aarch64")
     # These execute x86 instructions, or start an x86 kernel.
-    list(REMOVE_ITEM folders crash kit dax)
+    list(REMOVE_ITEM folders verify/log crashkit/crash dax)
     list(APPEND folders aarch64)
 endif()
 foreach(folder IN LISTS folders)
-    if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${folder}/CMakeLists.txt)
-        add_subdirectory(${folder})
-    endif()
+    add_subdirectory(${folder})
 endforeach()

@@ -1,11 +1,5 @@
 # The programs that are installed.
-add_subdirectory(cinnabar)
-add_subdirectory(preload)
-add_subdirectory(crash)
-add_subdirectory(simulate)
-if(TARGET cinnabar_ipc)
-    add_subdirectory(node)
-endif()
+add_subdirectory(cli)
 if(CINNABAR_INSTALL)
     add_subdirectory(package)
 endif()

@@ -2,7 +2,7 @@
 // This program replaces libpmem's two calls and keeps what they would have made durable.
 #include <map>
 
-#include "../unit/log/fixture.hpp"
+#include "../log/fixture.hpp"
 #include "format/frame.hpp"
 
 namespace {

@@ -42,7 +42,7 @@ foreach(file IN LISTS files)
     string(REPLACE / . name ${file})
     add_bindings_test(${name} ${CMAKE_COMMAND} -E env CINNABAR_BUILD=${cinnabar_BINARY_DIR}
         PYTHONPATH=${cinnabar_BINARY_DIR}/bindings/python PYTHONDONTWRITEBYTECODE=1
-        --modify PATH=path_list_prepend:${cinnabar_BINARY_DIR}/tools/cinnabar
+        --modify PATH=path_list_prepend:${cinnabar_BINARY_DIR}/tools/cli/cinnabar
         ${CINNABAR_PYTHON} -X dev -m pytest -q --tb=short -p no:cacheprovider
         -W error::pytest.PytestUnraisableExceptionWarning --confcutdir=${CMAKE_CURRENT_SOURCE_DIR}
         ${CMAKE_CURRENT_SOURCE_DIR}/${file}_test.py)

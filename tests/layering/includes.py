@@ -1,7 +1,7 @@
 """Every #include of the engine names a room or a library that the table of rooms allows, and no
 public header names a library that its users need not have.
 
-Usage: includes.py ENGINE ROOM=BELOW,...=EXTERNAL,... ...
+Usage: includes.py ENGINE FOLDER=FOLDER_BELOW,...=EXTERNAL,... ...
 """
 import pathlib
 import re
@@ -38,9 +38,9 @@ def check_room(engine, room, below, external):
         text = without_comments(path.read_text())
         for match in INCLUDE.finditer(text):
             quoted, name = match.group(1) == '"', match.group(2)
-            top = name.split("/")[0]
+            folder = name.rpartition("/")[0]
             problem = None
-            if quoted and ("/" not in name or top not in (room, *below, "cinnabar")):
+            if quoted and (not folder or folder not in (room, *below, "cinnabar")):
                 problem = f'"{name}" is not of this room, a room below, or public'
             for pattern, target in LIBRARY_OF:
                 if pattern.match(name) and target not in external:
@@ -67,10 +67,10 @@ def main():
     problems = list(check_public(engine))
     for room, below, external in rooms:
         problems += check_room(engine, room, below.split(","), external.split(","))
-    named = {room for room, _, _ in rooms} | {"include", "doc"}
-    for path in sorted(engine.iterdir()):
-        if path.is_dir() and path.name not in named and any(path.rglob("*.[ch]pp")):
-            problems.append(f"{path}: a room that the table does not name")
+    named = [engine / room for room, _, _ in rooms] + [engine / "include"]
+    for path in sorted(engine.rglob("*.[ch]pp")):
+        if not any(folder in path.parents for folder in named):
+            problems.append(f"{path}: in a folder that the table does not name")
     print(*problems, sep="\n")
     print(f"{len(problems)} violations of the table of rooms")
     return 1 if problems else 0

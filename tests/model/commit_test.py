@@ -33,7 +33,7 @@ class Commit(unittest.TestCase):
                     self.assertEqual(errors(model, what)[0], 1)
 
     def test_each_is_a_mutant_of_the_code_too(self):
-        """Which the simulation must notice: tests/cluster/mutant_test.cpp."""
+        """Which the simulation must notice: tests/verify/commit/mutant_test.cpp."""
         with open(MUTANTS, encoding="utf-8") as file:
             mutants = set(re.findall(r"X\((\w+)\)", file.read()))
         for what in (word for words in BROKEN.values() for word in words):

@@ -11,8 +11,8 @@
 #include <string>
 #include <vector>
 
-#include "crash/harness.hpp"
 #include "property/stream_model.hpp"
+#include "verify/log/harness.hpp"
 
 namespace cinnabar::crash_test {
 

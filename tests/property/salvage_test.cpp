@@ -10,7 +10,7 @@
 #include <random>
 
 #include "format/codec.hpp"
-#include "unit/log/anatomy.hpp"
+#include "log/anatomy.hpp"
 
 namespace cinnabar::log_test {
 namespace {

@@ -67,7 +67,7 @@ class Tidy(unittest.TestCase):
             ("_mm_crc32_u64(a, b);", "engine/base"), ("pmem_flush(a, 1);", "engine/medium"),
             ("pmemobj_close(a);", "engine/pool"), ("tbb::parallel_for(a);", "engine/log"),
             ("msync(a, 1, 2);", "engine/pool"), ("memset(a, 0, 1);", "engine/format"),
-            ("std::memcpy(to, a, 1);", "engine/sim"), ("std::cout << 1;", "tools"),
+            ("std::memcpy(to, a, 1);", "engine/crashkit/sim"), ("std::cout << 1;", "tools"),
             ("#include <libpmem.h>", "engine/medium"),
             ("#include <libpmemobj++/pool.hpp>", "engine/pool"),
             ("#include <oneapi/tbb/parallel_for.h>", "engine/log"))

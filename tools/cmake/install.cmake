@@ -17,7 +17,7 @@ install(TARGETS ${libraries} cinnabar_crash_interposer cinnabar_cinnabar EXPORT 
 if(TARGET cinnabar_crash_hooks)
     install(TARGETS cinnabar_crash_hooks EXPORT cinnabar
             ARCHIVE DESTINATION ${CMAKE_INSTALL_LIBDIR})
-    install(FILES ${cinnabar_SOURCE_DIR}/engine/sim/hooked_calls.hpp DESTINATION ${folder})
+    install(FILES ${cinnabar_SOURCE_DIR}/engine/crashkit/sim/hooked_calls.hpp DESTINATION ${folder})
 endif()
 install(EXPORT cinnabar NAMESPACE cinnabar:: FILE cinnabar-targets.cmake DESTINATION ${folder})
 

@@ -2,13 +2,17 @@
 # libraries are linked, the layering tests are made and the package is exported. An arrow that is
 # not here does not exist; adding one is a decision about the design, not a fix for a build.
 #
-#   cinnabar_may_use(ROOM rooms... [EXTERNAL targets...])
+#   cinnabar_may_use(ROOM rooms... [EXTERNAL targets...] [FOLDER path])
 #
+# FOLDER is relative to engine/ and defaults to the name.
 # A room may also use whatever the rooms it names may use, but not their external libraries.
 set_property(GLOBAL PROPERTY CINNABAR_TABLE "")
 
 function(cinnabar_may_use ROOM)
-    cmake_parse_arguments(PARSE_ARGV 1 MAY "" "" "EXTERNAL")
+    cmake_parse_arguments(PARSE_ARGV 1 MAY "" "FOLDER" "EXTERNAL")
+    if(NOT MAY_FOLDER)
+        set(MAY_FOLDER ${ROOM})
+    endif()
     set(below)
     foreach(room IN LISTS MAY_UNPARSED_ARGUMENTS)
         get_property(further GLOBAL PROPERTY CINNABAR_BELOW_${room})
@@ -18,6 +22,7 @@ function(cinnabar_may_use ROOM)
     set_property(GLOBAL APPEND PROPERTY CINNABAR_TABLE ${ROOM})
     set_property(GLOBAL PROPERTY CINNABAR_BELOW_${ROOM} ${below})
     set_property(GLOBAL PROPERTY CINNABAR_EXTERNAL_${ROOM} ${MAY_EXTERNAL})
+    set_property(GLOBAL PROPERTY CINNABAR_FOLDER_${ROOM} ${MAY_FOLDER})
 endfunction()
 
 cinnabar_may_use(base)
@@ -29,8 +34,8 @@ cinnabar_may_use(pool medium EXTERNAL PkgConfig::PMEMOBJ)
 cinnabar_may_use(log pool EXTERNAL TBB::tbb Threads::Threads)
 cinnabar_may_use(node commit log EXTERNAL Threads::Threads)
 cinnabar_may_use(ipc node EXTERNAL PkgConfig::GRPC)
-cinnabar_may_use(sim log EXTERNAL Threads::Threads)
-cinnabar_may_use(cluster sim node)
-cinnabar_may_use(explain sim)
-cinnabar_may_use(crash explain EXTERNAL PkgConfig::PMEM)
-cinnabar_may_use(trials explain)
+cinnabar_may_use(sim log EXTERNAL Threads::Threads FOLDER crashkit/sim)
+cinnabar_may_use(cluster sim node FOLDER verify/commit)
+cinnabar_may_use(explain sim FOLDER crashkit/explain)
+cinnabar_may_use(crash explain EXTERNAL PkgConfig::PMEM FOLDER crashkit/crash)
+cinnabar_may_use(trials explain FOLDER verify/log)

@@ -1,0 +1,57 @@
+// Many runs: over seeds, and over every place at which power can fail.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "verify/commit/simulator.hpp"
+
+namespace cinnabar::cluster {
+
+// A run that went wrong, and how to see it again.
+struct Failure {
+    std::string where = {};  // "seed 17"; empty: there is none
+    std::string what = {};
+    std::vector<std::string> time_line = {};
+    explicit operator bool() const { return !where.empty(); }
+};
+
+struct Seeds {
+    uint64_t first = 1;
+    uint64_t count = 1;
+    uint32_t nodes = 5;
+    uint32_t transactions = 50;
+    std::function<bool(uint64_t runs)> look = {};  // after each run; false: no more
+};
+struct SeedsReport {
+    uint64_t runs = 0;
+    uint64_t committed = 0;
+    uint64_t aborted = 0;
+    Counts counts;
+    Failure failure;  // of the first seed that fails, which is the last that is run
+
+    // Rare paths that no run has taken.
+    std::vector<std::string> missing() const;
+};
+SeedsReport run_seeds(Simulator& simulator, const Seeds& seeds);
+
+// One transaction, without other faults than power that fails where it is told to.
+struct Small {
+    std::string_view name;
+    Scenario scenario;
+};
+std::vector<Small> small_scenarios();
+
+struct PlacesReport {
+    uint64_t places = 0;  // of a run without a failure
+    uint64_t runs = 0;
+    Failure failure = {};
+};
+// Power fails at each place, in a run each; with `pairs` also at each second place that comes
+// after.
+PlacesReport run_places(Simulator& simulator, const Scenario& scenario, bool pairs = true);
+
+}  // namespace cinnabar::cluster

@@ -1,0 +1,492 @@
+#include "verify/commit/cluster.hpp"
+
+#include <algorithm>
+#include <chrono>
+#include <utility>
+
+#include "commit/describe.hpp"
+
+namespace cinnabar::cluster {
+
+namespace {
+
+// Of whatever travels: as a rule, and now and then.
+constexpr uint64_t kDelay = 500, kLongDelay = 5000;
+constexpr uint64_t kNotice = 20'000;        // until an end notices that a session is gone, at most
+constexpr uint64_t kAway = 20'000;          // until a session, or a node, is there again
+constexpr uint64_t kPause = 50'000;         // of a node, or of what it sends to another, at most
+constexpr microseconds kPatience{200'000};  // of a caller
+
+}  // namespace
+
+std::vector<std::string> rare_paths() {
+    return {"aborts: deadline",
+            "aborts: log_full",
+            "aborts: node_lost",
+            "aborts: refused",
+            "aborts: unsettled",
+            "an operator was wrong",
+            "answers dropped",
+            "answers forgotten",
+            "answers in_progress",
+            "fails while it opens",
+            "refuses a call",
+            "restarts bound by a vote",
+            "restarts owing an outcome",
+            "is handed over",
+            "stands still",
+            "a client hears no outcome",
+            "the register is out of reach",
+            "a copy misses a vote",
+            "waits for who is away",
+            "writes off a node",
+            "nobody knows the outcome"};
+}
+
+Cluster::Cluster(World& world, std::span<const std::unique_ptr<Disk>> disks,
+                 const Scenario& scenario)
+    : world_(world),
+      scenario_(scenario),
+      faults_(scenario.faults),
+      votes_abort_(scenario.services.votes_abort) {
+    const auto add = [&](Disk* disk) {
+        members_.push_back(std::make_unique<Member>(*this, NodeId{members_.size() + 1}, disk));
+    };
+    for (const auto& disk : disks) {
+        disk->wipe(scenario.services.segments);
+        add(disk.get());
+    }
+    for (uint32_t i = 0; i < scenario.clients; ++i) add(nullptr);
+    for (const auto& member : members_) start(*member);
+    for (const Planned& planned : scenario.transactions)
+        world_.at(planned.when, [this, &planned] { begin(planned); });
+    for (const At& checkpoint : scenario.checkpoints)
+        world_.at(checkpoint.when, [&one = member(checkpoint.node)] {
+            if (one.is_up() && one.has_log()) one.write_checkpoint();
+        });
+    for (const At& crash : scenario.crashes)
+        world_.at(crash.when, [this, &one = member(crash.node)] {
+            if (!one.is_up()) return;
+            say(one, {}, "power fails");
+            one.die();
+        });
+    if (scenario.restore) plan_restore(*scenario.restore);
+}
+
+void Cluster::plan_restore(const Restore& restore) {
+    Member& one = member(restore.node);
+    world_.at(restore.copied, [&one] { one.copy_pool(); });
+    world_.at(restore.restored, [this, &one] {
+        if (one.restore_pool()) take("a pool is restored");
+    });
+}
+
+void Cluster::run(Time until) {
+    while (!truth_.wrong() && world_.now() < until && world_.next()) bury_the_dead();
+}
+
+void Cluster::bury_the_dead() {
+    for (const auto& one : members_) {
+        Member& member = *one;
+        if (!member.is_dying()) continue;
+        member.bury();
+        ++counts_.crashes;
+        isolate(member.id());
+        // It may be there again before others notice.
+        const uint64_t away = world_.chance(0.5) ? kAway : kAway / 20;
+        world_.after(microseconds(world_.below(away)), [&] {
+            if (!member.is_up() && !away_.contains(member.id())) start(member);
+        });
+    }
+}
+
+void Cluster::start(Member& member) {
+    member.start();
+    meet_register(member);
+    if (member.is_up())
+        for (const auto& [tid, transaction] : member.manager().machine().transactions())
+            take(transaction.outcome() == Outcome::undecided ? "restarts bound by a vote"
+                                                             : "restarts owing an outcome");
+    for (const auto& other : members_)
+        if (other.get() != &member)
+            world_.after(draw_delay(), [this, a = member.id(), b = other->id()] { connect(a, b); });
+}
+
+void Cluster::end_faults() {
+    faults_ = {};
+    votes_abort_ = 0;
+    register_away_until_ = {};
+    say(*members_.front(), {}, "no more faults: all come back");
+    for (const auto& member : members_) meet_register(*member);
+}
+
+void Cluster::take_away(std::span<const NodeId> nodes) {
+    away_ = {nodes.begin(), nodes.end()};
+    for (const NodeId id : nodes) {
+        say(member(id), {}, "goes away");
+        if (member(id).is_up()) member(id).die();
+    }
+    bury_the_dead();
+}
+
+void Cluster::bring_back() {
+    away_.clear();
+    for (const auto& member : members_)
+        if (!member->is_up()) start(*member);
+}
+
+void Cluster::check_who_waits() {
+    const auto is_there = [this](NodeId name) {
+        const NodeId place = place_of(name);
+        return name == kRegister || (place.value != 0 && member(place).is_up());
+    };
+    for (const auto& member : members_) {
+        if (!member->is_up()) continue;
+        for (const auto& [tid, transaction] : member->manager().machine().transactions()) {
+            const std::vector<NodeId> awaited = transaction.awaited(decision_register());
+            const bool asks_register = std::ranges::find(awaited, kRegister) != awaited.end();
+            if (asks_register || std::ranges::all_of(awaited, is_there))
+                return fail(*member, tid, "waits, and who knows is there: " + transaction.dump());
+            take("waits for who is away");
+        }
+    }
+}
+
+void Cluster::restart_all() {
+    for (const auto& member : members_)
+        if (member->is_up()) member->die();
+    bury_the_dead();
+}
+
+void Cluster::check() {
+    for (const auto& member : members_) {
+        if (!member->is_up()) return fail(*member, {}, "is not there");
+        const commit::Machine& machine = member->manager().machine();
+        if (!machine.transactions().empty())
+            fail(*member, machine.transactions().begin()->first,
+                 "still holds a transaction: " + machine.dump());
+        if (!member->ledger().is_at_rest()) fail(*member, {}, "has told its service no end");
+        if (truth_.wrong()) return;
+        truth_.compare(member->id(), member->ledger().kept());
+        if (const auto& wrong = truth_.wrong())
+            return say(*member, wrong.tid, "WRONG: " + wrong.what);
+    }
+    if (register_.is_owing())
+        fail(*members_.front(), {}, "is there, and the register holds debts: " + register_.dump());
+    const bool is_history_whole = !counts_.paths.contains("an operator decides") &&
+                                  !counts_.paths.contains("writes off a node") &&
+                                  !counts_.paths.contains("a pool is restored");
+    if (is_history_whole) truth_.compare_reads();
+}
+
+void Cluster::go_on_everywhere() {
+    for (const auto& member : members_) {
+        if (!member->is_up()) return;
+        if (member->has_log() && !member->write_checkpoint())
+            return fail(*member, {}, "has no room for a checkpoint");
+        const Tid tid = member->begin(std::chrono::seconds(1));
+        member->work(tid);
+        member->end(tid, true);
+        if (truth_.outcome(tid) != Outcome::committed)
+            return fail(*member, tid, "cannot commit any more");
+    }
+}
+
+// --- the network --------------------------------------------------------------------------------
+
+microseconds Cluster::draw_delay() {
+    return microseconds(50 + world_.below(world_.chance(0.9) ? kDelay : kLongDelay));
+}
+
+NodeId Cluster::place_of(NodeId name) const {
+    if (name.has_log()) return name;
+    for (const auto& member : members_)
+        if (member->is_up() && member->life().node == name) return member->id();
+    return {};
+}
+
+bool Cluster::is_lost(NodeId from, NodeId to) {
+    Time& silent_until = session(from, to).silent_until[from < to ? 0 : 1];
+    if (world_.chance(faults_.silence))
+        silent_until = world_.now() + microseconds(world_.below(kPause));
+    return world_.now() < silent_until || world_.chance(faults_.loss);
+}
+
+// Takes it there, at a time of its own, unless the session breaks before.
+void Cluster::carry(NodeId from, NodeId to, const std::function<void(Member&)>& deliver) {
+    if (to.value == 0) return;
+    const Session& way = session(from, to);
+    if (!way.is_up) return;
+    if (world_.chance(faults_.cut)) return world_.chance(0.1) ? isolate(from) : cut(from, to);
+    if (is_lost(from, to)) return say(member(from), {}, "says something that gets lost");
+    Member& there = member(to);
+    world_.after(draw_delay(),
+                 there.in_this_life([this, &way, &there, number = way.number, deliver] {
+                     if (world_.chance(faults_.pause)) {
+                         take("stands still");
+                         say(there, {}, "stands still");
+                         there.pause_until(world_.now() + microseconds(world_.below(kPause)));
+                     }
+                     there.when_awake([&way, &there, number, deliver] {
+                         if (way.is_up && way.number == number) deliver(there);
+                     });
+                 }));
+}
+
+void Cluster::isolate(NodeId id) {
+    for (const auto& other : members_)
+        if (other->id() != id) cut(id, other->id());
+}
+
+// It never fails, but may be slow or out of reach. It also hears what was said long ago; its
+// answers reach the life that asked.
+void Cluster::ask_register(Member& from, const commit::Message& message) {
+    if (world_.chance(10 * faults_.silence)) {
+        take("the register is out of reach");
+        register_away_until_ = world_.now() + microseconds(world_.below(20 * kPause));
+    }
+    if (world_.now() < register_away_until_ || world_.chance(faults_.loss)) return;
+    const uint64_t slow = world_.chance(0.1) ? 50 : 1;
+    world_.after(slow * draw_delay(), [this, life = from.life(), &from, message] {
+        say(from, {}, "the register hears: " + commit::describe(message));
+        const auto answer = register_.receive(life, message);
+        if (answer && from.is_up() && from.life() == life) answer_from_register(from, *answer);
+    });
+}
+
+void Cluster::answer_from_register(Member& to, const commit::Message& message) {
+    if (world_.now() < register_away_until_ || world_.chance(faults_.loss)) return;
+    world_.after(draw_delay(), to.in_this_life([this, &to, message] {
+        to.when_awake([this, &to, message] {
+            say(to, std::visit([](const auto& one) { return one.tid; }, message),
+                "heard from the register: " + commit::describe(message));
+            to.manager().receive({kRegister, 1}, message);
+        });
+    }));
+}
+
+void Cluster::meet_register(Member& member) {
+    if (!scenario_.registers || !member.is_up()) return;
+    const auto unpaid_of = register_.meet(member.life());
+    if (!unpaid_of) return fail(member, {}, "lives a life that is over");
+    for (const commit::Decide& unpaid : *unpaid_of) answer_from_register(member, unpaid);
+}
+
+void Cluster::send(Member& from, NodeId name, const commit::Message& message) {
+    if (name == kRegister) return ask_register(from, message);
+    const NodeId to = place_of(name);
+    ++counts_.messages;
+    if (const auto* answer = std::get_if<commit::Unanswered>(&message))
+        take("answers " + std::string(commit::name_of(answer->answer)));
+    const auto deliver = [this, life = from.life(), message](Member& there) {
+        say(there, std::visit([](const auto& one) { return one.tid; }, message),
+            "heard from " + text_of(life) + ": " + commit::describe(message));
+        there.manager().receive(life, message);
+    };
+    if (to.value == 0 || !session(from.id(), to).is_up) {
+        const auto tell = [&from, name, message] { from.manager().undelivered(name, message); };
+        return world_.after(draw_delay(),
+                            from.in_this_life([&from, tell] { from.when_awake(tell); }));
+    }
+    carry(from.id(), to, deliver);
+    if (world_.chance(faults_.repeat)) carry(from.id(), to, deliver);
+}
+
+void Cluster::connect(NodeId a, NodeId b) {
+    Session& way = session(a, b);
+    Member &one = member(a), &other = member(b);
+    if (way.is_up || !one.is_up() || !other.is_up()) return;
+    const NodeLife first = one.life(), second = other.life();
+    one.notice_loss(b);
+    other.notice_loss(a);
+    if (!one.is_up() || !other.is_up()) return;
+    way.is_up = true;
+    ++way.number;
+    one.meet(b, second);
+    if (other.is_up()) other.meet(a, first);
+}
+
+void Cluster::cut(NodeId a, NodeId b) {
+    Session& way = session(a, b);
+    if (!way.is_up) return;
+    way.is_up = false;
+    ++counts_.cuts;
+    for (const auto& [here, there] : {Pair{a, b}, Pair{b, a}}) {
+        Member& one = member(here);
+        world_.after(microseconds(world_.below(kNotice)),
+                     one.in_this_life([this, &way, &one, there, number = way.number] {
+                         one.when_awake([this, &way, &one, there, number] {
+                             if (way.number == number) one.notice_loss(there);
+                             may_operate(one);
+                         });
+                     }));
+    }
+    world_.after(microseconds(world_.below(kAway)), [this, a, b] { connect(a, b); });
+}
+
+// --- transactions -------------------------------------------------------------------------------
+
+void Cluster::begin(const Planned& planned) {
+    Member& owner = member(planned.job.node);
+    if (!owner.is_up()) return;
+    const Tid tid = owner.begin(planned.deadline);
+    say(owner, tid, "begins");
+    work(owner, tid, planned.job);
+    go_on(owner,
+          std::make_shared<Task>(Task{tid, &planned.job, 0, 0, [this, &owner, &planned, tid] {
+                                          end(owner, planned, tid);
+                                      }}));
+}
+
+void Cluster::end(Member& owner, const Planned& planned, const Tid& tid) {
+    if (!planned.heir || !owner.hand_over(tid, *planned.heir))
+        return owner.end(tid, planned.commits);
+    take("is handed over");
+    say(owner, tid, "hands it over to node " + text_of(*planned.heir));
+}
+
+// It works on, and commits.
+void Cluster::take_over(Member& owner, const Tid& tid) {
+    if (owner.is_dying()) return;
+    say(owner, tid, "owns it");
+    owner.work(tid);
+    owner.end(tid, true);
+}
+
+void Cluster::work(Member& member, const Tid& tid, const Job& job) {
+    for (const List list : job.reads) member.read(tid, list);
+    for (uint32_t i = 0; i < job.items; ++i) member.work(tid);
+}
+
+void Cluster::go_on(Member& member, const std::shared_ptr<Task>& task) {
+    if (!member.is_up()) return;
+    if (task->next < task->job->calls.size())
+        call(member, task, task->job->calls[task->next++]);
+    else if (task->open == 0)
+        task->done();
+}
+
+// One that fails is left out: the transaction will find out.
+void Cluster::call(Member& member, const std::shared_ptr<Task>& task, const Job& job) {
+    const bool is_there = session(member.id(), job.node).is_up;
+    const NodeLife callee = is_there ? member.peer(job.node) : NodeLife{};
+    const auto made = callee ? member.manager().make_call(task->tid, callee, callee.node.has_log())
+                             : Result<node::Call>(cinnabar::fail(Errc::not_found, ""));
+    if (!made) return go_on(member, task);
+    ++task->open;
+    member.expect(made->tag, [this, &member, task](const auto&) {
+        --task->open;
+        go_on(member, task);
+    });
+    carry(member.id(), job.node,
+          [this, call = *made, &job](Member& there) { answer(there, call, job); });
+    world_.after(kPatience, member.in_this_life(
+                                [&member, tag = made->tag] { member.call_returned(tag, {}); }));
+    if (task->job->at_once) go_on(member, task);
+}
+
+void Cluster::answer(Member& callee, const node::Call& call, const Job& job) {
+    const NodeId caller = place_of(call.tag.caller.node);
+    say(callee, call.tag.tid, commit::describe(call.tag));
+    if (const auto admitted = callee.manager().admit(call); !admitted) {
+        take("refuses a call");
+        say(callee, call.tag.tid, "refuses it: " + admitted.error().message);
+        return carry(callee.id(), caller,
+                     [tag = call.tag](Member& there) { there.call_returned(tag, {}); });
+    }
+    work(callee, call.tag.tid, job);
+    go_on(callee, std::make_shared<Task>(Task{call.tag.tid, &job, 0, 0, [&callee, tag = call.tag] {
+                                                  callee.manager().leave(tag, EarlyVote::leaf);
+                                              }}));
+}
+
+void Cluster::reply(Member& from, const commit::CallTag& call, const commit::ReplyTag& tag) {
+    carry(from.id(), place_of(call.caller.node), [this, call, tag](Member& there) {
+        say(there, call.tid, "reply to " + commit::describe(call) + ": " + commit::describe(tag));
+        there.call_returned(call, tag);
+    });
+}
+
+// --- what members tell --------------------------------------------------------------------------
+
+void Cluster::may_crash(Member& member, const char* where) {
+    if (member.is_dying()) return;
+    const uint64_t point = crash_points_++;
+    if (!faults_.crashes_at.contains(point) && !world_.chance(faults_.crash)) return;
+    if (!member.is_open()) take("fails while it opens");
+    say(member, {}, std::string("power fails at ") + where + ", point " + std::to_string(point));
+    member.die();
+}
+
+// These alone may ever come: that an operator was wrong, or may have been; and of restored pools.
+void Cluster::hear_alarm(Member& member, const std::string& what) {
+    if (member.is_dying()) return;
+    const auto says = [&](std::string_view words) { return what.find(words) != std::string::npos; };
+    const bool is_restored = counts_.paths.contains("a pool is restored");
+    const bool is_written_off = counts_.paths.contains("writes off a node");
+    if (is_restored && says("restored from")) return take("a copy misses a vote");
+    if ((is_restored || is_written_off) && says("an operator has to decide")) {
+        take("nobody knows the outcome");
+        return world_.after(draw_delay(),
+                            member.in_this_life([&] { member.operate_where_nobody_knows(); }));
+    }
+    const bool is_damage = truth_.hear_of_damage(member.id(), what);
+    if (!says("an operator decided") && !(is_damage && says("told another outcome")))
+        return fail(member, {}, "alarm: " + what);
+    take("an operator was wrong");
+}
+
+void Cluster::may_operate(Member& member) {
+    if (!member.is_up() || !world_.chance(faults_.operate)) return;
+    // A register that forgets has nobody to ask for the truth (COMMIT.md).
+    const NodeId lost{1 + world_.below(scenario_.nodes)};
+    if (!scenario_.registers && world_.chance(0.3)) {
+        if (member.manager().write_off(lost)) {
+            take("writes off a node");
+            say(member, {}, "an operator writes off node " + text_of(lost));
+        }
+        return;
+    }
+    member.operate(world_.chance(0.5) ? Outcome::committed : Outcome::aborted);
+}
+
+void Cluster::operated(Member& member, const Tid& tid, Outcome outcome) {
+    take("an operator decides");
+    say(member, tid, "operator decides: " + std::string(name_of(outcome)));
+}
+
+void Cluster::finish(Member& member, const Tid& tid, const End& end) {
+    if (end.cause) take("aborts: " + std::string(name_of(end.cause.reason)));
+    if (end.outcome == Outcome::committed) hear(member, tid, Ending::committed);
+    if (end.outcome == Outcome::aborted) hear(member, tid, Ending::aborted);
+}
+
+void Cluster::hear(Member& member, const Tid& tid, Ending how) {
+    say(member, tid, "told: " + std::string(name_of(how)));
+    if (how == Ending::lost) {
+        if (member.has_log()) return fail(member, tid, "is told no outcome");
+        take("a client hears no outcome");
+        return truth_.lose(member.id(), tid);
+    }
+    const bool was_wrong{truth_.wrong()};
+    truth_.hear(member.id(), tid, how == Ending::committed ? Outcome::committed : Outcome::aborted);
+    if (truth_.wrong() && !was_wrong) say(member, tid, "WRONG: " + truth_.wrong().what);
+}
+
+Vote Cluster::draw_vote(bool is_early) {
+    if (world_.chance(votes_abort_)) return Vote::abort;
+    if (is_early && world_.chance(scenario_.services.votes_later)) return Vote::none;
+    return Vote::recoverable;
+}
+
+void Cluster::fail(const Member& member, const Tid& tid, const std::string& what) {
+    if (member.is_dying() || truth_.wrong()) return;  // what follows says nothing new
+    truth_.fail(tid, "node " + text_of(member.id()) + " " + what);
+    say(member, tid, "WRONG: " + what);
+}
+
+void Cluster::say(const Member& member, const Tid& tid, const std::string& what) {
+    world_.say(member.id(), tid, what);
+}
+
+}  // namespace cinnabar::cluster

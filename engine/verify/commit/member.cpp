@@ -1,0 +1,269 @@
+#include "verify/commit/member.hpp"
+
+#include <chrono>
+#include <utility>
+
+#include "base/check.hpp"
+#include "verify/commit/cluster.hpp"
+
+namespace cinnabar::cluster {
+
+void Member::start() {
+    ++lives_;
+    ledger_ = std::make_unique<Ledger>(has_log() ? Keeps::records : Keeps::nothing,
+                                       surroundings_of_ledger());
+    auto opened = open();
+    if (!opened) return cluster_.fail(*this, {}, "does not open: " + opened.error().message);
+    manager_ = std::move(*opened);
+    is_restored_ = false;
+    cluster_.say(*this, {}, "lives as " + text_of(life()));
+}
+
+Result<std::unique_ptr<node::Manager>> Member::open() {
+    const NodeOptions options{
+        .id = id_,
+        .restored = is_restored_,
+        .services = {ledger_.get()},
+        .on_alarm = [this](const std::string& what) { cluster_.hear_alarm(*this, what); }};
+    const node::Surroundings around{.executor = this,
+                                    .transport = this,
+                                    .decision_register = cluster_.decision_register(),
+                                    .on_handed_over =
+                                        [this](node::Branch& branch) {
+                                            owned_[branch.tid] = &branch;
+                                            cluster_.take_over(*this, branch.tid);
+                                        },
+                                    .last_life = static_cast<uint32_t>(1000 * lives_)};
+    if (!has_log()) {
+        const uint64_t name = 1000 * id_.value + lives_;  // nobody had it before
+        return node::Manager::open_without_log({{NodeId::kWithoutLog | name}, 1}, options, around);
+    }
+    Log log = disk_->open();
+    disk_->on_fence([this] { cluster_.may_crash(*this, "a fence"); });
+    return node::Manager::open(std::move(log), options, around);
+}
+
+void Member::die() {
+    if (has_log())
+        disk_->lose_power(cluster_.world().random());
+    else
+        cluster_.truth().lose(id_);
+    is_dying_ = true;
+}
+
+void Member::copy_pool() {
+    if (is_up()) copy_ = disk_->copy(cluster_.world().random());
+}
+
+bool Member::restore_pool() {
+    if (!is_up() || copy_.empty()) return false;
+    cluster_.say(*this, {}, "its pool is lost, and restored from a copy");
+    cluster_.truth().restore(id_);
+    die();
+    disk_->restore(copy_);
+    is_restored_ = true;
+    return true;
+}
+
+void Member::bury() {
+    is_dying_ = true;
+    run_due();
+    // The owners go with the process.
+    while (!owned_.empty()) end(owned_.begin()->first, false);
+    run_due();
+    manager_.reset();
+    ledger_.reset();
+    tasks_.clear();
+    calls_.clear();
+    peers_.clear();
+    is_dying_ = false;
+    awake_from_ = {};
+}
+
+std::function<void()> Member::in_this_life(std::function<void()> what) {
+    return [this, life = lives_, what = std::move(what)] {
+        if (lives_ == life && is_up()) what();
+    };
+}
+
+void Member::when_awake(const std::function<void()>& what) {
+    if (now() >= awake_from_) return what();
+    cluster_.world().at(awake_from_, in_this_life([this, what] { when_awake(what); }));
+}
+
+void Member::work(const Tid& tid) {
+    const uint32_t item = cluster_.truth().next_item();
+    const bool is_made = ledger_->add(tid, item);
+    cluster_.say(*this, tid,
+                 (is_made ? "makes item " : "cannot make item ") + std::to_string(item));
+}
+
+// Where nothing is kept, nothing is to be read.
+void Member::read(const Tid& tid, List list) {
+    if (!has_log()) return;
+    auto items = ledger_->read(tid, list);
+    if (!items) return;
+    cluster_.say(*this, tid, "reads " + std::to_string(items->size()) + " items");
+    if (!is_dying_) cluster_.truth().read(id_, tid, list, std::move(*items));
+}
+
+bool Member::write_checkpoint() {
+    const auto written = ledger_->write_checkpoint();
+    if (!written && written.error().code != Errc::full)
+        cluster_.fail(*this, {}, "no checkpoint: " + written.error().message);
+    cluster_.say(*this, {}, written ? "writes a checkpoint" : written.error().message);
+    return written.has_value();
+}
+
+void Member::operate(Outcome outcome) {
+    std::vector<Tid> waiting;
+    for (const auto& [tid, transaction] : manager_->machine().transactions())
+        if (transaction.outcome() == Outcome::undecided && transaction.coordinator() != life())
+            waiting.push_back(tid);
+    for (const Tid& tid : waiting) {
+        if (!is_up()) return;
+        cluster_.truth().resolve(id_, tid);
+        if (manager_->resolve(tid, outcome))
+            cluster_.operated(*this, tid, outcome);
+        else
+            cluster_.truth().not_resolved(id_, tid);
+    }
+}
+
+void Member::operate_where_nobody_knows() {
+    std::vector<Tid> waiting;
+    for (const auto& [tid, transaction] : manager_->machine().transactions())
+        if (transaction.needs_operator()) waiting.push_back(tid);
+    for (const Tid& tid : waiting) {
+        const bool has_committed = cluster_.truth().outcome(tid) == Outcome::committed;
+        const Outcome outcome = has_committed ? Outcome::committed : Outcome::aborted;
+        cluster_.say(*this, tid,
+                     "operator decides what others know: " + std::string(name_of(outcome)));
+        if (!is_up() || manager_->resolve(tid, outcome)) continue;
+        // The log is full: it takes room, and another attempt.
+        write_checkpoint();
+        run_at(now() + std::chrono::milliseconds(10), [this] { operate_where_nobody_knows(); });
+    }
+}
+
+Ledger::Surroundings Member::surroundings_of_ledger() {
+    return {.vote = [this](bool is_early) { return cluster_.draw_vote(is_early); },
+            .make =
+                [this](const Tid& tid, uint32_t item) {
+                    if (!is_dying_) cluster_.truth().make(id_, tid, item);
+                },
+            .hear =
+                [this](const Tid& tid, Ending how) {
+                    // What a copy says of how it ended may be out of date.
+                    const bool is_copy = !is_open() && cluster_.truth().is_of_copy(id_, tid);
+                    if (!is_dying_ && !is_copy) cluster_.hear(*this, tid, how);
+                },
+            .complain = [this](const Tid& tid,
+                               const std::string& what) { cluster_.fail(*this, tid, what); },
+            .at_end =
+                [this](const Tid& tid, std::function<void()> what) {
+                    (void)manager_->on_end(tid, ServiceClass::standard, "locks",
+                                           [what = std::move(what)](Ending) { what(); });
+                },
+            .unlocks_early = cluster_.services().unlock_early,
+            .record_bytes = cluster_.services().record_bytes};
+}
+
+// --- other nodes --------------------------------------------------------------------------------
+
+NodeLife Member::peer(NodeId id) const {
+    const auto found = peers_.find(id);
+    return found == peers_.end() ? NodeLife{} : found->second;
+}
+
+void Member::meet(NodeId id, const NodeLife& peer) {
+    peers_[id] = peer;
+    if (const auto met = manager_->peer_found(peer); !met)
+        cluster_.fail(*this, {}, met.error().message);
+}
+
+void Member::notice_loss(NodeId id) {
+    const auto found = peers_.extract(id);
+    if (!found) return;
+    cluster_.say(*this, {}, "loses " + text_of(found.mapped()));
+    manager_->peer_lost(found.mapped());
+    lose_calls(found.mapped());
+}
+
+// --- the owner's process ------------------------------------------------------------------------
+
+Tid Member::begin(std::chrono::milliseconds deadline) {
+    node::Branch& branch = manager_->begin(deadline);
+    owned_[branch.tid] = &branch;
+    return branch.tid;
+}
+
+void Member::end(const Tid& tid, bool commit) {
+    const auto heard = [this, tid](const End& end) {
+        owned_.erase(tid);
+        if (!is_dying_) cluster_.finish(*this, tid, end);
+    };
+    // It cannot commit while a call of which the caller heard nothing still runs here.
+    if (!manager_->finish(*owned_.at(tid), commit, heard))
+        CNB_CHECK(manager_->finish(*owned_.at(tid), false, heard).has_value());
+}
+
+bool Member::hand_over(const Tid& tid, NodeId to) {
+    if (!peer(to) || !manager_->hand_over(*owned_.at(tid), peer(to))) return false;
+    owned_.erase(tid);
+    return true;
+}
+
+// --- calls --------------------------------------------------------------------------------------
+
+void Member::expect(const commit::CallTag& call, Returned then) {
+    calls_[{call.tid, call.callee.node, call.number}] = {call, std::move(then)};
+}
+
+void Member::call_returned(const commit::CallTag& call,
+                           const std::optional<commit::ReplyTag>& reply) {
+    const auto found = calls_.find({call.tid, call.callee.node, call.number});
+    if (found == calls_.end()) return;  // it was given up
+    const Returned then = std::move(found->second.second);
+    calls_.erase(found);
+    manager_->call_returned(call, reply);
+    if (is_up()) then(reply);
+}
+
+void Member::lose_calls(const NodeLife& callee) {
+    std::vector<commit::CallTag> lost;
+    for (const auto& [name, call] : calls_)
+        if (std::get<NodeId>(name) == callee.node) lost.push_back(call.first);
+    for (const commit::CallTag& call : lost)
+        if (is_up()) call_returned(call, {});
+}
+
+// --- what the manager runs on -------------------------------------------------------------------
+
+Time Member::now() const {
+    return cluster_.world().now();
+}
+
+void Member::run_at(Time when, std::function<void()> task) {
+    tasks_.emplace(when, std::move(task));
+    cluster_.world().at(when, in_this_life([this] { when_awake([this] { run_due(); }); }));
+}
+
+void Member::run_due() {
+    while (!tasks_.empty() && tasks_.begin()->first <= now())
+        tasks_.extract(tasks_.begin()).mapped()();
+}
+
+void Member::send(NodeId to, const commit::Message& message, uint64_t) {
+    cluster_.may_crash(*this, "a message");
+    if (!is_dying_) cluster_.send(*this, to, message);
+    cluster_.may_crash(*this, "a message that has left");
+}
+
+void Member::reply(const commit::CallTag& call, const commit::ReplyTag& tag) {
+    cluster_.may_crash(*this, "a reply");
+    if (!is_dying_) cluster_.reply(*this, call, tag);
+    cluster_.may_crash(*this, "a reply that has left");
+}
+
+}  // namespace cinnabar::cluster

@@ -1,0 +1,17 @@
+# Nodes that call each other over gRPC, in one process.
+if(NOT TARGET cinnabar_ipc)
+    return()
+endif()
+cinnabar_proto(cinnabar_bank_proto ${CMAKE_CURRENT_SOURCE_DIR} bank.proto)
+
+# branches.hpp, and what it needs.
+add_library(cinnabar_branches INTERFACE)
+target_sources(cinnabar_branches INTERFACE $<TARGET_OBJECTS:cinnabar_bank_proto>)
+target_link_libraries(cinnabar_branches INTERFACE cinnabar_bank_proto)
+target_include_directories(cinnabar_branches INTERFACE
+    ${CMAKE_CURRENT_SOURCE_DIR} ${cinnabar_SOURCE_DIR}/tests ${cinnabar_SOURCE_DIR}/tests/node
+    ${cinnabar_SOURCE_DIR}/engine ${cinnabar_SOURCE_DIR}/engine/include)
+
+cinnabar_test(ipc SOURCES calls_test.cpp clients_test.cpp fuzz_test.cpp handshake_test.cpp
+                          peers_test.cpp relay_test.cpp trust_test.cpp ways_test.cpp
+              LIBRARIES ipc cinnabar_branches cinnabar_ipc_proto)

@@ -1,1 +1,0 @@
-cinnabar_test(format SOURCES codec_test.cpp verdict_test.cpp LIBRARIES format)

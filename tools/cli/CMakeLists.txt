@@ -1,0 +1,9 @@
+# The command line: `cinnabar`, the programs to which it hands some verbs, and the library that
+# `cinnabar crash run` preloads into a workload.
+add_subdirectory(cinnabar)
+add_subdirectory(preload)
+add_subdirectory(crash)
+add_subdirectory(simulate)
+if(TARGET cinnabar_ipc)
+    add_subdirectory(node)
+endif()

@@ -1,0 +1,35 @@
+// The verbs. Each declares its words and options on the command line, and leaves its work in
+// `chosen` when it is the one that was asked for.
+#pragma once
+
+#include <CLI/CLI.hpp>
+#include <functional>
+#include <string_view>
+
+#include "exit_code.hpp"
+
+namespace cinnabar::tool {
+
+using Chosen = std::function<ExitCode()>;
+
+void add_create(CLI::App& program, Chosen& chosen);
+void add_info(CLI::App& program, Chosen& chosen);
+void add_stream(CLI::App& program, Chosen& chosen);
+void add_service(CLI::App& program, Chosen& chosen);
+void add_append(CLI::App& program, Chosen& chosen);
+void add_dump(CLI::App& program, Chosen& chosen);
+void add_check(CLI::App& program, Chosen& chosen);
+void add_release(CLI::App& program, Chosen& chosen);
+void add_copy(CLI::App& program, Chosen& chosen);
+void add_salvage(CLI::App& program, Chosen& chosen);
+void add_import(CLI::App& program, Chosen& chosen);
+void add_bench(CLI::App& program, Chosen& chosen);
+
+// Some verbs are programs of their own (tools/cli/crash, tools/cli/simulate, tools/cli/node), which
+// stand beside this one: so this one holds nothing of the simulator, nor of gRPC.
+void add_programs(CLI::App& program);
+bool is_program(int argc, char** argv);
+// Becomes the program that the first word names; what is returned is why that failed.
+ExitCode become_program(int argc, char** argv);
+
+}  // namespace cinnabar::tool
