@@ -12,7 +12,7 @@ from program import OK, PROGRAM, USAGE, ProgramTest
 
 VIOLATION = 8
 ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../..")
-DOCUMENT = os.path.join(ROOT, "engine/doc/CRASH.md")
+KILL_MATRIX = os.path.join(ROOT, "tests/cli/kill_matrix.txt")
 TRAPS = os.path.join(ROOT, "engine/doc/TRAPS.md")
 SUMS = ("images", "images_distinct", "images_repeated", "states_represented_log10",
         "not_tried_log10", "images_per_s", "crash_points", "crash_points_cut_short", "appends",
@@ -302,17 +302,17 @@ class CrashLog(ProgramTest):
                       f"{done['crash_points']} crash points, "
                       "0 violations", text)
 
-    def matrix_in_the_document(self):
-        """The document; of each scenario letter, name, words; of each mutant name and letters."""
-        with open(DOCUMENT, encoding="utf-8") as file:
+    def recorded_matrix(self):
+        """Returns the file, its (letter, scenario, description)s and its (mutant, row)s."""
+        with open(KILL_MATRIX, encoding="utf-8") as file:
             document = file.read()
-        table = re.findall(r"^\| (\w) \| `(\w+)` \| (.*) \|$", document, re.MULTILINE)
+        table = re.findall(r"^(\w) (\w+): (.*)$", document, re.MULTILINE)
         rows = re.findall(r"^(\w+) +([\w.]{%d})$" % len(table), document, re.MULTILINE)
         return document, table, rows
 
-    def test_the_kill_matrix_in_the_document_is_of_these_mutants(self):
+    def test_the_recorded_kill_matrix_is_of_these_mutants(self):
         """Each has its row; the scenario that must notice it does there, and no defect is none."""
-        document, table, rows = self.matrix_in_the_document()
+        document, table, rows = self.recorded_matrix()
         told = re.findall(r"^  (\w+) +(\S.*)$", self.ok("crash", "log", "--help").decode()
                           .split("Scenarios:\n")[1].split("\n\n")[0], re.MULTILINE)
         self.assertEqual([row[1:] for row in table], told)
@@ -327,11 +327,11 @@ class CrashLog(ProgramTest):
             else:
                 self.assertEqual(set(row), {"."}, name)
         caught = sum(run["defect"] for run in mutants)
-        self.assertIn(f"{caught} of {len(mutants)} are", document)
+        self.assertIn(f"{caught} of {len(mutants)} mutants are detected", document)
 
     def test_columns_of_the_kill_matrix(self):
         """Run again: those that take a second, and one that CINNABAR_SEED chooses."""
-        _, table, rows = self.matrix_in_the_document()
+        _, table, rows = self.recorded_matrix()
         columns = {"recovering", "closing", "preparing_twice", "killing", "carrying", "damaging",
                    "reading_what_is_released", "on_a_weaker_medium", "failing_and_going_on"}
         if "CINNABAR_SEED" in os.environ:
@@ -354,7 +354,7 @@ class CrashLog(ProgramTest):
                     with open(os.path.join(folder, name), encoding="utf-8") as file:
                         sources += file.read()
         tests = set(re.findall(r"^TEST(?:_F|_P)?\((\w+),\s*(\w+)\)", sources, re.MULTILINE))
-        _, table, rows = self.matrix_in_the_document()
+        _, table, rows = self.recorded_matrix()
         others = {name for _, name, _ in table} | {name for name, _ in rows}
         with open(TRAPS, encoding="utf-8") as file:
             document = file.read()
