@@ -2,8 +2,8 @@
 // transcripts/ is run anew and compared. CINNABAR_REWRITE=1 writes them instead, to be read as a
 // change like any other.
 //
-// How many messages and forces a scenario costs stands in engine/doc/COMMIT.md, by hand: `count`
-// compares, and nothing is rewritten that disagrees.
+// costs.txt states how many messages and forces each scenario may cost. The command `count`
+// compares with it, and a transcript that disagrees is not rewritten.
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -100,14 +100,15 @@ std::string cost(const Cluster& cluster) {
            " messages; forces: " + (forces.empty() ? "none" : forces);
 }
 
-// The row of a scenario in COMMIT.md: | `name` | cost | ... |
+// Returns the second column of the scenario's row in costs.txt: "name | cost | reason".
 std::string budget(const std::string& name) {
-    std::istringstream lines(read(fs::path(CINNABAR_SOURCE) / "engine/doc/COMMIT.md"));
-    const std::string start = "| `" + name + "` | ";
-    for (std::string line; std::getline(lines, line);)
-        if (line.starts_with(start))
-            return line.substr(start.size(), line.find(" |", start.size()) - start.size());
-    return "no row in engine/doc/COMMIT.md";
+    std::istringstream lines(read(fs::path(CINNABAR_SOURCE) / "tests/commit/costs.txt"));
+    for (std::string line; std::getline(lines, line);) {
+        if (!line.starts_with(name + " ")) continue;
+        const size_t start = line.find("| ") + 2;
+        return line.substr(start, line.find(" |", start) - start);
+    }
+    return "no row in tests/commit/costs.txt";
 }
 
 std::vector<std::string> obey(Cluster& cluster, const std::string& command,
