@@ -1,23 +1,25 @@
-# The README's example runs, twice over the same pool, and the README shows what was compiled.
+# The examples run, the manual shows their code, and its links resolve.
+find_package(Python3 REQUIRED COMPONENTS Interpreter)
+add_test(NAME examples.manual
+         COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/manual_test.py)
 if(TARGET example_first_log)
     add_test(NAME examples.first_log
-             COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/first_log_test $<TARGET_FILE:example_first_log>
-                     ${cinnabar_SOURCE_DIR})
+             COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/first_log_test $<TARGET_FILE:example_first_log>)
 endif()
 if(TARGET example_first_transaction)
     add_test(NAME examples.first_transaction
              COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/first_transaction_test
-                     $<TARGET_FILE:example_first_transaction> ${cinnabar_SOURCE_DIR})
+                     $<TARGET_FILE:example_first_transaction>)
 endif()
 if(TARGET example_window_server)
     add_test(NAME examples.windows
              COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/windows_test $<TARGET_FILE:example_window_server>
-                     $<TARGET_FILE:example_window_client> ${cinnabar_SOURCE_DIR})
+                     $<TARGET_FILE:example_window_client>)
 endif()
 if(TARGET example_crash_test)
     add_test(NAME examples.crash_test
              COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/crash_test_test
-                     $<TARGET_FILE:example_crash_test> ${cinnabar_SOURCE_DIR})
+                     $<TARGET_FILE:example_crash_test>)
 endif()
 if(TARGET example_crash_test_hooked)
     target_compile_options(example_crash_test_hooked PRIVATE -g)    # The test runs addr2line.
