@@ -12,6 +12,13 @@ install(FILES completion.bash RENAME cinnabar COMPONENT tools
         DESTINATION ${CMAKE_INSTALL_DATADIR}/bash-completion/completions)
 install(DIRECTORY ${cinnabar_SOURCE_DIR}/engine/doc/ TYPE DOC COMPONENT tools
         PATTERN CHANGELOG.md EXCLUDE)
+# Pages that have moved since 0.1.0 keep their installed names, as symbolic links.
+set(old_names COMMIT DECISIONS FORMAT QUICKSILVER TRAPS)
+set(new_names COMMIT DECISIONS FORMAT TESTING FAILURE_SCENARIOS)
+foreach(old new IN ZIP_LISTS old_names new_names)
+    file(CREATE_LINK internals/${new}.md ${CMAKE_CURRENT_BINARY_DIR}/${old}.md SYMBOLIC)
+    install(FILES ${CMAKE_CURRENT_BINARY_DIR}/${old}.md TYPE DOC COMPONENT tools)
+endforeach()
 install(FILES ${cinnabar_SOURCE_DIR}/README.md TYPE DOC COMPONENT tools)
 foreach(name pmemlog python)
     install(FILES ${cinnabar_SOURCE_DIR}/bindings/${name}/README.md RENAME README.${name}.md
@@ -25,9 +32,9 @@ endif()
 function(deb COMPONENT NAME SECTION SUMMARY TEXT)
     set(CPACK_DEBIAN_${COMPONENT}_PACKAGE_NAME ${NAME} PARENT_SCOPE)
     set(CPACK_DEBIAN_${COMPONENT}_PACKAGE_SECTION ${SECTION} PARENT_SCOPE)
-    set(CPACK_DEBIAN_${COMPONENT}_DESCRIPTION "log engine on storage-class memory - ${SUMMARY}
-Streams of records in one pool file, where a force costs one memory fence;
-transactions on them; and a kit that tests recovery from power failures.
+    set(CPACK_DEBIAN_${COMPONENT}_DESCRIPTION "write-ahead log - ${SUMMARY}
+A write-ahead log for persistent memory and disks, with two-phase commit and
+a crash tester. On persistent memory a durable append costs one memory fence.
 
 ${TEXT}" PARENT_SCOPE)
 endfunction()
