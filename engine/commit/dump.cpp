@@ -62,81 +62,107 @@ std::string json_of(const Debt& debt) {
 
 }  // namespace
 
-std::string Transaction::dump_services() const {
-    const auto service = [](const Service& one) {
-        return JsonObject()
-            .add("service", uint64_t{one.id.value})
-            .raw("role", quoted(name_of(one.role)))
-            .raw("vote", quoted(name_of(one.vote)))
-            .add("working", uint64_t{one.working})
-            .add("question", uint64_t{one.question})
-            .add("voided", uint64_t{one.voided})
-            .add("answered", uint64_t{one.answered})
-            .add("told", uint64_t{one.told})
-            .add("through", uint64_t{one.through})
-            .text();
-    };
-    return json_array(services_, service);
+void Roles::dump(JsonObject& json) const {
+    json.add("coordinator", text_of(coordinator_))
+        .add("knows", uint64_t{confirmed_})
+        .add("owner", text_of(owner_))
+        .raw("former_owners", json_array(former_owners_, json_of_life))
+        .add("owned", uint64_t{owned_here_})
+        .add("committing", uint64_t{committing_});
 }
 
-std::string Transaction::dump() const {
+void CallTracker::dump(JsonObject& json, uint32_t running_handlers) const {
     const auto callee = [](const Callee& one) {
         return JsonObject()
             .add("node", text_of(one.node))
             .add("calls", one.calls.text())
-            .add("last", uint64_t{one.last})
-            .add("open", uint64_t{one.open})
+            .add("last", uint64_t{one.last_number})
+            .add("open", uint64_t{one.open_calls})
             .text();
     };
-    const auto asked = [](const Asked& one) {
+    json.add("heard_in", text_of(incarnation_))
+        .raw("heard", json_array(callers_, [](const Edge& edge) { return json_of(edge); }))
+        .add("running", uint64_t{running_handlers})
+        .raw("made", json_array(callees_, callee))
+        .add("open", uint64_t{open_calls_});
+}
+
+void Enlistments::dump(JsonObject& json) const {
+    const auto entry = [](const Entry& one) {
+        return JsonObject()
+            .add("service", uint64_t{one.id.value})
+            .raw("role", quoted(name_of(one.role)))
+            .raw("vote", quoted(name_of(one.vote)))
+            .add("working", uint64_t{one.handlers})
+            .add("question", uint64_t{one.request})
+            .add("voided", uint64_t{one.stale})
+            .add("answered", uint64_t{one.answered})
+            .add("told", uint64_t{one.notified})
+            .add("through", uint64_t{one.finished})
+            .text();
+    };
+    json.raw("services", json_array(entries_, entry));
+}
+
+void Participant::dump(JsonObject& json) const {
+    json.add("serial", uint64_t{serial_})
+        .add("early", uint64_t{early_})
+        .add("vote_lsn", lsn_.value)
+        .add("was_bound", uint64_t{has_logged_prepare_})
+        .add("asked_by", text_of(requester_))
+        .raw("held", json_array(held_replies_, [](const CallTag& call) { return json_of(call); }));
+}
+
+void Coordinator::dump_phase_one(JsonObject& json) const {
+    const auto request = [](const Request& one) {
         return JsonObject()
             .add("node", one.node.value)
             .add("rounds", uint64_t{one.rounds})
-            .add("open", uint64_t{one.open})
+            .add("open", uint64_t{one.outstanding})
             .text();
     };
-    return JsonObject()
-        .add("tid", text_of(tid_))
-        .add("coordinator", text_of(coordinator_))
-        .add("knows", uint64_t{knows_})
-        .add("owner", text_of(owner_))
-        .raw("former_owners", json_array(former_owners_, json_of_life))
-        .add("owned", uint64_t{owned_})
-        .add("committing", uint64_t{committing_})
-        .raw("stage", quoted(kStages[static_cast<size_t>(stage_)]))
-        .raw("vote", quoted(name_of(vote_)))
-        .raw("outcome", quoted(name_of(outcome_)))
-        .raw("cause", json_of(cause_))
-        .raw("doom", json_of(doom_))
+    json.raw("asked", json_array(requests_, request))
+        .raw("inquirers", json_array(inquirers_, json_of_life));
+}
+
+void Coordinator::dump_phase_two(JsonObject& json) const {
+    json.raw("owed", json_array(pending_acks_, [](const Debt& debt) { return json_of(debt); }))
+        .add("tells", uint64_t{retries_})
+        .add("debts_in", static_cast<uint64_t>(store_))
+        .add("deciding", uint64_t{awaits_register_});
+}
+
+void Termination::dump(JsonObject& json) const {
+    json.add("unanswered", uint64_t{unanswered_inquiries_})
+        .add("owing", ack_to_.value)
+        .add("lost_there", uint64_t{coordinator_cannot_know_})
+        .add("unknowable", uint64_t{needs_operator_})
+        .add("resolved", uint64_t{heuristic_});
+}
+
+// The exhaustive search tells states apart by this text, so it must cover every field of every
+// part.
+std::string Transaction::dump() const {
+    JsonObject json;
+    json.add("tid", text_of(tid_));
+    roles_.dump(json);
+    json.raw("stage", quoted(kStages[static_cast<size_t>(participant_.stage())]))
+        .raw("vote", quoted(name_of(participant_.vote())))
+        .raw("outcome", quoted(name_of(outcome())))
+        .raw("cause", json_of(cause()))
+        .raw("doom", json_of(doom()))
         .add("expired", uint64_t{expired_})
-        .add("orphaned", uint64_t{orphaned_})
-        .add("heard_in", text_of(life_))
-        .raw("heard", json_array(heard_, [](const Edge& edge) { return json_of(edge); }))
-        .add("running", uint64_t{running_})
-        .raw("made", json_array(made_, callee))
-        .add("open", uint64_t{open_})
-        .raw("services", dump_services())
-        .add("serial", uint64_t{serial_})
-        .add("early", uint64_t{early_})
-        .add("vote_lsn", vote_lsn_.value)
-        .add("was_bound", uint64_t{was_bound_})
-        .add("asked_by", text_of(asked_by_))
-        .raw("held", json_array(held_, [](const CallTag& call) { return json_of(call); }))
-        .raw("reports", json_array(reports_, [](const Report& report) { return json_of(report); }))
-        .raw("asked", json_array(asked_, asked))
-        .raw("inquirers", json_array(inquirers_, json_of_life))
-        .raw("ending", quoted(name_of(ending_)))
-        .add("outcome_lsn", outcome_lsn_.value)
-        .raw("owed", json_array(owed_, [](const Debt& debt) { return json_of(debt); }))
-        .add("tells", uint64_t{tells_})
-        .add("debts_in", static_cast<uint64_t>(debts_in_))
-        .add("deciding", uint64_t{deciding_})
-        .add("unanswered", uint64_t{unanswered_})
-        .add("owing", owing_.value)
-        .add("lost_there", uint64_t{lost_there_})
-        .add("unknowable", uint64_t{unknowable_})
-        .add("resolved", uint64_t{resolved_})
-        .text();
+        .add("orphaned", uint64_t{orphaned_});
+    calls_.dump(json, services_.running_handlers());
+    services_.dump(json);
+    participant_.dump(json);
+    json.raw("reports",
+             json_array(calls_.reports(), [](const Report& one) { return json_of(one); }));
+    coordinator_.dump_phase_one(json);
+    json.raw("ending", quoted(name_of(ending_))).add("outcome_lsn", decision_.lsn.value);
+    coordinator_.dump_phase_two(json);
+    termination_.dump(json);
+    return json.text();
 }
 
 std::string DecisionRegister::dump() const {

@@ -26,7 +26,7 @@ template <class A>
 bool Machine::with(Tid tid, Effects& out, const A& act) {
     const auto found = transactions_.find(tid);
     if (found == transactions_.end()) return false;
-    act(found->second, Step{options_, serial_, out});
+    act(found->second, Step{tid, options_, serial_, out});
     if (!found->second.is_over()) return true;
     const Outcome outcome = found->second.outcome();  // undecided: nothing was left of it here
     const bool may_be_asked = found->second.may_come_again(options_) || !written_off_.empty();
@@ -35,8 +35,8 @@ bool Machine::with(Tid tid, Effects& out, const A& act) {
     if (outcome == Outcome::committed && may_be_asked &&
         found->second.coordinator().node == options_.self.node)
         decided_.add(tid);
-    if (found->second.has_undone()) undone_.add(tid);
-    noted_ = std::max(noted_, found->second.noted());
+    if (found->second.has_logged_abort()) undone_.add(tid);
+    noted_ = std::max(noted_, found->second.outcome_record());
     out.forgotten(tid);
     transactions_.erase(found);
     return true;
@@ -74,18 +74,22 @@ void Machine::on(const E& event, Effects& out) {
             t.make_call(e.callee, e.can_coordinate, step);
         },
         [](Transaction& t, const Step& step, const CallReturned& e) {
-            t.call_returned(e.callee, e.number, e.reply ? &*e.reply : nullptr, step);
+            t.on_call_returned(e.callee, e.number, e.reply ? &*e.reply : nullptr, step);
         },
         [](Transaction& t, const Step& step, const HandlerLeft& e) {
-            t.handler_left(e.tag, e.service, e.early, step);
+            t.on_handler_left(e.tag, e.service, e.early, step);
         },
         [](Transaction& t, const Step& step, const VoteGiven& e) {
-            t.vote_given(e.service, e.question, e.vote, e.is_overruled, step);
+            t.on_service_vote(e.service, e.question, e.vote, e.is_overruled, step);
         },
-        [](Transaction& t, const Step& step, const EndDone& e) { t.end_done(e.service, step); },
-        [](Transaction& t, const Step& step, const Unreached& e) { t.unreached(e.node, step); },
-        [](Transaction& t, const Step& step, const DeadlinePassed&) { t.deadline_passed(step); },
-        [](Transaction& t, const Step& step, const RetryDue&) { t.go_on(step); },
+        [](Transaction& t, const Step& step, const EndDone& e) {
+            t.on_service_notified(e.service, step);
+        },
+        [](Transaction& t, const Step& step, const Unreached& e) {
+            t.on_unreachable(e.node, step);
+        },
+        [](Transaction& t, const Step& step, const DeadlinePassed&) { t.on_deadline(step); },
+        [](Transaction& t, const Step& step, const RetryDue&) { t.retry(step); },
         [](Transaction& t, const Step& step, const Resolve& e) { t.resolve(e.outcome, step); },
     };
     Tid tid;
@@ -112,33 +116,37 @@ void Machine::on(const CallArrived& event, Effects& out) {
             return out.refused(tag.tid, Refusal::ending);
         if (tag.tid.birth == options_.self) return out.refused(tag.tid, Refusal::unknown);
         if (has_lost(tag.tid.birth)) return out.refused(tag.tid, Refusal::restarted);
-        transactions_.try_emplace(tag.tid, tag);
+        transactions_.try_emplace(tag.tid, tag.tid, tag.coordinator, options_.self);
         out.watch_deadline(tag.tid);
     }
     with(tag.tid, out, [&](Transaction& t, const Step& step) {
-        t.call_arrived(tag, event.service, event.role, step);
+        t.on_call(tag, event.service, event.role, step);
     });
 }
 
 void Machine::on(const Received& event, Effects& out) {
     const NodeLife& from = event.from;
     const Overloaded act{
-        [&](Transaction& t, const Step& step, const Prepare& m) { t.prepare(from, m, step); },
-        [&](Transaction& t, const Step& step, const Voted& m) { t.voted(from, m, step); },
+        [&](Transaction& t, const Step& step, const Prepare& m) { t.on_prepare(from, m, step); },
+        [&](Transaction& t, const Step& step, const Voted& m) { t.on_vote(from, m, step); },
         [&](Transaction& t, const Step& step, const Commit& m) {
-            t.commit_requested(from, m, step);
+            t.on_commit_request(from, m, step);
         },
-        [&](Transaction& t, const Step& step, const Ended& m) { t.ended(from, m, step); },
-        [&](Transaction& t, const Step& step, const Acknowledged&) { t.acknowledged(from, step); },
+        [&](Transaction& t, const Step& step, const Ended& m) { t.on_outcome(from, m, step); },
+        [&](Transaction& t, const Step& step, const Acknowledged&) { t.on_ack(from, step); },
         [&](Transaction& t, const Step& step, const Inquiry& m) {
             if (t.is_namesake(m.coordinator, options_))
                 return out.send(from.node, reply_to(from.node, m), {});
-            t.inquired(from, step);
+            t.on_inquiry(from, step);
         },
-        [&](Transaction& t, const Step& step, const Unanswered& m) { t.unanswered(from, m, step); },
-        [&](Transaction& t, const Step& step, const Decide& m) { t.reminded(from, m.owed, step); },
+        [&](Transaction& t, const Step& step, const Unanswered& m) {
+            t.on_answer(from, m.answer, step);
+        },
+        [&](Transaction& t, const Step& step, const Decide& m) {
+            t.on_reminder(from, m.owed, step);
+        },
         [&](Transaction& t, const Step& step, const HandedOver& m) {
-            if (!has_lost(m.coordinator)) t.handed_over(m, step);
+            if (!has_lost(m.coordinator)) t.on_hand_over(m, step);
         },
     };
     const auto to_one = [&](const auto& message) {
@@ -199,18 +207,20 @@ void Machine::answer_unknown(const NodeLife& from, const Message& message, Effec
                 out.alarm(m.tid, kToldOtherwise);
                 return out.send(from.node, Acknowledged{m.tid}, {});
             }
-            transactions_.try_emplace(m.tid, m, options_, noted_);
+            transactions_.try_emplace(m.tid, m.tid, Outcome::committed,
+                                      Coordinator(m.owed, Coordinator::Store::decision_register),
+                                      options_, noted_);
             out.watch_deadline(m.tid);
-            with(m.tid, out, [](Transaction& t, const Step& step) { t.go_on(step); });
+            with(m.tid, out, [](Transaction& t, const Step& step) { t.retry(step); });
         },
         [&](const HandedOver& m) {
             const bool is_late = aborted_.contains(m.tid) || committed_.contains(m.tid);
             // Who coordinates knows it until it has ended.
             if (m.owner != options_.self || m.coordinator.node == here || is_late) return;
             if (from != m.coordinator) return out.refused(m.tid, Refusal::stranger);
-            transactions_.try_emplace(m.tid, m);
+            transactions_.try_emplace(m.tid, m.tid, m.coordinator, options_.self);
             out.watch_deadline(m.tid);
-            with(m.tid, out, [&](Transaction& t, const Step& step) { t.handed_over(m, step); });
+            with(m.tid, out, [&](Transaction& t, const Step& step) { t.on_hand_over(m, step); });
         },
         [](const auto&) {},
     };
@@ -240,11 +250,11 @@ Message Machine::reply_to(NodeId asker, const Inquiry& m) const {
 }
 
 void Machine::on(const PeerLost& event, Effects& out) {
-    with_all(out, [&](Transaction& t, const Step& step) { t.peer_lost(event.peer, step); });
+    with_all(out, [&](Transaction& t, const Step& step) { t.on_peer_lost(event.peer, step); });
 }
 
 void Machine::on(const PeerFound& event, Effects& out) {
-    with_all(out, [&](Transaction& t, const Step& step) { t.peer_found(event.peer, step); });
+    with_all(out, [&](Transaction& t, const Step& step) { t.on_peer_found(event.peer, step); });
 }
 
 // Who comes back with a vote of such a life may hear no "aborted" of what was decided until then:
@@ -302,7 +312,9 @@ void Machine::on(const Recovered& event, Effects&) {
         [&](const Decided& record) {
             transactions_.erase(record.tid);
             if (!record.owed.empty())
-                transactions_.try_emplace(record.tid, record, options_);
+                transactions_.try_emplace(record.tid, record.tid, record.outcome,
+                                          Coordinator(record.owed, Coordinator::Store::log),
+                                          options_, Lsn{});
             else if (record.outcome == Outcome::aborted)
                 undone_.add(record.tid);
         },
@@ -322,7 +334,7 @@ void Machine::on(const Recovered& event, Effects&) {
 }
 
 void Machine::on(const Restarted&, Effects& out) {
-    with_all(out, [&](Transaction& t, const Step& step) { t.go_on(step); });
+    with_all(out, [&](Transaction& t, const Step& step) { t.retry(step); });
 }
 
 }  // namespace cinnabar::commit

@@ -1,316 +1,183 @@
-// One transaction, as one node knows it: who called, whom it called, which services take part, what
-// this node has voted, and how it ended. At its coordinator also: everybody's reports, and whom the
-// outcome is owed to.
+// One transaction at one node. Its state is divided among parts that know nothing of this class:
 //
-// The node's part moves through three stages:
+//   Roles        which node owns the transaction, and which coordinates it
+//   CallTracker  the calls received and made, and the reports of other nodes
+//   Enlistments  the local services: their handlers, votes and notifications
+//   Participant  this node's vote, and its prepare and outcome records
+//   Termination  inquiries while in doubt, heuristic decisions, and the acknowledgement
+//   Coordinator  vote requests, the commit record, and pending acknowledgements
 //
-//   working  handlers run, or may come
-//   voting   nothing runs here, and the services are asked
-//   voted    the vote is given; a new call leads back to working, and the vote is void
-//
-// and ends with an outcome. A voter of `volatile_state` or `recoverable` is *prepared*: from then
-// on the coordinator alone can tell it the outcome.
+// Transaction holds the outcome and the rules that span several parts. It validates each event
+// before a part sees it, so a part's assertion can fail only by a bug, never by a peer's message.
 #pragma once
 
-#include <algorithm>
 #include <cstdint>
-#include <optional>
+#include <string>
 #include <vector>
 
-#include "commit/effects.hpp"
+#include "commit/call_tracker.hpp"
+#include "commit/coordinator.hpp"
+#include "commit/enlistments.hpp"
+#include "commit/participant.hpp"
 #include "commit/protocol.hpp"
-#include "commit/settle.hpp"
+#include "commit/roles.hpp"
+#include "commit/step.hpp"
+#include "commit/termination.hpp"
 
 namespace cinnabar::commit {
 
-struct Options {
-    NodeLife self;
-    // Has a log and a stable address, and comes back after a crash.
-    bool can_coordinate = true;
-    // Where this node has it decided whether a transaction commits; none: by its own log.
-    NodeId decision_register = {};
-    uint32_t rounds_max = 3;    // how often a node is asked for its vote in one transaction
-    uint32_t tells_max = 16;    // how often who has no log is told the outcome again
-    uint32_t ended_max = 4096;  // transactions that have ended, known by name
-    uint32_t restored = 0;      // the last life before its log was restored from a copy
-
-    // Is what that life of this node did, or heard later, perhaps not in the log?
-    bool may_miss(const NodeLife& life) const;
-    // Whom to ask how a transaction ended that this node knows nothing of, where that life of it
-    // coordinated; nothing: it has aborted.
-    std::optional<Answer> who_knows(const NodeLife& coordinator) const;
-};
-
-// Of a transaction, to the operator of a node whose log was restored.
+// Alarms that Machine also raises, for transactions that it no longer holds.
 inline constexpr const char* kNotInCopy =
     "has committed, and what this node did for it may not be in the copy that it was restored from";
 inline constexpr const char* kToldOtherwise = "told another outcome than before";
 
-// What a step of a transaction uses of its node.
-struct Step {
-    const Options& node;
-    uint32_t& serial;  // of the node's last report
-    Effects& out;
-};
-
 class Transaction {
   public:
-    // It begins here.
+    // The transaction begins at this node.
     Transaction(const Tid& tid, const Options& node);
-    // The first call of it has come.
-    explicit Transaction(const CallTag& first);
-    // It is handed over to this node, which was not called before.
-    explicit Transaction(const HandedOver& message);
-    // An earlier life of this node has voted, or has decided, and was not through with it.
+    // A first call or a hand-over brings the transaction to `self`.
+    Transaction(const Tid& tid, const NodeLife& coordinator, const NodeLife& self);
+    // Recovery found that an earlier incarnation prepared, or that an operator decided for it.
     Transaction(const Prepared& record, Lsn lsn);
-    Transaction(const Decided& record, const Options& node);
-    // The decision register reminds this node of it, which may have noted the outcome until
-    // `noted`.
-    Transaction(const Decide& message, const Options& node, Lsn noted);
     Transaction(const Resolved& record, Lsn lsn);
+    // An earlier incarnation decided, and acknowledgements are pending. `own_record` is a record
+    // that may hold the outcome for this node's own services, or 0.
+    Transaction(const Tid& tid, Outcome outcome, Coordinator coordinator, const Options& node,
+                Lsn own_record);
 
     // Requests of the owner's process.
     void request_commit(const Step& step);
     void request_abort(bool by_owner, const Step& step);
     void hand_over(const NodeLife& to, const Step& step);
-    void handed_over(const HandedOver& message, const Step& step);
 
-    // Is it for that node to say this? If not, the message is not looked at.
-    bool may_say(const NodeLife& from, bool is_insider, const Message& message,
-                 const Options& node) const;
-
-    // Calls. transaction_calls.cpp
+    // Calls and local services.
     void enter(ServiceId service, ServiceClass role, const Step& step);
     void leave(ServiceId service, const Step& step);
     void make_call(const NodeLife& callee, bool can_coordinate, const Step& step);
-    void call_returned(const NodeLife& callee, uint32_t number, const ReplyTag* reply,
-                       const Step& step);
-    void call_arrived(const CallTag& tag, ServiceId service, ServiceClass role, const Step& step);
-    void handler_left(const CallTag& tag, ServiceId service, EarlyVote early, const Step& step);
+    void on_call_returned(const NodeLife& callee, uint32_t number, const ReplyTag* reply,
+                          const Step& step);
+    void on_call(const CallTag& tag, ServiceId service, ServiceClass role, const Step& step);
+    void on_handler_left(const CallTag& tag, ServiceId service, EarlyVote early, const Step& step);
+    void on_service_vote(ServiceId service, uint32_t question, Vote vote, bool is_overruled,
+                         const Step& step);
+    void on_service_notified(ServiceId service, const Step& step);
 
-    // The vote of this node. transaction_vote.cpp
-    void prepare(const NodeLife& from, const Prepare& message, const Step& step);
-    void vote_given(ServiceId service, uint32_t question, Vote vote, bool is_overruled,
-                    const Step& step);
+    // Messages. The caller passes on only those that may_say() authorises.
+    bool may_say(const NodeLife& from, bool is_insider, const Message& message,
+                 const Options& node) const;
+    void on_hand_over(const HandedOver& message, const Step& step);
+    void on_prepare(const NodeLife& from, const Prepare& message, const Step& step);
+    void on_commit_request(const NodeLife& from, const Commit& message, const Step& step);
+    void on_vote(const NodeLife& from, const Voted& message, const Step& step);
+    void on_outcome(const NodeLife& from, const Ended& message, const Step& step);
+    void on_ack(const NodeLife& from, const Step& step);
+    void on_inquiry(const NodeLife& from, const Step& step);
+    void on_answer(const NodeLife& from, Answer answer, const Step& step);
+    // The decision register reminds this node of a commit with pending acknowledgements.
+    void on_reminder(const NodeLife& from, const std::vector<Debt>& acks, const Step& step);
 
-    // The decision, where this node coordinates. transaction_decide.cpp
-    void voted(const NodeLife& from, const Voted& message, const Step& step);
-    void commit_requested(const NodeLife& from, const Commit& message, const Step& step);
+    // Failures and timers.
+    void on_peer_lost(const NodeLife& peer, const Step& step);
+    void on_peer_found(const NodeLife& peer, const Step& step);
+    void on_unreachable(NodeId node, const Step& step);
+    void on_deadline(const Step& step);
+    // Repeats the inquiry or the outcome that is still unanswered.
+    void retry(const Step& step);
 
-    // The end. transaction_end.cpp
-    void ended(const NodeLife& from, const Ended& message, const Step& step);
-    void end_done(ServiceId service, const Step& step);
-    void acknowledged(const NodeLife& from, const Step& step);
-
-    // Failures. transaction_failure.cpp
-    void peer_lost(const NodeLife& peer, const Step& step);
-    void peer_found(const NodeLife& peer, const Step& step);
-    void unreached(NodeId node, const Step& step);
-    void deadline_passed(const Step& step);
-    void go_on(const Step& step);  // asks and tells again whatever is outstanding
-    void inquired(const NodeLife& from, const Step& step);
-    // By the decision register, of what this node has committed.
-    void reminded(const NodeLife& from, const std::vector<Debt>& owed, const Step& step);
-    void unanswered(const NodeLife& from, const Unanswered& message, const Step& step);
-
-    // An operator, and the truth behind him. transaction_operator.cpp
+    // Requests of an operator.
     void resolve(Outcome outcome, const Step& step);
     void forget(const Step& step);
     void write_off(NodeId node, const Step& step);
 
+    // Queries for the node that drives the machine.
     const Tid& tid() const { return tid_; }
-    Outcome outcome() const { return outcome_; }
-    const Cause& cause() const { return cause_; }
-    const NodeLife& coordinator() const { return coordinator_; }
-    const NodeLife& owner() const { return owner_; }
-    const Cause& doom() const { return doom_; }
-    bool is_prepared() const {
-        return stage_ == Stage::voted &&
-               (vote_ == Vote::volatile_state || vote_ == Vote::recoverable);
-    }
-    bool is_committing() const { return committing_; }
+    Outcome outcome() const { return decision_.outcome; }
+    const Cause& cause() const { return decision_.cause; }
+    const NodeLife& coordinator() const { return roles_.coordinator(); }
+    const NodeLife& owner() const { return roles_.owner(); }
+    const Cause& doom() const { return participant_.doom(); }
+    bool is_prepared() const { return participant_.is_prepared(); }
+    bool is_committing() const { return roles_.is_committing(); }
     bool is_orphaned() const { return orphaned_; }
-    // An operator has decided, and the coordinator has not said yet.
-    bool is_resolved() const { return resolved_; }
-    // What it knows of itself, and then of others.
+    bool is_resolved() const { return termination_.is_heuristic(); }
+    bool needs_operator() const { return termination_.needs_operator() && !is_decided(); }
+    bool has_called(NodeId node) const { return calls_.has_called(node); }
+    bool has_service(ServiceId id) const { return services_.contains(id); }
+    bool is_asked(ServiceId id, uint32_t question) const {
+        return services_.is_asked(id, question);
+    }
+    bool may_wait(ServiceId id) const { return participant_.may_defer(id, services_); }
+    std::vector<ServiceId> busy_services() const { return services_.busy(); }
+    const std::vector<Debt>& owed() const { return coordinator_.pending_acks(); }
+    // Returns this node's report, followed by those that it holds of other nodes.
     std::vector<Report> known() const;
-    // Who is asked for a vote, and has not answered.
+    // Returns the other nodes whose votes are outstanding.
     std::vector<NodeId> asked() const;
-    // Those that work, think about their vote, or are being told.
-    std::vector<ServiceId> busy_services() const;
-    // It is bound by its vote, and its coordinator cannot say any more.
-    bool needs_operator() const { return unknowable_ && outcome_ == Outcome::undecided; }
-    // To whom the outcome is owed.
-    const std::vector<Debt>& owed() const { return owed_; }
-    // Whose word it waits for: how it ends, whether an operator was right, or that the outcome has
-    // come there.
+    // Returns the nodes from which this one expects the outcome or an acknowledgement.
     std::vector<NodeId> awaited(NodeId decision_register) const;
-    // Nothing is left to do for it here.
-    bool is_over() const { return over_; }
-    // Others may yet say something that would begin it anew.
-    bool may_come_again(const Options& node) const {
-        return tid_.birth != node.self || !heard_.empty() || !former_owners_.empty() ||
-               node.decision_register.value != 0;
-    }
-    // A call has begun it here, under the Tid of one that `named` has coordinated and forgotten.
-    bool is_namesake(const NodeLife& named, const Options& node) const {
-        return life_ == node.self && (coordinator_ ? coordinator_ : node.self) != named;
-    }
-    bool has_service(ServiceId id) const;
-    bool has_called(NodeId node) const;
-    // Does the service still owe the answer to this question?
-    bool is_asked(ServiceId service, uint32_t question) const;
-    // May it answer `none`? Its vote rides on a reply, or something has come since it was asked.
-    bool may_wait(ServiceId service) const;
-    // The record in which this node, a voter, noted the outcome. 0: it needed none.
-    Lsn noted() const { return vote_lsn_; }
-    // It was bound to it, on record, and has heard that it has aborted.
-    bool has_undone() const {
-        const bool is_on_record = vote_lsn_.value != 0 || outcome_lsn_.value != 0;
-        return outcome_ == Outcome::aborted && ending_ == Ending::aborted && is_on_record;
-    }
     std::string dump() const;
 
+    // Queries for Machine, which drops a transaction as soon as it is over.
+    bool is_over() const { return over_; }
+    Lsn outcome_record() const { return participant_.lsn(); }
+    // Returns whether a late call or message could begin the transaction here again.
+    bool may_come_again(const Options& node) const;
+    // Returns whether a call has begun this transaction under the Tid of one that `named`
+    // coordinated and has forgotten.
+    bool is_namesake(const NodeLife& named, const Options& node) const;
+    // Returns whether this node has logged that the transaction aborted.
+    bool has_logged_abort() const;
+
   private:
-    enum class Stage : uint8_t { working, voting, voted };
-    enum class Place : uint8_t { nowhere, log, decision_register };
+    bool is_decided() const { return decision_.outcome != Outcome::undecided; }
+    bool is_idle() const { return services_.running_handlers() == 0 && !calls_.has_open_calls(); }
+    // Returns whether this node collects the votes and has not left the decision to the register.
+    bool decides(const Step& step) const {
+        return roles_.is_coordinator(step.node.self) && !coordinator_.awaits_register();
+    }
+    bool may_work() const;
+    bool is_in_doubt() const;
+    bool awaits_end() const;
 
-    struct Service {
-        ServiceId id;
-        ServiceClass role = ServiceClass::two_phase;
-        Vote vote = Vote::none;
-        uint32_t working = 0;   // handlers and visits that have not left
-        uint32_t question = 0;  // that it has not answered yet; 0: none
-        bool voided = false;    // what it is asked or told is: something has come since
-        bool answered = false;  // with this vote, in this round
-        bool told = false;      // of the end
-        bool through = false;
-    };
-    struct Callee {
-        NodeLife node;
-        CallSet calls = {};  // that left something behind, or were not answered
-        uint32_t last = 0;   // number given away
-        uint32_t open = 0;
-    };
-    struct Asked {
-        NodeId node;
-        uint32_t rounds = 0;
-        bool open = false;
-    };
-
-    bool leads(const Step& step) const {
-        return !deciding_ && (coordinator_ ? coordinator_ == step.node.self : owned_);
-    }
-    // Only others can say how it ends: it is bound, or its owner has asked another node to commit.
-    bool awaits_outcome() const {
-        return deciding_ || is_prepared() || (owned_ && committing_ && stage_ == Stage::voted);
-    }
-    bool idle() const { return running_ == 0 && open_ == 0; }
-    // Who may work for it, or call others: its owner until the end is asked for, a handler, and a
-    // service that is voting.
-    bool may_work() const {
-        return outcome_ == Outcome::undecided && !expired_ &&
-               (running_ > 0 || stage_ == Stage::voting || (owned_ && !committing_));
-    }
-    // An owner who has not asked for commit waits for nobody.
-    bool awaits_end() const { return stage_ == Stage::voted && (!owned_ || committing_); }
-    std::string dump_services() const;
-    bool has_role(ServiceClass role) const;
     void admit(ServiceId service, ServiceClass role, const Step& step);
-    void count_out(ServiceId service);
-    ServiceId find_blocking() const;
-
-    void go_on_voting(const Step& step);
-    void start_vote(bool early, const Step& step);
-    bool ask_services(const Step& step);
-    void finish_vote(const Step& step);
-    void take_vote(const Step& step);
-    bool write_vote(const Step& step);
-    void refuse_vote(Reason reason, const Step& step);
-    void reopen(const Step& step);
-    Vote strongest_vote() const;
-    Report counts() const;
-    Report report(const Step& step);
+    Report make_report(const Step& step);
     std::vector<Report> pass_reports(const Step& step);
-    void answer_held(bool released, const Step& step);
+    void release_replies(bool is_released, const Step& step);
+
+    void advance(const Step& step);
+    void send_vote(const Step& step);
+    bool log_prepare(const Step& step);
 
     void coordinate(const Step& step);
     void decide_commit(const Step& step);
-    void have_it_decided(const Step& step);
-    void decided(Outcome outcome, const Step& step);
-    std::vector<Debt> debts(const Step& step) const;
-    bool write_outcome(Outcome outcome, const Step& step);
-    void tell_commit(const Step& step);
+    std::vector<Debt> required_acks(const Step& step) const;
+    bool log_decision(Outcome outcome, const Step& step);
+    void on_register_decision(Outcome outcome, const Step& step);
 
-    void abort(Cause cause, const NodeLife& told_by, const Step& step);
-    std::vector<NodeLife> who_hears_of_an_abort(bool decides, const Step& step) const;
+    void commit(const Step& step);
+    void abort(Cause cause, const Step& step, const NodeLife& source = {});
     void conclude(Outcome outcome, Cause cause, const Step& step);
-    void forget_debts(const Step& step);
-    void owe(const NodeLife& told_by, const Step& step);
-    void end_services(const Step& step);
+    void apply_outcome(Outcome outcome, Cause cause, const Step& step);
+    void drop(const Step& step);
+    void finish(const Step& step);
 
-    bool has_owned(const NodeLife& node) const {
-        return std::ranges::find(former_owners_, node) != former_owners_.end();
-    }
-    bool was_called_by(const NodeLife& node) const {
-        return std::ranges::find(heard_, node, &Edge::node) != heard_.end();
-    }
-    bool has_told_calls(const NodeLife& peer) const;
-    bool has_undurable_calls(const NodeLife& peer) const;
-    void lose_superior(const NodeLife& peer, const Step& step);
-    void conclude_lost(const Step& step);
-    void tell_again(const Debt& debt, const Step& step) const;
-    void ask_coordinator(const Step& step);
-    void learn_truth(const NodeLife& from, const Ended& message, const Step& step);
-    void decide_for_all(Outcome outcome, const Step& step);
-    void write_off_debts(std::vector<Debt> left, const Step& step);
-    void need_operator(const Step& step);
-    void never_learn_truth(const Step& step);
+    void request_outcome(const Step& step);
+    void on_outcome_unknowable(const Step& step);
+    void check_heuristic(const NodeLife& from, Outcome truth, const Step& step);
+    void abandon_heuristic(const Step& step);
 
     Tid tid_;
-    NodeLife coordinator_;  // none: not named yet
-    bool knows_ = true;     // that it coordinates: others may ask it
-    NodeLife owner_;        // whose process may commit, as far as this node knows
-    std::vector<NodeLife> former_owners_;
-    bool owned_ = false;       // by this node's process
-    bool committing_ = false;  // its owner has asked for it; known here and at the coordinator
+    Roles roles_;
+    CallTracker calls_;
+    Enlistments services_;
+    Participant participant_;
+    Termination termination_;
+    Coordinator coordinator_;
 
-    std::vector<Edge> heard_;  // calls that have come
-    uint32_t running_ = 0;     // handlers and visits, of all services
-    std::vector<Callee> made_;
-    uint32_t open_ = 0;
-    std::vector<Service> services_;
-    Cause doom_;             // it can only abort
-    bool expired_ = false;   // its deadline has passed: nobody calls here any more
-    bool orphaned_ = false;  // a caller is lost
-
-    Stage stage_ = Stage::working;
-    NodeLife life_;        // in which the calls were heard: an earlier one after a restart
-    uint32_t serial_ = 0;  // of its last report
-    bool early_ = false;   // it is for a reply: services need not be ready
-    Vote vote_ = Vote::none;
-    Lsn vote_lsn_;               // of the record that binds this node to its vote
-    bool was_bound_ = false;     // perhaps by one that was withdrawn since
-    NodeLife asked_by_;          // who waits for the vote, beside
-    std::vector<CallTag> held_;  // those whose replies it rides on
-
-    Reports reports_;  // of others, until they are passed on; all, at the coordinator
-    std::vector<Asked> asked_;
-    std::vector<NodeLife> inquirers_;  // who heard `in_progress`: no report may name them
-
-    Outcome outcome_ = Outcome::undecided;
-    Cause cause_;
-    Ending ending_ = Ending::aborted;  // what services are told
-    Lsn outcome_lsn_;                  // of the coordinator's record
-    std::vector<Debt> owed_;           // who must still acknowledge
-    uint32_t tells_ = 0;               // how often they were told again
-    Place debts_in_ = Place::nowhere;  // on record
-    bool deciding_ = false;            // the decision register is asked
-    uint32_t unanswered_ = 0;          // questions to the coordinator
-    NodeId owing_;                     // to whom this node owes an acknowledgement
-    bool lost_there_ = false;          // the coordinator has said that it cannot know
-    bool unknowable_ = false;          // nor can anybody else
-    bool resolved_ = false;            // by an operator, and the coordinator has not said yet
+    Decision decision_;
+    Ending ending_ = Ending::aborted;  // What the services are told, which may be `lost`.
+    bool expired_ = false;             // The deadline has passed, so no more work is admitted.
+    bool orphaned_ = false;            // A caller has been lost.
     bool over_ = false;
 };
 

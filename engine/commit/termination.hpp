@@ -1,0 +1,55 @@
+// The termination protocol: how a node that does not decide learns the outcome, and acknowledges
+// it.
+//
+// A node in doubt asks the coordinator, and then the decision register if there is one. It never
+// decides by a timeout. If neither can know, it raises an alarm and waits for an operator. The
+// operator's decision is heuristic: the node goes on asking, and reports a different outcome.
+#pragma once
+
+#include <cstdint>
+
+#include "base/json.hpp"
+#include "commit/protocol.hpp"
+#include "commit/step.hpp"
+
+namespace cinnabar::commit {
+
+class Termination {
+  public:
+    // Sends the inquiry. Returns false if there is no node to send it to.
+    bool inquire(const Inquiry& inquiry, const Step& step);
+    // The coordinator is reachable, so the next inquiry goes to it alone.
+    void on_coordinator_alive() { unanswered_inquiries_ = 0; }
+    // Takes an answer without an outcome, at a prepared node that has a log. Returns false if no
+    // node is left that could know the outcome.
+    bool on_answer(const NodeLife& from, Answer answer, const Options& node);
+    // Raises the alarm that an operator must decide, once.
+    void require_operator(const Step& step);
+
+    bool coordinator_cannot_know() const { return coordinator_cannot_know_; }
+    bool needs_operator() const { return needs_operator_; }
+
+    // An operator has decided, and the true outcome is not known yet.
+    bool is_heuristic() const { return heuristic_; }
+    void begin_heuristic();
+    // The true outcome has arrived. Raises an alarm if it differs from the operator's.
+    void check_heuristic(Outcome heuristic, Outcome truth, const Step& step);
+    // The true outcome will never arrive. Raises an alarm.
+    void abandon_heuristic(const Step& step);
+
+    // Notes that the commit which `sender` has announced must be acknowledged.
+    void defer_ack(NodeId sender, NodeId coordinator, const Options& node);
+    // Sends the deferred acknowledgement, if there is one, once `outcome_record` is durable.
+    void send_ack(Lsn outcome_record, const Step& step);
+
+    void dump(JsonObject& json) const;
+
+  private:
+    uint32_t unanswered_inquiries_ = 0;
+    NodeId ack_to_;
+    bool coordinator_cannot_know_ = false;
+    bool needs_operator_ = false;  // Never true together with heuristic_.
+    bool heuristic_ = false;
+};
+
+}  // namespace cinnabar::commit
