@@ -13,6 +13,7 @@ option(CINNABAR_BUILD_BINDINGS "Build the C ABI and libpmemlog's calls" ${PROJEC
 option(CINNABAR_WITH_PYTHON "Build the Python package with these" ${PROJECT_IS_TOP_LEVEL})
 option(CINNABAR_WITH_GRPC "Build calls that carry transactions" ${PROJECT_IS_TOP_LEVEL})
 option(CINNABAR_INSTALL "Generate the install rules" ${PROJECT_IS_TOP_LEVEL})
+option(CINNABAR_PROGRAM_ALONE "Build the helpers of cinnabar_program only with `all`" OFF)
 option(CINNABAR_WERROR "Treat warnings as errors" OFF)
 set(CINNABAR_SANITIZE "" CACHE STRING "Value for -fsanitize=, for example address,undefined")
 set(CINNABAR_LIBPMEMOBJCPP_DIR "" CACHE PATH

@@ -15,7 +15,6 @@ target_compile_definitions(cinnabar_crash_program PRIVATE
     PRELOAD_INSTALLED="${from_programs_to_libraries}/cinnabar/libcinnabar_crash_preload.so"
     PRELOAD_BUILT="../preload/libcinnabar_crash_preload.so")
 add_dependencies(cinnabar_crash_program cinnabar_crash_preload)
-add_dependencies(cinnabar_program cinnabar_crash_program)
 if(CINNABAR_INSTALL)
     install(TARGETS cinnabar_crash_program RUNTIME COMPONENT tools)
 endif()

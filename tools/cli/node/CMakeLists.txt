@@ -8,7 +8,6 @@ set_target_properties(cinnabar_node_program PROPERTIES
 target_link_libraries(cinnabar_node_program
     PRIVATE cinnabar_bench_nodes cinnabar::ipc cinnabar_tool PkgConfig::SERVE cinnabar_flags)
 target_include_directories(cinnabar_node_program PRIVATE ${cinnabar_SOURCE_DIR}/engine)
-add_dependencies(cinnabar_program cinnabar_node_program)
 if(CINNABAR_INSTALL)
     install(TARGETS cinnabar_node_program RUNTIME COMPONENT tools)
 endif()

@@ -6,7 +6,6 @@ set_target_properties(cinnabar_simulate_program PROPERTIES
 target_link_libraries(cinnabar_simulate_program
                       PRIVATE cinnabar_commit_mutants cinnabar_cluster cinnabar_tool cinnabar_flags)
 target_include_directories(cinnabar_simulate_program PRIVATE ${cinnabar_SOURCE_DIR}/engine)
-add_dependencies(cinnabar_program cinnabar_simulate_program)
 if(CINNABAR_INSTALL)
     install(TARGETS cinnabar_simulate_program RUNTIME COMPONENT tools)
 endif()
