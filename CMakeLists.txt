@@ -40,6 +40,7 @@ if(CINNABAR_SANITIZE)
     add_link_options(-fsanitize=${CINNABAR_SANITIZE})
 endif()
 
+add_custom_target(cinnabar_generated_sources)    # What tools/lint needs of a build.
 add_subdirectory(engine)
 if(NOT PROJECT_IS_TOP_LEVEL AND NOT CINNABAR_INSTALL)
     # Who embeds the engine builds the rooms that it links, and no simulator.

@@ -9,7 +9,7 @@ namespace {
 
 // Records of the given sizes, numbered from `first` on.
 struct Records {
-    Records(const std::vector<size_t>& sizes, uint64_t first = 0) {
+    explicit Records(const std::vector<size_t>& sizes, uint64_t first = 0) {
         for (const size_t size : sizes) payloads.push_back(pattern(first++, size));
         views.assign(payloads.begin(), payloads.end());
         lsns.resize(sizes.size());

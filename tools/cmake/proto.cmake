@@ -14,8 +14,11 @@ function(cinnabar_proto TARGET FOLDER)
         COMMAND ${CINNABAR_PROTOC} -I . --cpp_out=${generated} --grpc_out=${generated}
                 --plugin=protoc-gen-grpc=${CINNABAR_GRPC_PLUGIN} ${ARGN}
         WORKING_DIRECTORY ${FOLDER} DEPENDS ${protos} VERBATIM)
+    add_custom_target(${TARGET}_sources DEPENDS ${files})
+    add_dependencies(cinnabar_generated_sources ${TARGET}_sources)
     # It is not compiled with the flags of our own code.
     add_library(${TARGET} OBJECT ${files})
+    add_dependencies(${TARGET} ${TARGET}_sources)
     set_target_properties(${TARGET} PROPERTIES POSITION_INDEPENDENT_CODE ON UNITY_BUILD OFF)
     target_include_directories(${TARGET} SYSTEM PUBLIC ${generated})
     target_link_libraries(${TARGET} PUBLIC PkgConfig::GRPC)

@@ -1,0 +1,75 @@
+"""Runs tools/lint in a small project of its own: each linter is applied to the right files."""
+import pathlib
+import shutil
+import subprocess
+import sys
+import tempfile
+import unittest
+
+LINT = pathlib.Path(__file__).resolve().parents[2] / "tools/lint"
+PROJECT = """cmake_minimum_required(VERSION 3.25)
+project(small CXX)
+add_custom_target(cinnabar_generated_sources)
+add_library(small engine/old.cpp)
+"""
+NULL_AS_ZERO = "inline int* none() { return 0; }\n"
+UNTYPED = "def same(value):\n    return value\n"
+
+
+class Lint(unittest.TestCase):
+    def setUp(self):
+        folder = tempfile.TemporaryDirectory(prefix="cinnabar-lint.")
+        self.addCleanup(folder.cleanup)
+        self.root = pathlib.Path(folder.name)
+        self.write({"CMakeLists.txt": PROJECT, "engine/old.cpp": NULL_AS_ZERO,
+                    "engine/old.hpp": NULL_AS_ZERO,
+                    "tools/lint_exempt.txt": "# Exempt:\nengine/ old.cpp old.hpp\ntools/ lint\n"})
+        shutil.copy(LINT, self.root / "tools/lint")
+        shutil.copy(LINT.parents[1] / ".clang-tidy", self.root)
+
+    def write(self, files):
+        for name, text in files.items():
+            (self.root / name).parent.mkdir(exist_ok=True)
+            (self.root / name).write_text(text)
+
+    def lint(self, *arguments):
+        return subprocess.run([self.root / "tools/lint", *arguments], cwd=self.root,
+                              capture_output=True, text=True)
+
+    def test_new_files_are_checked_and_old_ones_are_not(self):
+        self.write({"engine/alone.hpp": NULL_AS_ZERO,
+                    "engine/pair.hpp": NULL_AS_ZERO, "engine/pair.cpp": '#include "pair.hpp"\n',
+                    "engine/clean.cpp": '#include "old.hpp"\n',
+                    "tests/new_test.cpp": NULL_AS_ZERO,
+                    "tests/unused_test.py": "import os\n", "tests/untyped_test.py": UNTYPED,
+                    "tools/untyped.py": UNTYPED, "tools/script": "#!/bin/bash\nrm $1\n"})
+        done = self.lint()
+        failed = {line.removeprefix("FAILED: ") for line in done.stdout.splitlines()
+                  if line.startswith("FAILED: ")}
+        self.assertEqual(failed, {"clang-tidy engine/alone.hpp", "clang-tidy engine/pair.cpp",
+                                  "clang-tidy tests/new_test.cpp", "flake8 tests/unused_test.py",
+                                  "mypy tools/untyped.py", "shellcheck tools/script"}, done)
+        self.assertEqual(done.returncode, 1)
+
+    def test_without_findings_the_exit_code_is_zero(self):
+        self.write({"tests/untyped_test.py": UNTYPED})
+        self.assertEqual(self.lint().returncode, 0)
+
+    def test_a_moved_file_must_be_moved_in_the_list(self):
+        (self.root / "engine/old.hpp").rename(self.root / "engine/moved.hpp")
+        done = self.lint()
+        self.assertEqual(done.returncode, 1)
+        self.assertIn("do not exist: engine/old.hpp", done.stderr)
+
+    def test_a_file_that_does_not_exist_is_an_error(self):
+        done = self.lint("engine/absent.cpp")
+        self.assertEqual(done.returncode, 1)
+        self.assertIn("'engine/absent.cpp' is not a file", done.stderr)
+
+
+if __name__ == "__main__":
+    for program in ("clang-tidy", "flake8", "mypy", "shellcheck"):
+        if not shutil.which(program):
+            print(f"skipped: {program} is not installed")
+            sys.exit(77)
+    unittest.main()
