@@ -23,7 +23,7 @@ function(cinnabar_test NAME)
 
     add_executable(test_${NAME} ${TEST_SOURCES})
     target_include_directories(test_${NAME} PRIVATE ${cinnabar_SOURCE_DIR}/engine
-                               ${cinnabar_SOURCE_DIR}/engine/include)
+                               ${cinnabar_SOURCE_DIR}/engine/include ${cinnabar_SOURCE_DIR}/tests)
     target_link_libraries(test_${NAME} PRIVATE ${libraries} cinnabar_flags GTest::gtest_main)
     set(properties TIMEOUT ${TEST_TIMEOUT})
     if(TEST_LABELS)

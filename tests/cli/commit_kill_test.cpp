@@ -17,6 +17,7 @@
 #include <vector>
 
 #include "branches.hpp"
+#include "full_suite.hpp"
 
 extern char** environ;
 
@@ -194,7 +195,7 @@ class CommitKill : public testing::Test {
 };
 
 TEST_F(CommitKill, MoneyIsNeitherMadeNorLost) {
-    const uint64_t rounds = number_from("CINNABAR_RUNS", kRounds);
+    const uint64_t rounds = number_from("CINNABAR_RUNS", is_full_suite() ? kRounds : 2);
     for (uint64_t round = 0; round < rounds; ++round) {
         std::vector<std::string> places = kInCommit;
         if (round % 5 == 0) places.insert(places.end(), kAround.begin(), kAround.end());

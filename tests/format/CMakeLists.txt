@@ -18,7 +18,7 @@ set(environment
     CINNABAR_PROGRAM=$<TARGET_FILE:cinnabar_program>
     CINNABAR_POOL_MAKER=$<TARGET_FILE:pool_maker>
     CINNABAR_POOL_TELLER=$<TARGET_FILE:pool_teller>)
-# Both read 1,000 pools. --seed N repeats a run; it prints its seed.
+# Both read 200 pools, or 1,000 in the full suite. --seed N repeats a run; it prints its seed.
 add_test(NAME format.independent_reader
          COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/independent_reader_test.py)
 add_test(NAME format.reader

@@ -242,7 +242,8 @@ def run_families(words):
 def main():
     parser = argparse.ArgumentParser()
     parser.add_argument("--seed", type=int, default=random.SystemRandom().getrandbits(32))
-    parser.add_argument("--pools", type=int, default=1000)
+    full = os.environ.get("CINNABAR_TEST_FULL") == "1"
+    parser.add_argument("--pools", type=int, default=1000 if full else 200)
     parser.add_argument("--only", type=int)
     parser.add_argument("--jobs", type=int, default=min(2, os.cpu_count()))
     words = parser.parse_args()

@@ -54,6 +54,9 @@ function(add_header_test NAME FOLDER INCLUDE_PREFIX)
         target_link_libraries(layering_headers_${NAME} PRIVATE cinnabar_${NAME}_proto)
     endif()
     add_build_test(layering.headers.${NAME} layering_headers_${NAME})
+    if(NOT NAME STREQUAL "public")    # Together these compile for minutes.
+        set_property(TEST layering.headers.${NAME} APPEND PROPERTY LABELS full)
+    endif()
 endfunction()
 
 # The room as a shared library of its own. The rooms below are such libraries too: what they link

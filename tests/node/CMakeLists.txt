@@ -4,4 +4,3 @@ cinnabar_test(node SOURCES commit_test.cpp executor_test.cpp full_log_test.cpp p
                            walk_test.cpp without_log_test.cpp ../log/msync.cpp
                            breadcrumbs_test.cpp status_test.cpp
               LIBRARIES node rapidcheck)
-target_include_directories(test_node PRIVATE ${cinnabar_SOURCE_DIR}/tests)

@@ -10,16 +10,13 @@
 #include <random>
 
 #include "format/codec.hpp"
+#include "full_suite.hpp"
 #include "log/anatomy.hpp"
 
 namespace cinnabar::log_test {
 namespace {
 
-#ifdef __SANITIZE_ADDRESS__
-constexpr int kRounds = 30;
-#else
-constexpr int kRounds = 120;
-#endif
+const int kRounds = is_full_suite() ? 120 : 30;
 
 // A frame of the old pool before it was damaged.
 struct OldFrame {

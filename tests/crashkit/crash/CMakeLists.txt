@@ -5,13 +5,11 @@ cinnabar_test(kit SOURCES bad_input_test.cpp bad_recovery_test.cpp budget_test.c
                           recovery_crash_test.cpp region_test.cpp report_test.cpp
                           unavailable_test.cpp violation_page_test.cpp
               LIBRARIES crash nlohmann_json::nlohmann_json LABELS crash)
-target_include_directories(test_kit PRIVATE ${cinnabar_SOURCE_DIR}/tests)
 
 # A structure with plain stores, compiled with hooks.
 if(TARGET cinnabar_crash_hooks)
     cinnabar_test(kit_hooked SOURCES hooked_test.cpp LIBRARIES crash_hooks LABELS crash)
     target_compile_options(test_kit_hooked PRIVATE -g)    # The test runs addr2line.
-    target_include_directories(test_kit_hooked PRIVATE ${cinnabar_SOURCE_DIR}/tests)
 endif()
 
 # Structures of others, under the interposer.
@@ -28,12 +26,10 @@ cinnabar_test(kit_foreign SOURCES file_recovery_crash_test.cpp file_report_test.
                                   $<$<TARGET_EXISTS:PkgConfig::PMEMLOG>:pmemlog_test.cpp>
               LIBRARIES crash_interposer node $<TARGET_NAME_IF_EXISTS:PkgConfig::PMEMLOG>
                         PkgConfig::PMEMOBJ PkgConfig::PMEM LABELS crash TIMEOUT 400)
-target_include_directories(test_kit_foreign PRIVATE ${cinnabar_SOURCE_DIR}/tests)
 
 if(TARGET cinnabar_crash_hooks)
     cinnabar_test(kit_foreign_hooked SOURCES hooked_file_test.cpp
                   LIBRARIES crash_hooks crash_interposer PkgConfig::PMEM LABELS crash)
-    target_include_directories(test_kit_foreign_hooked PRIVATE ${cinnabar_SOURCE_DIR}/tests)
 endif()
 
 # `cinnabar crash run`, which preloads the interposer. (A sanitizer is not preloaded.)

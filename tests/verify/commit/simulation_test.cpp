@@ -5,6 +5,7 @@
 #include <cstdlib>
 #include <string>
 
+#include "full_suite.hpp"
 #include "verify/commit/campaign.hpp"
 
 namespace cinnabar::cluster {
@@ -21,11 +22,8 @@ std::string text_of(const Failure& failure) {
     return text;
 }
 
-#ifdef __SANITIZE_ADDRESS__
-constexpr uint64_t kRuns = 100, kSeedsOfPlaces = 1;
-#else
-constexpr uint64_t kRuns = 2000, kSeedsOfPlaces = 5;
-#endif
+const uint64_t kRuns = is_full_suite() ? 2000 : 200;
+const uint64_t kSeedsOfPlaces = is_full_suite() ? 5 : 1;
 
 TEST(Simulation, EverybodyKeepsTheSame) {
     Simulator simulator;

@@ -8,6 +8,7 @@
 #include <iostream>
 #include <random>
 
+#include "full_suite.hpp"
 #include "verify/log/trial.hpp"
 
 namespace cinnabar::crash_test {
@@ -19,11 +20,7 @@ inline uint64_t seed_of_this_run() {
     return given != nullptr ? std::strtoull(given, nullptr, 10) : 20260101;
 }
 
-// Images show the same without a sanitizer; for that this part of the longest searches is enough.
-#ifdef __SANITIZE_ADDRESS__
-inline constexpr uint64_t kShare = 5;
-#else
-inline constexpr uint64_t kShare = 1;
-#endif
+// The longest searches are divided by this.
+inline const uint64_t kShare = is_full_suite() ? 1 : 5;
 
 }  // namespace cinnabar::crash_test

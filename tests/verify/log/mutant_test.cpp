@@ -66,7 +66,7 @@ TEST(Mutant, EverySiteAndEveryTagIsBroken) {
         EXPECT_TRUE(switched_on.contains(mutant)) << name_of(mutant);
 }
 
-constexpr size_t kRuns = kWhole ? 3 : 1;
+const size_t kRuns = is_full_suite() ? 3 : 1;
 
 std::vector<std::tuple<Scenario, Domain>> every_scenario() {
     std::vector<std::tuple<Scenario, Domain>> all;
