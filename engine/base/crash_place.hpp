@@ -11,7 +11,7 @@
 namespace cinnabar {
 
 // What is about to be done, or has been: "force", "forced", "send voted", "sent voted".
-// engine/doc/RPC.md lists them.
+// engine/doc/internals/TESTING.md lists them.
 void crash_place(std::string_view verb, std::string_view what = {});
 
 }  // namespace cinnabar

@@ -1,6 +1,7 @@
 // The commit protocol of one node, as a pure machine: what happens goes in as events, what is to be
 // done comes out as effects. No IO, no clock, no threads; the same events give the same effects.
-// doc/COMMIT.md states the protocol; node/ drives this with a log, timers and a transport.
+// doc/internals/COMMIT.md states the protocol; node/ drives this with a log, timers and a
+// transport.
 #pragma once
 
 #include <cstdint>

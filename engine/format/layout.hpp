@@ -1,5 +1,6 @@
-// Sizes and positions of everything on the medium that is not a frame. engine/doc/FORMAT.md is the
-// same text for a reader who writes a decoder from it; the two change together.
+// Sizes and positions of everything on the medium that is not a frame.
+// engine/doc/internals/FORMAT.md is the same text for a reader who writes a decoder from it; the
+// two change together.
 //
 // A pool file holds one catalogue and one or more extents. Positions inside the catalogue are
 // fixed; extents are runs of segments whose positions the superblock states. All integers are

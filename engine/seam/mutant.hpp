@@ -1,7 +1,7 @@
 // What the engine can be made to do wrong, by name: the tests that crash it must notice each
-// (engine/doc/CRASH.md). One mutant is one line in the source that asks M::mutant(...); those of
-// the format are made where a test is linked, since the format knows no medium. In production the
-// answer is false when the engine is compiled, and nothing of this is left.
+// (engine/doc/internals/TESTING.md). One mutant is one line in the source that asks M::mutant(...);
+// those of the format are made where a test is linked, since the format knows no medium. In
+// production the answer is false when the engine is compiled, and nothing of this is left.
 #pragma once
 
 #include <array>

@@ -1,7 +1,8 @@
 # The tests of engine/format.
 cinnabar_test(format SOURCES codec_test.cpp verdict_test.cpp LIBRARIES format)
 
-# The format, read twice: by the engine, and by a reader written from engine/doc/FORMAT.md alone.
+# The format, read twice: by the engine, and by a reader written from engine/doc/internals/FORMAT.md
+# alone.
 if(NOT TARGET cinnabar_program OR CINNABAR_SANITIZE OR CMAKE_CROSSCOMPILING)
     return()
 endif()

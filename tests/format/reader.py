@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A second reader of cinnabar pools, written from engine/doc/FORMAT.md alone.
+"""A second reader of cinnabar pools, written from engine/doc/internals/FORMAT.md alone.
 
 It shares no line with the engine, so where both say the same, the text is right and complete. The
 numbers behind the sign § are the sections of FORMAT.md. Nothing here writes.

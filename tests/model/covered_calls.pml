@@ -1,8 +1,8 @@
-// The one rule of engine/doc/COMMIT.md: a transaction commits when every call that was made in it
-// is covered by a vote. A coordinator, which owns the transaction, and another node, which has
-// owned it before and handed it over, both call a third one, twice at most, which may restart;
-// calls, replies and reports get lost. When the coordinator commits, the third node is bound by a
-// record of all that it was called for.
+// The one rule of engine/doc/internals/COMMIT.md: a transaction commits when every call that was
+// made in it is covered by a vote. A coordinator, which owns the transaction, and another node,
+// which has owned it before and handed it over, both call a third one, twice at most, which may
+// restart; calls, replies and reports get lost. When the coordinator commits, the third node is
+// bound by a record of all that it was called for.
 //
 // What each of these breaks must be found; the same is a line of engine/commit/mutant.hpp:
 //   -DCALLS_NOT_COMPARED -DRESTART_NOT_NOTICED -DVOTE_STAYS_VALID -DFORMER_OWNER_FORGOTTEN

@@ -1,7 +1,7 @@
 // Who has no log is another one after a crash, so nobody can wait for its acknowledgement for ever:
-// the coordinator forgets it at last (engine/doc/COMMIT.md, "Who may forget, and when"). Here it
-// may do so at any time. One voter has a log, and is never forgotten; one has none. Messages may
-// come late, twice or never.
+// the coordinator forgets it at last (engine/doc/internals/COMMIT.md, "Who may forget, and when").
+// Here it may do so at any time. One voter has a log, and is never forgotten; one has none.
+// Messages may come late, twice or never.
 //
 // Nobody acts on another outcome than the others.
 //

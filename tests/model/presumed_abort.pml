@@ -1,7 +1,7 @@
-// Flat presumed abort as engine/doc/COMMIT.md has it: a coordinator, two voters that are bound by
-// records, and power that fails at any moment. Messages may come late, twice or never: what was
-// said once may be heard at any time, or not at all. A record that was written and not forced
-// survives a crash, or does not.
+// Flat presumed abort as engine/doc/internals/COMMIT.md has it: a coordinator, two voters that are
+// bound by records, and power that fails at any moment. Messages may come late, twice or never:
+// what was said once may be heard at any time, or not at all. A record that was written and not
+// forced survives a crash, or does not.
 //
 // Nobody acts on another outcome than the others, and what a voter did is there if it has
 // committed.

@@ -2,7 +2,7 @@
 // and fence with its site, keeps what is proven durable apart from what is merely visible, and
 // builds the images that a power failure at this moment could leave.
 //
-// Fault model (x86; engine/doc/CRASH.md has the rules by number):
+// Fault model (x86; engine/doc/internals/FAULT_MODEL.md has the rules by number):
 //   - An aligned store of 8 bytes is atomic; wider ones are torn into such words.
 //   - Per line, what survives is the last durable state plus a prefix of the units stored since;
 //     lines are independent of each other.

@@ -1,6 +1,6 @@
 // What one cache line may hold after a crash: its last durable content, and what was stored since.
-// This is the fault model of a line; lines are independent of each other (engine/doc/CRASH.md has
-// the rules by number).
+// This is the fault model of a line; lines are independent of each other
+// (engine/doc/internals/FAULT_MODEL.md has the rules by number).
 #pragma once
 
 #include <array>

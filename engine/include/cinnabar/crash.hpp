@@ -1,7 +1,7 @@
 // Does your own structure survive a crash? You say what it does (a workload) and how it is
 // recovered; the kit shows your recovery every kind of image that a power failure could leave, and
 // asks an oracle about what came out. What is assumed of the processor, which images are tried and
-// which are not: engine/doc/CRASH.md.
+// which are not: engine/doc/internals/FAULT_MODEL.md.
 //
 //   region     the persistent memory, simulated: the workload stores, flushes and fences there
 //   history    the operations of the workload: begun, acknowledged

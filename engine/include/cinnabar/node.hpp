@@ -6,9 +6,9 @@
 //   accounts.move(payment.tid(), "a", "b", 5);
 //   if (!payment.commit()) ...               // it has aborted: nothing was moved
 //
-// A node runs the commit protocol (engine/doc/COMMIT.md) with one stream of one pool. The records
-// of all its services stand there, and the outcome behind them: a commit forces the log once,
-// however many services took part, and within a process only for a vote `recoverable`.
+// A node runs the commit protocol (engine/doc/internals/COMMIT.md) with one stream of one pool. The
+// records of all its services stand there, and the outcome behind them: a commit forces the log
+// once, however many services took part, and within a process only for a vote `recoverable`.
 //
 // Threads. Everything may be called from any thread, except that a Transaction and a Work are used
 // by one thread at a time. A service is called in the thread that brought about what it is told: as
@@ -207,7 +207,8 @@ class Service {
     ServiceId id_;
 };
 
-// What a transaction took, at the node of its owner: engine/doc/COMMIT.md says how much it should.
+// What a transaction took, at the node of its owner: engine/doc/internals/COMMIT.md says how much
+// it should.
 struct Cost {
     struct Phase {
         uint32_t forces = 0;
