@@ -261,12 +261,12 @@ Result<TaggedCall> Calls::read_tag(std::string_view stated, const grpc::AuthCont
     const auto call = decode_call(stated);
     if (!call)
         return manager_->refuse(node::Refused::malformed, Errc::invalid_argument,
-                                "the call's tag cannot be read");
+                                "the call's transaction tag is malformed");
     const NodeId caller = call->call.tag.caller.node;
     if (!trust_.may_be(identity_of(other), caller))
         return manager_->refuse(
             node::Refused::identity, Errc::permission,
-            "the certificate is not that of node " + text_of(caller) + ", which calls");
+            "the certificate does not belong to node " + text_of(caller) + ", the caller");
     return *call;
 }
 
@@ -275,8 +275,8 @@ Result<ServerCall*> Calls::handled_in(const grpc::ServerContextBase& context) co
     const auto call = handled_.find(&context);
     if (call == handled_.end())
         return fail(Errc::not_found,
-                    "the call belongs to no transaction: its caller is attached "
-                    "to none, or its channel is not a node's");
+                    "the call belongs to no transaction: the caller is not attached to one, or "
+                    "does not use a node's channel");
     return call->second;
 }
 

@@ -108,7 +108,7 @@ class Connected final : public node::Transport {
 
     Result<int> serve(grpc::ServerBuilder& builder, const std::string& address) {
         if (auto right = trust_.check_address(address); !right) return fail(right.error());
-        if (server_) return fail(Errc::invalid_argument, "this node serves already");
+        if (server_) return fail(Errc::invalid_argument, "this node is already serving");
         if (is_served_socket(address))
             return fail(Errc::io, "cannot serve at " + address + ": the address is in use");
         if (!trust_.is_plain()) trust_.for_server()->SetAuthMetadataProcessor(calls_.doorkeeper());
@@ -124,8 +124,9 @@ class Connected final : public node::Transport {
         peers_->serves();
         server_ = builder.BuildAndStart();
         if (!server_)
-            return fail(Errc::io, "cannot serve at " + address +
-                                      ": the address is in use, or not this machine's");
+            return fail(Errc::io,
+                        "cannot serve at " + address +
+                            ": the address is in use, or is not an address of this machine");
         return port;
     }
 

@@ -25,8 +25,9 @@ class OperatorService final : public v1::Operator::Service {
     Result<std::string> obey_if_operator(const grpc::ServerContext& context,
                                          const v1::Order& order) {
         if (!trust_.is_operator(identity_of(context.auth_context().get())))
-            return manager_.refuse(node::Refused::identity, Errc::permission,
-                                   "orders need a certificate with the URI cinnabar://operator");
+            return manager_.refuse(
+                node::Refused::identity, Errc::permission,
+                "operator commands need a certificate with the URI cinnabar://operator");
         return obey(node_,
                     {static_cast<Order::Verb>(order.verb()), order.subject(), order.reason()});
     }
@@ -62,11 +63,11 @@ Result<std::string> send_order(const std::string& address, const std::string& na
     context.set_deadline(std::chrono::system_clock::now() + time);
     v1::Obeyed answer;
     if (const grpc::Status status = stub->Obey(&context, stated, &answer); !status.ok())
-        return fail(
-            Errc::unavailable,
-            "no node answers at '" + address + "' (" + status.error_message() +
-                "): see that it runs, and that it takes " +
-                (options.plain_text ? "plain text" : "this certificate, and is who --expect says"));
+        return fail(Errc::unavailable,
+                    "no node answers at '" + address + "' (" + status.error_message() +
+                        "): check that it is running and that it accepts " +
+                        (options.plain_text ? "plain text"
+                                            : "this certificate, and that it matches --expect"));
     if (answer.error() != 0) return fail(static_cast<Errc>(answer.error()), answer.text());
     return answer.text();
 }

@@ -91,9 +91,9 @@ Result<void> obey_about_transaction(Node& node, const Order& order, JsonObject& 
     using enum Order::Verb;
     const auto tid = parse_tid(order.subject);
     if (!tid)
-        return fail(Errc::invalid_argument,
-                    "'" + order.subject +
-                        "' names no transaction: a Tid is NODE.INCARNATION.SEQUENCE, as 3.1.7");
+        return fail(Errc::invalid_argument, "'" + order.subject +
+                                                "' is not a transaction id: the format is "
+                                                "NODE.INCARNATION.SEQUENCE, for example 3.1.7");
     if (order.verb == commit) return node.resolve(*tid, Outcome::committed, order.reason);
     if (order.verb == abort) return node.resolve(*tid, Outcome::aborted, order.reason);
     if (order.verb == forget) return node.forget(*tid);
@@ -110,8 +110,9 @@ Result<void> obey_about_transaction(Node& node, const Order& order, JsonObject& 
         return {};
     }
     if (found == all.end())
-        return fail(Errc::not_found, "no transaction " + order.subject + " is under way at node " +
-                                         text_of(node.life().node) + ": ask for its outcome");
+        return fail(Errc::not_found, "no transaction " + order.subject +
+                                         " is in progress at node " + text_of(node.life().node) +
+                                         ": query its outcome instead");
     answer.raw("transaction", json_transaction(*found));
     return {};
 }
@@ -130,12 +131,12 @@ Result<void> obey_into(Node& node, const Order& order, JsonObject& answer) {
         case forget: return obey_about_transaction(node, order, answer);
         case write_off:
             if (const auto gone = parse_node(order.subject)) return node.write_off(*gone);
-            return fail(Errc::invalid_argument, "'" + order.subject + "' is no number of a node");
+            return fail(Errc::invalid_argument, "'" + order.subject + "' is not a node number");
         case remove_service: return node.remove_service(order.subject);
         case drain: return node.drain({});
     }
     return fail(Errc::unsupported_version,
-                "the node does not know this order: it is older than who asks");
+                "the node does not support this command: it runs an older version than the client");
 }
 
 }  // namespace

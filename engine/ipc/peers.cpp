@@ -55,7 +55,7 @@ void Peers::close() {
     for (const auto& [node, line] : lines_)
         if (line.session) line.session->close();
     changed_.wait_for(lock, kFarewell, [&] { return nodes_.empty(); });
-    for (const auto& session : sessions_) session->end("this node closes");
+    for (const auto& session : sessions_) session->end("this node is shutting down");
     changed_.wait(lock, [&] {
         return sessions_.empty() && std::ranges::none_of(lines_, [](const auto& line) {
                    return line.second.is_tended || line.second.visitors > 0;
@@ -94,20 +94,22 @@ std::string Peers::called(const std::shared_ptr<Session>& session, const v1::Pac
     if (packet.has_ready() && caller != callers_.end()) {
         const Peer peer = caller->second;
         callers_.erase(caller);
-        if (is_taken(peer.life)) return "another process has taken this name since the hello";
+        if (is_taken(peer.life))
+            return "another process has taken this node id during the handshake";
         const Line& line = lines_[peer.life.node];
         const bool is_alike = line.session && line.session->is_relayed() == session->is_relayed();
-        if (line.session && !is_alike && session->is_relayed()) return "there is a session already";
+        if (line.session && !is_alike && session->is_relayed()) return "a session already exists";
         const bool at_once = is_alike && !line.is_ready;
         if (at_once && line.peer.life == peer.life && manager_->life().node < peer.life.node)
-            return "both nodes have opened a session, and the other one stays";
+            return "both nodes opened a session; the other session is kept";
         take(session, peer, {});
         return {};
     }
     const auto peer = check_hello(*session, packet);
     if (!peer) return peer.error().message;
     if (Way* way = way_of(session)) return answered(*way, session, *peer);
-    if (!callers_.emplace(session.get(), *peer).second) return "a session has one hello";
+    if (!callers_.emplace(session.get(), *peer).second)
+        return "duplicate hello message in one session";
     session->send(hello(peer->session));
     return {};
 }
@@ -123,27 +125,27 @@ Result<Peer> Peers::check_hello(const Session& session, const v1::Packet& packet
         return manager_->refuse(node::Refused::malformed, Errc::invalid_argument, why);
     };
     const v1::Hello& hello = packet.hello();
-    if (!packet.has_hello()) return malformed("a session begins with a hello");
+    if (!packet.has_hello()) return malformed("a session must begin with a hello message");
     if (hello.version_min() > kVersionMax || hello.version_max() < kVersionMin)
-        return malformed("one side speaks versions " + std::to_string(hello.version_min()) +
-                         " to " + std::to_string(hello.version_max()) +
-                         " of the protocol, the other " + std::to_string(kVersionMin) + " to " +
-                         std::to_string(kVersionMax));
+        return malformed("incompatible protocol versions: one side supports " +
+                         std::to_string(hello.version_min()) + " to " +
+                         std::to_string(hello.version_max()) + ", the other " +
+                         std::to_string(kVersionMin) + " to " + std::to_string(kVersionMax));
     const auto life = decode(hello.life());
-    if (!life) return malformed("no node is named so");
+    if (!life) return malformed("invalid node id");
     if (!trust_.is(session.other(), *life, hello.salt()) || is_taken(*life))
         return manager_->refuse(node::Refused::identity, Errc::permission,
-                                "the certificate is not that of node " + text_of(life->node));
+                                "the certificate does not belong to node " + text_of(life->node));
     if (life->node == manager_->life().node)  // as where it has heard of another's "localhost"
-        return fail(Errc::invalid_argument,
-                    "this is node " + text_of(life->node) + " itself, or one named alike");
+        return fail(Errc::invalid_argument, "this is node " + text_of(life->node) +
+                                                " itself, or another node with the same id");
     return Peer{*life, hello.can_coordinate() && life->node.has_log(), hello.session()};
 }
 
 void Peers::take(const std::shared_ptr<Session>& session, const Peer& peer,
                  const std::string& address) {
     Line& line = lines_[peer.life.node];
-    if (line.session) line.session->end("another session has begun");
+    if (line.session) line.session->end("replaced by a new session");
     line.session = nullptr;
     post_all(std::exchange(line.held, {}));  // they are lost with it
     nodes_[session.get()] = peer.life.node;
@@ -220,7 +222,7 @@ void Peers::meet(Line& line, Lock& lock) {
 void Peers::hear_begin(const std::shared_ptr<Session>& session) {
     std::lock_guard lock(mutex_);
     sessions_.insert(session);
-    if (is_closing_) session->end("this node closes");
+    if (is_closing_) session->end("this node is shutting down");
 }
 
 void Peers::hear(const std::shared_ptr<Session>& session, const v1::Packet& packet) {
@@ -247,7 +249,7 @@ void Peers::hear(const std::shared_ptr<Session>& session, const v1::Packet& pack
         const auto message = decode(stated);
         if (!message) {
             const std::string why =
-                "node " + text_of(peer.life) + " has sent a message that cannot be";
+                "malformed message from node " + text_of(peer.life) + "; closing the session";
             manager_->refuse(node::Refused::malformed, Errc::invalid_argument, why);
             return session->end(why);
         }
@@ -405,7 +407,7 @@ Result<void> Peers::wait_for(const std::string& address, milliseconds time) cons
     const auto way = ways_.find(address);
     if (way == ways_.end() || !way->second.is_configured)
         return fail(Errc::invalid_argument,
-                    "'" + address + "' is not among the peers of this node (GrpcOptions)");
+                    "'" + address + "' is not a configured peer of this node (GrpcOptions)");
     if (changed_.wait_for(lock, time, [&] { return at(address).has_value(); })) return {};
     return fail(Errc::timed_out, "no node answers at '" + address +
                                      (way->second.why.empty() ? "'" : "': " + way->second.why));

@@ -9,7 +9,7 @@ namespace {
 // In one carrier, and in all.
 constexpr size_t kTunnelsMax = 1024, kLegsMax = 8 * kTunnelsMax;
 constexpr size_t kReasonBytesMax = 200;
-constexpr const char* kCongested = " has too much to pass on";
+constexpr const char* kCongested = " is congested: too much data is waiting to be relayed";
 
 }  // namespace
 
@@ -49,7 +49,7 @@ std::shared_ptr<Tunnel> Relay::hear(const std::shared_ptr<Session>& carrier, con
     } else if (piece.has_end()) {
         cut(leg, piece.end().substr(0, kReasonBytesMax));
     } else if (!piece.has_data() || piece.data().size() > kPieceBytesMax) {
-        const std::string why = name() + " was sent a piece of a relayed session that cannot be";
+        const std::string why = name() + " received a malformed packet of a relayed session";
         around_.manager.refuse(node::Refused::malformed, Errc::invalid_argument, why);
         leg.end(why);
         cut(leg, why);
@@ -70,16 +70,16 @@ Result<Relay::Next> Relay::lead_on(const Leg& from, const v1::Route& rest, bool 
     node::Manager& manager = around_.manager;
     if (legs_in(from.carrier).size() >= kTunnelsMax || legs_.size() >= kLegsMax)
         return manager.refuse(node::Refused::limit, Errc::over_limit,
-                              name() + " takes no more relayed sessions");
+                              name() + " has reached its limit of relayed sessions");
     if (rest.nodes().empty() && !may_end_here)
         return manager.refuse(node::Refused::stranger, Errc::permission,
-                              name() + " takes no session by this route");
+                              name() + " does not accept sessions over this route");
     if (rest.nodes().empty()) return Next{Tunnel::make(around_, from, Side::answers)};
     Route route{manager.life().node};
     for (const uint64_t node : rest.nodes()) route.push_back({node});
     if (!is_passable(route))
         return manager.refuse(node::Refused::malformed, Errc::invalid_argument,
-                              name() + " was told a route that cannot be");
+                              name() + " received an invalid route");
     const Result<Leg> onward = lay({route.begin() + 1, route.end()});
     if (!onward) return fail(onward.error());
     legs_[*onward].onward = from;
@@ -97,7 +97,8 @@ void Relay::cut(const Leg& leg, const std::string& why) {
 }
 
 void Relay::hear_end(const std::shared_ptr<Session>& session) {
-    for (const Leg& leg : legs_in(session)) cut(leg, name() + " has lost a node of the route");
+    for (const Leg& leg : legs_in(session))
+        cut(leg, name() + " lost its connection to a node on the route");
     std::erase_if(legs_, [&](const auto& one) { return one.second.here == session; });
 }
 

@@ -16,7 +16,7 @@ tl::unexpected<Error> tls_failure(const char* what) {
 Result<std::shared_ptr<SSL_CTX>> read_rules(const Certificates& files) {
     std::shared_ptr<SSL_CTX> owned(SSL_CTX_new(TLS_method()), SSL_CTX_free);
     SSL_CTX* const rules = owned.get();
-    if (rules == nullptr) return tls_failure("no TLS");
+    if (rules == nullptr) return tls_failure("cannot initialise TLS");
     SSL_CTX_set_default_passwd_cb(rules, [](char*, int, int, void*) { return 0; });
     SSL_CTX_set_verify(rules, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, nullptr);
     SSL_CTX_set_min_proto_version(rules, TLS1_3_VERSION);
@@ -24,7 +24,7 @@ Result<std::shared_ptr<SSL_CTX>> read_rules(const Certificates& files) {
     if (SSL_CTX_load_verify_locations(rules, files.authority.c_str(), nullptr) != 1 ||
         SSL_CTX_use_certificate_chain_file(rules, files.certificate.c_str()) != 1 ||
         SSL_CTX_use_PrivateKey_file(rules, files.key.c_str(), SSL_FILETYPE_PEM) != 1)
-        return tls_failure("the certificates cannot be read");
+        return tls_failure("cannot read the certificates");
     return owned;
 }
 
@@ -38,7 +38,7 @@ Result<Seal> Seals::make(Side side) {
     }
     if (!rules_) return fail(rules_.error());
     SSL* const tls = SSL_new(rules_->get());
-    if (tls == nullptr) return tls_failure("no TLS");
+    if (tls == nullptr) return tls_failure("cannot initialise TLS");
     SSL_set_bio(tls, BIO_new(BIO_s_mem()), BIO_new(BIO_s_mem()));
     side == Side::opens ? SSL_set_connect_state(tls) : SSL_set_accept_state(tls);
     return Seal(tls);
@@ -53,11 +53,11 @@ Result<Seal::Turn> Seal::turn(std::string_view said, std::string_view carried) {
     if (!carried.empty()) BIO_write_ex(SSL_get_rbio(tls), carried.data(), carried.size(), &size);
     // Reading also shakes hands.
     while (SSL_read_ex(tls, buffer, sizeof buffer, &size) == 1) turn.heard.append(buffer, size);
-    if (SSL_get_error(tls, 0) != SSL_ERROR_WANT_READ) return tls_failure("TLS has failed");
+    if (SSL_get_error(tls, 0) != SSL_ERROR_WANT_READ) return tls_failure("TLS failed");
     unsaid_ += said;
     if (SSL_is_init_finished(tls) == 1 && !unsaid_.empty()) {
         if (SSL_write_ex(tls, unsaid_.data(), unsaid_.size(), &size) != 1)
-            return tls_failure("TLS has failed");
+            return tls_failure("TLS failed");
         unsaid_.clear();
     }
     while (BIO_read_ex(SSL_get_wbio(tls), buffer, sizeof buffer, &size) == 1)

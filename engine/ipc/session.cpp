@@ -128,7 +128,7 @@ class Callee final : public Stream<grpc::ServerBidiReactor<v1::Packet, v1::Packe
         Finish(why_.empty() ? grpc::Status::OK
                             : grpc::Status(grpc::StatusCode::FAILED_PRECONDITION, why_));
     }
-    void OnDone() override { tell_end("it was opened by the other side, and has ended"); }
+    void OnDone() override { tell_end("the incoming session has ended"); }
 
     grpc::CallbackServerContext& context_;
 };

@@ -45,7 +45,7 @@ bool has_name(const Identity& identity, const std::string& name) {
 }
 
 std::string is_not(const Identity& identity, const std::string& name) {
-    return "has " + (identity.empty() ? "no URI" : "the URI " + identity.front()) + ", and not " +
+    return "has " + (identity.empty() ? "no URI" : "the URI " + identity.front()) + " instead of " +
            std::string(kScheme) + name;
 }
 
@@ -90,27 +90,28 @@ Result<std::shared_ptr<T>> read_pem(const std::string& file, const char* what,
     ERR_clear_error();
     if (found == nullptr)
         return fail(Errc::invalid_argument,
-                    "'" + file + "' does not hold " + what + " as PEM without a password");
+                    "'" + file + "' does not contain " + what + " in unencrypted PEM format");
     return std::shared_ptr<T>(found, free);
 }
 
 // gRPC takes any files, and then fails each handshake without a reason.
 Result<Identity> check_files(const Certificates& files) {
     const auto authority =
-        read_pem(files.authority, "the authority's certificate", PEM_read_X509, X509_free);
+        read_pem(files.authority, "the CA certificate", PEM_read_X509, X509_free);
     if (!authority) return fail(authority.error());
     const auto own = read_pem(files.certificate, "the certificate", PEM_read_X509, X509_free);
     if (!own) return fail(own.error());
-    const auto key = read_pem(files.key, "the key", PEM_read_PrivateKey, EVP_PKEY_free);
+    const auto key = read_pem(files.key, "the private key", PEM_read_PrivateKey, EVP_PKEY_free);
     if (!key) return fail(key.error());
     const std::string name = "the certificate '" + files.certificate + "' ";
     if (X509_cmp_current_time(X509_get0_notAfter(own->get())) <= 0)
-        return fail(Errc::permission, name + "has expired: have a new one signed");
+        return fail(Errc::permission, name + "has expired: renew it");
     if (X509_cmp_current_time(X509_get0_notBefore(own->get())) >= 0)
-        return fail(Errc::permission, name + "is not valid yet: look at the clock");
+        return fail(Errc::permission, name + "is not valid yet: check the system clock");
     const bool fits = X509_check_private_key(own->get(), key->get()) == 1;
     ERR_clear_error();
-    if (!fits) return fail(Errc::permission, name + "is not that of the key '" + files.key + "'");
+    if (!fits)
+        return fail(Errc::permission, name + "does not match the private key '" + files.key + "'");
     return identity_of(**own);
 }
 
@@ -176,8 +177,8 @@ Identity identity_of(const grpc::AuthContext* other) {
 Result<Trust> Trust::make(const GrpcOptions& options) {
     if (options.plain_text == options.certificates.has_value())
         return fail(Errc::invalid_argument,
-                    "a node has certificates, or speaks plain text with processes of this machine: "
-                    "choose one of the two");
+                    "configure either certificates or plain text (for this machine only): choose "
+                    "one of the two");
     // Otherwise OpenSSL takes itself apart at exit, under threads of gRPC that have not ended yet.
     OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, nullptr);
     Trust trust;
@@ -203,10 +204,10 @@ Result<Trust> Trust::make(const GrpcOptions& options) {
 
 Result<void> Trust::check_address(const std::string& address) const {
     if (!is_plain() || is_of_this_machine(address)) return {};
-    return fail(Errc::invalid_argument,
-                "plain text is for this machine alone, which '" + address +
-                    "' does not name: choose certificates, or an address such as "
-                    "localhost:7000");
+    return fail(
+        Errc::invalid_argument,
+        "plain text is allowed only on this machine, and '" + address +
+            "' is not a local address: use certificates, or an address such as localhost:7000");
 }
 
 std::shared_ptr<grpc::ChannelCredentials> Trust::for_channels_to(const std::string& name) const {
@@ -220,7 +221,7 @@ Result<void> Trust::check_own(NodeId self) const {
     if (may_be(own_, self)) return {};
     return fail(Errc::permission, "the certificate '" + certificates_->certificate + "' " +
                                       is_not(own_, name_in_certificate(self)) +
-                                      ": have one signed for this process");
+                                      ": issue one for this process");
 }
 
 NodeLife Trust::life_without_log() const {

@@ -49,7 +49,8 @@ void Tunnel::watch() {
 void Tunnel::look() {
     {
         std::lock_guard lock(mutex_);
-        if (++silent_ >= kSilentMax) stop("nothing has come by the route for some seconds");
+        if (++silent_ >= kSilentMax)
+            stop("nothing was received over the route for several seconds");
         if (is_over_) return;
         watch();
         if (!has_begun()) return;
@@ -80,7 +81,7 @@ void Tunnel::take(std::string_view piece) {
     const Error& error = packets.error();
     around_.manager.refuse(
         error.code == Errc::permission ? node::Refused::identity : node::Refused::malformed,
-        error.code, "in a relayed session " + error.message);
+        error.code, "in a relayed session: " + error.message);
 }
 
 Result<void> Tunnel::turn(std::string said, std::string_view carried) {
@@ -110,7 +111,7 @@ Result<std::vector<v1::Packet>> Tunnel::whole_packets() {
         if (heard_.size() < sizeof length + length) break;
         if (!packets.emplace_back().ParseFromArray(&heard_[sizeof length],
                                                    static_cast<int>(length)))
-            return fail(Errc::invalid_argument, "a packet cannot be read");
+            return fail(Errc::invalid_argument, "a packet is malformed");
         heard_.erase(0, sizeof length + length);
         ++packets_;
         silent_ = 0;

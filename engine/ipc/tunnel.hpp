@@ -45,7 +45,7 @@ class Tunnel final : public Session, public std::enable_shared_from_this<Tunnel>
     void send(v1::Packet packet) override;
     Identity other() const override;
     void end(const std::string& why) override;
-    void close() override { end("its other end closes"); }
+    void close() override { end("the other end is closing"); }
     bool is_congested() const override { return leg_.carrier && leg_.carrier->is_congested(); }
     bool is_relayed() const override { return true; }
 

@@ -207,7 +207,7 @@ void Peers::call(Way& way) {
         const auto session = opening.lock();
         std::lock_guard lock(peers.mutex_);
         if (session && peers.way_of(session))
-            peers.turn_away(session, "it has not answered within two seconds");
+            peers.turn_away(session, "it did not answer within two seconds");
     });
 }
 
@@ -243,7 +243,7 @@ void Peers::call_again(NodeId lost) {
 
 // Whoever answers there may have opened a session itself.
 std::string Peers::answered(Way& way, const std::shared_ptr<Session>& session, const Peer& peer) {
-    if (!way.channel && way.node != peer.life.node) return "another node has answered";
+    if (!way.channel && way.node != peer.life.node) return "a different node answered";
     way.opening = nullptr;
     way.node = peer.life.node;
     way.failures = 0;
@@ -254,7 +254,7 @@ std::string Peers::answered(Way& way, const std::shared_ptr<Session>& session, c
     if (!is_second) take(session, peer, way.address);
     release(way);
     changed_.notify_all();
-    return is_second ? "there is a session already" : "";
+    return is_second ? "a session already exists" : "";
 }
 
 void Peers::unanswered(Way& way, const std::string& why) {

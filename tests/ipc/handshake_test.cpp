@@ -91,10 +91,10 @@ TEST_P(Handshake, WhoCannotBeUnderstoodIsTold) {
         EXPECT_FALSE(opening.say(packet));
         return opening.why();
     };
-    EXPECT_TRUE(log_test::contains(refusal(hello(2)), "one side speaks versions 2 to 2"));
-    EXPECT_TRUE(log_test::contains(refusal(hello(1, 0)), "no node is named so"));
+    EXPECT_TRUE(log_test::contains(refusal(hello(2)), "one side supports 2 to 2"));
+    EXPECT_TRUE(log_test::contains(refusal(hello(1, 0)), "invalid node id"));
     EXPECT_TRUE(log_test::contains(refusal(hello(1, 2)), "this is node 2 itself"));
-    EXPECT_TRUE(log_test::contains(refusal(ready()), "begins with a hello"));
+    EXPECT_TRUE(log_test::contains(refusal(ready()), "must begin with a hello"));
 }
 
 // A call as node 5 makes it, which has this session.
@@ -240,7 +240,7 @@ TEST_P(Handshake, WhoNeverAnswersIsNamed) {
                 ::listen(mute, 9) == 0);
     Branch server(town_, {2}, {{5}});
     must(client({{2}})->begin_at(at(2)));
-    EXPECT_TRUE(server.has_noticed(at(5) + ": it has not answered"));
+    EXPECT_TRUE(server.has_noticed(at(5) + ": it did not answer"));
     ::close(mute);
 }
 

@@ -197,9 +197,8 @@ TEST_P(Relayed, WhoIsBetweenCannotSpeakForTheCoordinator) {
         }
         return std::string("believed");
     };
-    EXPECT_EQ(pose_with(*as_node(5).certificates), "the certificate is not that of node 1");
-    EXPECT_EQ(pose_with(sign("forged", "node/1", "own")),
-              "TLS has failed: certificate verify failed");
+    EXPECT_EQ(pose_with(*as_node(5).certificates), "the certificate does not belong to node 1");
+    EXPECT_EQ(pose_with(sign("forged", "node/1", "own")), "TLS failed: certificate verify failed");
     between.tell(opening_of(99));
     EXPECT_TRUE(between.say(piece_of(99, framed(hello(1, 1)))).value().piece().has_end());
     EXPECT_EQ(pose_with(*as_node(1).certificates), "believed");
@@ -216,7 +215,7 @@ TEST_P(Relayed, ASessionWithAConnectionDoesNotGiveWay) {
     for (const char byte : said.substr(0, 9)) between.tell(piece_of(1, {byte}));
     EXPECT_TRUE(between.say(piece_of(1, said.substr(9))).value().piece().has_data());
     EXPECT_EQ(between.say(piece_of(1, framed(ready()))).value().piece().end(),
-              "there is a session already");
+              "a session already exists");
 }
 
 // What is left of a client's route may begin at a node that the coordinator cannot reach.
@@ -243,7 +242,7 @@ TEST_P(Relayed, WhoDoesNotServeTakesNone) {
     Opening other(at(2));
     ASSERT_TRUE(other.say(hello()) && other.say(ready()));
     const auto answer = other.say(opening_of(1, {victim->node().life().node.value}));
-    EXPECT_TRUE(log_test::contains(answer.value().piece().end(), "takes no session"));
+    EXPECT_TRUE(log_test::contains(answer.value().piece().end(), "does not accept sessions"));
 }
 
 TEST_P(Relayed, OneThatIsSwallowedEndsAndOneThatIsIdleStays) {
@@ -251,8 +250,8 @@ TEST_P(Relayed, OneThatIsSwallowedEndsAndOneThatIsIdleStays) {
     commit_all();
     Opening between(at(4), as_node(5));
     ASSERT_TRUE(between.say(hello()) && between.say(ready()));
-    EXPECT_TRUE(
-        log_test::contains(between.say(opening_of(1)).value().piece().end(), "nothing has come"));
+    EXPECT_TRUE(log_test::contains(between.say(opening_of(1)).value().piece().end(),
+                                   "nothing was received"));
     EXPECT_FALSE(log_test::contains(chain_[1]->notices(), "lost node"));
 }
 
@@ -263,7 +262,8 @@ TEST_P(Relayed, AFloodEndsItsTunnelAndNotTheCarrier) {
     ASSERT_TRUE(other.say(hello()) && other.say(ready()));
     other.tell(opening_of(1, {6}));
     for (int i = 0; i < 25'000; ++i) other.tell(piece_of(1, std::string(2000, 'x')));
-    EXPECT_EQ(other.say({}).value().piece().end(), "node 2 has too much to pass on");
+    EXPECT_EQ(other.say({}).value().piece().end(),
+              "node 2 is congested: too much data is waiting to be relayed");
     EXPECT_FALSE(log_test::contains(server.notices(), "lost node"));
 }
 
@@ -278,14 +278,14 @@ TEST_P(Relayed, WhatCannotBeEndsItsTunnelAlone) {
     };
     other.tell(piece_of(1, "of no tunnel"));
     expect_end(opening_of(1, {3, 9}), "node 3 has no session with node 9");
-    expect_end(opening_of(2, {3, 2, 3}), "a route that cannot be");
+    expect_end(opening_of(2, {3, 2, 3}), "an invalid route");
     for (uint64_t tunnel = 3; tunnel <= 6; ++tunnel) other.tell(opening_of(tunnel, {3}));
     expect_end(piece_of(3, {1, 4, 0, 0}), "too long");  // for a hello: 1025 bytes
-    expect_end(piece_of(4, {1, 0, 0, 0, 7}), "cannot be read");
-    expect_end(piece_of(5, std::string(ipc::kPieceBytesMax + 1, 0)), "a piece");
-    expect_end(opening_of(6), "a piece");
+    expect_end(piece_of(4, {1, 0, 0, 0, 7}), "is malformed");
+    expect_end(piece_of(5, std::string(ipc::kPieceBytesMax + 1, 0)), "a malformed packet");
+    expect_end(opening_of(6), "a malformed packet");
     for (uint64_t tunnel = 100; tunnel < 100 + 1024; ++tunnel) other.tell(opening_of(tunnel));
-    expect_end(opening_of(7), "no more relayed sessions");
+    expect_end(opening_of(7), "limit of relayed sessions");
     must(client({{2}})->begin_at(at(2)));
 }
 

@@ -43,7 +43,7 @@ TEST_P(Trust, StrangersAreTurnedAway) {
     EXPECT_FALSE(is_there(*must(GrpcNode::open_without_log({}, town_.peers({{2}}))), at(2)));
     EXPECT_FALSE(is_there(*client_with(sign("foreign", "client", "other")), at(2)));
     EXPECT_FALSE(Opening(at(2), {.certificates = sign("borrowed", "node/3")}).say(hello()));
-    EXPECT_TRUE(server.has_noticed("refused: the certificate is not that of node 5"));
+    EXPECT_TRUE(server.has_noticed("refused: the certificate does not belong to node 5"));
     EXPECT_GT(server.refused("identity"), 0u);
     EXPECT_TRUE(is_there(*client_with(sign("right", "client")), at(2), 5000));
 }
@@ -69,7 +69,7 @@ TEST_P(Trust, ANodeSpeaksForItselfAlone) {
     const Certificates client = sign("client", "client");
     EXPECT_TRUE(soon([&] {
         const auto met = client_with(client)->wait_for(at(2), milliseconds(500));
-        return !met && log_test::contains(met.error().message, "not that of node 2");
+        return !met && log_test::contains(met.error().message, "does not belong to node 2");
     }));
 }
 
@@ -105,7 +105,7 @@ TEST_P(Trust, ACallIsItsCallersOwn) {
     const grpc::Status status = stub->Add(&context, {}, &done);
     EXPECT_EQ(status.error_code(), grpc::StatusCode::PERMISSION_DENIED);
     EXPECT_EQ(server.last_tag, "") << "its handler has run";
-    EXPECT_TRUE(log_test::contains(status.error_message(), "not that of node 3"))
+    EXPECT_TRUE(log_test::contains(status.error_message(), "does not belong to node 3"))
         << status.error_message();
     must(change.commit());
 }
@@ -132,7 +132,7 @@ TEST_P(Trust, WhatCannotBeIsSaid) {
         const auto node = GrpcNode::open_without_log({}, options);
         return node ? "" : node.error().message;
     };
-    EXPECT_TRUE(log_test::contains(said({}), "has certificates, or speaks plain text"));
+    EXPECT_TRUE(log_test::contains(said({}), "either certificates or plain text"));
     EXPECT_TRUE(log_test::contains(said({.peers = {"db.example:7000"}, .plain_text = true}),
                                    "'db.example:7000'"));
     EXPECT_TRUE(log_test::contains(
@@ -143,10 +143,10 @@ TEST_P(Trust, WhatCannotBeIsSaid) {
     const Certificates old = sign("old", "client", "authority", -1), right = sign("new", "client");
     for (const auto& [files, why] :
          {std::pair(old, "has expired"),
-          {{right.authority, right.certificate, old.key}, "not that of the key"},
-          {sign("other", "node/3"), "has the URI cinnabar://node/3, and not cinnabar://client"},
-          {sign("near", "clients"), "and not cinnabar://client"},
-          {{right.key, right.certificate, right.key}, "does not hold"}})
+          {{right.authority, right.certificate, old.key}, "does not match the private key"},
+          {sign("other", "node/3"), "has the URI cinnabar://node/3 instead of cinnabar://client"},
+          {sign("near", "clients"), "instead of cinnabar://client"},
+          {{right.key, right.certificate, right.key}, "does not contain"}})
         EXPECT_TRUE(log_test::contains(said({.certificates = files}), why)) << why;
     EXPECT_NE(said({.certificates = right, .plain_text = true}), "");
     const auto node = must(GrpcNode::open_without_log({}, {.plain_text = true}));
