@@ -32,7 +32,7 @@ void print_row(const CommitRow& row, std::ostream& out) {
 
 void print_disk_threads(const std::vector<CommitThreadsRow>& rows, std::ostream& out) {
     if (rows.empty()) return;
-    out << "\nfile on a disk, threads that commit at once, one recoverable service\n"
+    out << "\nfile on a disk, concurrent commits, one recoverable participant\n"
            "   threads   commits/s   x one thread\n";
     for (const CommitThreadsRow& row : rows) {
         char line[80];
@@ -60,23 +60,23 @@ void print_table(const CommitBenchReport& report, std::ostream& out) {
         << (e.cores == 1 ? " core, " : " cores, ") << e.kernel << "\n"
         << "memory: " << e.medium.file_system << " at " << e.medium.directory << ", "
         << (!e.floor.emulated          ? "persistent memory"
-            : e.emulate != Emulate::no ? "EMULATED: this is no persistent memory"
+            : e.emulate != Emulate::no ? "EMULATED: this is not persistent memory"
                                        : "page cache: durable by msync only")
         << "; build: " << e.build_type << ", " << e.compiler << "; medians; "
         << static_cast<int>(e.seconds) << " s\n"
-        << "appends: how many forced appends of 64 B, to a log on the same medium, take as long\n";
+        << "appends: the commit time in units of one forced 64 B append on the same medium\n";
     for (const CommitMedium& medium : report.media) {
         out << "\n" << medium.name;
         if (medium.fence_ns != 0)
             out << ": MODELLED, " << time_text(medium.fence_ns) << " at each fence ("
                 << medium.source << ")";
-        out << "\n  services  they vote         p50       p99   commits/s   appends   forces\n";
+        out << "\n  services  vote              p50       p99   commits/s   appends   forces\n";
         for (const CommitRow& row : report.rows)
             if (row.medium == medium.name) print_row(row, out);
     }
     print_disk_threads(report.disk_threads, out);
-    out << (report.verified ? "\nOpened again, the logs knew every transaction.\n"
-                            : "\nOpened again, the logs DID NOT KNOW every transaction.\n");
+    out << (report.verified ? "\nAfter reopening, the logs contained every transaction.\n"
+                            : "\nAfter reopening, the logs DID NOT CONTAIN every transaction.\n");
 }
 
 nlohmann::json to_json(const CommitBenchReport& report) {

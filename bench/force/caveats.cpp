@@ -50,10 +50,9 @@ void print_trouble(const ForceBenchReport& report, std::ostream& out) {
     }
     const char* rows = report.first_failed() == nullptr ? "row" : "row that was measured";
     if (report.all_verified()) {
-        out << "Every engine was reopened after every " << rows
-            << ", and held what it was given.\n";
+        out << "Every engine was reopened after every " << rows << ", and its data was verified.\n";
     } else {
-        out << "Rows marked ! did not hold what they were given.\n";
+        out << "Rows marked ! failed verification.\n";
     }
 }
 

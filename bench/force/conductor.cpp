@@ -81,8 +81,7 @@ class Conductor {
         const uint64_t now = Clock::monotonic_ns();
         if (now >= end_ns && next > 0) {
             for (size_t i = next; i < plan_.cells.size(); ++i) {
-                report_.skipped.push_back(
-                    {"all", "a quick run had no time left for it", plan_.cells[i]});
+                report_.skipped.push_back({"all", "the quick run ran out of time", plan_.cells[i]});
             }
             return false;
         }
@@ -254,8 +253,9 @@ class Conductor {
         competitor.process.reset();
         competitor.hung = error.code == Errc::timed_out;
         if (!competitor.hung) return;
-        report_.skipped.push_back(
-            {competitor.info->name, "it hung at " + text_of(cell) + ", and is left out since", {}});
+        report_.skipped.push_back({competitor.info->name,
+                                   "it hung at " + text_of(cell) + " and was skipped from then on",
+                                   {}});
     }
 
     void configure(Competitor& competitor, const Cell& cell) {

@@ -139,7 +139,7 @@ bool better(const Candidate& a, const Candidate& b) {
 std::string text_of(const Candidate& c, const AreaWish& wish) {
     std::string has = c.place.directory + " has " + mib(c.place.free_bytes);
     if (wish.option.empty()) return has;
-    if (c.fitting_bytes < kAreaBytesMin) return has + ", enough for no area at all";
+    if (c.fitting_bytes < kAreaBytesMin) return has + ", not enough for the smallest area";
     return has + ", enough for " + wish.option + " " + std::to_string(c.fitting_bytes >> 20) + "M";
 }
 
@@ -147,7 +147,7 @@ std::string remark_on(const Candidate& chosen, const std::vector<Candidate>& all
                       const AreaWish& wish) {
     std::string remark;
     if (!chosen.as_liked()) {
-        remark = "areas of " + mib(chosen.place.area_bytes) + " in place of " +
+        remark = "areas of " + mib(chosen.place.area_bytes) + " instead of " +
                  mib(chosen.liked_bytes) + ": " + chosen.place.directory + " has " +
                  mib(chosen.place.free_bytes);
     }

@@ -85,16 +85,16 @@ Result<void> check(const ForceBenchOptions& o) {
     if (auto ok = check_range("records per force", o.records_per_force, 1, kGroupMax); !ok)
         return ok;
     if (o.slice_ms > kSliceMax_ms) {
-        return fail(Errc::invalid_argument, "slices are of 50 ms at most");
+        return fail(Errc::invalid_argument, "a slice must be at most 50 ms");
     }
     if (o.area_bytes != 0 && o.area_bytes < kAreaBytesLeast) {
-        return fail(Errc::invalid_argument, "an area has 1 MiB at least");
+        return fail(Errc::invalid_argument, "an area must be at least 1 MiB");
     }
     for (const std::string& name : o.only) {
         const auto known = [&](const EngineInfo& engine) { return name == engine.name; };
         if (std::none_of(engines().begin(), engines().end(), known)) {
             return fail(Errc::invalid_argument,
-                        "there is no engine named '" + name + "'; there are: " + engine_names());
+                        "unknown engine '" + name + "'; choose from: " + engine_names());
         }
     }
     return {};

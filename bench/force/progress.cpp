@@ -45,7 +45,7 @@ void TerminalProgress::by_now(std::string_view what) {
     const uint64_t now = Clock::monotonic_ns();
     if (what.empty() || now - said_ns_ < apart_ns_) return;
     said_ns_ = now;
-    std::fprintf(out_, "cinnabar: by now %.*s\n", length, what.data());
+    std::fprintf(out_, "cinnabar: so far %.*s\n", length, what.data());
     std::fflush(out_);
 }
 

@@ -44,7 +44,7 @@ Result<std::vector<uint32_t>> read_trace(const std::string& path) {
             static_cast<uint32_t>(std::clamp<size_t>(bytes, kRecordBytesMin, kRecordBytesMax)));
     }
     if (file.bad()) return fail(Errc::io, "trace " + path + ": " + std::strerror(errno));
-    if (lengths.empty()) return fail(Errc::invalid_argument, "trace " + path + " has no line");
+    if (lengths.empty()) return fail(Errc::invalid_argument, "trace " + path + " is empty");
     return sample_cycle(lengths);
 }
 

@@ -75,7 +75,7 @@ void print_costs(const ForceBenchReport& report, const Cell& headline, std::ostr
     constexpr int kWidth = 15;
     const auto cells = cells_along(report, headline, &Cell::record_bytes, 5, {0, 64, 1024, 4096});
     const bool ratios = floor_is_meaningful(report.environment);
-    out << "\nTime of a record" << (ratios ? " (times the floor)" : "") << ": "
+    out << "\nTime per record" << (ratios ? " (times the floor)" : "") << ": "
         << group_text(headline) << "\n"
         << formatted("%-*s", kEngineColumns, "");
     for (const Cell& cell : cells) {

@@ -133,7 +133,7 @@ void print_group(const ForceBenchReport& report, const Cell& group, std::ostream
     }
     out << "\n== " << group_text(group) << "\n";
     const std::span<const Row* const> all = firsts;
-    if (all.size() > 1) out << "\ntime of a record (times the floor)\n";
+    if (all.size() > 1) out << "\ntime per record (times the floor)\n";
     for (size_t i = 0; all.size() > 1 && i < all.size(); i += kSizesAcross) {
         print_sizes(report, all.subspan(i, std::min(kSizesAcross, all.size() - i)), out);
     }
@@ -148,20 +148,20 @@ void print_environment(const ForceBenchReport& report, std::ostream& out) {
     out << "medium: " << e.medium.file_system << " at " << e.medium.directory << ", "
         << (e.medium.area_bytes >> 20) << " MiB for each engine, "
         << (!e.floor.emulated          ? "persistent memory"
-            : e.emulate != Emulate::no ? "EMULATED: this is no persistent memory"
+            : e.emulate != Emulate::no ? "EMULATED: this is not persistent memory"
                                        : "page cache: durable by msync only")
         << "\n";
     if (!e.medium.remark.empty()) out << "  " << e.medium.remark << "\n";
     if (e.modelled.any()) {
         out << "MODELLED latency: " << e.modelled.fence_ns << " ns per fence and "
-            << e.modelled.line_ns << " ns per line are added on purpose\n";
+            << e.modelled.line_ns << " ns per line are added\n";
     }
     if (e.disk) {
         out << "disk: " << e.disk->file_system << " at " << e.disk->directory << "\n";
     }
     out << formatted(
         "checksum: %s; build: %s, %s\n"
-        "clock: %s, in steps of %.2g ns; %.0f ns of each timed force are its own\n"
+        "clock: %s, in steps of %.2g ns; adds %.0f ns to each timed force\n"
         "half of the floor's rounds within %+.0f%% to %+.0f%%; %.0f s\n",
         e.checksum_path.c_str(), e.build_type.c_str(), e.compiler.c_str(), e.clock.c_str(),
         e.timer_step_ns, e.timer_ns, 100 * (e.noise.q1 - 1), 100 * (e.noise.q3 - 1), e.seconds);
@@ -183,7 +183,7 @@ void print_advice(const ForceBenchReport& report, std::ostream& out) {
     }
     if (better.empty()) return;
     out << "Advice: at " << better
-        << " forced records are cheaper here through the caches (the option forced_cached).\n";
+        << " forced records are cheaper here with cached stores (the option forced_cached).\n";
 }
 
 std::string engine_line(const EngineInfo& engine) {
@@ -201,44 +201,38 @@ void print_rows_meant(const ForceBenchReport& report, std::ostream& out) {
 
 void print_words(const ForceBenchReport& report, std::ostream& out) {
     const Environment& e = report.environment;
-    out << "\nThe floor is what a force asks of the hardware and no more: the same padded bytes "
-           "stored\n"
-           "past the caches, and one fence per force. It checks nothing and recovers nothing. "
-           "Where\n"
-           "storing through the caches is cheaper, a ratio below 1 can be real.\n"
-           "Times are of one record as one thread sees it, the median of the rounds; the ratio is "
-           "the\n"
-           "median of the rounds' own ratios. Percentiles are of other slices, in which every "
-           "force "
-           "is\n"
-           "timed by itself until it is durable: they contain the clock's own time, no part of it "
-           "is "
-           "done\n"
-           "while the next record is made, and they are rounded up, by 1/32 at most, on top of the "
-           "clock's\n"
-           "steps. So p50 may be above the time of a record. Lines and bytes written, all "
-           "percentiles and\n"
-           "what each engine does exactly are in the JSON (--json). The rows:\n";
+    out << "\nThe floor is the minimum that a force needs from the hardware: the same padded bytes "
+           "written\nwith non-temporal stores, and one fence per force. It has no checksums and no "
+           "recovery. Where\n"
+           "cached stores are cheaper, a ratio below 1 can be real.\n"
+           "Times are per record as seen by one thread, the median over the rounds; the ratio is "
+           "the median\nof the per-round ratios. Percentiles come from separate runs that time "
+           "each force until it is\n"
+           "durable. They include the clock's overhead, do not overlap with preparing the next "
+           "record, and\n"
+           "are rounded up by at most 1/32 on top of the clock's resolution, so p50 may exceed the "
+           "time per\n"
+           "record. The JSON (--json) has the lines and bytes written, all percentiles, and "
+           "exactly what\n"
+           "each engine does. The rows:\n";
     print_rows_meant(report, out);
     if (e.floor.emulated && e.emulate != Emulate::no) {
         out << "Emulated: " << e.medium.file_system
-            << " stands in for persistent memory. The processor's stores, flushes and\n"
-               "fences are real, the memory behind them is not persistent: nothing measured here\n"
-               "survived a power failure, and real persistent memory is slower to write.\n";
+            << " is used in place of persistent memory. The stores, flushes and\n"
+               "fences are real, but the memory is volatile: nothing measured here would survive\n"
+               "a power failure, and real persistent memory is slower to write.\n";
     } else if (e.floor.emulated) {
         out << "NO FLOOR FOR DURABILITY HERE: on " << e.medium.file_system
             << " the floor stores to the page cache and makes nothing durable.\n"
-               "The other rows do, by system calls that write to a disk: ratios of about a "
-               "thousand "
-               "say that a\n"
-               "disk is no persistent memory, and nothing of the engines. Compare the rows with "
-               "each other;\n"
-               "for ratios to a real floor take persistent memory, or emulate it: --directory "
-               "/dev/shm\n";
+               "The other rows are durable through system calls that write to a disk, so ratios of "
+               "about a\n"
+               "thousand reflect the disk and not the engines. Compare the rows with each other. "
+               "For ratios to\n"
+               "a real floor, use persistent memory or emulate it: --directory /dev/shm\n";
     }
     if (is_memory(e.medium.file_system)) {
         out << "msync has nothing to write on " << e.medium.file_system
-            << ": its row is the price of the system call alone.\n";
+            << ": its row shows only the cost of the system call.\n";
     }
     print_advice(report, out);
     out << caveats(report);

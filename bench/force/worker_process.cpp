@@ -93,7 +93,7 @@ Result<const Reply*> WorkerProcess::call(const Order& order) {
 
 Error WorkerProcess::how_it_ended() {
     int status = 0;
-    std::string how = "without a word";
+    std::string how = "for an unknown reason";
     if (child_ > 0 && ::waitpid(child_, &status, 0) == child_) {
         child_ = -1;
         if (WIFSIGNALED(status)) how = std::string("by ") + ::strsignal(WTERMSIG(status));

@@ -29,7 +29,7 @@ Area filled_area(size_t area_bytes) {
 
 void sum_frames(benchmark::State& state, Crc32cPath path) {
     if (!available(path)) {
-        state.SkipWithError("the processor lacks it");
+        state.SkipWithError("not supported by this processor");
         return;
     }
     const size_t frame_bytes = static_cast<size_t>(state.range(0));

@@ -124,7 +124,7 @@ void store_frame_to_floor(benchmark::State& state, Crc32cPath path) {
     Tape frame_tape;
     Tape floor_tape;
     if (!available(path) || !frame_tape.usable() || !floor_tape.usable()) {
-        state.SkipWithError("the processor lacks it, or there is no memory");
+        state.SkipWithError("not supported by this processor, or out of memory");
         return;
     }
     Work work(static_cast<size_t>(state.range(0)), path);

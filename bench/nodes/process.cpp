@@ -32,7 +32,7 @@ ActorProcess::ActorProcess(std::vector<std::string> words, const std::string& cr
     environment.push_back(nullptr);
     int ends[2];
     if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) != 0)
-        actor_failed(std::string("gets no socket: ") + std::strerror(errno));
+        actor_failed(std::string("cannot create a socket: ") + std::strerror(errno));
     posix_spawn_file_actions_t actions;
     ::posix_spawn_file_actions_init(&actions);
     for (const int standard : {0, 1})
@@ -60,7 +60,7 @@ void ActorProcess::kill() const {
 // False: it has ended.
 bool ActorProcess::read(char& letter) const {
     pollfd wanted{socket_, POLLIN, 0};
-    if (::poll(&wanted, 1, 30'000) != 1) actor_failed("was not heard");
+    if (::poll(&wanted, 1, 30'000) != 1) actor_failed("did not respond");
     return ::read(socket_, &letter, 1) == 1;
 }
 
@@ -68,7 +68,7 @@ std::string ActorProcess::line() const {
     std::string line;
     for (char letter = 0; read(letter); line += letter)
         if (letter == '\n') return line;
-    actor_failed("has ended");
+    actor_failed("exited unexpectedly");
 }
 
 void ActorProcess::wait_for_death() const {
@@ -76,7 +76,7 @@ void ActorProcess::wait_for_death() const {
     siginfo_t end = {};
     ::waitid(P_PID, static_cast<id_t>(pid_), &end, WEXITED | WNOWAIT);
     if (end.si_code != CLD_KILLED || end.si_status != SIGKILL)
-        actor_failed("has ended before its crash");
+        actor_failed("exited before its injected crash");
 }
 
 }  // namespace cinnabar::bench

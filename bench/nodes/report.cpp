@@ -33,13 +33,12 @@ void print_table(const NodesBenchReport& report, std::ostream& out) {
         << "\n"
         << "medians (quartiles) of " << report.rounds << " rounds; " << static_cast<int>(e.seconds)
         << " s\n"
-        << "p50, p99: from the last reply until the owner knows; rounds: that, in parallel rounds "
-           "of\n"
+        << "p50, p99: from the last reply until the owner has the outcome; rounds: that time in "
+           "parallel\n"
         << "empty calls to as many servers; messages and forces: counted at all nodes / budget;\n"
         << "tree: messages are relayed along the calls, and each counts once\n\n"
-        << "votes     way   servers  depth                  p50 us   p99 us  rounds  commits/s  "
-           "messages "
-           " forces\n";
+        << "votes     route servers  depth                  p50 us   p99 us  rounds  commits/s  "
+           "messages  forces\n";
     char line[200];
     for (const NodesRow& row : report.rows) {
         std::snprintf(line, sizeof line,

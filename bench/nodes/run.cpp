@@ -163,7 +163,7 @@ class NodesRun {
     void wait_until(const Condition& is_so) const {
         for (const double began = now_us(); or_throw(stop_.go_on()), !is_so();) {
             if (now_us() - began > 30e6)
-                throw Error{Errc::failed, "the nodes do not come to rest", {}, {}};
+                throw Error{Errc::failed, "the nodes did not become idle", {}, {}};
             std::this_thread::sleep_for(std::chrono::microseconds(200));
         }
     }

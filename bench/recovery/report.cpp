@@ -62,14 +62,14 @@ void print_table(const RecoveryBenchReport& report, std::ostream& out) {
         << (e.cores == 1 ? " core, " : " cores, ") << e.kernel << "\n"
         << "medium: " << e.medium.file_system << " at " << e.medium.directory << ", "
         << (persistent                 ? "persistent memory"
-            : e.emulate != Emulate::no ? "EMULATED: this is no persistent memory"
+            : e.emulate != Emulate::no ? "EMULATED: this is not persistent memory"
                                        : "page cache: durable by msync only")
         << "\nchecksum: " << e.checksum_path << "; build: " << e.build_type << ", " << e.compiler
         << "; medians and quartiles; " << static_cast<int>(e.seconds) << " s\n\n"
         << "Scan with verification, records of " << kRecoveryRecordBytes << " B, pages present\n";
     for (const ScanRow& row : report.scans)
         out << "  " << row.threads << (row.threads == 1 ? " thread:  " : " threads: ")
-            << text(row.scan_gb_per_s()) << " GB/s; a bare read-and-sum "
+            << text(row.scan_gb_per_s()) << " GB/s; a bare read and checksum "
             << text(row.read_gb_per_s()) << " GB/s; " << text(row.ratio_to_read())
             << " times its speed" << (row.verified ? "" : "  NOT VERIFIED") << "\n";
     out << "\nOpening for append after SIGKILL\n";
@@ -80,8 +80,8 @@ void print_table(const RecoveryBenchReport& report, std::ostream& out) {
             << " KiB, flushed " << (row.bytes_flushed >> 10) << " KiB"
             << (row.verified ? "" : "  NOT VERIFIED") << "\n";
     out << (report.all_verified()
-                ? "\nEvery scan found every frame; every acknowledged record was there.\n"
-                : "\nRows marked NOT VERIFIED did not hold what they should.\n");
+                ? "\nEvery scan found every frame; every acknowledged record was recovered.\n"
+                : "\nRows marked NOT VERIFIED failed verification.\n");
 }
 
 json to_json(const RecoveryBenchReport& report) {

@@ -97,10 +97,10 @@ class Run {
 
     Result<void> check() const {
         if (options_.rounds > kRoundsMax)
-            return fail(Errc::invalid_argument, "100 rounds are the most");
+            return fail(Errc::invalid_argument, "the maximum is 100 rounds");
         for (const uint64_t bytes : {options_.scan_bytes, options_.log_bytes})
             if (bytes < kScanBytesMin || bytes > kScanBytesMax)
-                return fail(Errc::invalid_argument, "a log to recover has 1 MiB to 2 GiB");
+                return fail(Errc::invalid_argument, "the log size must be between 1 MiB and 2 GiB");
         return {};
     }
 
@@ -297,7 +297,7 @@ class Run {
             if (found.size() != sizeof wanted ||
                 std::memcmp(found.data(), wanted.data(), sizeof wanted) != 0)
                 return fail(Errc::corrupt,
-                            "record " + std::to_string(number) + " is not what was appended there");
+                            "record " + std::to_string(number) + " differs from what was appended");
         }
     }
 

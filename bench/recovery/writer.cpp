@@ -100,7 +100,7 @@ Result<void> write_and_kill(const WriterOrder& order) {
     ::close(ends[0]);
     if (code != 0)
         return fail(Errc::io, std::string("cannot start the writer: ") + std::strerror(code));
-    if (got != 1) return fail(Errc::io, "the writer ended by itself");
+    if (got != 1) return fail(Errc::io, "the writer exited unexpectedly");
     return {};
 }
 

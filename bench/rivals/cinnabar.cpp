@@ -139,7 +139,7 @@ class CinnabarEngine final : public EngineOf<CinnabarWorker<kBatch>> {
         const unsigned streams = writers_ == Writers::many ? 1 : cell.threads;
         // Every stream may cross into a second segment during a slice.
         if (2 * streams > log_->segments_total()) {
-            return fail(Errc::full, "the pool is too small for the streams of this cell");
+            return fail(Errc::full, "the pool is too small for the streams of this configuration");
         }
         for (auto i = static_cast<unsigned>(lanes_.size()); i < streams; ++i) {
             if (auto added = add_lane(i); !added) return added;
@@ -151,7 +151,8 @@ class CinnabarEngine final : public EngineOf<CinnabarWorker<kBatch>> {
         room -= room / log_->segment_bytes() * records.bytes_max();
         const uint64_t group = uint64_t{records.bytes_max() + 96} * cell.records_per_force;
         if (room / cell.threads / 4 < group) {
-            return fail(Errc::full, "the pool is too small for the groups of this cell");
+            return fail(Errc::full,
+                        "the pool is too small for the record groups of this configuration");
         }
         // What the cell before left, in streams that this one does not measure too.
         for (auto& lane : lanes_) {

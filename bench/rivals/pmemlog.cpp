@@ -121,7 +121,8 @@ class PmemlogEngine final : public EngineOf<PmemlogWorker> {
         start_cell(cell, records);
         const uint64_t group = uint64_t{records.bytes_max()} * cell.records_per_force;
         if (log_.usable_bytes / 4 / cell.threads < group) {
-            return fail(Errc::disk_full, "the log is too small for the groups of this cell");
+            return fail(Errc::disk_full,
+                        "the log is too small for the record groups of this configuration");
         }
         pmemlog_rewind(log_.pool);
         for (unsigned thread = 0; thread < cell.threads; ++thread) {

@@ -23,7 +23,7 @@ T* given(T* pointer, const char* name) {
 template <class T>
 std::span<T> list_of(T* first, size_t count, const char* name) {
     constexpr size_t kMemoryBytes = size_t{1} << 47;
-    if (count > kMemoryBytes / sizeof(T)) refuse_argument(name, "is longer than all memory");
+    if (count > kMemoryBytes / sizeof(T)) refuse_argument(name, "is larger than the address space");
     return {count == 0 ? first : given(first, name), count};
 }
 inline Bytes bytes_of(const void* data, size_t length) {
@@ -33,12 +33,12 @@ inline Bytes bytes_of(const void* data, size_t length) {
 // Where the constants of C have the numbers of the enumeration.
 template <class Enum>
 Enum choice_of(uint32_t value, Enum last, const char* name) {
-    if (value > static_cast<uint32_t>(last)) refuse_argument(name, "is none of its constants");
+    if (value > static_cast<uint32_t>(last)) refuse_argument(name, "is not a valid constant");
     return static_cast<Enum>(value);
 }
 
 inline void check_flags(uint32_t flags, uint32_t highest) {
-    if (flags >= 2 * highest) refuse_argument("flags", "has a bit that means nothing here");
+    if (flags >= 2 * highest) refuse_argument("flags", "has an unknown bit set");
 }
 
 static_assert(sizeof(cnb_create_options) == 24 && sizeof(cnb_open_options) == 56 &&
@@ -52,7 +52,8 @@ template <class T>
 void check_size(const T* sized) {
     constexpr size_t kSizeMax = 1024;
     if (sized != nullptr && (sized->size < sizeof(T) || sized->size > kSizeMax))
-        refuse_argument("size", "is not that of its struct: begin it with {.size = sizeof ...}");
+        refuse_argument("size",
+                        "does not match its struct: initialise it with {.size = sizeof ...}");
 }
 
 template <class T>
@@ -60,7 +61,7 @@ template <class T>
     check_size(stated);
     const auto* const bytes = reinterpret_cast<const char*>(stated);
     if (std::any_of(bytes + sizeof(T), bytes + stated->size, [](char byte) { return byte != 0; }))
-        refuse(CNB_E_UNSUPPORTED_VERSION, "an option is set that needs a later libcinnabar");
+        refuse(CNB_E_UNSUPPORTED_VERSION, "an option is set that needs a newer libcinnabar");
 }
 
 template <class T>
@@ -93,7 +94,7 @@ inline void give_copy(char** to, std::string_view text) {
 // Where a new handle goes.
 template <class Handle>
 Handle*& place_for(Handle** handle) {
-    return *given(handle, "the place for the handle") = nullptr;
+    return *given(handle, "the output pointer for the handle") = nullptr;
 }
 
 }  // namespace cinnabar::c

@@ -41,7 +41,8 @@ std::string said_by(const Callback& callback) {
     const int32_t result = callback(lent.get());
     if (result >= 0) return text;
     if (result == CNB_E_NO_MEMORY) throw std::bad_alloc();
-    throw std::runtime_error(text.empty() ? "it has returned " + std::to_string(result) : text);
+    throw std::runtime_error(text.empty() ? "the callback returned " + std::to_string(result)
+                                          : text);
 }
 
 crash::Oracle oracle_of(const cnb_crash_test& test) {
@@ -93,7 +94,7 @@ std::atomic<bool> is_running = false;
 template <class Run>
 int32_t alone(const Run& run) {
     if (is_running.exchange(true))
-        return guarded([] { refuse(CNB_E_BUSY, "another crash test runs in this process"); });
+        return guarded([] { refuse(CNB_E_BUSY, "another crash test is running in this process"); });
     const int32_t result = guarded(run);
     is_running = false;
     return result;
@@ -133,7 +134,7 @@ int32_t cnb_region_store(cnb_region* region, uint32_t how, void* to, const void*
             case 2: return store_word<uint16_t>(held->value, to, from, where);
             case 4: return store_word<uint32_t>(held->value, to, from, where);
             case 8: return store_word<uint64_t>(held->value, to, from, where);
-            default: refuse_argument("length", "of a word is 1, 2, 4 or 8");
+            default: refuse_argument("length", "of a word must be 1, 2, 4 or 8");
         }
     });
 }

@@ -31,11 +31,11 @@ int32_t note_error() noexcept try { throw; } catch (const Error& error) {
     return note(code_of(error.code), error.message.c_str(), error.lsn.value_or(Lsn{CNB_NO_LSN}),
                 error.range.value_or(ByteRange{}));
 } catch (const std::bad_alloc&) {
-    return note(CNB_E_NO_MEMORY, "the process has no more memory");
+    return note(CNB_E_NO_MEMORY, "out of memory");
 } catch (const std::exception& thrown) {
     return note(CNB_E_FAILED, thrown.what());
 } catch (...) {
-    return note(CNB_E_FAILED, "a callback has thrown");
+    return note(CNB_E_FAILED, "a callback threw an exception");
 }
 
 extern "C" {

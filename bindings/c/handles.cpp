@@ -92,17 +92,17 @@ void add_family(Slot& slot, std::vector<Slot*>& family) {
 void check_may_close(const Slot& head, const std::vector<Slot*>& family) {
     const Kind& kind = *head.kind;
     if (kind.has_threads && in_callback == InCallback::a_node)
-        refuse_handle(CNB_E_BUSY, kind, "cannot be closed within a callback of a node");
+        refuse_handle(CNB_E_BUSY, kind, "cannot be closed from a node callback");
     for (const Slot* slot : family) {
         const uint64_t word = slot->word;
         if (slot != &head && slot->kind->lends && (word & kClosed) == 0)
             refuse_handle(CNB_E_PINNED, kind,
-                          "has a reader, or a view of a record: close that first");
+                          "has an open reader or record view: close that first");
         if ((word & (kPins | kClosed)) == 0) continue;
         if ((word & kInherited) != 0)
             refuse_handle(CNB_E_FORKED, kind, "was in use when this process was forked");
         if (in_callback != InCallback::none)
-            refuse_handle(CNB_E_BUSY, kind, "is in use, and a callback cannot wait for that");
+            refuse_handle(CNB_E_BUSY, kind, "is in use, and a callback cannot wait for it");
     }
 }
 
@@ -130,7 +130,7 @@ void* add_object(std::unique_ptr<Object> object, const Kind& kind, const void* p
     std::lock_guard lock(table.mutex);
     Slot* const above = open_slot(parent);
     if (parent != nullptr && above == nullptr)
-        refuse_handle(CNB_E_CLOSED, kind, "would be of something that is closed just now");
+        refuse_handle(CNB_E_CLOSED, kind, "cannot be created: its parent is being closed");
     Slot& slot = take_slot();
     slot.serial = ++table.serial;
     if (above != nullptr) above->children[slot.serial] = &slot;
@@ -152,7 +152,7 @@ Pinned pin(const void* handle, const Kind& kind) {
         if (!is_open(word, name)) refuse_handle(CNB_E_CLOSED, kind, "is closed");
         if ((word & kInherited) != 0)
             refuse_handle(CNB_E_FORKED, kind,
-                          "belongs to the parent process: open one of your own");
+                          "belongs to the parent process: open a new one in this process");
     } while (!slot->word.compare_exchange_weak(word, word + 1, std::memory_order_acquire));
     const auto turn_away = [&](int32_t code, const char* how) {
         --slot->word;
@@ -160,9 +160,9 @@ Pinned pin(const void* handle, const Kind& kind) {
     };
     if (slot->kind != &kind) turn_away(CNB_E_INVALID_ARGUMENT, "is a handle of another type");
     if (kind.threads == Threads::one_at_a_time && (word & kPins) != 0)
-        turn_away(CNB_E_BUSY, "is used by another call just now");
+        turn_away(CNB_E_BUSY, "is in use by another call");
     if (kind.threads == Threads::its_own && slot->thread != std::this_thread::get_id())
-        turn_away(CNB_E_WRONG_THREAD, "is another thread's");
+        turn_away(CNB_E_WRONG_THREAD, "belongs to another thread");
     return {&slot->word, slot->object.get()};
 }
 
@@ -170,7 +170,7 @@ void close_handle(const void* handle) {
     if (handle == nullptr) return;
     std::unique_lock lock(table.mutex);
     Slot* const head = open_slot(handle);
-    if (head == nullptr) refuse(CNB_E_CLOSED, "the handle is closed already");
+    if (head == nullptr) refuse(CNB_E_CLOSED, "the handle is already closed");
     std::vector<Slot*> family, marked;
     add_family(*head, family);
     check_may_close(*head, family);

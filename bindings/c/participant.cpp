@@ -53,13 +53,14 @@ cnb_written written_for_c(const Written& written, size_t size) {
 
 cnb_node* node_of(const Participant& participant) {
     if (cnb_node* const node = participant.node) return node;
-    refuse(CNB_E_FAILED, "participant '" + participant.name() + "' is in no node that is open yet");
+    refuse(CNB_E_FAILED,
+           "participant '" + participant.name() + "' is not part of an open node yet");
 }
 
 }  // namespace
 
 Tid tid_from(const cnb_tid& tid) {
-    if (tid.incarnation > UINT32_MAX) refuse_argument("tid", "is that of no transaction");
+    if (tid.incarnation > UINT32_MAX) refuse_argument("tid", "is not a valid transaction id");
     return {{{tid.node}, static_cast<uint32_t>(tid.incarnation)}, tid.sequence};
 }
 
@@ -89,7 +90,7 @@ Result<void> Participant::recover(Replay& replay) {
     const int32_t result =
         callbacks_.recover(callbacks_.context, state ? &bytes : nullptr, lent.get());
     if (result >= 0) return {};
-    return fail(Errc::failed, "participant '" + name() + "' has not recovered: " +
+    return fail(Errc::failed, "participant '" + name() + "' failed to recover: " +
                                   std::to_string(result) + " (" + cnb_error_name(result) + ")");
 }
 
@@ -99,7 +100,8 @@ std::optional<Vote> Participant::vote(const Question& question) {
     const InCallback inside(InCallback::a_node);
     const int32_t vote = callbacks_.vote(callbacks_.context, tid_for_c(question.tid()), lent.get());
     if (is_vote(vote)) return static_cast<Vote>(vote);
-    if (vote != CNB_VOTE_LATER) throw std::runtime_error(std::to_string(vote) + " is no vote");
+    if (vote != CNB_VOTE_LATER)
+        throw std::runtime_error(std::to_string(vote) + " is not a valid vote");
     lent.leave_to_callee();
     return {};
 }
@@ -149,7 +151,8 @@ int32_t cnb_participant_read_back(cnb_participant* participant,
         const BeingTold* const told = BeingTold::innermost;
         given(look, "look");
         if (told == nullptr || told->participant != held->value.get())
-            refuse(CNB_E_INVALID_ARGUMENT, "a participant reads back within its own 'end' alone");
+            refuse(CNB_E_INVALID_ARGUMENT,
+                   "a participant can read back records only from its own 'end' callback");
         must(held->value->read_back(told->tid, [&](const Written& one) {
             const cnb_written written = written_for_c(one, sizeof written);
             look(context, &written);
@@ -192,7 +195,7 @@ int32_t cnb_question_append(cnb_question* question, const void* data, size_t len
 int32_t cnb_question_answer(cnb_question* question, int32_t vote) {
     return guarded([&] {
         const Question asked = Pin<HeldQuestion>(question)->value;
-        if (!is_vote(vote)) refuse_argument("vote", "is none of the four");
+        if (!is_vote(vote)) refuse_argument("vote", "is not a valid vote");
         retire(question);
         asked.answer(static_cast<Vote>(vote));
     });

@@ -64,7 +64,7 @@ int main(int argc, char** argv) {
     const Attachment attached(edit->tid());
     if (const auto status = save(**node, file, std::span(peers).subspan(1)); !status.ok())
         return failed(status.error_message());
-    std::cout << text_of(edit->tid()) << " is written; a line commits it" << std::endl;
+    std::cout << text_of(edit->tid()) << " is written; press Enter to commit it" << std::endl;
     if (std::cin.get() == EOF) return failed("aborted");
     if (const auto done = edit->commit(); !done) return failed(done.error().message);
     std::cout << "committed" << std::endl;

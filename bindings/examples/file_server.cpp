@@ -33,7 +33,7 @@ class Folder final : public Service {
         if (name.empty() || name.size() > 200 || name.starts_with('.') ||
             name.starts_with("cinnabar.") || name.find('/') != name.npos ||
             name.find('\0') != name.npos || fs::is_directory(path_ / name))
-            return fail(Errc::invalid_argument, "no file can be named '" + name + "'");
+            return fail(Errc::invalid_argument, "invalid file name '" + name + "'");
         auto work = enter(tid);
         if (!work) return fail(work.error());
         const auto draft = Breadcrumbs(node, tid).temporary_file(path_);

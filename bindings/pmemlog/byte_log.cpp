@@ -86,9 +86,10 @@ Result<void> put_in_place(const std::filesystem::path& made, const std::filesyst
 
 Result<void> ByteLog::create(const std::filesystem::path& path, const New& what) {
     if (!what.replaces && ::access(path.c_str(), F_OK) == 0)
-        return fail(Errc::already_exists, "'" + path.string() + "' exists: name another file");
+        return fail(Errc::already_exists,
+                    "'" + path.string() + "' already exists: choose another name");
     if (what.capacity > kCapacityMax)
-        return fail(Errc::invalid_argument, "a log of bytes holds 90 GiB at most");
+        return fail(Errc::invalid_argument, "the maximum capacity is 90 GiB");
     const std::string made = path.string() + ".new-" + std::to_string(::gettid());
     ::unlink(made.c_str());  // of a process that was killed here
     const uint64_t segments = segments_for(what.capacity) * 5 / 2;
@@ -115,7 +116,7 @@ Result<ByteLog> ByteLog::open(const std::filesystem::path& path, bool read_only)
     auto log = open_log(path, read_only);
     if (!log) return fail(log.error());
     if (!log->report().clean())
-        return fail(Errc::corrupt, "'" + path.string() + "' is damaged: see 'cinnabar check'");
+        return fail(Errc::corrupt, "'" + path.string() + "' is corrupt: run 'cinnabar check'");
     ByteLog bytes(std::move(*log));
     bytes.number_ = UINT64_MAX;
     for (const StreamInfo& stream : bytes.log_.streams())
@@ -126,7 +127,7 @@ Result<ByteLog> ByteLog::open(const std::filesystem::path& path, bool read_only)
     if (!stream)
         return fail(Errc::wrong_layout,
                     "'" + path.string() +
-                        "' was made neither by pmemlog_create nor by 'cinnabar import-pmemlog'");
+                        "' was not created by pmemlog_create or 'cinnabar import-pmemlog'");
     bytes.stream_ = std::move(*stream);
     if (auto done = bytes.measure(); !done) return fail(done.error());
     return bytes;

@@ -26,18 +26,18 @@ Result<OldPool> map_old(int file, const std::string& name) {
     struct stat status = {};
     OldHead head = {};
     if (::flock(file, LOCK_SH | LOCK_NB) != 0)
-        return fail(Errc::locked, name + " is open in a program: end that first");
+        return fail(Errc::locked, name + " is open in another program: stop that program first");
     if (::fstat(file, &status) != 0 || ::pread(file, &head, sizeof head, 0) != sizeof head ||
         std::memcmp(head.signature, "PMEMLOG", 8) != 0)
-        return fail(Errc::not_a_pool, name + " is no pool of libpmemlog in one file");
+        return fail(Errc::not_a_pool, name + " is not a single-file libpmemlog pool");
     if (head.version != 1)
         return fail(Errc::unsupported_version,
-                    name + " has format " + std::to_string(head.version) + " of libpmemlog, not 1");
+                    name + " has libpmemlog format " + std::to_string(head.version) + ", not 1");
     if (head.start != kHeadBytes || head.written < head.start || head.written > head.end)
-        return fail(Errc::corrupt, name + " is damaged at byte 4096: see 'pmempool check'");
+        return fail(Errc::corrupt, name + " is corrupt at byte 4096: run 'pmempool check'");
     if (head.end > static_cast<uint64_t>(status.st_size))
         return fail(Errc::truncated, name + " should have " + std::to_string(head.end) +
-                                         " bytes: it was cut, or is one part of a pool set");
+                                         " bytes: it is truncated, or is one part of a pool set");
     const size_t size = head.written;
     void* const at = ::mmap(nullptr, size, PROT_READ, MAP_SHARED, file, 0);
     if (at == MAP_FAILED) return fail(Errc::io, "cannot map " + name + ": " + std::strerror(errno));

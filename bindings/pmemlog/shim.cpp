@@ -68,16 +68,16 @@ int with_pool(void* handle, const Body& body) {
 }
 
 ByteLog& to_change(OpenLog& pool) {
-    if (pool.walks > 0) refuse(CNB_E_BUSY, "a log is not changed within a walk over it");
+    if (pool.walks > 0) refuse(CNB_E_BUSY, "a log cannot be modified during pmemlog_walk");
     return pool.log;
 }
 
 Result<ByteLog> open_or_advise(const char* path, bool read_only) {
     auto log = ByteLog::open(given(path, "path"), read_only);
     if (!log && OldPool::open(path))
-        refuse(CNB_E_NOT_A_POOL,
-               "'" + std::string(path) +
-                   "' is of the real libpmemlog: convert it with 'cinnabar import-pmemlog'");
+        refuse(CNB_E_NOT_A_POOL, "'" + std::string(path) +
+                                     "' was created by the original libpmemlog: convert it with "
+                                     "'cinnabar import-pmemlog'");
     return log;
 }
 
@@ -114,7 +114,8 @@ void walk(const ByteLog& log, size_t chunk_bytes, const std::function<bool(Bytes
 }
 
 int no_control() {
-    return with_errno([] { refuse_argument("name", "is no control of this library"); });
+    return with_errno(
+        [] { refuse_argument("name", "is not a control that this library supports"); });
 }
 
 }  // namespace

@@ -110,7 +110,7 @@ Result<Crc32cPath> select_crc32c_path(std::string_view value) {
         if (available(path)) return path;
         return fail(refused_path(value, "needs instructions that this processor lacks"));
     }
-    return fail(refused_path(value, "names no checksum path"));
+    return fail(refused_path(value, "is not a known checksum implementation"));
 }
 
 Crc32cPath crc32c_path() {

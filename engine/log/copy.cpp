@@ -19,7 +19,7 @@ namespace {
 Error damage_error(const Damage& damage) {
     return {
         Errc::corrupt,
-        log::words_of(damage) + "; nothing was copied. Salvage the pool: that saves what verifies",
+        log::words_of(damage) + "; nothing was copied. Salvage the pool to save its intact records",
         damage.lsn, damage.range};
 }
 

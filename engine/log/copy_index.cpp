@@ -14,7 +14,7 @@ Result<Lsn> CopyIndex::locate(const std::shared_ptr<StreamCoreBase>& stream, Lsn
         return fail(Errc::never_appended, "LSN " + std::to_string(origin.value) + " of stream '" +
                                               stream->name() + "' is not below its end " +
                                               std::to_string(stream->appended()) +
-                                              "; use an LSN that append or a reader gave");
+                                              "; use an LSN returned by append or by a reader");
     if (origin.value >= stream->low_water()) return origin;
     std::lock_guard lock(mutex_);
     if (auto done = catch_up(stream); !done) return fail(std::move(done.error()));
@@ -23,7 +23,7 @@ Result<Lsn> CopyIndex::locate(const std::shared_ptr<StreamCoreBase>& stream, Lsn
     return fail(Errc::below_low_water, "LSN " + std::to_string(origin.value) + " of stream '" +
                                            stream->name() + "' is below its low-water mark " +
                                            std::to_string(stream->low_water()) +
-                                           ", and the record was not carried forward");
+                                           ", and the record was not relocated");
 }
 
 Result<std::vector<Lsn>> CopyIndex::carry_forward(const std::shared_ptr<StreamCoreBase>& stream,

@@ -198,7 +198,7 @@ class StreamCopier {
         const uint64_t offset = life.offset_of(lsn);
         const format::Seen seen = format::look(life, offset, true);
         if (seen.verdict != format::Verdict::valid)
-            return fail(Errc::io, "the pool was changed while it was copied; try again");
+            return fail(Errc::io, "the pool changed while it was being copied; try again");
         const std::byte* payload = life.base + offset + format::kHeaderBytes;
         const uint64_t bytes = seen.header.payload_bytes();
         switch (seen.header.type()) {

@@ -111,7 +111,7 @@ class Engine final : public EngineBase {
         const uint32_t base = kept_back_for(streams_with_reserve() + 1);
         if (reserve && !segments_.keep_back(base, base + 2))
             return fail(Errc::full, "a restart reserve for stream '" + entry.name + "' needs " +
-                                        std::to_string(base + 2) + " free segments, and " +
+                                        std::to_string(base + 2) + " free segments, but " +
                                         std::to_string(segments_.free_count()) +
                                         " are free: release space, or create a larger pool");
         auto number = add();
@@ -132,10 +132,11 @@ class Engine final : public EngineBase {
         std::lock_guard lock(mutex_);
         const auto found = streams_.find(name);
         if (found == streams_.end())
-            return fail(Errc::not_found,
-                        "no stream named '" + name + "' in this pool; see which there are");
+            return fail(Errc::not_found, "no stream named '" + name +
+                                             "' in this pool; list the streams to check the name");
         if (found->second.use_count() > 1)
-            return fail(Errc::pinned, "stream '" + name + "' is in use: drop its Streams first");
+            return fail(Errc::pinned,
+                        "stream '" + name + "' is in use: destroy its Stream handles first");
         if (auto done = change(); !done) return done;
         found->second->give_back_all();
         streams_.erase(found);
@@ -168,7 +169,7 @@ class Engine final : public EngineBase {
         const uint32_t stream = medium_.space().catalogue->services[row].stream;
         for (auto& [name, core] : streams_)
             if (core->stream() == stream) return raise_mark(*core, row, to);
-        return fail(Errc::not_found, "the service's stream is gone");
+        return fail(Errc::not_found, "the service's stream has been removed");
     }
 
     Lsn mark(ServiceId service) const override {
@@ -342,11 +343,12 @@ class Engine final : public EngineBase {
         const uint64_t limit =
             M::mutant(Mutant::mark_above_durable) ? core.published() : core.durable();
         if (to.value < present || to.value > limit || to.value % format::kLineBytes != 0)
-            return fail(Errc::invalid_argument,
-                        "release to LSN " + std::to_string(to.value) +
-                            ": it must be an LSN, a multiple of 64, between the present mark " +
-                            std::to_string(present) + " and the durable frontier " +
-                            std::to_string(core.durable()));
+            return fail(
+                Errc::invalid_argument,
+                "release to LSN " + std::to_string(to.value) +
+                    ": the LSN must be a multiple of 64 between the current low-water mark " +
+                    std::to_string(present) + " and the durable LSN " +
+                    std::to_string(core.durable()));
         if (M::mutant(Mutant::reuse_before_mark)) {
             core.release_below(to.value);
             if (auto done = fill_spares(); !done) return done;
@@ -393,7 +395,7 @@ class Engine final : public EngineBase {
     static Error damage_error(const Damage& damage) {
         return {Errc::corrupt,
                 words_of(damage) +
-                    "; nothing of the log was changed. Open read-only to read what verifies",
+                    "; the log was not modified. Open it read-only to read the intact records",
                 damage.lsn, damage.range};
     }
 

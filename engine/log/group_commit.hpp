@@ -43,8 +43,8 @@ struct SyncRange {
 
 inline Error pool_failed_error() {
     return {Errc::failed,
-            "an earlier force of this pool failed: close the log and open it again to learn what "
-            "survived",
+            "an earlier force of this pool failed: close and reopen the log to find out which "
+            "records are durable",
             std::nullopt, std::nullopt};
 }
 

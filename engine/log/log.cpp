@@ -207,8 +207,9 @@ Result<Stream> Log::stream(std::string_view name) {
     if (auto ok = core_->usable(); !ok) return fail(std::move(ok.error()));
     auto core = core_->engine().stream(std::string(name));
     if (!core)
-        return fail(Errc::not_found, "no stream named '" + std::string(name) +
-                                         "' in this pool; add it, or see which there are");
+        return fail(Errc::not_found,
+                    "no stream named '" + std::string(name) +
+                        "' in this pool; add it, or list the streams to check the name");
     // The stream lives in the log's insides: whoever holds it holds them.
     struct Held {
         std::shared_ptr<LogCore> log;

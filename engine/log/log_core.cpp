@@ -18,12 +18,12 @@ std::vector<std::string> notes_of_fall_backs() {
     std::vector<std::string> notes;
     if (!log::FutexPark::can_fence_others())
         notes.emplace_back(
-            "this system has no membarrier: streams of one writer publish with a locked "
-            "instruction, which costs some nanoseconds a record");
+            "this system has no membarrier: single-writer streams use a locked instruction "
+            "instead, which costs a few nanoseconds per record");
     if (!wiped_on_fork())
         notes.emplace_back(
-            "this system cannot wipe memory on fork: a handler tells children of fork() that the "
-            "log is not theirs, and a child of a bare clone() is not told");
+            "this system cannot wipe memory on fork: use of the log by a child is detected after "
+            "fork(), but not after a bare clone()");
     return notes;
 }
 
@@ -115,9 +115,9 @@ Result<void> LogCore::start(Result<std::unique_ptr<log::EngineBase>> engine) {
 
 Result<void> LogCore::usable() const {
     if (!is_own())
-        return fail(
-            Errc::forked,
-            "the log was opened before fork: the child opens it anew once the parent closed it");
+        return fail(Errc::forked,
+                    "the log was opened before fork: the child must reopen it after the parent has "
+                    "closed it");
     if (closed_) return fail(Errc::failed, "the log was closed; open it again");
     return {};
 }
@@ -132,15 +132,17 @@ Result<void> LogCore::writable() const {
 Result<pool::StreamInfo> LogCore::find_stream(std::string_view name) const {
     for (const pool::StreamInfo& stream : pool_.streams())
         if (stream.name == name) return stream;
-    return fail(Errc::not_found, "no stream named '" + std::string(name) +
-                                     "' in this pool; add it, or see which there are");
+    return fail(Errc::not_found,
+                "no stream named '" + std::string(name) +
+                    "' in this pool; add it, or list the streams to check the name");
 }
 
 Result<pool::ServiceInfo> LogCore::find_service(ServiceId service) const {
     for (const pool::ServiceInfo& info : pool_.services())
         if (info.service == service) return info;
-    return fail(Errc::not_found, "no service with number " + std::to_string(service.value) +
-                                     " in this pool; add it, or see which there are");
+    return fail(Errc::not_found,
+                "no service with number " + std::to_string(service.value) +
+                    " in this pool; add it, or list the services to check the number");
 }
 
 void LogCore::leave() {

@@ -50,7 +50,7 @@ Result<std::unique_ptr<ReaderCore>> ReaderCore::open_once(std::shared_ptr<Stream
         return fail(Error{Errc::corrupt,
                           "the log of stream '" + reader->stream_->name() + "' ends at LSN " +
                               std::to_string(reader->limit()) + ", below its low-water mark " +
-                              std::to_string(start) + ": what stood there is missing",
+                              std::to_string(start) + ": the records in between are missing",
                           Lsn{reader->limit()}, std::nullopt});
     if (start > reader->limit()) return fail(reader->above_frontier(start));
     if (start < reader->limit())
@@ -84,14 +84,14 @@ Error ReaderCore::below_low_water(uint64_t lsn) const {
     return {Errc::below_low_water,
             "LSN " + std::to_string(lsn) + " of stream '" + stream_->name() +
                 "' is below its low-water mark " + std::to_string(stream_->low_water()) +
-                ": it was released; read from the mark on",
+                ": it was released; read from the low-water mark",
             Lsn{lsn}, std::nullopt};
 }
 
 Error ReaderCore::above_frontier(uint64_t lsn) const {
     return {Errc::never_appended,
             "LSN " + std::to_string(lsn) + " of stream '" + stream_->name() +
-                "' is above the frontier " + std::to_string(limit()) +
+                "' is beyond the readable end " + std::to_string(limit()) +
                 "; read from there, or from a record's LSN",
             Lsn{lsn}, std::nullopt};
 }
@@ -99,7 +99,7 @@ Error ReaderCore::above_frontier(uint64_t lsn) const {
 Error ReaderCore::no_record(uint64_t lsn) const {
     return {Errc::invalid_argument,
             "no record of stream '" + stream_->name() + "' starts at LSN " + std::to_string(lsn) +
-                "; use an LSN that append or a reader gave",
+                "; use an LSN returned by append or by a reader",
             Lsn{lsn}, std::nullopt};
 }
 
@@ -124,8 +124,7 @@ Result<format::Seen> ReaderCore::look_at(uint64_t lsn) {
     error.message = std::string(format::name_of(seen.verdict)) + " in stream '" + stream_->name() +
                     "' at LSN " + std::to_string(lsn) + ", pool file byte " +
                     std::to_string(error.range->offset_bytes) +
-                    "; what lies behind it can be read from a later record on, and a check lists "
-                    "all damage";
+                    "; reading can resume at a later record, and a check lists all corruption";
     return fail(std::move(error));
 }
 
@@ -208,7 +207,7 @@ Error ReaderCore::gap_at(uint64_t lsn, uint64_t bytes) const {
     const uint64_t at = stream_->offset_in_pool(life.base + life.offset_of(lsn));
     return {Errc::gap,
             "a gap of " + std::to_string(bytes) + " bytes in stream '" + stream_->name() +
-                "' at LSN " + std::to_string(lsn) + ": what stood here was not to be salvaged",
+                "' at LSN " + std::to_string(lsn) + ": salvage could not recover these records",
             Lsn{lsn}, ByteRange{at, bytes}};
 }
 

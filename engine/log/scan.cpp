@@ -247,7 +247,7 @@ void read_segments(const pool::Space& space, const ParallelFor& parallel_for, Po
                                             space.segments[i] + kFramesOffset, kLineBytes));
         if (reading.linked && reading.header.one_copy)
             pool.notes.push_back("segment " + std::to_string(i) +
-                                 ": one of its two header copies does not verify");
+                                 ": one of its two header copies is corrupt");
     }
 }
 

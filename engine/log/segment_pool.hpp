@@ -175,8 +175,8 @@ class SegmentPool {
         if (free_now() == 0) return "no segment of the pool is free";
         if (base_ + promised_ == 0)
             return "only " + std::to_string(free_now()) + " segments of the pool are free";
-        return std::to_string(free_now()) + " segments of the pool are free, and kept back are " +
-               std::to_string(base_) + " for a restart and " + std::to_string(promised_) +
+        return std::to_string(free_now()) + " segments of the pool are free, with " +
+               std::to_string(base_) + " reserved for a restart and " + std::to_string(promised_) +
                " for reservations";
     }
 

@@ -42,18 +42,19 @@ Result<typename StreamCore<W>::Draw> StreamCore<W>::draw_for(uint64_t lines,
     if (options.checkpoint) {
         if (!hooks_.owns(stream_, options.service))
             return fail(Errc::invalid_argument,
-                        "a checkpoint is of a service: " + std::to_string(options.service.value) +
-                            " is no service of stream '" + name() + "'");
+                        "a checkpoint needs a service: " + std::to_string(options.service.value) +
+                            " is not a service of stream '" + name() + "'");
         draw.checkpoint = options.service.value;
     }
     if (options.reservation == nullptr) return draw;
     draw.reserved = space_of(*options.reservation);
     if (draw.reserved == nullptr || draw.reserved->stream.get() != this)
         return fail(Errc::invalid_argument,
-                    "stream '" + name() + "': the reservation is of another stream, or moved from");
+                    "stream '" + name() +
+                        "': the reservation belongs to another stream, or was moved from");
     if (draw.reserved->left < draw.bytes())
         return fail(Errc::invalid_argument, "the record takes " + std::to_string(draw.bytes()) +
-                                                " bytes of the log and its reservation has " +
+                                                " bytes of the log but its reservation has " +
                                                 std::to_string(draw.reserved->left) +
                                                 " left: reserve more");
     return draw;
@@ -141,7 +142,7 @@ Result<typename StreamCore<W>::Step> StreamCore<W>::cross(uint64_t word, const D
     if (medium_.failed()) return fail(PoolMedium<W>::failure());
     if (next_ordinal_ >= kOrdinalsMax)
         return fail(Errc::full,
-                    "stream '" + name() + "' has used up its positions: go on in a new stream");
+                    "stream '" + name() + "' has run out of LSNs: continue in a new stream");
     // A stream that made small forces near the end of its segment will go on making them.
     if (hooks_.prepare_pages && pages_prepared_to_.load() >= next_ordinal_ * span_)
         segments_.prepare_pages_of_next();
@@ -185,7 +186,8 @@ Result<uint64_t> StreamCore<W>::promise(uint64_t record_bytes, uint32_t records,
                                                 "' has no restart reserve: create it with "
                                                 "Reserve::yes");
     if (record_bytes == 0 || records == 0)
-        return fail(Errc::invalid_argument, "a reservation is for one record of one byte or more");
+        return fail(Errc::invalid_argument,
+                    "a reservation needs at least one record of at least one byte");
     if (record_bytes > record_bytes_max_) return fail(too_large(record_bytes));
     const uint64_t bytes = format::padded_bytes(record_bytes) * records;
     uint32_t more = 0;
@@ -200,7 +202,7 @@ Result<uint64_t> StreamCore<W>::promise(uint64_t record_bytes, uint32_t records,
         }
     }
     return fail(full("a reservation of " + std::to_string(bytes) + " bytes needs " +
-                     std::to_string(more) + " more segments, and " + segments_.why_none()));
+                     std::to_string(more) + " more segments, but " + segments_.why_none()));
 }
 
 template <World W>

@@ -13,9 +13,9 @@ namespace cinnabar::log {
 template <World W>
 Result<void> StreamCore<W>::usable() const {
     if (!is_alive()) [[unlikely]]
-        return fail(
-            Errc::forked,
-            "the log was opened before fork: the child opens it anew once the parent closed it");
+        return fail(Errc::forked,
+                    "the log was opened before fork: the child must reopen it after the parent has "
+                    "closed it");
     if (closed_.load(std::memory_order_acquire)) [[unlikely]]
         return fail(Errc::failed, "stream '" + name() + "': the log was closed; open it again");
     if (medium_.failed()) [[unlikely]]
@@ -36,7 +36,7 @@ Result<void> StreamCore<W>::writable() {
         return {};
     if (writer == nullptr && writer_.compare_exchange_strong(writer, thread_token())) return {};
     return fail(Errc::wrong_thread, "stream '" + name() +
-                                        "' has one writer, and another thread appended first: "
+                                        "' is single-writer, and another thread appended first: "
                                         "create the stream with Writers::many");
 }
 
@@ -229,7 +229,7 @@ Result<uint32_t> StreamCore<W>::back_to(Lsn previous, uint64_t lsn) {
         return static_cast<uint32_t>(back);
     return fail(Errc::invalid_argument,
                 "previous = " + std::to_string(previous.value) +
-                    " is not an earlier LSN within 2^31 lines of this record at " +
+                    " is not an earlier LSN within 2^31 cache lines of this record at " +
                     std::to_string(lsn));
 }
 
@@ -440,8 +440,9 @@ Result<void> StreamCore<W>::wait_durable(Lsn lsn, std::optional<std::chrono::nan
         return durable() > lsn.value || medium_.failed() || closed_.load(std::memory_order_acquire);
     };
     if (!frontiers_.wait(over, timeout))
-        return fail(Errc::timed_out, "LSN " + std::to_string(lsn.value) + " of stream '" + name() +
-                                         "' is not durable yet: nobody forced it in time");
+        return fail(Errc::timed_out,
+                    "LSN " + std::to_string(lsn.value) + " of stream '" + name() +
+                        "' is not durable yet: no thread forced it before the timeout");
     if (durable() > lsn.value) return {};
     return usable();
 }
@@ -449,7 +450,7 @@ Result<void> StreamCore<W>::wait_durable(Lsn lsn, std::optional<std::chrono::nan
 template <World W>
 Result<void> StreamCore<W>::on_durable(Lsn lsn, std::function<void(Result<Lsn>)> call) {
     if (auto ok = usable(); !ok) return ok;
-    if (!call) return fail(Errc::invalid_argument, "on_durable: there is no function to call");
+    if (!call) return fail(Errc::invalid_argument, "on_durable: the callback is empty");
     if (lsn.value >= appended()) return fail(never_appended(lsn));
     frontiers_.announce_at(lsn.value, std::move(call));
     // Whoever failed or closed meanwhile may have looked at the list before.

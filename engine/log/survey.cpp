@@ -210,15 +210,15 @@ void Surveyor::read_streams() {
         if (is_good(catalogue_.services[i], i) && !stream_of(catalogue_.services[i].stream))
             lost.insert(catalogue_.services[i].stream);
     for (const uint32_t i : damaged_rows)
-        note("stream row " + text(i) + " does not verify" +
-             (lost.empty() ? ", and no segment or service belongs to a stream without a row: "
-                             "there is nothing of it to save"
+        note("stream row " + text(i) + " is corrupt" +
+             (lost.empty() ? ", but every segment and service belongs to a known stream: there is "
+                             "nothing to save for it"
                            : ""));
     for (const uint32_t number : lost) make_up_stream(number, damaged_rows);
     for (const uint32_t number : rowless)
         if (damaged_ && !lost.contains(number))
             note("segments of stream " + text(number) +
-                 " are there, and no row of it; it is taken for one that was removed, and not "
+                 " exist, but it has no row in the stream table; it is treated as removed and not "
                  "saved");
 }
 
@@ -237,7 +237,7 @@ void Surveyor::make_up_stream(uint32_t number, const std::vector<uint32_t>& dama
     StreamSurvey stream;
     stream.row = free_row();
     if (stream.row == format::kStreamRows) {
-        note("stream " + text(number) + " is not saved: the table of streams is full");
+        note("stream " + text(number) + " is not saved: the stream table is full");
         return;
     }
     // What the damaged row says of how the stream is used is taken only for the better.
@@ -250,7 +250,7 @@ void Surveyor::make_up_stream(uint32_t number, const std::vector<uint32_t>& dama
     pool::put_name(stream.entry, name);
     stream.entry.kept_from = kUnknown;
     note("the row of stream " + text(number) + " is lost: it is saved as '" + name +
-         "', for many writers");
+         "', with many writers");
     found_.streams.push_back(std::move(stream));
 }
 
@@ -270,9 +270,8 @@ void Surveyor::read_services() {
             continue;
         }
         lost_marks_.insert(row);
-        note("the low-water mark of service '" + pool::name_in(service) +
-             "' does not verify: stream '" + pool::name_in(stream->entry) +
-             "' is kept from its oldest segment");
+        note("the low-water mark of service '" + pool::name_in(service) + "' is corrupt: stream '" +
+             pool::name_in(stream->entry) + "' is kept from its oldest segment");
     }
 }
 
@@ -282,7 +281,7 @@ void Surveyor::make_up_service(uint32_t row) {
     service_row_lost_ = true;
     const ServiceRow& damaged = catalogue_.services[row];
     const StreamSurvey* stream = stream_of(damaged.stream);
-    const std::string what = "service row " + text(row) + " does not verify: ";
+    const std::string what = "service row " + text(row) + " is corrupt: ";
     if (stream == nullptr) {
         note(what + "service " + text(row + 1) +
              " is lost; streams without another one are kept from their oldest segment");
@@ -305,9 +304,7 @@ void Surveyor::read_last_stream() {
     if (last)
         found_.last_stream = last->value;
     else
-        note(
-            "the number of the last stream does not verify: the greatest that is named "
-            "anywhere stands for it");
+        note("the last stream number is corrupt: the highest stream number in use replaces it");
     for (const SegmentReading& reading : segments_)
         if (reading.linked)
             found_.last_stream = std::max<uint64_t>(found_.last_stream, reading.link.stream);
@@ -352,15 +349,14 @@ void Surveyor::read_segments() {
     });
     for (size_t i = 0; i < segments_.size(); ++i) {
         if (segments_[i].linked && segments_[i].header.one_copy)
-            note("segment " + text(i) + ": one of its two header copies does not verify");
+            note("segment " + text(i) + ": one of its two header copies is corrupt");
         if (header_lost[i] != 0)
             note("segment " + text(i) +
-                 ": neither copy of its header verifies; its frames do, "
-                 "under generation " +
+                 ": both header copies are corrupt; its frames are valid under generation " +
                  text(segments_[i].header.generation));
         else if (segments_[i].header.state == format::HeaderState::corrupt)
             note("segment " + text(i) +
-                 ": neither copy of its header verifies, and no frame in it does");
+                 ": both header copies are corrupt, and it has no valid frame");
     }
 }
 
@@ -426,15 +422,15 @@ Surveyor::Owners Surveyor::possible_owners(uint32_t segment) {
                                ? ordinal != stream.first_ordinal
                                : chain.rbegin()->first < ordinal && ends_in(chain.rbegin()->second);
         if (ordinal < stream.first_ordinal && !guessed_begins_.contains(stream.entry.stream))
-            add(stream, ", which released that", false);
+            add(stream, ", which released that range", false);
         else
-            add(stream, ended ? ", which seems to end before" : "", !ended);
+            add(stream, ended ? ", which seems to end earlier" : "", !ended);
     }
     if (a_stream_is_absent()) {
         owners.is_sure = false;
-        add_name("one that was removed, or whose row is lost");
+        add_name("a stream that was removed or whose row is lost");
     }
-    if (owners.names.empty()) add_name("no stream that is known");
+    if (owners.names.empty()) add_name("no known stream");
     return owners;
 }
 
@@ -456,8 +452,8 @@ void Surveyor::find_lost_links() {
             unlinked.push_back(i);
         else if (damaged_)
             note("segment " + text(i) +
-                 ": its link frame is lost, and its first frame stands at no place that a frame "
-                 "can have: it is not saved");
+                 ": its link frame is lost, and its first frame is at an invalid position: it is "
+                 "not saved");
     }
     std::sort(unlinked.begin(), unlinked.end(), [&](uint32_t a, uint32_t b) {
         const SegmentReading &x = segments_[a], &y = segments_[b];
@@ -471,7 +467,7 @@ void Surveyor::find_lost_links() {
             ownerless.push_back(segment);
             continue;
         }
-        if (stream_of(*owner) != nullptr) note(lost_link(segment) + "the next segment names it");
+        if (stream_of(*owner) != nullptr) note(lost_link(segment) + "the next segment links to it");
         chains_[*owner].emplace(segments_[segment].base_lsn / span_, segment);
     }
     // Whose one of them is may tell whose another is.
@@ -485,7 +481,7 @@ void Surveyor::find_lost_links() {
         else if (owners.missing != nullptr)
             all.push_back({{segment, owners.names}});
         else
-            note(lost_link(segment) + "no stream misses it, so it counts as released");
+            note(lost_link(segment) + "no stream is missing it, so it is treated as released");
     }
     for (const Apart& apart : all) set_apart(apart);
 }
@@ -511,7 +507,8 @@ bool Surveyor::is_placed(uint32_t segment) {
     const Owners owners = possible_owners(segment);
     if (owners.missing == nullptr || !owners.is_sure) return false;
     const StreamSurvey& owner = *owners.missing;
-    note(lost_link(segment) + "stream '" + pool::name_in(owner.entry) + "' alone misses it");
+    note(lost_link(segment) + "stream '" + pool::name_in(owner.entry) +
+         "' is the only one missing it");
     chains_[owner.entry.stream].emplace(segments_[segment].base_lsn / span_, segment);
     return true;
 }
@@ -524,11 +521,11 @@ void Surveyor::set_apart(const Apart& apart) {
     const bool is_saved = stream.row != format::kStreamRows;
     const std::string name = made_up_name(catalogue_.streams, "segment-" + text(first));
     for (const auto& [segment, owners] : apart)
-        note(lost_link(segment) + "it may be of " + owners + ": it is " +
-             (is_saved ? "saved apart, " +
-                             std::string(segment == first ? "as" : "and need not follow, in") +
+        note(lost_link(segment) + "it may belong to " + owners + ": it is " +
+             (is_saved ? "saved separately, " +
+                             std::string(segment == first ? "as" : "not necessarily in order, in") +
                              " stream '" + name + "'"
-                       : "not saved, since the table of streams is full"));
+                       : "not saved, because the stream table is full"));
     if (!is_saved) return;
     stream.entry.stream = static_cast<uint32_t>(++found_.last_stream);
     stream.entry.flags = format::kStreamShared;
@@ -581,7 +578,7 @@ void Surveyor::set_begin(StreamSurvey& stream) {
         mark = oldest(stream, chain);
         if (old_marks_.insert(stream.entry.stream).second)
             note("the low-water mark of stream '" + pool::name_in(stream.entry) +
-                 "' is too old to be right: it is kept from its oldest segment");
+                 "' is implausibly old: the stream is kept from its oldest segment");
     }
     stream.mark = mark;
     stream.first_ordinal = begin_of_mark(mark, chain);
@@ -598,7 +595,7 @@ void Surveyor::set_testimony(StreamSurvey& stream) {
     if (!has_service(stream)) {
         if (stream.entry.kept_from == kUnknown)
             note("no low-water mark of stream '" + pool::name_in(stream.entry) +
-                 "' is left: it is kept from its oldest segment");
+                 "' survives: the stream is kept from its oldest segment");
         stream.entry.kept_from = stream.mark;
     }
     if (stream.entry.kept_from == kUnknown) stream.entry.kept_from = stream.mark;

@@ -94,25 +94,25 @@ struct BusErrorHandler {
         struct stat status = {};
         const bool known = ::stat(struck.name, &status) == 0;
         if (info.si_code == BUS_MCEERR_AR || info.si_code == BUS_MCEERR_AO)
-            sentence << "the medium lost the page";
+            sentence << "the medium reported a hardware error for the page";
         else if (known && struck.offset_known &&
                  static_cast<uint64_t>(status.st_size) <= struck.offset)
-            sentence << "the file was made shorter and now has "
-                     << static_cast<uint64_t>(status.st_size) << " bytes";
+            sentence << "the file was truncated to " << static_cast<uint64_t>(status.st_size)
+                     << " bytes";
         else
-            sentence << "the file was made shorter, its file system is full, or the medium lost "
-                        "the page";
+            sentence << "the file was truncated, its file system is full, or the medium reported a "
+                        "hardware error";
     }
 
     [[noreturn]] static void end(const Struck& struck, const siginfo_t& info) {
         const std::string_view name(struck.name);
         Sentence sentence;
-        sentence << "cinnabar: '" << name << "' cannot be reached any more";
+        sentence << "cinnabar: '" << name << "' is no longer accessible";
         if (struck.offset_known) sentence << " at file byte " << struck.offset;
         sentence << ": ";
         explain(struck, info, sentence);
-        sentence << ". What was acknowledged before is kept as far as the file still holds it; "
-                    "see what verifies with: cinnabar check '"
+        sentence << ". Acknowledged records are intact as far as the file still holds them; verify "
+                    "them with: cinnabar check '"
                  << name << "'\n";
         sentence.say();
         ::_exit(exit_status.load());
@@ -174,7 +174,7 @@ Result<void> end_on_bus_error(int exit_status) {
     if (exit_status < 1 || exit_status > 255)
         return fail(Errc::invalid_argument,
                     "an exit status of " + std::to_string(exit_status) +
-                        " after a bus error is not possible; choose one from 1 to 255");
+                        " after a bus error is invalid; choose one from 1 to 255");
     static std::mutex mutex;
     const std::lock_guard lock(mutex);
     Handler::exit_status.store(exit_status);
@@ -185,7 +185,7 @@ Result<void> end_on_bus_error(int exit_status) {
     action.sa_flags = SA_SIGINFO;
     if (::sigaction(SIGBUS, nullptr, &Handler::before) != 0 ||
         ::sigaction(SIGBUS, &action, nullptr) != 0)
-        return fail(pool::system_error(errno, "install a handler of bus errors"));
+        return fail(pool::system_error(errno, "install a SIGBUS handler"));
     installed = true;
     return {};
 }

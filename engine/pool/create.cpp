@@ -98,7 +98,7 @@ class OpenPool {
 
 Result<void> random_bytes(void* to, size_t length) {
     if (::getrandom(to, length, 0) != static_cast<ssize_t>(length))
-        return fail(system_error(errno, "draw random bytes"));
+        return fail(system_error(errno, "get random bytes"));
     return {};
 }
 
@@ -106,8 +106,8 @@ Result<void> check_options(const CreateOptions& options) {
     const uint64_t segment_bytes = options.segment_bytes;
     if (!std::has_single_bit(segment_bytes) || segment_bytes < format::kSegmentBytesMin ||
         segment_bytes > format::kSegmentBytesMax)
-        return fail(Errc::invalid_argument, "a segment of " + size_text(segment_bytes) +
-                                                " is not possible; choose a power of two from " +
+        return fail(Errc::invalid_argument, "a segment size of " + size_text(segment_bytes) +
+                                                " is invalid; choose a power of two from " +
                                                 size_text(format::kSegmentBytesMin) + " to " +
                                                 size_text(format::kSegmentBytesMax));
     const uint64_t bytes_min = pool_bytes_min(segment_bytes, options.segments_min);
@@ -118,7 +118,7 @@ Result<void> check_options(const CreateOptions& options) {
                         size_text(segment_bytes) + " it needs " + size_text(bytes_min));
     if (options.pool_bytes > kPoolBytesMax)
         return fail(Errc::invalid_argument, "a pool of " + size_text(options.pool_bytes) +
-                                                " is too large; it may have " +
+                                                " is too large; the maximum is " +
                                                 size_text(kPoolBytesMax));
     return {};
 }
@@ -128,19 +128,18 @@ Result<Descriptor> check_place(const std::filesystem::path& path) {
     struct stat status = {};
     if (::lstat(path.c_str(), &status) == 0)
         return fail(Errc::already_exists,
-                    quoted(path) + " exists already; remove it or choose another name");
+                    quoted(path) + " already exists; remove it or choose another name");
     if (errno != ENOENT) return fail(system_error(errno, "create " + quoted(path)));
     if (path.filename().empty() || path.filename() == "." || path.filename() == "..")
-        return fail(Errc::invalid_argument, quoted(path) + " names no file");
+        return fail(Errc::invalid_argument, quoted(path) + " is not a file name");
     const std::filesystem::path parent = path.has_parent_path() ? path.parent_path() : ".";
     Descriptor directory(::open(parent.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
     if (!directory.valid())
-        return fail(
-            system_error(errno, "create " + quoted(path) + ": its directory does not open"));
+        return fail(system_error(errno, "create " + quoted(path) + ": cannot open its directory"));
     const FileSystem file_system = file_system_of(directory.get());
     if (file_system.pseudo)
-        return fail(Errc::cannot_map, quoted(path) + " would lie on " + file_system.name +
-                                          ", which holds no files that can be mapped; choose a "
+        return fail(Errc::cannot_map, quoted(path) + " would be on " + file_system.name +
+                                          ", which does not support memory-mapped files; choose a "
                                           "file system on a disk, on persistent memory, or tmpfs");
     return directory;
 }
@@ -259,7 +258,7 @@ Result<void> make_or_explain(const std::filesystem::path& temporary,
 Result<void> sync_file(const std::filesystem::path& path) {
     const Descriptor file(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
     if (!file.valid() || ::fsync(file.get()) != 0)
-        return fail(system_error(errno, "write the new pool to its medium"));
+        return fail(system_error(errno, "sync the new pool"));
     return {};
 }
 
@@ -275,15 +274,16 @@ int rename_to_free_name(const std::filesystem::path& from, const std::filesystem
 Result<void> publish(TemporaryFile& file, const std::filesystem::path& path,
                      const Descriptor& directory) {
     if (const int number = rename_to_free_name(file.path(), path); number == EEXIST)
-        return fail(Errc::already_exists,
-                    quoted(path) + " was made by someone else meanwhile; it is theirs");
+        return fail(
+            Errc::already_exists,
+            quoted(path) + " was created by another process in the meantime; choose another name");
     else if (number != 0)
-        return fail(system_error(number, "give the new pool its name " + quoted(path)));
+        return fail(system_error(number, "rename the new pool to " + quoted(path)));
     file.release();
     if (::fsync(directory.get()) != 0 && errno != EINVAL) {
         const int number = errno;
         ::unlink(path.c_str());
-        return fail(system_error(number, "write the directory of " + quoted(path)));
+        return fail(system_error(number, "sync the directory of " + quoted(path)));
     }
     return {};
 }

@@ -44,7 +44,7 @@ pmem::obj::pool<Root> open_pmemobj(const std::filesystem::path& path, bool read_
     int wanted = read_only ? 1 : 0;
     const bool known = pmemobj_ctl_get(nullptr, kCopyOnWrite, &before) == 0;
     if (!known || (wanted != before && pmemobj_ctl_set(nullptr, kCopyOnWrite, &wanted) != 0))
-        throw pmem::pool_error("libpmemobj has no switch ").with_pmemobj_errormsg();
+        throw pmem::pool_error("libpmemobj does not support the setting ").with_pmemobj_errormsg();
     struct PutBack {
         int value;
         ~PutBack() {
@@ -60,9 +60,8 @@ pmem::obj::pool<Root> open_pmemobj(const std::filesystem::path& path, bool read_
 Error not_writable(const std::filesystem::path& path) {
     return {Errc::permission,
             "cannot open " + quoted(path) +
-                " read-only: libpmemobj opens every pool file for writing, even to read it, and "
-                "this one may not be written to here; copy the file to a place where you "
-                "may write, and read the copy",
+                " read-only: libpmemobj needs write permission even to read a pool; copy the file "
+                "to a writable location and read the copy",
             std::nullopt, std::nullopt};
 }
 
@@ -75,14 +74,12 @@ Error explain(int number, const std::string& what, const std::filesystem::path& 
     if (number == EAGAIN) return locked_error(path);
     if (number == EEXIST)
         return error(Errc::io, "cannot open " + name +
-                                   ": libpmemobj opens a pool once in a process, and this process "
-                                   "has a file copy of it open, or was forked while it was open; "
-                                   "close the copy, or open the pool after exec");
+                                   ": libpmemobj opens a pool only once per process, and this "
+                                   "process has a copy of the file open or was forked while it was "
+                                   "open; close the copy, or open the pool after exec");
     if (number == EINVAL || number <= 0)  // it leaves -1 where its heap's header does not verify
-        return error(Errc::corrupt, name + " is damaged where libpmemobj keeps its own data (" +
-                                        what +
-                                        "); restore it from a copy, or salvage what can be "
-                                        "read");
+        return error(Errc::corrupt, name + " is corrupt in libpmemobj's metadata (" + what +
+                                        "); restore it from a backup, or run cinnabar salvage");
     return system_error(number, "open " + name);
 }
 
@@ -208,8 +205,8 @@ Result<void> Pool::Impl::try_reads() {
     const uint64_t at = space.offset_of(lost.front().data());
     const uint64_t length = lost.front().size();
     return fail({Errc::corrupt,
-                 name + " is damaged: its catalogue cannot be read (bytes " + std::to_string(at) +
-                     " to " + std::to_string(at + length) + "); restore it from a copy",
+                 name + " is corrupt: its catalogue cannot be read (bytes " + std::to_string(at) +
+                     " to " + std::to_string(at + length) + "); restore it from a backup",
                  std::nullopt, ByteRange{at, length}});
 }
 
@@ -343,16 +340,16 @@ Result<Pool> Pool::open(const std::filesystem::path& path, const OpenOptions& op
     const Catalogue& catalogue = impl->catalogue();
     if (!impl->file_lock->is_at(path) ||
         (impl->superblock != catalogue.superblock_a && impl->superblock != catalogue.superblock_b))
-        return fail(Errc::io, impl->name + " was replaced while it was opened; try again");
+        return fail(Errc::io, impl->name + " was replaced while it was being opened; try again");
     // A read-only open takes damage as it is: whoever reads reports it.
     if (!options.read_only) {
         if (probed->domain == Domain::page && options.emulate == Emulate::no &&
             medium::libpmem_pretends(impl->space.base))
             return fail(Errc::invalid_argument,
                         impl->name +
-                            " is no persistent memory, and PMEM_IS_PMEM_FORCE has libpmemobj take "
-                            "it for that: a new stream would not reach the file; unset the "
-                            "variable, or open the pool emulated");
+                            " is not on persistent memory, but PMEM_IS_PMEM_FORCE makes libpmemobj "
+                            "assume so: a new stream would not be durable; unset the variable, or "
+                            "open the pool in emulated mode");
         impl->replace_damaged_copy(*probed);
         if (auto done = check_tables(impl->space, impl->superblock.pool_id, impl->name); !done)
             return fail(done.error());
@@ -402,18 +399,18 @@ Result<uint32_t> Pool::add_stream(std::string_view name, bool shared, bool reser
     if (auto done = check_name(name); !done) return fail(done.error());
     Catalogue& catalogue = impl_->catalogue();
     if (find_named(catalogue.streams, name))
-        return fail(Errc::already_exists, impl_->name + " has a stream '" + std::string(name) +
-                                              "' already; choose another name");
+        return fail(Errc::already_exists, impl_->name + " already has a stream '" +
+                                              std::string(name) + "'; choose another name");
     const auto free = find_free(catalogue.streams);
     if (!free)
-        return fail(Errc::full, impl_->name + " holds as many streams as it can, " +
+        return fail(Errc::full, impl_->name + " has the maximum number of streams, " +
                                     std::to_string(format::kStreamRows) + "; remove one");
 
     const uint32_t key = format::register_key(RegisterRole::last_stream);
     const auto last = read_register(impl_->superblock.pool_id, key, catalogue.last_stream);
     CNB_CHECK(last.has_value());
     if (last->value >= UINT32_MAX)
-        return fail(Errc::full, impl_->name + " has given every stream number; copy the pool");
+        return fail(Errc::full, impl_->name + " has run out of stream numbers; copy the pool");
     StreamRow row;
     row.stream = static_cast<uint32_t>(last->value) + 1;
     row.flags = (shared ? format::kStreamShared : 0) | (reserve ? format::kStreamReserve : 0);
@@ -454,11 +451,11 @@ Result<ServiceId> Pool::add_service(uint32_t stream, std::string_view name, uint
     if (!known)
         return fail(Errc::not_found, impl_->name + " has no stream " + std::to_string(stream));
     if (find_named(catalogue.services, name))
-        return fail(Errc::already_exists, impl_->name + " has a service '" + std::string(name) +
-                                              "' already; choose another name");
+        return fail(Errc::already_exists, impl_->name + " already has a service '" +
+                                              std::string(name) + "'; choose another name");
     const auto free = find_free(catalogue.services);
     if (!free)
-        return fail(Errc::full, impl_->name + " holds as many services as it can, " +
+        return fail(Errc::full, impl_->name + " has the maximum number of services, " +
                                     std::to_string(format::kServiceRows) + "; remove one");
 
     ServiceRow row;
@@ -483,9 +480,9 @@ Result<void> Pool::remove_service(ServiceId service) {
     const auto index = impl_->find_service(service);
     if (!index) return fail(index.error());
     if (const ServiceRow& row = catalogue.services[*index]; row.lives != 0)
-        return fail(Errc::pinned, "service '" + name_in(row) + "' numbers its lives, of which " +
-                                      std::to_string(row.lives) +
-                                      " were begun: without it they would be given again");
+        return fail(Errc::pinned,
+                    "service '" + name_in(row) + "' has used " + std::to_string(row.lives) +
+                        " incarnation numbers; removing it would allow them to be reused");
     if (auto done = impl_->keep_mark_of_last(catalogue.services[*index]); !done) return done;
     return impl_->change(catalogue.services[*index], ServiceRow{});
 }
@@ -497,7 +494,8 @@ Result<uint32_t> Pool::new_life(ServiceId service) {
     if (!index) return fail(index.error());
     ServiceRow row = impl_->catalogue().services[*index];
     if (row.lives == UINT32_MAX)
-        return fail(Errc::full, "service '" + name_in(row) + "' has begun every life it can");
+        return fail(Errc::full,
+                    "service '" + name_in(row) + "' has run out of incarnation numbers");
     ++row.lives;
     row.sum = row_sum(impl_->superblock.pool_id, row);
     if (auto done = impl_->change(impl_->catalogue().services[*index], row); !done)
@@ -513,8 +511,9 @@ Result<void> Pool::skip_lives(ServiceId service, uint32_t last) {
     ServiceRow row = impl_->catalogue().services[*index];
     if (last <= row.lives)
         return fail(Errc::invalid_argument,
-                    "service '" + name_in(row) + "' has begun life " + std::to_string(row.lives) +
-                        " already: skip to a greater number than " + std::to_string(last));
+                    "service '" + name_in(row) + "' has already reached incarnation " +
+                        std::to_string(row.lives) + ": skip to a number greater than " +
+                        std::to_string(last));
     row.lives = row.restored = last;
     row.sum = row_sum(impl_->superblock.pool_id, row);
     return impl_->change(impl_->catalogue().services[*index], row);

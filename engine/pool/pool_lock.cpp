@@ -99,7 +99,7 @@ Result<void> PoolLock::try_lock(const std::filesystem::path& path, Access access
     struct stat status = {};
     if (::stat(path.c_str(), &status) != 0) return fail(system_error(errno, "open " + name));
     // Opening a device or a FIFO can block, or have effects.
-    if (!S_ISREG(status.st_mode)) return fail(Errc::not_a_pool, name + " is no regular file");
+    if (!S_ISREG(status.st_mode)) return fail(Errc::not_a_pool, name + " is not a regular file");
 
     const ForkBarrier barrier;
     lock_ = open_pool_file(path, access);
@@ -113,7 +113,8 @@ Result<void> PoolLock::try_lock(const std::filesystem::path& path, Access access
     mandatory_ = place.flock == Flock::mandatory_range;
     file_ = mandatory_ ? duplicate(lock_) : open_pool_file(path, access);
     if (!file_.valid()) return fail(system_error(errno, "open " + name));
-    if (!is_at(path)) return fail(Errc::io, name + " was replaced while it was opened; try again");
+    if (!is_at(path))
+        return fail(Errc::io, name + " was replaced while it was being opened; try again");
     return {};
 }
 
@@ -152,7 +153,7 @@ Error locked_error(const std::filesystem::path& path) {
     ::stat(path.c_str(), &status);
     return {Errc::locked,
             quoted(path) + " is open in " + lock_holder({status.st_dev, status.st_ino}) +
-                "; wait until it is closed there",
+                "; wait until that process closes it",
             std::nullopt, std::nullopt};
 }
 

@@ -77,7 +77,7 @@ struct ObjectId {
     uint64_t offset;
 };
 
-constexpr const char* kHalf = "its creation was cut short, or its head is damaged";
+constexpr const char* kHalf = "its creation was interrupted, or its header is corrupt";
 
 class Prober {
   public:
@@ -111,9 +111,9 @@ class Prober {
     }
     tl::unexpected<Error> corrupt(uint64_t offset, uint64_t length, const std::string& what) {
         Error error{Errc::corrupt,
-                    name_ + " is damaged: " + what + " (bytes " + std::to_string(offset) + " to " +
+                    name_ + " is corrupt: " + what + " (bytes " + std::to_string(offset) + " to " +
                         std::to_string(offset + length) +
-                        "); restore it from a copy, or salvage what can be read",
+                        "); restore it from a backup, or run cinnabar salvage",
                     std::nullopt, ByteRange{offset, length}};
         return fail(std::move(error));
     }
@@ -129,7 +129,7 @@ class Prober {
 std::string kind_of(mode_t mode) {
     if (S_ISDIR(mode)) return "a directory";
     if (S_ISCHR(mode) || S_ISBLK(mode)) return "a device";
-    return "no regular file";
+    return "not a regular file";
 }
 
 Result<Probed> Prober::run() {
@@ -161,9 +161,9 @@ Result<void> Prober::check_mappable() {
     found_.file_system = file_system.name;
     if (file_system.pseudo)
         return refuse(Errc::cannot_map,
-                      "lies on " + file_system.name +
-                          ", which holds no files that can be mapped; choose a "
-                          "file system on a disk, on persistent memory, or tmpfs");
+                      "is on " + file_system.name +
+                          ", which does not support memory-mapped files; choose a file system on a "
+                          "disk, on persistent memory, or tmpfs");
     if (found_.file_bytes == 0)
         return refuse(Errc::not_a_pool, "is empty; remove the file and create the pool first");
     void* page = ::mmap(nullptr, 1, PROT_READ, MAP_SHARED, file_, 0);
@@ -182,7 +182,7 @@ Result<void> Prober::read(uint64_t offset, void* to, size_t length) {
         if (n < 0) return fail(system_error(errno, "read " + name_));
         if (n == 0)
             return refuse(Errc::truncated, "ends at byte " + std::to_string(offset + done) +
-                                               ", in the middle of its own header");
+                                               ", in the middle of its header");
         done += static_cast<size_t>(n);
     }
     return {};
@@ -196,24 +196,24 @@ Result<void> Prober::check_header() {
         return refuse(Errc::not_a_pool,
                       "describes a pool set; a cinnabar pool is a single file without replicas");
     if (std::memcmp(start.data(), kSignature.data(), kSignature.size()) != 0)
-        return refuse_head(
-            {0, kSignature.size()}, "does not begin with libpmemobj's signature", Errc::not_a_pool,
-            "is not a pool, or its head and its superblocks are damaged: it does not begin as a "
-            "libpmemobj pool does, and no superblock verifies in it; check the path");
+        return refuse_head({0, kSignature.size()}, "does not begin with libpmemobj's signature",
+                           Errc::not_a_pool,
+                           "is not a pool, or its header and superblocks are corrupt: it has no "
+                           "libpmemobj signature and no valid superblock; check the path");
     if (found_.file_bytes < kMetadataBytes)
-        return refuse(Errc::truncated, "has " + std::to_string(found_.file_bytes) +
-                                           " bytes, less than the header of a pool; restore "
-                                           "it from a copy");
+        return refuse(Errc::truncated,
+                      "has " + std::to_string(found_.file_bytes) +
+                          " bytes, less than a pool header; restore it from a backup");
 
     const auto header = std::bit_cast<PmemobjHeader>(start);
     if (header.major != kPmemobjFormat) {
-        const std::string says = "is of libpmemobj's format " + std::to_string(header.major);
+        const std::string says = "has libpmemobj format " + std::to_string(header.major);
         const std::string why = header.major == 0
                                     ? std::string(", which no library writes: ") + kHalf
                                     : "; this library reads format 6";
         return refuse_head({offsetof(PmemobjHeader, major), sizeof(header.major)}, says,
                            Errc::unsupported_version,
-                           says + why + ", and no superblock verifies in it");
+                           says + why + ", and it has no valid superblock");
     }
     if (header.machine == kOtherMachine)
         return refuse(Errc::unsupported_version,
@@ -235,10 +235,9 @@ Result<void> Prober::check_part_ids(const PmemobjHeader& header) {
         return refuse(Errc::not_a_pool,
                       "is one part or replica of a pool set; a cinnabar pool is "
                       "a single file without replicas");
-    const std::string says = "names parts of a pool set that cannot be";
+    const std::string says = "has invalid pool set identifiers";
     return refuse_head({offsetof(PmemobjHeader, part_ids), sizeof(header.part_ids)}, says,
-                       Errc::not_a_pool,
-                       says + ": " + kHalf + ", and no superblock verifies in it");
+                       Errc::not_a_pool, says + ": " + kHalf + ", and it has no valid superblock");
 }
 
 // Opening needs a head that is libpmemobj's, and of a pool of ours. Where it is not, the file may
@@ -250,12 +249,12 @@ Result<void> Prober::refuse_head(ByteRange range, const std::string& says, Errc 
     if (!found) return refuse(code, predicate);
     if (auto known = pool::check_versions(found->superblock, name_); !known) return known;
     Error error{Errc::corrupt,
-                name_ + " is damaged: it holds the catalogue of a cinnabar pool (at byte " +
-                    std::to_string(found->offset) + "), but its head " + says + " (bytes " +
+                name_ + " is corrupt: it contains a cinnabar catalogue (at byte " +
+                    std::to_string(found->offset) + "), but its header " + says + " (bytes " +
                     std::to_string(range.offset_bytes) + " to " +
                     std::to_string(range.offset_bytes + range.length_bytes) +
-                    "); only a salvage can read it (cinnabar salvage OLD NEW, or salvage_pool), "
-                    "which needs no head",
+                    "); salvage it (cinnabar salvage OLD NEW, or salvage_pool), which does not "
+                    "need the header",
                 std::nullopt, range};
     return fail(std::move(error));
 }
@@ -272,10 +271,9 @@ std::optional<FoundCatalogue> Prober::search() {
 
 // A salvage starts at a superblock: where none is left, it can save nothing.
 tl::unexpected<Error> Prober::refuse_cut(const std::string& says) {
-    return refuse(Errc::truncated, "has " + std::to_string(found_.file_bytes) + " bytes, and " +
-                                       says +
-                                       "; the end of the file is lost: restore it from a copy" +
-                                       (search() ? ", or salvage what can be read" : ""));
+    return refuse(Errc::truncated, "has " + std::to_string(found_.file_bytes) + " bytes, but " +
+                                       says + "; the file is truncated: restore it from a backup" +
+                                       (search() ? ", or run cinnabar salvage" : ""));
 }
 
 // libpmemobj keeps no sum of the heap's size, and dies of a wrong one.
@@ -286,7 +284,7 @@ Result<void> Prober::check_heap(const PmemobjDescriptor& descriptor) {
         return refuse_cut("its header says " + std::to_string(end));
     if (end != file_bytes / format::kPageBytes * format::kPageBytes)
         return corrupt(kDescriptorOffset + offsetof(PmemobjDescriptor, heap_bytes), 8,
-                       "its header says " + std::to_string(end) + " bytes, and it has " +
+                       "its header says " + std::to_string(end) + " bytes, but it has " +
                            std::to_string(file_bytes));
     return {};
 }
@@ -295,13 +293,13 @@ Result<void> Prober::check_lanes(const PmemobjDescriptor& descriptor) {
     if (descriptor.lanes_offset != kLanesOffset || descriptor.lanes != kLanes ||
         descriptor.heap_offset < kLanesOffset + kLanes * kLaneBytes)
         return corrupt(kDescriptorOffset + offsetof(PmemobjDescriptor, lanes_offset), 24,
-                       "the position of libpmemobj's own logs");
+                       "the offset of libpmemobj's transaction logs");
     using Lanes = std::array<std::byte, kLanes * kLaneBytes>;
     const auto lanes = std::make_unique<Lanes>();
     if (auto done = read(kLanesOffset, lanes->data(), lanes->size()); !done) return done;
     if (const auto damaged = find_damaged_log(*lanes, found_.catalogue_offset))
         return corrupt(damaged->offset_bytes, damaged->length_bytes,
-                       "one of libpmemobj's own logs");
+                       "one of libpmemobj's transaction logs");
     return {};
 }
 
@@ -313,18 +311,18 @@ Result<void> Prober::check_layout(const PmemobjDescriptor& descriptor) {
         if (c < ' ' || c > '~') c = '?';
     return refuse_head(
         {kDescriptorOffset + offsetof(PmemobjDescriptor, layout), sizeof(descriptor.layout)},
-        "names the layout '" + layout + "'", Errc::wrong_layout,
-        "is a libpmemobj pool of the layout '" + layout + "', not of '" + kLayoutName +
-            "', and no superblock verifies in it; check the path");
+        "has the layout '" + layout + "'", Errc::wrong_layout,
+        "is a libpmemobj pool with the layout '" + layout + "', not '" + kLayoutName +
+            "', and it has no valid superblock; check the path");
 }
 
 Result<void> Prober::check_root(const PmemobjDescriptor& descriptor) {
     constexpr uint64_t offset = kDescriptorOffset + offsetof(PmemobjDescriptor, root_offset);
     if (descriptor.root_offset == 0 || descriptor.root_bytes != sizeof(Root))
-        return refuse_head({offset, 24}, "has no root object of cinnabar", Errc::wrong_layout,
-                           "has no root object of cinnabar, and no superblock verifies in it");
+        return refuse_head({offset, 24}, "has no cinnabar root object", Errc::wrong_layout,
+                           "has no cinnabar root object and no valid superblock");
     if (descriptor.root_offset >= found_.file_bytes)
-        return corrupt(offset, 8, "the position of its root object");
+        return corrupt(offset, 8, "the offset of its root object");
     return {};
 }
 
@@ -341,7 +339,7 @@ Result<void> Prober::locate_catalogue() {
     if (auto done = read(descriptor.root_offset, &catalogue, sizeof(catalogue)); !done) return done;
     if (catalogue.offset < heap_offset_ || catalogue.offset >= file_bytes ||
         file_bytes - catalogue.offset < sizeof(format::Catalogue) + format::kPageBytes)
-        return corrupt(descriptor.root_offset, sizeof(catalogue), "the position of its catalogue");
+        return corrupt(descriptor.root_offset, sizeof(catalogue), "the offset of its catalogue");
     found_.catalogue_offset =
         (catalogue.offset + format::kPageBytes - 1) / format::kPageBytes * format::kPageBytes;
     if (auto done = check_lanes(descriptor); !done) return done;
@@ -369,7 +367,7 @@ Result<void> Prober::read_superblock() {
             found_.notes.push_back(std::string("superblock copy ") + letter + " (bytes " +
                                    std::to_string(offset) + " to " +
                                    std::to_string(offset + sizeof(Superblock)) +
-                                   ") is damaged; the other copy verifies and was used");
+                                   ") is corrupt; the other copy is valid and was used");
     return {};
 }
 
@@ -380,12 +378,12 @@ Result<void> Prober::refuse_both(const Superblock& a, const Superblock& b) {
                        std::memcmp(&a, &b, offsetof(Superblock, compatible_features)) == 0;
     if (agree && a.endian_mark == __builtin_bswap64(format::kEndianMark))
         return refuse(Errc::unsupported_version,
-                      "was written by a machine of the other byte order; use it there");
+                      "was written on a machine with the opposite byte order; use it there");
     found_.superblock = a;
     if (agree && a.endian_mark == format::kEndianMark)
         if (auto done = check_versions(); !done) return done;
     return corrupt(found_.catalogue_offset, kCopyBOffset + sizeof(Superblock),
-                   "neither copy of its superblock verifies");
+                   "neither copy of its superblock is valid");
 }
 
 Result<void> Prober::check_versions() {
@@ -397,7 +395,7 @@ Result<void> Prober::check_geometry() {
     const auto end = end_of_segments(found_.superblock, heap_offset_);
     if (!end)
         return corrupt(found_.catalogue_offset, sizeof(Superblock),
-                       "its superblock states an impossible geometry");
+                       "its superblock has an invalid geometry");
     if (*end > found_.file_bytes) return refuse_cut("its segments end at " + std::to_string(*end));
     return {};
 }

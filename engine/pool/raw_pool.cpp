@@ -20,11 +20,11 @@ Error explain(const std::filesystem::path& path, int descriptor = -1) {
     auto probed = probe(path, descriptor);
     if (!probed && probed.error().code != Errc::corrupt && probed.error().code != Errc::truncated)
         return std::move(probed.error());
-    Error error{Errc::corrupt,
-                quoted(path) +
-                    " has no superblock that verifies, and without one nothing else can "
-                    "be found in it; restore it from a copy",
-                std::nullopt, std::nullopt};
+    Error error{
+        Errc::corrupt,
+        quoted(path) +
+            " has no valid superblock, so its contents cannot be located; restore it from a backup",
+        std::nullopt, std::nullopt};
     if (!probed) error.range = probed.error().range;
     return error;
 }
@@ -70,17 +70,15 @@ Result<bool> RawPool::lay_out(const std::string& name, uint64_t present_bytes) {
         return fail(std::move(done.error()));
     space_ = space_of(found->superblock, mapping_.at(), found->offset);
     if (found->one_copy)
-        notes_.emplace_back(
-            "one of the two copies of the superblock does not verify; the other one "
-            "was used");
+        notes_.emplace_back("one of the two superblock copies is corrupt; the other one was used");
     if (unreadable_bytes_ != 0)
         notes_.push_back(std::to_string(unreadable_bytes_) +
-                         " bytes of the file cannot be read; they were taken for zeros");
+                         " bytes of the file are unreadable and were treated as zeros");
     bytes_missing_ = file_bytes_ - present_bytes;
     if (bytes_missing_ != 0)
         notes_.push_back("the file has " + std::to_string(present_bytes) +
-                         " bytes, and its segments ended at " + std::to_string(end) +
-                         ": what stood behind is lost");
+                         " bytes, but its segments ended at " + std::to_string(end) +
+                         ": the data after the end of the file is lost");
     return true;
 }
 

@@ -20,10 +20,10 @@ Result<void> check_versions(const Superblock& superblock, const std::string& poo
     };
     if (superblock.format_version == 0)
         return refuse(
-            "is of format version 0, which no library writes: its creation was cut short, "
-            "or its superblocks are damaged");
+            "has format version 0, which no library writes: its creation was interrupted, or its "
+            "superblocks are corrupt");
     if (superblock.format_version != format::kFormatVersion)
-        return refuse("is of format version " + std::to_string(superblock.format_version) +
+        return refuse("has format version " + std::to_string(superblock.format_version) +
                       "; this library reads version " + std::to_string(format::kFormatVersion) +
                       ": use a newer one");
     if (superblock.checksum_algorithm != format::kChecksumCrc32c)
@@ -33,7 +33,7 @@ Result<void> check_versions(const Superblock& superblock, const std::string& poo
     if (unknown != 0)
         return refuse("needs the incompatible feature bit " +
                       std::to_string(std::countr_zero(unknown)) +
-                      ", which this library does not know: use a newer one");
+                      ", which this library does not support: use a newer one");
     return {};
 }
 

@@ -54,9 +54,9 @@ constexpr KnownFileSystem kFileSystems[] = {
 const char* advice(Errc code) {
     switch (code) {
         case Errc::not_found: return "; check the path";
-        case Errc::permission: return "; use a place, or a user, that has the right";
+        case Errc::permission: return "; check the permissions, or choose another location";
         case Errc::disk_full: return "; free some space, or make the pool smaller";
-        case Errc::cannot_map: return "; choose a file system that can be mapped into memory";
+        case Errc::cannot_map: return "; choose a file system that supports mmap";
         default: return "";
     }
 }
@@ -91,7 +91,7 @@ std::string process_sentence(long process) {
     if (process == ::getpid()) return "this process itself (" + number + ")";
     if (process <= 0) return "a process outside this container";
     const std::string command = command_of(process);
-    if (command.empty()) return "a child of process " + number + ", which has ended";
+    if (command.empty()) return "a child of process " + number + ", which has exited";
     return "process " + number + " (" + command + ")";
 }
 
@@ -137,7 +137,7 @@ std::string lock_holder(const FileIdentity& file) {
         by_inode = process;
         if (makedev(device_major, device_minor) == file.device) break;
     }
-    return by_inode < 0 ? "a process that cannot be seen from here" : process_sentence(by_inode);
+    return by_inode < 0 ? "a process that is not visible from here" : process_sentence(by_inode);
 }
 
 }  // namespace cinnabar::pool

@@ -81,13 +81,12 @@ class Checker {
     template <class T>
     tl::unexpected<Error> damaged(const T& what, const std::string& name) const {
         const ByteRange range{space_.offset_of(&what), sizeof(T)};
-        return fail(Error{Errc::corrupt,
-                          pool_name_ + " is damaged: " + name + " (bytes " +
-                              std::to_string(range.offset_bytes) + " to " +
-                              std::to_string(range.offset_bytes + range.length_bytes) +
-                              ") does not verify; restore it from a copy, or salvage what can be "
-                              "read",
-                          std::nullopt, range});
+        return fail(Error{
+            Errc::corrupt,
+            pool_name_ + " is corrupt: " + name + " (bytes " + std::to_string(range.offset_bytes) +
+                " to " + std::to_string(range.offset_bytes + range.length_bytes) +
+                ") fails verification; restore it from a backup, or run cinnabar salvage",
+            std::nullopt, range});
     }
 
     const Space& space_;
@@ -102,7 +101,7 @@ Result<void> Checker::check() const {
         !done)
         return done;
     if (auto done = check_register(RegisterRole::last_stream, 0, catalogue_.last_stream,
-                                   "the number of the last stream");
+                                   "the last stream number");
         !done)
         return done;
     if (!medium_row_verifies(space_)) return damaged(catalogue_.medium, "the medium row");
@@ -142,10 +141,10 @@ Result<void> check_name(std::string_view name) {
         return byte < 0x20 || byte == 0x7F || byte == '/';
     });
     if (fits && printable && is_utf8(name)) return {};
-    return fail(Errc::invalid_argument,
-                "a name must be 1 to 63 bytes of UTF-8 without control characters and '/'; this "
-                "one of " +
-                    std::to_string(name.size()) + " bytes is not");
+    return fail(
+        Errc::invalid_argument,
+        "a name must be 1 to 63 bytes of UTF-8 without control characters or '/'; this name of " +
+            std::to_string(name.size()) + " bytes is not");
 }
 
 // A row that has its sum was written by us; what it says is checked all the same, since numbers and

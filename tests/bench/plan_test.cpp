@@ -135,7 +135,7 @@ TEST(Plan, RefusesAnEngineThatDoesNotExist) {
     options.only = {"msync", "libpmemlug"};
     EXPECT_EQ(refusal(options), Errc::invalid_argument);
     const std::string message = make_plan(options, 2).error().message;
-    EXPECT_NE(message.find("'libpmemlug'; there are: floor, cinnabar, "), std::string::npos);
+    EXPECT_NE(message.find("'libpmemlug'; choose from: floor, cinnabar, "), std::string::npos);
     for (const EngineInfo& engine : engines()) {
         EXPECT_NE(message.find(engine.name), std::string::npos) << engine.name;
     }

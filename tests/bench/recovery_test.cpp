@@ -66,7 +66,7 @@ TEST_F(Recovery, TheReportIsATableAndJson) {
     std::ostringstream table;
     print_table(*report, table);
     EXPECT_NE(table.str().find("EMULATED"), std::string::npos);
-    EXPECT_NE(table.str().find("read-and-sum"), std::string::npos);
+    EXPECT_NE(table.str().find("read and checksum"), std::string::npos);
 }
 
 TEST_F(Recovery, ImpossibleOptionsAreRefused) {

@@ -174,8 +174,8 @@ TEST_F(Run, TableSaysWhatIsFloorAndWhatIsEmulated) {
     ASSERT_TRUE(report) << report.error().message;
     std::ostringstream out;
     print_table(*report, out);
-    EXPECT_NE(out.str().find("The floor is what a force asks"), std::string::npos);
-    EXPECT_EQ(occurrences(out.str(), "a mapped file, copied into"), 1u) << "what the row is";
+    EXPECT_NE(out.str().find("The floor is the minimum that a force needs"), std::string::npos);
+    EXPECT_EQ(occurrences(out.str(), "memcpy into a mapped file"), 1u) << "what the row is";
     EXPECT_EQ(occurrences(out.str(), "this log"), 0u) << "an engine without a row";
     if (report->environment.floor.emulated) {
         EXPECT_NE(out.str().find("EMULATED"), std::string::npos);
@@ -445,7 +445,7 @@ TEST(Place, PrefersTheFirstWithRoomAndElseTheLargest) {
     ASSERT_TRUE(squeezed) << squeezed.error().message;
     EXPECT_GE(squeezed->area_bytes, kAreaBytesMin);
     EXPECT_LE(squeezed->area_bytes * engines_fitting, room->usable_bytes);
-    EXPECT_NE(squeezed->remark.find("in place of"), std::string::npos);
+    EXPECT_NE(squeezed->remark.find("instead of"), std::string::npos);
     wish.exactly = true;
     const auto refused = choose_place({here}, engines_fitting, wish);
     ASSERT_FALSE(refused);
@@ -470,7 +470,7 @@ TEST(Place, SmallAreasInMemoryComeBeforeADisk) {
     const auto small = choose_place({disk, "/dev/shm"}, 1, wish);
     ASSERT_TRUE(small) << small.error().message;
     EXPECT_EQ(small->directory, "/dev/shm");
-    EXPECT_NE(small->remark.find("in place of"), std::string::npos);
+    EXPECT_NE(small->remark.find("instead of"), std::string::npos);
     wish.exactly = true;
     const auto on_disk = choose_place({"/dev/shm", disk}, 1, wish);
     ASSERT_TRUE(on_disk) << on_disk.error().message;

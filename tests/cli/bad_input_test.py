@@ -37,7 +37,8 @@ class BadInput(ProgramTest):
         for words in (["create", other], ["info", self.pool], ["copy", self.pool, other],
                       ["salvage", self.pool, other], ["bench", "force", "--only", "floor"]):
             done = self.expect(USAGE, *words, env={**os.environ, "CINNABAR_CPU_PATH": "avx3"})
-            self.assertIn(b"CINNABAR_CPU_PATH='avx3' names no checksum path", done.stderr)
+            self.assertIn(b"CINNABAR_CPU_PATH='avx3' is not a known checksum implementation",
+                          done.stderr)
         listed = done.stderr.decode().split("one of: ")[1].strip().split(", ")
         self.assertEqual(listed[0], "table (portable)")
         for path in (entry.split()[0] for entry in listed):
@@ -60,7 +61,8 @@ class BadInput(ProgramTest):
         before = self.file_bytes()
         for words in (["info"], ["check"], ["dump", "--stream", "s"], ["append", "--stream", "s"]):
             done = self.expect(IO, *words, self.pool, stdin=b"b\n")
-            self.assertIn(f"'{self.pool}' is a libpmemobj pool of the layout 'somebody-1'".encode(),
+            self.assertIn(f"'{self.pool}' is a libpmemobj pool with the layout "
+                          f"'somebody-1'".encode(),
                           done.stderr)
         self.assertEqual(self.file_bytes(), before)
 
@@ -69,7 +71,7 @@ class BadInput(ProgramTest):
                      "/sys/cinnabar-pool"):
             done = self.expect(IO, "create", path)
             self.assertIn(path.encode(), done.stderr)
-            self.assertRegex(done.stderr, rb"check the path|can be mapped; choose")
+            self.assertRegex(done.stderr, rb"check the path|memory-mapped files; choose")
         for words in (["--size", "1K"], ["--size", "16M", "--segment-size", "1K"],
                       ["--segment-size", "2G"], ["--size", "8M", "--segment-size", "64M"]):
             self.expect(USAGE, "create", self.pool, *words)
@@ -104,7 +106,7 @@ class BadInput(ProgramTest):
                 done = self.unprivileged(*words)
                 self.assertEqual(done.returncode, IO, done.stderr)
                 self.assertRegex(done.stderr,
-                                 rb"ermi.*; use a place, or a user, that has the right")
+                                 rb"ermi.*; check the permissions, or choose another location")
                 self.assertIn(words[1].encode(), done.stderr)
         self.assertEqual(os.listdir(self.folder), ["pool"])
 
@@ -114,8 +116,8 @@ class BadInput(ProgramTest):
         self.append(b"a\n")
         os.chmod(self.folder, 0o755)
         os.chmod(self.pool, 0o444)
-        for words, advice in ((["append", "--stream", "s"], b"has the right"),
-                              (["dump", "--stream", "s"], b"copy the file to a place")):
+        for words, advice in ((["append", "--stream", "s"], b"check the permissions"),
+                              (["dump", "--stream", "s"], b"copy the file to a writable location")):
             done = self.unprivileged(*words, self.pool)
             self.assertEqual((done.returncode, done.stdout), (IO, b""), done.stderr)
             self.assertIn(self.pool.encode(), done.stderr)
@@ -144,10 +146,11 @@ class BadInput(ProgramTest):
         end = self.ok_json("info", self.pool)["streams"][0]["end_lsn"]
         for lsn in (end + 64, 2**63, 2**64 - 64):
             done = self.expect(IO, "dump", self.pool, "--stream", "s", "--from", lsn)
-            self.assertIn(f"LSN {lsn} of stream 's' is above the frontier {end}".encode(),
+            self.assertIn(f"LSN {lsn} of stream 's' is beyond the readable end {end}".encode(),
                           done.stderr)
             done = self.expect(USAGE, "release", self.pool, "--service", "v", "--to", lsn)
-            self.assertRegex(done.stderr, rb"between the present mark 0 and the durable frontier")
+            self.assertRegex(done.stderr,
+                             rb"between the current low-water mark 0 and the durable LSN")
         self.assertEqual(self.dump(), b"a\n")
 
     def test_a_second_writer(self):
@@ -204,7 +207,7 @@ class BadInput(ProgramTest):
     def hinted(self, done, service):
         """The commands of the last line, with the name that the reader has to choose."""
         hint = done.stderr.decode().splitlines()[-1]
-        self.assertRegex(hint, "^cinnabar: to make room: ")
+        self.assertRegex(hint, "^cinnabar: to free space: ")
         return [command.replace("NAME", service).split()
                 for command in re.findall(r"cinnabar ((?:release|service) [^;,]*)", hint)]
 
@@ -274,7 +277,7 @@ class BadInput(ProgramTest):
             with self.subTest(words):
                 done = self.expect(REFUSED, "append", self.pool, "--stream", "s", *words,
                                    stdin=data)
-                self.assertIn(b"record 2 of the standard input", done.stderr)
+                self.assertIn(b"record 2 of standard input", done.stderr)
         self.assertEqual(self.dump(), b"before\n" * 3)
 
     def test_the_longest_record(self):
@@ -293,7 +296,7 @@ class BadInput(ProgramTest):
         self.create()
         done = self.expect(USAGE, "append", self.pool, "--stream", "s", "--length-prefixed",
                            stdin=length_prefixed([b"a", b"", b"b"]))
-        self.assertIn(b"record 2 of the standard input", done.stderr)
+        self.assertIn(b"record 2 of standard input", done.stderr)
         self.assertEqual(self.dump("--length-prefixed"), length_prefixed([b"a"]))
 
     def test_input_that_is_cut_off(self):
@@ -301,7 +304,7 @@ class BadInput(ProgramTest):
         for tail in (b"\x05", struct.pack("<I", 5) + b"abcd"):
             done = self.expect(USAGE, "append", self.pool, "--stream", "s", "--length-prefixed",
                                stdin=length_prefixed([b"whole"]) + tail)
-            self.assertIn(b"cut off", done.stderr)
+            self.assertIn(b"truncated", done.stderr)
         self.assertEqual(self.dump(), b"wholewhole")
 
     def test_a_newer_format(self):
@@ -317,7 +320,7 @@ class BadInput(ProgramTest):
             place = data.find(b"CINNABAR", place + 1)
         for words in (["info"], ["check"], ["append", "--stream", "s"]):
             done = self.expect(VERSION, *words, self.pool)
-            self.assertIn(f"'{self.pool}' is of format version 2".encode(), done.stderr)
+            self.assertIn(f"'{self.pool}' has format version 2".encode(), done.stderr)
             self.assertIn(b"use a newer", done.stderr)
 
     def test_a_file_that_shrinks_while_it_is_open(self):
@@ -335,8 +338,8 @@ class BadInput(ProgramTest):
                     _, talk = process.communicate(b"after\n" * 10, timeout=TIMEOUT_S)
                 self.assertEqual(process.returncode, CORRUPT, talk)
                 self.assertRegex(talk, rb"^cinnabar: '" + self.pool.encode() +
-                                 rb"' cannot be reached any more at file byte \d+: the file was "
-                                 rb"made shorter and now has 4096 bytes\. .*cinnabar check")
+                                 rb"' is no longer accessible at file byte \d+: the file "
+                                 rb"was truncated to 4096 bytes\. .*cinnabar check")
                 self.expect(CORRUPT, "check", self.pool)
                 with open(self.pool, "wb") as file:
                     file.write(sound)

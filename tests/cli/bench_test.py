@@ -87,11 +87,11 @@ class BenchTest(ProgramTest):
 
     def test_numbers_that_cannot_be(self):
         for bench in ("force", "recovery", "commit"):
-            for word, sentence in (("0", b"'0' is below 1"), ("x", b"'x' is no whole number")):
+            for word, sentence in (("0", b"'0' is below 1"), ("x", b"'x' is not a whole number")):
                 done = self.expect(USAGE, "bench", bench, "--rounds", word)
                 self.assertIn(b"--rounds: " + sentence, done.stderr)
         done = self.expect(USAGE, "bench", "force", "--slice-ms", "51")
-        self.assertIn(b"'51' is no whole number from 1 to 50", done.stderr)
+        self.assertIn(b"'51' is not a whole number from 1 to 50", done.stderr)
 
     def test_what_a_transaction_costs(self):
         done = self.ok_json("bench", "commit", "--quick", "--rounds", 1, "--directory", self.folder,
@@ -135,8 +135,8 @@ class BenchTest(ProgramTest):
     def test_an_engine_that_does_not_exist_is_answered_with_those_that_do(self):
         done = self.expect(USAGE, *FORCE, "--only", "cinnabar,foo")
         self.assertEqual(len(done.stderr.splitlines()), 1)
-        self.assertIn(b"'foo'; there are: floor, cinnabar, ", done.stderr)
-        names = done.stderr.rpartition(b"are: ")[2].split(b", ")
+        self.assertIn(b"'foo'; choose from: floor, cinnabar, ", done.stderr)
+        names = done.stderr.rpartition(b"from: ")[2].split(b", ")
         explained = [line.split()[0] for line in self.ok("bench", "force", "--help").splitlines()
                      if line.startswith(b"  ") and not line.startswith((b"  -", b"   "))]
         self.assertEqual([name.strip() for name in names], explained)
@@ -154,8 +154,8 @@ class BenchTest(ProgramTest):
         bench = ["bench", "force", "--quick", "--rounds", "1", "--record-bytes", "256",
                  "--directory", place, "--disk-directory", self.folder]
         done = self.expect(OK, *bench)
-        self.assertRegex(done.stderr, rb"areas of \d MiB in place of 128 MiB")
-        self.assertRegex(done.stdout, rb"areas of \d MiB in place of 128 MiB")
+        self.assertRegex(done.stderr, rb"areas of \d MiB instead of 128 MiB")
+        self.assertRegex(done.stdout, rb"areas of \d MiB instead of 128 MiB")
         self.assertIn(b"\ncinnabar_shared ", done.stdout)
         done = self.expect(IO, *bench, "--area", "64M")
         self.assertRegex(done.stderr, rb"has 64 MiB, enough for --area \dM")

@@ -13,7 +13,7 @@ from program import OK, PROGRAM, USAGE, ProgramTest
 VIOLATION = 8
 ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../..")
 KILL_MATRIX = os.path.join(ROOT, "tests/cli/kill_matrix.txt")
-TRAPS = os.path.join(ROOT, "engine/doc/TRAPS.md")
+FAILURE_SCENARIOS = os.path.join(ROOT, "engine/doc/internals/FAILURE_SCENARIOS.md")
 SUMS = ("images", "images_distinct", "images_repeated", "states_represented_log10",
         "not_tried_log10", "images_per_s", "crash_points", "crash_points_cut_short", "appends",
         "violations", "levels")
@@ -91,9 +91,10 @@ class CrashLog(ProgramTest):
 
     def test_a_break_that_nothing_notices(self):
         text = self.ok("crash", "log", "--scenario", "killing", "--break", "erase_flush").decode()
-        self.assertIn("erase_flush is not noticed here; reviving is the scenario that must", text)
+        self.assertIn("erase_flush is not detected here; reviving is the scenario that must detect",
+                      text)
         text = self.ok("crash", "log", "--scenario", "closing", "--break", "close_store_swapped")
-        self.assertIn(b"close_store_swapped is no defect: its own thread", text)
+        self.assertIn(b"close_store_swapped is not a defect: the storing thread", text)
 
     def interrupted(self, by, seconds, *words, everybody=False, file=None):
         """What is printed, and said, of a run that a signal ends: after so many seconds, or sooner,
@@ -112,8 +113,8 @@ class CrashLog(ProgramTest):
         self.assertNotEqual(children, [])
         for child in children:
             self.assertFalse(os.path.exists(f"/proc/{child}"), "it has ended before")
-        told = f"this command was told to end ({signal.strsignal(by)})"
-        self.assertIn(f"cinnabar: {told}: the results are not whole\n", said.decode())
+        told = f"interrupted by a signal ({signal.strsignal(by)})"
+        self.assertIn(f"cinnabar: {told}: the results are incomplete\n", said.decode())
         return out.decode(), said.decode()
 
     @staticmethod
@@ -147,15 +148,15 @@ class CrashLog(ProgramTest):
         self.assertTrue(os.path.exists(page))
         self.assertFalse(os.path.exists(os.path.join(self.folder, "violation-10.html")))
         self.assertIn("\nVIOLATION: appending, cache_line: crash at second_fence: ", out)
-        self.assertRegex(out, r"\nNOT WHOLE: this command was told to end \(Interrupt\); 37 of 37 "
-                              r"runs had ended\nseed 1, ")
-        self.assertIn("cinnabar: violations were found; the results say where\n", said)
+        self.assertRegex(out, r"\nINCOMPLETE: interrupted by a signal \(Interrupt\); 37 of 37 "
+                              r"runs had finished\nseed 1, ")
+        self.assertIn("cinnabar: violations were found; see the report\n", said)
 
     def test_a_line_now_and_then_where_no_terminal_is(self):
         out, said = self.interrupted(signal.SIGINT, 12, "--matrix")
         self.assertRegex(said, r"^cinnabar: \d % done, now \d+ of \d{4} runs, [\d ]+ images\n")
-        self.assertRegex(out, r"\nNOT WHOLE: this command was told to end \(Interrupt\); \d+ of "
-                              r"\d \d{3} runs had ended\n")
+        self.assertRegex(out, r"\nINCOMPLETE: interrupted by a signal \(Interrupt\); \d+ of "
+                              r"\d \d{3} runs had finished\n")
 
     def test_what_an_earlier_run_has_left_of_its_violations_goes(self):
         words = ("--scenario", "closing", "--page", self.folder, "--image-dir", self.folder)
@@ -172,7 +173,7 @@ class CrashLog(ProgramTest):
         done = self.campaign(*words, code=VIOLATION)
         self.assertEqual(done["violations"], 1)
         (run,) = done["scenarios"][0]["runs"]
-        self.assertRegex(run["wrong"], "acknowledged record 1 at LSN 64 is gone")
+        self.assertRegex(run["wrong"], "acknowledged record 1 at LSN 64 is lost")
         self.assertEqual(done["false_alarms"], 0)
         text = self.expect(VIOLATION, "crash", "log", *words).stdout.decode()
         self.assertIn("VIOLATION: appending, cache_line: " + run["wrong"], text)
@@ -195,11 +196,11 @@ class CrashLog(ProgramTest):
         self.assertEqual(told["order"],
                          f"{store} must be durable before the record there is acknowledged")
         self.assertEqual(
-            told["fix"], "with a flush and a fence behind forced_frame_store nothing is found")
+            told["fix"], "with a flush and a fence after forced_frame_store no violation is found")
         text = self.expect(VIOLATION, "crash", "log", "--scenario", "appending", "--break",
                            "forced_fence").stdout.decode()
-        told.update({"tried": told["fix"], "lost, all else there": told["lost"]})
-        for key in "lost, all else there", "order", "tried", "replay", "again":
+        told.update({"fix tried": told["fix"], "minimal lost set": told["lost"]})
+        for key in "minimal lost set", "order", "fix tried", "replay", "again":
             self.assertIn(f"  {key}: {told[key]}\n", text)
 
     def test_the_smallest_image_may_fail_otherwise(self):
@@ -220,7 +221,7 @@ class CrashLog(ProgramTest):
         told = self.violation(*words)
         self.assertEqual((told["crash_point"], told["replay"], told["order"]), (0, "", ""))
         text = self.expect(VIOLATION, "crash", "log", *words, "--image-dir", self.folder)
-        self.assertIn(b"  no image: none that a crash could leave is to blame", text.stdout)
+        self.assertIn(b"  no image: no single crash image causes this violation", text.stdout)
         self.assertEqual(os.listdir(self.folder), [])
 
     def replayed(self, command):
@@ -253,17 +254,18 @@ class CrashLog(ProgramTest):
         line = self.violation(*words)["replay"].split("'")[1]
         image = os.path.join(self.folder, "image")
         for other, changed, sentence in (
-                (words, line.replace("build=", "build=1"), b"is no replay line"),
-                (words, "build=12345678" + line[14:], b"is of another build of the program"),
-                (words, "garbage", b"'garbage' is no replay line"),
-                (words, "", b"'' is no replay line"),
+                (words, line.replace("build=", "build=1"), b"is not a replay token"),
+                (words, "build=12345678" + line[14:], b"is from a different build of the program"),
+                (words, "garbage", b"'garbage' is not a replay token"),
+                (words, "", b"'' is not a replay token"),
                 (words, re.sub("crash_point=[0-9]+", "crash_point=99999", line),
                  b"ends before the crash point"),
-                (words, line[:-8] + "00000000", b"comes to another image"),
-                (words + ("--seed", "2"), line, b"of another scenario, --seed, --images or --br"),
-                (words + ("--images", "9"), line, b"of another scenario"),
-                (words[:2], line, b"of another scenario"),
-                (("--scenario", "recycling") + words[2:], line, b"of another scenario")):
+                (words, line[:-8] + "00000000", b"produces a different image"),
+                (words + ("--seed", "2"), line,
+                 b"from a different scenario, --seed, --images or --br"),
+                (words + ("--images", "9"), line, b"from a different scenario"),
+                (words[:2], line, b"from a different scenario"),
+                (("--scenario", "recycling") + words[2:], line, b"from a different scenario")):
             done = self.expect(USAGE, "crash", "log", *other, "--replay", changed, "--image",
                                image)
             self.assertIn(sentence, done.stderr, changed)
@@ -281,14 +283,14 @@ class CrashLog(ProgramTest):
             page = file.read()
         for words in ("<title>ceiling_store", "<title>ceiling_flush", "<title>header_a_store",
                       "ceiling_store (offset 536) must be durable before header_a_store",
-                      "nothing is found", "--break ceiling_fence --seed 1 --replay"):
+                      "no violation is found", "--break ceiling_fence --seed 1 --replay"):
             self.assertIn(words, page)
         self.assertNotIn("<title>ceiling_fence", page, "which was left out")
 
     def test_folders_that_are_not_there(self):
         for option in "--page", "--image-dir":
             done = self.expect(2, "crash", "log", "--scenario", "closing", option, "/no/such")
-            self.assertIn(b"'/no/such' is no folder; make it first", done.stderr)
+            self.assertIn(b"'/no/such' is not a directory; create it first", done.stderr)
             self.assertEqual(done.stdout, b"", "before anything is run")
 
     def test_the_table_says_what_the_json_says(self):
@@ -356,7 +358,7 @@ class CrashLog(ProgramTest):
         tests = set(re.findall(r"^TEST(?:_F|_P)?\((\w+),\s*(\w+)\)", sources, re.MULTILINE))
         _, table, rows = self.recorded_matrix()
         others = {name for _, name, _ in table} | {name for name, _ in rows}
-        with open(TRAPS, encoding="utf-8") as file:
+        with open(FAILURE_SCENARIOS, encoding="utf-8") as file:
             document = file.read()
         suites, named, missing = {suite for suite, _ in tests}, 0, []
         for line in document.splitlines():
@@ -378,14 +380,14 @@ class CrashLog(ProgramTest):
 
     def test_words_that_mean_nothing(self):
         for words, sentence in (
-                ([], b"a verb is missing behind 'cinnabar crash'; there are: log"),
-                (["dog"], b"there is no verb 'cinnabar crash dog'; there are: log"),
-                (["log", "--scenario", "nope"], b"there is no scenario 'nope'; there are: app"),
+                ([], b"missing subcommand after 'cinnabar crash'; choose from: log"),
+                (["dog"], b"unknown subcommand 'cinnabar crash dog'; choose from: log"),
+                (["log", "--scenario", "nope"], b"unknown scenario 'nope'; choose from: app"),
                 (["log", "--images", "0"], b"--images: '0' is below 1"),
                 (["log", "--images", "many"], b"--images: "),
                 (["log", "--seed", "-1"], b"--seed: "),
-                (["log", "--break", "nope"], b"there is no mutant 'nope'"),
-                (["log", "--break", "forced_fence", "--mutants"], b"do not go together"),
+                (["log", "--break", "nope"], b"unknown mutant 'nope'"),
+                (["log", "--break", "forced_fence", "--mutants"], b"cannot be used together"),
                 (["log", "--break", "forced_fence", "--scenario", "failing"], b"nothing to run"),
                 (["log", "--what"], b"--what")):
             done = self.expect(USAGE, "crash", *words)

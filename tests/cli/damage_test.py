@@ -134,7 +134,7 @@ class Damage(ProgramTest):
         new = os.path.join(self.folder, "new")
         for words in (["check", self.pool], ["salvage", self.pool, new]):
             done = self.expect(IO, *words)
-            self.assertIn(b"is not a pool, or its head and its superblocks are damaged",
+            self.assertIn(b"is not a pool, or its header and superblocks are corrupt",
                           done.stderr)
         self.assertFalse(os.path.exists(new))
 
@@ -240,7 +240,7 @@ class Damage(ProgramTest):
         self.move_to(place)
         page = self.lose_page(place, self.place_of(1999))
         done = self.expect(CORRUPT, "append", self.pool, "--stream", "s", stdin=b"x\n")
-        match = re.search(rb"'([^']*)' cannot be reached any more at file byte (\d+): ",
+        match = re.search(rb"'([^']*)' is no longer accessible at file byte (\d+): ",
                           done.stderr)
         self.assertEqual(match[1], self.pool.encode())
         self.assertEqual(int(match[2]) // 4096 * 4096, page)
@@ -257,7 +257,7 @@ class Damage(ProgramTest):
         for words in (["check"], ["append", "--stream", "s"]):
             done = self.expect(CORRUPT, *words, self.pool, stdin=b"x\n")
             self.assertRegex(done.stderr, rb"^cinnabar: '" + self.pool.encode() +
-                             rb"' cannot be reached any more: ")
+                             rb"' is no longer accessible: ")
 
     def test_a_file_that_was_cut(self):
         for size in (0, 1, 4096, 8192, 100_000, len(self.sound) // 2, len(self.sound) - 1):

@@ -47,7 +47,7 @@ class Gaps(ProgramTest):
             f"gap in stream '{name}' from LSN {begin} to {end}, bytes {offset} to "
             f"{offset + length} of '{pools[0]}'" for name, begin, end, offset, length in gaps])
         number = len(gaps)
-        self.assertIn(f"{number} gap{'s' if number != 1 else ''}: what stood there is lost",
+        self.assertIn(f"{number} gap{'s' if number != 1 else ''}: the records there are lost",
                       done.stderr.decode())
         return gaps
 
@@ -96,7 +96,7 @@ class Gaps(ProgramTest):
             self.expect(CORRUPT, *words, self.pool)
             self.assertEqual(self.file_bytes(), damaged)
         done = self.expect(CORRUPT, "append", self.pool, "--stream", "s", stdin=b"x\n")
-        self.assertIn(b"may change libpmemobj's own bytes ahead of the log, and mends a damaged "
+        self.assertIn(b"may modify libpmemobj's metadata and repairs a corrupt "
                       b"superblock copy", done.stderr)
         now = self.file_bytes()
         self.assertNotEqual(now[:ours], damaged[:ours], "libpmemobj notes the open")
@@ -117,9 +117,9 @@ class Gaps(ProgramTest):
         self.assertEqual((one["offset_bytes"], one["length_bytes"]), (None, None))
         done = self.expect(GAPS, "salvage", self.pool, self.saved)
         gap, = re.findall(rb"gap in stream .*", done.stdout)
-        self.assertTrue(gap.endswith(b"in a segment that is missing in '" + self.pool.encode() +
+        self.assertTrue(gap.endswith(b"in a segment that is missing from '" + self.pool.encode() +
                                      b"'"), gap)
-        self.assertIn(b"1 gap: what stood there is lost", done.stderr)
+        self.assertIn(b"1 gap: the records there are lost", done.stderr)
         os.remove(self.saved)
         out = json.loads(self.expect(GAPS, "salvage", self.pool, self.saved, "--json").stdout)
         gap, = out["streams"][0]["gaps"]

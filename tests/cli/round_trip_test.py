@@ -91,7 +91,7 @@ class RoundTrip(ProgramTest):
         line = b"x" * 8000 + b"\n"
         done = self.expect(REFUSED, "append", self.pool, "--stream", "s", "--force", "end",
                            stdin=line * 3000)
-        self.assertIn(b"'holder' holds everything from LSN", done.stderr)
+        self.assertIn(b"'holder' retains everything from LSN", done.stderr)
         self.assertRegex(done.stderr, rb"appended \d+ records")
         kept = self.records()
         self.assertEqual(self.dump(), line * len(kept))

@@ -40,7 +40,7 @@ class Sentences(ProgramTest):
         hint = full.stderr.decode().splitlines()[-1]
         self.assertIn("frees the oldest segment of stream 's', if 'v' and 'w' need nothing before",
                       hint)
-        commands = hint.partition("make room: ")[2].partition(";")[0].split(", and ")
+        commands = hint.partition("free space: ")[2].partition(";")[0].split(", and ")
         self.assertEqual(len(commands), 2, hint)
         oldest_end = int(commands[0].split()[-1])
         named = re.findall(r"LSN (\d+)", "".join(full.stderr.decode().splitlines()[1:]))
@@ -81,7 +81,7 @@ class Sentences(ProgramTest):
             done = subprocess.run([PROGRAM, "append", self.pool, "--stream", "s", "--force",
                                    "end"], input=THREE, stdout=subprocess.PIPE,
                                   stderr=subprocess.PIPE, timeout=TIMEOUT_S, env=environment)
-            if b"since the last force may not survive" in done.stderr:
+            if b"since the last force may not be durable" in done.stderr:
                 self.assertEqual(done.returncode, IO)
                 return
         self.fail("no msync was that of the force")
@@ -111,11 +111,11 @@ class Sentences(ProgramTest):
         self.create()
         append = ["append", self.pool, "--stream", "s", "--ack"]
         for words, records, go_on in (
-                ([], 1, "record 1 of the standard input and all before it were appended and are "
-                        "durable: go on behind them, with record 2, from byte 2 on"),
-                (["--force", "2"], 2, "record 2 of the standard input and all before it were "
-                                      "appended and are durable: go on behind them, with record "
-                                      "3, from byte 5 on"),
+                ([], 1, "record 1 of standard input and all earlier records are "
+                        "appended and durable: resume with record 2, starting at byte 2"),
+                (["--force", "2"], 2, "record 2 of standard input and all earlier "
+                                      "records are appended and durable: resume with record "
+                                      "3, starting at byte 5"),
                 (["--force", "end"], 3, "all records were appended and are durable")):
             with self.subTest(words):
                 before = len(self.dump().splitlines())
@@ -138,7 +138,7 @@ class Sentences(ProgramTest):
         self.create()
         for words, part in ((["append", self.pool, "--json"], "--stream is missing"),
                             (["info", "--json"], "POOL is missing"),
-                            (["frob", "--json"], "no verb 'cinnabar frob'"),
+                            (["frob", "--json"], "unknown subcommand 'cinnabar frob'"),
                             (["create", self.pool + "2", "--size", "x", "--json"], "not a size"),
                             (["bench", "force", "--rounds", "x", "--json"], "--rounds: 'x'")):
             if words[0] == "bench" and b"bench" not in self.ok("--help"):
@@ -165,21 +165,21 @@ class Sentences(ProgramTest):
                 (["release", pool, "--service", "v", "--to"], "release",
                  "--to: its value is missing, LSN"),
                 (["release", pool, "--service", "v", "--to", "-1"], "release",
-                 "--to: '-1' is not an LSN; write a whole number from 0 on"),
+                 "--to: '-1' is not an LSN; write a whole number"),
                 (["dump", pool, "--stream", "s", "--from=-64"], "dump",
                  "--from: '-64' is not an LSN"),
                 (["dump", pool, "--stream", "s", "--from", "0x40"], "dump",
                  "--from: '0x40' is not an LSN"),
                 (["info", pool, "--lock-timeout", "-1"], "info",
                  "--lock-timeout: '-1' is not a number of milliseconds"),
-                (["info", pool, "--nonsense"], "info", "not expected: --nonsense"),
-                (["info", pool, "more"], "info", "not expected: more"),
+                (["info", pool, "--nonsense"], "info", "unexpected argument: --nonsense"),
+                (["info", pool, "more"], "info", "unexpected argument: more"),
                 (["info"], "info", "POOL is missing"),
                 (["append", pool], "append", "--stream is missing"),
                 (["dump", pool, "--stream", "s", "--stream", "t"], "dump",
                  "--stream is given more than once"),
                 (["dump", pool, "--stream", "s", "--json", "--length-prefixed"], "dump",
-                 "--json and --length-prefixed do not go together")):
+                 "--json and --length-prefixed cannot be used together")):
             with self.subTest(words):
                 lines = self.said(USAGE, *words).splitlines()
                 self.assertEqual(len(lines), 1, lines)
@@ -193,7 +193,7 @@ class Sentences(ProgramTest):
                 made = self.ok_json("create", self.pool, "--size", text, "--segment-size", "64k")
                 self.assertEqual((made["pool_bytes"], made["segment_bytes"]), (12 << 20, 64 << 10))
                 os.unlink(self.pool)
-        self.assertIn("a pool of 1 TiB is too large; it may have 255 GiB",
+        self.assertIn("a pool of 1 TiB is too large; the maximum is 255 GiB",
                       self.said(USAGE, "create", self.pool, "--size", "1T"))
         for text in ("1.5G", "0,5G"):
             self.assertIn(f"'{text}' is a fraction; write a whole number in a smaller unit",
@@ -207,7 +207,7 @@ class Sentences(ProgramTest):
     def test_refusals_have_sizes_in_the_form_of_the_successes(self):
         for words, part in ((["--size", "1K"], r"a pool of 1 KiB is too small; with 4 segments of "
                                                r"1 MiB it needs \d+ KiB\n"),
-                            (["--segment-size", "1K"], "a segment of 1 KiB is not possible; choose "
+                            (["--segment-size", "1K"], "a segment size of 1 KiB is invalid; choose "
                                                        "a power of two from 2 KiB to 1 GiB")):
             self.assertRegex(self.said(USAGE, "create", self.pool, *words), part)
         self.create()
@@ -226,10 +226,10 @@ class Sentences(ProgramTest):
         self.append((b"x" * 15_000 + b"\n") * 5)
         self.assertIn(b" in 2 segments;", self.ok("info", self.pool))
         self.patch(self.file_bytes().rfind(b"x" * 15_000) + 100, b"y")
-        self.assertIn("is damaged in 1 place;", self.said(CORRUPT, "check", self.pool))
+        self.assertIn("is corrupt in 1 place;", self.said(CORRUPT, "check", self.pool))
         info = self.run_program("info", self.pool)
         self.assertEqual(info.returncode, CORRUPT, info.stderr)
-        self.assertIn(b"1 damaged place\n", info.stdout)
+        self.assertIn(b"1 corrupt range\n", info.stdout)
 
     def test_a_dump_does_not_doubt_what_was_acknowledged(self):
         """The last record of a writer that was killed: nothing behind it testifies that it was
@@ -245,8 +245,8 @@ class Sentences(ProgramTest):
         process.send_signal(signal.SIGKILL)
         process.wait(TIMEOUT_S)
         said = self.said(OK, "dump", self.pool, "--stream", "s")
-        self.assertIn("whether the last 1 record had been forced cannot be told", said)
-        self.assertIn("What was acknowledged as durable is durable", said)
+        self.assertIn("cannot determine whether the last 1 record had been forced", said)
+        self.assertIn("Records acknowledged as durable are durable", said)
         self.append(b"b\n")
         self.assertEqual(self.said(OK, "dump", self.pool, "--stream", "s"), "")
 
@@ -308,7 +308,7 @@ class Sentences(ProgramTest):
                 with open(self.pool, "wb") as file:
                     file.write(whole[:length])
                 said = self.said(CORRUPT, "info", self.pool)
-                self.assertIn("restore it from a copy", said)
+                self.assertIn("restore it from a backup", said)
                 self.assertEqual("salvage" in said, can, said)
                 new = self.pool + ".new"
                 done = self.run_program("salvage", self.pool, new)
@@ -345,12 +345,12 @@ class Sentences(ProgramTest):
     def test_help_and_version_must_be_written_too(self):
         for words in (["--help"], ["--version"], ["append", "--help"]):
             with self.subTest(words):
-                self.assertIn("cannot write to the standard output",
+                self.assertIn("cannot write to standard output",
                               self.onto_a_full_device(*words))
                 closed = subprocess.run([PROGRAM, *words], stderr=subprocess.PIPE,
                                         preexec_fn=lambda: os.close(1), timeout=TIMEOUT_S)
                 self.assertEqual(closed.returncode, IO)
-                self.assertRegex(closed.stderr, rb"^cinnabar: cannot write to the standard output")
+                self.assertRegex(closed.stderr, rb"^cinnabar: cannot write to standard output")
         self.assertIn(b"JSON Lines", self.ok("dump", "--help"))
 
 

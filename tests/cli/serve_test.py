@@ -45,8 +45,8 @@ class Serve(NodesTest):
         self.ok("create", "8.pool", "--size", "16M", "--segment-size", "64K")
         other = CONFIG.replace("9.pool", "8.pool")
         for code, text, config in (
-                (USAGE, "bad.toml:5: 'lissen' is no key", CONFIG + "lissen = 1"),
-                (USAGE, ":6: 'txns' is no key", CONFIG + "[limits]\ntxns = 1"),
+                (USAGE, "bad.toml:5: 'lissen' is not a known key", CONFIG + "lissen = 1"),
+                (USAGE, ":6: 'txns' is not a known key", CONFIG + "[limits]\ntxns = 1"),
                 (USAGE, ":1: 'id' must be a whole number", CONFIG.replace("= 9", '= "9"')),
                 (USAGE, ":1: 'id' must be a whole number", CONFIG.replace("= 9", "= 0")),
                 (USAGE, ":5: 'peers' must be a list", CONFIG + 'peers = ["a", 1]'),
@@ -55,7 +55,7 @@ class Serve(NodesTest):
                 (USAGE, "'id' is missing", ""),
                 (USAGE, "bad.toml:5:", CONFIG + "= ="),
                 (USAGE, "one of the two", CONFIG.replace("true", "false")),
-                (USAGE, "this machine alone", other.replace("unix:9", "0.0.0.0:0")),
+                (USAGE, "only on this machine", other.replace("unix:9", "0.0.0.0:0")),
                 (IO, "none.pool", CONFIG.replace("9.pool", "none.pool")),
                 (LOCKED, "9.pool", CONFIG),
                 (IO, "address is in use", other),
@@ -92,9 +92,10 @@ class Serve(NodesTest):
         self.refused(USAGE, "--expect needs", *drain, "--plain-text", "--expect", "node/9")
         self.refused(USAGE, "--expect needs", *drain, *operator, "--expect", "9")
         for other in ("node/90", "client"):
-            self.refused(IO, "has the URI cinnabar://node/9,", *drain, *operator, "--expect", other)
+            self.refused(IO, "has the URI cinnabar://node/9 instead of", *drain, *operator,
+                         "--expect", other)
         self.assertEqual(self.metrics()["draining"], 0)
-        self.hears(9, "refused: orders need")
+        self.hears(9, "refused: operator commands need")
         self.hears(9, "Handshake failed")
         self.ok(*drain, *operator, "--expect", "node/9")
         self.assertEqual(self.metrics()["draining"], 1)

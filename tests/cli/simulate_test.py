@@ -20,7 +20,7 @@ class SimulateCommit(ProgramTest):
         self.assertGreater(done["power_failures"], 10)
         self.assertGreater(len(done["places"]), 3)
         text = self.ok("simulate", "commit", "--seeds", 30, *SMALL).decode()
-        self.assertRegex(text, r"(?m)^30 runs of 3 nodes and 20 transactions: clean; \d+ runs a ")
+        self.assertRegex(text, r"(?m)^30 runs of 3 nodes and 20 transactions: clean; \d+ runs per")
         self.assertIn(f"committed {done['committed']}, aborted {done['aborted']}", text)
 
     def test_a_seed_is_a_story(self):
@@ -36,16 +36,16 @@ class SimulateCommit(ProgramTest):
         text = self.expect(VIOLATION, *words, "--seed", seed).stdout.decode()
         self.assertIn(f"seed {seed}: {failure['what']}\n  source: {done['source']}\n", text)
         self.assertIn("\n".join(failure["time_line"]), text)
-        self.assertRegex(text, r"(?m)^ +\d+\.\d{3} ms  node \d  \d\.\d+\.\d+ WRONG: ")
+        self.assertRegex(text, r"(?m)^ +\d+\.\d{3} ms  node \d  \d\.\d+\.\d+ VIOLATION: ")
 
     def test_words_that_cannot_be(self):
         for words, sentence in (
-                (("--seed", "x"), "'x' is no whole number"),
+                (("--seed", "x"), "'x' is not a whole number"),
                 (("--nodes", 0), "from 1 to 99"),
                 (("--seeds", 0), "'0' is below 1"),
-                (("--seed", 1, "--seeds", 2), "do not go together"),
+                (("--seed", 1, "--seeds", 2), "cannot be used together"),
                 (("--story",), "requires"),
-                (("--break", "nothing"), "there is no mutant 'nothing'; there are: outcome_told")):
+                (("--break", "nothing"), "unknown mutant 'nothing'; choose from: outcome_told")):
             done = self.expect(USAGE, "simulate", "commit", *words)
             self.assertIn(sentence, done.stderr.decode(), words)
             self.assertEqual(done.stdout, b"")

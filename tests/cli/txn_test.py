@@ -32,13 +32,14 @@ class InDoubt(NodesTest):
 
     def test_the_dead_coordinators_pool_tells_and_stays_as_it_is(self):
         self.assertRegex(self.ok("txn", "list", *self.at(2)).decode(),
-                         rf"{self.tid} +in_doubt, orphan .* node 9 \(away\)")
+                         rf"{self.tid} +in_doubt, orphan .* node 9 \(unreachable\)")
         self.assertIn("node 2: this node, voted recoverable", self.text("show", *self.at(2)))
         self.assertIn("safe to bring that node back", self.text("explain", *self.at(2)))
         self.assertEqual(self.text("outcome", *self.at(2)), "undecided\n")
         before = pathlib.Path("9.pool").read_bytes()
         self.assertEqual(self.text("outcome", "--pool", "9.pool"), "committed\n")
-        self.assertIn("waits for node 2 (away), node 3", self.text("explain", "--pool", "9.pool"))
+        self.assertIn("waiting for node 2 (unreachable), node 3",
+                      self.text("explain", "--pool", "9.pool"))
         self.assertTrue(pathlib.Path("9.pool").read_bytes() == before)
         self.refused(REFUSED, "decide it first", "txn", "forget", self.tid, *self.at(2))
         self.refused(REFUSED, "left: 1", "txn", "drain", "unix:2", "--plain-text", "--timeout", 1)
@@ -57,7 +58,7 @@ class InDoubt(NodesTest):
 
     def test_a_decision_in_a_pool_is_carried_out_by_its_service_later(self):
         pool = "--pool", "files2.pool"
-        self.refused(LOCKED, "--node asks", "txn", "list", *pool)
+        self.refused(LOCKED, "use --node to query", "txn", "list", *pool)
         self.kill(self.servers[2])
         self.assertIn("holds temporary_file", self.text("show", *pool))
         self.refused(REFUSED, "decide it first", "txn", "forget", "--service", "files", *pool)
@@ -86,17 +87,17 @@ class BadInput(NodesTest):
         self.refused(IO, "no node has ever opened", "txn", "list", "--pool", "9.pool")
         self.serve()
         for code, text, *words in (
-                (USAGE, "state one of --node", "list"),
-                (USAGE, "state one of --node", "list", "--pool", "9.pool", *self.at(9)),
+                (USAGE, "specify either --node", "list"),
+                (USAGE, "specify either --node", "list", "--pool", "9.pool", *self.at(9)),
                 (USAGE, "either --plain-text", "list", "--node", "unix:9"),
-                (USAGE, "this machine alone", "list", "--node", "far.invalid:1", "--plain-text"),
-                (USAGE, "names no transaction", "show", "7", *self.at(9)),
+                (USAGE, "only on this machine", "list", "--node", "far.invalid:1", "--plain-text"),
+                (USAGE, "is not a transaction id", "show", "7", *self.at(9)),
                 (USAGE, "--reason is missing", "resolve", "1.1.1", "abort", *self.at(9)),
                 (USAGE, "neither", "resolve", "1.1.1", "maybe", "--reason", "x", *self.at(9)),
                 (USAGE, "one thing to forget", "forget", *self.at(9)),
                 (USAGE, "without a TID", "forget", "1.1.1", "--service", "s", *self.at(9)),
-                (USAGE, "only a node that runs", "drain", "--pool", "9.pool"),
-                (IO, "ask for its outcome", "show", "1.1.1", *self.at(9)),
+                (USAGE, "only a running node", "drain", "--pool", "9.pool"),
+                (IO, "query its outcome", "show", "1.1.1", *self.at(9)),
                 (OK, "means aborted only if", "outcome", "1.1.1", *self.at(9)),
                 (IO, "no service named", "forget", "--service", "s", *self.at(9)),
                 (IO, "no node answers", "list", *self.at("nobody")),

@@ -80,7 +80,7 @@ class Verbs(ProgramTest):
         self.assertIn(b"--service accounts --to", full.stderr, "it is no node's yet")
         self.ok("service", "add", self.pool, "node 1", "--stream", "transactions")
         full = self.run_program("append", self.pool, "--stream", "s", "--force", "end", stdin=much)
-        self.assertIn(b"to make room: cinnabar copy", full.stderr)
+        self.assertIn(b"to free space: cinnabar copy", full.stderr)
 
     def test_a_stream_with_a_restart_reserve(self):
         self.create()
@@ -90,7 +90,7 @@ class Verbs(ProgramTest):
         info = self.ok_json("info", self.pool)
         self.assertEqual(info["segments_kept_back"], 3)
         self.assertTrue(info["streams"][1]["reserve"])
-        self.assertIn(b"3 of them kept back", self.ok("info", self.pool))
+        self.assertIn(b"3 of them reserved", self.ok("info", self.pool))
         small = self.pool + ".small"
         self.ok("create", small, "--size", "15M", "--segment-size", "2M")
         done = self.expect(REFUSED, "stream", "add", small, "careful", "--reserve")
@@ -175,8 +175,8 @@ class Verbs(ProgramTest):
                                     (["frob", "--json"], b"'cinnabar frob'", b"append, dump"),
                                     (["stream", "drop", self.pool], b"'cinnabar stream drop'",
                                      b"list, add, remove"),
-                                    ([], b"a verb is missing", b"append, dump, check"),
-                                    (["service"], b"behind 'cinnabar service'", b"list, add"),
+                                    ([], b"missing subcommand", b"append, dump, check"),
+                                    (["service"], b"after 'cinnabar service'", b"list, add"),
                                     (["--frob"], b"no option '--frob'", b"")):
             with self.subTest(words):
                 done = self.expect(USAGE, *words)
@@ -228,7 +228,7 @@ class Verbs(ProgramTest):
         self.assertIn(b"append", self.ok("--help"))
         self.assertIn(b"--length-prefixed", self.ok("append", "--help"))
         self.assertRegex(b" ".join(self.ok("stream", "add", "--help").split()),
-                         rb"reservations.* This command line makes none")
+                         rb"reservations.* The command line writes none")
         self.assertIn(b"cinnabar check", self.ok("info", "--help"))
         self.assertRegex(self.ok("--version"), rb"^cinnabar \d+\.\d+\.\d+\n$")
 

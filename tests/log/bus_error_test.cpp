@@ -48,8 +48,8 @@ TEST_P(BusErrorTest, TheLibraryInstallsNoHandlerUnasked) {
 TEST_P(BusErrorTest, EndsInWordsWhereThatWasAskedFor) {
     expect_end(::testing::ExitedWithCode(42),
                "'" + path_.string() +
-                   "' cannot be reached any more at file byte [0-9]+: the file was made shorter "
-                   "and now has 8192 bytes.*cinnabar check",
+                   "' is no longer accessible at file byte [0-9]+: the file was truncated to 8192 "
+                   "bytes.*cinnabar check",
                [&] {
                    must(end_on_bus_error(3));
                    must(end_on_bus_error(42));
@@ -59,7 +59,7 @@ TEST_P(BusErrorTest, EndsInWordsWhereThatWasAskedFor) {
 
 // Of several open pools the right one is named; one that was closed is forgotten.
 TEST_P(BusErrorTest, NamesThePoolAmongOthers) {
-    expect_end(::testing::ExitedWithCode(9), "/pool' cannot be reached", [&] {
+    expect_end(::testing::ExitedWithCode(9), "/pool' is no longer accessible", [&] {
         must(end_on_bus_error(9));
         for (int turn = 0; turn < 200; ++turn) {
             const auto other = folder_ / ("other" + std::to_string(turn % 2));

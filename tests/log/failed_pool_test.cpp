@@ -92,7 +92,7 @@ TEST_P(FailedPool, AStreamEndsInAnError) {
         Result<Lsn> done;
         while ((done = stream_->append(pattern(written, 10'000)))) ++written;
         EXPECT_EQ(done.error().code, Errc::full);
-        EXPECT_TRUE(contains(done.error().message, "positions")) << done.error().message;
+        EXPECT_TRUE(contains(done.error().message, "run out of LSNs")) << done.error().message;
         EXPECT_EQ(read_all(*stream_).size(), written);
         EXPECT_TRUE(must(log_->check()).empty());
         stream_.reset();

@@ -14,7 +14,7 @@ TEST(HolderWords, NameTheStreamThatHoldsMost) {
                           const std::string& part) {
         return contains(log::holder_words(of, asking, 13), part);
     };
-    EXPECT_TRUE(names({a}, "a", "'a' holds 3 of 13 segments: its service 'first' holds"));
+    EXPECT_TRUE(names({a}, "a", "'a' holds 3 of 13 segments: its service 'first' retains"));
     EXPECT_TRUE(names({a, b}, "a", "stream 'b' holds 5 of 13"));
     EXPECT_TRUE(names({b, a}, "a", "from LSN 20 on"));
     EXPECT_TRUE(names({a, b, c}, "b", "service 'second'")) << "the asking one of two equals";
@@ -28,7 +28,7 @@ TEST(HolderWords, SayWhatMakesRoom) {
     held.service.clear();
     EXPECT_TRUE(contains(words(), "no service"));
     held.mark = 100;  // released, and still there
-    EXPECT_TRUE(contains(words(), "a reader stands on the oldest of them, LSN 0 to 100"));
+    EXPECT_TRUE(contains(words(), "a reader pins the oldest of them, LSN 0 to 100"));
     held.service = "service";
     EXPECT_TRUE(contains(words(), "a reader"));
     held.segments = 1;
@@ -68,7 +68,7 @@ TEST_P(Holder, AReaderThatPins) {
     must(log_->release(service_, s_->durable()));
     const Error full = fill(*s_);
     EXPECT_EQ(full.code, Errc::full);
-    EXPECT_TRUE(contains(full.message, "a reader stands on the oldest")) << full.message;
+    EXPECT_TRUE(contains(full.message, "a reader pins the oldest")) << full.message;
     reader.reset();
     must(s_->append(pattern(2, 250'000)));
 }

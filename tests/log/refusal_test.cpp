@@ -93,7 +93,7 @@ TEST_P(Refusal, AnotherLayout) {
     for (const uint64_t copy : {copy_a, copy_a + 4096}) write_at(copy, bytes_of("SOMEBODY"));
     write_at(4096, bytes_of(std::string_view("somebody else", 14)));
     const auto before = file_bytes(path_);
-    expect_refused(Errc::wrong_layout, "'somebody else', not of 'cinnabar-1'");
+    expect_refused(Errc::wrong_layout, "'somebody else', not 'cinnabar-1'");
     EXPECT_EQ(file_bytes(path_), before);
 }
 
@@ -116,9 +116,9 @@ TEST_P(Refusal, NoPermission) {
         ::chmod(folder_.c_str(), 0755);
         ::chmod(path_.c_str(), ::geteuid() == 0 ? 0600 : 0);
         if (::geteuid() == 0 && ::setuid(65534) != 0) ::_exit(77);
-        expect_refused(Errc::permission, "has the right");
+        expect_refused(Errc::permission, "check the permissions");
         if (::access(folder_.c_str(), W_OK) != 0)
-            expect_create_refused(folder_ / "other", Errc::permission, "has the right");
+            expect_create_refused(folder_ / "other", Errc::permission, "check the permissions");
     });
 }
 
@@ -186,23 +186,25 @@ TEST_P(Refusal, EverySentenceOfAStreamSaysWhatToDo) {
         expect_says(stream.wait_durable(never), Errc::never_appended, "ends at", "append returned");
         expect_says(stream.on_durable(never, ignore), Errc::never_appended, "stream 's'",
                     "append returned");
-        expect_says(stream.read(Lsn{never.value + 64}), Errc::never_appended, "frontier",
+        expect_says(stream.read(Lsn{never.value + 64}), Errc::never_appended, "readable end",
                     "read from there");
         expect_says(stream.read(Lsn{first.value + 1}), Errc::invalid_argument, "starts at LSN",
                     "use an LSN");
         must(log.release(service, last));
-        expect_says(stream.read(first), Errc::below_low_water, "low-water mark", "from the mark");
-        expect_says(log.release(service, first), Errc::invalid_argument, "present mark", "between");
+        expect_says(stream.read(first), Errc::below_low_water, "low-water mark",
+                    "from the low-water mark");
+        expect_says(log.release(service, first), Errc::invalid_argument, "current low-water mark",
+                    "between");
         expect_says(log.release(service, Lsn{never.value + 64}), Errc::invalid_argument,
-                    "durable frontier", "between");
-        expect_says(log.stream("t"), Errc::not_found, "'t'", "see which there are");
+                    "durable LSN", "between");
+        expect_says(log.stream("t"), Errc::not_found, "'t'", "list the streams");
         std::thread([&] {
-            expect_says(stream.append(pattern(4, 10)), Errc::wrong_thread, "one writer",
+            expect_says(stream.append(pattern(4, 10)), Errc::wrong_thread, "single-writer",
                         "Writers::many");
         }).join();
         expect_in_child([&] {
             expect_says(stream.append(pattern(4, 10)), Errc::forked, "before fork",
-                        "opens it anew");
+                        "must reopen it");
         });
         must(log.close());
         expect_says(stream.append(pattern(4, 10)), Errc::failed, "closed", "open it again");
@@ -225,7 +227,7 @@ TEST_P(Refusal, AFullLogNamesItsHolderAndIsUsedAgain) {
     Lsn last;
     for (uint64_t i = 0; (appended = stream.append(pattern(i, 8000), lazy())); ++i)
         last = *appended;
-    expect_says(appended, Errc::full, "service 'laggard' holds everything from LSN 0 on",
+    expect_says(appended, Errc::full, "service 'laggard' retains everything from LSN 0 on",
                 "release what it no longer needs");
     must(stream.force(last));
     must(log.release(service, last));

@@ -50,7 +50,7 @@ TEST_P(ReserveTest, AFullLogTakesWhatWasReservedAndNothingElse) {
     EXPECT_EQ(outcome.bytes_left(), 2 * 1088u);
     const Error full = fill();
     EXPECT_EQ(full.code, Errc::full);
-    EXPECT_TRUE(contains(full.message, "kept back")) << full.message;
+    EXPECT_TRUE(contains(full.message, "reserved")) << full.message;
     EXPECT_TRUE(contains(full.message, "service 'service'")) << full.message;
     while (stream_->append(pattern(1, 100), lazy())) {
     }

@@ -101,7 +101,7 @@ class Salvaging : public LogTest {
     void expect_apart(const CopyReport& report, const std::string& stream, uint64_t ordinal,
                       uint64_t segments = 1) {
         const std::string apart = segment_name(stream, ordinal);
-        EXPECT_TRUE(noted(report, "it is saved apart, as stream '" + apart + "'"));
+        EXPECT_TRUE(noted(report, "it is saved separately, as stream '" + apart + "'"));
         Log log = open_at(new_path_);
         std::vector<std::vector<std::byte>> expected, there;
         for (const Written& one : written_[stream])

@@ -24,7 +24,7 @@ TEST_P(SalvageOwner, FindsTheStreamOfALostLinkWithoutASuccessor) {
     const CopyReport report = salvage();
     expect_saved(report, "a", {});
     expect_saved(report, "b", {});
-    EXPECT_TRUE(noted(report, "alone misses"));
+    EXPECT_TRUE(noted(report, "is the only one missing"));
 }
 
 // Two streams end in full segments, and a segment without a link may follow either.
@@ -32,7 +32,7 @@ TEST_P(SalvageOwner, DoesNotGuessWhoseASegmentIs) {
     fill_by_turns({"a", "b"}, 8);
     for (const char* name : {"a", "b"}) zero(path_, anatomy_->segment(name, 1) + 512, 64);
     const CopyReport report = salvage();
-    EXPECT_TRUE(noted(report, "it may be of stream 'a', stream 'b': it is saved apart"));
+    EXPECT_TRUE(noted(report, "it may belong to stream 'a', stream 'b': it is saved separately"));
     for (size_t i = 0; i < 2; ++i) EXPECT_EQ(report.streams[i].end, Lsn{span()});
     for (const char* name : {"a", "b"}) expect_apart(report, name, 1);
 }
@@ -91,8 +91,8 @@ TEST_P(SalvageOwner, DoesNotGiveAStreamWhatMayBeOfOneWhoseRowReadsAsZeros) {
     zero(path_, anatomy_->segment("a", 0) + 512, 64);
     zero(path_, anatomy_->segment("b", 0), 4096);
     const CopyReport report = salvage();
-    EXPECT_TRUE(
-        noted(report, "it may be of stream 'b', one that was removed, or whose row is lost"));
+    EXPECT_TRUE(noted(
+        report, "it may belong to stream 'b', a stream that was removed or whose row is lost"));
     ASSERT_EQ(report.streams.size(), 2u);
     EXPECT_EQ(report.streams[0].records, 0u);
     expect_apart(report, "a", 0);
@@ -136,7 +136,8 @@ TEST_P(SalvageOwner, DoesNotGiveAStreamWhatMayHaveBeenReleasedByAnother) {
     zero(path_, Anatomy(path_).segment("a", 1) + 512, 64);  // which would name it
     zero(path_, anatomy_->segment("b", 0), 4096);
     const CopyReport report = salvage();
-    EXPECT_TRUE(noted(report, "it may be of stream 'a', which released that, stream 'b'"));
+    EXPECT_TRUE(
+        noted(report, "it may belong to stream 'a', which released that range, stream 'b'"));
     EXPECT_EQ(report.streams[1].records, 0u);
     expect_apart(report, "a", 0, 2);
 }
@@ -153,7 +154,8 @@ TEST_P(SalvageOwner, DoesNotGiveAStreamWhatMayBeOfOneThatSeemsToEndBefore) {
         zero(path_, anatomy_->segment("a", 1) + 512, 64);
         zero(path_, anatomy_->segment("b", 1), 4096);
         const CopyReport report = salvage();
-        EXPECT_TRUE(noted(report, "'a', which seems to end before, stream 'b': it is saved apart"));
+        EXPECT_TRUE(
+            noted(report, "'a', which seems to end earlier, stream 'b': it is saved separately"));
         expect_apart(report, "a", 1);
         std::filesystem::remove(path_);
         std::filesystem::remove(new_path_);
@@ -176,7 +178,7 @@ TEST_P(SalvageOwner, ManyThatMayBeOfARemovedStreamAreApartTogether) {
     const CopyReport report = salvage();
     ASSERT_EQ(report.streams.size(), 2u);
     EXPECT_EQ(report.streams[1].records, written_["a"].size());
-    EXPECT_TRUE(noted(report, "saved apart, and need not follow, in stream 'segment-"));
+    EXPECT_TRUE(noted(report, "saved separately, not necessarily in order, in stream 'segment-"));
 }
 
 // Where the mark is lost nobody knows that a place was released.
@@ -205,7 +207,7 @@ TEST_P(SalvageOwner, NamesOfItsOwnAreFree) {
     for (const char* stream : {"a", "b"}) zero(path_, anatomy_->segment(stream, 1) + 512, 64);
     const CopyReport report = salvage();
     for (const char* stream : {"a", "b"})
-        EXPECT_TRUE(noted(report, "apart, as stream '" + segment_name(stream, 1) + "-10'"));
+        EXPECT_TRUE(noted(report, "separately, as stream '" + segment_name(stream, 1) + "-10'"));
 }
 
 // A segment whose frames stand at no place is nobody's, and said to be so.
@@ -220,7 +222,7 @@ TEST_P(SalvageOwner, OfALostLinkBeforeAFrameThatIsMisplaced) {
     overwrite(path_, frame_at(4),
               {begin, begin + static_cast<ptrdiff_t>(frame_at(6) - frame_at(5))});
     zero(path_, anatomy_->segment("a", 1) + 512, 64);
-    EXPECT_TRUE(noted(salvage(), "its first frame stands at no place that a frame can have"));
+    EXPECT_TRUE(noted(salvage(), "its first frame is at an invalid position"));
 }
 
 // A stream misses the ordinal at which a segment of another one lost its link. What stands behind

@@ -124,7 +124,7 @@ TEST_P(SalvageTest, OfHeadersAndLinks) {
     expect_saved(report, "a", {});
     expect_saved(report, "b", {});
     EXPECT_TRUE(noted(report, "link frame is lost"));
-    EXPECT_TRUE(noted(report, "neither copy of its header verifies"));
+    EXPECT_TRUE(noted(report, "both header copies are corrupt"));
     EXPECT_TRUE(noted(report, "one of its two header copies"));
 }
 
@@ -132,7 +132,7 @@ TEST_P(SalvageTest, OfHeadersAndLinks) {
 TEST_P(SalvageTest, OfAStreamRowThatReadsAsZerosAndHasNoService) {
     fill_by_turns({"a", "b"}, 8);
     zero(path_, anatomy_->stream_row(0), 128);
-    EXPECT_TRUE(noted(salvage(), "segments of stream 1 are there, and no row of it"));
+    EXPECT_TRUE(noted(salvage(), "segments of stream 1 exist, but it has no row"));
 }
 
 TEST_P(SalvageTest, OfAStreamRow) {
@@ -225,7 +225,7 @@ TEST_P(SalvageTest, OfAServiceRowThatReadsAsZerosInAPoolThatWasUsedAgain) {
     const Anatomy now(path_);
     zero(path_, now.service_row(0), 128);
     const CopyReport report = salvage();
-    EXPECT_TRUE(noted(report, "too old"));
+    EXPECT_TRUE(noted(report, "implausibly old"));
     EXPECT_LE(report.segments_used, now.all_segments.size());
     EXPECT_EQ(report.streams[0].end.value, now.end.at("a"));
 }
@@ -349,7 +349,7 @@ TEST_P(SalvageTest, OfAFileThatShowsNothingOfAPool) {
                                 code_and_words(salvage_pool(path_, new_path_))}) {
         EXPECT_EQ(refused.first, Errc::not_a_pool);
         EXPECT_TRUE(
-            contains(refused.second, "is not a pool, or its head and its superblocks are damaged"))
+            contains(refused.second, "is not a pool, or its header and superblocks are corrupt"))
             << refused.second;
     }
     EXPECT_FALSE(std::filesystem::exists(new_path_));
@@ -385,7 +385,7 @@ TEST_P(SalvageTest, OfAFileThatWasCut) {
     std::filesystem::resize_file(path_, keep + 1000);
     const uint64_t sound_bytes = kPoolBytes;
     const CopyReport report = salvage();
-    EXPECT_TRUE(noted(report, "what stood behind is lost"));
+    EXPECT_TRUE(noted(report, "the data after the end of the file is lost"));
     EXPECT_GT(report.bytes_missing, 0u);
     EXPECT_LE(report.bytes_missing, sound_bytes - keep - 1000);
     EXPECT_GE(std::filesystem::file_size(new_path_), kPoolBytes - (1 << 20));
@@ -408,8 +408,7 @@ TEST_P(SalvageTest, OfAFileThatIsCutMeanwhileEndsInWords) {
         },
         ::testing::ExitedWithCode(9),
         "'" + path_.string() +
-            "' cannot be reached any more at file byte [0-9]+: the file was made shorter and now "
-            "has 8192 bytes");
+            "' is no longer accessible at file byte [0-9]+: the file was truncated to 8192 bytes");
     ::unsetenv("CINNABAR_TEST_FOLDER");
     EXPECT_FALSE(std::filesystem::exists(new_path_));
 }

@@ -57,7 +57,7 @@ class BusError : public PoolTest {
         EXPECT_EQ(end.signal, 0);
         EXPECT_EQ(end.status, 9);
         EXPECT_TRUE(
-            contains(end.words, "cinnabar: '" + path_.string() + "' cannot be reached any more"))
+            contains(end.words, "cinnabar: '" + path_.string() + "' is no longer accessible"))
             << end.words;
     }
 };
@@ -132,8 +132,7 @@ TEST_P(BusError, InAFileThatIsCutWhileItIsSalvaged) {
         (void)*static_cast<const volatile std::byte*>(last);
     });
     expect_words(end);
-    EXPECT_TRUE(contains(end.words, "the file was made shorter and now has 8192 bytes"))
-        << end.words;
+    EXPECT_TRUE(contains(end.words, "the file was truncated to 8192 bytes")) << end.words;
 }
 
 }  // namespace

@@ -178,7 +178,7 @@ TEST_P(Open, CallsAHeaderThatIsHalfThereSo) {
     constexpr std::array<char, 16> no_id = {};
     const auto expect_half = [&] {
         const Error error = open_error();
-        EXPECT_TRUE(contains(error.message, "creation was cut short")) << error.message;
+        EXPECT_TRUE(contains(error.message, "creation was interrupted")) << error.message;
         EXPECT_FALSE(contains(error.message, "newer")) << error.message;
         EXPECT_FALSE(contains(error.message, "without replicas")) << error.message;
     };

@@ -415,7 +415,8 @@ void SalvageProperty::check() {
     Log log = must(Log::open(folder_ / "new", with));
     for (const Damage& damage : must(log.check())) EXPECT_EQ(damage.verdict, "gap");
     // Then some are in a stream of their own, or nowhere; but none in another one's.
-    const bool is_sure = !noted(*report, "it may be of") && !noted(*report, "counts as released");
+    const bool is_sure =
+        !noted(*report, "it may belong to") && !noted(*report, "is treated as released");
     if (!is_sure) ++ambiguous_;
     for (const auto& [name, stream] : old_.streams) check_stream(log, *report, name, is_sure);
     for (const StreamInfo& info : log.streams()) {

@@ -41,5 +41,5 @@ def choice(name: str, value: object, choices: Sequence[object]) -> int:
 def milliseconds(seconds: float) -> int:
     """Never 0, which is the default in C."""
     if not seconds >= 0:
-        raise InvalidArgument(f"{seconds} is no time")
+        raise InvalidArgument(f"{seconds} is not a valid duration")
     return max(1, math.ceil(min(seconds * 1000, 2**32 - 1)))

@@ -36,7 +36,7 @@ class Region(Closing):
     def __init__(self, memory: int | memoryview, domain: Domain = "cache_line") -> None:
         if isinstance(memory, int):
             if memory <= 0:
-                raise InvalidArgument(f"a region has a multiple of 4096 bytes, not {memory}")
+                raise InvalidArgument(f"a region must be a multiple of 4096 bytes, not {memory}")
             memory = memoryview(mmap.mmap(-1, memory, mmap.MAP_PRIVATE))
         #: Of what is stored here between two calls, any words may survive without the others.
         self.memory = memory.cast("B")
@@ -46,7 +46,7 @@ class Region(Closing):
 
     def _at(self, offset: int, length: int) -> int:
         if not 0 <= offset <= offset + length <= self._size:
-            raise IndexError(f"{length} bytes at {offset} are outside of the region")
+            raise IndexError(f"{length} bytes at {offset} are outside the region")
         return self._address + offset
 
     def store(self, offset: int, value: int, length: Literal[1, 2, 4, 8] = 8) -> None:
@@ -120,7 +120,7 @@ Oracle = Callable[[str, list[Operation]], str | None]
 
 def _encoded(text: str | bytes) -> bytes:
     if not isinstance(text, (str, bytes)):
-        raise TypeError(f"a text was wanted, not {text!r}")
+        raise TypeError(f"expected a str, not {text!r}")
     return text.encode(errors="surrogateescape") if isinstance(text, str) else text
 
 
@@ -148,7 +148,7 @@ def _for_c(workload: Workload, recover: Recovery,
 
     def work(history: _native.Handle) -> str:
         if isinstance(workload(History(history)), (Generator, Coroutine)):
-            raise TypeError("a workload is a plain function: this one has not run")
+            raise TypeError("a workload must be a plain function: this one did not run")
         return ""
 
     def judge(digest: bytes, operations: list[tuple[bytes, bool]]) -> str:

@@ -49,7 +49,7 @@ class Options:
 
     def _for_c(self) -> tuple[object, ...]:
         if self.spare_segments == 0:
-            raise InvalidArgument("spare_segments is 1 or more")
+            raise InvalidArgument("spare_segments must be at least 1")
         return (self.read_only, choice("emulate", self.emulate, (None, "cache_line", "byte")),
                 self.modelled_fence_ns, self.modelled_line_ns, milliseconds(self.lock_timeout),
                 self.spare_segments, self.forced_cached, self.low_space_segments, self.on_low_space)

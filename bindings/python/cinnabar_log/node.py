@@ -88,7 +88,7 @@ class _Callbacks:
         try:
             vote = self.participant.vote(Question(question, Tid(*tid)))
             if not isinstance(vote, Vote):
-                raise TypeError(f"vote() of '{self.participant.name}' gave {vote!r}, and no Vote")
+                raise TypeError(f"vote() of '{self.participant.name}' gave {vote!r}, not a Vote")
             return vote.value
         except Exception as raised:
             if transaction := self.owned.get(tid):
@@ -115,13 +115,13 @@ class Node(Closing):
                  deadline: float = 60, restored: bool = False,
                  options: Options = Options()) -> None:
         if id == 0:
-            raise InvalidArgument("a node has a number from 1 on")
+            raise InvalidArgument("a node id must be at least 1")
         self._owned: MutableMapping[Tid, Transaction] = weakref.WeakValueDictionary()
         taken: dict[_native.Handle, _Callbacks] = {}
         try:
             for one in participants:
                 if one._cinnabar_handle:
-                    raise InvalidArgument(f"'{one.name}' serves one node, once: make another")
+                    raise InvalidArgument(f"'{one.name}' was used by a node: create a new one")
                 callbacks = _Callbacks(one, self._owned)
                 one._cinnabar_handle = _native.participant_open(
                     one.name, choice("role", one.role, get_args(Role)), one.keeps_records,

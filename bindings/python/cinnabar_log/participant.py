@@ -98,7 +98,7 @@ class Participant(abc.ABC):
         """Makes its state of its last checkpoint and of the records behind it, also those of
         transactions that have aborted. What it raises, Node() raises."""
         if checkpoint is not None or any(records):
-            raise NotImplementedError(f"'{self.name}' has records in the log, and no recover()")
+            raise NotImplementedError(f"'{self.name}' has records in the log but no recover()")
 
     def vote(self, question: Question) -> Vote:
         """What it raises aborts the transaction, and is the cause of the owner's Aborted."""
@@ -123,11 +123,11 @@ class Participant(abc.ABC):
         """Writes down what all committed transactions have left, durably, and releases the log.
         `under_way` are those that it has worked for and not ended. Neither may change meanwhile."""
         if self._cinnabar_missed_an_end:
-            raise Error(f"end() of '{self.name}' has raised, and its state may lack a commit: open "
-                        "the node again")
+            raise Error(f"end() of '{self.name}' raised, so its state may be missing a commit: "
+                        "reopen the node")
         _native.participant_checkpoint(self.__handle(), state, list(under_way))
 
     def __handle(self) -> _native.Handle:
         if self._cinnabar_handle is None:
-            raise Error(f"participant '{self.name}' is in no node: name it in Node()")
+            raise Error(f"participant '{self.name}' is not part of a node: pass it to Node()")
         return self._cinnabar_handle

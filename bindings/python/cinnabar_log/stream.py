@@ -143,7 +143,7 @@ class Stream(Closing):
         if fields is not None and fields[0] == lsn:
             return Record(*fields)
         del fields  # the traceback would keep the view
-        raise NotFound(f"no record of stream '{self.name}' stands at LSN {lsn}")
+        raise NotFound(f"no record of stream '{self.name}' starts at LSN {lsn}")
 
 
 class Reader(Closing):

@@ -23,7 +23,8 @@ cnb_append_options append_options_of(py::handle stated) try {
     return {sizeof(cnb_append_options), item(0).cast<uint32_t>(), item(1).cast<uint16_t>(),
             item(2).cast<uint16_t>(),   item(3).cast<uint64_t>(), reservation};
 } catch (const py::cast_error&) {
-    throw py::value_error("service and kind are numbers from 0 to 65535, and previous is an LSN");
+    throw py::value_error(
+        "service and kind must be integers from 0 to 65535, and previous must be an LSN");
 }
 
 // To get the GIL back from another thread takes 50,000 forces on persistent memory.
@@ -137,7 +138,7 @@ cnb_open_options open_options_of(const py::tuple& options) try {
             .on_low_space = options[8].is_none() ? nullptr : +on_low_space,
             .context = options[8].ptr()};
 } catch (const py::cast_error&) {
-    throw py::value_error("the numbers of Options are whole ones, from 0 to 2**32 - 1");
+    throw py::value_error("numeric Options must be integers from 0 to 2**32 - 1");
 }
 
 void add_log(py::module_& module) {

@@ -31,9 +31,9 @@ void sleep_while(const std::atomic<Word>& word, Word is, std::chrono::nanosecond
 const char* words_of(Phase phase) {
     switch (phase) {
         case Phase::first: return "recovery";
-        case Phase::again: return "recovery of what a recovery had left";
+        case Phase::again: return "recovery of an already recovered image";
         case Phase::repeat: return "a second recovery of the same image";
-        case Phase::inside: return "recovery, run once more for power to fail inside of it,";
+        case Phase::inside: return "recovery, rerun to inject a power failure into it,";
     }
     return "";
 }

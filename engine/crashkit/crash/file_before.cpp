@@ -100,9 +100,8 @@ FileBefore::FileBefore(const std::string& path) : path_(path) {
 
 Result<void> FileBefore::put_back() const {
     if (!can_be_put_back_)
-        return fail(Errc::invalid_argument, "what '" + path_ +
-                                                "' was cannot be put back: it is a folder, or "
-                                                "cannot be read");
+        return fail(Errc::invalid_argument,
+                    "cannot restore '" + path_ + "': it is a directory, or is unreadable");
     if (bytes_) return write_back(path_, *bytes_);
     std::error_code error;
     std::filesystem::remove(without_links(path_), error);
@@ -138,9 +137,9 @@ Result<std::optional<FileBefore>> FileBefore::kept_in(const std::string& folder,
     if (!was_there)
         kept.bytes_.reset();
     else if (!kept.bytes_)
-        return fail(Errc::io, "'" + kept.path_ + "', the copy of what '" + path +
-                                  "' was, is gone or cannot be read: make the file again what it "
-                                  "was before that run, and remove '" +
+        return fail(Errc::io, "'" + kept.path_ + "', the saved copy of '" + path +
+                                  "', is missing or unreadable: restore the file to its state "
+                                  "before that run, and remove '" +
                                   note_in(folder) + "'");
     kept.path_ = path;
     return kept;

@@ -158,13 +158,13 @@ std::optional<std::string> Foreign::held_at_first(const std::string& name) {
     const FileNumber number(status_.st_dev, status_.st_ino);
     if (const auto noted = held_.find(number); noted != held_.end()) {
         if (!noted->second)
-            fail({Errc::io, "no memory for what '" + name + "' held when it was mapped", {}, {}});
+            fail({Errc::io, "out of memory for the initial contents of '" + name + "'", {}, {}});
         return std::move(noted->second);  // it is asked once
     }
     if (std::ranges::count(mapped_elsewhere_, number) == 0)
         return before_ && is_same(status_, status_before_) ? *before_ : "";
-    give_up("'" + name + "' was mapped under another name before it had this one, and what was " +
-            "made durable then is not known: let it be mapped anew");
+    give_up("'" + name + "' was renamed after it was mapped, so its earlier flushes and fences " +
+            "were not traced: map it again after the rename");
     return std::nullopt;
 }
 
@@ -239,9 +239,9 @@ bool Foreign::enter() {
 
 // What was stored to the file itself is known up to here.
 std::string Foreign::replaced() const {
-    return "another file has taken the place of '" + mapped_path_ +
-           "' since that was mapped, and what is stored there is not seen: give each a run of its "
-           "own";
+    return "another file replaced '" + mapped_path_ +
+           "' after it was mapped, and stores to that file are not traced: test each file in a "
+           "separate run";
 }
 
 void Foreign::adopt() {
@@ -253,8 +253,8 @@ void Foreign::adopt() {
     while (is_held() && std::chrono::steady_clock::now() < end) ::usleep(100);
     if (is_held())
         return give_up(
-            "a thread of the workload stands still in a call, and what was stored since "
-            "the last crash point is not tried");
+            "a thread of the workload is blocked in a call, so the stores since the last crash "
+            "point were not tested");
     recorder_->adopt();
 }
 
@@ -283,11 +283,13 @@ void Foreign::note_child(const void* address) const {
 }
 
 bool Foreign::attach(const Mapping& mapping) {
-    if (claim_ && !claim_()) return give_up("another program maps the file meanwhile"), false;
+    if (claim_ && !claim_())
+        return give_up("another program has the file mapped at the same time"), false;
     if (!refusal_.empty()) return give_up(refusal_), false;
     if (were_there_.contains(mapping.path)) {
-        give_up("'" + mapping.path + "' was in the folder before the workload, and what it held " +
-                "is not known: remove it, or name the file itself and not its folder");
+        give_up("'" + mapping.path +
+                "' was in the directory before the workload started, so its initial contents " +
+                "are unknown: remove it, or name the file itself instead of its directory");
         return false;
     }
     mapped_path_ = mapping.path;
@@ -296,14 +298,14 @@ bool Foreign::attach(const Mapping& mapping) {
     file_ = ::open(attached_path_.c_str(), O_RDONLY | O_CLOEXEC);
     if (file_ < 0 || ::fstat(file_, &status_) != 0)
         return fail(
-            {Errc::io, "'" + mapping.path + "' does not open: " + std::strerror(errno), {}, {}});
+            {Errc::io, "'" + mapping.path + "' cannot be opened: " + std::strerror(errno), {}, {}});
     auto before = held_at_first(mapping.path);
     if (!before) return false;
     began_with_ = FileBefore::mark_of(given_path_, *before);
     const size_t bytes = static_cast<size_t>(status_.st_size);
     if (bytes == 0 || bytes % kPageBytes != 0) {
         give_up("'" + mapping.path + "' has " + std::to_string(bytes) +
-                " bytes, which is no multiple of 4096");
+                " bytes, which is not a multiple of 4096");
         return false;
     }
     void* view = ::mmap(nullptr, bytes, PROT_READ, MAP_SHARED, file_, 0);
@@ -314,9 +316,8 @@ bool Foreign::attach(const Mapping& mapping) {
     before->resize(bytes);  // what was added since is zeros
     recorder_.emplace(view_, std::as_bytes(std::span(*before)), Domain::cache_line);
     recorder_->if_nothing_forces(
-        "no call of libpmem's, and no msync, was seen that makes anything durable, and so all that "
-        "was stored counts as not forced; what a program flushes by instruction is not seen: have "
-        "it call pmem_persist instead");
+        "no libpmem call or msync made anything durable, so all stores count as unflushed; inline "
+        "flush instructions are not traced: call pmem_persist instead");
     recorder_->disown();
     recorder_->read_while([this] { return active() && usable(); });
     is_found_ = true;
@@ -335,10 +336,10 @@ bool Foreign::is_there() {
     const auto size = size_now();
     if (!size)
         give_up(
-            "the file is gone or has another name, and the program has closed what it has not "
-            "opened");
+            "the file was removed or renamed, and the program closed a descriptor that it did not "
+            "open");
     else if (*size != view_.size())
-        give_up("the file's size has changed under the workload, which is not modelled");
+        give_up("the file size changed during the workload, which is not modelled");
     return !given_up_;
 }
 

@@ -63,7 +63,9 @@ std::string check_subset(std::string_view digest, const History& history) {
                 return acknowledged_is_missing(line);
         }
     for (const auto& [line, count] : counts)
-        if (count > 0) return in_quotes(line) + " was recovered and never written, or not so often";
+        if (count > 0)
+            return in_quotes(line) +
+                   " was recovered but never written, or was recovered too many times";
     return {};
 }
 
@@ -80,11 +82,11 @@ std::string check_prefix(std::string_view digest, const History& history) {
     }
     const std::string there = "only the first " + std::to_string(done) + " of " +
                               std::to_string(history.operations().size()) +
-                              " operations are there as they were appended";
+                              " operations were recovered as appended";
     if (done < history.acknowledged_prefix())
-        return there + ", and " + std::to_string(history.acknowledged_prefix()) +
+        return there + ", but " + std::to_string(history.acknowledged_prefix()) +
                " were acknowledged";
-    if (at < lines.size()) return there + ", and then comes " + in_quotes(lines[at]);
+    if (at < lines.size()) return there + ", followed by " + in_quotes(lines[at]);
     return {};
 }
 
@@ -106,16 +108,17 @@ std::string check_atomic(std::string_view digest, const History& history) {
         const size_t there = take(counts, lines);
         if (there == lines.size()) continue;
         if (there == 0 && operation->acknowledged) return acknowledged_is_missing(operation->what);
-        std::string words = "of the operation " + in_quotes(operation->what) + " only " +
+        std::string words = "the operation " + in_quotes(operation->what) + " is partial: only " +
                             std::to_string(there) + " of " + std::to_string(lines.size()) +
-                            " records are there";
+                            " records were recovered";
         if (operation->acknowledged) return words;
         if (there != 0 && torn.empty()) torn = words;
     }
     for (const auto& [line, count] : counts)
         if (count > 0)
             return torn.empty()
-                       ? in_quotes(line) + " was recovered and never written, or not so often"
+                       ? in_quotes(line) +
+                             " was recovered but never written, or was recovered too many times"
                        : torn;
     return {};
 }
@@ -134,8 +137,9 @@ void History::acknowledge(size_t operation) {
     const std::string number = "operation " + std::to_string(operation);
     if (operation >= operations_.size() || operations_[operation].acknowledged) {
         if (misuse_)
-            misuse_(number + (operation >= operations_.size() ? " was acknowledged and never begun"
-                                                              : " was acknowledged a second time"));
+            misuse_(number + (operation >= operations_.size()
+                                  ? " was acknowledged but never started"
+                                  : " was acknowledged a second time"));
         return;
     }
     const std::string event = "acknowledged " + number;
@@ -167,7 +171,7 @@ Oracle equal_to_a_run(std::function<std::string(std::span<const History::Operati
         const std::span<const History::Operation> all(history.operations());
         for (size_t done = history.acknowledged_prefix(); done <= all.size(); ++done)
             if (digest == model(all.first(done))) return std::string();
-        return in_quotes(digest) + " is not the state after any first " +
+        return in_quotes(digest) + " is not the state after any prefix of " +
                std::to_string(history.acknowledged_prefix()) + " to " + std::to_string(all.size()) +
                " operations";
     };

@@ -33,7 +33,7 @@ std::span<std::byte> map_shared(int file) {
     ::fstat(file, &status);
     const size_t bytes = static_cast<size_t>(status.st_size);
     void* at = ::mmap(nullptr, bytes, PROT_READ | PROT_WRITE, MAP_SHARED, file, 0);
-    if (at == MAP_FAILED) throw Unavailable("no mapping of the image");
+    if (at == MAP_FAILED) throw Unavailable("cannot map the image");
     return {static_cast<std::byte*>(at), bytes};
 }
 
@@ -223,10 +223,10 @@ std::string bytes_of(Report report) {
     const size_t found = report.violations.size();
     while (bytes.size() > Desk::kTextMax && report.violations.size() > 1) {
         report.violations.resize(report.violations.size() / 2);
-        explain::note(std::to_string(found - report.violations.size()) +
-                          " other violations that were found inside of that recovery, for which "
-                          "there is no room",
-                      report.violations.back());
+        explain::note(
+            std::to_string(found - report.violations.size()) +
+                " more violations were found during that recovery but do not fit into the report",
+            report.violations.back());
         bytes = all_bytes_of(report);
     }
     return bytes;
@@ -267,7 +267,7 @@ void be_inside(Desk& desk, int shared_image, const Test& test, const Options& op
     desk.recovered = !thrown;
     if (!desk.put(thrown ? *thrown : reply)) {
         desk.recovered = false;
-        desk.put("what was found inside of that recovery is too long to be told");
+        desk.put("the report of the crashes during that recovery is too long");
     }
     desk.question = false;
     desk.change(kRequest, kReply);

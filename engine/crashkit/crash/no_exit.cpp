@@ -23,8 +23,8 @@ struct sigaction abort_before = {};
 void say(const char* call) {
     char text[256];
     std::snprintf(text, sizeof text,
-                  "cinnabar::crash: %s was called by the workload or the oracle, before the "
-                  "workload had ended: the test has failed, and there is no report\n",
+                  "cinnabar::crash: the workload or the oracle called %s before the workload "
+                  "finished: the test has failed, and there is no report\n",
                   call);
     if (::write(STDERR_FILENO, text, std::strlen(text)) < 0) return;  // nobody can be told
 }

@@ -195,13 +195,13 @@ void Recorder::acknowledged(Site place) {
     for (const auto& [line, pending] : medium_.pending()) {
         const Unit* newest = &pending.units.back();
         if (medium_.domain() == Domain::page)
-            remark("acknowledged and not synced", newest->site);
+            remark("acknowledged but not synced", newest->site);
         else if (medium_.domain() == Domain::byte)
             remark("acknowledged without a fence", newest->site);
         else if (const Unit* unit = pending.unflushed(sim::current_thread()))
-            remark("acknowledged and not flushed", unit->site);
+            remark("acknowledged but not flushed", unit->site);
         else
-            remark("acknowledged, flushed, and no fence", newest->site);
+            remark("acknowledged and flushed but not fenced", newest->site);
     }
 }
 
@@ -227,7 +227,7 @@ uint64_t Recorder::this_thread() {
 std::vector<std::string> Recorder::misuses() const {
     std::vector<std::string> all = misuses_;
     if (other_thread_)
-        all.emplace_back("a second thread stored, flushed or fenced: it is not seen");
+        all.emplace_back("a second thread stored, flushed or fenced: it is not traced");
     return all;
 }
 
@@ -244,9 +244,8 @@ std::vector<Remark> Recorder::remarks() const {
     };
     const sim::CrashMedium::Counts& counts = medium_.counts();
     add("cached and non-temporal stores pending on one line", counts.mixed);
-    add("flush of lines that need none", counts.idle_flushes);
-    add(medium_.domain() == Domain::page ? "sync with nothing to write"
-                                         : "fence with nothing to wait for",
+    add("redundant flush of clean cache lines", counts.idle_flushes);
+    add(medium_.domain() == Domain::page ? "redundant sync" : "redundant fence",
         counts.idle_fences);
     if (counts.fences == 0) all.push_back({nothing_forces_, "", 1});
     return all;

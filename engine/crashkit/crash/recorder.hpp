@@ -138,7 +138,7 @@ class Recorder {
     std::vector<std::string> misuses_;
     std::atomic<bool> other_thread_{false};
     std::atomic<bool> is_adopted_{false};
-    std::string nothing_forces_ = "the workload never forces anything: no fence and no sync";
+    std::string nothing_forces_ = "the workload never makes anything durable: no fence and no sync";
     std::optional<explain::Fix> fix_;
     bool fix_was_made_ = false;
     bool is_inserting_ = false;

@@ -30,8 +30,8 @@ std::optional<RecoveredImage::Part> RecoveredImage::attached(std::span<std::byte
     if (domain != image->domain_ && !image->refused_) {
         image->refused_ = true;
         image->run_.add(ViolationKind::misuse,
-                        "recovery attaches a region to its image in another domain than the "
-                        "workload's region has");
+                        "recovery attaches a region to its image in a different persistence domain "
+                        "than the workload used");
     }
     if (image->refused_ || !image->begin_recording()) return std::nullopt;
     return Part{&*image->recorder_, static_cast<uint64_t>(memory.data() - image->memory_.data())};

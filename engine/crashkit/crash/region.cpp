@@ -18,10 +18,9 @@ tl::unexpected<Error> invalid_region(const std::string& what) {
 }
 
 Result<void> check_size(size_t bytes) {
-    if (bytes == 0)
-        return invalid_region("of no bytes holds nothing; its size is a multiple of 4096");
+    if (bytes == 0) return invalid_region("cannot be empty; its size must be a multiple of 4096");
     if (bytes % kPageBytes != 0)
-        return invalid_region("of " + std::to_string(bytes) + " bytes is no multiple of 4096");
+        return invalid_region("of " + std::to_string(bytes) + " bytes is not a multiple of 4096");
     return {};
 }
 
@@ -45,7 +44,7 @@ struct Range {
 bool refuse(Recorder* recorder, const Range& range, const char* verb, const Where& where) {
     if (recorder != nullptr && !recorder->is_owner()) return true;
     if (range.is_within) return false;
-    if (recorder != nullptr) recorder->misuse(text_of(verb, where) + " is outside of the region");
+    if (recorder != nullptr) recorder->misuse(text_of(verb, where) + " is outside the region");
     return true;
 }
 
@@ -62,7 +61,7 @@ Region::~Region() = default;
 Result<Region> Region::create(size_t bytes, Domain domain) {
     if (const auto valid = check_size(bytes); !valid) return fail(valid.error());
     auto* memory = static_cast<std::byte*>(std::aligned_alloc(kPageBytes, bytes));
-    if (memory == nullptr) return invalid_region("of " + size_text(bytes) + " finds no memory");
+    if (memory == nullptr) return invalid_region("of " + size_text(bytes) + " cannot be allocated");
     std::memset(memory, 0, bytes);
     Region region({memory, bytes}, domain);
     region.owned_.reset(memory);
@@ -71,9 +70,9 @@ Result<Region> Region::create(size_t bytes, Domain domain) {
 
 Result<Region> Region::attach(std::span<std::byte> memory, Domain domain) {
     if (const auto valid = check_size(memory.size()); !valid) return fail(valid.error());
-    if (memory.data() == nullptr) return invalid_region("needs memory, and this address is null");
+    if (memory.data() == nullptr) return invalid_region("needs memory, but the address is null");
     if (reinterpret_cast<uintptr_t>(memory.data()) % kPageBytes != 0)
-        return invalid_region("begins at a multiple of 4096, and this memory does not");
+        return invalid_region("must start at an address that is a multiple of 4096");
     Region region(memory, domain);
     if (const auto part = RecoveredImage::attached(memory, domain)) {
         region.recorder_ = part->recorder;
@@ -119,7 +118,7 @@ void Region::flush(const void* from, size_t length, Where where) {
     if (refuse(recorder_, range, "flush", where) || recorder_ == nullptr) return;
     const std::string text = text_of("flush", where);
     if (domain_ == Domain::page)
-        return recorder_->misuse(text + ": the page domain knows no flush; call sync or persist");
+        return recorder_->misuse(text + ": the page domain has no flush; call sync or persist");
     recorder_->flush(recorded_at_ + range.offset, length, recorder_->place(text));
 }
 
@@ -133,7 +132,7 @@ void Region::sync(const void* from, size_t length, Where where) {
     if (refuse(recorder_, range, "sync", where) || recorder_ == nullptr) return;
     const std::string text = text_of("sync", where);
     if (domain_ != Domain::page)
-        return recorder_->misuse(text + ": only the page domain knows sync; call persist");
+        return recorder_->misuse(text + ": only the page domain has sync; call persist");
     recorder_->sync(recorded_at_ + range.offset, length, recorder_->place(text));
 }
 

@@ -50,7 +50,7 @@ std::string Report::text() const {
     out += count_text(crash_points, "crash point") + ", " + count_text(images_distinct, "image") +
            " of " + power_text(states_log10, static_cast<double>(crash_points)) +
            " possible; not tried: " + power_text(not_tried_log10, 1) + "\n";
-    if (recoveries_crashed > 0) out += "inside of recovery: " + inside_text(*this) + "\n";
+    if (recoveries_crashed > 0) out += "during recovery: " + inside_text(*this) + "\n";
     out += violations.empty() ? std::string("no violation")
                               : count_text(violations.size(), "violation");
     if (!workload_end.empty()) out += (violations.empty() ? ", but " : ", and ") + workload_end;

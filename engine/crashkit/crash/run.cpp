@@ -34,21 +34,21 @@ Result<void> Run::check(const Test& test, const Options& options) {
     if (!test.check) return invalid_test("needs an oracle: set check");
     if (!test.recover && !test.recover_file) return invalid_test("needs recover or recover_file");
     if (test.recover && test.recover_file)
-        return invalid_test("takes recover or recover_file, and not both");
+        return invalid_test("takes recover or recover_file, but not both");
     if (options.images_per_crash_point_max == 0)
-        return invalid_test(
-            "that may look at no image shows nothing: images_per_crash_point_max is 0");
+        return invalid_test("must check at least one image: images_per_crash_point_max is 0");
     if (options.violations_max == 0)
-        return invalid_test("has to look for one violation at least: violations_max is 0");
+        return invalid_test("must look for at least one violation: violations_max is 0");
     if (options.recovery_time_max.count() <= 0)
-        return invalid_test("has to give a recovery some time: recovery_time_max is 0 or less");
+        return invalid_test("needs a positive recovery timeout: recovery_time_max is 0 or less");
     if (options.recovery_memory_bytes_max == 0)
-        return invalid_test("has to give a recovery some memory: recovery_memory_bytes_max is 0");
+        return invalid_test(
+            "needs a positive recovery memory limit: recovery_memory_bytes_max is 0");
     std::error_code ignored;
     for (const std::string& folder : {options.image_folder, options.page_folder})
         if (!folder.empty() && !std::filesystem::is_directory(folder, ignored))
-            return invalid_test("has nowhere to put files: '" + folder +
-                                "' is no folder; make it first");
+            return invalid_test("cannot write its files: '" + folder +
+                                "' is not a directory; create it first");
     return {};
 }
 
@@ -72,8 +72,8 @@ Result<void> Run::look_for(std::string_view replay) {
         !inside && !workers_->crashes_elsewhere())
         return fail(inside.error());
     if (!workers_->can_crash_recovery())
-        return invalid_test("does not know what its recovery stores, and '" + std::string(replay) +
-                            "' is of a crash in there");
+        return invalid_test("cannot trace the stores of its recovery, but '" + std::string(replay) +
+                            "' replays a crash during recovery");
     return start();
 }
 
@@ -278,7 +278,8 @@ void Run::capture() {
 Result<std::vector<std::byte>> Run::found() {
     if (!capture_)
         return fail(Errc::invalid_argument, "the workload ends before the crash point of '" +
-                                                wanted_->text() + "': that line is of another one");
+                                                wanted_->text() +
+                                                "': that replay token belongs to another workload");
     if (!*capture_) return fail(capture_->error());
     if (!wanted_inside_.empty()) return found_inside(captured_memory_);
     return captured_memory_;

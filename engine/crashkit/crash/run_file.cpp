@@ -37,8 +37,7 @@ Result<void> run_watched(const std::string& path, Foreign& foreign, Run& run) {
     if (foreign.failed()) return fail(*foreign.failed());
     if (!foreign.found() && !foreign.has_given_up())
         run.add(ViolationKind::misuse,
-                "the workload called no function of libpmem, nor msync, with an address in '" +
-                    path + "'");
+                "the workload called neither libpmem nor msync with an address in '" + path + "'");
     return {};
 }
 
@@ -46,7 +45,7 @@ Result<void> run_watched(const std::string& path, Foreign& foreign, Run& run) {
 
 Result<Report> run_file(const std::string& path, const Test& test, const Options& options) {
     if (path.empty())
-        return fail(Errc::invalid_argument, "run_file needs the path of the file that is mapped");
+        return fail(Errc::invalid_argument, "run_file needs the path of the mapped file");
     if (const auto valid = Run::check(test, options); !valid) return fail(valid.error());
     Run::remove_left(options);
     Run run(test, options, {.watch = watch_recovery, .elsewhere = {}});

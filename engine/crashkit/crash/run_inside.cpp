@@ -62,7 +62,7 @@ void Run::crash_recovery(const std::string& where) {
     });
     ++report_.recoveries_crashed;
     if (!reply)
-        remark("power fails in no further part of recovery: " + reply.error().message);
+        remark("crash injection into recovery stopped: " + reply.error().message);
     else if (reply->done)
         take_inside(report_of(reply->text), request);
     else
@@ -99,14 +99,14 @@ void Run::take_inside(const Report& inside, const InsideRequest& request) {
         if (violation.recovery_crash_point != 0)
             take_violation(violation);
         else if (violation.kind == ViolationKind::misuse)
-            remark("power fails in no further part of recovery: " + violation.what);
+            remark("crash injection into recovery stopped: " + violation.what);
         else
             take_otherwise(violation.what, request);
     }
     if (inside.crash_points == 0 && inside.violations.empty())
         remark(
-            "power fails nowhere inside of recovery: it stores to its image, and calls nothing "
-            "that makes that durable");
+            "no crash was injected into recovery: it stores to its image but never makes the "
+            "stores durable");
 }
 
 // It had recovered this image before.
@@ -160,7 +160,7 @@ void Run::say_inside_of() {
         if (violation.crash_point == 0) continue;
         violation.recovery_crash_point = violation.crash_point;
         violation.crash_point = of.crash_point;
-        violation.where = of.where + ", then inside of the recovery: " + violation.where;
+        violation.where = of.where + ", then during recovery: " + violation.where;
         violation.operations = of.operations;
         violation.since = explain::since_text(of.crash_point, of.begun, false);
         violation.replay = of.image + std::string(kThen) + violation.replay;

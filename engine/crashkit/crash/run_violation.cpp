@@ -186,11 +186,10 @@ std::string Run::must_not_precede(const Store& lost, ViolationKind kind,
 
 // Of an image that fails whatever survives in it.
 std::string Run::why_none_helps(ViolationKind kind, const std::optional<Store>& too_early) {
-    if (too_early) return text_of(*too_early) + " is durable by then, and came too early";
+    if (too_early) return text_of(*too_early) + " is durable by then, which is too early";
     const auto promise = broken_promise(kind);
-    if (!promise) return "what was durable by then fails, whatever survives beside it";
-    return promise->text +
-           ", and whatever survives it fails: is what that promises stored by then?";
+    if (!promise) return "the durable state already fails, whichever pending stores survive";
+    return promise->text + ", but every image fails: is the acknowledged data stored by then?";
 }
 
 // Then it was given too early, or is of something else: of what another store has destroyed, where
@@ -305,7 +304,8 @@ void Run::try_fixes(const Repeat& repeat) {
         again.insert(fix);
         const auto report = repeat(again);
         if (!report) return fail(report.error());
-        if (!again.fix_was_made()) return fail(Errc::not_found, "it does not come to that call");
+        if (!again.fix_was_made())
+            return fail(Errc::not_found, "the workload does not reach that call");
         explain::Tried tried{.left = report->violations,
                              .is_shorter = report->operations < history_.operations().size(),
                              .all_tried = !report->stopped && report->not_tried_log10 == 0};

@@ -16,7 +16,7 @@ std::optional<std::string> thrown_by(const Call& call) {
     } catch (const std::exception& error) {
         return error.what();
     } catch (...) {
-        return "something that is no std::exception";
+        return "something that is not a std::exception";
     }
 }
 

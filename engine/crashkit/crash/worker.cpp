@@ -49,13 +49,13 @@ Outcome caught(Desk& desk, Recovery& recovery, const Options& options) {
         return {.recovered = false, .text = error.what(), .unavailable = true};
     } catch (const std::bad_alloc&) {
         return failed(ViolationKind::out_of_memory,
-                      " ran out of the memory it may use, " +
+                      " exceeded its memory limit of " +
                           size_text(options.recovery_memory_bytes_max) +
                           " (recovery_memory_bytes_max, --memory)");
     } catch (const std::exception& error) {
         return failed(ViolationKind::threw, std::string(" threw: ") + error.what());
     } catch (...) {
-        return failed(ViolationKind::threw, " threw something that is no std::exception");
+        return failed(ViolationKind::threw, " threw something that is not a std::exception");
     }
 }
 
@@ -76,7 +76,7 @@ void limit_memory(uint64_t memory_bytes_max) {
 void answer(Desk& desk, Outcome outcome) {
     if (!desk.put(outcome.text)) {
         outcome = {false, ViolationKind::threw,
-                   "the digest has " + size_text(outcome.text.size()) + "; at most " +
+                   "the digest has " + size_text(outcome.text.size()) + "; the limit is " +
                        size_text(Desk::kTextMax)};
         desk.put(outcome.text);
     }

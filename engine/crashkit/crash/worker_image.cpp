@@ -29,7 +29,7 @@ bool is_copy(uint64_t entry) {
 std::span<std::byte> map(int file, size_t bytes, int protection, int flags, void* at = nullptr) {
     at = ::mmap(at, bytes, protection, flags, file, 0);
     if (at == MAP_FAILED)
-        throw Unavailable("no mapping of the image: " + std::string(std::strerror(errno)));
+        throw Unavailable("cannot map the image: " + std::string(std::strerror(errno)));
     return {static_cast<std::byte*>(at), bytes};
 }
 
@@ -92,11 +92,11 @@ void ImageFile::open() {
         file_ = ::open(path_.c_str(), O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, kMode);
     }
     if (file_ < 0 || ::ftruncate(file_, static_cast<off_t>(image_.size())) != 0)
-        throw Unavailable("no file for the image at " + path_ + ": " + std::strerror(errno));
+        throw Unavailable("cannot create the image file " + path_ + ": " + std::strerror(errno));
     // Or a store that finds the disk full would end the recovery.
     if (const int error = ::posix_fallocate(file_, 0, static_cast<off_t>(image_.size()));
         error != 0)
-        throw Unavailable("no room for the image at " + path_ + ": " + std::strerror(error));
+        throw Unavailable("no space for the image at " + path_ + ": " + std::strerror(error));
     bytes_ = map(file_, image_.size(), PROT_READ | PROT_WRITE, MAP_SHARED);
 }
 

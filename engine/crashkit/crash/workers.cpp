@@ -74,7 +74,7 @@ Result<void> Workers::start() {
     // As fork does it, but without a signal at its end: such a child is not seen by a workload that
     // waits for its own ones.
     zygote_ = static_cast<pid_t>(::syscall(SYS_clone, 0, nullptr, nullptr, nullptr, nullptr));
-    if (zygote_ < 0) return failed("no process for recoveries");
+    if (zygote_ < 0) return failed("cannot start a recovery process");
     if (zygote_ == 0) be_zygote(parent);
     return {};
 }
@@ -82,10 +82,10 @@ Result<void> Workers::start() {
 Result<void> Workers::set_up() {
     image_ = ::memfd_create("cinnabar-crash-image", MFD_CLOEXEC);
     if (image_ < 0 || ::fstat(image_, &image_file_) != 0)
-        return failed("no memory file for images");
+        return failed("cannot create a memory file for images");
     void* desk = ::mmap(nullptr, sizeof(Desk), PROT_READ | PROT_WRITE,
                         MAP_SHARED | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
-    if (desk == MAP_FAILED) return failed("no memory to share with recoveries");
+    if (desk == MAP_FAILED) return failed("cannot map memory shared with the recovery process");
     desk_ = static_cast<Desk*>(desk);  // of zeros, which is its first state
     return {};
 }
@@ -162,12 +162,13 @@ Result<std::span<std::byte>> Workers::image(size_t bytes) {
     const int image = open_image();
     if (image < 0)
         return fail(Errc::io,
-                    "no memory for images: its file is closed; does the program close descriptors "
-                    "that it has not opened (closefrom)?");
+                    "the memory file for images was closed; does the program close descriptors "
+                    "that it did not open (closefrom)?");
     void* memory = MAP_FAILED;
     if (::ftruncate(image, static_cast<off_t>(bytes)) == 0)
         memory = ::mmap(nullptr, bytes, PROT_READ | PROT_WRITE, MAP_SHARED, image, 0);
-    const auto mapped = memory != MAP_FAILED ? Result<void>() : failed("no memory for images");
+    const auto mapped =
+        memory != MAP_FAILED ? Result<void>() : failed("cannot map memory for images");
     ::close(image);
     if (!mapped) return fail(mapped.error());
     memory_ = {static_cast<std::byte*>(memory), bytes};
@@ -183,7 +184,7 @@ Result<void> Workers::hire(Order order) {
     desk_->set(kNobody);
     desk_->give(order);
     if (!wait_while(kNobody, kPatience) || desk_->worker.load() <= 0)
-        return fail(Errc::io, "no process for a recovery can be had");
+        return fail(Errc::io, "cannot start a recovery process");
     return {};
 }
 
@@ -208,7 +209,7 @@ Outcome Workers::recover(bool check, bool tell_written) {
     hangs_ = hangs_ || (!fresh.recovered && fresh.kind == ViolationKind::hung);
     if (!fresh.recovered || first.unavailable) return fresh;
     return {false, ViolationKind::not_deterministic,
-            "first '" + first.text + "', then in a new process it came to an end"};
+            "first '" + first.text + "', then it finished in a new process"};
 }
 
 Outcome Workers::confirm(const std::string& digest) {
@@ -268,8 +269,9 @@ Result<Workers::Reply> Workers::inside(const std::string& request, const Answer&
     for (;;) {
         const bool in_time = wait_for_reply(time_max);
         if (!in_time || desk_->state.load() != kReply) {
-            const std::string how = in_time ? how_it_ended(true).text
-                                            : words_of(Phase::inside) + std::string(" did not end");
+            const std::string how = in_time
+                                        ? how_it_ended(true).text
+                                        : words_of(Phase::inside) + std::string(" did not finish");
             dismiss();
             return Reply{false, how};
         }
@@ -290,11 +292,11 @@ Outcome Workers::how_it_ended(bool in_time) const {
     const std::string what = words_of(desk_->phase.load());
     if (!in_time)
         return {false, ViolationKind::hung,
-                what + " did not end within " + std::to_string(options_.recovery_time_max.count()) +
-                    " ms"};
+                what + " did not finish within " +
+                    std::to_string(options_.recovery_time_max.count()) + " ms"};
     if (desk_->end_code == CLD_EXITED)
         return {false, ViolationKind::crashed,
-                what + " ended its process with exit code " + std::to_string(desk_->end_status)};
+                what + " exited with code " + std::to_string(desk_->end_status)};
     return {false, ViolationKind::crashed,
             what + " died: " + ::strsignal(desk_->end_status) + " (signal " +
                 std::to_string(desk_->end_status) + ")"};

@@ -14,8 +14,8 @@ std::string since_text(uint64_t crash_point, const std::string& begun, bool all_
     if (crash_point == 1) point += ", the first";
     if (!begun.empty()) point = begun + " (" + point + ")";
     if (crash_point == 1) return point;
-    return point + "; no earlier crash point fails so" +
-           (all_tried ? ", and all images there were tried" : ", of what was tried there");
+    return point + "; no earlier crash point fails this way" +
+           (all_tried ? ", and all images there were tried" : ", among the images tried");
 }
 
 void show_earlier(const std::set<uint64_t>& lines, const sim::PendingLines& pending,

@@ -25,7 +25,7 @@ bool is_one_call(const Finding::Store& lost, const Finding::Store& survived) {
 
 // Noticed before one call, each in a line of its own: an order of lines.
 std::string order_of_lines(const Finding::Store& lost, const Finding::Store& survived) {
-    return "of what is stored " + lost.where + ", offset " + std::to_string(lost.offset) +
+    return "of the stores " + lost.where + ", offset " + std::to_string(lost.offset) +
            " must be durable before offset " + std::to_string(survived.offset);
 }
 
@@ -34,15 +34,14 @@ std::string order_of(const Failure& failure, Finding& finding) {
     const auto& lost = finding.lost_store;
     const auto& survived = finding.surviving_store;
     if (!lost && !survived)
-        return "none helps: " +
+        return "no ordering helps: " +
                (failure.why_none_helps
                     ? failure.why_none_helps()
-                    : "what was durable by then fails, whatever survives beside it");
-    if (!lost)
-        return text_of(*survived) + " comes too early: nothing of what was stored by then is lost";
+                    : "the durable state already fails, whichever pending stores survive");
+    if (!lost) return text_of(*survived) + " comes too early: no earlier store is lost";
     if (survived && is_one_call(*lost, *survived))
-        return text_of(*lost) + " is torn: a part of it survives without another" +
-               (lost->where.starts_with("before ") ? " (in which order it was stored is not seen)"
+        return text_of(*lost) + " is torn: only part of it survives" +
+               (lost->where.starts_with("before ") ? " (the order of these stores is not traced)"
                                                    : "");
     finding.fix = Fix{lost->where};
     if (survived && survived->where == lost->where && lost->where.starts_with("before ")) {
@@ -88,7 +87,7 @@ void reduce(const Failure& failure, Finding& finding) {
 // An image that failed and does not any more: no line is to blame.
 void call_not_deterministic(crash::Violation& violation, Finding& finding) {
     violation.kind = crash::ViolationKind::not_deterministic;
-    violation.what = "first '" + violation.what + "', and not so again with the same image";
+    violation.what = "first '" + violation.what + "', but the same image did not fail again";
     violation.survived = violation.order = "";
     finding.lost_store = finding.surviving_store = std::nullopt;
     finding.fix = std::nullopt;
@@ -167,18 +166,18 @@ void keep_for_page(Finding& finding, const Failure& failure, const sim::Trace& t
     const std::vector<uint64_t> lanes = lanes_of(finding, trace);
     if (failure.tries_max == 0) {
         finding.not_asked =
-            "on which lines the outcome depends: a recovery that does not end, or is not "
-            "deterministic, is not asked";
+            "which cache lines the outcome depends on: a recovery that hangs or is not "
+            "deterministic is not probed";
         return;
     }
     ask_of_lines(lanes, failure, finding);
     if (finding.depends.size() == lanes.size()) return;
-    finding.not_asked = "of " + std::to_string(lanes.size() - finding.depends.size()) + " of " +
-                        count_text(lanes.size(), "line") +
-                        " whether the outcome depends on them: recovery, which is asked of each, "
-                        "took longer than " +
-                        std::to_string(failure.page_time_max.count()) + " ms";
-    note("left open on the page: " + finding.not_asked, violation);
+    finding.not_asked =
+        "for " + std::to_string(lanes.size() - finding.depends.size()) + " of " +
+        count_text(lanes.size(), "line") +
+        ", whether the outcome depends on them: probing them with recovery took longer than " +
+        std::to_string(failure.page_time_max.count()) + " ms";
+    note("not determined on the page: " + finding.not_asked, violation);
 }
 
 void compare(const Trail& first, const Trail& again, Tried& tried) {
@@ -196,7 +195,7 @@ std::string behind_the_line(const crash::Violation& violation) {
     const size_t end = violation.order.find(" is printed, and so acknowledged");
     const size_t begin = violation.order.find(" must be durable before ");
     if (begin > end || end == violation.order.npos) return "";
-    return ", since that is behind the line: it has to be forced before it is printed";
+    return ", because that comes after the output: make the data durable before printing";
 }
 
 }  // namespace
@@ -207,22 +206,23 @@ std::string outcome_of(const Fix& fix, Domain domain, const crash::Violation& vi
     const std::vector<crash::Violation>& left = tried.left;
     const auto is_same = [&](const crash::Violation& one) { return is_same_cause(one, violation); };
     if (const auto same = std::ranges::find_if(left, is_same); same != left.end())
-        return with + " it is found all the same" + behind_the_line(violation) +
+        return with + " the violation remains" + behind_the_line(violation) +
                (same->order == violation.order ? "" : ": " + same->order);
     if (tried.is_shorter || tried.same_lines < violation.crash_point)
-        return with + " the workload went elsewhere when it was run again";
+        return with + " the workload took a different path when it was run again";
     const bool same_values = tried.same_values >= violation.crash_point;
-    with += same_values ? "" : ", and other values stored this time,";
+    with += same_values ? "" : ", and different values stored this time,";
     if (left.empty())
-        return with + " nothing is found" + (tried.all_tried ? "" : ", of what was tried");
+        return with + " no violation is found" + (tried.all_tried ? "" : " among the images tried");
     const auto is_new = [&](const crash::Violation& one) {
         return std::ranges::none_of(known,
                                     [&](const auto& other) { return is_same_cause(one, other); });
     };
     const auto other = std::ranges::find_if(left, is_new);
-    with += tried.all_tried ? " this is gone" : " this is not found, of what was tried";
-    if (other == left.end()) return with + ", and what is left was found without it too";
-    return with + (tried.all_tried ? ", and another is found: " : ", and another is: ") +
+    with += tried.all_tried ? " this violation is gone"
+                            : " this violation is not found among the images tried";
+    if (other == left.end()) return with + ", and the remaining ones also occur without the fix";
+    return with + (tried.all_tried ? ", but another is found: " : ", but another is found: ") +
            (other->order.empty() ? other->what : other->order);
 }
 
@@ -244,21 +244,21 @@ void try_fixes(const std::map<size_t, Fix>& fixes, uint64_t fixes_max, Domain do
         violations[number].fix =
             run ? outcome_of(fix, domain, violations[number], *run, violations)
                 : "with " + text_of(fix, domain) +
-                      " the workload does not run again: " + run.error().message;
+                      " the workload cannot be run again: " + run.error().message;
     }
 }
 
 Result<Replay> read_replay(std::string_view line) {
     if (auto replay = Replay::parse(line)) return *std::move(replay);
-    return invalid("'" + std::string(line) +
-                   "' is no replay line; that of a violation looks like '" + Replay{}.text() + "'");
+    return invalid("'" + std::string(line) + "' is not a replay token; a token looks like '" +
+                   Replay{}.text() + "'");
 }
 
 Result<Replay> parse_replay(std::string_view line) {
     auto replay = read_replay(line);
     if (replay && replay->build != build_of_program())
-        return invalid("the replay line '" + replay->text() +
-                       "' is of another build of the program than this one");
+        return invalid("the replay token '" + replay->text() +
+                       "' is from a different build of the program");
     return replay;
 }
 
@@ -266,16 +266,16 @@ Result<void> put_replayed(const Replay& replay, uint32_t workload, std::span<con
                           const sim::PendingLines& pending, sim::Image& image) {
     const auto lines = replay.lines_of(pending);
     if (replay.workload != workload || !lines)
-        return invalid("the replay line '" + replay.text() +
-                       "' is of another run: this workload began over other bytes (make them "
-                       "again what they were before that run), or up to that crash point it has "
-                       "stored elsewhere, or from elsewhere");
+        return invalid("the replay token '" + replay.text() +
+                       "' is from a different run: the workload started from different file "
+                       "contents (restore them to their state before that run), or its stores up "
+                       "to that crash point have different offsets or call sites");
     image.begin(live, pending);
     Reducer(pending, image, {}, 0).put(replay.all_survives, *lines);
     if (sum_of(image.image()) != replay.sum)
-        return invalid("the workload comes to another image than the replay line '" +
+        return invalid("the workload produces a different image than the replay token '" +
                        replay.text() +
-                       "': it stores other values now, such as times or random numbers");
+                       "': it now stores different values, such as timestamps or random numbers");
     return {};
 }
 

@@ -91,7 +91,7 @@ std::string text_of_lines(const sim::PendingLines& pending, const Lines& lines, 
         const Blamed blamed = find(line, pending.at(line), value);
         if (blamed.unit == nullptr) continue;
         if (++count > kLinesInText)
-            return text + "; and " + std::to_string(lines.size() - kLinesInText) + " lines more";
+            return text + "; and " + std::to_string(lines.size() - kLinesInText) + " more lines";
         text += (text.empty() ? "offset " : "; offset ") + std::to_string(blamed.offset) + ", " +
                 name(blamed.unit->site);
     }
@@ -145,7 +145,7 @@ std::string surviving_text(const sim::PendingLines& pending, const Lines& surviv
 }
 
 std::string text_of(const Finding::Store& store) {
-    return (store.where.starts_with("before ") ? "what is stored " : "") + store.where +
+    return (store.where.starts_with("before ") ? "the data stored " : "") + store.where +
            " (offset " + std::to_string(store.offset) + ")";
 }
 
@@ -154,7 +154,7 @@ std::string text_of(const Fix& fix, Domain domain) {
                                : domain == Domain::byte ? "a fence"
                                                         : "a flush and a fence";
     if (!fix.lines_after.empty()) return forced + " between the two";
-    return forced + (fix.where.starts_with("before ") ? " " : " behind ") + fix.where;
+    return forced + (fix.where.starts_with("before ") ? " " : " after ") + fix.where;
 }
 
 }  // namespace cinnabar::explain

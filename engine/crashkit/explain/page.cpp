@@ -255,11 +255,11 @@ class Picture {
         const auto known = finding_.depends.find(lanes_[lane]);
         if (known == finding_.depends.end())
             return "<text class=\"unknown\"" + at({{"x", x + 2}, {"y", y + 4}}) + ">?" +
-                   title("not known: recovery was not asked of this line") + "</text>";
+                   title("unknown: recovery was not probed for this line") + "</text>";
         return std::string("<path class=\"") + (known->second ? "deciding" : "same") + "\" d=\"M" +
                text_of(x) + " " + text_of(y) + "l5 -5l5 5l-5 5z\">" +
-               title(known->second ? "inverted, recovery comes to something else"
-                                   : "inverted, recovery comes to the same") +
+               title(known->second ? "with this line inverted, recovery gives a different result"
+                                   : "with this line inverted, recovery gives the same result") +
                "</path>";
     }
 
@@ -283,8 +283,8 @@ class Picture {
                                                                : "lost";
             out += cell(lane, word, kind,
                         "bytes from " + std::to_string(line * sim::kLineBytes + word * 8) + ": " +
-                            kind + "\nthe workload: " + word_text(newest[word]) +
-                            "\nthe image: " + word_text(image[word]));
+                            kind + "\nwritten by the workload: " + word_text(newest[word]) +
+                            "\nin the image: " + word_text(image[word]));
         }
         return out;
     }
@@ -393,16 +393,16 @@ std::string legend() {
         return std::string("<rect class=\"") + kind +
                "\" x=\"1\" y=\"1\" width=\"24\" height=\"14\"/>";
     };
-    item("<rect class=\"clean\" y=\"7\" width=\"26\" height=\"2\"/>", "clean: never stored to");
+    item("<rect class=\"clean\" y=\"7\" width=\"26\" height=\"2\"/>", "clean: never written");
     item(box("dirty"), "dirty: in a cache, not flushed");
-    item(box("in_flight"), "in flight: waits for a fence");
+    item(box("in_flight"), "in flight: waiting for a fence");
     item(box("durable"), "durable");
     item("<circle class=\"store\" cx=\"13\" cy=\"8\" r=\"4\"/>", "store");
     item("<path class=\"flush\" d=\"M8 4h10l-5 9z\"/>", "flush");
     item("<path stroke=\"currentColor\" d=\"M13 0v16\"/>", "fence or sync");
     item("<g class=\"operation\"><path d=\"M9 3v10l8 -5z\"/></g>", "operation begins");
     item("<g class=\"operation\"><path d=\"M8 8l4 5l7 -10\"/></g>",
-         "is acknowledged; or something is printed");
+         "operation acknowledged, or output printed");
     item(
         "<path stroke=\"var(--crash)\" stroke-width=\"4\" stroke-dasharray=\"9 3\" d=\"M13 "
         "0v16\"/>",
@@ -413,14 +413,14 @@ std::string legend() {
         "<path class=\"lost\" d=\"M9 4l8 8m0 -8l-8 8\"/>",
         "word lost");
     item("<rect class=\"untouched\" x=\"6\" y=\"1\" width=\"14\" height=\"14\"/>",
-         "word that nothing pending changes");
+         "word with no pending store");
     item("<path class=\"deciding\" d=\"M8 8l5 -5l5 5l-5 5z\"/>",
-         "the outcome depends on the line: it is to blame, or with all its bits inverted recovery "
-         "comes to something else");
+         "the outcome depends on this line: it causes the violation, or inverting its bits changes "
+         "the result of recovery");
     item("<path class=\"same\" d=\"M8 8l5 -5l5 5l-5 5z\"/>",
-         "it does not: recovery comes to the same, and has not read the line or does not go by it");
+         "the outcome does not depend on this line: recovery does not read it, or ignores it");
     item("<text class=\"unknown\" x=\"10\" y=\"12\">?</text>",
-         "whether it does is not known: recovery was not asked");
+         "unknown: recovery was not probed for this line");
     return out + "</ul>\n";
 }
 
@@ -431,7 +431,7 @@ std::string row(const char* name, const std::string& text, bool code = false) {
 }
 
 std::string images_text(const crash::Violation& violation) {
-    return "tried that come to this: " + std::to_string(violation.images) +
+    return "failing images: " + std::to_string(violation.images) +
            (violation.crash_points > 1 ? ", at " + count_text(violation.crash_points, "crash point")
                                        : "");
 }
@@ -460,20 +460,20 @@ std::string page_of(const crash::Violation& violation, const Finding& finding,
     out += kStyle;
     out += "</style></head>\n<body>\n<h1>" + escaped(violation.what) +
            "</h1>\n<p>Power fails at crash point " + std::to_string(violation.crash_point) + ": " +
-           escaped(violation.where) + ". Point at anything to see the call and the values.";
+           escaped(violation.where) + ". Hover over an element to see its call and values.";
     if (picture.left_out() > 0)
         out += " " + std::to_string(picture.left_out()) + " earlier calls are not shown.";
     if (!finding.not_asked.empty())
-        out += "</p>\n<p class=\"open\">Left open: " + escaped(finding.not_asked) + ".";
+        out += "</p>\n<p class=\"open\">Not determined: " + escaped(finding.not_asked) + ".";
     out += "</p>\n<div class=\"time\">\n" + picture.svg() + "</div>\n" + legend() + "<dl>\n";
     out += row("Kind", std::string(crash::name_of(violation.kind)));
     out += row("Crash at", violation.where);
     out += row("Since", violation.since);
     const bool is_smallest = is_reducible(violation.kind);
-    out += row(is_smallest ? "Lost, all else there" : "Lost", or_nothing(violation.lost));
-    if (is_smallest) out += row("Survived, all else lost", or_nothing(violation.survived));
+    out += row(is_smallest ? "Minimal lost set" : "Lost", or_nothing(violation.lost));
+    if (is_smallest) out += row("Minimal surviving set", or_nothing(violation.survived));
     out += row("Order", violation.order);
-    out += row("Tried", violation.fix);
+    out += row("Fix tried", violation.fix);
     out += row("Images", images_text(violation));
     out += row("Replay", violation.replay, true);
     return out + "</dl>\n</body></html>\n";
@@ -495,11 +495,11 @@ Result<void> complete_page(const std::string& path, const crash::Violation& viol
     const std::string line = row("Replay", violation.replay, true);
     const size_t replay = page.rfind(line);
     if (behind == page.npos || replay == page.npos)
-        return fail(Errc::io, "'" + path + "' is no page");
+        return fail(Errc::io, "'" + path + "' is not a violation page");
     page.replace(replay, line.size(), row("Replay", command, true));
     page.replace(behind, page.find('\n', behind) + 1 - behind,
                  row("Images", images_text(violation)));
-    page.insert(behind, row("Tried", violation.fix));
+    page.insert(behind, row("Fix tried", violation.fix));
     return write_page(path, page);
 }
 

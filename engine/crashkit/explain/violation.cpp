@@ -32,7 +32,7 @@ namespace {
 // An order without the words of the line that is printed too early.
 std::string without_line(std::string order) {
     const size_t end = order.find("' is printed, and so acknowledged");
-    for (const std::string before : {" must be durable before '", "none helps: '"})
+    for (const std::string before : {" must be durable before '", "no ordering helps: '"})
         if (const size_t at = order.find(before); at < end && end != order.npos)
             return order.erase(at + before.size(), end - at - before.size());
     return order;
@@ -143,13 +143,13 @@ std::string details_of(const crash::Violation& violation) {
         "\n";
     if (!violation.since.empty()) text += "  since: " + violation.since + "\n";
     if (is_reducible(violation.kind)) {
-        text += "  lost, all else there: " + or_nothing(violation.lost) + "\n";
-        text += "  survived, all else lost: " + or_nothing(violation.survived) + "\n";
+        text += "  minimal lost set: " + or_nothing(violation.lost) + "\n";
+        text += "  minimal surviving set: " + or_nothing(violation.survived) + "\n";
     } else {
         text += "  lost: " + or_nothing(violation.lost) + "\n";
     }
     if (!violation.order.empty()) text += "  order: " + violation.order + "\n";
-    if (!violation.fix.empty()) text += "  tried: " + violation.fix + "\n";
+    if (!violation.fix.empty()) text += "  fix tried: " + violation.fix + "\n";
     text += "  replay: " + violation.replay + "\n";
     if (!violation.image_file.empty()) text += "  image: " + violation.image_file + "\n";
     if (!violation.page_file.empty()) text += "  page: " + violation.page_file + "\n";

@@ -99,7 +99,7 @@ void CrashMedium::store_words(Site site, Unit::Kind kind, std::byte* to, const s
         const uint64_t line = at / kLineBytes;
         const uint64_t end = std::min((line + 1) * kLineBytes, offset + length);
         if (sealed_.contains(line))
-            break_rule(std::string(name_of(site)) + " stores to what is acknowledged, at byte " +
+            break_rule(std::string(name_of(site)) + " overwrites acknowledged data, at byte " +
                        std::to_string(at));
         Unit unit;
         unit.kind = kind;
@@ -130,8 +130,7 @@ void CrashMedium::store_words(Site site, Unit::Kind kind, std::byte* to, const s
             if (finders_)
                 break_rule_of_the_whole(
                     std::string(name_of(site)) +
-                    " stores to a line on which others are pending that went the other "
-                    "way, past the caches or not, at byte " +
+                    " mixes cached and non-temporal stores on one line, at byte " +
                     std::to_string(line * kLineBytes));
         }
         pending.units.push_back(unit);
@@ -265,8 +264,7 @@ void CrashMedium::note_idle(std::map<Site, uint64_t>& counts, Site site, const c
                             bool is_first) {
     ++counts[site];
     if (finders_ && !(is_first && finders_->contains(site)))
-        break_rule_of_the_whole(std::string(name_of(site)) + " is a " + what +
-                                " with nothing to do");
+        break_rule_of_the_whole(std::string(name_of(site)) + " is a redundant " + what);
 }
 
 void CrashMedium::break_rule(const std::string& words) {

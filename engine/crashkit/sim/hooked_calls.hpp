@@ -6,7 +6,7 @@
 #pragma once
 
 #if defined(__clang__) && !defined(__clang_analyzer__)
-#error "cinnabar::crash_hooks: compile with gcc; clang does not tell of each store as gcc does"
+#error "cinnabar::crash_hooks: compile with gcc; clang does not instrument every store"
 #endif
 
 #ifdef __cplusplus  // in C they are seen at the next call, as those of other libraries are

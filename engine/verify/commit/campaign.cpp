@@ -76,7 +76,7 @@ PlacesReport run_places(Simulator& simulator, const Scenario& scenario, bool pai
         const Report report = simulator.play(failing);
         ++result.runs;
         if (report.wrong) {
-            std::string places = "power fails at place";
+            std::string places = "power fails at crash point";
             for (const uint64_t place : at) places += " " + std::to_string(place);
             result.failure = failure_of(simulator, failing, places);
         }

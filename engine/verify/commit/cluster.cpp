@@ -116,14 +116,14 @@ void Cluster::end_faults() {
     faults_ = {};
     votes_abort_ = 0;
     register_away_until_ = {};
-    say(*members_.front(), {}, "no more faults: all come back");
+    say(*members_.front(), {}, "fault injection ends; all nodes restart");
     for (const auto& member : members_) meet_register(*member);
 }
 
 void Cluster::take_away(std::span<const NodeId> nodes) {
     away_ = {nodes.begin(), nodes.end()};
     for (const NodeId id : nodes) {
-        say(member(id), {}, "goes away");
+        say(member(id), {}, "goes offline");
         if (member(id).is_up()) member(id).die();
     }
     bury_the_dead();
@@ -146,7 +146,9 @@ void Cluster::check_who_waits() {
             const std::vector<NodeId> awaited = transaction.awaited(decision_register());
             const bool asks_register = std::ranges::find(awaited, kRegister) != awaited.end();
             if (asks_register || std::ranges::all_of(awaited, is_there))
-                return fail(*member, tid, "waits, and who knows is there: " + transaction.dump());
+                return fail(*member, tid,
+                            "is blocked although the nodes that know the outcome are up: " +
+                                transaction.dump());
             take("waits for who is away");
         }
     }
@@ -160,19 +162,21 @@ void Cluster::restart_all() {
 
 void Cluster::check() {
     for (const auto& member : members_) {
-        if (!member->is_up()) return fail(*member, {}, "is not there");
+        if (!member->is_up()) return fail(*member, {}, "is not running");
         const commit::Machine& machine = member->manager().machine();
         if (!machine.transactions().empty())
             fail(*member, machine.transactions().begin()->first,
                  "still holds a transaction: " + machine.dump());
-        if (!member->ledger().is_at_rest()) fail(*member, {}, "has told its service no end");
+        if (!member->ledger().is_at_rest())
+            fail(*member, {}, "has not notified its participant of an outcome");
         if (truth_.wrong()) return;
         truth_.compare(member->id(), member->ledger().kept());
         if (const auto& wrong = truth_.wrong())
-            return say(*member, wrong.tid, "WRONG: " + wrong.what);
+            return say(*member, wrong.tid, "VIOLATION: " + wrong.what);
     }
     if (register_.is_owing())
-        fail(*members_.front(), {}, "is there, and the register holds debts: " + register_.dump());
+        fail(*members_.front(), {},
+             "is up, but the register has pending acknowledgements: " + register_.dump());
     const bool is_history_whole = !counts_.paths.contains("an operator decides") &&
                                   !counts_.paths.contains("writes off a node") &&
                                   !counts_.paths.contains("a pool is restored");
@@ -183,7 +187,7 @@ void Cluster::go_on_everywhere() {
     for (const auto& member : members_) {
         if (!member->is_up()) return;
         if (member->has_log() && !member->write_checkpoint())
-            return fail(*member, {}, "has no room for a checkpoint");
+            return fail(*member, {}, "has no space for a checkpoint");
         const Tid tid = member->begin(std::chrono::seconds(1));
         member->work(tid);
         member->end(tid, true);
@@ -218,13 +222,13 @@ void Cluster::carry(NodeId from, NodeId to, const std::function<void(Member&)>& 
     const Session& way = session(from, to);
     if (!way.is_up) return;
     if (world_.chance(faults_.cut)) return world_.chance(0.1) ? isolate(from) : cut(from, to);
-    if (is_lost(from, to)) return say(member(from), {}, "says something that gets lost");
+    if (is_lost(from, to)) return say(member(from), {}, "sends a message that is lost");
     Member& there = member(to);
     world_.after(draw_delay(),
                  there.in_this_life([this, &way, &there, number = way.number, deliver] {
                      if (world_.chance(faults_.pause)) {
                          take("stands still");
-                         say(there, {}, "stands still");
+                         say(there, {}, "is paused");
                          there.pause_until(world_.now() + microseconds(world_.below(kPause)));
                      }
                      there.when_awake([&way, &there, number, deliver] {
@@ -248,7 +252,7 @@ void Cluster::ask_register(Member& from, const commit::Message& message) {
     if (world_.now() < register_away_until_ || world_.chance(faults_.loss)) return;
     const uint64_t slow = world_.chance(0.1) ? 50 : 1;
     world_.after(slow * draw_delay(), [this, life = from.life(), &from, message] {
-        say(from, {}, "the register hears: " + commit::describe(message));
+        say(from, {}, "the register receives: " + commit::describe(message));
         const auto answer = register_.receive(life, message);
         if (answer && from.is_up() && from.life() == life) answer_from_register(from, *answer);
     });
@@ -259,7 +263,7 @@ void Cluster::answer_from_register(Member& to, const commit::Message& message) {
     world_.after(draw_delay(), to.in_this_life([this, &to, message] {
         to.when_awake([this, &to, message] {
             say(to, std::visit([](const auto& one) { return one.tid; }, message),
-                "heard from the register: " + commit::describe(message));
+                "received from the register: " + commit::describe(message));
             to.manager().receive({kRegister, 1}, message);
         });
     }));
@@ -268,7 +272,7 @@ void Cluster::answer_from_register(Member& to, const commit::Message& message) {
 void Cluster::meet_register(Member& member) {
     if (!scenario_.registers || !member.is_up()) return;
     const auto unpaid_of = register_.meet(member.life());
-    if (!unpaid_of) return fail(member, {}, "lives a life that is over");
+    if (!unpaid_of) return fail(member, {}, "runs as an incarnation that has ended");
     for (const commit::Decide& unpaid : *unpaid_of) answer_from_register(member, unpaid);
 }
 
@@ -280,7 +284,7 @@ void Cluster::send(Member& from, NodeId name, const commit::Message& message) {
         take("answers " + std::string(commit::name_of(answer->answer)));
     const auto deliver = [this, life = from.life(), message](Member& there) {
         say(there, std::visit([](const auto& one) { return one.tid; }, message),
-            "heard from " + text_of(life) + ": " + commit::describe(message));
+            "received from " + text_of(life) + ": " + commit::describe(message));
         there.manager().receive(life, message);
     };
     if (to.value == 0 || !session(from.id(), to).is_up) {
@@ -342,13 +346,13 @@ void Cluster::end(Member& owner, const Planned& planned, const Tid& tid) {
     if (!planned.heir || !owner.hand_over(tid, *planned.heir))
         return owner.end(tid, planned.commits);
     take("is handed over");
-    say(owner, tid, "hands it over to node " + text_of(*planned.heir));
+    say(owner, tid, "transfers ownership to node " + text_of(*planned.heir));
 }
 
 // It works on, and commits.
 void Cluster::take_over(Member& owner, const Tid& tid) {
     if (owner.is_dying()) return;
-    say(owner, tid, "owns it");
+    say(owner, tid, "is now the owner");
     owner.work(tid);
     owner.end(tid, true);
 }
@@ -390,7 +394,7 @@ void Cluster::answer(Member& callee, const node::Call& call, const Job& job) {
     say(callee, call.tag.tid, commit::describe(call.tag));
     if (const auto admitted = callee.manager().admit(call); !admitted) {
         take("refuses a call");
-        say(callee, call.tag.tid, "refuses it: " + admitted.error().message);
+        say(callee, call.tag.tid, "rejects the call: " + admitted.error().message);
         return carry(callee.id(), caller,
                      [tag = call.tag](Member& there) { there.call_returned(tag, {}); });
     }
@@ -443,7 +447,7 @@ void Cluster::may_operate(Member& member) {
     if (!scenario_.registers && world_.chance(0.3)) {
         if (member.manager().write_off(lost)) {
             take("writes off a node");
-            say(member, {}, "an operator writes off node " + text_of(lost));
+            say(member, {}, "an operator forgets dead node " + text_of(lost));
         }
         return;
     }
@@ -462,15 +466,15 @@ void Cluster::finish(Member& member, const Tid& tid, const End& end) {
 }
 
 void Cluster::hear(Member& member, const Tid& tid, Ending how) {
-    say(member, tid, "told: " + std::string(name_of(how)));
+    say(member, tid, "notified: " + std::string(name_of(how)));
     if (how == Ending::lost) {
-        if (member.has_log()) return fail(member, tid, "is told no outcome");
+        if (member.has_log()) return fail(member, tid, "is not notified of an outcome");
         take("a client hears no outcome");
         return truth_.lose(member.id(), tid);
     }
     const bool was_wrong{truth_.wrong()};
     truth_.hear(member.id(), tid, how == Ending::committed ? Outcome::committed : Outcome::aborted);
-    if (truth_.wrong() && !was_wrong) say(member, tid, "WRONG: " + truth_.wrong().what);
+    if (truth_.wrong() && !was_wrong) say(member, tid, "VIOLATION: " + truth_.wrong().what);
 }
 
 Vote Cluster::draw_vote(bool is_early) {
@@ -482,7 +486,7 @@ Vote Cluster::draw_vote(bool is_early) {
 void Cluster::fail(const Member& member, const Tid& tid, const std::string& what) {
     if (member.is_dying() || truth_.wrong()) return;  // what follows says nothing new
     truth_.fail(tid, "node " + text_of(member.id()) + " " + what);
-    say(member, tid, "WRONG: " + what);
+    say(member, tid, "VIOLATION: " + what);
 }
 
 void Cluster::say(const Member& member, const Tid& tid, const std::string& what) {

@@ -13,10 +13,10 @@ void Member::start() {
     ledger_ = std::make_unique<Ledger>(has_log() ? Keeps::records : Keeps::nothing,
                                        surroundings_of_ledger());
     auto opened = open();
-    if (!opened) return cluster_.fail(*this, {}, "does not open: " + opened.error().message);
+    if (!opened) return cluster_.fail(*this, {}, "cannot be opened: " + opened.error().message);
     manager_ = std::move(*opened);
     is_restored_ = false;
-    cluster_.say(*this, {}, "lives as " + text_of(life()));
+    cluster_.say(*this, {}, "starts as incarnation " + text_of(life()));
 }
 
 Result<std::unique_ptr<node::Manager>> Member::open() {
@@ -57,7 +57,7 @@ void Member::copy_pool() {
 
 bool Member::restore_pool() {
     if (!is_up() || copy_.empty()) return false;
-    cluster_.say(*this, {}, "its pool is lost, and restored from a copy");
+    cluster_.say(*this, {}, "its pool is lost and restored from a backup");
     cluster_.truth().restore(id_);
     die();
     disk_->restore(copy_);
@@ -95,7 +95,7 @@ void Member::work(const Tid& tid) {
     const uint32_t item = cluster_.truth().next_item();
     const bool is_made = ledger_->add(tid, item);
     cluster_.say(*this, tid,
-                 (is_made ? "makes item " : "cannot make item ") + std::to_string(item));
+                 (is_made ? "writes item " : "cannot write item ") + std::to_string(item));
 }
 
 // Where nothing is kept, nothing is to be read.
@@ -138,7 +138,7 @@ void Member::operate_where_nobody_knows() {
         const bool has_committed = cluster_.truth().outcome(tid) == Outcome::committed;
         const Outcome outcome = has_committed ? Outcome::committed : Outcome::aborted;
         cluster_.say(*this, tid,
-                     "operator decides what others know: " + std::string(name_of(outcome)));
+                     "operator resolves it as other nodes did: " + std::string(name_of(outcome)));
         if (!is_up() || manager_->resolve(tid, outcome)) continue;
         // The log is full: it takes room, and another attempt.
         write_checkpoint();
@@ -185,7 +185,7 @@ void Member::meet(NodeId id, const NodeLife& peer) {
 void Member::notice_loss(NodeId id) {
     const auto found = peers_.extract(id);
     if (!found) return;
-    cluster_.say(*this, {}, "loses " + text_of(found.mapped()));
+    cluster_.say(*this, {}, "loses its session with " + text_of(found.mapped()));
     manager_->peer_lost(found.mapped());
     lose_calls(found.mapped());
 }
@@ -257,13 +257,13 @@ void Member::run_due() {
 void Member::send(NodeId to, const commit::Message& message, uint64_t) {
     cluster_.may_crash(*this, "a message");
     if (!is_dying_) cluster_.send(*this, to, message);
-    cluster_.may_crash(*this, "a message that has left");
+    cluster_.may_crash(*this, "a message that was sent");
 }
 
 void Member::reply(const commit::CallTag& call, const commit::ReplyTag& tag) {
     cluster_.may_crash(*this, "a reply");
     if (!is_dying_) cluster_.reply(*this, call, tag);
-    cluster_.may_crash(*this, "a reply that has left");
+    cluster_.may_crash(*this, "a reply that was sent");
 }
 
 }  // namespace cinnabar::cluster

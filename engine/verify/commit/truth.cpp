@@ -9,8 +9,8 @@ void Truth::hear(NodeId node, const Tid& tid, Outcome outcome) {
     Fate& fate = fates_[tid];
     if (fate.outcome == Outcome::undecided) fate.outcome = outcome;
     if (fate.outcome != outcome)
-        fail(tid, "node " + text_of(node) + " hears that transaction " + text_of(tid) + " has " +
-                      std::string(name_of(outcome)) + "; another heard that it has " +
+        fail(tid, "node " + text_of(node) + " learns that transaction " + text_of(tid) + " has " +
+                      std::string(name_of(outcome)) + ", but another node learned that it has " +
                       std::string(name_of(fate.outcome)));
 }
 
@@ -58,13 +58,14 @@ void Truth::compare(NodeId node, const ItemsByTid& all_kept) {
         if (resolved != resolved_.end() && made != fate.made.end()) {
             if (resolved->second) continue;  // also where it had voted on a part alone
             if (!there.empty() && there != made->second)
-                fail(tid, "node " + text_of(node) + " holds a part of what an operator decided on");
+                fail(tid, "node " + text_of(node) +
+                              " holds only part of a transaction that an operator resolved");
             // Of some nobody but him ever heard.
             if (fate.outcome == Outcome::undecided || there == expected) continue;
         }
         if (there != expected)
             fail(tid, "transaction " + text_of(tid) + " has " + std::string(name_of(fate.outcome)) +
-                          ", and node " + text_of(node) + " holds " + count(there) +
+                          ", but node " + text_of(node) + " holds " + count(there) +
                           " of its items, not " + count(expected));
     }
 }
@@ -91,7 +92,7 @@ void Truth::compare_reads(const Tid& reader, const Fate& reads, const Tid& write
         fail(reader, name + "what " + text_of(writer) + " wrote, which has aborted");
     if (wrote.outcome == Outcome::committed && met > 0 && missed > 0)
         fail(reader, name + std::to_string(met) + " items of " + text_of(writer) +
-                         ", and has missed " + std::to_string(missed));
+                         ", but has missed " + std::to_string(missed));
 }
 
 Outcome Truth::outcome(const Tid& tid) const {

@@ -90,7 +90,7 @@ std::string carrying(Trial& trial) {
         Crashed crashed(pool, image, trial.life);
         if (std::string wrong = crashed.recover(); !wrong.empty()) return wrong;
         ReaderCore reader(crashed.life.engine().stream("s"), 0, Frontier::durable);
-        return reader.record_at(*copy) ? "" : "an acknowledged copy is gone";
+        return reader.record_at(*copy) ? "" : "an acknowledged relocated record is lost";
     });
     explorer.look("after the force");
     return explorer.failure;
@@ -121,7 +121,7 @@ std::string closing(Trial& trial) {
                 base[at + 60] ^= std::byte{1};
     life.kill();
     auto opened = life.open();
-    return opened || opened.error().code != Errc::corrupt ? "damage is no damage" : "";
+    return opened || opened.error().code != Errc::corrupt ? "corruption is not detected" : "";
 }
 
 // A release above the durable frontier; it is refused.
@@ -137,7 +137,7 @@ std::string releasing_too_far(Trial& trial) {
         setup.life.engine().release(keeper, setup.history["s"].appended.back().lsn);
     explorer.look("after the release");
     if (!explorer.failure.empty()) return explorer.failure;
-    return released ? "a mark above the durable frontier is taken" : "";
+    return released ? "a low-water mark above the durable LSN is accepted" : "";
 }
 
 // A reader stands on a segment that is released, and the space is needed.
@@ -160,8 +160,8 @@ std::string reading_what_is_released(Trial& trial) {
     while (lsn && setup.history["s"].appended.size() <= 3 * written.size()) lsn = append();
     if (!lsn && lsn.error().code != Errc::full) return "append: " + lsn.error().message;
     auto second = (*reader)->next();
-    if (!second) return "a reader: " + second.error().message;
-    if (!*second || (*second)->lsn != written[1].lsn) return "a reader loses its place";
+    if (!second) return "reader: " + second.error().message;
+    if (!*second || (*second)->lsn != written[1].lsn) return "a reader loses its position";
     return "";
 }
 

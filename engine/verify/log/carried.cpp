@@ -13,8 +13,10 @@ std::string Carried::compare_with_origin(const Record& record) const {
     --at;
     if (at->lsn != record.origin && !at->in_flight) return "was never appended";
     if (!std::ranges::equal(record.payload, record_bytes(at->number, at->length)))
-        return "is not what was appended";
-    return told_of(record) == at->told ? "" : "has another durability, service, kind or previous";
+        return "differs from what was appended";
+    return told_of(record) == at->told
+               ? ""
+               : "has a different durability, service, kind or previous LSN";
 }
 
 // Where each record stands, by origin.
@@ -40,7 +42,7 @@ std::string Carried::compare(Life& life) const {
     const uint64_t mark = life.engine().stream("s")->low_water();
     if (!state.marks.contains(mark)) return "the low-water mark is " + std::to_string(mark);
     for (const uint64_t origin : state.needed)
-        if (!found.contains(origin)) return "LSN " + std::to_string(origin) + " is gone";
+        if (!found.contains(origin)) return "LSN " + std::to_string(origin) + " is lost";
     return "";
 }
 

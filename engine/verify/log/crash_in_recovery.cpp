@@ -73,7 +73,7 @@ std::string crash_in_recovery(Trial& trial, Life& crashed, sim::Image& image,
     if (std::string wrong = first.recover(); !wrong.empty()) return wrong;
     ended = true;
     again.look("after recovery");
-    return again.failure.empty() ? "" : "in recovery: " + again.failure;
+    return again.failure.empty() ? "" : "during recovery: " + again.failure;
 }
 
 }  // namespace cinnabar::trials

@@ -25,7 +25,7 @@ constexpr unsigned kSecondsForAPage = 60;    // in which recovery is asked of it
 constexpr unsigned kSecondsForAll = 300;     // of one violation, by the clock
 
 std::string name_in_words(Site site) {
-    return site == Site::none ? "store of an earlier life" : std::string(name_of(site));
+    return site == Site::none ? "store of an earlier run" : std::string(name_of(site));
 }
 
 std::string append_in_words(uint64_t appends) {
@@ -171,9 +171,9 @@ void try_fix(const ScenarioRun& run, Explainer& one, const std::function<void()>
 std::string letter_of(const Unexplained& one, const Violation& violation) {
     std::string text = explain::details_of(violation);
     if (one.outcome.at == Place{})
-        text = "  no image: none that a crash could leave is to blame by itself\n";
+        text = "  no image: no single crash image causes this violation\n";
     else if (violation.crash_point == 0)
-        text = "  no image: the one at which the run ended does not fail by itself\n";
+        text = "  no image: the image at which the run ended does not fail by itself\n";
     else if (!std::string_view(one.outcome.wrong).ends_with(violation.what))
         text = "  smallest image: " + violation.what + "\n" + text;
     return text + '\0' + explain::json_of(violation).text();

@@ -81,7 +81,7 @@ void note_end(int status, int said, Outcome& outcome) {
         return outcome.set_wrong(kDoesNotEnd);
     }
     outcome.kind = crash::ViolationKind::crashed;
-    outcome.set_wrong((WIFSIGNALED(status) ? std::string("ended by ") + strsignal(WTERMSIG(status))
+    outcome.set_wrong((WIFSIGNALED(status) ? std::string("killed by ") + strsignal(WTERMSIG(status))
                                            : "exit code " + std::to_string(WEXITSTATUS(status))) +
                       ": " + first_line(said));
 }

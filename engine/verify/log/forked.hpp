@@ -30,7 +30,7 @@ struct Outcome {
 };
 
 // Of work that was stopped: what that means nobody knows.
-inline constexpr std::string_view kDoesNotEnd = "does not end";
+inline constexpr std::string_view kDoesNotEnd = "does not finish";
 
 struct ForkOptions {
     unsigned at_once = 1;

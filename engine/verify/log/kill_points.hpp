@@ -39,7 +39,7 @@ class KillPoints {
             [=, random = std::mt19937_64(seed), turn = seed](uint64_t offset, Bytes value) mutable {
                 if (++turn % stride != 0) return;
                 const sim::Standstill standstill;
-                call({"kill amidst a store at " + std::to_string(offset), offset, value,
+                call({"kill during a store at " + std::to_string(offset), offset, value,
                       some_words(random, value.size() / sizeof(uint64_t))});
             });
     }

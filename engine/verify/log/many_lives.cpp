@@ -69,11 +69,11 @@ std::string live_once(Trial& trial, int life, OneStream& setup, PowerLoss& loss,
     if (life % kExploredEvery == kExploredEvery - 1) explorer.emplace(trial, setup.life, check);
     std::string wrong = live();
     if (explorer && wrong.empty()) {
-        explorer->look("the end of the life");
+        explorer->look("the end of the run");
         wrong = explorer->failure;
     }
     if (wrong.empty()) wrong = loss.take_effect();
-    return wrong.empty() ? "" : "life " + std::to_string(life) + ": " + wrong;
+    return wrong.empty() ? "" : "run " + std::to_string(life) + ": " + wrong;
 }
 
 // Of a full log: all but the last records that are durable.
@@ -181,7 +181,7 @@ class InDoubt {
             return "force: " + forced.error().message;
         for (const auto& [origin, at] : carried_.state.undecided)
             carried += at.value < core->oldest_end() ? 1 : 0;
-        if (auto done = carried_.carry_oldest(); !done) return "carry: " + done.error().message;
+        if (auto done = carried_.carry_oldest(); !done) return "relocate: " + done.error().message;
         auto done = carried_.release_oldest(keeper_);
         return done ? "" : "release: " + done.error().message;
     }
@@ -200,7 +200,7 @@ std::string in_doubt(Trial& trial) {
         if (std::string wrong = lives.live_once(trial, life); !wrong.empty()) return wrong;
     if (lives.decided > kManyLives / 1000 && lives.carried > kManyLives / 1000) return "";
     return std::string(kShowsNothing) + std::to_string(lives.decided) + " decided, " +
-           std::to_string(lives.carried) + " carried";
+           std::to_string(lives.carried) + " relocated";
 }
 
 }  // namespace cinnabar::trials

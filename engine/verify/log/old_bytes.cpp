@@ -151,7 +151,7 @@ std::string damaging(Trial& trial) {
         auto opened = setup.life.open();
         std::string said = opened ? compare(setup.life, setup.history) : opened.error().message;
         if (damage.verdict.empty() ? !said.empty() : said.find(damage.verdict) == said.npos)
-            return "damage '" + std::string(damage.verdict) + "' is called '" + said + "'";
+            return "corruption '" + std::string(damage.verdict) + "' is reported as '" + said + "'";
     }
     return lose_headers(trial);
 }

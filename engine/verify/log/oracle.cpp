@@ -18,15 +18,15 @@ std::string compare_mark(const StreamHistory& past, uint64_t mark) {
            std::to_string(past.released) + " was released" +
            (past.low_water == past.released
                 ? ""
-                : ", and up to " + std::to_string(past.low_water) + " asked for");
+                : ", and up to " + std::to_string(past.low_water) + " requested");
 }
 
 std::string compare_marks(const StreamHistory& past, const Life& life) {
     for (const auto& [service, mark] : past.marks) {
         const uint64_t now = life.engine().mark(ServiceId{service}).value;
         if (now != mark.released && now != mark.asked)
-            return "the mark of service " + std::to_string(service) + " is " + std::to_string(now) +
-                   ", and " + std::to_string(mark.released) + " was released";
+            return "the low-water mark of service " + std::to_string(service) + " is " +
+                   std::to_string(now) + ", but " + std::to_string(mark.released) + " was released";
     }
     return "";
 }
@@ -43,17 +43,17 @@ std::string compare(const StreamHistory& past, const Records& records, uint64_t 
                    std::to_string(at->number);
         if (told != at->told)
             return "record " + std::to_string(at->number) + " at LSN " + std::to_string(lsn.value) +
-                   " was appended with another durability, service, kind or previous record";
+                   " was appended with a different durability, service, kind or previous LSN";
         // One that is in flight may have crossed into a new segment.
         if (at->in_flight ? lsn < at->lsn : lsn != at->lsn)
-            return "record " + std::to_string(at->number) + " stands at LSN " +
-                   std::to_string(lsn.value) + " and was appended at " + lsn_of(*at);
+            return "record " + std::to_string(at->number) + " is at LSN " +
+                   std::to_string(lsn.value) + " but was appended at " + lsn_of(*at);
         end = lsn.value + format::padded_bytes(payload.size());
         ++at;
     }
     if (at != past.appended.end() && at->lsn.value < past.acknowledged)
         return "acknowledged record " + std::to_string(at->number) + " at LSN " + lsn_of(*at) +
-               " is gone; the log ends at " + std::to_string(end);
+               " is lost; the log ends at " + std::to_string(end);
     return "";
 }
 
@@ -104,7 +104,8 @@ std::string check_structure(const SimPool& pool) {
     for (const log::StreamScan& stream : scan.streams)
         for (const uint32_t segment : stream.kept)
             if (scan.segments[segment].header.one_copy)
-                return "segment " + std::to_string(segment) + ": attached with one header copy";
+                return "segment " + std::to_string(segment) +
+                       ": attached with only one header copy";
     return "";
 }
 
@@ -122,7 +123,8 @@ std::string check_work(const pool::Space& space, const Life::Work& work,
     if (fences > 8 + 3 * segments) return "recovery fences " + std::to_string(fences) + " times";
     if (stores > streams.size() * tail_lines + pages + 8 + 3 * segments)
         return "recovery stores " + std::to_string(stores) + " times";
-    if (flushed > segments * space.segment_bytes) return "recovery flushes more than there is";
+    if (flushed > segments * space.segment_bytes)
+        return "recovery flushes more bytes than the pool has";
     return "";
 }
 

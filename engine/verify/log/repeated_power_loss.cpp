@@ -94,7 +94,9 @@ std::string recovering(Trial& trial) {
     if (!wrong.empty()) return wrong;
     // Elsewhere the fence that attaches a segment makes all before it durable.
     const bool many = trial.life.domain == Domain::cache_line;
-    return many && renewed < 3 ? std::string(kShowsNothing) + "no life is behind the cut" : "";
+    return many && renewed < 3 ? std::string(kShowsNothing) +
+                                     "no segment generation is after the recovered end of the log"
+                               : "";
 }
 
 // A life on a medium whose caches survive, or which was called so; the next one on one whose caches

@@ -23,10 +23,10 @@ Result<std::vector<std::byte>> image_of(std::span<const ScenarioRun> runs, std::
     const auto run = std::ranges::find(runs, replay->workload, number_of);
     if (run == runs.end())
         return fail(Errc::invalid_argument,
-                    "the replay line '" + replay->text() +
-                        "' is of another scenario, --seed, --images or --break");
-    const std::string ended = "the scenario ends before the crash point of '" + replay->text() +
-                              "': there is no such one";
+                    "the replay token '" + replay->text() +
+                        "' is from a different scenario, --seed, --images or --break");
+    const std::string ended =
+        "the scenario ends before the crash point of '" + replay->text() + "'";
     const Letter letter;
     letter.write('-' + ended);
     const auto look_for = [&](size_t, Outcome& outcome) {

@@ -98,7 +98,7 @@ std::string carrying_forward(Trial& trial) {
         auto& undecided = carried.state.undecided;
         if (i % 10 == 5 && undecided.size() < 6) undecided[lsn->value] = *lsn;
         if (i % 6 != 5 || core->durable() < core->oldest_end()) continue;
-        if (auto done = carried.carry_oldest(); !done) return "carry: " + done.error().message;
+        if (auto done = carried.carry_oldest(); !done) return "relocate: " + done.error().message;
         explorer.look("copied and not released");
         if (auto done = carried.release_oldest(keeper); !done)
             return "release: " + done.error().message;

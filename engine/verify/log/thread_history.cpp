@@ -41,21 +41,22 @@ std::string ThreadHistory::compare(const Records& records) const {
         const std::string at = "LSN " + std::to_string(lsn.value) + ": ";
         if (thread >= threads_.size() || found[thread] >= threads_[thread].lsn.size())
             return at + "never appended";
-        if (payload != bytes_of(thread, found[thread])) return at + "not its thread's next";
+        if (payload != bytes_of(thread, found[thread]))
+            return at + "not the next record of its thread";
         const auto& appended = threads_[thread].lsn[found[thread]];
-        if (appended && *appended != lsn) return at + "appended elsewhere";
+        if (appended && *appended != lsn) return at + "appended at a different LSN";
         ++found[thread];
     }
     const Lsn last = records.empty() ? Lsn{} : records.back().lsn;
     for (size_t thread = 0; thread < threads_.size(); ++thread) {
         const Own& own = threads_[thread];
         if (found[thread] < own.acknowledged)
-            return "thread " + std::to_string(thread) + ": an acknowledged record is gone";
+            return "thread " + std::to_string(thread) + ": an acknowledged record is lost";
         for (size_t i = found[thread]; i < own.lsn.size(); ++i) {
             if (!own.lsn[i]) continue;
-            const std::string gone = "LSN " + std::to_string(own.lsn[i]->value) + " is gone, and ";
+            const std::string gone = "LSN " + std::to_string(own.lsn[i]->value) + " is lost, but ";
             if (own.lsn[i]->value < acknowledged_) return gone + "a later record was acknowledged";
-            if (*own.lsn[i] < last) return gone + "a later record is there";
+            if (*own.lsn[i] < last) return gone + "a later record was recovered";
         }
     }
     return "";

@@ -74,7 +74,7 @@ std::string ThreadRun::check_published() const {
     const log::PoolScan scan = log::scan_pool(pool_.space(), sim::run_serially);
     const uint64_t published = core_->published();
     if (scan.streams[0].cut >= published) return "";
-    return "published up to " + std::to_string(published) + ", and written up to " +
+    return "published up to " + std::to_string(published) + ", but written up to " +
            std::to_string(scan.streams[0].cut);
 }
 
@@ -108,7 +108,7 @@ std::string ThreadRun::lose_power_in(SimPool& crashed, Life& next) {
         return recover_and_compare(again, history);
     });
     if (std::string wrong = go_on(crashed, next, history); !wrong.empty()) return wrong;
-    explorer.look("at the next life's end");
+    explorer.look("at the end of the next run");
     return explorer.failure;
 }
 

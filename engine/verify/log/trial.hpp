@@ -25,7 +25,7 @@ struct Crash {
 
 // With this begins what a scenario says that came to nothing it could look at: not a failure of the
 // engine's, and no success.
-inline constexpr std::string_view kShowsNothing = "shows nothing: ";
+inline constexpr std::string_view kShowsNothing = "inconclusive: ";
 
 struct Trial {
     Trial(const Life::Options& options, uint64_t the_seed, const sim::ExploreOptions& the_levels);

@@ -38,7 +38,7 @@ static void end(void* context, cnb_tid tid, uint32_t how) {
                                  how == CNB_ENDING_COMMITTED ? &till.sum : &till.undone));
 }
 static void count_alarm(void* context, const char* what) {
-    EXPECT(context == &till && strstr(what, "77 is no vote"));
+    EXPECT(context == &till && strstr(what, "77 is not a valid vote"));
     ++till.alarms;
 }
 static void note_ending(void* heard, uint32_t how) {

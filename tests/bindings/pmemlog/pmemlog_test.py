@@ -117,11 +117,11 @@ def test_what_cannot_be_imported_leaves_nothing(real):
 
     real("old", f"{CREATE} append:9 close")
     old = pathlib.Path("old").read_bytes()
-    assert refused("No such file") == refused("no pool", ".") == 2
+    assert refused("No such file") == refused("not a single", ".") == 2
     assert refused("exists", "old", "old") and refused("none", "old", "none/new")
-    for code, text, bad in ((2, "no pool", b""), (3, "was cut", old[:9000]),
+    for code, text, bad in ((2, "not a single", b""), (3, "is truncated", old[:9000]),
                             (6, "format 2", old[:8] + b"\2" + old[9:]),
-                            (3, "damaged", old[:4118] + b"\1" + old[4119:])):
+                            (3, "corrupt", old[:4118] + b"\1" + old[4119:])):
         pathlib.Path("bad").write_bytes(bad)
         assert refused(text) == code
     with open("old") as held:

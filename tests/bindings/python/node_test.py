@@ -92,7 +92,7 @@ def test_an_end_that_raises_is_told_and_changes_nothing(node, till, monkeypatch)
     till.end = lambda *_: node.close()
     with node.begin() as transaction:
         till.pay(transaction, 1)
-    assert "cannot be closed within a callback" in str(till.ends.get_nowait())
+    assert "cannot be closed from a node callback" in str(till.ends.get_nowait())
     node.close()
     assert recovered() == [1]
     till = Till()

@@ -52,8 +52,8 @@ TEST(BadInput, OptionsThatCannotBe) {
     refused(right, {.recovery_time_max = std::chrono::milliseconds(0)}, "recovery_time_max");
     refused(right, {.recovery_memory_bytes_max = 0}, "recovery_memory_bytes_max");
     refused(right, {.violations_max = 0}, "violations_max");
-    refused(right, {.image_folder = "/no/such"}, "'/no/such' is no folder");
-    refused(right, {.page_folder = "/no/such"}, "'/no/such' is no folder");
+    refused(right, {.image_folder = "/no/such"}, "'/no/such' is not a directory");
+    refused(right, {.page_folder = "/no/such"}, "'/no/such' is not a directory");
     crash::Test test = right;
     test.workload = nullptr;
     refused(test, {}, "needs a workload");
@@ -72,7 +72,7 @@ TEST(BadInput, AWorkloadThatNeverForces) {
     crash::Region region = crash::Region::create(4096, Domain::cache_line).value();
     const crash::Report report = report_of(notebook_test(region, Wrong::no_fence), region);
     expect_violation(report, ViolationKind::wrong, "were acknowledged");
-    EXPECT_NE(report.text().find("the workload never forces anything"), std::string::npos);
+    EXPECT_NE(report.text().find("the workload never makes anything durable"), std::string::npos);
 }
 
 TEST(BadInput, AWorkloadThatStoresNothing) {
@@ -82,7 +82,7 @@ TEST(BadInput, AWorkloadThatStoresNothing) {
     const crash::Report report = report_of(test, region);
     EXPECT_TRUE(report.clean());
     EXPECT_EQ(report.images_distinct, 1u);
-    EXPECT_NE(report.text().find("the workload never forces anything"), std::string::npos);
+    EXPECT_NE(report.text().find("the workload never makes anything durable"), std::string::npos);
 }
 
 TEST(BadInput, AWorkloadThatThrows) {
@@ -99,7 +99,7 @@ TEST(BadInput, AWorkloadThatExits) {
     crash::Test test = notebook_test(region, Wrong::nothing);
     test.workload = [](crash::History&) { std::exit(0); };
     EXPECT_EXIT((void)crash::run(region, test), testing::ExitedWithCode(1),
-                "exit\\(0\\) was called .*before the workload had ended");
+                "called exit\\(0\\) before the workload finished");
 }
 
 TEST(BadInput, AWorkloadThatLeavesWithoutAWord) {
@@ -108,7 +108,7 @@ TEST(BadInput, AWorkloadThatLeavesWithoutAWord) {
     const auto leaves = [&](auto leave, auto code, const char* words) {
         test.workload = [leave](crash::History&) { leave(); };
         EXPECT_EXIT((void)crash::run(region, test), code,
-                    std::string(words) + " was called .*before the workload had ended");
+                    std::string("called ") + words + " before the workload finished");
     };
     const testing::ExitedWithCode failed(1);
     leaves([] { ::_exit(0); }, failed, "_exit\\(0\\)");
@@ -156,7 +156,7 @@ TEST(BadInput, AHandlerOfAbortIsCalled) {
             ::signal(SIGABRT, [](int) { ::syscall(SYS_exit_group, 7); });
             (void)crash::run(region, test);
         },
-        testing::ExitedWithCode(7), "abort was called");
+        testing::ExitedWithCode(7), "called abort");
     EXPECT_EXIT(
         {
             (void)crash::run(region, notebook_test(region, Wrong::nothing));
@@ -199,12 +199,11 @@ TEST(BadInput, Misuse) {
     };
     std::byte elsewhere[8] = {};
     std::byte* end = region.bytes().data() + 4096;
-    misused("is outside of the region", [&](crash::History&) { region.zero(elsewhere, 8); });
-    misused("is outside of the region", [&](crash::History&) { region.flush(end, 1); });
-    misused("is outside of the region",
-            [&](crash::History&) { region.copy(end - 8, elsewhere, 9); });
+    misused("is outside the region", [&](crash::History&) { region.zero(elsewhere, 8); });
+    misused("is outside the region", [&](crash::History&) { region.flush(end, 1); });
+    misused("is outside the region", [&](crash::History&) { region.copy(end - 8, elsewhere, 9); });
     misused("only the page domain", [&](crash::History&) { region.sync(end - 8, 8); });
-    misused("never begun", [&](crash::History& history) { history.acknowledge(0); });
+    misused("never started", [&](crash::History& history) { history.acknowledge(0); });
     test.check = [](std::string_view, const crash::History&) { return std::string(); };
     misused("a second time", [&](crash::History& history) {
         history.acknowledge(history.begin("one"));

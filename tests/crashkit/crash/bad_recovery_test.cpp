@@ -43,7 +43,7 @@ TEST(BadRecovery, ARecoveryThatHangs) {
             return recover_notebook(image);
         },
         second);
-    expect_violation(report, ViolationKind::hung, "recovery did not end within 1000 ms");
+    expect_violation(report, ViolationKind::hung, "recovery did not finish within 1000 ms");
     EXPECT_GT(report.images_distinct, 3u);  // those before were recovered
 }
 
@@ -115,7 +115,7 @@ TEST(BadRecovery, ARecoveryThatAlwaysHangsIsToldOnce) {
         },
         options);
     ASSERT_EQ(report.violations.size(), 1u) << report.text();
-    EXPECT_EQ(report.violations[0].what, "recovery did not end within 50 ms");
+    EXPECT_EQ(report.violations[0].what, "recovery did not finish within 50 ms");
     EXPECT_EQ(report.violations[0].crash_point, 1u);
     EXPECT_EQ(report.violations[0].images, 3u) << "and not six, each of which takes its time";
     EXPECT_GT(report.violations[0].crash_points, 1u);
@@ -261,7 +261,7 @@ TEST(BadRecovery, ARecoveryThatDies) {
                          if (image[0] == std::byte{3}) ::_exit(17);
                          return recover_notebook(image);
                      }),
-                     ViolationKind::crashed, "ended its process with exit code 17");
+                     ViolationKind::crashed, "exited with code 17");
 }
 
 // The worker after a dead one goes on with the next image.
@@ -287,7 +287,7 @@ TEST(BadRecovery, ARecoveryThatThrows) {
                      }),
                      ViolationKind::threw, "recovery threw: no such book");
     expect_violation(report_of([](std::span<std::byte>) -> std::string { throw 5; }),
-                     ViolationKind::threw, "no std::exception");
+                     ViolationKind::threw, "not a std::exception");
 }
 
 TEST(BadRecovery, ARecoveryThatIsNotDeterministic) {
@@ -313,7 +313,7 @@ TEST(BadRecovery, AFailureThatGoesAway) {
     };
     const crash::Report report = report_of(test, region, {.violations_max = 1});
     expect_violation(report, ViolationKind::not_deterministic, "first 'only the first 0 of 1");
-    EXPECT_TRUE(report.violations[0].what.ends_with("', and not so again with the same image"))
+    EXPECT_TRUE(report.violations[0].what.ends_with("', but the same image did not fail again"))
         << report.text();
     EXPECT_EQ(report.violations[0].order + report.violations[0].fix, "");
     ::munmap(shared, 4096);
@@ -329,7 +329,7 @@ TEST(BadRecovery, ARecoveryThatIsNotIdempotent) {
 
 // The image alone is recovered; what comes behind that is not.
 TEST(BadRecovery, ARecoveryThatFailsTheSecondTime) {
-    const std::string left = "recovery of what a recovery had left ";
+    const std::string left = "recovery of an already recovered image ";
     expect_violation(report_of([](std::span<std::byte> image) {
                          std::byte& mark = image[4095];
                          if (mark == std::byte{1}) std::abort();

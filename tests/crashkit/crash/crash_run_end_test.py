@@ -22,7 +22,7 @@ class End(CrashRun):
         limit = "{ trap '' XFSZ; ulimit -f 32; }"
         write = f"{LEDGER} write {self.file} count_first"
         check = self.long_check()
-        whole = "report.json' was not written whole: is the folder full?"
+        whole = "report.json' was not written completely: is the file system full?"
         done = self.run_crash(IO, ["sh", "-c", f"{limit}; {write}"], check, images=2)
         self.assertIn(f"'{self.images}/cinnabar-run/{whole}", done.stderr)
         self.assert_told_once(done.stderr)
@@ -30,15 +30,16 @@ class End(CrashRun):
         os.remove(self.images + "/once")
         again = f"test -e {self.images}/once && {limit}; {write}"
         done = self.run_crash(VIOLATION, ["sh", "-c", again], check, images=2)
-        self.assertRegex(done.stdout, "  tried: .* does not run again: '" + self.images +
+        self.assertRegex(done.stdout, "  fix tried: .* cannot be run again: '" + self.images +
                          r"/cinnabar-again\.\w+/cinnabar-run/" + whole.replace("?", r"\?"))
         self.assertEqual(self.folders(), [])
 
     def test_a_workload_that_does_not_end_again(self):
         done = self.run_crash(VIOLATION, self.hanging(), f"{LEDGER} check right")
         self.assertRegex(done.stdout,
-                         r"  tried: .* does not run again: the workload did not end within \d+ s, "
-                         r"recoveries not counted\n")
+                         r"  fix tried: .* cannot be run again: the workload did not finish "
+                         r"within \d+ s, "
+                         r"excluding recoveries\n")
         self.assert_sleep_ends()
 
     def interrupted(self, by, workload, command, *options):
@@ -65,7 +66,7 @@ class End(CrashRun):
 
     def test_interrupted(self):
         """In each phase; and what was found by then is told."""
-        told = "this command was told to end "
+        told = "interrupted by a signal "
         sleeps = f"{{ setsid sleep 100 & echo $! > {self.images}/pid; wait; }}"
         for by in signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGQUIT:
             out, _ = self.interrupted(by, ["sh", "-c", f"{LEDGER} write {self.file} count_first; "
@@ -86,7 +87,7 @@ class End(CrashRun):
     def test_a_further_run_that_is_interrupted(self):
         """The workload ends too, and the first one's report is told."""
         out, _ = self.interrupted(signal.SIGTERM, self.hanging(), f"{LEDGER} check right")
-        self.assertIn(" does not run again: this command was told to end (Terminated)\n", out)
+        self.assertIn(" cannot be run again: interrupted by a signal (Terminated)\n", out)
 
     def test_what_a_command_that_was_killed_has_left(self):
         """Goes at the next start; other folders do not."""
@@ -101,7 +102,7 @@ class End(CrashRun):
         hangs = f"echo $$ > {self.images}/pid; exec sleep 100"
         said = self.interrupted(signal.SIGINT, ["sh", "-c", hangs], "true", "--replay", line,
                                 "--image", self.images + "/again")[1]
-        self.assertIn("this command was told to end (Interrupt), and there is no report", said)
+        self.assertIn("interrupted by a signal (Interrupt), and there is no report", said)
 
     def test_who_ignores_signals(self):
         """As under nohup: so does the command."""
@@ -131,7 +132,7 @@ class End(CrashRun):
         for how in ("two_threads", "one_after_other"):
             os.remove(self.file)
             done = self.ledger(USAGE, how)
-            self.assertIn("misuse): a second thread stored, flushed or fenced: it is not seen\n",
+            self.assertIn("misuse): a second thread stored, flushed or fenced: it is not traced\n",
                           done.stdout)
             self.assertEqual(done.stdout.count("violation ("), 1, "nothing is held against it")
 
@@ -159,7 +160,7 @@ class End(CrashRun):
         """What was stored to it by then is known, and tried."""
         done = self.ledger(VIOLATION, "no_flush_last+rotated", "right", "--fixes", "0")
         self.assertIn("violation (wrong): acknowledged and lost: entry 6\n", done.stdout)
-        self.assertIn("violation (misuse): another file has taken the place of", done.stdout)
+        self.assertIn("violation (misuse): another file replaced", done.stdout)
 
     def test_a_command_that_is_killed(self):
         """It can end nothing any more, and the workload ends all the same."""
@@ -185,7 +186,7 @@ class End(CrashRun):
         self.assertTrue(done.stdout.endswith("no violation\n"), done.stdout)
 
     def test_a_child_that_stores_too(self):
-        self.assertIn("remark: a process that the workload forked, after it had mapped the file,",
+        self.assertIn("remark: a process that the workload forked after mapping the file",
                       self.ledger(OK, "child_stores").stdout)
 
     def test_a_program_that_becomes_another(self):
@@ -223,7 +224,7 @@ class End(CrashRun):
         self.assertEqual(len(looked_at), 1, looked_at)
         done = self.run_crash(VIOLATION, [*write[:3], "count_first+takes_later"],
                               f"{LEDGER} check right")
-        self.assertIn("  tried: with a flush and a fence", done.stdout)
+        self.assertIn("  fix tried: with a flush and a fence", done.stdout)
 
     def test_a_workload_whose_first_process_ends_before(self):
         """The shell's, or one that becomes a daemon as a child of itself."""
@@ -238,18 +239,19 @@ class End(CrashRun):
             self.assertEqual((report["crash_points"], report["workload_end"]), (7, ""))
             with open(self.images + "/cinnabar-run/acknowledged", encoding="utf-8") as file:
                 self.assertEqual(len(file.readlines()), 6)
-            self.assertIn("  tried: ", done.stdout, "and it has ended when it runs again")
+            self.assertIn("  fix tried: ", done.stdout, "and it has ended when it runs again")
             os.remove(self.file)
         done = self.run_crash(VIOLATION, ["sh", "-c", f"{write}+dies &"], check)
-        self.assertIn("what maps the file died, or left by _exit", done.stdout)
+        self.assertIn("the process that maps the file died or called _exit", done.stdout)
         os.remove(self.file)
         done = self.run_crash(VIOLATION, ["sh", "-c", f"{write}+hangs &"], check,
                               "--workload-seconds", "1")
-        self.assertIn(" violations, and what the workload has started did not end within 1 s",
+        self.assertIn(" violations, and the workload's child processes did not finish within 1 s",
                       done.stdout)
         os.remove(self.file)
         # A helper that it leaves behind: that is waited for, and said after a while.
-        waits = "cinnabar: the workload's first process has ended; waits for what it has started\n"
+        waits = ("cinnabar: the workload's main process has exited; waiting for its child "
+                 "processes\n")
         self.assertNotIn(waits, done.stderr)
         done = self.run_crash(OK, ["sh", "-c", f"{LEDGER} write {self.file} right; sleep 7 &"],
                               check)
@@ -268,12 +270,13 @@ class End(CrashRun):
         done = self.run_words(*words, "--json", "-", *write)
         self.assertEqual(done.returncode, USAGE, done.stdout + done.stderr)
         self.assertEqual([one["kind"] for one in json.loads(done.stdout)["violations"]], ["misuse"])
-        self.assertIn("no verdict on the recovery: the workload does what is not seen, or not "
-                      "modelled\n", done.stderr)
+        self.assertIn("no verdict on the recovery: the workload does something that is not "
+                      "traced or "
+                      "not modelled\n", done.stderr)
         # Beside a violation it is one.
         os.remove(self.file)
         done = self.ledger(VIOLATION, "count_first+grows")
-        self.assertIn("violation (misuse): the file's size has changed", done.stdout)
+        self.assertIn("violation (misuse): the file size changed", done.stdout)
         self.assertIn("violation (wrong): not written: entry 1\n", done.stdout)
 
     def test_what_the_system_refuses(self):
@@ -282,14 +285,15 @@ class End(CrashRun):
             file.truncate(16384)
         write = f"{{ trap '' XFSZ; ulimit -f 16; }}; {LEDGER} write {self.file} count_first"
         done = self.run_crash(IO, ["sh", "-c", write], "true")
-        self.assertEqual(done.stderr, "cinnabar: no memory for images: File too large\n")
+        self.assertEqual(done.stderr, "cinnabar: cannot map memory for images: File too large\n")
 
     def test_workloads_that_end_badly(self):
-        behind = "; what it has stored since its last crash point was not tried"
+        behind = "; its stores since the last crash point were not tested"
         for how, said in (("dies", "the workload died: Killed" + behind),
                           ("aborts", "the workload died: Aborted" + behind),
-                          ("leaves", "what maps the file died, or left by _exit" + behind),
-                          ("exits_3", "the workload ended with exit code 3")):
+                          ("leaves",
+                           "the process that maps the file died or called _exit" + behind),
+                          ("exits_3", "the workload exited with code 3")):
             done = self.ledger(IO, how)
             self.assertTrue(done.stdout.endswith(f"\nno violation, but {said}\n"), done.stdout)
             self.assertEqual(done.stderr, f"cinnabar: {said}\n")
@@ -298,11 +302,12 @@ class End(CrashRun):
         done = self.run_crash(IO, ["sh", "-c", "kill -9 $$"], "true")
         self.assertIn("the workload died: Killed, and there is no report", done.stderr)
         done = self.ledger(IO, "elsewhere")
-        self.assertIn("called no function of libpmem, nor msync, with an address in", done.stderr)
+        self.assertIn("called neither libpmem nor msync with an address in", done.stderr)
         done = self.run_crash(IO, ["/no/such/program"], "true")
         self.assertIn("'/no/such/program' cannot be run: No such file or directory\n", done.stderr)
         done = self.run_crash(IO, [f"{LEDGER} write {self.file} right"], "true")
-        self.assertIn("; give its words one by one: -- PROGRAM WORD ...\n", done.stderr)
+        self.assertIn("; pass the program and its arguments separately: -- PROGRAM ARG ...\n",
+                      done.stderr)
 
     def test_what_was_found_before_the_workload_died(self):
         """Is told as ever, in text, JSON and pages; also where a shell goes on behind it."""
@@ -312,10 +317,10 @@ class End(CrashRun):
                 done = self.run_crash(VIOLATION, workload, f"{LEDGER} check right", "--json",
                                       self.images + "/j", "--page", self.images)
                 self.assertIn("violation (wrong): not written: entry 1\n", done.stdout)
-                self.assertIn("no fix is tried: the workload did not come to its end", done.stderr)
+                self.assertIn("no fix is tried: the workload did not finish", done.stderr)
                 with open(self.images + "/j", encoding="utf-8") as file:
                     report = json.load(file)
-                self.assertIn(end if workload is words else "what maps the file died",
+                self.assertIn(end if workload is words else "the process that maps the file died",
                               report["workload_end"])
                 self.assertEqual(report["crash_points"], 6)
                 for violation in report["violations"]:
@@ -326,8 +331,8 @@ class End(CrashRun):
 
     def test_a_workload_that_hangs(self):
         """What was found is told; and all that it has started ends with it."""
-        end = "the workload did not end within 1 s, recoveries not counted (--workload-seconds); " \
-              "what it has stored since its last crash point was not tried"
+        end = "the workload did not finish within 1 s, excluding recoveries " \
+              "(--workload-seconds); its stores since the last crash point were not tested"
         done = self.run_crash(VIOLATION, [LEDGER, "write", self.file, "count_first+hangs"],
                               f"{LEDGER} check right", "--workload-seconds", "1")
         self.assertIn("violation (wrong): not written: entry 1\n", done.stdout)
@@ -347,8 +352,8 @@ class End(CrashRun):
         done = self.run_crash(IO, ["sh", "-c", write], f"kill -9 $(cat {self.images}/pid)",
                               "--workload-seconds", "1")
         self.assertRegex(done.stdout, "^1 crash point, 0 images of 4 possible; not tried: 4\nno "
-                         "violation, but the workload did not end within 1 s.*; of its last crash "
-                         "point not all was tried\n$")
+                         "violation, but the workload did not finish within 1 s.*; its last crash "
+                         "point was only partly tested\n$")
         # What the recovery has left behind ends with it, and nothing waits for that.
         os.remove(self.file)
         write = f"echo $$ > {self.images}/pid; exec {LEDGER} write {self.file} right"
@@ -365,9 +370,10 @@ class End(CrashRun):
             done = self.run_crash(IO, ["sh", "-c", write], self.long_check(), "--fixes", "0",
                                   "--workload-seconds", seconds, images=2)
             self.assert_told_once(done.stderr)
-            self.assertIn("did not end within" if how == "hangs" else "died: Killed", done.stdout)
-            self.assertIn("; what was found later could not be written into the folder, which is "
-                          "full: the violations alone are told, on the standard error", done.stdout)
+            self.assertIn("did not finish within" if how == "hangs" else "died: Killed",
+                          done.stdout)
+            self.assertIn("; later results could not be saved because the image directory is "
+                          "full: only the violations are reported, on standard error", done.stdout)
             os.remove(self.file)
         # Where there was room for the first one.
         write = write.replace("32", "64")
@@ -380,7 +386,7 @@ class End(CrashRun):
                  "--recover-cmd", "true", "--workload-seconds", "1", "--", "sleep", "100"]
         done = subprocess.run(["sh", "-c", 'sleep 60 >&- 2>&- & echo $!; exec "$@"', "sh", *words],
                               capture_output=True, text=True, timeout=60)
-        self.assertIn("did not end within 1 s", done.stderr)
+        self.assertIn("did not finish within 1 s", done.stderr)
         os.kill(int(done.stdout), signal.SIGTERM)  # an error where there is none
 
     def test_recoveries_take_no_time_of_the_workload(self):

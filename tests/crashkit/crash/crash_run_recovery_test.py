@@ -11,20 +11,20 @@ class Recovery(CrashRun):
     def test_recovery_that_hangs_or_dies(self):
         done = self.ledger(VIOLATION, "right", "hangs", "--milliseconds", "2000",
                            "--violations", "1")
-        self.assertIn("violation (hung): recovery did not end within 2000 ms", done.stdout)
+        self.assertIn("violation (hung): recovery did not finish within 2000 ms", done.stdout)
         self.assertIn("stopped", done.stdout)
         done = self.ledger(VIOLATION, "right", "crashes")
-        self.assertIn("the recovery command ended by signal 6 (Aborted), with 1 GiB of memory "
+        self.assertIn("the recovery command ended with signal 6 (Aborted), with 1 GiB of memory "
                       "(--memory): Aborted\n", done.stdout)
         done = self.ledger(VIOLATION, "right", "takes_memory", "--memory", "64M")
-        self.assertIn("the recovery command ended by signal 6 (Aborted), with 64 MiB of memory "
+        self.assertIn("the recovery command ended with signal 6 (Aborted), with 64 MiB of memory "
                       "(--memory): terminate called after throwing an instance of 'std::bad_alloc'",
                       done.stdout)
         self.ledger(OK, "right", "takes_memory")
         self.assertIn("exit 9", self.ledger(VIOLATION, "right", "exits_9").stdout)
         done = self.run_crash(VIOLATION, [LEDGER, "write", self.file, "right"], "exit 255; true")
         self.assertNotIn("signal", done.stdout)
-        self.assertIn("said nothing", self.ledger(VIOLATION, "right", "silent").stdout)
+        self.assertIn("without any output", self.ledger(VIOLATION, "right", "silent").stdout)
 
     def test_recovery_that_leaves_something_behind(self):
         """It has ended, though its output is open still; what it said counts."""
@@ -45,14 +45,15 @@ class Recovery(CrashRun):
         done = self.ledger(VIOLATION, "right", "refuses", "--json", os.path.join(self.images, "j"))
         with open(os.path.join(self.images, "j"), encoding="utf-8") as file:
             report = json.load(file)
-        self.assertIn("refused the image", report["violations"][0]["what"])
+        self.assertIn("rejected the image", report["violations"][0]["what"])
         self.assertGreater(report["violations"][0]["crash_point"], 5)
         self.assertIn("a crash can leave", done.stderr)
 
     def test_recovery_that_signals_its_group(self):
         check = f"f() {{ trap 'kill 0' EXIT; {LEDGER} check right $1; }}; f"
         done = self.run_crash(VIOLATION, [LEDGER, "write", self.file, "right"], check)
-        self.assertIn("the recovery command ended by signal 15 (Terminated), with 1 GiB of memory",
+        self.assertIn("the recovery command ended with signal 15 (Terminated), with 1 GiB "
+                      "of memory",
                       done.stdout)
         self.assertNotIn("recovery died", done.stdout)
 
@@ -64,7 +65,7 @@ class Recovery(CrashRun):
             self.assertEqual(done.stdout, "", "nothing was judged")
             os.remove(self.file)
         # Of images alone that fail, with calls to blame: nothing is tried even so.
-        self.assertNotIn("runs the workload again", self.run_crash(
+        self.assertNotIn("rerunning the workload", self.run_crash(
             USAGE, [LEDGER, "write", self.file, "no_flush_last"],
             f"f() {{ {LEDGER} check right $1 || exit 127; }}; f").stderr)
 
@@ -86,11 +87,11 @@ class Recovery(CrashRun):
         done = self.redo(VIOLATION, f"{REDO} check mark_first", "--page", self.images, "--json",
                          self.images + "/j")
         self.assertIn("violation (wrong): counted 1 and 0, and 0 are acknowledged\n", done.stdout)
-        self.assertRegex(done.stdout, r"\n  crash at: pmem_persist by redo\S+, then inside of the "
+        self.assertRegex(done.stdout, r"\n  crash at: pmem_persist by redo\S+, then during "
                                       r"recovery: pmem_persist by redo\S+, \d images "
                                       r"at \d crash points\n")
-        self.assertRegex(done.stdout, r"\n  order: what is stored before pmem_persist by \S+ "
-                         r"\(offset 192\) must be durable before what is stored before "
+        self.assertRegex(done.stdout, r"\n  order: the data stored before pmem_persist by \S+ "
+                         r"\(offset 192\) must be durable before the data stored before "
                          r"pmem_persist by \S+ \(offset 64\), which is called first\n")
         with open(self.images + "/j", encoding="utf-8") as file:
             violations = json.load(file)["violations"]
@@ -110,11 +111,11 @@ class Recovery(CrashRun):
         with open(self.images + "/../violation-1.image", "rb") as file:
             self.assertEqual(file.read(), kept)
         wrong = done.stdout.replace(" then build=", " then build=1", 1)
-        self.assertIn("is no replay line", self.paste(wrong, USAGE))
+        self.assertIn("is not a replay token", self.paste(wrong, USAGE))
         os.remove(self.file)
         done = self.redo(VIOLATION, f"{REDO} check from_zero")
         self.assertIn("violation (wrong): counted 0 and 1, and 1 are acknowledged\n", done.stdout)
-        self.assertIn(", then inside of the recovery: ", done.stdout)
+        self.assertIn(", then during recovery: ", done.stdout)
 
     def test_power_fails_inside_of_the_recovery_of_another_program(self):
         """That is another build than the workload's."""
@@ -133,7 +134,7 @@ class Recovery(CrashRun):
         with open(other, "wb") as file:
             file.write(program)
         os.chmod(other, 0o700)
-        self.assertIn("is of another build of the program", self.paste(done.stdout, USAGE))
+        self.assertIn("is from a different build of the program", self.paste(done.stdout, USAGE))
 
     def test_what_is_not_seen_of_a_recovery(self):
         """Is no violation, and remarked upon."""
@@ -143,15 +144,15 @@ class Recovery(CrashRun):
             rules = {one["rule"] for one in json.loads(done.stdout)["remarks"]}
             self.assertEqual(len(rules), 1, rules)
             return rules.pop()
-        no_further = "power fails in no further part of recovery: "
+        no_further = "crash injection into recovery stopped: "
         self.assertEqual(remarks(f"{REDO} check plainly"),
-                         "power fails nowhere inside of recovery: it stores to its image, and "
-                         "calls nothing that makes that durable")
+                         "no crash was injected into recovery: it stores to its image "
+                         "but never makes the stores durable")
         self.assertEqual(remarks(f"{REDO} check leaves"),
-                         no_further + "the recovery command left by _exit, or died")
+                         no_further + "the recovery command called _exit, or died")
         twice = f"f() {{ {REDO} check stores $1 </dev/null; {REDO} check stores $1; }}; f"
-        self.assertEqual(remarks(twice), no_further + "of the recovery command two programs store "
-                         "to the image, and only one is looked at")
+        self.assertEqual(remarks(twice), no_further + "two programs of the recovery command "
+                         "store to the image, and only one is traced")
 
     def test_programs_that_begin_while_a_recovery_is_crashed(self):
         """Take nothing of it away."""

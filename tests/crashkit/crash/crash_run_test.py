@@ -46,22 +46,21 @@ class Run(CrashRun):
         self.assertEqual((report["crash_points"], report["remarks"]), (13, []))
         os.remove(self.file)
         done = self.ledger(VIOLATION, "count_first+msync", "right", "--fixes", "0")
-        self.assertIn("must be durable before what is stored before msync by ledger", done.stdout)
+        self.assertIn("must be durable before the data stored before msync by ledger", done.stdout)
         os.remove(self.file)
         report = json.loads(self.ledger(VIOLATION, "msync_async", "right", "--fixes", "0",
                                         "--json", "-").stdout)
         os.remove(self.file)
         done = self.run_crash(OK, [LEDGER, "write", self.file, "msync_async"], "true")
-        self.assertNotIn("keep its output back", done.stdout)
+        self.assertNotIn("is its output buffered", done.stdout)
         self.assertEqual(report["crash_points"], 1, "it forces nothing")
 
     def test_a_workload_that_flushes_by_instruction(self):
         """Is not seen to, and that is said."""
         done = self.ledger(VIOLATION, "by_instruction", "right", "--fixes", "0")
-        self.assertIn("remark: no call of libpmem's, and no msync, was seen that makes anything "
-                      "durable", done.stdout)
+        self.assertIn("remark: no libpmem call or msync made anything durable", done.stdout)
         os.remove(self.file)
-        self.assertNotIn("remark: no call", self.ledger(VIOLATION, "no_flush_last").stdout)
+        self.assertNotIn("remark: no libpmem call", self.ledger(VIOLATION, "no_flush_last").stdout)
 
     def replayed(self, code, line, how="count_first"):
         """The image that the line names, of a new file, and what was said."""
@@ -84,11 +83,12 @@ class Run(CrashRun):
         image, said = self.replayed(OK, violation["replay"])
         self.assertEqual(image, kept)
         self.assertIn("the image is in", said)
-        self.assertIn("stored elsewhere", self.replayed(USAGE, violation["replay"], "right")[1])
+        self.assertIn("different offsets or call sites", self.replayed(USAGE, violation["replay"],
+                                                                       "right")[1])
         other = violation["replay"].replace("build=", "build=1", 1)
-        self.assertIn("is no replay line", self.replayed(USAGE, other)[1])
+        self.assertIn("is not a replay token", self.replayed(USAGE, other)[1])
         other = "build=12345678" + violation["replay"][14:]
-        self.assertIn("another build of the program", self.replayed(USAGE, other)[1])
+        self.assertIn("a different build of the program", self.replayed(USAGE, other)[1])
         done = self.run_words("--file", self.file, "--image-dir", self.images, "--recover-cmd",
                               "true", "--replay", violation["replay"], "--", "true")
         self.assertEqual(done.returncode, USAGE, "--replay without --image")
@@ -96,20 +96,20 @@ class Run(CrashRun):
                               "true", "--replay", violation["replay"], "--image",
                               self.images + "/../ledger", "--", "true")
         self.assertEqual(done.returncode, USAGE)
-        self.assertIn("is the workload's own", done.stderr)
+        self.assertIn("is the workload's file", done.stderr)
 
     def test_a_fix_is_tried(self):
         done = self.ledger(VIOLATION, "no_flush_last", "right", "--page", self.images)
         fix = "with a flush and a fence before pmem_drain by ledger"
-        self.assertRegex(done.stdout, f"  tried: {fix}\\S+ nothing is found\n")
-        self.assertEqual(done.stderr.count(f"runs the workload again, {fix}"), 1)
+        self.assertRegex(done.stdout, f"  fix tried: {fix}\\S+ no violation is found\n")
+        self.assertEqual(done.stderr.count(f"rerunning the workload {fix}"), 1)
         with open(os.path.join(self.images, "violation-1.html"), encoding="utf-8") as file:
-            self.assertIn(f"<dt>Tried</dt><dd>{fix}", file.read())
+            self.assertIn(f"<dt>Fix tried</dt><dd>{fix}", file.read())
         self.assertEqual(self.folders(), [])
         os.remove(self.file)
         done = self.ledger(VIOLATION, "no_flush_last", "right", "--fixes", "0")
-        self.assertNotIn("  tried: ", done.stdout)
-        self.assertNotIn("again", done.stderr)
+        self.assertNotIn("  fix tried: ", done.stdout)
+        self.assertNotIn("rerunning", done.stderr)
 
     def test_the_earliest_crash_point(self):
         """Where the budget has left out what fails, the violation's own lines are tried there."""
@@ -123,11 +123,11 @@ class Run(CrashRun):
         late = first("--fixes", "0")[0]
         self.assertEqual((late["crash_point"], late["fix"]), (2, ""))
         early, said = first()
-        self.assertIn("to look for this at earlier crash points", said)
+        self.assertIn("to look for this violation at earlier crash points", said)
         self.assertEqual((early["crash_point"], early["order"]), (1, late["order"]))
         self.assertEqual(early["since"], "crash point 1, the first")
-        self.assertTrue(early["fix"].endswith(" between the two nothing is found, of what was "
-                                              "tried"), early["fix"])
+        self.assertTrue(early["fix"].endswith(" between the two no violation is found among the "
+                                              "images tried"), early["fix"])
         self.assertEqual(early["image"], os.path.join(self.images, "violation-1.image"))
         with open(early["page"], encoding="utf-8") as file:
             page = file.read()
@@ -147,25 +147,26 @@ class Run(CrashRun):
         done = self.ledger(VIOLATION, "count_first", "right", "--json", "-")
         fixes = [one["fix"] for one in json.loads(done.stdout)["violations"]]
         self.assertEqual(fixes[0], "", "no fence brings that order about")
-        self.assertRegex(fixes[1], r"ledger\S+ it is found all the same$")
-        self.assertEqual(done.stderr.count("runs the workload again"), 1, "one call, one run")
+        self.assertRegex(fixes[1], r"ledger\S+ the violation remains$")
+        self.assertEqual(done.stderr.count("rerunning the workload"), 1, "one call, one run")
 
     def test_a_fix_that_cannot_be_tried(self):
         """Says why, and not that it mends anything."""
         once = f"{LEDGER} write {self.file} no_flush_last; test ! -e {self.images}/once || exit 5"
         check = f"touch {self.images}/once; {LEDGER} check right"
         done = self.run_crash(VIOLATION, ["sh", "-c", once], check)
-        self.assertIn("does not run again: the workload ended with exit code 5", done.stdout)
+        self.assertIn("cannot be run again: the workload exited with code 5", done.stdout)
         os.remove(self.file)
         otherwise = f"test -e {self.images}/twice && how=right || how=no_flush_last; touch " \
                     f"{self.images}/twice; {LEDGER} write {self.file} $how"
         done = self.run_crash(VIOLATION, ["sh", "-c", otherwise], f"{LEDGER} check right")
-        self.assertIn("does not run again: it does not come to that call", done.stdout)
+        self.assertIn("cannot be run again: the workload does not reach that call", done.stdout)
         os.remove(self.file)
         blocked = f"cd {self.images}/cinnabar-again.* && mkdir cinnabar-image; " \
                   f"{LEDGER} write {self.file} no_flush_last"
         done = self.run_crash(VIOLATION, ["sh", "-c", blocked], f"{LEDGER} check right")
-        self.assertRegex(done.stdout, "  tried: .* does not run again: no file for the image at " +
+        self.assertRegex(done.stdout,
+                         "  fix tried: .* cannot be run again: cannot create the image file " +
                          self.images + r"/cinnabar-again\.\w+/cinnabar-image: ")
         os.remove(self.file)
         folder = os.path.join(os.path.dirname(self.file), "pool")
@@ -174,7 +175,7 @@ class Run(CrashRun):
                               f"{LEDGER} check right", "--", LEDGER, "write", folder + "/ledger",
                               "no_flush_last")
         self.assertEqual(done.returncode, VIOLATION)
-        self.assertIn(f"does not run again: what '{folder}' was cannot be put back", done.stdout)
+        self.assertIn(f"cannot be run again: cannot restore '{folder}'", done.stdout)
 
     def test_a_folder_that_nobody_may_look_into(self):
         """Beside the file. Nobody is who runs this, as root may look anywhere."""
@@ -197,23 +198,23 @@ class Run(CrashRun):
     def test_a_fix_is_tried_on_the_lines_of_its_violation(self):
         """Where the budget leaves out what fails with the fix."""
         done = self.ledger(VIOLATION, "before_others", "before_others")
-        self.assertRegex(done.stdout, "  order: .*\n  tried: .* it is found "
-                                      "all the same\n")
+        self.assertRegex(done.stdout, "  order: .*\n  fix tried: .* the violation remains\n")
 
     def test_a_workload_that_goes_elsewhere(self):
         """Its input is used up, if it is no file; or it prints less. That mends nothing."""
         told = [LEDGER, "write", self.file, "as_told"]
         check = f"{LEDGER} check right"
         done = self.run_crash(VIOLATION, told, check, input="go")
-        elsewhere = " the workload went elsewhere when it was run again\n"
-        self.assertRegex(done.stdout, "  tried: with a flush and a fence .*" + elsewhere)
+        elsewhere = " the workload took a different path when it was run again\n"
+        self.assertRegex(done.stdout, "  fix tried: with a flush and a fence .*" + elsewhere)
         os.remove(self.file)
         word = os.path.join(self.images, "word")
         with open(word, "w", encoding="utf-8") as file:
             file.write("go")
         with open(word, encoding="utf-8") as file:
             done = self.run_crash(VIOLATION, told, check, stdin=file)
-        self.assertRegex(done.stdout, "  tried: with a flush and a fence .* nothing is found\n")
+        self.assertRegex(done.stdout,
+                         "  fix tried: with a flush and a fence .* no violation is found\n")
         os.remove(self.file)
         once = f"{LEDGER} write {self.file} no_flush_last; test -e {self.images}/once || echo " \
                f"all; touch {self.images}/once"
@@ -228,13 +229,13 @@ class Run(CrashRun):
             done = self.run_crash(VIOLATION, ["sh", "-c", write], f"{LEDGER} check right")
             os.remove(self.file)
             os.remove(self.images + "/once")
-            return done.stdout.split("  tried: ")[1].split("\n")[0]
+            return done.stdout.split("  fix tried: ")[1].split("\n")[0]
         fix = r"^with a flush and a fence before pmem_drain by ledger\+\w+"
         self.assertRegex(tried("backwards"),
-                         fix + " the workload went elsewhere when it was run again$")
+                         fix + " the workload took a different path when it was run again$")
         self.assertRegex(tried("other_words"),
-                         fix + ", and other values stored this time, nothing is found$")
-        self.assertRegex(tried("right"), fix + " nothing is found$")
+                         fix + ", and different values stored this time, no violation is found$")
+        self.assertRegex(tried("right"), fix + " no violation is found$")
 
     def test_a_replay_of_what_a_shell_starts(self):
         """The shell is another program than that of the line, which maps the file."""
@@ -250,7 +251,7 @@ class Run(CrashRun):
         with open(image, "rb") as one, open(self.images + "/violation-1.image", "rb") as other:
             self.assertEqual(one.read(), other.read())
         done = run(USAGE, "right", "--replay", line, "--image", image)
-        self.assertIn("stored elsewhere", done.stderr)
+        self.assertIn("different offsets or call sites", done.stderr)
 
     def test_a_replay_where_nothing_can_be_written(self):
         def zeros():
@@ -263,7 +264,8 @@ class Run(CrashRun):
         done = self.run_crash(IO, [LEDGER, "write", self.file, "count_first"], "true", "--replay",
                               line, "--image", self.images + "/image", restore_signals=False,
                               preexec_fn=lambda: resource.setrlimit(resource.RLIMIT_FSIZE, (0, 0)))
-        self.assertIn("refused.txt' was not written whole: is the folder full?", done.stderr)
+        self.assertIn("refused.txt' was not written completely: is the file system full?",
+                      done.stderr)
 
     def test_each_violation_names_its_files(self):
         done = self.ledger(VIOLATION, "count_first", "right", "--page", self.images, "--json",
@@ -300,7 +302,7 @@ class Run(CrashRun):
         other = self.file[:-6] + "other"
         with open(other, "wb") as file:
             file.truncate(16384)
-        self.assertIn("began over other bytes",
+        self.assertIn("started from different file contents",
                       self.paste(told.replace(self.file + " ", other + " "), USAGE))
         # Nor is it put back for what is no line, or from a copy that is gone.
         with open(self.file, "wb") as file:
@@ -308,21 +310,22 @@ class Run(CrashRun):
         line = told.split("--replay '")[1].split("'")[0]
         for line in ("nonsense", line + " then nonsense"):
             done = self.run_crash(USAGE, ["true"], "true", "--replay", line, "--image", "again")
-            self.assertIn("'nonsense' is no replay line", done.stderr)
+            self.assertIn("'nonsense' is not a replay token", done.stderr)
         os.remove(self.images + "/cinnabar-before/copy")
-        self.assertIn("/copy', the copy of what '" + self.file + "' was, is gone or cannot be "
-                      "read: make the file", self.paste(told, IO))
+        self.assertIn("/copy', the saved copy of '" + self.file + "', is missing or "
+                      "unreadable: restore the file", self.paste(told, IO))
         with open(self.file, "rb") as file:
             self.assertEqual(file.read(), b"mine")
         # Where nobody knows what it was before, the likeliest cause comes first.
         os.remove(self.images + "/cinnabar-before/of.txt")
         with open(self.file, "wb") as file:
             file.truncate(16384)
-        self.assertIn("' is of another run: this workload began over other bytes (make them again "
-                      "what they were before that run), or ", self.paste(told, USAGE))
+        self.assertIn("' is from a different run: the workload started from different file "
+                      "contents (restore "
+                      "them to their state before that run), or ", self.paste(told, USAGE))
         # Nor is it found out over a folder that holds the file already, and why is said.
         command = told.replace(f"--file {self.file}", f"--file {os.path.dirname(self.file)}")
-        self.assertIn("was in the folder before the workload", self.paste(command, USAGE))
+        self.assertIn("was in the directory before the workload", self.paste(command, USAGE))
         self.ledger(OK)
         self.assertFalse(os.path.exists(self.images + "/cinnabar-before"))
 
@@ -364,7 +367,7 @@ class Run(CrashRun):
         done = self.run_words("--file", self.images, "--image-dir", self.images, "--recover-cmd",
                               "true", "--", "true")
         self.assertEqual(done.returncode, USAGE)
-        self.assertIn("files there are replaced", done.stderr)
+        self.assertIn("whose files are overwritten", done.stderr)
         pages = os.path.join(os.path.dirname(self.file), "pages")
         os.mkdir(pages)
         for option, path in (("--page", pages), ("--json", pages + "/violation-1.html")):
@@ -375,14 +378,15 @@ class Run(CrashRun):
         done = self.run_words("--file", self.images + "/mine", "--image-dir", self.images,
                               "--recover-cmd", "true", "--", "true")
         self.assertEqual(done.returncode, USAGE)
-        self.assertIn("/mine' lies in it, and files there are replaced; name a", done.stderr)
+        self.assertIn("/mine' is in that directory, whose files are overwritten; use a",
+                      done.stderr)
         done = self.run_words("--file", self.images + "/cinnabar-run/led", "--image-dir",
                               self.images, "--recover-cmd", "true", "--", "true")
         self.assertEqual(done.returncode, USAGE)
         os.mkdir(self.images + "/other")
         for own in "cinnabar-run", "cinnabar-before":
             os.symlink("other", f"{self.images}/{own}")
-            self.assertIn(f"/{own}' is a link: ", self.ledger(IO).stderr)
+            self.assertIn(f"/{own}' is a symbolic link; ", self.ledger(IO).stderr)
             os.remove(f"{self.images}/{own}")
         self.assertEqual(os.listdir(self.images + "/other"), [])
         hangs = subprocess.Popen([PROGRAM, "crash", "run", "--file", self.file, "--image-dir",
@@ -392,7 +396,7 @@ class Run(CrashRun):
         while not os.path.exists(self.images + "/began"):
             time.sleep(0.01)
         done = self.run_crash(USAGE, ["true"], "true")
-        self.assertIn(f"another crash run uses '{self.images}' now; name another", done.stderr)
+        self.assertIn(f"another crash run is using '{self.images}'; choose another", done.stderr)
         hangs.terminate()
         hangs.wait()
 
@@ -413,11 +417,11 @@ class Run(CrashRun):
         with open(f"{self.images}/cinnabar-run", "w", encoding="utf-8"):
             pass
         done = self.ledger(IO)
-        self.assertIn("/cinnabar-run' cannot be made: ", done.stderr)
+        self.assertIn("/cinnabar-run' cannot be created: ", done.stderr)
 
     def test_a_file_as_the_last_run_left_it(self):
         """Whose workload may find its work done; one that was made otherwise is another."""
-        remark = "remark: the file began as the last run has left it"
+        remark = "remark: the file started as the previous run left it"
         self.assertNotIn(remark, self.ledger(OK).stdout)
         self.assertIn(remark, self.ledger(OK).stdout)
         done = self.run_words("--file", self.file, "--image-dir", self.images, "--recover-cmd",
@@ -439,7 +443,7 @@ class Run(CrashRun):
         self.assertNotIn(remark, self.ledger(OK).stdout)
 
     def test_a_command_that_never_opens_its_image(self):
-        remark = "remark: the recovery command has never opened its image"
+        remark = "remark: the recovery command never opened its image"
         write = [LEDGER, "write", self.file, "count_first"]
         self.assertIn(remark, self.run_crash(OK, write, "true").stdout)
         os.remove(self.file)
@@ -447,13 +451,13 @@ class Run(CrashRun):
 
     def test_a_file_that_is_not_there(self):
         done = self.run_crash(IO, ["true"], "true")
-        self.assertIn(f"the workload has left no file '{self.file}', nor mapped one", done.stderr)
+        self.assertIn(f"the workload neither created nor mapped '{self.file}'", done.stderr)
 
     def test_the_file_as_it_was_cannot_be_kept(self):
         os.makedirs(self.images + "/cinnabar-before/of.txt")
         done = self.ledger(VIOLATION, "count_first", "right", "--fixes", "0")
-        self.assertIn(f"/of.txt' cannot be written: Is a directory; before a replay make "
-                      f"'{self.file}' again what it was before this run\n", done.stderr)
+        self.assertIn(f"/of.txt' cannot be written: Is a directory; before a replay, "
+                      f"restore '{self.file}' to its state before this run\n", done.stderr)
 
     def test_files_that_cannot_be_written(self):
         for ending in "image", "html":
@@ -481,7 +485,7 @@ class Run(CrashRun):
             self.assertIn("pmem_persist by ledger", file.read())
         done = self.run_words("--file", self.file, "--image-dir", self.images, "--recover-cmd",
                               "true", "--page", self.images + "/none", "--", "true")
-        self.assertIn("pages lie in it", done.stderr)
+        self.assertIn("create it first (--page)", done.stderr)
         os.remove(self.file)
         self.ledger(OK, "right", "right", "--page", self.images)
         self.assertEqual(os.listdir(self.images).count("violation-1.html"), 0, "of an earlier run")
@@ -491,7 +495,8 @@ class Run(CrashRun):
         """Nothing is stored between the last fence and the last acknowledgement."""
         done = self.ledger(VIOLATION, "no_flush_last")
         self.assertIn("acknowledged and lost: entry 6", done.stdout)
-        self.assertRegex(done.stdout, r"  order: what is stored before pmem_drain by \S+ \(offset 0"
+        self.assertRegex(done.stdout,
+                         r"  order: the data stored before pmem_drain by \S+ \(offset 0"
                          r"\) must be durable before '6' is printed, and so acknowledged\n")
         os.remove(self.file)
         # Among what is printed behind it, of which the check reads no more than a word.
@@ -502,12 +507,12 @@ class Run(CrashRun):
         os.remove(self.file)
         # Each entry is printed before it is forced: one violation, of the first one.
         done = self.ledger(VIOLATION, "promises_first", "right", "--violations", "60")
-        self.assertRegex(done.stdout, r"  order: what is stored before pmem_persist by \S+ \("
+        self.assertRegex(done.stdout, r"  order: the data stored before pmem_persist by \S+ \("
                          r"offset 0\) must be durable before '1' is printed, and so acknowledged\n")
-        self.assertRegex(done.stdout, r"  tried: .* it is found all the same, since that is behind "
-                                      r"the line: it has to be forced before it is printed\n")
-        self.assertIn("  order: none helps: '1' is printed, and so acknowledged, and whatever "
-                      "survives it fails: is what that promises stored by then?\n", done.stdout)
+        self.assertRegex(done.stdout, r"  fix tried: .* the violation remains, because that comes "
+                                      r"after the output: make the data durable before printing\n")
+        self.assertIn("  order: no ordering helps: '1' is printed, and so acknowledged, but every "
+                      "image fails: is the acknowledged data stored by then?\n", done.stdout)
         self.assertIn("\n2 violations", done.stdout)
 
     def test_names_without_a_folder(self):
@@ -526,7 +531,7 @@ class Run(CrashRun):
     def test_promises_that_come_late_or_never(self):
         late = f"{LEDGER} write {self.file} right > {self.images}/kept; cat {self.images}/kept"
         done = self.run_crash(OK, ["sh", "-c", late], "true")
-        self.assertIn("remark: all that the workload printed came after its last crash point",
+        self.assertIn("remark: all output of the workload came after its last crash point",
                       done.stdout)
         os.remove(self.file)
         done = self.run_crash(OK, ["sh", "-c", f"{LEDGER} write {self.file} right >&2"], "true")
@@ -592,7 +597,7 @@ class Run(CrashRun):
         write = f"{LEDGER} write {self.file} right"
         done = self.run_crash(USAGE, ["sh", "-c", f"{write} & {write}; wait"],
                               f"sleep 0.02; {LEDGER} check right")
-        self.assertIn("map '" + self.file + "' at once", done.stderr)
+        self.assertIn("map '" + self.file + "' at the same time", done.stderr)
         self.assertEqual(done.stdout, "")
 
     def test_options(self):
@@ -606,20 +611,20 @@ class Run(CrashRun):
         for option in "--images", "--milliseconds", "--random", "--seed", "--violations":
             done = self.run_words(*words, option, "-1", "--", "true")
             self.assertEqual(done.returncode, USAGE, done.stderr)
-            self.assertIn("'-1' is no whole number from ", done.stderr)
+            self.assertIn("'-1' is not a whole number of at least ", done.stderr)
         for option in "--replay", "--recover-cmd", "--image-dir":
             rest = [word for word in words if word != option and words[words.index(word) - 1] !=
                     option]
             done = self.run_words(*rest, option, "", "--image", self.file, "--", "true")
             self.assertEqual(done.returncode, USAGE, done.stderr)
-            self.assertIn("it is empty", done.stderr)
+            self.assertIn("must not be empty", done.stderr)
         done = self.run_words(*words, "--json", "--", "true")
         self.assertEqual(done.returncode, USAGE, done.stderr)
         self.assertIn("--json: no FILE", done.stderr)
         done = self.run_words("--file", self.file, "--image-dir", self.images + "/none",
                               "--recover-cmd", "true", "--", "true")
         self.assertEqual(done.returncode, IO)
-        self.assertIn("is no folder", done.stderr)
+        self.assertIn("is not a directory", done.stderr)
 
     @unittest.skipUnless(ctypes.util.find_library("pmemlog"), "libpmemlog is not installed")
     def test_a_workload_in_python(self):

@@ -21,7 +21,7 @@ namespace {
 namespace crash = cinnabar::crash;
 
 constexpr size_t kLogBytes = 8192;
-constexpr const char* kInside = ", then inside of the recovery: pmem_persist by test_kit_foreign";
+constexpr const char* kInside = ", then during recovery: pmem_persist by test_kit_foreign";
 
 void persist(const void* from, size_t length, crash::Where) {
     pmem_persist(from, length);
@@ -129,8 +129,8 @@ TEST(FileRecoveryCrash, WhatIsNotSeenIsRemarked) {
     EXPECT_TRUE(report.clean()) << report.text();
     EXPECT_GT(report.recoveries_crashed, 0u);
     EXPECT_EQ(report.recovery_crash_points, 0u);
-    EXPECT_NE(report.text().find("remark: power fails nowhere inside of recovery: it stores to "
-                                 "its image, and calls nothing that makes that durable"),
+    EXPECT_NE(report.text().find("remark: no crash was injected into recovery: it stores to its "
+                                 "image but never makes the stores durable"),
               std::string::npos)
         << report.text();
 }
@@ -151,8 +151,8 @@ TEST(FileRecoveryCrash, ARecoveryThatCutsTheFileOffIsRemarked) {
     const auto report = crash::run_file(path, test).value();
     EXPECT_TRUE(report.clean()) << report.text();
     EXPECT_GT(report.recovery_crash_points, 0u);
-    EXPECT_NE(report.text().find("remark: power fails in no further part of recovery: the file's "
-                                 "size has changed under the workload, which is not modelled"),
+    EXPECT_NE(report.text().find("remark: crash injection into recovery stopped: the file size "
+                                 "changed during the workload, which is not modelled"),
               std::string::npos)
         << report.text();
 }

@@ -87,10 +87,9 @@ TEST(FileReport, AFixIsTriedOverTheFileAsItWas) {
     const crash::Report report = crash::run_file(path, file_test(path)).value();
     ASSERT_FALSE(report.clean());
     const crash::Violation& first = report.violations[0];
-    EXPECT_TRUE(first.order.starts_with("of what is stored before pmem_persist by "))
-        << first.order;
+    EXPECT_TRUE(first.order.starts_with("of the stores before pmem_persist by ")) << first.order;
     EXPECT_TRUE(first.order.ends_with(", offset 64 must be durable before offset 0"));
-    EXPECT_EQ(first.fix, "with a flush and a fence between the two nothing is found");
+    EXPECT_EQ(first.fix, "with a flush and a fence between the two no violation is found");
 }
 
 TEST(FileReport, AReplayOverTheFileAsItWasIsTheKeptImage) {
@@ -103,7 +102,8 @@ TEST(FileReport, AReplayOverTheFileAsItWasIsTheKeptImage) {
     const std::string& replay = report.violations[0].replay;
     const auto over_another = crash::image_of_file(path, test, replay);
     ASSERT_FALSE(over_another.has_value());
-    EXPECT_NE(over_another.error().message.find("began over other bytes"), std::string::npos);
+    EXPECT_NE(over_another.error().message.find("started from different file contents"),
+              std::string::npos);
     std::filesystem::remove(path);
     const auto image = crash::image_of_file(path, test, replay);
     ASSERT_TRUE(image.has_value()) << image.error().message;
@@ -132,7 +132,8 @@ TEST(FileReport, AFileThatIsThereIsPutBack) {
     };
     const crash::Report report = crash::run_file(path, over).value();
     ASSERT_EQ(report.violations.size(), 1u) << report.text();
-    EXPECT_EQ(report.violations[0].fix, "with a flush and a fence between the two nothing is found")
+    EXPECT_EQ(report.violations[0].fix,
+              "with a flush and a fence between the two no violation is found")
         << report.text();
 }
 
@@ -167,8 +168,7 @@ TEST(FileReport, AFileThatIsMadeAnewBeginsWithZeros) {
         const crash::Report report = crash::run_file(path, test).value();
         ASSERT_EQ(report.violations.size(), 1u) << report.text();
         EXPECT_EQ(report.violations[0].what,
-                  "only the first 0 of 1 operations are there as they were appended, and then "
-                  "comes '0'")
+                  "only the first 0 of 1 operations were recovered as appended, followed by '0'")
             << in;
     }
 }
@@ -204,8 +204,7 @@ TEST(FileReport, AFileThatIsRenamedToItsName) {
     const crash::Report mapped = crash::run_file(path, test).value();
     ASSERT_EQ(mapped.violations.size(), 1u) << mapped.text();
     EXPECT_EQ(mapped.violations[0].kind, crash::ViolationKind::misuse);
-    EXPECT_NE(mapped.violations[0].what.find("was mapped under another name before"),
-              std::string::npos);
+    EXPECT_NE(mapped.violations[0].what.find("was renamed after it was mapped"), std::string::npos);
 }
 
 // The name may be a link, also to a file that the workload makes.
@@ -220,7 +219,7 @@ TEST(FileReport, AFileToWhichALinkLeads) {
         const crash::Report report = crash::run_file(path, file_test(path)).value();
         ASSERT_EQ(report.violations.size(), 1u) << report.text();
         EXPECT_EQ(report.violations[0].fix,
-                  "with a flush and a fence between the two nothing is found");
+                  "with a flush and a fence between the two no violation is found");
     }
     for (const char* name : {"first", "second"})
         EXPECT_TRUE(std::filesystem::is_symlink(folder.file(name))) << name;
@@ -242,9 +241,9 @@ TEST(FileReport, AFileThatTheCallerHasMappedBefore) {
     };
     const crash::Report report = crash::run_file(path, test).value();
     ASSERT_EQ(report.violations.size(), 1u) << report.text();
-    EXPECT_EQ(report.violations[0].what,
-              "only the first 0 of 1 operations are there as they were appended, and 1 were "
-              "acknowledged");
+    EXPECT_EQ(
+        report.violations[0].what,
+        "only the first 0 of 1 operations were recovered as appended, but 1 were acknowledged");
 }
 
 // One call may reach over mappings that show the file's pages in another order.
@@ -355,7 +354,7 @@ TEST(FileReport, AFileThatIsTooLargeToBeKept) {
     };
     const auto report = crash::run_file(path, test);
     ASSERT_FALSE(report.has_value());
-    EXPECT_EQ(report.error().message, "no memory for what '" + path + "' held when it was mapped");
+    EXPECT_EQ(report.error().message, "out of memory for the initial contents of '" + path + "'");
 #endif
 }
 
@@ -552,8 +551,7 @@ TEST(FileReport, AFileThatAnotherTakesThePlaceOfIsMisuse) {
         const crash::Report report = crash::run_file(path, test).value();
         ASSERT_EQ(report.violations.size(), 1u) << report.text();
         EXPECT_EQ(report.violations[0].kind, crash::ViolationKind::misuse);
-        EXPECT_TRUE(
-            report.violations[0].what.starts_with("another file has taken the place of '" + path));
+        EXPECT_TRUE(report.violations[0].what.starts_with("another file replaced '" + path));
         EXPECT_GE(report.crash_points, 6u);
     }
 }
@@ -620,8 +618,7 @@ TEST(FileReport, ANumberThatIsAnothersByThenIsNotClosed) {
         taken = take_numbers_of(path, other);
     };
     const crash::Report report = crash::run_file(path, test, {.fixes_max = 0}).value();
-    EXPECT_NE(report.text().find("the file's size has changed"), std::string::npos)
-        << report.text();
+    EXPECT_NE(report.text().find("the file size changed"), std::string::npos) << report.text();
     EXPECT_EQ(taken.size(), 1u);
     for (const int number : taken) EXPECT_EQ(::close(number), 0) << number;
     ::close(other);
@@ -643,7 +640,8 @@ TEST(FileReport, AFileThatIsPutBackIsAsLongAsItWas) {
     };
     const crash::Report report = crash::run_file(path, test).value();
     ASSERT_EQ(report.violations.size(), 1u) << report.text();
-    EXPECT_EQ(report.violations[0].fix, "with a flush and a fence between the two nothing is found")
+    EXPECT_EQ(report.violations[0].fix,
+              "with a flush and a fence between the two no violation is found")
         << report.text();
 }
 
@@ -705,7 +703,7 @@ TEST(FileReport, WithoutMemoryForImagesIsAnError) {
     const auto report = crash::run_file(file.path, test);
     ASSERT_FALSE(report.has_value()) << report->text();
     EXPECT_EQ(report.error().code, cinnabar::Errc::io);
-    EXPECT_TRUE(report.error().message.starts_with("no memory for images: "));
+    EXPECT_TRUE(report.error().message.starts_with("cannot map memory for images: "));
 }
 
 }  // namespace

@@ -130,8 +130,8 @@ TEST(Hooked, APlainStoreHasAPlace) {
     const std::string place = "plain store at test_kit_hooked+0x";
     EXPECT_TRUE(one.lost.starts_with("offset 72, " + place)) << report.text();
     EXPECT_TRUE(one.survived.starts_with("offset 0, " + place)) << report.text();
-    EXPECT_TRUE(one.fix.starts_with("with a flush and a fence behind " + place));
-    EXPECT_TRUE(one.fix.ends_with(" nothing is found")) << report.text();
+    EXPECT_TRUE(one.fix.starts_with("with a flush and a fence after " + place));
+    EXPECT_TRUE(one.fix.ends_with(" no violation is found")) << report.text();
     if (!has_lines()) GTEST_SKIP() << "built without lines";
     EXPECT_EQ(line_of_code(one.lost), "hooked_test.cpp:" + std::to_string(line));
     EXPECT_EQ(line_of_code(one.survived), "hooked_test.cpp:" + std::to_string(line + 1));

@@ -170,7 +170,7 @@ TEST(Libpmem, AFileThatWasInTheFolderIsRefused) {
     const auto workload = [&](crash::History&) { write_pages(path, MAP_SHARED); };
     const crash::Report created = report_of_file(folder.path(), workload);
     EXPECT_TRUE(created.clean()) << created.text();
-    expect_misuse(report_of_file(folder.path(), workload), "was in the folder before");
+    expect_misuse(report_of_file(folder.path(), workload), "was in the directory before");
     const crash::Report by_name = report_of_file(path, workload);
     EXPECT_TRUE(by_name.clean()) << by_name.text();
 }
@@ -179,7 +179,7 @@ TEST(Libpmem, APrivateMappingIsNoRegion) {
     const Folder folder;
     const std::string path = folder.file("pages");
     expect_misuse(report_of_file(path, [&](crash::History&) { write_pages(path, MAP_PRIVATE); }),
-                  "called no function of libpmem, nor msync, with an address in");
+                  "called neither libpmem nor msync with an address in");
 }
 
 // Where the file was mapped something else may lie later: none of its stores are the file's.

@@ -37,11 +37,11 @@ TEST(Oracle, PrefixOfAppends) {
             {"a\nb\nc\n", ""},
             {"", "1 were acknowledged"},
             {"b\n", "only the first 0 of 3"},
-            {"a\nc\n", "and then comes 'c'"},
-            {"a\nb\nc\nd\n", "and then comes 'd'"},
-            {"a\na\n", "and then comes 'a'"},
-            {"a\n\n", "and then comes ''"}});
-    expect(crash::prefix_of_appends(), history_of({}, 0), {{"", ""}, {"x", "and then comes 'x'"}});
+            {"a\nc\n", "followed by 'c'"},
+            {"a\nb\nc\nd\n", "followed by 'd'"},
+            {"a\na\n", "followed by 'a'"},
+            {"a\n\n", "followed by ''"}});
+    expect(crash::prefix_of_appends(), history_of({}, 0), {{"", ""}, {"x", "followed by 'x'"}});
     // One operation, two records.
     expect(crash::prefix_of_appends(), history_of({"a\nb", "c"}, 1),
            {{"a\nb\n", ""}, {"a\n", "1 were acknowledged"}});
@@ -52,8 +52,8 @@ TEST(Oracle, AcknowledgedSubset) {
            {{"b\na\n", ""},
             {"c\nb\na\nb\n", ""},
             {"a\n", "'b' was acknowledged and is missing"},
-            {"a\nb\nx\n", "'x' was recovered and never written"},
-            {"a\nb\na\n", "'a' was recovered and never written, or not so often"}});
+            {"a\nb\nx\n", "'x' was recovered but never written"},
+            {"a\nb\na\n", "'a' was recovered but never written, or was recovered too many times"}});
 }
 
 // The operation in flight comes first, and is no excuse for the acknowledged one.
@@ -66,8 +66,8 @@ TEST(Oracle, EqualTextsInFlightAndAcknowledged) {
                {{"a\nb\n", ""},
                 {"a\nb\na\nb\n", ""},
                 {"", "was acknowledged and is missing"},
-                {"a\nb\na\nb\na\nb\n", "or not so often"}});
-    expect(crash::atomic_records(), history, {{"a\nb\na\n", "only 1 of 2 records are there"}});
+                {"a\nb\na\nb\na\nb\n", "or was recovered too many times"}});
+    expect(crash::atomic_records(), history, {{"a\nb\na\n", "only 1 of 2 records were recovered"}});
 }
 
 // What another operation wrote is no part of one that has lines in common with it.
@@ -75,8 +75,8 @@ TEST(Oracle, OperationsWithLinesInCommon) {
     expect(crash::atomic_records(), history_of({"a\nb", "a\nc", "d\nd"}, 0),
            {{"a\nc\n", ""},
             {"a\nb\na\nc\n", ""},
-            {"a\n", "of the operation 'a\\x0ab' only 1 of 2"},
-            {"d\n", "only 1 of 2 records are there"},
+            {"a\n", "the operation 'a\\x0ab' is partial: only 1 of 2"},
+            {"d\n", "only 1 of 2 records were recovered"},
             {"d\nd\n", ""}});
 }
 
@@ -91,10 +91,10 @@ TEST(Oracle, AtomicRecords) {
     expect(crash::atomic_records(), history_of({"a\nb", "c\nd\ne"}, 1),
            {{"b\na\n", ""},
             {"a\nb\nc\nd\ne\n", ""},
-            {"a\nb\nc\ne\n", "only 2 of 3 records are there"},
-            {"a\n", "only 1 of 2 records are there"},
+            {"a\nb\nc\ne\n", "only 2 of 3 records were recovered"},
+            {"a\n", "only 1 of 2 records were recovered"},
             {"c\nd\ne\n", "was acknowledged and is missing"},
-            {"a\nb\nz\n", "'z' was recovered and never written"}});
+            {"a\nb\nz\n", "'z' was recovered but never written"}});
 }
 
 TEST(Oracle, EqualToARun) {
@@ -108,7 +108,7 @@ TEST(Oracle, EqualToARun) {
            {{"5", ""},
             {"12", ""},
             {"10", ""},
-            {"0", "'0' is not the state after any first 1 to 3 operations"},
+            {"0", "'0' is not the state after any prefix of 1 to 3 operations"},
             {"7", "is not the state"}});
 }
 

@@ -91,12 +91,10 @@ TEST(Pmemlog, ARecordInTwoAppendsIsFound) {
     create_log(path);
     const crash::Report report = crash::run_file(path, log_test(path, in_two_pieces)).value();
     ASSERT_FALSE(report.clean());
-    EXPECT_NE(report.violations[0].what.find("and then comes 'rec"), std::string::npos)
+    EXPECT_NE(report.violations[0].what.find("followed by 'rec"), std::string::npos)
         << report.text();
     EXPECT_NE(report.violations[0].where.find("libpmemlog.so.1"), std::string::npos);
-    EXPECT_TRUE(
-        report.violations[0].order.ends_with("comes too early: nothing of what was stored "
-                                             "by then is lost"))
+    EXPECT_TRUE(report.violations[0].order.ends_with("comes too early: no earlier store is lost"))
         << report.text();
 }
 

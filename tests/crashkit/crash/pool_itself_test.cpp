@@ -195,7 +195,7 @@ TEST(PoolItself, BothCopiesUnderOneFenceAreFound) {
         pool.catalogue().superblock_b = next;
         pool.persist(&pool.catalogue(), sizeof(format::Catalogue));
     };
-    expect_found(copies_report(0, mend, until_found()), "neither copy of its superblock verifies");
+    expect_found(copies_report(0, mend, until_found()), "neither copy of its superblock is valid");
 }
 
 // Acknowledged, and not made durable.

@@ -26,7 +26,7 @@ namespace crash = cinnabar::crash;
 using cinnabar::Domain;
 using crash::ViolationKind;
 
-constexpr const char* kInside = ", then inside of the recovery: ";
+constexpr const char* kInside = ", then during recovery: ";
 
 Persist persist_to(crash::Region& region) {
     return [&region](const void* from, size_t length, crash::Where where) {
@@ -89,7 +89,7 @@ TEST(RecoveryCrash, ARightRecoveryStandsIt) {
         EXPECT_GT(report.recovery_images, report.recovery_crash_points) << report.text();
         EXPECT_EQ(report.recovery_not_tried_log10, 0) << report.text();
         const std::string words =
-            "inside of recovery: " + std::to_string(report.recovery_crash_points) +
+            "during recovery: " + std::to_string(report.recovery_crash_points) +
             " crash points in " + std::to_string(report.recoveries_crashed) + " recoveries, " +
             std::to_string(report.recovery_images) + " images; not tried: 0\n";
         EXPECT_NE(report.text().find(words), std::string::npos) << report.text();
@@ -107,10 +107,10 @@ TEST(RecoveryCrash, ARecoveryInTheWrongOrderIsFound) {
         const crash::Report without = redo_report(how, {.recovery_crashes_max = 0});
         EXPECT_TRUE(without.clean()) << without.text();
         EXPECT_EQ(without.recoveries_crashed, 0u);
-        EXPECT_EQ(without.text().find("inside of recovery"), std::string::npos);
+        EXPECT_EQ(without.text().find("during recovery"), std::string::npos);
 
         const crash::Report report = redo_report(how);
-        expect_violation(report, ViolationKind::wrong, "is not the state after any first");
+        expect_violation(report, ViolationKind::wrong, "is not the state after any prefix of");
         ASSERT_FALSE(report.clean());
         const crash::Violation& found = report.violations[0];
         EXPECT_NE(found.where.find(kInside), std::string::npos) << report.text();
@@ -169,7 +169,7 @@ TEST(RecoveryCrash, SaysWhatIsLostInThere) {
     EXPECT_NE(found.order.find("must be durable before"), std::string::npos) << report.text();
     // Another line of the same call is lost then.
     EXPECT_TRUE(found.fix.starts_with(
-        "with a flush and a fence between the two it is found all the same: of what is stored"))
+        "with a flush and a fence between the two the violation remains: of the stores"))
         << report.text();
     EXPECT_NE(report.json().find("\"recovery_crash_point\": 1, "), std::string::npos)
         << report.json();
@@ -223,9 +223,9 @@ TEST(RecoveryCrash, AnotherReplayLineIsRefused) {
     };
     for (const std::string& nonsense : {std::string(" then "), first + " then ", first + " then x",
                                         " then " + second, line + " then " + second, line + " "})
-        EXPECT_NE(refusal(test, nonsense).find("is no replay line"), std::string::npos)
+        EXPECT_NE(refusal(test, nonsense).find("is not a replay token"), std::string::npos)
             << nonsense << ": " << refusal(test, nonsense);
-    EXPECT_NE(refusal(other, line).find("has stored elsewhere"), std::string::npos)
+    EXPECT_NE(refusal(other, line).find("have different offsets or call sites"), std::string::npos)
         << refusal(other, line);
     std::string late = second;
     late.replace(late.find("crash_point="), 13, "crash_point=9");
@@ -280,7 +280,7 @@ TEST(RecoveryCrash, ARecoveryThatDiesInTheSecondProcess) {
     };
     const auto report = crash::run(region, test).value();
     expect_violation(report, ViolationKind::not_deterministic,
-                     "recovery, run once more for power to fail inside of it, died: Aborted");
+                     "recovery, rerun to inject a power failure into it, died: Aborted");
     ASSERT_EQ(report.violations.size(), 1u) << report.text();
     EXPECT_EQ(report.violations[0].recovery_crash_point, 0u);
     EXPECT_TRUE(crash::image_of(region, test, report.violations[0].replay).has_value());
@@ -303,13 +303,13 @@ TEST(RecoveryCrash, WhatIsNotSeenIsRemarked) {
         return user.digest();
     };
     EXPECT_EQ(remark_of(crash::run(region, plain).value()),
-              "power fails nowhere inside of recovery: it stores to its image, and calls nothing "
-              "that makes that durable");
+              "no crash was injected into recovery: it stores to its image but never makes the "
+              "stores durable");
     EXPECT_EQ(
         remark_of(
             crash::run(region, redo_test(region, Redo::done_before_redone, Domain::page)).value()),
-        "power fails in no further part of recovery: recovery attaches a region to its image "
-        "in another domain than the workload's region has");
+        "crash injection into recovery stopped: recovery attaches a region to its image in a "
+        "different persistence domain than the workload used");
 }
 
 // A recovery that stores nothing is not crashed, and nothing is said.
@@ -382,7 +382,7 @@ TEST(RecoveryCrash, ViolationsThatHaveNoRoomInThereAreCounted) {
     for (size_t i = 0; i < 9; ++i)
         EXPECT_TRUE(told.violations[i].what == found.violations[i].what) << i;
     EXPECT_EQ(told.violations.front().not_written, "");
-    EXPECT_TRUE(told.violations.back().not_written.starts_with("10 other violations that were "))
+    EXPECT_TRUE(told.violations.back().not_written.starts_with("10 more violations were "))
         << told.violations.back().not_written;
     found.violations.resize(15);
     EXPECT_EQ(crash::report_of(crash::bytes_of(found)).violations.size(), 15u);

@@ -58,7 +58,7 @@ TEST(Region, ACountBeforeItsNoteIsFound) {
 TEST(Region, ANoteThatIsNotFlushedIsFound) {
     const crash::Report report = report_of(Wrong::note_not_flushed);
     EXPECT_FALSE(report.clean());
-    EXPECT_TRUE(has_remark(report, "acknowledged and not flushed")) << report.text();
+    EXPECT_TRUE(has_remark(report, "acknowledged but not flushed")) << report.text();
 }
 
 TEST(Region, NoteAndCountInOneFenceAreFound) {
@@ -68,12 +68,12 @@ TEST(Region, NoteAndCountInOneFenceAreFound) {
 TEST(Region, WhatNeedsNoImageIsRemarked) {
     const crash::Report twice = report_of(Wrong::flushed_twice);
     EXPECT_TRUE(twice.clean()) << twice.text();
-    EXPECT_TRUE(has_remark(twice, "flush of lines that need none")) << twice.text();
+    EXPECT_TRUE(has_remark(twice, "redundant flush of clean cache lines")) << twice.text();
     EXPECT_TRUE(has_remark(report_of(Wrong::both_kinds), "cached and non-temporal stores"));
     crash::Region region = one_page();
     crash::Test test = notebook_test(region, Wrong::nothing);
     test.workload = [&](crash::History&) { region.fence(); };
-    EXPECT_TRUE(has_remark(crash::run(region, test).value(), "fence with nothing to wait for"));
+    EXPECT_TRUE(has_remark(crash::run(region, test).value(), "redundant fence"));
 }
 
 // A plain store is seen at the next call, and lost where nothing forces it.

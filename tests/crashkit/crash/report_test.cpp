@@ -51,7 +51,7 @@ TEST(CrashReport, NamesThePairOfCallsAndWhatMendsIt) {
         std::string order = kNote;
         order.append(" (offset 80) must be durable before ").append(kCount).append(" (offset 0)");
         EXPECT_EQ(first.order, order);
-        EXPECT_EQ(first.fix, "with a flush and a fence behind " + kNote + " nothing is found");
+        EXPECT_EQ(first.fix, "with a flush and a fence after " + kNote + " no violation is found");
         // One word of the note's line is enough.
         EXPECT_TRUE(matches(first.replay, ".* survives=all but=64:[1.]*0[1.]* sum=.*"))
             << first.replay;
@@ -64,14 +64,13 @@ TEST(CrashReport, SaysWhenAFenceDoesNotMendIt) {
     crash::Region region = new_region();
     const auto report = crash::run(region, notebook_test(region, Wrong::count_before_note)).value();
     ASSERT_GE(report.violations.size(), 2u);
-    EXPECT_EQ(report.violations[0].order, kCount +
-                                              " (offset 0) comes too early: nothing of what "
-                                              "was stored by then is lost");
+    EXPECT_EQ(report.violations[0].order,
+              kCount + " (offset 0) comes too early: no earlier store is lost");
     EXPECT_EQ(report.violations[0].fix, "");
     EXPECT_EQ(report.violations[1].order, kNote + " (offset 80) must be durable before " + kCount +
                                               " (offset 0), which is called first");
     EXPECT_EQ(report.violations[1].fix,
-              "with a flush and a fence behind " + kNote + " it is found all the same");
+              "with a flush and a fence after " + kNote + " the violation remains");
 }
 
 TEST(CrashReport, SaysWhenAnAcknowledgementComesTooEarly) {
@@ -81,10 +80,11 @@ TEST(CrashReport, SaysWhenAnAcknowledgementComesTooEarly) {
     ASSERT_FALSE(report.clean());
     EXPECT_EQ(report.violations[0].order,
               kNote + " (offset 80) must be durable before operation 0 is acknowledged");
-    EXPECT_EQ(report.violations[0].fix, "with a flush and a fence behind " + kNote +
-                                            " this is gone, and another is found: " + kCount +
-                                            " (offset 0) must be durable before operation 0 is "
-                                            "acknowledged");
+    EXPECT_EQ(report.violations[0].fix,
+              "with a flush and a fence after " + kNote +
+                  " this violation is gone, but another is found: " + kCount +
+                  " (offset 0) must be durable before operation 0 is "
+                  "acknowledged");
 }
 
 std::string half_of(const uint64_t* words) {
@@ -113,7 +113,7 @@ TEST(CrashReport, AForceBeforeThePromiseMendsWhatIsNeverForced) {
     const auto report = crash::run(region, test).value();
     ASSERT_EQ(report.violations.size(), 1u) << report.text();
     EXPECT_EQ(report.violations[0].fix,
-              "with a flush and a fence before acknowledged operation 0 nothing is found");
+              "with a flush and a fence before acknowledged operation 0 no violation is found");
 }
 
 // The next run begins over the same bytes, but of itself a workload may go elsewhere: it comes to
@@ -146,7 +146,7 @@ TEST(CrashReport, OfAWorkloadThatWentElsewhereNothingIsSaid) {
         ASSERT_EQ(report.violations.size(), 1u) << report.text();
         EXPECT_EQ(report.violations[0].crash_point, 3u);
         EXPECT_TRUE(report.violations[0].fix.ends_with(
-            " the workload went elsewhere when it was run again"))
+            " the workload took a different path when it was run again"))
             << report.text();
     }
 }
@@ -170,8 +170,8 @@ TEST(CrashReport, OfOtherStoresNothingIsSaidAndOtherValuesAreSaid) {
         const auto report = crash::run(region, test).value();
         ASSERT_EQ(report.violations.size(), 1u) << report.text();
         EXPECT_TRUE(report.violations[0].fix.ends_with(
-            other_line ? " the workload went elsewhere when it was run again"
-                       : ", and other values stored this time, nothing is found"))
+            other_line ? " the workload took a different path when it was run again"
+                       : ", and different values stored this time, no violation is found"))
             << report.text();
     }
 }
@@ -183,8 +183,8 @@ TEST(CrashReport, AFixIsSaidToMendOnlyWhatWasTried) {
     const auto report = crash::run(region, test, {.violations_max = 1}).value();
     ASSERT_EQ(report.violations.size(), 1u);
     EXPECT_TRUE(report.violations[0].fix.starts_with(
-        "with a flush and a fence behind " + kNote +
-        " this is not found, of what was tried, and another is: "))
+        "with a flush and a fence after " + kNote +
+        " this violation is not found among the images tried, but another is found: "))
         << report.text();
 }
 
@@ -206,7 +206,7 @@ TEST(CrashReport, ReducesAnImageOfManyLines) {
     crash::Options plain = one;
     plain.reduction_images_max = 0;
     const auto as_found = crash::run(region, test, plain).value();
-    EXPECT_NE(as_found.violations[0].lost.find("; and 192 lines more"), std::string::npos)
+    EXPECT_NE(as_found.violations[0].lost.find("; and 192 more lines"), std::string::npos)
         << as_found.text();
     EXPECT_EQ(as_found.violations[0].order, "");
     const auto image = crash::image_of(region, test, as_found.violations[0].replay);
@@ -257,7 +257,7 @@ TEST(CrashReport, TwoCallsAtOnePlaceAreNotTorn) {
                         "store at .* \\(offset 64\\) must be durable before store at .* "
                         "\\(offset 0\\)"))
         << report.text();
-    EXPECT_TRUE(matches(report.violations[0].fix, ".* behind store at .* nothing is found"))
+    EXPECT_TRUE(matches(report.violations[0].fix, ".* after store at .* no violation is found"))
         << report.text();
 }
 
@@ -274,11 +274,11 @@ TEST(CrashReport, PlainStoresAreOrderedByAFenceBetweenThem) {
     const auto report = crash::run(region, test).value();
     ASSERT_FALSE(report.clean());
     EXPECT_TRUE(matches(report.violations[0].order,
-                        "of what is stored before flush at report_test.cpp:[0-9]+, offset 64 must "
-                        "be durable before offset 0"))
+                        "of the stores before flush at report_test.cpp:[0-9]+, offset 64 must be "
+                        "durable before offset 0"))
         << report.text();
     EXPECT_EQ(report.violations[0].fix,
-              "with a flush and a fence between the two nothing is found");
+              "with a flush and a fence between the two no violation is found");
 }
 
 // Of two stores to a line that are lost, and two that survive, the pair that leaves most room.
@@ -419,9 +419,9 @@ TEST(CrashReport, TheEarliestCrashPointHasTheFewestOperations) {
     const crash::Violation late = crash::run(region, test, options).value().violations.at(0);
     EXPECT_TRUE(late.where.starts_with("begin of operation 2")) << late.where;
     EXPECT_EQ(late.operations, 2u);
-    EXPECT_EQ(
-        late.since,
-        "operation 1 (crash point 3); no earlier crash point fails so, of what was tried there");
+    EXPECT_EQ(late.since,
+              "operation 1 (crash point 3); no earlier crash point fails this way, among the "
+              "images tried");
     options.fixes_max = 1;
     options.image_folder = options.page_folder = folder.path();
     std::filesystem::create_directory(folder.file("cinnabar-earlier.abcdef"));  // it was killed
@@ -431,12 +431,13 @@ TEST(CrashReport, TheEarliestCrashPointHasTheFewestOperations) {
     const crash::Violation& early = report.violations[0];
     EXPECT_TRUE(early.where.starts_with("begin of operation 1")) << early.where;
     EXPECT_EQ(early.operations, 1u);
-    EXPECT_EQ(
-        early.since,
-        "operation 0 (crash point 2); no earlier crash point fails so, of what was tried there");
+    EXPECT_EQ(early.since,
+              "operation 0 (crash point 2); no earlier crash point fails this way, among the "
+              "images tried");
     EXPECT_EQ(early.order, late.order);
     EXPECT_GT(early.images, late.images);
-    EXPECT_TRUE(early.fix.ends_with(" nothing is found, of what was tried")) << report.text();
+    EXPECT_TRUE(early.fix.ends_with(" no violation is found among the images tried"))
+        << report.text();
     EXPECT_EQ(early.image_file, folder.file("violation-1.image"));
     const auto image = crash::image_of(region, test, early.replay);
     ASSERT_TRUE(image.has_value()) << image.error().message;
@@ -470,17 +471,16 @@ TEST(CrashReport, ABudgetDoesNotHideThatAFixMendsNothing) {
     const crash::Options options{.images_per_crash_point_max = 12, .random_images = 0};
     const auto report = crash::run(region, test, options).value();
     ASSERT_EQ(report.violations.size(), 1u) << report.text();
-    EXPECT_TRUE(report.violations[0].fix.ends_with(" it is found all the same")) << report.text();
+    EXPECT_TRUE(report.violations[0].fix.ends_with(" the violation remains")) << report.text();
 }
 
 TEST(CrashReport, SaysWhatIsKnownOfEarlierCrashPoints) {
     crash::Region region = new_region();
     crash::Test test = record_test(region, 1);
     const auto since = [&] { return crash::run(region, test).value().violations.at(0).since; };
-    EXPECT_EQ(
-        since(),
-        "operation 0 (crash point 2); no earlier crash point fails so, and all images there were "
-        "tried");
+    EXPECT_EQ(since(),
+              "operation 0 (crash point 2); no earlier crash point fails this way, and all images "
+              "there were tried");
     test.check = [](std::string_view, const crash::History&) { return "wrong"; };
     test.workload = [&](crash::History&) { region.persist(region.bytes().data(), 8); };
     EXPECT_EQ(since(), "before any operation (crash point 1, the first)");
@@ -616,8 +616,9 @@ TEST(CrashReport, OfASecondRecoveryNoPromiseIsBlamed) {
     ASSERT_EQ(report.violations.size(), 1u) << report.text();
     EXPECT_EQ(report.violations[0].kind, crash::ViolationKind::not_idempotent);
     EXPECT_GT(report.violations[0].operations, 2u);
-    EXPECT_EQ(report.violations[0].order,
-              "none helps: what was durable by then fails, whatever survives beside it");
+    EXPECT_EQ(
+        report.violations[0].order,
+        "no ordering helps: the durable state already fails, whichever pending stores survive");
 }
 
 // Reducing leaves the search as it was.
@@ -646,9 +647,8 @@ TEST(CrashReport, FixesInEveryDomain) {
                                   : domain == Domain::byte ? "a fence"
                                                            : "a flush and a fence";
         EXPECT_TRUE(
-            matches(report.violations[0].fix, "with " + words +
-                                                  " behind store at record.hpp:[0-9]+ nothing "
-                                                  "is found"))
+            matches(report.violations[0].fix,
+                    "with " + words + " after store at record.hpp:[0-9]+ no violation is found"))
             << report.text();
     }
 }
@@ -717,14 +717,16 @@ TEST(CrashReport, AReplayOfSomethingElseIsRefused) {
         const auto [begin, end] = find(replay, pattern).value();
         return std::string(replay).replace(begin, end - begin, instead);
     };
-    refused(test, with("build=[0-9a-f]+", "build=12345678"), "another build of the program");
-    refused(test, with("workload=[0-9a-f]+", "workload=12345678"), "stored elsewhere");
+    refused(test, with("build=[0-9a-f]+", "build=12345678"), "a different build of the program");
+    refused(test, with("workload=[0-9a-f]+", "workload=12345678"),
+            "different offsets or call sites");
     refused(test, with("crash_point=[0-9]+", "crash_point=4000"), "ends before the crash point");
-    refused(test, with("but=64", "but=640"), "stored elsewhere");
-    refused(test, with("but=64:1", "but=64:9"), "stored elsewhere");
-    refused(test, with("sum=[0-9a-f]+", "sum=12345678"), "stores other values now");
-    refused(notebook_test(region, Wrong::nothing), replay, "stored elsewhere");
-    refused(notebook_test(region, Wrong::note_not_flushed), replay, "stored elsewhere");
+    refused(test, with("but=64", "but=640"), "different offsets or call sites");
+    refused(test, with("but=64:1", "but=64:9"), "different offsets or call sites");
+    refused(test, with("sum=[0-9a-f]+", "sum=12345678"), "now stores different values");
+    refused(notebook_test(region, Wrong::nothing), replay, "different offsets or call sites");
+    refused(notebook_test(region, Wrong::note_not_flushed), replay,
+            "different offsets or call sites");
     crash::Test renamed = test;
     renamed.workload = [&](crash::History& history) {
         NotebookWriter writer(region, Wrong::counted_in_one_fence);
@@ -734,14 +736,14 @@ TEST(CrashReport, AReplayOfSomethingElseIsRefused) {
             history.acknowledge(note);
         }
     };
-    refused(renamed, replay, "stores other values now");
+    refused(renamed, replay, "now stores different values");
     region.bytes()[kBytes - 1] = std::byte{7};
-    refused(test, replay, "began over other bytes");
+    refused(test, replay, "started from different file contents");
     for (const char* line : {"", "seed=1", "build=1", "build=00000000 workload=00000000"})
-        refused(test, line, "is no replay line");
-    refused(test, replay + " ", "is no replay line");
-    refused(test, with("but=[^ ]+", "but=64:1.1"), "is no replay line");
-    refused(test, with("but=[^ ]+", "but=64:99999999999999999999"), "is no replay line");
+        refused(test, line, "is not a replay token");
+    refused(test, replay + " ", "is not a replay token");
+    refused(test, with("but=[^ ]+", "but=64:1.1"), "is not a replay token");
+    refused(test, with("but=[^ ]+", "but=64:99999999999999999999"), "is not a replay token");
 }
 
 // The same calls, with other ranges.
@@ -762,7 +764,7 @@ TEST(CrashReport, AReplayOfOtherRangesIsRefused) {
     at = 16;
     const auto image = crash::image_of(region, test, replay);
     ASSERT_FALSE(image.has_value());
-    EXPECT_NE(image.error().message.find("stored elsewhere"), std::string::npos);
+    EXPECT_NE(image.error().message.find("different offsets or call sites"), std::string::npos);
 }
 
 }  // namespace

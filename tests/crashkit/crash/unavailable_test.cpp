@@ -76,7 +76,7 @@ TEST(Unavailable, EndsTheRunWithAnError) {
     const auto report = run(Wrong::nothing, fill_for_all(100));
     ASSERT_FALSE(report.has_value()) << report->text();
     EXPECT_EQ(report.error().code, cinnabar::Errc::io);
-    EXPECT_TRUE(report.error().message.starts_with("no file for the image at /"))
+    EXPECT_TRUE(report.error().message.starts_with("cannot create the image file /"))
         << report.error().message;
 }
 
@@ -88,7 +88,7 @@ TEST(Unavailable, LeavesWhatWasFoundBefore) {
     for (const crash::Violation& violation : report->violations)
         EXPECT_EQ(violation.kind, crash::ViolationKind::wrong) << report->text();
     ASSERT_EQ(report->remarks.size(), 1u) << report->text();
-    EXPECT_TRUE(report->remarks[0].rule.starts_with("no file for the image at /"));
+    EXPECT_TRUE(report->remarks[0].rule.starts_with("cannot create the image file /"));
 }
 
 // Amidst the recoveries of images that are made smaller, too: who is not asked has said nothing.

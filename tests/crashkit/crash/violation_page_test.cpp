@@ -72,7 +72,7 @@ TEST(ViolationPage, ShowsOnWhichLinesTheOutcomeDepends) {
     EXPECT_EQ(count_of(page, "<path class=\"deciding\""), 2u + 1u);
     EXPECT_EQ(count_of(page, "<path class=\"same\""), 1u + 1u);
     EXPECT_EQ(count_of(page, "<text class=\"unknown\""), 1u);
-    EXPECT_EQ(page.find("Left open"), std::string::npos);
+    EXPECT_EQ(page.find("Not determined"), std::string::npos);
     const size_t lane = page.find("offset 0</text>");
     EXPECT_LT(page.find("class=\"deciding\"", lane), page.find("<g class=\"lane\">", lane));
 }
@@ -111,9 +111,9 @@ TEST(ViolationPage, ARecoveryThatBelievesWhatItReadsDoesNotTakeForever) {
     const size_t unknown = count_of(page, "<text class=\"unknown\"") - 1;
     EXPECT_GE(unknown, 9u);
     const std::string open =
-        "of " + std::to_string(unknown) + " of 13 lines whether the outcome depends on them";
-    EXPECT_NE(page.find("Left open: " + open), std::string::npos);
-    EXPECT_NE(report.text().find("  not written: left open on the page: " + open),
+        "for " + std::to_string(unknown) + " of 13 lines, whether the outcome depends on them";
+    EXPECT_NE(page.find("Not determined: " + open), std::string::npos);
+    EXPECT_NE(report.text().find("  not written: not determined on the page: " + open),
               std::string::npos)
         << report.text();
 }
@@ -135,9 +135,9 @@ TEST(ViolationPage, OfARecoveryThatHangsNoLineIsAsked) {
     EXPECT_EQ(report.violations[0].not_written, "");
     const std::string page = text_of_file(folder.file("violation-1.html"));
     EXPECT_EQ(count_of(page, "<text class=\"unknown\""), 3u + 1u);
-    EXPECT_NE(page.find("a recovery that does not end"), std::string::npos);
+    EXPECT_NE(page.find("a recovery that hangs"), std::string::npos);
     // Nor is anything made smaller.
-    EXPECT_EQ(count_of(page, "all else"), 0u);
+    EXPECT_EQ(count_of(page, "Minimal"), 0u);
     EXPECT_NE(report.text().find("\n  lost: nothing\n"), std::string::npos) << report.text();
 }
 

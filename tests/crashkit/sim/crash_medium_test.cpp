@@ -472,7 +472,7 @@ TEST_F(CrashMediumTest, WhatIsPromisedIsNotStoredTo) {
     medium.store8(Site::mark_store, word(8), 1);
     EXPECT_EQ(medium.broken_rule(), "");
     medium.store8(Site::link_store, word(16), 1);
-    EXPECT_EQ(medium.broken_rule(), "link_store stores to what is acknowledged, at byte 128");
+    EXPECT_EQ(medium.broken_rule(), "link_store overwrites acknowledged data, at byte 128");
     CrashMedium next = make();
     next.seal(at(0), 64);
     next.kill();
@@ -523,19 +523,18 @@ TEST_F(CrashMediumTest, WhatDoesNothingBreaksARuleWhereItIsForbidden) {
         medium.fence(Site::mark_fence);
         medium.fence(Site::mark_fence);
     };
-    EXPECT_EQ(broken(fence_twice), "mark_fence is a fence with nothing to do");
+    EXPECT_EQ(broken(fence_twice), "mark_fence is a redundant fence");
     EXPECT_EQ(broken([&](CrashMedium& medium) { medium.flush(Site::link_flush, at(64), 8); }),
-              "link_flush is a flush with nothing to do");
+              "link_flush is a redundant flush");
     EXPECT_EQ(broken([&](CrashMedium& medium) {
                   medium.copy_nt(Site::pad_store, at(64), at(0), 64);
                   medium.store8(Site::link_store, word(8), 1);
               }),
-              "link_store stores to a line on which others are pending that went the other way, "
-              "past the caches or not, at byte 64");
+              "link_store mixes cached and non-temporal stores on one line, at byte 64");
     CrashMedium paged = make(Domain::page);
     paged.hold_to_all_rules({});
     EXPECT_TRUE(paged.sync(Site::pad_sync, at(0), 8));
-    EXPECT_EQ(paged.broken_rule(), "pad_sync is a sync with nothing to do");
+    EXPECT_EQ(paged.broken_rule(), "pad_sync is a redundant sync");
     // Excused: another thread may have done it, a mend has, a mutant is another engine.
     EXPECT_EQ(
         broken([&](CrashMedium& medium) { run_interleaved(1, {[&] { fence_twice(medium); }}); }),
@@ -595,19 +594,19 @@ TEST_F(CrashMediumTest, WhatWasFoundIsMadeDurableOnce) {
                       accept(medium, 64, 128);
                       medium.fence(Site::accept_fence);
                   }),
-                  "accept_fence is a fence with nothing to do");
+                  "accept_fence is a redundant fence");
         EXPECT_EQ(broken_by([&](CrashMedium& medium) {
                       flush(medium, 64, 128);
                       medium.fence(Site::mark_fence);
                   }),
-                  "mark_fence is a fence with nothing to do");
+                  "mark_fence is a redundant fence");
         // There, what makes it durable is the fence alone.
         EXPECT_EQ(broken_by([&](CrashMedium& medium) {
                       accept(medium, 64, 128);
                       accept(medium, 128, 64);
                   }),
-                  domain == Domain::byte ? "accept_fence is a fence with nothing to do"
-                                         : "accept_flush is a flush with nothing to do");
+                  domain == Domain::byte ? "accept_fence is a redundant fence"
+                                         : "accept_flush is a redundant flush");
     }
     // Whichever site flushed it, this process did.
     EXPECT_EQ(broken(Domain::cache_line,
@@ -618,7 +617,7 @@ TEST_F(CrashMediumTest, WhatWasFoundIsMadeDurableOnce) {
                          medium.fence(Site::mark_fence);
                          flush(medium, 64, 8);
                      }),
-              "accept_flush is a flush with nothing to do");
+              "accept_flush is a redundant flush");
 }
 
 // A page was written with a neighbour on it; nobody asked for this line.
@@ -648,7 +647,7 @@ TEST_F(CrashMediumTest, WhatWasSyncedBesideIsSyncedOnce) {
                   sync_neighbour(medium);
                   sync(medium);
               }),
-              "page_sync is a sync with nothing to do");
+              "page_sync is a redundant sync");
 }
 
 TEST_F(CrashMediumTest, ACallThatIsMadeTwiceIsMadeTwice) {

@@ -72,7 +72,7 @@ TEST(Forked, WorkInsideOfWorkHasBoundsOfItsOwn) {
         outcome.set_wrong(outcome_of([](Outcome&) { spin(); }, cpu) + ", " +
                           outcome_of(inner, cpu));
     };
-    EXPECT_EQ(outcome_of(outer, {.cpu_seconds_max = 1}), "does not end, ended");
+    EXPECT_EQ(outcome_of(outer, {.cpu_seconds_max = 1}), "does not finish, ended");
 }
 
 TEST(Forked, EachPieceHasItsOwn) {
@@ -126,7 +126,7 @@ bool is_violation(const trials::Known* known, const char* scenario, std::string_
 
 TEST(Campaign, WhatIsAViolation) {
     const trials::Known defect{"forced_fence", "appending"};
-    const trials::Known none{"close_store_swapped", "closing", "either kind is durable"};
+    const trials::Known none{"close_store_swapped", "closing", "both kinds of store are durable"};
     EXPECT_FALSE(is_violation(nullptr, "appending", ""));
     EXPECT_TRUE(is_violation(nullptr, "appending", "gone"));
     EXPECT_TRUE(is_violation(nullptr, "appending", trials::kDoesNotEnd));

@@ -144,16 +144,16 @@ TEST(Explained, AnImageThatFails) {
     EXPECT_EQ(std::string(said.outcome.wrong), "behind the record: gone");
     EXPECT_TRUE(has(said.text, "  crash at: behind the record, 1 image\n")) << said.text;
     // One line of the three suffices.
-    EXPECT_TRUE(has(said.text, "  lost, all else there: offset 29376, lazy_frame_store\n"))
+    EXPECT_TRUE(has(said.text, "  minimal lost set: offset 29376, lazy_frame_store\n"))
         << said.text;
-    EXPECT_TRUE(has(said.text, "  survived, all else lost: nothing\n")) << said.text;
+    EXPECT_TRUE(has(said.text, "  minimal surviving set: nothing\n")) << said.text;
     EXPECT_TRUE(has(said.text,
                     "  order: lazy_frame_store (offset 29376) must be durable before "
                     "what was durable or acknowledged by then\n"))
         << said.text;
-    EXPECT_TRUE(has(said.text,
-                    "  tried: with a flush and a fence behind lazy_frame_store nothing "
-                    "is found\n"))
+    EXPECT_TRUE(
+        has(said.text,
+            "  fix tried: with a flush and a fence after lazy_frame_store no violation is found\n"))
         << said.text;
     EXPECT_TRUE(has(said.json, "\"kind\": \"wrong\", \"what\": \"gone\"")) << said.json;
     expect_again(run_of(scenario), said);
@@ -168,9 +168,10 @@ TEST(Explained, IsReducedToWhatFailsByItself) {
     const Scenario scenario{"twice", "", gone_or_crashed_again};
     const Said said = said_of(run_of(scenario));
     EXPECT_EQ(std::string(said.outcome.wrong), "behind the record: gone");
-    EXPECT_TRUE(has(said.text, "  lost, all else there: offset 29376, lazy_frame_store\n"))
+    EXPECT_TRUE(has(said.text, "  minimal lost set: offset 29376, lazy_frame_store\n"))
         << said.text;
-    EXPECT_TRUE(has(said.text, "this is gone, and another is found: none helps")) << said.text;
+    EXPECT_TRUE(has(said.text, "this violation is gone, but another is found: no ordering helps"))
+        << said.text;
     expect_again(run_of(scenario), said);
 }
 
@@ -179,9 +180,9 @@ TEST(Explained, ARecoveryThatDies) {
     const Said said = said_of(run_of(scenario));
     EXPECT_TRUE(has(said.json, "\"kind\": \"crashed\"")) << said.json;
     EXPECT_TRUE(has(said.json, "check failed: records == 1")) << said.json;
-    EXPECT_TRUE(has(said.text, "  lost, all else there: offset 29376, lazy_frame_store\n"))
+    EXPECT_TRUE(has(said.text, "  minimal lost set: offset 29376, lazy_frame_store\n"))
         << said.text;
-    EXPECT_TRUE(has(said.text, "nothing is found")) << said.text;
+    EXPECT_TRUE(has(said.text, "no violation is found")) << said.text;
     expect_again(run_of(scenario), said);
 }
 
@@ -189,7 +190,7 @@ TEST(Explained, ARecoveryThatThrows) {
     const Scenario scenario{"throws", "", throws};
     const Said said = said_of(run_of(scenario));
     EXPECT_TRUE(has(said.json, "\"kind\": \"threw\", \"what\": \"throws gone\"")) << said.json;
-    EXPECT_TRUE(has(said.text, "  lost, all else there: offset 29376, lazy_frame_store\n"))
+    EXPECT_TRUE(has(said.text, "  minimal lost set: offset 29376, lazy_frame_store\n"))
         << said.text;
     expect_again(run_of(scenario), said);
 }
@@ -210,7 +211,7 @@ TEST(Explained, WhatNoImageShows) {
         const Said said = said_of(run_of(scenario));
         EXPECT_EQ(std::string(said.outcome.wrong), "the end");
         EXPECT_EQ(said.outcome.at, Place{});
-        EXPECT_EQ(said.text, "  no image: none that a crash could leave is to blame by itself\n");
+        EXPECT_EQ(said.text, "  no image: no single crash image causes this violation\n");
         EXPECT_TRUE(has(said.json, "\"what\": \"the end\", \"crash_point\": 0")) << said.json;
         EXPECT_EQ(said.page + said.image + said.line, "");
     }
@@ -225,24 +226,24 @@ TEST(Explained, ADroppedFenceIsNamedByTheStoreThatItIsFor) {
          {Dropped{"appending", "forced_fence",
                   "forced_frame_store (offset 29248) must be durable before the record there is "
                   "acknowledged",
-                  "with a flush and a fence behind forced_frame_store nothing is found"},
+                  "with a flush and a fence after forced_frame_store no violation is found"},
           Dropped{"new_space", "ceiling_fence",
                   "ceiling_store (offset 536) must be durable before header_a_store (offset 28672)",
-                  "with a flush and a fence behind ceiling_store nothing is found"},
+                  "with a flush and a fence after ceiling_store no violation is found"},
           Dropped{"new_space", "ceiling_fence_byte", "ceiling_store (offset 536) must",
-                  "with a fence behind ceiling_store nothing is found"},
+                  "with a fence after ceiling_store no violation is found"},
           Dropped{"new_space", "ceiling_fence_page", "ceiling_store (offset 536) must",
-                  "with a sync behind ceiling_store nothing is found"},
+                  "with a sync after ceiling_store no violation is found"},
           // Inside a recovery that is crashed in its turn.
           Dropped{"reviving", "erase_fence",
                   "erase_store (offset 29376) must be durable before lazy_frame_store (offset "
                   "29312)",
-                  "with a flush and a fence behind erase_store nothing is found"},
+                  "with a flush and a fence after erase_store no violation is found"},
           // Two calls at one site.
           Dropped{"appending", "testimony_too_great",
                   "lazy_frame_store (offset 29368) must be durable before lazy_frame_store (offset "
                   "29568)",
-                  "this is gone, and another is found: "}}) {
+                  "this violation is gone, but another is found: "}}) {
         const ScenarioRun run = run_of(dropped.scenario, dropped.fence);
         const Said said = said_of(run);
         EXPECT_TRUE(has(said.text, std::string("  order: ") + dropped.order)) << said.text;
@@ -271,7 +272,7 @@ TEST(Explained, TheSameIsLookedForAtEarlierCrashPoints) {
         EXPECT_EQ(said.outcome.at.crash_point, late.crash_point) << late.broken;
         EXPECT_TRUE(has(said.text, std::string("  since: ") + late.since + "; no earlier"))
             << said.text;
-        EXPECT_TRUE(has(said.text, "  tried: ")) << said.text;
+        EXPECT_TRUE(has(said.text, "  fix tried: ")) << said.text;
         expect_again(run, said);
     }
 }
@@ -294,12 +295,12 @@ TEST(Explained, AReplayOfSomethingElseIsRefused) {
     const size_t number = line.find("crash_point=");
     const std::string point = line.substr(number, line.find(' ', number) + 1 - number);
     ASSERT_TRUE(image_of(runs, line).has_value());
-    refused(std::span(runs).subspan(1), "", "", "of another scenario, --seed");
-    refused(runs, line.substr(0, 14), "build=12345678", "another build of the program");
-    refused(runs, line, "nonsense", "'nonsense' is no replay line");
+    refused(std::span(runs).subspan(1), "", "", "from a different scenario, --seed");
+    refused(runs, line.substr(0, 14), "build=12345678", "a different build of the program");
+    refused(runs, line, "nonsense", "'nonsense' is not a replay token");
     refused(runs, point, "crash_point=4000 ", "ends before the crash point");
-    refused(runs, point, "crash_point=1 ", "comes to another image");
-    refused(runs, "but=none", "but=64:1", "stored elsewhere");
+    refused(runs, point, "crash_point=1 ", "produces a different image");
+    refused(runs, "but=none", "but=64:1", "different offsets or call sites");
 }
 
 TEST(Explained, ANumberForEachRun) {

@@ -1,5 +1,5 @@
 // Power fails, recovery runs, and power fails again: a frame that the first crash left torn must
-// not be completed by the second one. Trap L6 of engine/doc/TRAPS.md.
+// not be completed by the second one. Trap L6 of engine/doc/internals/FAILURE_SCENARIOS.md.
 #include "verify/log/harness.hpp"
 #include "verify/log/one_stream.hpp"
 

@@ -64,7 +64,7 @@ TEST(Rules, RecoveryDoesNoMoreThanItsBounds) {
     const Life::Work most{.stores = kStores, .fences = 8 + 3 * 4};
     EXPECT_EQ(wrong(most, kTailLines, 4 * 4096), "");
     EXPECT_EQ(wrong(most, kTailLines + 1, 0), "recovery erases more than one tail");
-    EXPECT_EQ(wrong(most, 0, 4 * 4096 + 1), "recovery flushes more than there is");
+    EXPECT_EQ(wrong(most, 0, 4 * 4096 + 1), "recovery flushes more bytes than the pool has");
     EXPECT_EQ(wrong({.stores = kStores + 1}, 0, 0), "recovery stores 141 times");
     EXPECT_EQ(wrong({.fences = 21}, 0, 0), "recovery fences 21 times");
 }
@@ -90,8 +90,10 @@ TEST_P(CallsTwice, AreNoticed) {
     const bool is_forcer = call.dropped == Site::forcer_flush;
     const Scenario* scenario = find_scenario(is_forcer ? "carrying_forward" : "appending");
     const std::string wrong = scenario->run(trial);
-    EXPECT_NE(wrong.find(std::string(name_of(*call.dropped)) + " is a "), std::string::npos);
-    EXPECT_TRUE(wrong.ends_with(" with nothing to do")) << wrong;
+    EXPECT_NE(wrong.find(std::string(name_of(*call.dropped)) + " is a redundant "),
+              std::string::npos);
+    EXPECT_TRUE(wrong.ends_with(" flush") || wrong.ends_with(" fence") || wrong.ends_with(" sync"))
+        << wrong;
 }
 INSTANTIATE_TEST_SUITE_P(Rules, CallsTwice, testing::ValuesIn(every_call()),
                          [](const auto& call) { return call.param.name; });

@@ -1,4 +1,4 @@
-// The failing sequences of a full log: L4 and L18 of engine/doc/TRAPS.md.
+// The failing sequences of a full log: L4 and L18 of engine/doc/internals/FAILURE_SCENARIOS.md.
 #include <algorithm>
 #include <map>
 #include <optional>

@@ -1,5 +1,5 @@
 // The failing sequences that shaped the log, each shown to be harmless. The numbers are those of
-// engine/doc/TRAPS.md.
+// engine/doc/internals/FAILURE_SCENARIOS.md.
 #include <setjmp.h>
 #include <signal.h>
 #include <sys/mman.h>

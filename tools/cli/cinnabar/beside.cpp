@@ -28,9 +28,10 @@ bool needs_grpc(int argc, char** argv) {
 
 void add_programs(CLI::App& program) {
     program.add_subcommand("crash", "Test that recovery survives every crash");
-    program.add_subcommand("simulate", "Test the commit protocol: many nodes in a simulated world");
-    program.add_subcommand("serve", "Run a node that coordinates for others");
-    program.add_subcommand("txn", "Look at a node's transactions, and decide");
+    program.add_subcommand("simulate",
+                           "Test two-phase commit in a deterministic simulation of many nodes");
+    program.add_subcommand("serve", "Run a node that coordinates transactions for other processes");
+    program.add_subcommand("txn", "Inspect a node's transactions and resolve those in doubt");
 }
 
 bool is_program(int argc, char** argv) {
@@ -47,10 +48,11 @@ ExitCode become_program(int argc, char** argv) {
     std::vector<char*> words(argv + (is_node ? 0 : 1), argv + argc);
     words.push_back(nullptr);
     ::execv(path.c_str(), words.data());
-    return end_with_usage("'" + path + "' cannot be started: " + std::strerror(errno) +
-                              "; it is built and installed beside this program" +
-                              (is_node ? ", with CINNABAR_WITH_GRPC=ON" : ""),
-                          argc, argv);
+    return end_with_usage(
+        "'" + path + "' cannot be started: " + std::strerror(errno) +
+            "; it must be built and installed in the same directory as this program" +
+            (is_node ? ", with CINNABAR_WITH_GRPC=ON" : ""),
+        argc, argv);
 }
 
 }  // namespace cinnabar::tool

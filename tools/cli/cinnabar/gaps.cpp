@@ -36,13 +36,14 @@ std::string text_of(const Gap& gap, const std::string& stream, const std::string
     const std::string text = "gap in stream '" + stream + "' from LSN " +
                              std::to_string(gap.begin.value) + " to " +
                              std::to_string(gap.end.value) + ", ";
-    if (gap.range.length_bytes == 0) return text + "in a segment that is missing in '" + file + "'";
+    if (gap.range.length_bytes == 0)
+        return text + "in a segment that is missing from '" + file + "'";
     return text + "bytes " + std::to_string(gap.range.offset_bytes) + " to " +
            std::to_string(end_of(gap.range)) + " of '" + file + "'";
 }
 
 std::string gaps_text(size_t count) {
-    return count_text(count, "gap") + ": what stood there is lost";
+    return count_text(count, "gap") + ": the records there are lost";
 }
 
 }  // namespace cinnabar::tool

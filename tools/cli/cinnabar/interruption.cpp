@@ -30,7 +30,7 @@ bool Interruption::has_come() {
 }
 
 std::string Interruption::text() {
-    return std::string("this command was told to end (") + ::strsignal(the_signal) + ")";
+    return std::string("interrupted by a signal (") + ::strsignal(the_signal) + ")";
 }
 
 }  // namespace cinnabar::tool

@@ -14,14 +14,16 @@ namespace cinnabar::tool {
 namespace {
 
 constexpr const char* kFooter =
-    "Exit codes: 0 done; 1 usage; 2 not found, or the system failed a call; 3 damage found;\n"
-    "4 losses that a salvage told; 5 another process has the pool open; 6 a newer format;\n"
-    "7 refused, for example because the log is full; 8 a violation was found.\n"
-    "A SIZE is a whole number of bytes, or of K, M, G or T with or without B or iB behind: powers\n"
-    "of two, 64K = 64KiB = 65536.\n";
+    "Exit codes: 0 success; 1 usage error; 2 not found, or I/O error; 3 corruption found;\n"
+    "4 salvaged with gaps; 5 pool locked by another process; 6 unsupported format version;\n"
+    "7 refused, for example because the log is full; 8 violation found.\n"
+    "A SIZE is a whole number of bytes, optionally followed by K, M, G or T and B or iB. Units "
+    "are\n"
+    "powers of two: 64K = 64KiB = 65536.\n";
 
 int run(int argc, char** argv) {
-    CLI::App program("A transactional log engine on storage-class memory", "cinnabar");
+    CLI::App program("A write-ahead log with two-phase commit, for persistent memory and disks",
+                     "cinnabar");
     program.footer(kFooter);
     program.set_version_flag("--version", "cinnabar " CINNABAR_TOOL_VERSION);
     program.require_subcommand(1);

@@ -84,17 +84,17 @@ Result<void> check_not_of_node(const Log& log, const std::string& stream) {
     if (!is_of_node(log, stream)) return {};
     return fail(Errc::invalid_argument,
                 "stream '" + stream +
-                    "' belongs to a node, which would lose what it has committed; its services "
-                    "make room by checkpoints (Service::checkpoint in node.hpp; for one that is no "
-                    "more, Node::remove_service)");
+                    "' belongs to a node, which would lose committed data; its services free space "
+                    "by writing checkpoints (Service::checkpoint in node.hpp; for a retired "
+                    "service, Node::remove_service)");
 }
 
 std::string how_to_make_room(Log& log, const std::string& pool, const std::string& stream) {
     const auto oldest = oldest_to_free(log, stream);
     if (!oldest)
-        return "to make room: cinnabar copy " + pool +
+        return "to free space: cinnabar copy " + pool +
                " NEW --size SIZE; nothing else here can be released";
-    std::string text = "to make room: ";
+    std::string text = "to free space: ";
     std::string needing;
     const auto release = [&](const std::string& service) {
         text += "cinnabar release " + pool + " --service " + service + " --to " +
@@ -111,7 +111,8 @@ std::string how_to_make_room(Log& log, const std::string& pool, const std::strin
     }
     text += "; that frees the oldest segment of stream '" + oldest->stream + "', if " + needing +
             (oldest->services.size() > 1 ? " need" : " needs") + " nothing before it";
-    if (log.streams().size() > 1) text += "; what the other streams hold: cinnabar info " + pool;
+    if (log.streams().size() > 1)
+        text += "; to see what the other streams hold: cinnabar info " + pool;
     return text;
 }
 

@@ -13,7 +13,7 @@ inline auto number_from(uint64_t least) {
     return [least](const std::string& text) {
         const auto number = parse_number(text, "a number", UINT64_MAX);
         if (!number)
-            return "'" + text + "' is no whole number from " + std::to_string(least) + " on";
+            return "'" + text + "' is not a whole number of at least " + std::to_string(least);
         return *number < least ? "'" + text + "' is below " + std::to_string(least) : std::string();
     };
 }
@@ -22,13 +22,15 @@ inline auto number_between(uint64_t least, uint64_t most) {
     return [least, most](const std::string& text) {
         const auto number = parse_number(text, "a number", UINT64_MAX);
         if (number && *number >= least && *number <= most) return std::string();
-        return "'" + text + "' is no whole number from " + std::to_string(least) + " to " +
+        return "'" + text + "' is not a whole number from " + std::to_string(least) + " to " +
                std::to_string(most);
     };
 }
 
 inline auto not_empty() {
-    return [](const std::string& text) { return std::string(text.empty() ? "it is empty" : ""); };
+    return [](const std::string& text) {
+        return std::string(text.empty() ? "must not be empty" : "");
+    };
 }
 
 }  // namespace cinnabar::tool

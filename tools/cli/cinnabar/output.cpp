@@ -94,8 +94,8 @@ void put_json(const Json& json) {
 Result<void> flush_output() {
     if (std::fflush(stdout) != 0) note_failure();
     if (output_failure == 0) return {};
-    return fail(Errc::io, std::string("cannot write to the standard output: ") +
-                              std::strerror(output_failure));
+    return fail(Errc::io,
+                std::string("cannot write to standard output: ") + std::strerror(output_failure));
 }
 
 void say(std::string_view text) {

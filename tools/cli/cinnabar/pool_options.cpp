@@ -10,20 +10,20 @@ Result<Log> PoolOptions::open(bool read_only) const {
     auto log = Log::open(path, options);
     if (!log && !read_only && log.error().code == Errc::corrupt)
         log.error().message +=
-            ": cinnabar check and dump do, salvage saves it. They change no byte of the file; an "
-            "open for writing, this one too, may change libpmemobj's own bytes ahead of the log, "
-            "and mends a damaged superblock copy";
+            ": cinnabar check and dump read it, and cinnabar salvage saves the intact records. "
+            "These never modify the file; any open for writing, including this one, may modify "
+            "libpmemobj's metadata and repairs a corrupt superblock copy";
     if (!log) return fail(with_lock_timeout(std::move(log.error())));
     return log;
 }
 
 Error with_lock_timeout(Error error) {
-    if (error.code == Errc::locked) error.message += "; --lock-timeout MS waits for that";
+    if (error.code == Errc::locked) error.message += "; use --lock-timeout MS to wait";
     return error;
 }
 
 CLI::Option* add_json_option(CLI::App& app, bool& json) {
-    return app.add_flag("--json", json, "Write JSON to the standard output");
+    return app.add_flag("--json", json, "Write JSON to standard output");
 }
 
 void add_pool_options(CLI::App& app, PoolOptions& options) {
@@ -33,8 +33,8 @@ void add_pool_options(CLI::App& app, PoolOptions& options) {
     add_json_option(app, options.json);
     add_lock_timeout_option(app, options.lock_timeout_ms);
     app.add_option("--emulate", options.emulate,
-                   "Treat a file in the page cache as persistent memory of this kind; nothing "
-                   "survives a power failure then")
+                   "Treat a file in the page cache as persistent memory with this persistence "
+                   "domain; nothing then survives a power failure")
         ->transform(one_of(kEmulate))
         ->type_name("cache_line|byte");
 }

@@ -39,8 +39,7 @@ RecordInput::~RecordInput() {
 
 Result<RecordInput> RecordInput::open(const std::string& path, Framing framing,
                                       uint64_t record_bytes_max) {
-    if (path == "-")
-        return RecordInput(STDIN_FILENO, "the standard input", framing, record_bytes_max);
+    if (path == "-") return RecordInput(STDIN_FILENO, "standard input", framing, record_bytes_max);
     const std::string name = "'" + path + "'";
     const int descriptor = ::open(path.c_str(), O_RDONLY | O_CLOEXEC);
     if (descriptor < 0) {
@@ -66,10 +65,9 @@ Result<std::optional<Bytes>> RecordInput::next_line() {
         const size_t length =
             newline ? static_cast<size_t>(newline - &buffer_[begin_]) + 1 : held();
         if (length > record_bytes_max_)
-            return refuse(Errc::record_too_large,
-                          "is longer than the " + size_text(record_bytes_max_) +
-                              " that a record of this pool may have; create a pool with larger "
-                              "segments");
+            return refuse(Errc::record_too_large, "exceeds the record size limit of " +
+                                                      size_text(record_bytes_max_) +
+                                                      "; create a pool with larger segments");
         if (newline) return give(0, length);
         seen = held();
         auto more = fill();
@@ -86,9 +84,10 @@ Result<std::optional<Bytes>> RecordInput::next_prefixed() {
             for (size_t i = 0; i < kPrefixBytes; ++i)
                 length |= std::to_integer<size_t>(buffer_[begin_ + i]) << (8 * i);
             if (length > record_bytes_max_)
-                return refuse(Errc::record_too_large, "says a length of " + size_text(length) +
-                                                          "; a record of this pool may have " +
-                                                          size_text(record_bytes_max_));
+                return refuse(Errc::record_too_large,
+                              "has a length prefix of " + size_text(length) +
+                                  "; the record size limit of this pool is " +
+                                  size_text(record_bytes_max_));
             wanted = kPrefixBytes + length;
             if (held() >= wanted) return give(kPrefixBytes, length);
         }
@@ -98,7 +97,7 @@ Result<std::optional<Bytes>> RecordInput::next_prefixed() {
         if (held() == 0) return std::optional<Bytes>();
         return refuse(
             Errc::invalid_argument,
-            "is cut off: the input ends after " + std::to_string(held()) + " of its " +
+            "is truncated: the input ends after " + std::to_string(held()) + " of its " +
                 (held() < kPrefixBytes ? "4 length bytes" : std::to_string(wanted) + " bytes"));
     }
 }
@@ -128,8 +127,8 @@ Bytes RecordInput::give(size_t skip, size_t length) {
 }
 
 tl::unexpected<Error> RecordInput::refuse(Errc code, const std::string& what) const {
-    return fail(code, "record " + std::to_string(number_) + " of " + name_ + ", from byte " +
-                          std::to_string(record_offset_) + " on, " + what);
+    return fail(code, "record " + std::to_string(number_) + " of " + name_ + ", starting at byte " +
+                          std::to_string(record_offset_) + ", " + what);
 }
 
 }  // namespace cinnabar::tool

@@ -8,8 +8,8 @@ namespace cinnabar::tool {
 CLI::Option* add_results_option(CLI::App& app, std::string& path) {
     return app
         .add_option("--json", path,
-                    "Write the results to FILE as JSON; without FILE, or with -, to the standard "
-                    "output in place of the table")
+                    "Write the results to FILE as JSON; without FILE, or with -, to standard "
+                    "output instead of the table")
         ->expected(0, 1)
         ->default_str("-")
         ->type_name("[FILE]");

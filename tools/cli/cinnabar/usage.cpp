@@ -57,12 +57,12 @@ std::string words_of(const CLI::ParseError& error) {
         return (halves->first.starts_with('-') ? halves->first : upper(halves->first)) +
                " is missing";
     if (const auto halves = split(text, " not expected: "))
-        return "not expected: " + halves->second;
+        return "unexpected argument: " + halves->second;
     if (const auto halves = split(text, " = "); halves && text.starts_with("Could not convert: "))
         return halves->first.substr(halves->first.rfind(' ') + 1) + ": '" + halves->second +
-               "' cannot be read as its value";
+               "' is not a valid value";
     if (const auto halves = split(text, " excludes "))
-        return halves->first + " and " + halves->second + " do not go together";
+        return halves->first + " and " + halves->second + " cannot be used together";
     if (const auto halves = split(text, ": At Most 1 required"))
         return halves->first + " is given more than once";
     if (const auto halves = split(text, ": 1 required "))
@@ -76,9 +76,9 @@ std::string no_option(const std::string& verb, const std::string& word) {
 }
 
 std::string no_verb(const std::string& before, const std::string& word, const std::string& verbs) {
-    return (word.empty() ? "a verb is missing behind '" + before + "'"
-                         : "there is no verb '" + before + " " + word + "'") +
-           "; there are: " + verbs;
+    return (word.empty() ? "missing subcommand after '" + before + "'"
+                         : "unknown subcommand '" + before + " " + word + "'") +
+           "; choose from: " + verbs;
 }
 
 // A word that is no verb, named with the verbs there are; CLI11 would say that one is missing.

@@ -62,8 +62,8 @@ Result<uint64_t> parse_number(const std::string& text, const std::string& what, 
     const auto [rest, problem] = std::from_chars(text.data(), end, number);
     if (problem != std::errc() || rest != end || number > max)
         return fail(Errc::invalid_argument,
-                    "'" + text + "' is not " + what + "; write a whole number from 0 " +
-                        (max == UINT64_MAX ? "on" : "to " + std::to_string(max)));
+                    "'" + text + "' is not " + what + "; write a whole number" +
+                        (max == UINT64_MAX ? "" : " from 0 to " + std::to_string(max)));
     return number;
 }
 
@@ -91,7 +91,7 @@ void add_lock_timeout_option(CLI::App& app, uint32_t& timeout_ms) {
                if (!number) throw CLI::ValidationError(kName, number.error().message);
                timeout_ms = static_cast<uint32_t>(*number);
            },
-           "How long to wait while another process has the pool open")
+           "How long to wait if another process has the pool open")
         ->type_name("MS");
 }
 

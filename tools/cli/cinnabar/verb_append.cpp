@@ -102,7 +102,7 @@ class Appender {
 Error not_appended(const RecordInput& input, Error error) {
     const bool unknown = error.code == Errc::io || error.code == Errc::failed;
     error.message = "record " + std::to_string(input.record_number()) + " of " + input.name() +
-                    ", from byte " + std::to_string(input.record_offset_bytes()) + " on, " +
+                    ", starting at byte " + std::to_string(input.record_offset_bytes()) + ", " +
                     (unknown ? "may or may not be in the log: " : "was not appended: ") +
                     error.message;
     return error;
@@ -111,10 +111,9 @@ Error not_appended(const RecordInput& input, Error error) {
 // The records are in the log and stay there; only who waits for them was not told.
 Error not_acknowledged(const RecordInput& input, Error error) {
     error.message += "; record " + std::to_string(input.record_number()) + " of " + input.name() +
-                     " and all before it were appended and are durable: go on behind them, with "
-                     "record " +
-                     std::to_string(input.record_number() + 1) + ", from byte " +
-                     std::to_string(input.next_offset_bytes()) + " on";
+                     " and all earlier records are appended and durable: resume with record " +
+                     std::to_string(input.record_number() + 1) + ", starting at byte " +
+                     std::to_string(input.next_offset_bytes());
     return error;
 }
 
@@ -133,7 +132,7 @@ Result<void> append_all(RecordInput& input, Appender& to, ServiceId service) {
 // Makes durable what was appended, also before an error, and tells who waits for it.
 Result<void> settle(Appender& appender, Result<void> done) {
     if (auto forced = appender.force(); done && !forced) {
-        forced.error().message += "; what was appended since the last force may not survive";
+        forced.error().message += "; records appended since the last force may not be durable";
         done = forced;
     }
     if (auto told = appender.acknowledge(); done && !told) {
@@ -193,7 +192,7 @@ uint64_t parse_force(const std::string& text) {
     const auto [rest, problem] = std::from_chars(text.data(), end, number);
     if (problem != std::errc() || rest != end || number == 0)
         throw CLI::ValidationError("--force",
-                                   "'" + text + "' is neither every, nor end, nor a number from 1");
+                                   "'" + text + "' is not 'every', 'end' or a positive number");
     return number;
 }
 
@@ -203,23 +202,26 @@ void add_append(CLI::App& program, Chosen& chosen) {
     auto* app = program.add_subcommand("append", "Append the records of a file");
     auto verb = std::make_shared<AppendVerb>();
     add_pool_options(*app, verb->pool);
-    app->add_option("file", verb->file, "The records; - or nothing: the standard input")
+    app->add_option("file", verb->file, "Input file; '-' or omitted: standard input")
         ->type_name("FILE");
-    app->add_option("--stream", verb->stream, "The stream")->required()->type_name("NAME");
+    app->add_option("--stream", verb->stream, "The stream to append to")
+        ->required()
+        ->type_name("NAME");
     app->add_option_function<std::string>(
            "--service", [verb](const std::string& name) { verb->service = name; },
-           "The service whose records these are")
+           "The service that owns the records")
         ->type_name("NAME");
     app->add_flag("--length-prefixed", verb->length_prefixed,
-                  "Each record stands behind its length as 32 bits, little-endian; else a record "
-                  "is a line with its newline");
+                  "Each record is preceded by its length (32 bits, little-endian); by default a "
+                  "record is a line, including its newline");
     app->add_option_function<std::string>(
            "--force",
            [verb](const std::string& text) { verb->records_per_force = parse_force(text); },
-           "Make durable every record, after each N records, or once at the end [every]")
+           "When to make records durable: after every record, every N records, or once at the end "
+           "[every]")
         ->type_name("every|N|end");
     app->add_flag("--ack", verb->ack,
-                  "Write the LSN of each record to the standard output once it is durable");
+                  "Write the LSN of each record to standard output once it is durable");
     run_when_chosen(*app, chosen, [verb] { return append(*verb); });
 }
 

@@ -92,17 +92,15 @@ ExitCode bench_force(const BenchVerb& verb) {
     if (!report) return end_with(report.error(), verb.json_file == "-");
     void (*print)(const bench::ForceBenchReport&, std::ostream&) = bench::print_summary;
     if (verb.verbose) print = bench::print_table;
-    ExitCode code =
-        deliver(*report, verb.json_file,
-                "what an engine wrote did not verify afterwards; the rows say which", print);
+    ExitCode code = deliver(*report, verb.json_file,
+                            "an engine's data failed verification; see the marked rows", print);
     if (!verb.html_file.empty()) {
         const ExitCode written = write_results(bench::to_html(*report), verb.html_file);
         if (code == ExitCode::ok) code = written;
     }
     const bench::Row* failed = report->first_failed();
     if (code != ExitCode::ok || failed == nullptr) return code;
-    say(failed->engine + " failed: " + failed->error->message +
-        "; the rows say where, and what else did");
+    say(failed->engine + " failed: " + failed->error->message + "; the rows show every failure");
     return exit_code_of(failed->error->code);
 }
 
@@ -114,7 +112,7 @@ ExitCode bench_recovery(const RecoveryVerb& verb) {
     auto report = bench::run_recovery_bench(options, progress);
     if (!report) return end_with(report.error(), verb.json_file == "-");
     return deliver(*report, verb.json_file,
-                   "what was recovered is not what was written; the rows say which");
+                   "the recovered data differs from what was written; see the marked rows");
 }
 
 ExitCode bench_commit(const CommitVerb& verb) {
@@ -125,7 +123,7 @@ ExitCode bench_commit(const CommitVerb& verb) {
     auto report = bench::run_commit_bench(options, progress);
     if (!report) return end_with(report.error(), verb.json_file == "-");
     return deliver(*report, verb.json_file,
-                   "a log did not know all that had committed when it was opened again");
+                   "a committed transaction was missing when its log was reopened");
 }
 
 void add_cells(CLI::App& app, bench::ForceBenchOptions& options) {
@@ -134,19 +132,21 @@ void add_cells(CLI::App& app, bench::ForceBenchOptions& options) {
     app.add_option("--record-bytes", options.record_bytes, "Record sizes, 8 to 65536")
         ->delimiter(',')
         ->type_name("N,...");
-    app.add_option("--threads", options.threads, "Numbers of threads")
+    app.add_option("--threads", options.threads, "Thread counts")
         ->delimiter(',')
         ->type_name("N,...");
-    app.add_option("--records-per-force", options.records_per_force, "A force each N records")
+    app.add_option("--records-per-force", options.records_per_force, "Force once every N records")
         ->delimiter(',')
         ->type_name("N,...");
-    app.add_option("--segments", options.segments, "Space that is ready, or reused on the way")
+    app.add_option("--segments", options.segments,
+                   "Write to prepared segments, or recycle segments during the run")
         ->delimiter(',')
         ->transform(one_of(kSegments))
         ->type_name("warm,recycled");
-    app.add_option("--trace", options.trace, "A file whose line lengths are record sizes too")
+    app.add_option("--trace", options.trace, "Also use the line lengths of FILE as record sizes")
         ->type_name("FILE");
-    app.add_option("--only", options.only, "Engines by name, of those below; floor always runs")
+    app.add_option("--only", options.only,
+                   "Run only these engines (listed below); floor always runs")
         ->delimiter(',')
         ->type_name("NAME,...");
 }
@@ -156,43 +156,45 @@ void add_medium(CLI::App& app, Verb& verb) {
     static const std::map<std::string, Emulate> kEmulate = {
         {"no", Emulate::no}, {"cache_line", Emulate::cache_line}, {"byte", Emulate::byte}};
     app.add_option("--directory", verb.options.directory,
-                   "Where the files go, which are removed at the end [of /dev/shm, $TMPDIR, "
-                   "/var/tmp, /tmp the first with room in memory, else on a disk]")
+                   "Directory for temporary files [the first of /dev/shm, $TMPDIR, /var/tmp, /tmp "
+                   "with enough space, preferring memory to disk]")
         ->type_name("DIR");
-    verb.emulate_option =
-        app.add_option("--emulate", verb.emulate,
-                       "How a medium that is not persistent memory is treated [cache_line on "
-                       "tmpfs, else no]")
-            ->transform(one_of(kEmulate))
-            ->type_name("no|cache_line|byte");
+    verb.emulate_option = app.add_option("--emulate", verb.emulate,
+                                         "Persistence domain to emulate if the medium is not "
+                                         "persistent memory [cache_line on tmpfs, otherwise no]")
+                              ->transform(one_of(kEmulate))
+                              ->type_name("no|cache_line|byte");
 }
 
 void add_rivals(CLI::App& app, bench::ForceBenchOptions& options) {
     app.add_option("--disk-directory", options.disk_directory,
-                   "Where the engines on a disk put their files [likewise, on a disk]")
+                   "Directory for the disk engines [chosen as for --directory, on a disk]")
         ->type_name("DIR");
     app.add_option("--fence-ns", options.modelled.fence_ns, "Delay added to each fence")
         ->type_name("NS");
-    app.add_option("--line-ns", options.modelled.line_ns, "Delay added to each flushed line")
+    app.add_option("--line-ns", options.modelled.line_ns, "Delay added to each flushed cache line")
         ->type_name("NS");
 }
 
 void add_force(CLI::App& group, Chosen& chosen) {
     auto* app =
         group.add_subcommand("force",
-                             "What a log force costs here, beside rivals: about 3 minutes on two "
-                             "cores, a minute more on 16; with --quick less than 20 s");
-    app->footer("Engines, which are the rows of the table:\n" + bench::engine_lines() + "\n" +
+                             "Measure the cost of a log force against baselines: about 3 minutes "
+                             "on two cores, a minute more on 16; less than 20 s with --quick");
+    app->footer("Engines, one per row of the table:\n" + bench::engine_lines() + "\n" +
                 app->get_footer());
     auto verb = std::make_shared<BenchVerb>();
-    app->add_flag("--quick", verb->options.quick, "Few cells and small areas: less than 20 s");
+    app->add_flag("--quick", verb->options.quick,
+                  "Fewer configurations and smaller logs: less than 20 s");
     add_cells(*app, verb->options);
     add_medium(*app, *verb);
     add_rivals(*app, verb->options);
-    app->add_option("--rounds", verb->options.rounds, "Slices of each engine in each cell [11]")
+    app->add_option("--rounds", verb->options.rounds,
+                    "Measurement rounds per engine and configuration [11]")
         ->check(number_from(1))
         ->type_name("N");
-    app->add_option("--slice-ms", verb->options.slice_ms, "Length of a slice, 1 to 50 [20]")
+    app->add_option("--slice-ms", verb->options.slice_ms,
+                    "Duration of one measurement, 1 to 50 [20]")
         ->check(number_between(1, 50))
         ->type_name("MS");
     add_size_option(*app, "--area", verb->options.area_bytes, "Log space of each engine [256M]");
@@ -206,12 +208,13 @@ void add_force(CLI::App& group, Chosen& chosen) {
 
 void add_recovery(CLI::App& group, Chosen& chosen) {
     auto* app = group.add_subcommand(
-        "recovery", "What opening a log after a crash costs here: about half a minute");
+        "recovery", "Measure how long it takes to open a log after a crash: about half a minute");
     auto verb = std::make_shared<RecoveryVerb>();
     app->add_flag("--quick", verb->options.quick, "Smaller logs, fewer rounds");
     add_medium(*app, *verb);
-    add_size_option(*app, "--scan", verb->options.scan_bytes, "Log that is scanned, about [256M]");
-    add_size_option(*app, "--log", verb->options.log_bytes, "Log that is reopened [1G]");
+    add_size_option(*app, "--scan", verb->options.scan_bytes,
+                    "Approximate size of the log to scan [256M]");
+    add_size_option(*app, "--log", verb->options.log_bytes, "Size of the log to reopen [1G]");
     app->add_option("--rounds", verb->options.rounds, "Scans and kills of each kind [9]")
         ->check(number_from(1))
         ->type_name("N");
@@ -221,21 +224,22 @@ void add_recovery(CLI::App& group, Chosen& chosen) {
 
 void add_commit(CLI::App& group, Chosen& chosen) {
     auto* app = group.add_subcommand("commit",
-                                     "What a transaction costs here, over services of one process, "
-                                     "and what it would on slower media: about 20 s");
+                                     "Measure the cost of a transaction within one process, also "
+                                     "on modelled slower media: about 20 s");
     auto verb = std::make_shared<CommitVerb>();
-    app->add_flag("--quick", verb->options.quick, "Fewer services and rounds");
+    app->add_flag("--quick", verb->options.quick, "Fewer participants and rounds");
     app->add_flag("--processes")
-        ->description("Between processes instead; --help with it says more");
+        ->description("Measure between processes instead; add --help for its options");
     add_medium(*app, *verb);
     app->add_option("--disk-directory", verb->options.disk_directory,
-                    "Where the log on a disk is [likewise, on a disk]")
+                    "Directory for the log on a disk [chosen as for --directory, on a disk]")
         ->type_name("DIR");
-    app->add_option("--threads", verb->options.threads,
-                    "Threads that commit at once on the disk, compared with one [8,32]")
+    app->add_option(
+           "--threads", verb->options.threads,
+           "Numbers of threads that commit concurrently on the disk, compared with one [8,32]")
         ->delimiter(',')
         ->type_name("N,...");
-    app->add_option("--rounds", verb->options.rounds, "Slices of each row [9]")
+    app->add_option("--rounds", verb->options.rounds, "Measurement rounds per row [9]")
         ->check(number_from(1))
         ->type_name("N");
     add_results_option(*app, verb->json_file);
@@ -245,7 +249,7 @@ void add_commit(CLI::App& group, Chosen& chosen) {
 }  // namespace
 
 void add_bench(CLI::App& program, Chosen& chosen) {
-    auto* group = program.add_subcommand("bench", "Measure");
+    auto* group = program.add_subcommand("bench", "Run benchmarks");
     group->require_subcommand(1);
     add_force(*group, chosen);
     add_recovery(*group, chosen);

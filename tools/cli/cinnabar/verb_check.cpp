@@ -13,11 +13,11 @@ namespace {
 ExitCode verdict_on(const Log& log, const std::string& path, size_t gaps, size_t places) {
     if (gaps != 0) say("'" + path + "' has " + gaps_text(gaps));
     if (places == 0) {
-        say(labelled(log, "'" + path + "': everything else verifies"));
+        say(labelled(log, "'" + path + "': everything else is intact"));
         return ExitCode::salvaged_with_gaps;
     }
-    say(labelled(log, "'" + path + "' is damaged in " + count_text(places, "place") +
-                          "; what verifies can be saved with: cinnabar salvage"));
+    say(labelled(log, "'" + path + "' is corrupt in " + count_text(places, "place") +
+                          "; save the intact records with: cinnabar salvage"));
     return ExitCode::corrupt;
 }
 
@@ -66,7 +66,7 @@ ExitCode tell(const PoolOptions& options, const Log& log, const std::vector<Dama
     if (options.json) put_json(out);
     for (const std::string& note : report.notes) say(note);
     if (!damage.empty()) return verdict_on(log, options.path, gap_count, places);
-    say(labelled(log, "'" + options.path + "': everything verifies"));
+    say(labelled(log, "'" + options.path + "': no corruption found"));
     return ExitCode::ok;
 }
 
@@ -81,7 +81,8 @@ ExitCode check(const PoolOptions& options) {
 }  // namespace
 
 void add_check(CLI::App& program, Chosen& chosen) {
-    auto* app = program.add_subcommand("check", "Verify every record, header, row and mark");
+    auto* app = program.add_subcommand(
+        "check", "Verify every record, segment header, table row and low-water mark");
     auto options = std::make_shared<PoolOptions>();
     add_pool_options(*app, *options);
     run_when_chosen(*app, chosen, [options] { return check(*options); });

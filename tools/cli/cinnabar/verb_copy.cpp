@@ -101,13 +101,13 @@ ExitCode run(const CopyVerb& verb) {
 void add(CLI::App& program, Chosen& chosen, CopyVerb words, const char* name, const char* help) {
     auto* app = program.add_subcommand(name, help);
     auto verb = std::make_shared<CopyVerb>(std::move(words));
-    app->add_option("old", verb->from, "The pool file; it stays as it is")
+    app->add_option("old", verb->from, "The source pool file; it is not modified")
         ->required()
         ->type_name("OLD");
     app->add_option("new", verb->to, "The new pool file; it must not exist")
         ->required()
         ->type_name("NEW");
-    add_size_option(*app, "--size", verb->pool_bytes, "Size of the new file [as the old one]");
+    add_size_option(*app, "--size", verb->pool_bytes, "Size of the new file [same as the source]");
     add_lock_timeout_option(*app, verb->lock_timeout_ms);
     add_json_option(*app, verb->json);
     run_when_chosen(*app, chosen, [verb] { return run(*verb); });
@@ -119,7 +119,7 @@ void add_copy(CLI::App& program, Chosen& chosen) {
     CopyVerb words;
     words.work = copy_pool;
     words.done = "copied";
-    add(program, chosen, words, "copy", "Copy a sound pool into a larger or smaller one");
+    add(program, chosen, words, "copy", "Copy an intact pool into a larger or smaller one");
 }
 
 void add_salvage(CLI::App& program, Chosen& chosen) {
@@ -127,7 +127,7 @@ void add_salvage(CLI::App& program, Chosen& chosen) {
     words.work = salvage_pool;
     words.done = "salvaged";
     add(program, chosen, words, "salvage",
-        "Save what verifies of a damaged pool into a new one; what does not becomes a gap");
+        "Copy the intact records of a corrupt pool into a new one; lost ranges become gaps");
 }
 
 }  // namespace cinnabar::tool

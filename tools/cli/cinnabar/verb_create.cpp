@@ -38,8 +38,9 @@ void add_create(CLI::App& program, Chosen& chosen) {
         ->required()
         ->type_name("POOL");
     add_size_option(*app, "--size", verb->options.pool_bytes, "Size of the file [64M]");
-    add_size_option(*app, "--segment-size", verb->options.segment_bytes,
-                    "Size of a segment, a power of two; a record takes a quarter at most [1M]");
+    add_size_option(
+        *app, "--segment-size", verb->options.segment_bytes,
+        "Size of a segment, a power of two; a record can take at most a quarter of it [1M]");
     add_json_option(*app, verb->json);
     run_when_chosen(*app, chosen, [verb] { return verb->run(); });
 }

@@ -87,8 +87,8 @@ std::optional<Error> damage_of(const Log& log, const std::string& stream) {
     for (const Damage& damage : log.report().damage)
         if (damage.stream.empty() || damage.stream == stream)
             return Error{Errc::corrupt,
-                         text_of(damage) + "; records behind it are missing from this dump",
-                         damage.lsn, damage.range};
+                         text_of(damage) + "; later records are missing from this dump", damage.lsn,
+                         damage.range};
     return std::nullopt;
 }
 
@@ -106,10 +106,10 @@ ExitCode dump(const DumpVerb& verb) {
     if (!dumped) return end_with(dumped.error(), json);
     if (const auto damage = damage_of(*log, verb.stream)) return end_with(*damage, json);
     if (dumped->not_known_durable != 0)
-        say("whether the last " + count_text(dumped->not_known_durable, "record") +
-            " had been forced cannot be told without writing to the pool. What was acknowledged "
-            "as durable is durable; an open for writing, for example to append, makes all of it "
-            "so");
+        say("a read-only open cannot determine whether the last " +
+            count_text(dumped->not_known_durable, "record") +
+            " had been forced. Records acknowledged as durable are durable; opening the pool for "
+            "writing, for example to append, makes all of them durable");
     if (!json) say_if_emulated(*log);
     return end_with(dumped->gaps != 0 ? ExitCode::salvaged_with_gaps : ExitCode::ok, json);
 }
@@ -117,15 +117,15 @@ ExitCode dump(const DumpVerb& verb) {
 }  // namespace
 
 void add_dump(CLI::App& program, Chosen& chosen) {
-    auto* app = program.add_subcommand("dump", "Write the records of a stream");
+    auto* app = program.add_subcommand("dump", "Write the records of a stream to standard output");
     auto verb = std::make_shared<DumpVerb>();
     add_pool_options(*app, verb->pool);
     app->add_option("--stream", verb->stream, "The stream")->required()->type_name("NAME");
-    add_lsn_option(*app, "--from", verb->from, "The first record [the oldest there is]");
-    CLI::Option* json = app->get_option("--json")->description(
-        "Write JSON Lines: one document a line, one for each record");
+    add_lsn_option(*app, "--from", verb->from, "LSN of the first record [the oldest record]");
+    CLI::Option* json =
+        app->get_option("--json")->description("Write JSON Lines: one document per record");
     app->add_flag("--length-prefixed", verb->length_prefixed,
-                  "Each record behind its length as 32 bits, little-endian")
+                  "Precede each record with its length (32 bits, little-endian)")
         ->excludes(json);
     run_when_chosen(*app, chosen, [verb] { return dump(*verb); });
 }

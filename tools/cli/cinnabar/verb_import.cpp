@@ -41,9 +41,9 @@ struct Import {
 }  // namespace
 
 void add_import(CLI::App& program, Chosen& chosen) {
-    auto* app = program.add_subcommand("import-pmemlog", "Convert a pool of libpmemlog");
+    auto* app = program.add_subcommand("import-pmemlog", "Convert a libpmemlog pool");
     auto verb = std::make_shared<Import>();
-    app->add_option("file", verb->from, "The pool of libpmemlog; it is left as it is")
+    app->add_option("file", verb->from, "The libpmemlog pool; it is not modified")
         ->required()
         ->type_name("FILE");
     app->add_option("pool", verb->to,

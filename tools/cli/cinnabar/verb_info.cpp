@@ -72,7 +72,7 @@ void put_text(const PoolOptions& options, const Log& log) {
              size_text(log.segment_bytes()) + ", " + std::to_string(log.segments_free()) + " free" +
              (log.segments_kept_back() == 0
                   ? std::string()
-                  : ", " + std::to_string(log.segments_kept_back()) + " of them kept back"));
+                  : ", " + std::to_string(log.segments_kept_back()) + " of them reserved"));
     for (const StreamInfo& stream : log.streams()) {
         std::string line =
             "stream    " + stream.name + ", writers: " + writers_text(stream.writers);
@@ -83,13 +83,13 @@ void put_text(const PoolOptions& options, const Log& log) {
         put_line(line);
     }
     for (const ServiceInfo& service : log.services())
-        put_line("service   " + service.name + " of stream " + service.stream + ", needs LSN " +
-                 std::to_string(service.low_water.value) + " and above");
+        put_line("service   " + service.name + " of stream " + service.stream +
+                 ", low-water mark at LSN " + std::to_string(service.low_water.value));
     const OpenReport& report = log.report();
     put_line("recovery  " + std::to_string(report.recovery_ns / 1000) + " us, " +
-             (report.clean() ? std::string("nothing damaged")
-                             : count_text(report.damage.size(), "damaged place")));
-    for (const Damage& damage : report.damage) put_line("damage    " + text_of(damage));
+             (report.clean() ? std::string("no corruption")
+                             : count_text(report.damage.size(), "corrupt range")));
+    for (const Damage& damage : report.damage) put_line("corrupt   " + text_of(damage));
     for (const std::string& note : report.notes) put_line("note      " + note);
 }
 
@@ -108,8 +108,8 @@ ExitCode info(const PoolOptions& options) {
 void add_info(CLI::App& program, Chosen& chosen) {
     auto* app = program.add_subcommand(
         "info",
-        "Show a pool's medium, streams and services; gaps and damage in records that the open "
-        "needs not read are found by: cinnabar check");
+        "Show a pool's medium, streams and services; to find gaps and corruption in records that "
+        "recovery does not read, use cinnabar check");
     auto options = std::make_shared<PoolOptions>();
     add_pool_options(*app, *options);
     run_when_chosen(*app, chosen, [options] { return info(*options); });

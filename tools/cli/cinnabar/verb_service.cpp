@@ -64,7 +64,7 @@ ExitCode add(const ServiceVerb& verb) {
     if (auto added = log->add_service(verb.stream, verb.name); !added) {
         const ExitCode code = end_with(with_streams(*log, added.error()), verb.pool.json);
         if (added.error().code == Errc::full)
-            say("to make room: cinnabar service remove " + verb.pool.path + " NAME");
+            say("to free a slot: cinnabar service remove " + verb.pool.path + " NAME");
         return code;
     }
     auto service = find_service(*log, verb.name);
@@ -91,17 +91,20 @@ void add_service(CLI::App& program, Chosen& chosen) {
     group->require_subcommand(1);
     auto verb = std::make_shared<ServiceVerb>();
 
-    auto* app = group->add_subcommand("list", "Name, stream and low-water mark of all services");
+    auto* app =
+        group->add_subcommand("list", "List the name, stream and low-water mark of each service");
     add_pool_options(*app, verb->pool);
     run_when_chosen(*app, chosen, [verb] { return list(*verb); });
 
-    app = group->add_subcommand("add", "Add a service, which holds space of a stream");
+    app = group->add_subcommand("add",
+                                "Add a service: a user of a stream with its own low-water mark");
     add_pool_options(*app, verb->pool);
     app->add_option("name", verb->name, "The new service")->required()->type_name("NAME");
     app->add_option("--stream", verb->stream, "The stream")->required()->type_name("NAME");
     run_when_chosen(*app, chosen, [verb] { return add(*verb); });
 
-    app = group->add_subcommand("remove", "Remove a service, and release what it alone held");
+    app = group->add_subcommand("remove",
+                                "Remove a service and release the space that only it retained");
     add_pool_options(*app, verb->pool);
     app->add_option("name", verb->name, "The service")->required()->type_name("NAME");
     run_when_chosen(*app, chosen, [verb] { return remove(*verb); });

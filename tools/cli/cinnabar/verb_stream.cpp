@@ -59,8 +59,8 @@ ExitCode add(const StreamVerb& verb) {
     if (auto added = log->add_stream(verb.name, verb.writers, reserve); !added) {
         const ExitCode code = end_with(added.error(), verb.pool.json);
         if (added.error().code == Errc::full)
-            say("to make room: cinnabar stream remove " + verb.pool.path +
-                " NAME, with all its records");
+            say("to free a slot: cinnabar stream remove " + verb.pool.path +
+                " NAME, which deletes all its records");
         return code;
     }
     return finish(verb, *log, "added");
@@ -85,7 +85,7 @@ void add_stream(CLI::App& program, Chosen& chosen) {
     group->require_subcommand(1);
     auto verb = std::make_shared<StreamVerb>();
 
-    auto* app = group->add_subcommand("list", "Names and writers of all streams");
+    auto* app = group->add_subcommand("list", "List the name and writer mode of each stream");
     add_pool_options(*app, verb->pool);
     run_when_chosen(*app, chosen, [verb] { return list(*verb); });
 
@@ -97,8 +97,8 @@ void add_stream(CLI::App& program, Chosen& chosen) {
         ->type_name("one|many");
     app->add_flag(
         "--reserve", verb->reserve,
-        "Keep segments back for what a program must still write when the log is full: its "
-        "reservations, checkpoints and carried records. This command line makes none");
+        "Reserve segments for what a program must still write when the log is full: reservations, "
+        "checkpoints and relocated records. The command line writes none of these");
     run_when_chosen(*app, chosen, [verb] { return add(*verb); });
 
     app = group->add_subcommand("remove", "Remove a stream with all its records");

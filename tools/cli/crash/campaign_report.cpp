@@ -78,9 +78,10 @@ std::string levels_text(const sim::Explored& explored) {
     const auto of = [&](sim::Level level) {
         return grouped(explored.levels[static_cast<size_t>(level)].shown);
     };
-    return "by level: " + of(sim::Level::boundary) + " boundaries, " + of(sim::Level::one_line) +
-           " of one line, " + of(sim::Level::two_lines) + " of two, " + of(sim::Level::random) +
-           " drawn; cut short at " + count_text(explored.cut_short, "crash point") + "\n";
+    return "by level: " + of(sim::Level::boundary) + " boundary, " + of(sim::Level::one_line) +
+           " one-line, " + of(sim::Level::two_lines) + " two-line, " + of(sim::Level::random) +
+           " random; image limit reached at " + count_text(explored.cut_short, "crash point") +
+           "\n";
 }
 
 void put_sum(Json& out, const Sum& sum) {
@@ -156,7 +157,7 @@ std::string violation(const CampaignReport& report, const CampaignRun& run) {
     std::string text = "VIOLATION: ";
     text.append(run.tried.scenario->name).append(", ").append(kind_of(run));
     if (run.is_mutant()) text.append(", mutant ").append(run.tried.broken.name);
-    text.append(": ").append(run.failed() ? run.outcome.wrong : "does not notice a defect");
+    text.append(": ").append(run.failed() ? run.outcome.wrong : "the defect is not detected");
     text.append("\n");
     if (const auto* explained = explained_of(report, run)) text.append(explained->text);
     return text.append("  again: ").append(again(report, run)).append("\n");
@@ -175,9 +176,9 @@ std::string unnoticed(const CampaignReport& report) {
     const trials::Known* known = trials::find_known(report.broken);
     if (known == nullptr) return "";
     if (!known->harmless.empty())
-        return report.broken + " is no defect: " + std::string(known->harmless) + "\n";
-    return report.broken + " is not noticed here; " + std::string(known->scenario) +
-           " is the scenario that must\n";
+        return report.broken + " is not a defect: " + std::string(known->harmless) + "\n";
+    return report.broken + " is not detected here; " + std::string(known->scenario) +
+           " is the scenario that must detect it\n";
 }
 
 }  // namespace
@@ -279,7 +280,7 @@ std::string rate_text(const Sum& sum) {
 
 std::string text_of(const CampaignReport& report) {
     std::string text = format("%-26s %-18s %7s %11s %8s %8s %8s\n", "scenario", "domain", "crashes",
-                              "images", "of 10^", "left 10^", "appends");
+                              "images", "all 10^", "left 10^", "appends");
     Sum all;
     for (const CampaignRun& run : report.runs) {
         if (run.is_mutant()) continue;
@@ -300,12 +301,12 @@ std::string text_of(const CampaignReport& report) {
     const uint64_t mutants = count(report, [](const CampaignRun& run) { return run.is_named(); });
     if (mutants != 0)
         text += grouped(mutants) + " mutants: " + grouped(defects_caught(report)) + " of " +
-                grouped(defects(report)) + " defects noticed" +
-                (mutants > defects(report) ? ", the others are none; " : "; ") +
+                grouped(defects(report)) + " defects detected" +
+                (mutants > defects(report) ? ", the others are harmless; " : "; ") +
                 grouped(false_alarms(report)) + " false alarms\n";
     if (!report.interruption.empty())
-        text += "NOT WHOLE: " + report.interruption + "; " + grouped(report.runs.size()) + " of " +
-                grouped(report.runs_all) + " runs had ended\n";
+        text += "INCOMPLETE: " + report.interruption + "; " + grouped(report.runs.size()) + " of " +
+                grouped(report.runs_all) + " runs had finished\n";
     return text + format("seed %llu, %.1f s\n", static_cast<unsigned long long>(report.seed),
                          report.seconds);
 }

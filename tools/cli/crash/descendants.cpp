@@ -55,7 +55,7 @@ std::string Descendants::kill() {
     }
     std::string numbers;
     for (const pid_t child : left) numbers += " " + std::to_string(child);
-    return left.empty() ? "" : "; these processes of it cannot be killed:" + numbers;
+    return left.empty() ? "" : "; these of its processes cannot be killed:" + numbers;
 }
 
 }  // namespace cinnabar::tool

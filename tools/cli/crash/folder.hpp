@@ -12,7 +12,7 @@ namespace cinnabar::tool {
 inline Result<void> check_folder(const std::string& path, const std::string& what_for) {
     std::error_code ignored;
     if (std::filesystem::is_directory(path, ignored)) return {};
-    return fail(Errc::not_found, "'" + path + "' is no folder; make it first" + what_for);
+    return fail(Errc::not_found, "'" + path + "' is not a directory; create it first" + what_for);
 }
 
 }  // namespace cinnabar::tool

@@ -9,9 +9,8 @@ namespace cinnabar::tool {
 namespace {
 
 constexpr const char* kFooter =
-    "Exit codes: 0 done; 1 usage, or a workload that cannot be followed (misuse); 2 not found, or "
-    "the\n"
-    "system failed a call; 8 a violation was found.\n";
+    "Exit codes: 0 success; 1 usage error, or a workload that cannot be traced (misuse);\n"
+    "2 not found, or I/O error; 8 violation found.\n";
 
 int run(int argc, char** argv) {
     CLI::App program("Test that recovery survives every crash", "cinnabar crash");

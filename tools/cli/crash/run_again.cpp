@@ -26,12 +26,12 @@ std::chrono::milliseconds time_max(const FirstRun& first) {
 }
 
 Error no_such_call(const FirstRun& first) {
-    return {
-        Errc::not_found,
-        std::string("it does not come to that call") +
-            (first.input_at ? "" : " (its standard input, which is no file, was empty this time)"),
-        {},
-        {}};
+    return {Errc::not_found,
+            std::string("the workload does not reach that call") +
+                (first.input_at ? ""
+                                : " (its standard input is not a file, so it was empty this time)"),
+            {},
+            {}};
 }
 
 // A run, in a folder of its own: images and pages of it are there while this lives.
@@ -82,7 +82,7 @@ class Again {
 // With what it finds for them, the fixes of those that are taken.
 void look_earlier(const RunRequest& request, Again& again, Remaining& remaining,
                   std::vector<Violation>& violations) {
-    say("runs the workload again, to look for this at earlier crash points");
+    say("rerunning the workload to look for this violation at earlier crash points");
     const auto found = again.run({.fix = {}, .earlier = remaining.earlier});
     if (!found) return;
     auto fixes = again.remaining().value_or(Remaining()).fixes;
@@ -95,7 +95,7 @@ void look_earlier(const RunRequest& request, Again& again, Remaining& remaining,
 
 Result<explain::Tried> run_with(const explain::Fix& fix, RunRequest request, const FirstRun& first,
                                 const explain::Trail& trail) {
-    say("runs the workload again, with " + text_of(fix, Domain::cache_line));
+    say("rerunning the workload with " + text_of(fix, Domain::cache_line));
     request.page_folder.clear();
     Again again(request, first);
     const auto found = again.run({.fix = fix, .earlier = {}});
@@ -125,7 +125,7 @@ uint64_t lines_printed(const RunRequest& request) {
 void run_again(const RunRequest& request, const FirstRun& first, crash::Report& report) {
     const std::string path = request.note("again.json");
     if (!report.clean() && !text_of_file(path))
-        return say("no fix is tried: the workload did not come to its end");
+        return say("no fix is tried: the workload did not finish");
     auto remaining = remaining_of(path);
     if (!remaining) return say(remaining.error().message + "; no fix is tried");
     if (remaining->earlier) {

@@ -84,7 +84,8 @@ Remaining remaining_of(const Json& json) {
 }  // namespace
 
 Error not_whole(const std::string& path) {
-    return {Errc::io, "'" + path + "' was not written whole: is the folder full?", {}, {}};
+    return {
+        Errc::io, "'" + path + "' was not written completely: is the file system full?", {}, {}};
 }
 
 Result<crash::Report> report_of(const std::string& text, const std::string& path) {

@@ -75,7 +75,8 @@ void set_further(const Further& further) {
         request.workload.size() == 1 && request.workload[0].find(' ') != std::string::npos;
     const std::string sentence =
         "cinnabar: '" + request.workload[0] + "' cannot be run: " + std::strerror(errno) +
-        (is_a_line ? "; give its words one by one: -- PROGRAM WORD ..." : "") + "\n";
+        (is_a_line ? "; pass the program and its arguments separately: -- PROGRAM ARG ..." : "") +
+        "\n";
     if (::write(STDERR_FILENO, sentence.data(), sentence.size()) < 0) ::_exit(126);
     ::_exit(127);
 }
@@ -109,7 +110,7 @@ std::string wrong_end(int status) {
     if (WIFSIGNALED(status))
         return std::string("the workload died: ") + ::strsignal(WTERMSIG(status));
     if (WEXITSTATUS(status) == 0) return {};
-    return "the workload ended with exit code " + std::to_string(WEXITSTATUS(status));
+    return "the workload exited with code " + std::to_string(WEXITSTATUS(status));
 }
 
 // Not of one that has died and that nobody has waited for.
@@ -161,14 +162,14 @@ std::string wait_for(Descendants& workload, const std::string& so_far_path,
         if (is_known && is_recovering(**so_far)) continue;
         if (workload.status() && ++looks_behind == looks_in_silence) {
             progress.by_now("");
-            say("the workload's first process has ended; waits for what it has started");
+            say("the workload's main process has exited; waiting for its child processes");
         }
         taken += since;
         if (taken < time_max) continue;
         const std::string left = workload.kill();
-        return (workload.status() ? "what the workload has started" : "the workload") +
-               std::string(" did not end within ") + std::to_string(time_max.count() / 1000) +
-               " s, recoveries not counted" + option + left;
+        return (workload.status() ? "the workload's child processes" : "the workload") +
+               std::string(" did not finish within ") + std::to_string(time_max.count() / 1000) +
+               " s, excluding recoveries" + option + left;
     }
     return wrong_end(*workload.status());
 }
@@ -206,11 +207,12 @@ std::string RunRequest::command_of(const std::string& line, const std::string& i
 Result<void> RunRequest::make_notes() const {
     std::error_code failed;
     std::filesystem::create_directory(notes(), failed);
-    if (failed) return fail(Errc::io, "'" + notes() + "' cannot be made: " + failed.message());
+    if (failed) return fail(Errc::io, "'" + notes() + "' cannot be created: " + failed.message());
     for (const std::string& folder : {notes(), before_folder()})
         if (std::filesystem::is_symlink(folder, failed))
-            return fail(Errc::io,
-                        "'" + folder + "' is a link: what it leads to is not this command's");
+            return fail(
+                Errc::io,
+                "'" + folder + "' is a symbolic link; this command does not replace its target");
     return {};
 }
 
@@ -222,8 +224,8 @@ Result<std::string> find_preload() {
         const auto path = (program / place).lexically_normal();
         if (std::filesystem::exists(path, ignored)) return path.string();
     }
-    return fail(Errc::not_found, "what is preloaded into the workload is not installed: " +
-                                     (program / PRELOAD_INSTALLED).string());
+    return fail(Errc::not_found,
+                "the preload library is not installed: " + (program / PRELOAD_INSTALLED).string());
 }
 
 Result<std::string> run_workload(const RunRequest& request, const std::string& preload,

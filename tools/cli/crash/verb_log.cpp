@@ -132,8 +132,8 @@ ExitCode deliver(const LogVerb& verb, const CampaignReport& report) {
     if (!json) put(text_of(report));
     const ExitCode code = write_results(text_of(json_of(report)), verb.json_file);
     if (code != ExitCode::ok) return code;
-    if (!report.interruption.empty()) say(report.interruption + ": the results are not whole");
-    if (report.any_violation()) say("violations were found; the results say where");
+    if (!report.interruption.empty()) say(report.interruption + ": the results are incomplete");
+    if (report.any_violation()) say("violations were found; see the report");
     return end_with(report.any_violation() ? ExitCode::violation : ExitCode::ok, json);
 }
 
@@ -142,17 +142,17 @@ ExitCode crash_log(const LogVerb& verb) {
     const trials::Scenario* scenario =
         verb.scenario.empty() ? nullptr : trials::find_scenario(verb.scenario);
     if (scenario == nullptr && !verb.scenario.empty())
-        return usage_error("there is no scenario '" + verb.scenario +
-                               "'; there are: " + names_of(trials::scenarios()),
+        return usage_error("unknown scenario '" + verb.scenario +
+                               "'; choose from: " + names_of(trials::scenarios()),
                            json);
     if (!verb.broken.empty() && trials::find_known(verb.broken) == nullptr)
         return usage_error(
-            "there is no mutant '" + verb.broken + "'; there are: " + names_of(trials::all_known()),
+            "unknown mutant '" + verb.broken + "'; choose from: " + names_of(trials::all_known()),
             json);
     if (!verb.broken.empty() && (verb.mutants || verb.matrix))
-        return usage_error("--break and --mutants or --matrix do not go together", json);
-    for (const auto& [folder, what_for] : {std::pair(verb.page_folder, ": pages lie in it"),
-                                           std::pair(verb.image_folder, ": images lie in it")})
+        return usage_error("--break cannot be used together with --mutants or --matrix", json);
+    for (const auto& [folder, what_for] :
+         {std::pair(verb.page_folder, " (--page)"), std::pair(verb.image_folder, " (--image-dir)")})
         if (!folder.empty())
             if (const auto there = check_folder(folder, what_for); !there)
                 return end_with(there.error(), json);
@@ -170,37 +170,41 @@ ExitCode crash_log(const LogVerb& verb) {
 void add_crash_log(CLI::App& program, Chosen& chosen) {
     auto* app = program.add_subcommand(
         "log",
-        "Crash the log engine in every scenario, and prove the tests by its mutants: less "
-        "than a minute on two cores");
+        "Crash-test the log engine in every scenario, and check that the tests detect each mutant "
+        "(an injected bug): over a minute on two cores");
     app->footer(scenario_lines() + "\n" + app->get_footer());
     auto verb = std::make_shared<LogVerb>();
-    app->add_option("--scenario", verb->scenario, "This one alone, over the whole engine")
+    app->add_option("--scenario", verb->scenario, "Run only this scenario (listed below)")
         ->type_name("NAME");
-    app->add_option("--seed", verb->seed, "Of old bytes, lengths, turns of threads [1]")
+    app->add_option("--seed", verb->seed,
+                    "Seed for initial pool contents, record lengths and thread schedules [1]")
         ->check(number_from(0))
         ->type_name("S");
     app->add_option("--images", verb->images,
-                    "At most N of each level at each crash point, and N drawn ones [all that the "
-                    "levels have, and 2]")
+                    "At each crash point, try at most N images per search level and N random "
+                    "images [all images of each level, and 2 random]")
         ->check(number_from(1))
         ->type_name("N");
-    app->add_flag("--mutants", verb->mutants,
-                  "The mutants alone; with --scenario also those that it must notice");
+    app->add_flag(
+        "--mutants", verb->mutants,
+        "Run only the mutants; with --scenario, that scenario and the mutants that it must detect");
     app->add_flag("--matrix", verb->matrix,
-                  "Every mutant in every scenario, or in the one given: minutes");
+                  "Run every mutant in every scenario (about ten minutes), or in the given one, "
+                  "and print the kill matrix");
     app->add_option("--break", verb->broken,
-                    "Break the engine so, to see what a violation looks like; NAME is a mutant's")
+                    "Enable the mutant NAME, to see what a violation looks like")
         ->type_name("NAME");
-    app->add_option("--page", verb->page_folder, "Put a page for the browser there, per violation")
+    app->add_option("--page", verb->page_folder, "Write an HTML page for each violation to DIR")
         ->type_name("DIR");
-    app->add_option("--image-dir", verb->image_folder, "Put the image of each violation there")
+    app->add_option("--image-dir", verb->image_folder,
+                    "Write the crash image of each violation to DIR")
         ->type_name("DIR");
     auto* replay =
         app->add_option("--replay", verb->replay,
-                        "Look for nothing; give the image that a violation's line names, "
-                        "with the other words as they were")
+                        "Do not search; rebuild the crash image that a violation's replay token "
+                        "names. The other options must be as in the original run")
             ->type_name("LINE");
-    auto* image = app->add_option("--image", verb->replayed_file, "Where that image is put")
+    auto* image = app->add_option("--image", verb->replayed_file, "Output file for --replay")
                       ->type_name("FILE");
     replay->needs(image);
     image->needs(replay);

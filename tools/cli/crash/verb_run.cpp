@@ -51,13 +51,12 @@ Result<void> check_replay(const std::string& line) {
 }
 
 Result<void> check(const RunRequest& verb) {
-    if (const auto there =
-            check_folder(verb.image_folder, ", best in memory, as in /dev/shm: images lie in it");
+    if (const auto there = check_folder(
+            verb.image_folder, " (--image-dir), preferably in memory, such as under /dev/shm");
         !there)
         return there;
     if (!verb.page_folder.empty())
-        if (const auto there = check_folder(verb.page_folder, ": pages lie in it"); !there)
-            return there;
+        if (const auto there = check_folder(verb.page_folder, " (--page)"); !there) return there;
     const auto resolved = [](const std::string& path) {
         return std::filesystem::path(crash::without_links(path));
     };
@@ -69,18 +68,19 @@ Result<void> check(const RunRequest& verb) {
         if (is_in(own))
             return fail(Errc::invalid_argument,
                         "--image-dir: '" + verb.file +
-                            "' lies in it, and files there are replaced; name "
-                            "a folder for images alone");
+                            "' is in that directory, whose files are overwritten; use a separate "
+                            "directory for images");
     if (is_in(verb.page_folder) && file.filename().native().starts_with("violation-"))
-        return fail(Errc::invalid_argument,
-                    "--page: '" + verb.file + "' lies in it, and has the name of a page");
+        return fail(
+            Errc::invalid_argument,
+            "--page: '" + verb.file + "' is in that directory and would be overwritten by a page");
     if (!verb.json_file.empty() && file == resolved(verb.json_file))
         return fail(Errc::invalid_argument,
-                    "--json: '" + verb.file + "' is the workload's own; name another file");
+                    "--json: '" + verb.file + "' is the workload's file; choose another name");
     if (verb.memory_bytes == 0) return fail(Errc::invalid_argument, "--memory: '0' is below 1");
     if (!verb.replay.empty() && resolved(verb.file) == resolved(verb.replayed_file))
         return fail(Errc::invalid_argument,
-                    "--image: '" + verb.file + "' is the workload's own; name another file");
+                    "--image: '" + verb.file + "' is the workload's file; choose another name");
     return verb.replay.empty() ? Result<void>() : check_replay(verb.replay);
 }
 
@@ -89,25 +89,21 @@ Result<void> claim_folder(const RunRequest& verb) {
     const int folder = ::open(verb.image_folder.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (folder < 0 || ::flock(folder, LOCK_EX | LOCK_NB) == 0) return {};
     ::close(folder);
-    return fail(Errc::invalid_argument, "--image-dir: another crash run uses '" +
-                                            verb.image_folder + "' now; name another folder");
+    return fail(Errc::invalid_argument, "--image-dir: another crash run is using '" +
+                                            verb.image_folder + "'; choose another directory");
 }
 
 Error no_report(const RunRequest& verb, const std::string& wrong) {
     std::error_code ignored;
     if (const auto unstarted = error_left(verb.note("unstarted.txt"))) return *unstarted;
     if (wrong.empty() && !std::filesystem::exists(verb.file, ignored))
-        return {Errc::not_found,
-                "the workload has left no file '" + verb.file + "', nor mapped one of that name",
-                {},
-                {}};
+        return {
+            Errc::not_found, "the workload neither created nor mapped '" + verb.file + "'", {}, {}};
     return {Errc::not_found,
             wrong.empty()
-                ? "the workload called no function of libpmem, nor msync, with an address in '" +
-                      verb.file +
-                      "' (fsync, write, and flushes by instruction are not seen), or is linked "
-                      "statically, or "
-                      "left by _exit"
+                ? "the workload called neither libpmem nor msync with an address in '" + verb.file +
+                      "' (fsync, write and inline flush instructions are not traced), or it is "
+                      "statically linked, or it called _exit"
                 : wrong + ", and there is no report",
             {},
             {}};
@@ -126,13 +122,13 @@ ExitCode deliver_replayed(const RunRequest& verb, const std::string& wrong) {
 void remark_on_the_run(const RunRequest& verb, const std::string& left, crash::Report& report) {
     if (!left.empty() && text_of_file(verb.note("began.txt")) == left)
         report.remarks.push_back(
-            {"the file began as the last run has left it, and the workload may have found its work "
-             "done: make it again what it was before that run",
+            {"the file started as the previous run left it, so the workload may have had nothing "
+             "to do: restore the file to its state before that run",
              "", 1});
     if (text_of_file(verb.note("child.txt")))
         report.remarks.push_back(
-            {"a process that the workload forked, after it had mapped the file, makes it durable "
-             "too, which is not seen: have one process do so",
+            {"a process that the workload forked after mapping the file also flushes it, which is "
+             "not traced: flush from one process only",
              "", 1});
 }
 
@@ -141,17 +137,18 @@ void remark_on_a_clean_run(const RunRequest& verb, crash::Report& report) {
     if (!report.clean() || !report.workload_end.empty()) return;
     if (report.recoveries > 0 && !text_of_file(verb.note("opened.txt")))
         report.remarks.push_back(
-            {"the recovery command has never opened its image: does it use the path that comes "
-             "behind its words?",
+            {"the recovery command never opened its image: does it use the path that is passed as "
+             "its last argument?",
              "", 1});
     const auto printed = text_of_file(verb.note("acknowledged"));
     if (!printed || printed->empty())
         report.remarks.push_back(
-            {"the workload printed nothing: no image was held against a promise", "", 1});
+            {"the workload printed nothing, so no image was checked against an acknowledgement", "",
+             1});
     else if (text_of_file(verb.note("late.txt")))
         report.remarks.push_back(
-            {"all that the workload printed came after its last crash point: does it keep its "
-             "output back? (fflush; python3 -u)",
+            {"all output of the workload came after its last crash point: is its output buffered? "
+             "(fflush; python3 -u)",
              "", 1});
 }
 
@@ -199,7 +196,7 @@ void complete_pages(const RunRequest& verb, crash::Report& report) {
 ExitCode two_programs(const RunRequest& verb, const std::string& how) {
     return end_with(Error{Errc::invalid_argument,
                           "two programs of the workload map '" + verb.file + "'" + how +
-                              "; give each a run of its own",
+                              "; test each in a separate run",
                           {},
                           {}},
                     false);
@@ -207,7 +204,7 @@ ExitCode two_programs(const RunRequest& verb, const std::string& how) {
 
 ExitCode no_violation(const RunRequest& verb, const std::string& wrong) {
     if (text_of_file(verb.note("second.txt")))
-        return two_programs(verb, ", and only one was looked at");
+        return two_programs(verb, ", and only one was traced");
     if (wrong.empty()) return end_with(ExitCode::ok, verb.json_file == "-");
     return end_with(Error{Errc::io, wrong, {}, {}}, false);
 }
@@ -215,11 +212,11 @@ ExitCode no_violation(const RunRequest& verb, const std::string& wrong) {
 // What is missing of what was known of a workload that came to no report.
 std::string not_tried(const SoFar& so_far) {
     std::string rest = so_far.recovering != 0
-                           ? "; of its last crash point not all was tried"
-                           : "; what it has stored since its last crash point was not tried";
+                           ? "; its last crash point was only partly tested"
+                           : "; its stores since the last crash point were not tested";
     if (so_far.is_last) return rest;
-    return "; what was found later could not be written into the folder, which is full: the "
-           "violations alone are told, on the standard error";
+    return "; later results could not be saved because the image directory is full: only the "
+           "violations are reported, on standard error";
 }
 
 // What the workload has left: a report, or where it died what was known until then. Errors:
@@ -239,7 +236,8 @@ Result<crash::Report> report_left(const RunRequest& verb, std::string wrong) {
     if (!*so_far) return fail(json ? not_whole(path) : no_report(verb, wrong));
     crash::Report& report = (*so_far)->report;
     report.workload_end =
-        (wrong.empty() ? "what maps the file died, or left by _exit" : wrong) + not_tried(**so_far);
+        (wrong.empty() ? "the process that maps the file died or called _exit" : wrong) +
+        not_tried(**so_far);
     return std::move(report);
 }
 
@@ -255,8 +253,8 @@ void keep_file(const RunRequest& verb, const crash::FileBefore& before,
                const crash::Report& report) {
     if (report.clean() || is_misuse_alone(report)) return;
     if (const auto kept = before.keep_in(verb.before_folder()); !kept)
-        say(kept.error().message + "; before a replay make '" + verb.file +
-            "' again what it was before this run");
+        say(kept.error().message + "; before a replay, restore '" + verb.file +
+            "' to its state before this run");
 }
 
 // ... as it was before the run that the line is of, if that is known.
@@ -281,10 +279,11 @@ ExitCode deliver(const RunRequest& verb, const crash::Report& report) {
     if (report.clean()) return no_violation(verb, wrong);
     if (!wrong.empty()) say(wrong);
     if (is_misuse_alone(report)) {
-        say("no verdict on the recovery: the workload does what is not seen, or not modelled");
+        say("no verdict on the recovery: the workload does something that is not traced or not "
+            "modelled");
         return end_with(ExitCode::usage, verb.json_file == "-");
     }
-    say("a crash can leave what the recovery does not master");
+    say("a crash can leave a state that recovery does not handle");
     return end_with(ExitCode::violation, verb.json_file == "-");
 }
 
@@ -301,7 +300,7 @@ ExitCode search(const RunRequest& verb, const std::string& preload) {
     const auto wrong = run_workload(verb, preload);
     if (!wrong) return end_with(wrong.error(), false);
     if (text_of_file(verb.note("together.txt")))
-        return two_programs(verb, " at once, and whose stores are whose is not known");
+        return two_programs(verb, " at the same time, so their stores cannot be told apart");
     auto report = report_left(verb, *wrong);
     if (!report) return end_with(report.error(), false);
     if (const auto failed = command_failed(*report)) return no_verdict(verb, *failed);
@@ -333,81 +332,98 @@ ExitCode crash_run(const RunRequest& verb) {
 
 // Behind the options, in --help.
 constexpr const char* kMore =
-    "At each crash point of the workload images of the file are put into the folder, and\n"
-    "'CMD IMAGE' is run by a shell with all that the workload has printed so far on its\n"
-    "standard input: what is printed counts as acknowledged (print it at once: other\n"
-    "languages than C keep it back, as Python does without -u). CMD ends with 0: right;\n"
-    "1: a violation, and its output says what; 2: refused, which is right until something\n"
-    "is acknowledged. A signal, another exit code or no end in time are violations. Where it\n"
-    "stores to its image, by libpmem or msync, power fails inside of it too.\n"
-    "The workload makes durable by libpmem's functions or msync (in which order it stores\n"
-    "between two of these calls is not seen: any part may survive), has one thread that stores,\n"
-    "is not linked statically and ends by exit. It has ended when all that it has started\n"
-    "has. One that dies, leaves by _exit or takes too long is told with what was found until\n"
-    "then, as where a signal ends this command: then all that it has started ends before. Of\n"
-    "the programs that it starts one maps the file: a second one is an error. Where images\n"
-    "fail the workload runs again, over the file as it was, for crash points before and for\n"
-    "each fix that is tried; with the same standard input, if that is a file, and otherwise an\n"
-    "empty one. The file is left as the workload leaves it: make it again what it was before\n"
-    "the next run. --replay does that by itself, from the copy in the image folder.\n"
-    "In the image folder 'cinnabar-image', 'cinnabar-run', 'cinnabar-before' and\n"
-    "violation-N.image are this command's own, and are replaced by the next run.\n"
-    "A report with nothing but misuse of the workload's is usage: exit code 1.";
+    "How it works:\n"
+    "Each flush, fence or msync of the workload is a crash point. At each one, this command "
+    "builds\n"
+    "crash images: copies of the file as a power failure could leave it. For each image it runs\n"
+    "'CMD IMAGE' in a shell, with the workload's output so far on standard input. Whatever the\n"
+    "workload has printed counts as acknowledged, so it must not buffer its output (fflush;\n"
+    "python3 -u). If CMD writes to the image with libpmem or msync, it is crash-tested too.\n\n"
+    "Exit codes of CMD:\n"
+    "  0      The image recovered correctly.\n"
+    "  1      Violation; the output of CMD describes it.\n"
+    "  2      CMD rejected the image. This is a violation once anything has been acknowledged.\n"
+    "  other  Violation, as is a signal or a timeout.\n\n"
+    "Requirements for the workload:\n"
+    "- It makes data durable with libpmem or msync. The order of the stores between two such "
+    "calls\n"
+    "  is not traced, so any subset of them may survive.\n"
+    "- It is dynamically linked, stores from one thread, and ends by calling exit.\n"
+    "- Only one of its programs maps the file. A second one is an error.\n"
+    "The run ends when all of the workload's processes have exited. If the workload dies, calls\n"
+    "_exit or times out, the results so far are reported. A signal to this command also reports\n"
+    "them, after ending the workload's processes.\n\n"
+    "After a violation:\n"
+    "The workload is rerun from the original file, to find the earliest failing crash point and "
+    "to\n"
+    "try each suggested fix. A rerun gets the same standard input if that is a file, and empty "
+    "input\n"
+    "otherwise. If the report contains only misuse by the workload, the exit code is 1.\n\n"
+    "Files:\n"
+    "The file stays as the workload leaves it, so restore it before the next run. --replay "
+    "restores\n"
+    "it automatically from a copy in the image directory. Each run overwrites 'cinnabar-image',\n"
+    "'cinnabar-run', 'cinnabar-before' and violation-N.image in that directory.\n";
 
 }  // namespace
 
 void add_crash_run(CLI::App& program, Chosen& chosen) {
     auto verb = std::make_shared<RunRequest>();
-    auto* app = program.add_subcommand(
-        "run", "Run a workload, and recover what a power failure could leave of its file");
+    auto* app = program.add_subcommand("run",
+                                       "Crash-test a program: run its recovery on the states that "
+                                       "a power failure could leave in its memory-mapped file");
     app->footer(kMore);
-    app->add_option("--file", verb->file, "The file that the workload maps, or the folder of it")
+    app->add_option("--file", verb->file, "The file that the workload maps, or its directory")
         ->required()
         ->check(not_empty())
         ->type_name("PATH");
-    app->add_option("--image-dir", verb->image_folder, "Where images lie, and those that fail stay")
+    app->add_option("--image-dir", verb->image_folder,
+                    "Directory for crash images; failing images are kept there")
         ->required()
         ->check(not_empty())
         ->type_name("DIR");
-    app->add_option("--recover-cmd", verb->recover_command, "Recovers an image and judges it")
+    app->add_option("--recover-cmd", verb->recover_command,
+                    "Shell command that recovers and checks one crash image")
         ->required()
         ->check(not_empty())
         ->type_name("CMD");
-    app->add_option("--seed", verb->seed, "Of what is drawn [1]")->check(number_from(0));
-    app->add_option("--images", verb->images, "At each crash point, at most [1000]")
+    app->add_option("--seed", verb->seed, "Seed for the random images [1]")->check(number_from(0));
+    app->add_option("--images", verb->images, "Maximum number of images per crash point [1000]")
         ->check(number_from(1));
-    app->add_option("--random", verb->random_images, "Of these, drawn from all that can be [100]")
+    app->add_option("--random", verb->random_images,
+                    "How many of those images are chosen at random [100]")
         ->check(number_from(0));
-    app->add_option("--milliseconds", verb->milliseconds, "For one recovery [10000]")
+    app->add_option("--milliseconds", verb->milliseconds, "Timeout for one recovery [10000]")
         ->check(number_from(1));
-    add_size_option(*app, "--memory", verb->memory_bytes, "For one recovery [1G]");
+    add_size_option(*app, "--memory", verb->memory_bytes, "Memory limit for one recovery [1G]");
     app->add_option("--workload-seconds", verb->workload_seconds,
-                    "For the workload, recoveries not counted [600]")
+                    "Timeout for the workload, excluding recoveries [600]")
         ->check(number_from(1));
     app->add_option("--violations", verb->violations,
-                    "After so many images that fail nothing is tried [10]; 3 that hang")
+                    "Stop after this many failing images [10], or after 3 that hang")
         ->check(number_from(1));
     app->add_option("--recovery-crashes", verb->recovery_crashes,
-                    "Recoveries inside of which power fails again [40]")
+                    "Number of recoveries that are themselves crash-tested [40]")
         ->check(number_from(0));
     app->add_option("--fixes", verb->fixes,
-                    "Fixes that are tried, a further run each; 0: no further run at all [3]")
+                    "Number of suggested fixes to try, one rerun each; 0 disables all reruns [3]")
         ->check(number_from(0));
     // Not without FILE, as elsewhere: '--' would then end the option's words, and not all options.
     app->add_option("--json", verb->json_file, "Write the report to FILE ('-': standard output)")
         ->type_name("FILE");
-    app->add_option("--page", verb->page_folder, "Put a page for the browser there, per violation")
+    app->add_option("--page", verb->page_folder, "Write an HTML page for each violation to DIR")
         ->type_name("DIR");
-    auto* replay = app->add_option("--replay", verb->replay,
-                                   "Recover nothing; give the image that this line of a report "
-                                   "names, of the same file and workload")
-                       ->check(not_empty())
-                       ->type_name("LINE");
-    auto* image = app->add_option("--image", verb->replayed_file, "Where that image is put")
+    auto* replay =
+        app->add_option("--replay", verb->replay,
+                        "Do not run recovery; rebuild the crash image that this replay token "
+                        "names. The file and workload must be as in the original run")
+            ->check(not_empty())
+            ->type_name("LINE");
+    auto* image = app->add_option("--image", verb->replayed_file, "Output file for --replay")
                       ->type_name("FILE");
     replay->needs(image);
     image->needs(replay);
-    app->add_option("workload", verb->workload, "Behind '--': the program, and its words")
+    app->add_option("workload", verb->workload, "The program to test and its arguments, after '--'")
         ->required()
         ->type_name("WORKLOAD");
     run_when_chosen(*app, chosen, [verb] {

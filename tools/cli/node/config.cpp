@@ -18,7 +18,7 @@ class Section {
         for (const std::string_view key : keys) known.append(known.empty() ? "" : ", ").append(key);
         for (const auto& [key, value] : table)
             if (std::ranges::find(keys, key.str()) == keys.end())
-                wrong(key.str(), "is no key here; there are: " + known);
+                wrong(key.str(), "is not a known key; choose from: " + known);
     }
 
     [[noreturn]] void wrong(std::string_view key, const std::string& what) const {
@@ -91,7 +91,7 @@ ServeConfig config_of(const toml::table& table, const std::filesystem::path& fol
                                      folder / files->text("certificate"),
                                      folder / files->text("key")};
     if (config.calls.plain_text == config.calls.certificates.has_value())
-        top.wrong("plain_text", "= true, or a table [certificates]: state one of the two");
+        top.wrong("plain_text", "= true, or a [certificates] table: set exactly one of the two");
     if (const auto limits = top.section("limits", {"transactions"}))
         config.node.limits.transactions = limits->number("transactions", 0, INT32_MAX, 0);
     return config;
@@ -102,7 +102,7 @@ ServeConfig config_of(const toml::table& table, const std::filesystem::path& fol
 Result<ServeConfig> read_config(const std::string& path) {
     std::error_code ignored;
     if (!std::filesystem::is_regular_file(path, ignored) || !std::ifstream(path))
-        return fail(Errc::not_found, "'" + path + "' is no file that can be read");
+        return fail(Errc::not_found, "'" + path + "' is not a readable file");
     try {
         return config_of(toml::parse_file(path), std::filesystem::path(path).parent_path());
     } catch (const toml::parse_error& error) {

@@ -12,8 +12,8 @@ int main(int argc, char** argv) {
     std::signal(SIGXFSZ, SIG_IGN);  // an error with a sentence, not the end
     if (argc > 1 && argv[1] == cinnabar::bench::kActorVerb)
         return cinnabar::bench::actor_main({argv + 2, argv + argc});
-    CLI::App program("Nodes that call each other", "cinnabar");
-    program.footer("Exit codes: as cinnabar --help says.\n");
+    CLI::App program("Run, inspect and benchmark transaction nodes", "cinnabar");
+    program.footer("Exit codes: see cinnabar --help.\n");
     program.require_subcommand(1);
     tool::Chosen chosen;
     for (const auto add : {tool::add_serve, tool::add_txn, tool::add_bench_processes})

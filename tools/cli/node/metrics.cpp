@@ -37,19 +37,25 @@ class Collector final : public prometheus::Collectable {
         const NodeCounters now = count_();
         const auto oldest_s = static_cast<uint64_t>(now.oldest_in_doubt / std::chrono::seconds(1));
         return {
-            family("transactions", "Under way", "state", now.transactions),
-            family("in_doubt_oldest_seconds", "Age of the oldest one in doubt", oldest_s),
-            family("outcomes_total", "Transactions that are over here", "outcome",
+            family("transactions", "Transactions in progress, by state", "state", now.transactions),
+            family("in_doubt_oldest_seconds", "Age of the oldest in-doubt transaction", oldest_s),
+            family("outcomes_total", "Transactions completed at this node, by outcome", "outcome",
                    {{"committed", now.committed}, {"aborted", now.aborted}}),
-            family("forces_total", "Log forces of the protocol", now.forces),
-            family("messages_sent_total", "To other nodes", "type", now.messages_sent),
-            family("refused_total", "Sessions, calls and messages", "reason", now.refused),
-            family("alarms_total", "What an operator has to look at", now.alarms),
-            family("breadcrumbs", "Held", "kind", now.breadcrumbs_held),
-            family("breadcrumbs_reclaimed_total", "Given back", "kind", now.breadcrumbs_reclaimed),
-            family("peers", "Nodes with which there is a session", now.peers),
-            family("draining", "1: it takes no new transactions", now.is_draining),
-            family("log_segments_free", "Of the pool", log_.segments_free())};
+            family("forces_total", "Log forces by the commit protocol", now.forces),
+            family("messages_sent_total", "Protocol messages sent to other nodes, by type", "type",
+                   now.messages_sent),
+            family("refused_total", "Rejected sessions, calls and messages, by reason", "reason",
+                   now.refused),
+            family("alarms_total", "Events that need an operator's attention", now.alarms),
+            family("breadcrumbs", "Breadcrumbs (resources held for transactions), by kind", "kind",
+                   now.breadcrumbs_held),
+            family("breadcrumbs_reclaimed_total",
+                   "Breadcrumbs (resources held for transactions) reclaimed, by kind", "kind",
+                   now.breadcrumbs_reclaimed),
+            family("peers", "Nodes with an open session", now.peers),
+            family("draining", "1 if the node is draining and accepts no new transactions",
+                   now.is_draining),
+            family("log_segments_free", "Free segments in the pool", log_.segments_free())};
     }
 
   private:
@@ -72,8 +78,9 @@ Result<Metrics> expose(const std::string& address, const Log& log,
         server->exposer.RegisterCollectable(server->collector);
         return Metrics{server->exposer.GetListeningPorts().at(0), server};
     } catch (const std::exception&) {
-        return fail(Errc::io, "cannot serve metrics at '" + address +
-                                  "': the address is in use, or no HOST:PORT of this machine");
+        return fail(Errc::io,
+                    "cannot serve metrics at '" + address +
+                        "': the address is in use, or is not a HOST:PORT of this machine");
     }
 }
 

@@ -20,7 +20,7 @@ std::string word(const Json& object, const char* key) {
 }
 
 std::string age_of(const Json& object) {
-    if (object.at("age_ms").is_null()) return "an earlier life";
+    if (object.at("age_ms").is_null()) return "before restart";
     const double s = object.at("age_ms").get<double>() / 1000;
     if (s < 120) return fmt::format("{:.1f} s", s);
     return s < 7200 ? fmt::format("{:.0f} min", s / 60) : fmt::format("{:.0f} h", s / 3600);
@@ -29,7 +29,7 @@ std::string age_of(const Json& object) {
 std::string waited_for(const Json& transaction) {
     std::vector<std::string> all = transaction.at("busy_services");
     for (const Json& one : transaction.at("awaited"))
-        all.push_back("node " + word(one, "node") + (one.at("reachable") ? "" : " (away)"));
+        all.push_back("node " + word(one, "node") + (one.at("reachable") ? "" : " (unreachable)"));
     if (!all.empty()) return fmt::format("{}", fmt::join(all, ", "));
     return transaction.at("state") == "active" ? "its owner" : "-";
 }
@@ -66,7 +66,7 @@ class Tree {
         }
         for (const Json& one : transaction.at("awaited"))
             nodes_[word(one, "node")].facts.emplace_back(
-                one.at("reachable") ? "waited for" : "waited for, and away");
+                one.at("reachable") ? "awaited" : "awaited, unreachable");
     }
 
     void print(const std::string& owner) {
@@ -105,31 +105,31 @@ class Tree {
 
 std::string explanation_of_end(const Json& transaction) {
     if (transaction.at("outcome") == "undecided")
-        return "It has ended and left breadcrumbs: they go when the node is opened with all its "
-               "services and reclaimers.";
-    const std::string has =
-        "It has " + word(transaction, "outcome") + ", and waits for " + waited_for(transaction);
+        return "The transaction has ended but still holds resources (breadcrumbs). They are "
+               "reclaimed when the node is opened with all its services and reclaimers.";
+    const std::string has = "The transaction has " + word(transaction, "outcome") +
+                            " and is waiting for " + waited_for(transaction);
     if (std::ranges::all_of(transaction.at("awaited"),
                             [](const Json& one) -> bool { return one.at("reachable"); }))
-        return has + ": there is nothing to decide.";
+        return has + ". No action is needed.";
     return has +
-           " to acknowledge that: waiting is safe and holds no locks here; 'forget' it only if who "
-           "is away never comes back.";
+           " to acknowledge the outcome. Waiting is safe and holds no locks here. Use 'forget' "
+           "only if the unreachable node will never return.";
 }
 
 }  // namespace
 
 void print_list(const Json& transactions) {
     std::vector<std::vector<std::string>> rows = {
-        {"tid", "state", "age", "coordinator", "breadcrumbs", "waits for"}};
+        {"tid", "state", "age", "coordinator", "resources held", "waits for"}};
     for (const Json& one : transactions)
         rows.push_back({word(one, "tid"), state_of(one), age_of(one), word(one, "coordinator"),
                         std::to_string(one.at("breadcrumbs").size()), waited_for(one)});
-    rows.size() > 1 ? print_columns(rows) : say("no such transactions");
+    rows.size() > 1 ? print_columns(rows) : say("no matching transactions");
 }
 
 void print_breadcrumbs(const Json& transactions) {
-    std::vector<std::vector<std::string>> rows = {{"client", "tid", "age", "kind", "what"}};
+    std::vector<std::vector<std::string>> rows = {{"client", "tid", "age", "kind", "resource"}};
     for (const Json& one : transactions)
         for (const Json& held : one.at("breadcrumbs"))
             rows.push_back({word(one, "client"), word(one, "tid"), age_of(held), word(held, "kind"),
@@ -138,7 +138,7 @@ void print_breadcrumbs(const Json& transactions) {
 }
 
 void print_counters(const Json& counters) {
-    std::vector<std::vector<std::string>> rows = {{"what", "count"}};
+    std::vector<std::vector<std::string>> rows = {{"counter", "count"}};
     const Json flat = counters.flatten();
     for (const auto& [path, count] : flat.items()) rows.push_back({path.substr(1), count.dump()});
     print_columns(rows);
@@ -149,7 +149,7 @@ void print_tree(const Json& transaction, const std::string& here) {
                          state_of(transaction), age_of(transaction), waited_for(transaction)));
     if (!word(transaction, "cause").empty()) put_line("cause: " + word(transaction, "cause"));
     if (const std::string reason = word(transaction, "operator_reason"); !reason.empty())
-        put_line("the operator's reason: " + reason);
+        put_line("operator's reason: " + reason);
     Tree(transaction, here).print(word(transaction, "owner"));
     for (const Json& held : transaction.at("breadcrumbs"))
         put_line(fmt::format("holds {} {}; age: {}", word(held, "kind"), word(held, "what"),
@@ -161,27 +161,30 @@ std::string explanation_of(const Json& transaction, bool is_running) {
     const std::string coordinator = "node " + word(transaction, "coordinator");
     if (state == "ended") return explanation_of_end(transaction);
     if (state == "standing")
-        return "It holds the breadcrumbs of client " + word(transaction, "client") +
-               ", and ends when that leaves: there is nothing to do.";
+        return "This transaction holds the resources (breadcrumbs) of client " +
+               word(transaction, "client") +
+               " and ends when that client disconnects. No action is needed.";
     if (state == "heuristic")
-        return "An operator has " + word(transaction, "outcome") + " it here, and " + coordinator +
-               " has not said yet whether that was right: 'forget' it only if that node never "
-               "comes back.";
+        return "An operator has " + word(transaction, "outcome") +
+               " the transaction here (a heuristic decision), and " + coordinator +
+               " has not yet confirmed the outcome. Use 'forget' only if that node will never "
+               "return.";
     if (state == "prepared")
-        return "This node has voted, and " + coordinator +
-               " can be reached and will tell it the outcome: leave it, or look there.";
+        return "This node is prepared. The coordinator, " + coordinator +
+               ", is reachable and will send the outcome. Wait, or inspect the transaction there.";
     if (state != "in_doubt")
-        return "This node is bound by no vote, and waits for " + waited_for(transaction) +
-               ": leave it, it ends by itself.";
+        return "This node is not prepared and is waiting for " + waited_for(transaction) +
+               ". No action is needed: the transaction ends by itself.";
     if (transaction.at("awaited").empty())
-        return "This node has voted, and " + coordinator +
-               " cannot know the outcome any more: ask the other nodes for its 'outcome', and "
-               "'resolve' it alike at all of them.";
-    return "This node has voted, and only " + coordinator + " knows the outcome: it is safe to " +
+        return "This node is prepared, but the coordinator, " + coordinator +
+               ", can no longer know the outcome. Query the other nodes with 'outcome', then "
+               "'resolve' the transaction the same way at all of them.";
+    return "This node is prepared, and only the coordinator, " + coordinator +
+           ", knows the outcome. It is safe to " +
            (is_running ? "bring that node back" : "run both nodes") +
-           " (if one has moved, name it among the peers of the other)" +
-           ", or to 'resolve' it as 'outcome' says of that node's pool; a guess may commit here "
-           "what has aborted elsewhere, or the reverse.";
+           " (if one has moved, add its new address to the peers of the other)" +
+           ", or to run 'outcome' on the coordinator's pool and 'resolve' the transaction "
+           "accordingly. A guess may commit here what has aborted elsewhere, or the reverse.";
 }
 
 }  // namespace cinnabar::tool

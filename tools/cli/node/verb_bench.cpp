@@ -34,21 +34,20 @@ struct BenchProcesses {
 }  // namespace
 
 void add_bench_processes(CLI::App& program, Chosen& chosen) {
-    auto* app =
-        program.add_subcommand("bench", "Measure")
-            ->require_subcommand(1)
-            ->add_subcommand(
-                "commit", "What a transaction costs between processes, and a failure: two minutes");
+    auto* app = program.add_subcommand("bench", "Run benchmarks")
+                    ->require_subcommand(1)
+                    ->add_subcommand("commit",
+                                     "Measure the cost of a transaction between processes, and of "
+                                     "a failure: about two minutes");
     auto verb = std::make_shared<BenchProcesses>();
-    app->add_flag("--processes")
-        ->description("Nodes are processes, which call each other over loopback");
+    app->add_flag("--processes")->description("Run each node as a process; calls go over loopback");
     app->add_flag("--quick", verb->options.quick, "Fewer rows, rounds and transactions");
     app->add_option("--directory", verb->options.directory,
-                    "Where the pools go, which are removed at the end; tmpfs is emulated "
-                    "persistent memory [/dev/shm]")
+                    "Directory for temporary pools; tmpfs is treated as emulated persistent memory "
+                    "[/dev/shm]")
         ->type_name("DIR");
     app->add_option("--rounds", verb->options.rounds,
-                    "Slices of each row, and kills of each kind [9]")
+                    "Measurement rounds per row, and kills of each kind [9]")
         ->check(number_between(1, 1000))
         ->type_name("N");
     add_results_option(*app, verb->json_file);

@@ -50,14 +50,15 @@ sigset_t hold_stop_signals() {
 void drain_when_told(Node& node, const sigset_t& signals, std::chrono::seconds time) {
     int signal = 0;
     ::sigwait(&signals, &signal);
-    journal().info("told to end: draining for {} s at most", time.count());
+    journal().info("shutdown requested: draining for at most {} s", time.count());
     const auto until = std::chrono::steady_clock::now() + time;
     const timespec a_while{.tv_sec = 0, .tv_nsec = 20'000'000};
     while (!node.drain({}))
         if (std::chrono::steady_clock::now() >= until ||
             ::sigtimedwait(&signals, nullptr, &a_while) > 0)
             return journal().warn(
-                "closing with {} left; who is in doubt waits until this node is back",
+                "shutting down with {} unfinished; in-doubt participants block until this node is "
+                "back",
                 count_text(node.transactions().size(), "transaction"));
     journal().info("drained");
 }
@@ -115,13 +116,19 @@ struct Serve {
 
 void add_serve(CLI::App& program, Chosen& chosen) {
     auto* app = program.add_subcommand(
-        "serve", "Run a node that coordinates for others, until SIGTERM or SIGINT");
+        "serve",
+        "Run a node that coordinates transactions for other processes, until SIGTERM or SIGINT");
     app->footer(
-        "The least that FILE says, for a pool that cinnabar create has made:\n"
-        "  id = 1\n  pool = \"node.pool\"\n  listen = \"localhost:7000\"\n  plain_text = true\n");
+        "A minimal FILE, for a pool made by cinnabar create:\n"
+        "  id = 1\n"
+        "  pool = \"node.pool\"\n"
+        "  listen = \"localhost:7000\"\n"
+        "  plain_text = true\n");
     auto verb = std::make_shared<Serve>();
     app->add_option("--config", verb->file, "TOML")->required()->type_name("FILE");
-    app->add_flag("--restored", verb->restored, "The pool is a copy, salvaged, or made anew: once");
+    app->add_flag("--restored", verb->restored,
+                  "The pool was restored from a backup, salvaged or recreated; pass this on the "
+                  "first start only");
     add_json_option(*app, verb->json);
     run_when_chosen(*app, chosen, [verb] {
         const auto done = verb->run();

@@ -27,9 +27,9 @@ struct Target {
 
     Result<Json> ask(const ipc::Order& order) const {
         if (addresses.size() + !pool.path.empty() != 1)
-            return fail(
-                Errc::invalid_argument,
-                "state one of --node ADDRESS, where it runs, and --pool FILE, where it does not");
+            return fail(Errc::invalid_argument,
+                        "specify either --node ADDRESS for a running node, or --pool FILE for a "
+                        "stopped one");
         Json out = document();
         const auto answer = addresses.empty() ? ask_pool(order, out) : ask_node(order);
         if (!answer) return fail(answer.error());
@@ -40,12 +40,13 @@ struct Target {
     Result<std::string> ask_node(const ipc::Order& order) const {
         const auto& [authority, certificate, key] = certificates;
         if (!authority.empty() + !certificate.empty() + !key.empty() != (plain_text ? 0 : 3))
-            return fail(Errc::invalid_argument,
-                        "state either --plain-text, or --authority, --certificate and --key");
+            return fail(
+                Errc::invalid_argument,
+                "specify either --plain-text, or all of --authority, --certificate and --key");
         if (!expected.empty() &&
             (plain_text || !(expected.starts_with("node") || expected.starts_with("client"))))
             return fail(Errc::invalid_argument,
-                        "--expect needs certificates, and a name as node/9 or client/NAME");
+                        "--expect needs certificates, and a name such as node/9 or client/NAME");
         GrpcOptions options{.plain_text = plain_text};
         if (!plain_text) options.certificates = certificates;
         return ipc::send_order(addresses.front(), expected.empty() ? "node" : expected, options,
@@ -56,7 +57,7 @@ struct Target {
     Result<std::string> ask_pool(const ipc::Order& order, Json& out) const {
         auto log = pool.open(order.only_looks());
         if (!log && log.error().code == Errc::locked)
-            log.error().message += "; --node asks a node that runs";
+            log.error().message += "; use --node to query a running node";
         if (!log) return fail(log.error());
         const auto id = node::node_of(*log);
         if (!id)
@@ -128,15 +129,17 @@ struct Txn {
             if (out.contains("why"))
                 say("node " + out.at("node").get<std::string>() + ": " +
                     out.at("why").get<std::string>() +
-                    ". For a node in doubt this means aborted only if this is the coordinator, its "
-                    "pool is no copy, and nobody has forgotten that node or transaction");
-            if (out.at("heuristic")) say("that is an operator's decision, not the coordinator's");
+                    ". For an in-doubt node this means aborted only if this node is the "
+                    "coordinator, its pool was not restored from a backup, and no operator has "
+                    "made it forget that node or transaction");
+            if (out.at("heuristic"))
+                say("this is an operator's heuristic decision, not the coordinator's");
         });
     }
     Result<Json> resolve() {
         return done(target.ask({decision, tid, reason}),
                     std::string(decision == Verb::commit ? "has committed " : "has aborted ") +
-                        tid + "; other nodes in doubt need the same decision");
+                        tid + "; other in-doubt nodes need the same decision");
     }
 
     // --node names whom to ask by an address, and whom to forget by a number.
@@ -148,27 +151,28 @@ struct Txn {
         });
         if (!tid.empty() && !service.empty())
             return fail(Errc::invalid_argument,
-                        "no transaction waits for a service that is gone; without a TID, --service "
-                        "drops all of its records for good");
+                        "no transaction waits for a removed service; without a TID, --service "
+                        "permanently drops all of its records");
         if (!tid.empty()) orders.push_back({Verb::forget, tid});
         if (!service.empty()) orders.push_back({Verb::remove_service, service});
         if (orders.size() != 1)
             return fail(Errc::invalid_argument,
-                        "state one thing to forget: TID, --node NUMBER or --service NAME");
+                        "specify one thing to forget: TID, --node NUMBER or --service NAME");
         return done(target.ask(orders.front()), "has forgotten " + orders.front().subject);
     }
 
     Result<Json> drain() {
         if (!drained.empty()) target.addresses.push_back(drained);
         if (!target.pool.path.empty())
-            return fail(Errc::invalid_argument, "only a node that runs drains: state its address");
+            return fail(Errc::invalid_argument,
+                        "only a running node can be drained: specify its address");
         const auto until =
             std::chrono::steady_clock::now() + std::chrono::seconds(target.timeout_s);
         for (;; std::this_thread::sleep_for(std::chrono::milliseconds(50))) {
             auto answer = target.ask({Verb::drain});
             if (answer || answer.error().code != Errc::timed_out ||
                 std::chrono::steady_clock::now() >= until)
-                return done(answer, "is drained, and takes no new transactions until it restarts");
+                return done(answer, "is drained and accepts no new transactions until it restarts");
         }
     }
 
@@ -177,8 +181,9 @@ struct Txn {
         try {
             answer = (this->*verb)();
         } catch (const Json::exception& error) {
-            answer = fail(Errc::unsupported_version,
-                          std::string("the node's answer is of another version: ") + error.what());
+            answer = fail(
+                Errc::unsupported_version,
+                std::string("the node's reply is from an incompatible version: ") + error.what());
         }
         if (!answer) return end_with(answer.error(), target.pool.json);
         if (target.pool.json) put_json(*answer);
@@ -187,34 +192,53 @@ struct Txn {
 };
 
 void add_target(CLI::App& app, Target& target) {
-    app.add_option("--node", target.addresses, "Where the node serves")
+    app.add_option("--node", target.addresses, "Address of a running node")
         ->type_name("ADDRESS")
         ->allow_extra_args(false);
-    app.add_flag("--plain-text", target.plain_text, "It is on this machine, without certificates");
-    app.add_option("--authority", target.certificates.authority, "PEM of who signs for all nodes")
+    app.add_flag("--plain-text", target.plain_text,
+                 "Connect without TLS; only to a node on this machine");
+    app.add_option("--authority", target.certificates.authority,
+                   "CA certificate that signs all nodes (PEM)")
         ->type_name("FILE");
     app.add_option("--certificate", target.certificates.certificate,
-                   "PEM with the URI cinnabar://operator")
+                   "Operator certificate with the URI cinnabar://operator (PEM)")
         ->type_name("FILE");
-    app.add_option("--key", target.certificates.key, "PEM of its key")->type_name("FILE");
-    app.add_option("--expect", target.expected,
-                   "Whose certificate it must have: node/9, client/NAME [node: any node's]")
+    app.add_option("--key", target.certificates.key,
+                   "Private key of the operator certificate (PEM)")
+        ->type_name("FILE");
+    app.add_option(
+           "--expect", target.expected,
+           "Identity that the node's certificate must have: node/9, client/NAME [node: any node]")
         ->type_name("NAME");
-    app.add_option("--timeout", target.timeout_s, "So long to wait for it [10]")
+    app.add_option("--timeout", target.timeout_s, "How long to wait for the node [10]")
         ->check(number_between(1, 86'400))
         ->type_name("SECONDS");
-    app.add_option("--pool", target.pool.path, "Or the pool of a node that does not run")
+    app.add_option("--pool", target.pool.path, "Pool file of a stopped node, instead of --node")
         ->type_name("FILE");
     add_lock_timeout_option(app, target.pool.lock_timeout_ms);
     add_json_option(app, target.pool.json);
 }
+
+constexpr const char* kListFooter =
+    "States:\n"
+    "  active      Not prepared yet; this node can still abort it.\n"
+    "  committing  Commit was requested; votes or the outcome are pending.\n"
+    "  prepared    This node has voted to commit, and the coordinator is reachable.\n"
+    "  in_doubt    This node has voted to commit, and cannot learn the outcome.\n"
+    "  heuristic   An operator resolved it; the coordinator has not confirmed the outcome.\n"
+    "  ended       Participants are being notified, or acknowledgements are pending.\n"
+    "  standing    Holds a client's resources until the client disconnects.\n"
+    "\n"
+    "An age of 'before restart' means that the transaction began before the node last started.\n"
+    "'cinnabar txn explain TID' says what is safe to do about a transaction.\n";
 
 }  // namespace
 
 void add_txn(CLI::App& program, Chosen& chosen) {
     static const std::map<std::string, Verb> kDecisions = {{"commit", Verb::commit},
                                                            {"abort", Verb::abort}};
-    auto* group = program.add_subcommand("txn", "Look at a node's transactions, and decide");
+    auto* group =
+        program.add_subcommand("txn", "Inspect a node's transactions and resolve those in doubt");
     group->require_subcommand(1);
     auto txn = std::make_shared<Txn>();
     const auto add = [&](const char* name, Result<Json> (Txn::*verb)(), const char* help) {
@@ -223,39 +247,49 @@ void add_txn(CLI::App& program, Chosen& chosen) {
         run_when_chosen(*app, chosen, [txn, verb] { return txn->run(verb); });
         return app;
     };
-    auto* list = add("list", &Txn::list, "Those under way");
-    list->add_flag("--in-doubt", txn->in_doubt, "Bound by a vote, and cut off from who decides");
-    list->add_flag("--orphans", txn->orphans, "Undecided, and a caller is lost");
-    list->add_flag("--heuristic", txn->heuristic, "Decided by an operator, and not confirmed");
-    auto* show = add("show", &Txn::show, "The tree of one: votes, age, who is waited for");
-    auto* explain = add("explain", &Txn::explain, "What is safe to do about one");
-    auto* outcome = add("outcome", &Txn::outcome, "How one has ended");
-    auto* resolve = add("resolve", &Txn::resolve, "Decide one that is in doubt, for this node");
-    auto* forget =
-        add("forget", &Txn::forget,
-            "Stop waiting for what never comes: about one TID, or from a node (--node NUMBER)");
+    auto* list = add("list", &Txn::list, "List the transactions in progress");
+    list->footer(kListFooter);
+    list->add_flag("--in-doubt", txn->in_doubt,
+                   "Only those that are prepared and cannot reach their coordinator");
+    list->add_flag("--orphans", txn->orphans,
+                   "Only those that are undecided and have lost a caller");
+    list->add_flag("--heuristic", txn->heuristic,
+                   "Only those resolved by an operator and not yet confirmed");
+    auto* show = add("show", &Txn::show,
+                     "Show a transaction's call tree, votes and age, and what it waits for");
+    auto* explain =
+        add("explain", &Txn::explain, "Explain a transaction's state and what is safe to do");
+    auto* outcome =
+        add("outcome", &Txn::outcome, "Show whether a transaction committed or aborted");
+    auto* resolve =
+        add("resolve", &Txn::resolve,
+            "Commit or abort an in-doubt transaction at this node (a heuristic decision)");
+    auto* forget = add("forget", &Txn::forget,
+                       "Stop waiting for a reply that will never come: for one TID, or from a dead "
+                       "node (--node NUMBER)");
     for (auto* app : {show, explain, outcome, resolve, forget})
-        app->add_option("tid", txn->tid, "The transaction")
+        app->add_option("tid", txn->tid, "Transaction id, for example 3.1.7")
             ->required(app != forget)
             ->type_name("TID");
     for (auto* app : {resolve, forget})
         app->add_flag("--restored", txn->target.restored,
-                      "The pool is a copy, and not opened since");
-    resolve->add_option("decision", txn->decision, "What becomes of it")
+                      "The pool was restored from a backup and has not been opened since");
+    resolve->add_option("decision", txn->decision, "The outcome to apply")
         ->required()
         ->transform(one_of(kDecisions))
         ->type_name("commit|abort");
-    resolve->add_option("--reason", txn->reason, "Kept in the log")
+    resolve->add_option("--reason", txn->reason, "Reason for the decision; it is stored in the log")
         ->required()
         ->check(not_empty())
         ->type_name("TEXT");
-    forget->add_option("--service", txn->service, "Drop all records of a service that is gone")
+    forget->add_option("--service", txn->service, "Drop all records of a removed service")
         ->type_name("NAME");
-    add("drain", &Txn::drain, "Take no new transactions, and wait until the others have ended")
-        ->add_option("address", txn->drained, "As --node")
+    add("drain", &Txn::drain, "Reject new transactions and wait for those in progress to end")
+        ->add_option("address", txn->drained, "Same as --node")
         ->type_name("ADDRESS");
-    add("breadcrumbs", &Txn::breadcrumbs, "Who holds what, since when");
-    add("counters", &Txn::counters, "What the node has counted");
+    add("breadcrumbs", &Txn::breadcrumbs,
+        "List the resources held for transactions (breadcrumbs), with client and age");
+    add("counters", &Txn::counters, "Show the node's counters");
 }
 
 }  // namespace cinnabar::tool

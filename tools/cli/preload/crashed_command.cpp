@@ -57,10 +57,11 @@ Result<std::string> replayed(const std::string& folder) {
         if (auto image = text_of_file(folder + "/replayed")) return *std::move(image);
     }
     const std::string refused = text_of_file(folder + "/refused.txt").value_or("");
-    return fail(Errc::invalid_argument,
-                refused.empty() ? "the recovery command makes nothing durable by libpmem or msync, "
-                                  "or leaves by _exit"
-                                : refused.substr(refused.find(' ') + 1));
+    return fail(
+        Errc::invalid_argument,
+        refused.empty()
+            ? "the recovery command makes nothing durable with libpmem or msync, or it calls _exit"
+            : refused.substr(refused.find(' ') + 1));
 }
 
 // What is no violation of the recovery's, and is told as a remark.
@@ -81,7 +82,7 @@ std::string without_a_run(const std::string& why) {
 std::string why_there_is_none(const std::string& folder) {
     if (const auto failed = text_of_file(folder + "/failed.txt"))
         return failed->substr(failed->find(' ') + 1);
-    return text_of_file(folder + "/so_far.json") ? "the recovery command left by _exit, or died"
+    return text_of_file(folder + "/so_far.json") ? "the recovery command called _exit, or died"
                                                  : "";
 }
 
@@ -95,10 +96,10 @@ Result<std::string> crash_recovery_command(const crash::InsideRequest& request,
     std::error_code failed;
     if (!options.image_folder.empty()) std::filesystem::create_directory(folder, failed);
     if (options.image_folder.empty() || failed)
-        return without_a_run("no folder can be made for it: is the other one full?");
+        return without_a_run("cannot create its directory: is the image directory full?");
     std::ofstream(request_in(folder), std::ios::binary) << request.bytes();
     const pid_t child = ::fork();
-    if (child < 0) return fail(Errc::io, "no process for the recovery command");
+    if (child < 0) return fail(Errc::io, "cannot start the recovery command");
     if (child == 0) {
         set_all(request, options, image, acknowledged);
         become_recovery_command(image, acknowledged, ::open("/dev/null", O_WRONLY));
@@ -107,12 +108,13 @@ Result<std::string> crash_recovery_command(const crash::InsideRequest& request,
     if (!request.replay.empty()) return replayed(folder);
     const auto reply = text_of_file(folder + kInsideReply);
     if (!reply) return without_a_run(why_there_is_none(folder));
-    if (reply->empty()) return without_a_run("what was found was not written: is the folder full?");
+    if (reply->empty())
+        return without_a_run("its results could not be written: is the image directory full?");
     crash::Report report = crash::report_of(*reply);
     if (text_of_file(folder + "/second.txt") || text_of_file(folder + "/together.txt"))
-        add_misuse(report,
-                   "of the recovery command two programs store to the image, and only one "
-                   "is looked at");
+        add_misuse(
+            report,
+            "two programs of the recovery command store to the image, and only one is traced");
     return crash::bytes_of(report);
 }
 

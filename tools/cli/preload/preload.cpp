@@ -221,8 +221,8 @@ class Preloaded {
         is_second_ = ::access(report_.c_str(), F_OK) == 0 || ::access(so_far_.c_str(), F_OK) == 0;
         if (is_second_)
             foreign_->refuse(
-                "two programs of the workload map the file, one after the other; "
-                "give each a run of its own");
+                "two programs of the workload map the file, one after the other; test each in a "
+                "separate run");
         return true;
     }
 

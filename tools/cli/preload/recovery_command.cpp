@@ -140,7 +140,8 @@ void become_recovery_command(const std::string& image, const std::string& acknow
 
 std::string run_recovery_command(const std::string& image, const std::string& acknowledged) {
     int said[2] = {};
-    if (::pipe2(said, O_CLOEXEC) != 0) throw crash::Unavailable("no pipe to the command");
+    if (::pipe2(said, O_CLOEXEC) != 0)
+        throw crash::Unavailable("cannot create a pipe to the recovery command");
     const Unmoved unmoved;
     const OpenedNote opened(image);
     const pid_t child = ::fork();
@@ -150,12 +151,12 @@ std::string run_recovery_command(const std::string& image, const std::string& ac
         become_recovery_command(image, acknowledged, said[1]);
     }
     ::close(said[1]);
-    if (child < 0) throw crash::Unavailable("no process for the command");
+    if (child < 0) throw crash::Unavailable("cannot start the recovery command");
     const std::string text = said_by(child, said[0]);
     ::close(said[0]);
     int status = 0;
     if (::waitpid(child, &status, 0) != child)
-        throw crash::Unavailable("no process for the command");
+        throw crash::Unavailable("cannot wait for the recovery command");
     if (WIFSIGNALED(status)) return signal_text(WTERMSIG(status), text);
     const int code = WEXITSTATUS(status);
     // As the shell says it; but for -1, with which programs end.
@@ -174,10 +175,10 @@ std::string verdict_on(std::string_view end, const std::string& acknowledged,
                        uint64_t memory_bytes) {
     if (end == "exit 0") return {};
     if (end.starts_with("exit 1: ")) return std::string(end.substr(8));
-    if (end == "exit 1") return "the recovery command found a violation, and said nothing";
+    if (end == "exit 1") return "the recovery command reported a violation without any output";
     if (end == "exit 2") {
         if (bytes_of_file(acknowledged) == 0) return {};
-        return "the recovery command refused the image, and something is acknowledged already" +
+        return "the recovery command rejected the image although data was already acknowledged" +
                said_beside(": ");
     }
     for (const std::string_view code : {"exit 126", "exit 127"})  // the shell's own
@@ -186,7 +187,7 @@ std::string verdict_on(std::string_view end, const std::string& acknowledged,
     const std::string memory = end.starts_with("signal")
                                    ? ", with " + size_text(memory_bytes) + " of memory (--memory)"
                                    : "";
-    return "the recovery command ended by " + std::string(end) + memory + said_beside(": ");
+    return "the recovery command ended with " + std::string(end) + memory + said_beside(": ");
 }
 
 }  // namespace cinnabar::tool

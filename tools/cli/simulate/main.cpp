@@ -8,11 +8,9 @@ namespace cinnabar::tool {
 namespace {
 
 int run(int argc, char** argv) {
-    CLI::App program("Test the commit protocol: many nodes in a simulated world",
+    CLI::App program("Test two-phase commit in a deterministic simulation of many nodes",
                      "cinnabar simulate");
-    program.footer(
-        "Exit codes: 0 done; 1 usage; 2 the system failed a call; 8 a violation was "
-        "found.\n");
+    program.footer("Exit codes: 0 success; 1 usage error; 2 I/O error; 8 violation found.\n");
     program.require_subcommand(1);
     Chosen chosen;
     add_simulate_commit(program, chosen);

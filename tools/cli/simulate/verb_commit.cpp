@@ -99,21 +99,23 @@ std::string text_of(const CommitVerb& verb, const Results& results) {
     std::string text;
     for (const auto& [name, report] : results.places)
         text += "power fails at each of " + std::to_string(report.places) +
-                " places, and at every two: " + std::string(name) + ": " +
-                count_text(report.runs, "run") + (report.failure ? ", WRONG" : ", clean") + "\n";
+                " crash points, and at every pair: " + std::string(name) + ": " +
+                count_text(report.runs, "run") + (report.failure ? ", VIOLATION" : ", clean") +
+                "\n";
     const cluster::SeedsReport& seeds = results.seeds;
     const cluster::Counts& counts = seeds.counts;
     text += count_text(seeds.runs, "run") + " of " + std::to_string(verb.nodes) + " nodes and " +
-            count_text(verb.transactions, "transaction") + (seeds.failure ? ": WRONG" : ": clean") +
-            "; " +
+            count_text(verb.transactions, "transaction") +
+            (seeds.failure ? ": VIOLATION" : ": clean") + "; " +
             std::to_string(std::lround(60 * static_cast<double>(seeds.runs) / results.seconds)) +
-            " runs a minute\n" + "  committed " + std::to_string(seeds.committed) + ", aborted " +
+            " runs per minute\n" + "  committed " + std::to_string(seeds.committed) + ", aborted " +
             std::to_string(seeds.aborted) + "; power failed " + std::to_string(counts.crashes) +
             " times, sessions broke " + std::to_string(counts.cuts) + " times; " +
             std::to_string(counts.messages) + " messages\n";
     for (const auto& [path, times] : counts.paths)
         text += "  " + path + ": " + std::to_string(times) + "\n";
-    for (const std::string& path : missing_of(verb, results)) text += "  NEVER: " + path + "\n";
+    for (const std::string& path : missing_of(verb, results))
+        text += "  NOT COVERED: " + path + "\n";
     for (const Failure& failure : failures_of(results)) {
         text +=
             "\n" + failure.where + ": " + failure.what + "\n  source: " CINNABAR_SOURCE_COMMIT "\n";
@@ -167,7 +169,7 @@ ExitCode simulate_commit(const CommitVerb& verb) {
     if (!verb.broken.empty() && !switch_on(verb.broken))
         return end_with(
             Error{Errc::invalid_argument,
-                  "there is no mutant '" + verb.broken + "'; there are: " + mutant_names(),
+                  "unknown mutant '" + verb.broken + "'; choose from: " + mutant_names(),
                   {},
                   {}},
             json);
@@ -182,7 +184,7 @@ ExitCode simulate_commit(const CommitVerb& verb) {
     const ExitCode code = write_results(json_of(verb, results).dump(1) + "\n", verb.json_file);
     if (code != ExitCode::ok) return code;
     const bool is_clean = failures_of(results).empty() && missing_of(verb, results).empty();
-    if (!is_clean) say("something was found that must not be; the results say what");
+    if (!is_clean) say("a violation was found, or a path was not covered; see the report");
     return end_with(is_clean ? ExitCode::ok : ExitCode::violation, json);
 }
 
@@ -191,23 +193,25 @@ ExitCode simulate_commit(const CommitVerb& verb) {
 void add_simulate_commit(CLI::App& program, Chosen& chosen) {
     auto* app = program.add_subcommand(
         "commit",
-        "Run transactions over nodes that lose power, sessions that break and logs that fill, and "
-        "check that everybody keeps the same: half a minute");
+        "Run transactions under power failures, broken sessions and full logs, and check that all "
+        "nodes agree on each outcome: about half a minute");
     auto verb = std::make_shared<CommitVerb>();
-    auto* seeds = app->add_option("--seeds", verb->seeds, "So many runs, from seed 1 on [2000]")
-                      ->check(number_from(1))
-                      ->type_name("N");
-    auto* seed = app->add_option("--seed", verb->seed, "This run alone")
+    auto* seeds =
+        app->add_option("--seeds", verb->seeds, "Number of runs, with seeds from 1 [2000]")
+            ->check(number_from(1))
+            ->type_name("N");
+    auto* seed = app->add_option("--seed", verb->seed, "Run only this seed")
                      ->check(number_from(0))
                      ->type_name("S")
                      ->excludes(seeds);
     app->add_option("--nodes", verb->nodes, "[5]")->check(number_between(1, 99))->type_name("N");
-    app->add_option("--transactions", verb->transactions, "In each run [50]")
+    app->add_option("--transactions", verb->transactions, "Transactions per run [50]")
         ->check(number_between(1, 10'000))
         ->type_name("N");
-    app->add_flag("--story", verb->story, "Tell all that happened in this run")->needs(seed);
+    app->add_flag("--story", verb->story, "Print every event of the run")->needs(seed);
     app->add_option("--break", verb->broken,
-                    "Break the protocol so, to see what a violation looks like; NAME is one of " +
+                    "Enable a mutant (an injected bug), to see what a violation looks like; NAME "
+                    "is one of " +
                         mutant_names())
         ->type_name("NAME");
     add_results_option(*app, verb->json_file);
