@@ -260,11 +260,11 @@ void Calls::close() {
 Result<TaggedCall> Calls::read_tag(std::string_view stated, const grpc::AuthContext* other) const {
     const auto call = decode_call(stated);
     if (!call)
-        return manager_->refuse(node::Refused::malformed, Errc::invalid_argument,
-                                "the call's transaction tag is malformed");
+        return manager_->admission().refuse(node::Refused::malformed, Errc::invalid_argument,
+                                            "the call's transaction tag is malformed");
     const NodeId caller = call->call.tag.caller.node;
     if (!trust_.may_be(identity_of(other), caller))
-        return manager_->refuse(
+        return manager_->admission().refuse(
             node::Refused::identity, Errc::permission,
             "the certificate does not belong to node " + text_of(caller) + ", the caller");
     return *call;

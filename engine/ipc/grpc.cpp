@@ -11,7 +11,7 @@
 #include "ipc/operator.hpp"
 #include "ipc/peers.hpp"
 #include "ipc/trust.hpp"
-#include "node/manager.hpp"
+#include "node/opening.hpp"
 
 namespace cinnabar {
 
@@ -69,7 +69,7 @@ class Connected final : public node::Transport {
     ~Connected() override {
         if (!node_) return;
         calls_.close();
-        manager_->force_acknowledgements();
+        manager_->acks().flush();
         peers_->close();
         if (server_) server_->Shutdown(std::chrono::system_clock::now());
         server_.reset();
@@ -150,7 +150,7 @@ class Connected final : public node::Transport {
     }
     // Where a force costs more than a message, one for each call is too many.
     Calls::EarlyVotes early_votes(const GrpcOptions& options) const {
-        const Log* log = manager_->log();
+        const Log* log = manager_->node_log().log();
         const bool is_slow = log != nullptr && log->medium().domain == Domain::page;
         const EarlyVote usual =
             options.early_vote.value_or(is_slow ? EarlyVote::off : EarlyVote::leaf);
@@ -209,7 +209,7 @@ Result<std::unique_ptr<GrpcNode>> GrpcNode::open(const std::filesystem::path& pa
                                                  const NodeOptions& options,
                                                  const GrpcOptions& calls) {
     return make(calls, options.id, [&](const node::Surroundings& around, const ipc::Trust&) {
-        return node::Manager::open(path, options, around);
+        return node::open_manager(path, options, around);
     });
 }
 
@@ -217,8 +217,8 @@ Result<std::unique_ptr<GrpcNode>> GrpcNode::open_without_log(const NodeOptions& 
                                                              const GrpcOptions& calls) {
     return make(calls, {NodeId::kWithoutLog},
                 [&](const node::Surroundings& around, const ipc::Trust& trust) {
-                    return node::Manager::open_without_log(trust.life_without_log(), options,
-                                                           around);
+                    return node::open_manager_without_log(trust.life_without_log(), options,
+                                                          around);
                 });
 }
 

@@ -25,7 +25,7 @@ class OperatorService final : public v1::Operator::Service {
     Result<std::string> obey_if_operator(const grpc::ServerContext& context,
                                          const v1::Order& order) {
         if (!trust_.is_operator(identity_of(context.auth_context().get())))
-            return manager_.refuse(
+            return manager_.admission().refuse(
                 node::Refused::identity, Errc::permission,
                 "operator commands need a certificate with the URI cinnabar://operator");
         return obey(node_,

@@ -122,7 +122,7 @@ bool Peers::is_taken(const NodeLife& life) const {
 
 Result<Peer> Peers::check_hello(const Session& session, const v1::Packet& packet) {
     const auto malformed = [&](const std::string& why) {
-        return manager_->refuse(node::Refused::malformed, Errc::invalid_argument, why);
+        return manager_->admission().refuse(node::Refused::malformed, Errc::invalid_argument, why);
     };
     const v1::Hello& hello = packet.hello();
     if (!packet.has_hello()) return malformed("a session must begin with a hello message");
@@ -134,8 +134,9 @@ Result<Peer> Peers::check_hello(const Session& session, const v1::Packet& packet
     const auto life = decode(hello.life());
     if (!life) return malformed("invalid node id");
     if (!trust_.is(session.other(), *life, hello.salt()) || is_taken(*life))
-        return manager_->refuse(node::Refused::identity, Errc::permission,
-                                "the certificate does not belong to node " + text_of(life->node));
+        return manager_->admission().refuse(
+            node::Refused::identity, Errc::permission,
+            "the certificate does not belong to node " + text_of(life->node));
     if (life->node == manager_->life().node)  // as where it has heard of another's "localhost"
         return fail(Errc::invalid_argument, "this is node " + text_of(life->node) +
                                                 " itself, or another node with the same id");
@@ -201,7 +202,8 @@ void Peers::meet(Line& line, Lock& lock) {
         lock.lock();
     }
     if (!met) {
-        manager_->notice("no session with node " + text_of(peer.life) + ": " + met.error().message);
+        manager_->reporter().notice("no session with node " + text_of(peer.life) + ": " +
+                                    met.error().message);
         if (line.session == session) line.session = nullptr;
         session->end(met.error().message);
         return;
@@ -209,7 +211,7 @@ void Peers::meet(Line& line, Lock& lock) {
     line.known = peer;
     if (line.session != session) return;
     if (session->is_relayed() && !line.address.empty())
-        manager_->notice("node " + text_of(peer.life) + " is reached " + line.address);
+        manager_->reporter().notice("node " + text_of(peer.life) + " is reached " + line.address);
     v1::Packet ready;
     ready.mutable_ready();
     ready.set_drains(is_draining_);
@@ -250,7 +252,7 @@ void Peers::hear(const std::shared_ptr<Session>& session, const v1::Packet& pack
         if (!message) {
             const std::string why =
                 "malformed message from node " + text_of(peer.life) + "; closing the session";
-            manager_->refuse(node::Refused::malformed, Errc::invalid_argument, why);
+            manager_->admission().refuse(node::Refused::malformed, Errc::invalid_argument, why);
             return session->end(why);
         }
         during(peer.life, peer.session, [&] {

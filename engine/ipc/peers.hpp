@@ -46,7 +46,7 @@ struct Peer {
 
 class Peers final : public Session::Hearer, public std::enable_shared_from_this<Peers> {
   public:
-    using Letter = node::Duties::Send;
+    using Letter = node::Actions::Send;
     using Connect = std::function<std::shared_ptr<grpc::Channel>(const std::string& address)>;
 
     // Whoever answers at an address of the options, this node keeps a session with it.

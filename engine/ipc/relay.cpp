@@ -50,7 +50,7 @@ std::shared_ptr<Tunnel> Relay::hear(const std::shared_ptr<Session>& carrier, con
         cut(leg, piece.end().substr(0, kReasonBytesMax));
     } else if (!piece.has_data() || piece.data().size() > kPieceBytesMax) {
         const std::string why = name() + " received a malformed packet of a relayed session";
-        around_.manager.refuse(node::Refused::malformed, Errc::invalid_argument, why);
+        around_.manager.admission().refuse(node::Refused::malformed, Errc::invalid_argument, why);
         leg.end(why);
         cut(leg, why);
     } else if (known->second.here) {
@@ -69,17 +69,17 @@ std::shared_ptr<Tunnel> Relay::hear(const std::shared_ptr<Session>& carrier, con
 Result<Relay::Next> Relay::lead_on(const Leg& from, const v1::Route& rest, bool may_end_here) {
     node::Manager& manager = around_.manager;
     if (legs_in(from.carrier).size() >= kTunnelsMax || legs_.size() >= kLegsMax)
-        return manager.refuse(node::Refused::limit, Errc::over_limit,
-                              name() + " has reached its limit of relayed sessions");
+        return manager.admission().refuse(node::Refused::limit, Errc::over_limit,
+                                          name() + " has reached its limit of relayed sessions");
     if (rest.nodes().empty() && !may_end_here)
-        return manager.refuse(node::Refused::stranger, Errc::permission,
-                              name() + " does not accept sessions over this route");
+        return manager.admission().refuse(node::Refused::stranger, Errc::permission,
+                                          name() + " does not accept sessions over this route");
     if (rest.nodes().empty()) return Next{Tunnel::make(around_, from, Side::answers)};
     Route route{manager.life().node};
     for (const uint64_t node : rest.nodes()) route.push_back({node});
     if (!is_passable(route))
-        return manager.refuse(node::Refused::malformed, Errc::invalid_argument,
-                              name() + " received an invalid route");
+        return manager.admission().refuse(node::Refused::malformed, Errc::invalid_argument,
+                                          name() + " received an invalid route");
     const Result<Leg> onward = lay({route.begin() + 1, route.end()});
     if (!onward) return fail(onward.error());
     legs_[*onward].onward = from;

@@ -79,7 +79,7 @@ void Tunnel::take(std::string_view piece) {
         return;
     }
     const Error& error = packets.error();
-    around_.manager.refuse(
+    around_.manager.admission().refuse(
         error.code == Errc::permission ? node::Refused::identity : node::Refused::malformed,
         error.code, "in a relayed session: " + error.message);
 }

@@ -119,12 +119,13 @@ Peers::Way& Peers::way_at(const std::string& address) {
 // --- in the log ---------------------------------------------------------------------------------
 
 void Peers::recall_ways() {
-    for (const auto& [lsn, bytes] : manager_->notes(node::kAddress)) {
+    for (const auto& [lsn, bytes] : manager_->node_log().metadata(node::kAddress)) {
         const auto noted = node::decode_address(bytes);
         // Also with peers_only: somebody may be in doubt there.
         if (!noted || (route_at(noted->address).empty() && !trust_.check_address(noted->address)))
             continue;
-        if (!way_at(noted->address).notes.emplace(noted->node, lsn).second) manager_->drop(lsn);
+        if (!way_at(noted->address).notes.emplace(noted->node, lsn).second)
+            manager_->node_log().drop_metadata(lsn);
     }
 }
 
@@ -143,10 +144,11 @@ Result<void> Peers::note_ways(const std::string& address, NodeId node, Lock& loc
 Result<void> Peers::note_way(const std::string& address, NodeId node, Lock& lock) {
     auto way = ways_.find(address);
     if (way == ways_.end() || way->second.is_configured || way->second.notes.contains(node) ||
-        manager_->log() == nullptr)
+        manager_->node_log().log() == nullptr)
         return {};
     lock.unlock();
-    const auto note = manager_->keep(node::kAddress, encode(node::Address{node, address}));
+    const auto note =
+        manager_->node_log().add_metadata(node::kAddress, encode(node::Address{node, address}));
     lock.lock();
     if (!note) return fail(note.error());
     Way& again = way_at(address);
@@ -164,7 +166,7 @@ void Peers::give_up(NodeId node) {
 
 void Peers::drop_notes(Way& way, const std::function<bool(NodeId)>& of) {
     for (const auto& [node, lsn] : way.notes)
-        if (of(node)) manager_->drop(lsn);
+        if (of(node)) manager_->node_log().drop_metadata(lsn);
     std::erase_if(way.notes, [&](const auto& note) { return of(note.first); });
 }
 
@@ -261,7 +263,7 @@ void Peers::unanswered(Way& way, const std::string& why) {
     way.opening = nullptr;
     way.why = why;
     if (way.failures++ == 0 && !is_closing_)
-        manager_->notice("no session with " + way.address + ": " + why);
+        manager_->reporter().notice("no session with " + way.address + ": " + why);
     release(way);
     if (way.failures > kAttemptsWithoutLog) drop_notes(way, is_without_log);
     if (way.is_configured || !way.notes.empty() || is_closing_) return call_later(way);

@@ -1,6 +1,7 @@
 cinnabar_room(node
-    SOURCES breadcrumbs.cpp clients.cpp manager.cpp node.cpp notes.cpp opening.cpp operators.cpp
-            peers.cpp records.cpp recovery.cpp services.cpp space.cpp status.cpp threads.cpp
-            time.cpp trail.cpp
+    SOURCES manager.cpp stepper.cpp participants.cpp participant_log.cpp node_log.cpp
+            ack_queue.cpp timer_queue.cpp outcome_cache.cpp admission.cpp breadcrumbs.cpp
+            errors.cpp node.cpp node_pool.cpp opening.cpp operators.cpp peer_table.cpp peers.cpp
+            records.cpp recovery.cpp relocation.cpp status.cpp threads.cpp trail.cpp
     USES commit log
     LIBRARIES Threads::Threads)

@@ -93,7 +93,8 @@ std::string_view name_of(BreadcrumbKind kind) {
     return kNames[static_cast<size_t>(kind)];
 }
 
-Breadcrumbs::Breadcrumbs(Node& node, const Tid& tid) : trail_(node.manager_->trail()), tid_(tid) {}
+Breadcrumbs::Breadcrumbs(Node& node, const Tid& tid)
+    : trail_(node.manager_->participants().resources()), tid_(tid) {}
 
 Result<Breadcrumb> Breadcrumbs::memory(std::shared_ptr<void> object, std::string what) {
     return trail_.leave(tid_, ServiceClass::delayed, Kind::memory, std::move(what),

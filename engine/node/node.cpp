@@ -3,7 +3,9 @@
 
 #include <utility>
 
+#include "node/errors.hpp"
 #include "node/manager.hpp"
+#include "node/opening.hpp"
 
 namespace cinnabar {
 
@@ -32,14 +34,14 @@ Work::~Work() {
 }
 
 Result<Lsn> Work::append(Bytes record, uint16_t kind) {
-    auto lsn = manager_->append(tid_, service_, record, kind);
+    auto lsn = manager_->participant_log().append(tid_, service_, record, kind);
     if (!lsn) return lsn;
     records_.push_back(*lsn);
     bytes_ += node::copy_bytes(record.size());
     return lsn;
 }
 Result<void> Work::force() {
-    return records_.empty() ? Result<void>{} : manager_->force(records_.back());
+    return records_.empty() ? Result<void>{} : manager_->node_log().force(records_.back());
 }
 void Work::doom() {
     if (!manager_->is_forked()) manager_->doom(tid_);
@@ -76,18 +78,18 @@ Result<Work> Service::enter(const Tid& tid) {
 Result<void> Service::read_back(const Tid& tid,
                                 const std::function<void(const Written&)>& look) const {
     if (auto done = check_node(); !done) return done;
-    return manager_->read_back(*this, tid, look);
+    return manager_->participant_log().read_back(tid, id_, look);
 }
 Result<void> Service::checkpoint(Bytes state, std::span<const Tid> open) {
     if (auto done = check_node(); !done) return done;
-    return manager_->checkpoint(*this, state, open);
+    return manager_->participant_log().checkpoint(id_, state, open);
 }
 
 // --- Question -----------------------------------------------------------------------------------
 Result<Lsn> Question::append(Bytes record, uint16_t kind) const {
     Result<Lsn> lsn = fail(Errc::failed, "the node is closed");
     gate_->pass([&](node::Manager& manager) {
-        lsn = manager.append_to_vote(tid_, service_, number_, record, kind);
+        lsn = manager.participant_log().append_before_vote(tid_, service_, number_, record, kind);
     });
     return lsn;
 }
@@ -127,7 +129,7 @@ Result<void> Transaction::commit() {
         end_ = *end;
     }
     if (end_.outcome == Outcome::committed) return {};
-    return fail(manager_->error_of(tid_, end_));
+    return fail(node::error_of(tid_, end_, manager_->life().node, manager_->participants()));
 }
 void Transaction::abort() {
     if (branch_ == nullptr || manager_->is_forked()) return;
@@ -158,10 +160,10 @@ Node::~Node() {
 
 Result<std::unique_ptr<Node>> Node::open(const std::filesystem::path& path,
                                          const NodeOptions& options) {
-    return node::Manager::open(path, options).map(node::Manager::face);
+    return node::open_manager(path, options).map(node::Manager::face);
 }
 Result<std::unique_ptr<Node>> Node::open_without_log(const NodeOptions& options) {
-    return node::Manager::open_without_log(options).map(node::Manager::face);
+    return node::open_manager_without_log(options).map(node::Manager::face);
 }
 
 Transaction Node::begin(std::optional<std::chrono::milliseconds> deadline) {
@@ -169,7 +171,8 @@ Transaction Node::begin(std::optional<std::chrono::milliseconds> deadline) {
 }
 Result<void> Node::on_end(const Tid& tid, ServiceClass when, std::string what,
                           std::function<void(Ending)> handler) {
-    return manager_->on_end(tid, when, std::move(what), std::move(handler));
+    return manager_->participants().resources().on_end(tid, when, std::move(what),
+                                                       std::move(handler));
 }
 std::vector<TransactionStatus> Node::transactions() {
     if (manager_->is_forked()) return {};
@@ -207,7 +210,7 @@ NodeLife Node::life() const {
     return manager_->life();
 }
 const Log* Node::log() const {
-    return manager_->log();
+    return manager_->node_log().log();
 }
 
 }  // namespace cinnabar

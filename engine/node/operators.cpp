@@ -1,119 +1,130 @@
-// What an operator may decide where nobody else can: how a transaction ends, and for whom nobody
-// waits any more.
-#include <algorithm>
+// The manager's commands for operators: draining, heuristic decisions, and giving up on nodes and
+// participants that will not return.
+#include <thread>
+#include <utility>
 
+#include "node/errors.hpp"
 #include "node/manager.hpp"
-#include "node/records.hpp"
 
 namespace cinnabar::node {
 
-namespace {
-
-Error still_here(const std::string& who, NodeId node) {
-    return {
-        Errc::undecided,
-        who + " waits for node " + text_of(node) + ", which can be reached: it will say so itself",
-        {},
-        {}};
+Result<void> Manager::drain(std::chrono::milliseconds time) {
+    constexpr std::chrono::milliseconds kPollInterval{5};
+    admission_.start_draining();
+    transport_.drains();
+    for (const Time began = executor_.now();; std::this_thread::sleep_for(kPollInterval)) {
+        std::lock_guard lock(mutex_);
+        size_t left = machine().transactions().size();
+        for (const Tid& tid : peers_.standing_transactions()) left -= table_.find(tid) != nullptr;
+        if (left == 0) break;
+        if (std::chrono::duration_cast<std::chrono::milliseconds>(executor_.now() - began) >= time)
+            return fail(Errc::timed_out, "node " + text_of(life().node) +
+                                             " drains, and has transactions left: " +
+                                             std::to_string(left) + "; list them to see why");
+    }
+    acks_.flush();
+    return {};
 }
 
-}  // namespace
-
-// One that ends a transaction, or its last traces.
+// Applies an operator's decision about one transaction and makes it durable. The decision is
+// rejected while a node that the transaction waits for is reachable.
 Result<void> Manager::decide(const Tid& tid, const commit::Event& decision,
                              const std::string& reason) {
-    Duties duties;
+    Actions actions;
     {
         std::lock_guard lock(mutex_);
-        if (const commit::Transaction* transaction = find(tid))
-            for (const NodeId node : transaction->awaited(decision_register_))
-                if (can_reach(node)) return fail(still_here("transaction " + text_of(tid), node));
-        const auto refusal = step(decision, duties).refusal;
+        if (const commit::Transaction* transaction = table_.find(tid))
+            for (const NodeId node : transaction->awaited(table_.options().decision_register))
+                if (peers_.is_connected(node))
+                    return fail(Errc::undecided,
+                                "transaction " + text_of(tid) + " waits for node " + text_of(node) +
+                                    ", which can be reached: it will say so itself");
+        const auto refusal = stepper_.step(decision, actions).refusal;
         if (refusal == commit::Refusal::ending)
             return fail(Errc::ended, "transaction " + text_of(tid) +
                                          " waits for no such decision here: nothing was changed");
-        if (refusal) return fail(refusal_of(tid, *refusal));
-        if (!reason.empty() && stream_)
-            (void)append_own(kReason, encode(GivenReason{tid, reason}), duties);
-        if (const auto branch = branches_.find(tid); branch != branches_.end() && !reason.empty())
-            branch->second.operator_reason = reason;
+        if (refusal) return fail(error_of(tid, *refusal, table_));
+        if (!reason.empty()) {
+            log_.append_reason(tid, reason);
+            actions.release_log |= log_.is_release_due();
+            if (Branch* branch = table_.find_branch(tid)) branch->operator_reason = reason;
+        }
     }
-    carry_out(std::move(duties));
-    return make_durable();
-}
-
-// Its services are through with it, though the protocol goes on asking.
-void Manager::close_resolved(const Tid& tid) {
-    std::unique_lock lock(mutex_);
-    const commit::Transaction* transaction = find(tid);
-    if (transaction != nullptr && !transaction->is_resolved()) return;  // its word is the outcome
-    operated_.add(tid);
-    if (transaction == nullptr || !std::exchange(branches_.at(tid).has_inherited, false)) return;
-    lock.unlock();
-    tell({tid, trail_.delayed().id_, Ending::lost});
+    run(std::move(actions));
+    return log_.make_durable();
 }
 
 Result<void> Manager::resolve(const Tid& tid, Outcome outcome, const std::string& reason) {
     if (outcome == Outcome::undecided || reason.size() > kNameBytesMax)
         return fail(Errc::invalid_argument,
                     "a decision is to commit or to abort, with a reason of 1024 bytes at most");
-    return decide(tid, commit::Resolve{tid, outcome}, reason).map([&] {
-        close_resolved(tid);
-        notice("an operator has " + std::string(name_of(outcome)) + " transaction " + text_of(tid) +
-               ": " + reason);
-    });
+    if (auto done = decide(tid, commit::Resolve{tid, outcome}, reason); !done) return done;
+    bool has_inherited_resources = false;
+    {
+        // At the coordinator, the operator's decision is the real outcome and not a heuristic one.
+        std::lock_guard lock(mutex_);
+        const commit::Transaction* transaction = table_.find(tid);
+        if (transaction == nullptr || transaction->is_resolved()) outcomes_.remember_heuristic(tid);
+        if (transaction != nullptr && transaction->is_resolved())
+            has_inherited_resources =
+                std::exchange(table_.branch(tid).has_inherited_resources, false);
+    }
+    // The participants have finished, although the protocol keeps asking for the real outcome.
+    if (has_inherited_resources) participants_.notify(participants_.reclaim_inherited(tid));
+    reporter_.notice("an operator has " + std::string(name_of(outcome)) + " transaction " +
+                     text_of(tid) + ": " + reason);
+    return {};
 }
+
 Result<void> Manager::forget(const Tid& tid) {
-    return decide(tid, commit::Forget{tid}, {}).map([&] {
-        notice("an operator has forgotten transaction " + text_of(tid));
-    });
+    if (auto done = decide(tid, commit::Forget{tid}, {}); !done) return done;
+    reporter_.notice("an operator has forgotten transaction " + text_of(tid));
+    return {};
 }
 
 Result<void> Manager::write_off(NodeId node) {
-    Duties duties;
-    bool full = false;
+    if (node == life().node)
+        return fail(Errc::invalid_argument,
+                    "node " + text_of(node) + " is this one, which is there");
+    Actions actions;
+    bool is_full = false;
     {
         std::lock_guard lock(mutex_);
-        if (node == life_.node)
-            return fail(Errc::invalid_argument,
-                        "node " + text_of(node) + " is this one, which is there");
-        if (can_reach(node))
+        if (peers_.is_connected(node))
             return fail(Errc::invalid_argument,
                         "node " + text_of(node) + " can be reached: it will acknowledge by itself");
-        full = step(commit::WriteOff{node}, duties).refusal.has_value();
+        is_full = stepper_.step(commit::WriteOff{node}, actions).refusal.has_value();
     }
-    carry_out(std::move(duties));
-    if (full)
+    run(std::move(actions));
+    if (is_full)
         return fail(Errc::full, "the log has no room for what is written off with node " +
                                     text_of(node) + ": make some, and try again");
     transport_.give_up(node);
-    notice("an operator has written off node " + text_of(node));
-    return make_durable();
+    reporter_.notice("an operator has written off node " + text_of(node));
+    return log_.make_durable();
 }
 
 Result<void> Manager::remove_service(const std::string& name) {
-    const std::vector<ServiceInfo> known = log_ ? log_->services() : std::vector<ServiceInfo>{};
-    const auto found = std::ranges::find_if(known, [&](const ServiceInfo& service) {
-        return service.stream == kStream && service.name == name && service.service != self_;
-    });
-    if (found == known.end())
+    const auto id = log_.has_pool() ? log_.pool().find_participant(name) : std::nullopt;
+    if (!id)
         return fail(Errc::not_found, "no service named '" + name + "' has records in this pool");
-    if (service_at(found->service) != nullptr)
+    if (participants_.find(*id) != nullptr)
         return fail(Errc::invalid_argument,
                     "service '" + name + "' is in this node: open the node without it first");
     {
         std::lock_guard lock(mutex_);
-        for (const auto& [tid, transaction] : machine_->transactions())
-            if (is_undecided(tid) && transaction.has_service(found->service))
+        for (const auto& [tid, transaction] : machine().transactions())
+            if (transaction.outcome() == Outcome::undecided && transaction.has_service(*id))
                 return fail(Errc::undecided, "transaction " + text_of(tid) +
                                                  " is in doubt, and service '" + name +
                                                  "' has a part in it: decide it first");
     }
-    // Another service may get its number, and is not to hear how these transactions have ended.
-    if (auto done = make_durable(); !done) return done;
-    if (auto done = log_->remove_service(found->service); !done) return done;
-    notice("an operator has removed service '" + name + "'");
-    return release_own(Due::now);
+    // Another participant may get this id. The outcomes must be durable first, or a crash would
+    // make that participant part of the old transactions.
+    if (auto done = log_.make_durable(); !done) return done;
+    if (auto done = log_.pool().log().remove_service(*id); !done) return done;
+    reporter_.notice("an operator has removed service '" + name + "'");
+    return log_.release();
 }
 
 }  // namespace cinnabar::node

@@ -225,6 +225,12 @@ const Tid& tid_of(const commit::Record& record) {
     return std::visit([](const auto& one) -> const Tid& { return one.tid; }, record);
 }
 
+Outcome outcome_of(const commit::Record& record) {
+    if (const auto* decided = std::get_if<commit::Decided>(&record)) return decided->outcome;
+    if (const auto* resolved = std::get_if<commit::Resolved>(&record)) return resolved->outcome;
+    return Outcome::undecided;
+}
+
 uint16_t kind_of(const commit::Record& record) {
     static_assert(std::variant_size_v<commit::Record> == 6);
     return static_cast<uint16_t>(record.index() + 1);

@@ -23,7 +23,7 @@ inline constexpr uint16_t kForgotten = 3;
 inline constexpr uint16_t kResolved = 4;
 inline constexpr uint16_t kWrittenOff = 5;
 inline constexpr uint16_t kWithdrawn = 6;
-inline constexpr uint16_t kBreadcrumb = 7;  // a note, as the next one: notes.cpp
+inline constexpr uint16_t kBreadcrumb = 7;  // a metadata record, as the next one: node_log.hpp
 inline constexpr uint16_t kAddress = 8;     // the transport's
 inline constexpr uint16_t kDropped = 9;
 inline constexpr uint16_t kReason = 10;
@@ -42,6 +42,8 @@ Tid decode_tid(Bytes bytes);
 // The manager's records.
 uint16_t kind_of(const commit::Record& record);
 const Tid& tid_of(const commit::Record& record);
+// Returns `undecided` if the record states no outcome.
+Outcome outcome_of(const commit::Record& record);
 std::vector<std::byte> encode(const commit::Record& record);
 // Nothing: no such record was ever written.
 std::optional<commit::Record> decode(uint16_t kind, Bytes bytes);

@@ -1,28 +1,13 @@
-// What the log says of earlier lives: the protocol's records first, then each service with its own.
-#include <algorithm>
-#include <unordered_map>
-#include <utility>
+#include "node/recovery.hpp"
 
-#include "node/manager.hpp"
+#include <algorithm>
+#include <functional>
+#include <utility>
+#include <vector>
+
 #include "node/records.hpp"
 
 namespace cinnabar::node {
-
-namespace {
-
-Outcome outcome_in(const commit::Record& record) {
-    if (const auto* decided = std::get_if<commit::Decided>(&record)) return decided->outcome;
-    if (const auto* resolved = std::get_if<commit::Resolved>(&record)) return resolved->outcome;
-    return Outcome::undecided;
-}
-
-}  // namespace
-
-// What the log says of earlier lives, but for the protocol's own state.
-struct Manager::History {
-    std::unordered_map<Tid, Outcome> outcomes;  // on record
-    std::vector<Lsn> checkpoints;               // each service's last, where it stands
-};
 
 // Reads the records of one service that its last checkpoint does not stand for: those of the
 // transactions that it names, and then everything from a place on (records.hpp).
@@ -137,170 +122,158 @@ class Replaying {
     const Note note_;
 };
 
-// The protocol first, then each service with its own records.
-Result<void> Manager::recover() {
-    Duties duties;
-    auto history = read_history(duties);
-    if (!history) return fail(std::move(history.error()));
-    if (auto done = reserve_for_outcomes(); !done) return done;
-    for (Service* service : services_)
-        if (service != nullptr && service->keeps_ == Keeps::records)
-            if (auto done = replay(*service, *history); !done) return done;
-    if (auto done = release_own(Due::now); !done) return done;
-    if (auto done = reclaim_inherited(); !done) return done;
-    // Asks for outcomes, and tells those that others are owed.
-    std::lock_guard lock(mutex_);
-    step(commit::Restarted{}, duties);
-    leave_to_others(std::move(duties));
+namespace {
+
+// The machine has no effects while it reads recovered records.
+class NoEffects final : public commit::Effects {
+    void begun(const Tid&) override {}
+    void tagged(const commit::CallTag&) override {}
+    void admitted(const commit::CallTag&) override {}
+    void refused(const Tid&, commit::Refusal) override {}
+    void handed_over(const Tid&) override {}
+    std::optional<Lsn> append(const commit::Record&) override { return {}; }
+    void force(Lsn) override {}
+    void send(NodeId, commit::Message, Lsn) override {}
+    void reply(const commit::CallTag&, commit::ReplyTag, Lsn) override {}
+    void ask_vote(const Tid&, ServiceId, uint32_t, bool) override {}
+    void end(const Tid&, ServiceId, Ending, Lsn) override {}
+    void finished(const Tid&, Outcome, Cause, Lsn) override {}
+    void watch_deadline(const Tid&) override {}
+    void retry_later(const Tid&) override {}
+    void forgotten(const Tid&) override {}
+    void alarm(const Tid&, const char*) override {}
+};
+
+Result<void> analyse_protocol_record(const Record& record, Lsn low_water, RecoveredState& state) {
+    const auto decoded = decode(record.kind, record.payload);
+    if (!decoded) return fail(not_of_a_node(record.lsn, "is unknown"));
+    const Tid tid = tid_of(*decoded);
+    const Outcome outcome = outcome_of(*decoded);
+    if (outcome != Outcome::undecided &&
+        state.history.outcomes.try_emplace(tid, outcome).first->second != outcome)
+        return fail(not_of_a_node(record.lsn, "says of transaction " + text_of(tid) +
+                                                  " that it has " + std::string(name_of(outcome)) +
+                                                  ", and one before it says the opposite"));
+    state.outcomes.on_recovered(*decoded, record.lsn, low_water);
+    NoEffects none;
+    state.machine.step(commit::Recovered{*decoded, record.lsn}, none);
+    if (state.machine.transactions().contains(tid) || record.kind == kWrittenOff)
+        state.live_records[tid] = {record.origin, record.payload.size()};
+    else
+        state.live_records.erase(tid);
     return {};
 }
 
-Result<void> Manager::look_back() {
-    Duties none;
-    if (auto history = read_history(none); !history) return fail(std::move(history.error()));
-    return trail_.inherit().map([](const auto&) {});
-}
-
-// Services come first: one may make of a temporary file what has committed.
-Result<void> Manager::reclaim_inherited() {
-    const auto tids = trail_.inherit();
-    if (!tids) return fail(tids.error());
-    for (const ServiceInfo& known : log_->services())
-        if (known.stream == kStream && known.service != self_ && !service_at(known.service))
-            return {};
-    for (const Tid& tid : *tids)
-        if (is_undecided(tid))
-            branches_.at(tid).has_inherited = true;
-        else
-            tell({tid, trail_.delayed().id_, Ending::lost});
+Result<void> analyse_manager_record(const Record& record, Lsn low_water, RecoveredState& state) {
+    if (record.kind == kReason) {
+        const auto reason = decode_reason(record.payload);
+        if (!reason) return fail(not_of_a_node(record.lsn, "is no reason"));
+        state.operator_reasons[reason->tid] = reason->text;
+    } else if (record.kind == kBreadcrumb || record.kind == kAddress) {
+        state.metadata[record.origin] = {record.kind,
+                                         {record.payload.begin(), record.payload.end()}};
+    } else if (record.kind == kDropped) {
+        const auto dropped = decode_dropped(record.payload);
+        if (!dropped) return fail(not_of_a_node(record.lsn, "is unknown"));
+        state.metadata.erase(dropped->note);
+    } else {
+        return analyse_protocol_record(record, low_water, state);
+    }
     return {};
 }
 
-Result<Manager::History> Manager::read_history(Duties& duties) {
-    History history;
-    history.checkpoints.resize(services_.size());
-    auto reader = stream_->read();
+// The outcome that a participant is given with a record. Without a commit record, and unless the
+// transaction is in doubt, abort is presumed.
+Outcome outcome_for_replay(const Tid& tid, ServiceId service, const History& history,
+                           const TransactionTable& table) {
+    const auto logged = history.outcomes.find(tid);
+    if (logged != history.outcomes.end() && logged->second == Outcome::committed)
+        return Outcome::committed;
+    const commit::Transaction* transaction = table.find(tid);
+    if (transaction == nullptr) return Outcome::aborted;
+    // If the logged vote does not name the participant, its work came later and was never prepared.
+    if (transaction->outcome() == Outcome::undecided && !transaction->has_service(service))
+        return Outcome::aborted;
+    return transaction->outcome();
+}
+
+Result<void> replay_participant(ServiceId service, const History& history,
+                                const Participants& participants, TransactionTable& table,
+                                NodeLog& log) {
+    const Lsn low_water = log.pool().low_water_of(service);
+    Replaying replaying(
+        log.pool().stream(), service, low_water,
+        [&](const Tid& tid) { return outcome_for_replay(tid, service, history, table); },
+        [&](const Written& undecided) {
+            Participation& part = table.branch(undecided.tid).participation_of(service);
+            part.records.push_back(undecided.lsn);
+            part.relocation_bytes += copy_bytes(undecided.payload.size() + kTidBytes);
+        });
+    // A checkpoint below the low-water mark may be of a removed participant that had the same id.
+    std::optional<Lsn> checkpoint;
+    if (const auto found = history.checkpoints.find(service.value);
+        found != history.checkpoints.end() && found->second >= low_water)
+        checkpoint = found->second;
+    if (auto done = replaying.begin(checkpoint); !done) return done;
+    if (auto done = participants.recover(service, replaying); !done) return done;
+
+    // The participant may have stopped early. Service::read_back must still find all its records.
+    const bool has_read_all = replaying.is_through;
+    while (!replaying.is_through)
+        if (const auto next = replaying.next(); !next && next.error().code != Errc::gap)
+            return fail(next.error());
+    // The node may have crashed between a checkpoint and the release that follows it.
+    return has_read_all ? log.release_participant(service, replaying.needed_from) : Result<void>{};
+}
+
+}  // namespace
+
+Result<RecoveredState> recover(const NodePool& pool, const commit::Options& options,
+                               Reporter& reporter) {
+    RecoveredState state{commit::Machine(options), OutcomeCache(options.self.node)};
+    const Lsn low_water = pool.stream().low_water();
+    auto reader = pool.stream().read();
     if (!reader) return fail(std::move(reader.error()));
-    std::unordered_map<Tid, Needed>
-        records;  // the manager's last, of transactions that are not over
-    std::unordered_map<Tid, std::string> reasons;
     for (;;) {
         auto next = reader->next();
-        if (!next && next.error().code == Errc::gap && info_of(self_).restored != 0) {
-            alarm(next.error().message + ": outcomes and votes may have stood there");
-            continue;
-        }
-        if (!next && next.error().code == Errc::gap)
+        if (!next && next.error().code == Errc::gap) {
+            if (pool.restored() != 0) {
+                reporter.alarm(next.error().message + ": outcomes and votes may have stood there");
+                continue;
+            }
             next.error().message += "; open the pool as restored (NodeOptions)";
+        }
         if (!next) return fail(std::move(next.error()));
-        if (!*next) break;
+        if (!*next) return state;
         const Record& record = **next;
         if (record.kind == kCheckpoint) {
-            if (record.service.value < history.checkpoints.size())
-                history.checkpoints[record.service.value] = record.lsn;
-        } else if (record.service == self_ && record.kind == kReason) {
-            const auto given = decode_reason(record.payload);
-            if (!given) return fail(not_of_a_node(record.lsn, "is no reason"));
-            reasons[given->tid] = given->text;
-        } else if (record.service == self_ && !recover_note(record)) {
-            const auto decoded = decode(record.kind, record.payload);
-            if (!decoded) return fail(not_of_a_node(record.lsn, "is unknown"));
-            const Tid tid = tid_of(*decoded);
-            const Outcome outcome = outcome_in(*decoded);
-            if (outcome != Outcome::undecided &&
-                history.outcomes.try_emplace(tid, outcome).first->second != outcome)
-                return fail(not_of_a_node(record.lsn, "says of transaction " + text_of(tid) +
-                                                          " that it has " +
-                                                          std::string(name_of(outcome)) +
-                                                          ", and one before it says the opposite"));
-            if (outcome == Outcome::committed) {
-                if (tid.birth.node == life_.node) committed_before_.push_back(tid);
-                if (committed_before_.size() > kEndsMax) committed_before_.pop_front();
-            }
-            if (record.kind == kResolved) operated_.add(tid);
-            note_outcome(*decoded, record.lsn);
-            step(commit::Recovered{*decoded, record.lsn}, duties);
-            if (find(tid) != nullptr || record.kind == kWrittenOff)
-                records[tid] = {record.origin, record.payload.size()};
-            else
-                records.erase(tid);
+            state.history.checkpoints[record.service.value] = record.lsn;
+        } else if (record.service == pool.manager_id()) {
+            if (auto done = analyse_manager_record(record, low_water, state); !done)
+                return fail(std::move(done.error()));
         }
     }
-    for (const auto& [tid, needed] : records) {
-        Branch& branch = branches_[tid];
-        branch.tid = tid;
-        branch.record = needed;
-        if (const auto reason = reasons.extract(tid)) branch.operator_reason = reason.mapped();
-    }
-    return history;
 }
 
-// An outcome that is carried forward stands before its Forgotten.
-void Manager::note_outcome(const commit::Record& record, Lsn lsn) {
-    const bool has_ended = outcome_in(record) != Outcome::undecided ||
-                           std::holds_alternative<commit::Forgotten>(record);
-    if (has_ended && tid_of(record).birth.node != life_.node)
-        on_record_.add(tid_of(record), lsn, stream_->low_water());
-}
-
-Result<void> Manager::reserve_for_outcomes() {
-    for (auto& [tid, branch] : branches_) {
-        const commit::Transaction* transaction = find(tid);
-        if (transaction == nullptr || !transaction->owed().empty())
-            continue;  // it waits for nothing
-        const size_t records = transaction->is_resolved() ? 1 : kOutcomeRecords;
-        if (auto done = make_room(branch, records, true); !done) return done;
-    }
+Result<void> replay(const History& history, const Participants& participants,
+                    TransactionTable& table, NodeLog& log) {
+    for (const ServiceId service : participants.ids())
+        if (participants.keeps_records(service))
+            if (auto done = replay_participant(service, history, participants, table, log); !done)
+                return done;
     return {};
 }
 
-Result<void> Manager::have_recover(Service& service, Replaying& replaying) {
-    const auto thrown = [&](const std::string& what) {
-        return fail(Errc::failed, "service '" + service.name() + "' threw" + what +
-                                      " when it recovered: nothing of its records was changed");
-    };
-    Replay replay(replaying);
-    try {
-        return service.recover(replay);
-    } catch (const std::exception& error) {
-        return thrown(" (" + std::string(error.what()) + ")");
-    } catch (...) {
-        return thrown("");
-    }
-}
-
-Result<void> Manager::replay(Service& service, const History& history) {
-    const Lsn mark = info_of(service.id_).low_water;
-    const auto outcome_of = [&](const Tid& tid) {
-        const auto found = history.outcomes.find(tid);
-        if (found != history.outcomes.end() && found->second == Outcome::committed)
-            return Outcome::committed;
-        const commit::Transaction* transaction = find(tid);
-        if (transaction == nullptr) return Outcome::aborted;
-        // Where the vote on record does not speak for the service, its work came later, and nobody
-        // has voted on that.
-        const bool is_covered = transaction->has_service(service.id_);
-        return transaction->outcome() == Outcome::undecided && !is_covered ? Outcome::aborted
-                                                                           : transaction->outcome();
-    };
-    const auto note = [&](const Written& written) {
-        Participation& part = part_of(written.tid, service.id_);
-        part.records.push_back(written.lsn);
-        part.bytes += copy_bytes(written.payload.size() + kTidBytes);
-    };
-    Replaying replaying(*stream_, service.id_, mark, outcome_of, note);
-    const Lsn at = history.checkpoints[service.id_.value];
-    const bool has_checkpoint = at.value != 0 && at >= mark;
-    if (auto done = replaying.begin(has_checkpoint ? std::optional(at) : std::nullopt); !done)
-        return done;
-    if (auto done = have_recover(service, replaying); !done) return done;
-    const bool is_through = replaying.is_through;
-    while (!replaying.is_through)  // it may still read back what it left out here
-        if (const auto left = replaying.next(); !left && left.error().code != Errc::gap)
-            return fail(left.error());
-    // The life that wrote the checkpoint may have ended before it released the log.
-    if (is_through && replaying.needed_from > info_of(service.id_).low_water)
-        return log_->release(service.id_, replaying.needed_from);
+Result<void> recover_resources(Participants& participants, TransactionTable& table) {
+    const auto tids = participants.resources().inherit();
+    if (!tids) return fail(tids.error());
+    // An absent participant has not recovered, and may need any of the resources when it returns.
+    if (participants.is_any_absent()) return {};
+    for (const Tid& tid : *tids)
+        if (table.is_undecided(tid))
+            table.branch(tid).has_inherited_resources = true;
+        else
+            participants.notify(participants.reclaim_inherited(tid));
     return {};
 }
 

@@ -18,62 +18,88 @@ std::string_view name_of(TransactionState state) {
 
 namespace node {
 
-// Other nodes, whose word would move it.
-std::vector<NodeId> Manager::awaited_by(const commit::Transaction& transaction) const {
-    std::vector<NodeId> nodes = transaction.awaited(decision_register_);
-    std::erase_if(nodes, [&](NodeId node) { return node == life_.node || node.value == 0; });
-    return nodes;
-}
+namespace {
 
-TransactionState Manager::state_of(const commit::Transaction& transaction) const {
-    using enum TransactionState;
-    if (transaction.is_resolved()) return heuristic;
-    if (transaction.outcome() != Outcome::undecided) return ended;
-    if (branches_.at(transaction.tid()).is_standing) return standing;
-    if (transaction.needs_operator()) return in_doubt;
-    const std::vector<NodeId> awaited = awaited_by(transaction);
-    if (awaited.empty() || (!transaction.is_prepared() && transaction.coordinator() != life_))
-        return transaction.is_committing() ? committing : active;
-    return std::ranges::any_of(awaited, [&](NodeId node) { return can_reach(node); }) ? prepared
-                                                                                      : in_doubt;
-}
+// Describes transactions for an operator. The caller holds the node's mutex.
+class StatusView {
+  public:
+    StatusView(const TransactionTable& table, const PeerTable& peers,
+               const Participants& participants)
+        : table_(table), peers_(peers), participants_(participants) {}
 
-TransactionStatus Manager::status_of(const commit::Transaction& transaction) const {
-    const Branch& branch = branches_.at(transaction.tid());
-    const bool is_open = transaction.outcome() == Outcome::undecided;
-    TransactionStatus status{.tid = branch.tid,
-                             .state = state_of(transaction),
-                             .outcome = transaction.outcome(),
-                             .cause = is_open ? transaction.doom() : transaction.cause(),
-                             .owner = transaction.owner().node,
-                             .coordinator = transaction.coordinator().node,
-                             .client = branch.client,
-                             .is_orphan = is_open && (transaction.is_orphaned() || !branch.since),
-                             .since = branch.since,
-                             .operator_reason = branch.operator_reason};
-    for (const commit::Report& report : transaction.known()) {
-        TransactionStatus::Member member{report.node.node, report.vote};
-        for (const commit::Edge& edge : report.heard) member.callers.push_back(edge.node.node);
-        for (const commit::Edge& edge : report.made) member.callees.push_back(edge.node.node);
-        status.members.push_back(std::move(member));
+    TransactionState state_of(const commit::Transaction& transaction) const {
+        using enum TransactionState;
+        if (transaction.is_resolved()) return heuristic;
+        if (transaction.outcome() != Outcome::undecided) return ended;
+        if (table_.branch(transaction.tid()).is_standing) return standing;
+        if (transaction.needs_operator()) return in_doubt;
+        const std::vector<NodeId> awaited = awaited_by(transaction);
+        if (awaited.empty() ||
+            (!transaction.is_prepared() && transaction.coordinator() != table_.options().self))
+            return transaction.is_committing() ? committing : active;
+        const auto is_connected = [&](NodeId node) { return peers_.is_connected(node); };
+        return std::ranges::any_of(awaited, is_connected) ? prepared : in_doubt;
     }
-    std::vector<NodeId> awaited = awaited_by(transaction);
-    if (awaited.empty() && is_open) awaited = transaction.asked();
-    for (const NodeId node : awaited) status.awaited.push_back({node, can_reach(node)});
-    for (const ServiceId id : transaction.busy_services())
-        status.busy_services.push_back(service_at(id) ? service_at(id)->name() : "a handler");
-    return status;
-}
+
+    TransactionStatus status_of(const commit::Transaction& transaction) const {
+        const Branch& branch = table_.branch(transaction.tid());
+        const bool is_open = transaction.outcome() == Outcome::undecided;
+        TransactionStatus status{
+            .tid = branch.tid,
+            .state = state_of(transaction),
+            .outcome = transaction.outcome(),
+            .cause = is_open ? transaction.doom() : transaction.cause(),
+            .owner = transaction.owner().node,
+            .coordinator = transaction.coordinator().node,
+            .client = branch.client,
+            .is_orphan = is_open && (transaction.is_orphaned() || !branch.since),
+            .since = branch.since,
+            .operator_reason = branch.operator_reason};
+        for (const commit::Report& report : transaction.known()) {
+            TransactionStatus::Member member{report.node.node, report.vote};
+            for (const commit::Edge& edge : report.heard) member.callers.push_back(edge.node.node);
+            for (const commit::Edge& edge : report.made) member.callees.push_back(edge.node.node);
+            status.members.push_back(std::move(member));
+        }
+        std::vector<NodeId> awaited = awaited_by(transaction);
+        if (awaited.empty() && is_open) awaited = transaction.asked();
+        for (const NodeId node : awaited)
+            status.awaited.push_back({node, peers_.is_connected(node)});
+        for (const ServiceId id : transaction.busy_services()) {
+            const Service* service = participants_.find(id);
+            status.busy_services.push_back(service != nullptr ? service->name() : "a handler");
+        }
+        return status;
+    }
+
+  private:
+    // Returns the other nodes from which the transaction expects a message.
+    std::vector<NodeId> awaited_by(const commit::Transaction& transaction) const {
+        const commit::Options& options = table_.options();
+        std::vector<NodeId> nodes = transaction.awaited(options.decision_register);
+        std::erase_if(nodes,
+                      [&](NodeId node) { return node == options.self.node || node.value == 0; });
+        return nodes;
+    }
+
+    const TransactionTable& table_;
+    const PeerTable& peers_;
+    const Participants& participants_;
+};
+
+}  // namespace
 
 std::vector<TransactionStatus> Manager::transactions() {
-    auto breadcrumbs = trail_.list();
+    auto resources = participants_.resources().list();
+    const StatusView view(table_, peers_, participants_);
     std::vector<TransactionStatus> all;
     std::lock_guard lock(mutex_);
-    for (const auto& [tid, transaction] : machine_->transactions()) {
-        all.push_back(status_of(transaction));
-        if (auto held = breadcrumbs.extract(tid)) all.back().breadcrumbs = std::move(held.mapped());
+    for (const auto& [tid, transaction] : machine().transactions()) {
+        all.push_back(view.status_of(transaction));
+        if (auto held = resources.extract(tid)) all.back().breadcrumbs = std::move(held.mapped());
     }
-    for (auto& [tid, held] : breadcrumbs)  // of an earlier life, and still there
+    // Resources of an earlier incarnation are listed until they are reclaimed.
+    for (auto& [tid, held] : resources)
         if (!held.front().since)
             all.push_back({.tid = tid,
                            .state = TransactionState::ended,
@@ -84,28 +110,23 @@ std::vector<TransactionStatus> Manager::transactions() {
 
 NodeCounters Manager::counters() {
     NodeCounters counters;
-    trail_.count(counters);
+    participants_.resources().count(counters);
     for (const std::string_view state : kStateNames) counters.transactions.emplace(state, 0);
+    const StatusView view(table_, peers_, participants_);
     std::lock_guard lock(mutex_);
     const Time now = executor_.now();
     Time oldest = now;
-    for (const auto& [tid, transaction] : machine_->transactions()) {
-        const TransactionState state = state_of(transaction);
+    for (const auto& [tid, transaction] : machine().transactions()) {
+        const TransactionState state = view.state_of(transaction);
         ++counters.transactions[std::string(name_of(state))];
         if (state == TransactionState::in_doubt)
-            oldest = std::min(oldest, branches_.at(tid).since.value_or(opened_));
+            oldest = std::min(oldest, table_.branch(tid).since.value_or(opened_));
     }
     counters.oldest_in_doubt = std::chrono::duration_cast<std::chrono::milliseconds>(now - oldest);
-    counters.is_draining = is_draining_;
-    for (const auto& [node, peer] : peers_) counters.peers += peer.is_here;
-    counters.committed = totals_.committed;
-    counters.aborted = totals_.aborted;
-    counters.forces = totals_.forces;
-    counters.alarms = alarms_;
-    for (size_t i = 0; i < totals_.sent.size(); ++i)
-        counters.messages_sent.emplace(commit::kMessageNames[i], totals_.sent[i]);
-    for (size_t i = 0; i < refusals_.size(); ++i)
-        counters.refused.emplace(kRefusedNames[i], refusals_[i].count);
+    counters.peers = peers_.connected_count();
+    counters.alarms = reporter_.alarms();
+    admission_.report(counters);
+    stats_.report(counters);
     return counters;
 }
 

@@ -6,10 +6,14 @@
 #include <stdexcept>
 #include <utility>
 
-#include "node/manager.hpp"
 #include "node/records.hpp"
 
 namespace cinnabar::node {
+
+Result<void> Trail::on_end(const Tid& tid, ServiceClass when, std::string what, Handler handler) {
+    return leave(tid, when, BreadcrumbKind::user, std::move(what), std::move(handler))
+        .map([](const Breadcrumb&) {});
+}
 
 Result<Breadcrumb> Trail::leave(const Tid& tid, ServiceClass when, BreadcrumbKind kind,
                                 std::string what, Handler handler) {
@@ -28,9 +32,9 @@ Result<Breadcrumb> Trail::leave_lasting(const Tid& tid, BreadcrumbKind kind,
     if (reclaimer.size() + name.size() > kNameBytesMax)
         return fail(Errc::invalid_argument, "the name of a breadcrumb has 1024 bytes at most");
     return take(tid, std::move(crumb), [&](Crumb& taken) -> Result<void> {
-        if (manager_.log() != nullptr) {
+        if (log_.has_pool()) {
             const auto note =
-                manager_.keep(kBreadcrumb, encode(Lasting{tid, kind, reclaimer, name}));
+                log_.add_metadata(kBreadcrumb, encode(Lasting{tid, kind, reclaimer, name}));
             if (!note) return fail(note.error());
             taken.note = *note;
         }
@@ -58,19 +62,24 @@ Result<Breadcrumb> Trail::take(const Tid& tid, Crumb crumb,
                         " is told of no end: choose immediate, standard or delayed");
     const auto work = keeper->enter(tid);  // until then nobody tells of the end
     if (!work) return fail(work.error());
-    crumb.client = manager_.client_of(tid);
-    crumb.face.since = manager_.executor().now();
+    crumb.client = client_of(tid);
+    crumb.face.since = executor_.now();
     if (!charge(crumb.client))
-        return manager_.refuse(Refused::limit, Errc::over_limit,
-                               "client " + text_of(crumb.client) + " has " +
-                                   std::to_string(options_.limits.breadcrumbs) +
-                                   " breadcrumbs here, the limit: give some back first");
+        return admission_.refuse(Refused::limit, Errc::over_limit,
+                                 "client " + text_of(crumb.client) + " has " +
+                                     std::to_string(options_.limits.breadcrumbs) +
+                                     " breadcrumbs here, the limit: give some back first");
     if (auto made = make ? make(crumb) : Result<void>{}; !made) {
-        if (crumb.note) manager_.drop(*crumb.note);
+        if (crumb.note) log_.drop_metadata(*crumb.note);
         discharge(crumb.client);
         return fail(std::move(made.error()));
     }
     return add(tid, std::move(crumb));
+}
+
+NodeId Trail::client_of(const Tid& tid) const {
+    std::lock_guard lock(node_mutex_);
+    return table_.branch(tid).client;
 }
 
 bool Trail::charge(NodeId client) {
@@ -98,7 +107,7 @@ Result<std::vector<Tid>> Trail::inherit() {
     std::vector<Tid> tids;
     std::set<std::string> names;
     std::vector<Crumb> newest_first;
-    const auto notes = manager_.notes(kBreadcrumb);
+    const auto notes = log_.metadata(kBreadcrumb);
     for (const auto& [lsn, bytes] : notes | std::views::reverse) {
         const auto left = decode_lasting(bytes);
         if (!left) return fail(not_of_a_node(lsn, "is no breadcrumb"));
@@ -106,7 +115,7 @@ Result<std::vector<Tid>> Trail::inherit() {
         crumb.note = lsn;
         // A full log has not taken the word that it was dropped, and the name is another's now.
         if (!names.insert(left->reclaimer + '\0' + left->name).second) {
-            manager_.drop(lsn);
+            log_.drop_metadata(lsn);
             continue;
         }
         newest_first.push_back(std::move(crumb));
@@ -119,7 +128,8 @@ Result<std::vector<Tid>> Trail::inherit() {
 // --- giving back --------------------------------------------------------------------------------
 
 Result<void> Trail::reclaim(const Tid& tid, uint64_t number) {
-    if (manager_.is_forked()) return fail(Errc::forked, "breadcrumbs belong to the parent process");
+    if (alive_word() != process_)
+        return fail(Errc::forked, "breadcrumbs belong to the parent process");
     std::unique_lock lock(mutex_);
     const auto found = crumbs_.find({tid, number});
     // Those of other classes wait to hear how it ends.
@@ -163,7 +173,7 @@ std::string Trail::give_back(Crumb crumb, Ending how) {
     } catch (...) {
         thrown = crumb.face.what + ": unknown exception";
     }
-    if (crumb.note && thrown.empty()) manager_.drop(*crumb.note);
+    if (crumb.note && thrown.empty()) log_.drop_metadata(*crumb.note);
     discharge(crumb.client);
     std::lock_guard lock(mutex_);
     --held_[static_cast<size_t>(crumb.face.kind)];

@@ -1,5 +1,8 @@
 // The breadcrumbs of a node: who holds what, and the one path by which it is given back. A service
 // of each one-phase class hears of the ends. What lasts has a note in the log.
+//
+// The registry has a mutex of its own. The caller must not hold the node's mutex, which the
+// registry takes to look up the client of a transaction and to write metadata records.
 #pragma once
 
 #include <array>
@@ -11,11 +14,14 @@
 #include <string>
 #include <vector>
 
+#include "base/fork_guard.hpp"
 #include "cinnabar/node.hpp"
+#include "node/admission.hpp"
+#include "node/node_log.hpp"
+#include "node/transaction_table.hpp"
+#include "seam/executor.hpp"
 
 namespace cinnabar::node {
-
-class Manager;
 
 // Of the library's lasting kinds: gives back the one of this name, if it is still there. Throws if
 // it stays. breadcrumbs.cpp
@@ -37,11 +43,20 @@ class Trail {
         Trail& trail_;
     };
 
-    Trail(Manager& manager, const NodeOptions& options) : manager_(manager), options_(options) {}
+    Trail(const NodeOptions& options, std::mutex& node_mutex, const Executor& executor,
+          const TransactionTable& table, NodeLog& log, Admission& admission)
+        : options_(options),
+          node_mutex_(node_mutex),
+          executor_(executor),
+          table_(table),
+          log_(log),
+          admission_(admission) {}
     std::span<Keeper> keepers() { return keepers_; }
     // As long as a Work of it stands, nothing of Breadcrumbs is reclaimed.
     Keeper& delayed() { return keepers_[2]; }
 
+    // Implements Node::on_end.
+    Result<void> on_end(const Tid& tid, ServiceClass when, std::string what, Handler handler);
     Result<Breadcrumb> leave(const Tid& tid, ServiceClass when, BreadcrumbKind kind,
                              std::string what, Handler handler);
     // Writes it down, then has it made. `reclaimer`: of the kind `user`.
@@ -69,14 +84,20 @@ class Trail {
     Crumb lasting(BreadcrumbKind kind, const std::string& reclaimer, const std::string& name) const;
     Result<Breadcrumb> take(const Tid& tid, Crumb crumb,
                             const std::function<Result<void>(Crumb&)>& make);
+    NodeId client_of(const Tid& tid) const;
     bool charge(NodeId client);
     void discharge(NodeId client);
     Breadcrumb add(const Tid& tid, Crumb crumb);
     void end(const Tid& tid, ServiceClass when, Ending how);
     std::string give_back(Crumb crumb, Ending how);
 
-    Manager& manager_;
     const NodeOptions& options_;
+    std::mutex& node_mutex_;
+    const Executor& executor_;
+    const TransactionTable& table_;
+    NodeLog& log_;
+    Admission& admission_;
+    const uint32_t process_ = begin_life();
     Keeper keepers_[3]{{*this, ServiceClass::immediate},
                        {*this, ServiceClass::standard},
                        {*this, ServiceClass::delayed}};

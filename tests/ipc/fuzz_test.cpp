@@ -6,6 +6,7 @@
 #include "branches.hpp"
 #include "commit/describe.hpp"
 #include "ipc/wire.hpp"
+#include "node/opening.hpp"
 
 namespace cinnabar::ipc_test {
 namespace {
@@ -102,7 +103,7 @@ TEST_P(Fuzz, ANodeHearsAnythingAndOpensAgain) {
     for (uint64_t seed = first; seed < first + runs; ++seed) {
         Babbler babbler(seed);
         Accounts accounts("accounts"), again("accounts");
-        auto manager = must(node::Manager::open(path_, node_options({&accounts})));
+        auto manager = must(node::open_manager(path_, node_options({&accounts})));
         for (int i = 0; i < 2000; ++i)
             i % 4 == 0 ? hear_call(*manager, accounts, babbler) : hear_message(*manager, babbler);
         manager->transactions();

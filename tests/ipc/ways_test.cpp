@@ -3,7 +3,7 @@
 #include <optional>
 
 #include "branches.hpp"
-#include "node/manager.hpp"
+#include "node/opening.hpp"
 
 namespace cinnabar::ipc_test {
 namespace {
@@ -63,8 +63,9 @@ TEST_P(Ways, WhoIsWrittenOffIsNotCalledAnyMore) {
     EXPECT_TRUE(soon([&] { return node(1).write_off({4}).has_value(); }));
     chain_[1].reset();
     Accounts accounts("accounts");
-    const auto notes = must(node::Manager::open(town_.pool({1}), {.services = {&accounts}}))
-                           ->notes(node::kAddress);
+    const auto notes = must(node::open_manager(town_.pool({1}), {.services = {&accounts}}))
+                           ->node_log()
+                           .metadata(node::kAddress);
     ASSERT_EQ(notes.size(), 1u);
     EXPECT_EQ(node::decode_address(notes.begin()->second)->address, at(3));
 }
@@ -78,8 +79,9 @@ TEST_P(Ways, AnotherAtItsAddressDoesNotTakeAVotersNote) {
     ASSERT_TRUE(chain_[1]->has_noticed("met node ~"));
     chain_[1].reset();
     Accounts accounts("accounts");
-    const auto notes = must(node::Manager::open(town_.pool({1}), {.services = {&accounts}}))
-                           ->notes(node::kAddress);
+    const auto notes = must(node::open_manager(town_.pool({1}), {.services = {&accounts}}))
+                           ->node_log()
+                           .metadata(node::kAddress);
     EXPECT_TRUE(std::ranges::any_of(notes, [](const auto& note) {
         return node::decode_address(note.second)->node == NodeId{4};
     }));

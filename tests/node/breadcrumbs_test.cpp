@@ -82,8 +82,8 @@ class Crumbs : public NodeTest {
         fs::path file = folder_ / "file";
         node.serve(1, 1, EarlyVote::always, [&](const Tid& tid) {
             must(node.accounts.add(tid, 1, 1));
-            must(
-                node.manager->trail().leave_lasting(tid, BreadcrumbKind::temporary_file, {}, file));
+            must(node.manager->participants().resources().leave_lasting(
+                tid, BreadcrumbKind::temporary_file, {}, file));
             std::ofstream(file) << "new";
         });
         return file;
@@ -109,7 +109,7 @@ TEST_P(Crumbs, EveryKindGoesWithCommitAndAbort) {
 
 // T10
 TEST_P(Crumbs, EveryKindGoesWithItsClientWhenTheHandlerHasLeft) {
-    auto opened = must(node::Manager::open_without_log({}));
+    auto opened = must(node::open_manager_without_log({}));
     node::Manager& manager = *opened;
     const auto node = node::Manager::face(std::move(opened));
     const NodeLife client{{2}, 1};
@@ -191,7 +191,7 @@ TEST_P(Crumbs, AnOldNoteOfTheSameNameTakesNothing) {
     const fs::path file = leave_file_in_doubt([&](node::Manager& manager) {
         const node::Lasting old{
             {{{1}, 1}, 1}, BreadcrumbKind::temporary_file, {}, folder_ / "file"};
-        must(manager.keep(node::kBreadcrumb, encode(old)));
+        must(manager.node_log().add_metadata(node::kBreadcrumb, encode(old)));
     });
     const Doubtful node(path_, options());
     EXPECT_TRUE(fs::exists(file));

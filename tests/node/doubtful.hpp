@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "fixture.hpp"
-#include "node/manager.hpp"
+#include "node/opening.hpp"
 
 namespace cinnabar::node_test {
 
@@ -54,7 +54,7 @@ struct Doubtful {
     Doubtful(const std::filesystem::path& path, const OpenOptions& options,
              std::vector<Service*> others = {}, bool restored = false) {
         others.push_back(&accounts);
-        manager = must(node::Manager::open(
+        manager = must(node::open_manager(
             must(Log::open(path, options)),
             {.id = {1},
              .restored = restored,

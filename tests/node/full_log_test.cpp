@@ -170,15 +170,17 @@ TEST_P(Owing, ADebtThatComesBackKeepsNoLog) {
 
 TEST_P(Owing, ANodeWithoutServicesFreesItsFullLog) {
     Deaf deaf;
-    const auto manager = must(node::Manager::open(path_, node_options({}), {.transport = &deaf}));
+    const auto manager = must(node::open_manager(path_, node_options({}), {.transport = &deaf}));
     const std::vector<std::byte> much(1000);
     std::vector<Lsn> notes;
     for (const size_t bytes : {1000, 8})
-        while (const auto note = manager->keep(node::kAddress, Bytes(much).first(bytes)))
+        while (const auto note =
+                   manager->node_log().add_metadata(node::kAddress, Bytes(much).first(bytes)))
             notes.push_back(*note);
     std::this_thread::sleep_for(milliseconds(300));  // releases that were due before have run
-    for (const Lsn note : notes) manager->drop(note);
-    EXPECT_TRUE(soon([&] { return manager->keep(node::kAddress, much).has_value(); }));
+    for (const Lsn note : notes) manager->node_log().drop_metadata(note);
+    EXPECT_TRUE(
+        soon([&] { return manager->node_log().add_metadata(node::kAddress, much).has_value(); }));
 }
 
 // Both are gone.

@@ -15,6 +15,7 @@
 
 #include "doubtful.hpp"
 #include "fixture.hpp"
+#include "node/errors.hpp"
 
 namespace cinnabar::node_test {
 namespace {
@@ -56,13 +57,13 @@ class Site {
     Site(Sites& sites, const std::filesystem::path& path, const OpenOptions& options,
          uint64_t number)
         : wire_(sites) {
-        begin(node::Manager::open(must(Log::open(path, options)),
-                                  {.id = {number}, .services = {&accounts}, .on_alarm = no_alarm()},
-                                  around()));
+        begin(node::open_manager(must(Log::open(path, options)),
+                                 {.id = {number}, .services = {&accounts}, .on_alarm = no_alarm()},
+                                 around()));
     }
     // A client: it has no pool, and no service.
     Site(Sites& sites, const NodeLife& life) : wire_(sites) {
-        begin(node::Manager::open_without_log(life, {.on_alarm = no_alarm()}, around()));
+        begin(node::open_manager_without_log(life, {.on_alarm = no_alarm()}, around()));
     }
     ~Site() {
         wire_.sites.put(wire_.self.node, nullptr);
@@ -241,7 +242,7 @@ class Heir : public testing::Test {
     static constexpr NodeLife kHere{{NodeId::kWithoutLog | 1}, 1}, kThere{{2}, 1};
     std::atomic<node::Branch*> branch_ = nullptr;
     Deaf deaf_;
-    std::unique_ptr<node::Manager> manager = must(node::Manager::open_without_log(
+    std::unique_ptr<node::Manager> manager = must(node::open_manager_without_log(
         kHere, {},
         {.transport = &deaf_, .on_handed_over = [this](node::Branch& one) { branch_ = &one; }}));
 };
@@ -323,15 +324,6 @@ TEST_P(Peers, NoCallBeginsAnewWhatHasItsOutcomeInTheLog) {
     }
 }
 
-TEST(OnRecord, ForgetsWhatTheLogHasReleased) {
-    node::OnRecord all;
-    const Tid once{{{2}, 1}, 1}, twice{{{2}, 1}, 2};
-    all.add(once, {64}, {});
-    for (const uint64_t lsn : {128, 192}) all.add(twice, {lsn}, {});
-    all.add({{{2}, 1}, 3}, {256}, {192});
-    EXPECT_TRUE(!all.contains(once) && all.contains(twice));
-}
-
 // They cost the log nothing, however often the node restarts before a service writes a checkpoint.
 TEST_P(Peers, LivesWithTransactionsInDoubtCostNoSpace) {
     const auto path = make_pool(1);
@@ -339,7 +331,7 @@ TEST_P(Peers, LivesWithTransactionsInDoubtCostNoSpace) {
     for (int life = 1; life <= 60; ++life) {
         Doubtful node(path, options());
         for (uint64_t i = 1; life == 1 && i <= 2000; ++i) node.vote(i);
-        const uint32_t free = node.manager->log()->segments_free();
+        const uint32_t free = node.manager->node_log().log()->segments_free();
         if (life == 2) free_at_first = free;
         ASSERT_GE(free + 4, free_at_first) << life;
     }
@@ -354,7 +346,8 @@ TEST_P(Peers, LivesWithTransactionsInDoubtCostNoSpace) {
 TEST_P(Peers, AReplyLeavesWhateverAServiceDoesToVote) {
     Doubtful node(make_pool(1), options());
     node.accounts.when_asked = [&](const Tid& tid) {
-        must(node.manager->on_end(tid, ServiceClass::standard, "memory", [](Ending) {}));
+        must(node.manager->participants().resources().on_end(tid, ServiceClass::standard, "memory",
+                                                             [](Ending) {}));
     };
     node.vote(1);
     while (node.deaf.replies == 0) std::this_thread::sleep_for(milliseconds(1));
@@ -366,11 +359,12 @@ TEST_P(Peers, ALostNodesTransactionsEndBesideEachOther) {
     std::atomic<int> ending{0}, ended{0};
     for (const uint64_t sequence : {1, 2})
         node.serve(sequence, 1, EarlyVote::off, [&](const Tid& tid) {
-            must(node.manager->on_end(tid, ServiceClass::standard, "lock", [&](Ending) {
-                ++ending;
-                while (ending < 2) std::this_thread::sleep_for(milliseconds(1));
-                ++ended;
-            }));
+            must(node.manager->participants().resources().on_end(
+                tid, ServiceClass::standard, "lock", [&](Ending) {
+                    ++ending;
+                    while (ending < 2) std::this_thread::sleep_for(milliseconds(1));
+                    ++ended;
+                }));
         });
     node.manager->peer_lost(Doubtful::kCoordinator);
     while (ended < 2) std::this_thread::sleep_for(milliseconds(1));
@@ -403,7 +397,7 @@ TEST_P(Peers, WhatWasRefusedIsNotInDoubt) {
 TEST_P(Peers, AnOwnerWhoHearsNothingAsksLater) {
     Deaf deaf;
     const NodeLife here{{NodeId::kWithoutLog | 1}, 1}, there{{2}, 1};
-    const auto manager = must(node::Manager::open_without_log(here, {}, {.transport = &deaf}));
+    const auto manager = must(node::open_manager_without_log(here, {}, {.transport = &deaf}));
     for (const Outcome truth : {Outcome::committed, Outcome::aborted}) {
         node::Branch& branch = manager->begin(milliseconds(20));
         const Tid tid = branch.tid;
@@ -411,7 +405,7 @@ TEST_P(Peers, AnOwnerWhoHearsNothingAsksLater) {
         manager->call_returned(call.tag, ReplyTag{});
         const End end = must(manager->finish(branch, true));
         EXPECT_EQ(end.outcome, Outcome::undecided);
-        const Error error = manager->error_of(tid, end);
+        const Error error = node::error_of(tid, end, here.node, manager->participants());
         EXPECT_EQ(error.code, Errc::undecided);
         EXPECT_TRUE(contains(error.message, "was not heard in time")) << error.message;
         EXPECT_EQ(must(manager->outcome(tid)), Outcome::undecided);
@@ -518,7 +512,7 @@ TEST_P(Peers, AServiceThatIsGoneStandsByItsVote) {
     }
     Deaf deaf;
     std::atomic<node::Branch*> owned = nullptr;
-    const auto manager = must(node::Manager::open(
+    const auto manager = must(node::open_manager(
         must(Log::open(path, options())), {.id = {1}},
         {.transport = &deaf, .on_handed_over = [&](node::Branch& branch) { owned = &branch; }}));
     constexpr NodeLife other = Doubtful::kCoordinator;

@@ -155,8 +155,8 @@ TEST_P(Restored, ItMayBeOpenedTwiceInASecond) {
 
 TEST_P(Restored, TheClockMustBeRight) {
     const auto lives = [&](uint32_t last) {
-        return node::Manager::open(must(Log::open(pool_, options())), {.id = {1}, .restored = true},
-                                   {.last_life = last});
+        return node::open_manager(must(Log::open(pool_, options())), {.id = {1}, .restored = true},
+                                  {.last_life = last});
     };
     EXPECT_EQ(must(lives(1000))->life().incarnation, 1001u);
     const auto behind = lives(1001);

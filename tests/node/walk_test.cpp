@@ -203,12 +203,12 @@ class Walk : public NodeTest {
     void begin_life() {
         stores_[0] = std::make_unique<Overwriting>(cells_);
         stores_[1] = std::make_unique<Remaking>();
-        manager_ = must(node::Manager::open(
-            must(Log::open(pool_, options())),
-            {.id = {1},
-             .services = {stores_[0].get(), stores_[1].get()},
-             .on_alarm = [](const std::string& what) { ADD_FAILURE() << what; }},
-            {.transport = &ear_}));
+        manager_ = must(
+            node::open_manager(must(Log::open(pool_, options())),
+                               {.id = {1},
+                                .services = {stores_[0].get(), stores_[1].get()},
+                                .on_alarm = [](const std::string& what) { ADD_FAILURE() << what; }},
+                               {.transport = &ear_}));
         // What nobody has voted for is gone.
         for (Open& one : open_)
             if (!manager_->machine().transactions().contains(one.tid)) {

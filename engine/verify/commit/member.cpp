@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/check.hpp"
+#include "node/opening.hpp"
 #include "verify/commit/cluster.hpp"
 
 namespace cinnabar::cluster {
@@ -36,11 +37,11 @@ Result<std::unique_ptr<node::Manager>> Member::open() {
                                     .last_life = static_cast<uint32_t>(1000 * lives_)};
     if (!has_log()) {
         const uint64_t name = 1000 * id_.value + lives_;  // nobody had it before
-        return node::Manager::open_without_log({{NodeId::kWithoutLog | name}, 1}, options, around);
+        return node::open_manager_without_log({{NodeId::kWithoutLog | name}, 1}, options, around);
     }
     Log log = disk_->open();
     disk_->on_fence([this] { cluster_.may_crash(*this, "a fence"); });
-    return node::Manager::open(std::move(log), options, around);
+    return node::open_manager(std::move(log), options, around);
 }
 
 void Member::die() {
@@ -162,8 +163,9 @@ Ledger::Surroundings Member::surroundings_of_ledger() {
                                const std::string& what) { cluster_.fail(*this, tid, what); },
             .at_end =
                 [this](const Tid& tid, std::function<void()> what) {
-                    (void)manager_->on_end(tid, ServiceClass::standard, "locks",
-                                           [what = std::move(what)](Ending) { what(); });
+                    (void)manager_->participants().resources().on_end(
+                        tid, ServiceClass::standard, "locks",
+                        [what = std::move(what)](Ending) { what(); });
                 },
             .unlocks_early = cluster_.services().unlock_early,
             .record_bytes = cluster_.services().record_bytes};

@@ -13,7 +13,7 @@
 #include "crashkit/crash/folder.hpp"
 #include "crashkit/crash/libpmem_world.hpp"
 #include "node/accounts.hpp"
-#include "node/manager.hpp"
+#include "node/opening.hpp"
 
 namespace kit_test {
 namespace {
@@ -21,6 +21,7 @@ namespace {
 namespace crash = cinnabar::crash;
 
 using cinnabar::node::Manager;
+using cinnabar::node::open_manager;
 using cinnabar::node_test::Accounts;
 
 constexpr uint32_t kAccount = 1;
@@ -28,7 +29,7 @@ constexpr uint64_t kImagesOfPayments = 6;  // at each crash point: the pool is o
 
 std::unique_ptr<cinnabar::Node> open_node(const std::string& path,
                                           std::vector<cinnabar::Service*> services) {
-    return Manager::face(must(Manager::open(open_log(path), {.services = std::move(services)})));
+    return Manager::face(must(open_manager(open_log(path), {.services = std::move(services)})));
 }
 
 struct Bank {
@@ -107,7 +108,7 @@ TEST(Node, AnAcknowledgementBeforeTheCommitIsFound) {
 // is durable first. Here nothing is undone; the records are counted.
 std::string count_records(const std::string& path) {
     Accounts accounts("accounts");
-    const auto node = Manager::open(open_log(path), {.services = {&accounts}});
+    const auto node = open_manager(open_log(path), {.services = {&accounts}});
     return node ? std::to_string(accounts.replayed) : "wrong: " + node.error().message;
 }
 

@@ -3,7 +3,7 @@
 #include <thread>
 
 #include "ipc/operator.hpp"
-#include "node/manager.hpp"
+#include "node/opening.hpp"
 #include "node_verbs.hpp"
 #include "option_checks.hpp"
 #include "pool_options.hpp"
@@ -65,9 +65,9 @@ struct Target {
                         "no node has ever opened '" + pool.path + "': it holds no transactions");
         out = document(*log);
         say_if_emulated(*log);
-        auto manager = order.only_looks() ? node::Manager::open_to_look(std::move(*log), *id)
-                                          : node::Manager::open(
-                                                std::move(*log),
+        auto manager = order.only_looks()
+                           ? node::open_manager_read_only(std::move(*log), *id)
+                           : node::open_manager(std::move(*log),
                                                 {.id = *id, .restored = restored, .on_alarm = say});
         if (!manager) return fail(manager.error());
         return ipc::obey(*node::Manager::face(std::move(*manager)), order);

@@ -1,0 +1,211 @@
+#include "node/node_log.hpp"
+
+#include <algorithm>
+#include <chrono>
+#include <utility>
+
+#include "base/crash_place.hpp"
+#include "node/records.hpp"
+
+namespace cinnabar::node {
+
+namespace {
+
+// A prepared participant reserves space for an operator's decision and for the real outcome.
+constexpr size_t kOutcomeRecords = 2;
+// A release becomes due when this many segments have been filled since the last one.
+constexpr uint64_t kSegmentsBetweenReleases = 2;
+// A full log causes a release after this time.
+constexpr std::chrono::milliseconds kReleaseDelay{50};
+
+// True if the record has at most kOutcomeBytes, and may use reserved space.
+bool fits_reservation(const commit::Record& record) {
+    if (const auto* decided = std::get_if<commit::Decided>(&record)) return decided->owed.empty();
+    return std::holds_alternative<commit::Resolved>(record) ||
+           std::holds_alternative<commit::WrittenOff>(record) ||
+           std::holds_alternative<commit::Withdrawn>(record);
+}
+
+// True if recovery needs the record until a later one of its transaction supersedes it.
+bool is_live(const commit::Record& record) {
+    if (const auto* decided = std::get_if<commit::Decided>(&record)) return !decided->owed.empty();
+    return std::holds_alternative<commit::Prepared>(record) ||
+           std::holds_alternative<commit::Resolved>(record) ||
+           std::holds_alternative<commit::WrittenOff>(record);
+}
+
+}  // namespace
+
+NodeLog::NodeLog(std::optional<NodePool> pool, std::mutex& mutex, Executor& executor,
+                 Reporter& reporter)
+    : pool_(std::move(pool)),
+      mutex_(mutex),
+      executor_(executor),
+      reporter_(reporter),
+      low_water_(pool_ ? pool_->low_water_of(pool_->manager_id()) : Lsn{}) {}
+
+void NodeLog::restore(const std::unordered_map<Tid, LiveRecord>& records,
+                      std::map<Lsn, Metadata> metadata) {
+    CNB_CHECK(last_written_.value == 0, {"lsn", last_written_.value});
+    for (const auto& [tid, record] : records) transactions_[tid].record = record;
+    metadata_ = std::move(metadata);
+}
+
+Result<void> NodeLog::restore_reservation(const Tid& tid, bool is_resolved) {
+    return reserve(tid, is_resolved ? 1 : kOutcomeRecords, From::restart_reserve);
+}
+
+// --- Protocol records ---------------------------------------------------------------------------
+
+std::optional<Lsn> NodeLog::append(const commit::Record& record) {
+    const Tid& tid = tid_of(record);
+    if (std::holds_alternative<commit::Prepared>(record) &&
+        !reserve(tid, kOutcomeRecords, From::free_space))
+        return {};
+    // An operator may forget a dead node in order to free a full log.
+    if (std::holds_alternative<commit::WrittenOff>(record))
+        (void)reserve(tid, 1, From::restart_reserve);
+
+    const auto found = transactions_.find(tid);
+    Held* const held = found == transactions_.end() ? nullptr : &found->second;
+    const bool is_reserved = held != nullptr && !held->reserved.empty() && fits_reservation(record);
+    const std::vector<std::byte> payload = encode(record);
+    const auto lsn =
+        append_own(kind_of(record), payload, is_reserved ? &held->reserved.back() : nullptr);
+    if (!lsn) return {};
+    if (is_reserved) held->reserved.pop_back();
+    if (is_live(record))
+        transactions_[tid].record = LiveRecord{*lsn, payload.size()};
+    else if (held != nullptr)
+        held->record.reset();
+    return *lsn;
+}
+
+void NodeLog::append_reason(const Tid& tid, const std::string& reason) {
+    if (has_pool()) (void)append_own(kReason, encode(GivenReason{tid, reason}));
+}
+
+// Tops up the transaction's reserved space to `records` records.
+Result<void> NodeLog::reserve(const Tid& tid, size_t records, From from) {
+    Stream& stream = pool().stream();
+    std::vector<Reservation>& reserved = transactions_[tid].reserved;
+    while (reserved.size() < records) {
+        auto reservation = from == From::free_space ? stream.reserve(kOutcomeBytes)
+                                                    : stream.reserve_again(kOutcomeBytes);
+        if (!reservation) return fail(std::move(reservation.error()));
+        reserved.push_back(std::move(*reservation));
+    }
+    return {};
+}
+
+Result<Lsn> NodeLog::append_own(uint16_t kind, Bytes payload, Reservation* reservation) {
+    auto lsn = pool().stream().append({&payload, 1}, {.durability = Durability::lazy,
+                                                      .service = pool_->manager_id(),
+                                                      .kind = kind,
+                                                      .reservation = reservation});
+    if (lsn) {
+        CNB_CHECK(*lsn > last_written_, {"lsn", lsn->value}, {"last", last_written_.value});
+        last_written_ = *lsn;
+    } else if (lsn.error().code == Errc::full) {
+        schedule_release();
+    }
+    return lsn;
+}
+
+Result<void> NodeLog::make_durable() {
+    std::unique_lock lock(mutex_);
+    const Lsn last = last_written_;
+    lock.unlock();
+    return last.value == 0 ? Result<void>{} : force(last);
+}
+
+// --- Metadata records ---------------------------------------------------------------------------
+
+Result<Lsn> NodeLog::add_metadata(uint16_t kind, Bytes payload) {
+    std::unique_lock lock(mutex_);
+    auto lsn = append_metadata(kind, payload);
+    if (!lsn) return lsn;
+    metadata_[*lsn] = {kind, {payload.begin(), payload.end()}};
+    lock.unlock();
+    crash_place("note");
+    if (auto done = force(*lsn); !done) return fail(std::move(done.error()));
+    crash_place("noted");
+    return lsn;
+}
+
+void NodeLog::drop_metadata(Lsn origin) {
+    std::lock_guard lock(mutex_);
+    metadata_.erase(origin);
+    (void)append_metadata(kDropped, encode(Dropped{origin}));
+}
+
+std::map<Lsn, std::vector<std::byte>> NodeLog::metadata(uint16_t kind) const {
+    std::map<Lsn, std::vector<std::byte>> found;
+    std::lock_guard lock(mutex_);
+    for (const auto& [origin, record] : metadata_)
+        if (record.kind == kind) found.emplace(origin, record.payload);
+    return found;
+}
+
+// The release runs in another thread, because the caller may hold locks of its own.
+Result<Lsn> NodeLog::append_metadata(uint16_t kind, Bytes payload) {
+    auto lsn = append_own(kind, payload);
+    if (lsn && is_release_due()) executor_.run_soon([this] { release_if_due(); });
+    return lsn;
+}
+
+// --- Low-water marks ----------------------------------------------------------------------------
+
+// A checkpoint also releases the manager's records, but a node may have no participant that writes
+// checkpoints.
+void NodeLog::schedule_release() {
+    if (std::exchange(is_release_scheduled_, true)) return;
+    executor_.run_at(executor_.now() + kReleaseDelay, [this] {
+        {
+            std::lock_guard lock(mutex_);
+            is_release_scheduled_ = false;
+        }
+        (void)release();  // If the log stays full, the next append reports that.
+    });
+}
+
+void NodeLog::release_if_due() {
+    if (const auto done = advance_low_water(true); !done) reporter_.alarm(done.error().message);
+}
+
+// The manager holds only its live records. The outcome of a finished transaction is needed as long
+// as the participants' records before it, and their low-water marks keep it in the log.
+Result<void> NodeLog::advance_low_water(bool only_if_due) {
+    const Stream& stream = pool().stream();
+    std::lock_guard releasing(release_mutex_);
+    Lsn to;
+    {
+        std::lock_guard lock(mutex_);
+        if (stream.low_water() < low_water_) return {};  // A participant holds the log.
+        if (only_if_due && stream.appended() <= next_release_) return {};
+        std::vector<LiveRecord> live;
+        for (const auto& [tid, held] : transactions_)
+            if (held.record) live.push_back(*held.record);
+        for (const auto& [origin, record] : metadata_)
+            live.push_back({origin, record.payload.size()});
+        to = stream.durable();
+        const auto lowest = relocate_independent(*pool_, live);
+        if (!lowest) return fail(lowest.error());
+        to = std::min(to, *lowest);
+        next_release_ = {stream.appended().value +
+                         kSegmentsBetweenReleases * pool_->log().segment_bytes()};
+        if (to <= low_water_) return {};
+        low_water_ = to;
+    }
+    // The records that superseded the released ones must survive a crash.
+    if (auto done = make_durable(); !done) return done;
+    return pool_->log().release(pool_->manager_id(), to);
+}
+
+Result<void> NodeLog::release_participant(ServiceId service, Lsn to) {
+    std::lock_guard releasing(release_mutex_);
+    if (to <= pool().low_water_of(service)) return {};
+    return pool_->log().release(service, to);
+}
+
+}  // namespace cinnabar::node

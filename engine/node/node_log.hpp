@@ -1,0 +1,125 @@
+// The write-ahead log of a node, as the transaction manager uses it.
+//
+// Owns the pool, the manager's live records (protocol records and metadata records), the space that
+// is reserved for outcomes, and the manager's low-water mark.
+//
+// The node's mutex protects this state, and so orders the manager's records with its decisions. A
+// second mutex, which is taken first, serialises the advance of low-water marks.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <mutex>
+#include <optional>
+#include <string>
+#include <unordered_map>
+#include <vector>
+
+#include "base/check.hpp"
+#include "commit/protocol.hpp"
+#include "node/node_pool.hpp"
+#include "node/relocation.hpp"
+#include "node/reporter.hpp"
+#include "seam/executor.hpp"
+
+namespace cinnabar::node {
+
+// A record that the next incarnation needs regardless of any transaction's outcome. It is known by
+// its origin, and is relocated until it is dropped.
+struct Metadata {
+    uint16_t kind = 0;
+    std::vector<std::byte> payload;
+};
+
+class NodeLog {
+  public:
+    // A node without a log has no pool.
+    NodeLog(std::optional<NodePool> pool, std::mutex& mutex, Executor& executor,
+            Reporter& reporter);
+
+    // --- These need no lock. ---
+
+    bool has_pool() const { return pool_.has_value(); }
+    NodePool& pool() {
+        CNB_CHECK(has_pool());
+        return *pool_;
+    }
+    // Without a pool, these return null and LSN 0.
+    const Log* log() const { return pool_ ? &pool_->log() : nullptr; }
+    Lsn appended() const { return pool_ ? pool_->stream().appended() : Lsn{}; }
+    Lsn durable() const { return pool_ ? pool_->stream().durable() : Lsn{}; }
+
+    Result<void> force(Lsn lsn) { return pool().stream().force(lsn); }
+
+    // --- Recovery calls these before the node is in use. ---
+
+    void restore(const std::unordered_map<Tid, LiveRecord>& records,
+                 std::map<Lsn, Metadata> metadata);
+    // Reserves again what an earlier incarnation had reserved for a transaction in doubt.
+    Result<void> restore_reservation(const Tid& tid, bool is_resolved);
+
+    // --- The caller holds the node's mutex. ---
+
+    // Appends a protocol record lazily. Returns nothing if the log is full or has failed. Before a
+    // Prepared record, it reserves space for the outcome: a prepared participant must be able to
+    // log the outcome when the log is full.
+    std::optional<Lsn> append(const commit::Record& record);
+    // Appends an operator's reason for a decision, if there is a log and it has space.
+    void append_reason(const Tid& tid, const std::string& reason);
+    // Drops the live record and the reserved space of a transaction that has been forgotten.
+    void forget(const Tid& tid) {
+        if (!transactions_.empty()) transactions_.erase(tid);
+    }
+    // True if so much was written that the caller should call release_if_due().
+    bool is_release_due() const { return last_written_ > next_release_; }
+
+    // --- These take the node's mutex. ---
+
+    // The record is durable at return. Errors: as Stream::append and Stream::force.
+    Result<Lsn> add_metadata(uint16_t kind, Bytes payload);
+    // The drop is lazy, so the record may be back after a crash.
+    void drop_metadata(Lsn origin);
+    // Returns the payloads of one kind, by origin.
+    std::map<Lsn, std::vector<std::byte>> metadata(uint16_t kind) const;
+
+    // Forces all records that the manager has written.
+    Result<void> make_durable();
+    // Relocates the manager's live records and advances its low-water mark.
+    Result<void> release() { return advance_low_water(false); }
+    // The same, unless another thread has just done so. An error is raised as an alarm.
+    void release_if_due();
+    // Advances a participant's low-water mark, unless it is at `to` or above already.
+    Result<void> release_participant(ServiceId service, Lsn to);
+
+  private:
+    // The log space that one transaction holds.
+    struct Held {
+        std::optional<LiveRecord> record;
+        std::vector<Reservation> reserved;  // Each is for one record of kOutcomeBytes.
+    };
+    enum class From : uint8_t { free_space, restart_reserve };
+
+    Result<void> reserve(const Tid& tid, size_t records, From from);
+    Result<Lsn> append_own(uint16_t kind, Bytes payload, Reservation* reservation = nullptr);
+    Result<Lsn> append_metadata(uint16_t kind, Bytes payload);
+    void schedule_release();
+    Result<void> advance_low_water(bool only_if_due);
+
+    std::optional<NodePool> pool_;
+    std::mutex& mutex_;
+    Executor& executor_;
+    Reporter& reporter_;
+    std::mutex release_mutex_;
+
+    // A transaction that commits within this node never has an entry. A WrittenOff record has one
+    // under its pseudo-Tid, which is never forgotten.
+    std::map<Tid, Held> transactions_;
+    std::map<Lsn, Metadata> metadata_;
+    Lsn last_written_;  // The manager's last record.
+    Lsn low_water_;     // The manager's low-water mark.
+    Lsn next_release_;  // A record after this LSN makes a release due.
+    bool is_release_scheduled_ = false;
+};
+
+}  // namespace cinnabar::node

@@ -1,0 +1,54 @@
+#include "node/outcome_cache.hpp"
+
+#include <algorithm>
+
+#include "base/check.hpp"
+#include "node/records.hpp"
+
+namespace cinnabar::node {
+
+// A Forgotten record counts as an outcome: it follows every relocated copy of the decision, so it
+// is the last record of its transaction that the log releases.
+bool OutcomeCache::is_foreign_outcome(const commit::Record& record) const {
+    return tid_of(record).birth.node != self_ &&
+           (outcome_of(record) != Outcome::undecided ||
+            std::holds_alternative<commit::Forgotten>(record));
+}
+
+void OutcomeCache::add_logged(const Tid& tid, Lsn lsn, Lsn low_water) {
+    CNB_CHECK(logged_.empty() || logged_.back().first <= lsn, {"lsn", lsn.value});
+    for (; !logged_.empty() && logged_.front().first < low_water; logged_.pop_front())
+        if (const auto oldest = logged_.front().second; --oldest->second == 0)
+            logged_counts_.erase(oldest);
+    const auto entry = logged_counts_.try_emplace(tid).first;
+    ++entry->second;
+    logged_.emplace_back(lsn, entry);
+}
+
+void OutcomeCache::on_recovered(const commit::Record& record, Lsn lsn, Lsn low_water) {
+    const Tid& tid = tid_of(record);
+    if (outcome_of(record) == Outcome::committed && tid.birth.node == self_) {
+        recovered_commits_.push_back(tid);
+        if (recovered_commits_.size() > kCapacity) recovered_commits_.pop_front();
+    }
+    if (std::holds_alternative<commit::Resolved>(record)) remember_heuristic(tid);
+    if (is_foreign_outcome(record)) add_logged(tid, lsn, low_water);
+}
+
+// `recent_` takes precedence over the state machine, which knows a decision before it is durable.
+Result<Outcome> OutcomeCache::lookup(const Tid& tid, const InProtocol& protocol) const {
+    if (heuristic_.contains(tid) && !protocol.current)
+        return fail(Errc::not_found, "an operator has decided transaction " + text_of(tid) +
+                                         " for this node: ask its coordinator");
+    if (const auto& [recent, outcome] = recent_[tid.sequence % kCapacity]; tid && recent == tid)
+        return outcome;
+    if (std::ranges::find(recovered_commits_, tid) != recovered_commits_.end())
+        return Outcome::committed;
+    if (protocol.current) return *protocol.current;
+    if (protocol.has_committed) return Outcome::committed;
+    if (coordinated_aborts_.contains(tid)) return Outcome::aborted;
+    return fail(Errc::not_found, "nothing is known of transaction " + text_of(tid) +
+                                     ": it has not committed here, or too long ago");
+}
+
+}  // namespace cinnabar::node

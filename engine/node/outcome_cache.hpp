@@ -1,0 +1,73 @@
+// What a node remembers of transactions that have ended.
+//
+// Owns the recent and the recovered outcomes, which answer Node::outcome, and the Tids that may not
+// begin again. The node's mutex protects all of it.
+#pragma once
+
+#include <cstdint>
+#include <deque>
+#include <map>
+#include <optional>
+#include <utility>
+#include <vector>
+
+#include "cinnabar/result.hpp"
+#include "cinnabar/tid.hpp"
+#include "commit/last_tids.hpp"
+#include "commit/protocol.hpp"
+
+namespace cinnabar::node {
+
+class OutcomeCache {
+  public:
+    // The cache holds this many outcomes of each kind.
+    static constexpr size_t kCapacity = 4096;
+
+    explicit OutcomeCache(NodeId self) : self_(self) {}
+
+    // Remembers the outcome of a transaction that a process of this node owns. It is `undecided`
+    // until the decision is durable. Does not allocate.
+    void remember(const Tid& tid, Outcome outcome) {
+        recent_[tid.sequence % kCapacity] = {tid, outcome};
+    }
+    // Remembers a transaction that this node coordinated for another node, and aborted.
+    void remember_coordinated_abort(const Tid& tid) { coordinated_aborts_.add(tid); }
+    // Remembers that an operator decided the transaction here. The coordinator may disagree.
+    void remember_heuristic(const Tid& tid) { heuristic_.add(tid); }
+
+    // True if the record ends a transaction that began at another node.
+    bool is_foreign_outcome(const commit::Record& record) const;
+    // Takes such records in LSN order, and forgets those below the stream's low-water mark.
+    void add_logged(const Tid& tid, Lsn lsn, Lsn low_water);
+    // Takes every protocol record that recovery reads.
+    void on_recovered(const commit::Record& record, Lsn lsn, Lsn low_water);
+
+    // True if the log holds the outcome of this transaction of another node. A late call must not
+    // begin it again: recovery would apply the old outcome to the new records.
+    bool has_logged_outcome(const Tid& tid) const { return logged_counts_.contains(tid); }
+
+    // What the state machine knows of a transaction.
+    struct InProtocol {
+        std::optional<Outcome> current = {};  // Empty if the transaction is not in progress.
+        bool has_committed = false;
+    };
+    // Implements Node::outcome. Errors: not_found.
+    Result<Outcome> lookup(const Tid& tid, const InProtocol& protocol) const;
+
+  private:
+    using Counts = std::map<Tid, uint32_t>;
+
+    NodeId self_;
+    // Indexed by the sequence number modulo the capacity.
+    std::vector<std::pair<Tid, Outcome>> recent_ = std::vector<std::pair<Tid, Outcome>>(kCapacity);
+    // Transactions of this node that earlier incarnations committed, oldest first.
+    std::deque<Tid> recovered_commits_;
+    commit::LastTids coordinated_aborts_{kCapacity};
+    commit::LastTids heuristic_{kCapacity};
+    // The outcome records of other nodes' transactions: how many each Tid has, and all of them in
+    // LSN order. An entry is smaller than its record, so the size of the log bounds the memory.
+    Counts logged_counts_;
+    std::deque<std::pair<Lsn, Counts::iterator>> logged_;
+};
+
+}  // namespace cinnabar::node

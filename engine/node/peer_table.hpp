@@ -1,0 +1,44 @@
+// The other nodes that this node has had a session with.
+//
+// Owns each peer's latest incarnation, whether it is connected, and its standing transaction, which
+// holds the peer's resources until the session ends. The node's mutex protects all of it.
+#pragma once
+
+#include <cstdint>
+#include <unordered_map>
+#include <vector>
+
+#include "cinnabar/result.hpp"
+#include "cinnabar/tid.hpp"
+
+namespace cinnabar::node {
+
+class PeerTable {
+  public:
+    // Records the start of a session. Errors: invalid_argument (a later incarnation of the peer was
+    // connected before, so this one runs on a copy of its pool).
+    Result<void> connect(const NodeLife& peer);
+    // Records the end of a session. Returns the standing transaction, if there is one, which the
+    // caller must abort.
+    [[nodiscard]] Tid disconnect(NodeId node);
+
+    bool is_connected(NodeId node) const;
+    uint64_t connected_count() const;
+
+    // Returns an empty Tid if the peer has no standing transaction.
+    Tid standing_of(NodeId node) const;
+    // The peer must be connected, and must not have a standing transaction yet.
+    void set_standing(NodeId node, const Tid& tid);
+    std::vector<Tid> standing_transactions() const;
+
+  private:
+    struct Peer {
+        uint32_t incarnation = 0;
+        bool is_connected = false;
+        Tid standing = {};
+    };
+
+    std::unordered_map<uint64_t, Peer> peers_;  // The key is the node id.
+};
+
+}  // namespace cinnabar::node
