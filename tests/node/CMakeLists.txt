@@ -3,4 +3,8 @@ cinnabar_test(node SOURCES commit_test.cpp executor_test.cpp full_log_test.cpp p
                            records_test.cpp restored_test.cpp trouble_test.cpp undo_test.cpp
                            walk_test.cpp without_log_test.cpp ../log/msync.cpp
                            breadcrumbs_test.cpp status_test.cpp
+                           ack_queue_test.cpp admission_test.cpp node_log_test.cpp
+                           node_stats_test.cpp outcome_cache_test.cpp participants_test.cpp
+                           peer_table_test.cpp recovery_test.cpp stepper_test.cpp
+                           timer_queue_test.cpp
               LIBRARIES node rapidcheck)

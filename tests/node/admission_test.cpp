@@ -1,0 +1,65 @@
+// Tests the limit for each client, draining, and the counting of refusals.
+#include "node/admission.hpp"
+
+#include "parts.hpp"
+
+namespace cinnabar::node::parts_test {
+namespace {
+
+std::optional<Errc> rejection_of(const Admission& admission, NodeId client) {
+    const auto rejection = admission.check(client);
+    return rejection ? std::optional(rejection->code) : std::nullopt;
+}
+
+TEST(Admission, LimitsEachClientSeparately) {
+    Parts parts;
+    parts.admission.on_opened({2});
+    EXPECT_FALSE(parts.admission.check({2}));
+    parts.admission.on_opened({2});
+    EXPECT_EQ(rejection_of(parts.admission, {2}), Errc::over_limit);
+    EXPECT_FALSE(parts.admission.check({3}));
+    parts.admission.on_closed({2});
+    EXPECT_FALSE(parts.admission.check({2}));
+}
+
+TEST(Admission, ALimitOfZeroIsNoLimit) {
+    Parts parts;
+    Admission unlimited(kSelf.node, 0, parts.mutex, parts.executor, parts.reporter);
+    unlimited.on_opened({2});
+    EXPECT_FALSE(unlimited.check({2}));
+}
+
+TEST(Admission, DrainingRejectsEveryClientAndIsAnnouncedOnce) {
+    Parts parts;
+    parts.admission.start_draining();
+    parts.admission.start_draining();
+    EXPECT_EQ(parts.notices.size(), 1u);
+    EXPECT_EQ(rejection_of(parts.admission, {2}), Errc::unavailable);
+    NodeCounters counters;
+    parts.admission.report(counters);
+    EXPECT_TRUE(counters.is_draining);
+}
+
+TEST(Admission, CountsEveryRefusalAndLogsTenOfAKindEachSecond) {
+    Parts parts;
+    const auto refuse = [&](Refused why) {
+        EXPECT_EQ(parts.admission.refuse(why, Errc::permission, "no").value().code,
+                  Errc::permission);
+    };
+    for (int i = 0; i < 25; ++i) refuse(Refused::identity);
+    EXPECT_EQ(parts.notices.size(), 10u);
+    refuse(Refused::malformed);
+    EXPECT_EQ(parts.notices.size(), 11u);
+    parts.executor.advance(milliseconds(1000));
+    refuse(Refused::identity);
+    EXPECT_EQ(parts.notices.size(), 12u);
+
+    NodeCounters counters;
+    parts.admission.report(counters);
+    const NodeCounters::Counts expected{
+        {"identity", 26}, {"malformed", 1}, {"stranger", 0}, {"limit", 0}, {"draining", 0}};
+    EXPECT_EQ(counters.refused, expected);
+}
+
+}  // namespace
+}  // namespace cinnabar::node::parts_test
