@@ -12,7 +12,7 @@ namespace cinnabar::crash_test {
 
 namespace {
 
-const int kRuns = is_full_suite() ? kManyLives : 1000;
+const int kRestarts = is_full_suite() ? kManyLives : 1000;
 
 TEST(Trap, L4_AFullLogRefusesBeforeSpaceIsTakenAndLivesCostBytes) {
     OneStream setup({.spares = 0}, {.segments = 4});
@@ -26,7 +26,7 @@ TEST(Trap, L4_AFullLogRefusesBeforeSpaceIsTakenAndLivesCostBytes) {
         << last.error().message;
     const uint64_t end = setup.life.engine().stream("s")->appended();
     // Lives that find the log full take nothing, and what a life appends costs its bytes alone.
-    for (int life = 0; life < kRuns; ++life) {
+    for (int life = 0; life < kRestarts; ++life) {
         setup.life.kill();
         ASSERT_TRUE(setup.life.open()) << "life " << life;
         auto refused = setup.life.append(setup.history, "s", 200, Durability::forced);
@@ -52,7 +52,7 @@ TEST(Trap, L4_TheRestartReserve) {
     const Appended in_doubt = setup.history["s"].appended.front();
     Lsn stands_at = in_doubt.lsn;
     uint64_t carried = 0;
-    for (int life = 0; life < kRuns; ++life) {
+    for (int life = 0; life < kRestarts; ++life) {
         auto core = setup.life.engine().stream("s");
         auto reserved = StreamCoreBase::reserve(core, 40, 1, life != 0);
         ASSERT_TRUE(reserved) << "life " << life << ": " << reserved.error().message;
@@ -65,7 +65,7 @@ TEST(Trap, L4_TheRestartReserve) {
             ASSERT_TRUE(setup.life.release(setup.history, keeper, Lsn{core->oldest_end()}));
             ASSERT_TRUE(setup.life.append(setup.history, "s", 24, Durability::forced));
         }
-        if (life == kRuns - 1) {
+        if (life == kRestarts - 1) {
             ASSERT_TRUE(append_reserved(core, *outcome, 40));
             break;
         }
@@ -74,7 +74,7 @@ TEST(Trap, L4_TheRestartReserve) {
         setup.life.kill();
         ASSERT_TRUE(setup.life.open()) << "life " << life;
     }
-    EXPECT_GT(carried, static_cast<uint64_t>(kRuns / 100));
+    EXPECT_GT(carried, static_cast<uint64_t>(kRestarts / 100));
     auto reader = ReaderCore::open(setup.life.engine().stream("s"), stands_at, Frontier::durable);
     auto record = (*reader)->next();
     ASSERT_TRUE(record && *record);
@@ -93,7 +93,7 @@ TEST(Trap, L4_AnOutcomeFindsRoomInAFullLogAfterEveryCrash) {
 TEST(Trap, L4_TenThousandOneRecordLivesFillNoSegmentEach) {
     OneStream setup({.spares = 1}, {.segments = 4});
     const ServiceId keeper = setup.add_service();
-    for (int i = 0; i < kRuns; ++i) {
+    for (int i = 0; i < kRestarts; ++i) {
         ASSERT_TRUE(setup.life.open()) << "life " << i;
         setup.append(24, Durability::forced);
         const Lsn lsn = setup.history["s"].appended.back().lsn;
@@ -103,7 +103,7 @@ TEST(Trap, L4_TenThousandOneRecordLivesFillNoSegmentEach) {
     }
     // 64 bytes a life, and a link frame a segment.
     const uint64_t end = setup.history["s"].appended.back().lsn.value;
-    EXPECT_LE(end, static_cast<uint64_t>(kRuns) * 64 * kSpan / (kSpan - 64) + kSpan);
+    EXPECT_LE(end, static_cast<uint64_t>(kRestarts) * 64 * kSpan / (kSpan - 64) + kSpan);
 }
 
 // What a recovered log delivers, by origin, with how often each comes.
