@@ -1,4 +1,4 @@
-// The bytes of what a node writes into its stream. engine/doc/COMMIT.md has them as a table.
+// The bytes of what a node writes into its stream. engine/doc/internals/COMMIT.md lists them.
 #pragma once
 
 #include <array>

@@ -51,7 +51,7 @@ ExitCode become_program(int argc, char** argv) {
     return end_with_usage(
         "'" + path + "' cannot be started: " + std::strerror(errno) +
             "; it must be built and installed in the same directory as this program" +
-            (is_node ? ", with CINNABAR_WITH_GRPC=ON" : ""),
+            (is_node ? ", with CINNABAR_WITH_GRPC=ON" : "") + " (tools/try --all builds it)",
         argc, argv);
 }
 

@@ -332,22 +332,25 @@ ExitCode crash_run(const RunRequest& verb) {
 
 // Behind the options, in --help.
 constexpr const char* kMore =
+    "Example:\n"
+    "  cinnabar crash run --file data.pool --recover-cmd ./check -- ./writer data.pool\n\n"
     "How it works:\n"
-    "Each flush, fence or msync of the workload is a crash point. At each one, this command "
-    "builds\n"
-    "crash images: copies of the file as a power failure could leave it. For each image it runs\n"
-    "'CMD IMAGE' in a shell, with the workload's output so far on standard input. Whatever the\n"
-    "workload has printed counts as acknowledged, so it must not buffer its output (fflush;\n"
-    "python3 -u). If CMD writes to the image with libpmem or msync, it is crash-tested too.\n\n"
+    "There is a crash point before each fence (pmem_persist, pmem_drain) or msync of the\n"
+    "workload, and at its end. At each one, this command builds crash images: copies of the file\n"
+    "as a power failure could leave it. For each image it runs 'CMD IMAGE' in a shell, with the\n"
+    "workload's output so far on standard input. Whatever the workload has printed counts as\n"
+    "acknowledged, so it must not buffer its output (fflush; python3 -u). If CMD writes to the\n"
+    "image with libpmem or msync, it is crash-tested too.\n"
+    "This command exits with 8 if it finds a violation, and with 1 if the workload only breaks\n"
+    "the requirements below, which the report calls misuse.\n\n"
     "Exit codes of CMD:\n"
     "  0      The image recovered correctly.\n"
     "  1      Violation; the output of CMD describes it.\n"
     "  2      CMD rejected the image. This is a violation once anything has been acknowledged.\n"
     "  other  Violation, as is a signal or a timeout.\n\n"
     "Requirements for the workload:\n"
-    "- It makes data durable with libpmem or msync. The order of the stores between two such "
-    "calls\n"
-    "  is not traced, so any subset of them may survive.\n"
+    "- It maps the file and makes data durable with libpmem or msync; fsync is not traced. The\n"
+    "  order of the stores between two such calls is not traced, so any subset may survive.\n"
     "- It is dynamically linked, stores from one thread, and ends by calling exit.\n"
     "- Only one of its programs maps the file. A second one is an error.\n"
     "The run ends when all of the workload's processes have exited. If the workload dies, calls\n"
@@ -358,12 +361,13 @@ constexpr const char* kMore =
     "to\n"
     "try each suggested fix. A rerun gets the same standard input if that is a file, and empty "
     "input\n"
-    "otherwise. If the report contains only misuse by the workload, the exit code is 1.\n\n"
+    "otherwise.\n\n"
     "Files:\n"
     "The file stays as the workload leaves it, so restore it before the next run. --replay "
     "restores\n"
     "it automatically from a copy in the image directory. Each run overwrites 'cinnabar-image',\n"
-    "'cinnabar-run', 'cinnabar-before' and violation-N.image in that directory.\n";
+    "'cinnabar-run' and 'cinnabar-before' in that directory, and deletes the violation-N.image\n"
+    "and violation-N.html files of earlier runs.\n";
 
 }  // namespace
 

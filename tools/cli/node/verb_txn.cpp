@@ -229,6 +229,7 @@ constexpr const char* kListFooter =
     "  ended       Participants are being notified, or acknowledgements are pending.\n"
     "  standing    Holds a client's resources until the client disconnects.\n"
     "\n"
+    "'orphan' after a state means that the transaction is undecided and has lost a caller.\n"
     "An age of 'before restart' means that the transaction began before the node last started.\n"
     "'cinnabar txn explain TID' says what is safe to do about a transaction.\n";
 
