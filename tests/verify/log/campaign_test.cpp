@@ -33,7 +33,7 @@ TEST(Forked, EachEndHasAnOutcome) {
     EXPECT_EQ(outcome_of([](Outcome&) { throw std::runtime_error("full"); }), "throws full");
     EXPECT_EQ(outcome_of([](Outcome&) { _exit(3); }), "exit code 3: ");
     const std::string aborted = outcome_of([](Outcome&) { CNB_CHECK(false); });
-    EXPECT_NE(aborted.find("ended by Aborted: cinnabar: check failed"), std::string::npos)
+    EXPECT_NE(aborted.find("killed by Aborted: cinnabar: check failed"), std::string::npos)
         << aborted;
     EXPECT_EQ(outcome_of([](Outcome& outcome) { outcome.set_wrong(std::string(5000, 'x')); }),
               std::string(sizeof(Outcome::wrong) - 1, 'x'));
