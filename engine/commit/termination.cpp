@@ -46,8 +46,8 @@ void Termination::check_heuristic(Outcome heuristic, Outcome truth, const Step& 
     heuristic_ = false;
     if (heuristic != truth)
         step.alarm(
-            "an operator decided otherwise than the coordinator: what was done for it "
-            "here does not fit what others did");
+            "an operator decided against the coordinator's outcome: this node is inconsistent with "
+            "the other participants");
 }
 
 void Termination::abandon_heuristic(const Step& step) {

@@ -150,7 +150,7 @@ void Transaction::on_call(const CallTag& tag, ServiceId service, ServiceClass ro
         return step.refuse(Refusal::ending);
     if (calls_.incarnation() != step.node.self) return step.refuse(Refusal::restarted);
     if (!roles_.adopt_coordinator(tag.coordinator) && tag.coordinator) {
-        step.alarm("a call names another coordinator");
+        step.alarm("a call names a different coordinator");
         return step.refuse(Refusal::unknown);
     }
     if (!calls_.receive_call(tag.caller, tag.number)) return step.refuse(Refusal::duplicate);
@@ -214,7 +214,7 @@ void Transaction::release_replies(bool is_released, const Step& step) {
 void Transaction::on_prepare(const NodeLife& from, const Prepare& message, const Step& step) {
     if (is_decided()) return;  // This node has aborted on its own, and has said so.
     if (!roles_.adopt_coordinator(message.coordinator))
-        return step.alarm("asked to vote by another coordinator");
+        return step.alarm("received a prepare request from a different coordinator");
     participant_.request_vote(from);
     if (participant_.has_voted()) return send_vote(step);
     advance(step);
@@ -281,7 +281,8 @@ void Transaction::on_commit_request(const NodeLife& from, const Commit& message,
     if (const std::optional<Answer> answer = step.node.who_knows(message.coordinator))
         return step.out.send(from.node, Unanswered{tid_, *answer}, {});
     if (from != owner() || !roles_.adopt_coordinator(message.coordinator))
-        return step.alarm("asked to commit by somebody who may not");
+        return step.alarm(
+            "commit was requested by a node that is not the owner, or for a different coordinator");
     calls_.merge_reports(message.reports);
     if (!decides(step)) {  // The coordinator was an earlier incarnation, and its state is lost.
         const Cause unknown = step.here(Reason::unknown);
@@ -441,7 +442,7 @@ void Transaction::on_outcome(const NodeLife& from, const Ended& message, const S
     }
     if (message.outcome == Outcome::committed) {
         if (!participant_.has_voted() || participant_.vote() == Vote::abort || decides(step))
-            return step.alarm("told to commit without a vote");
+            return step.alarm("received a commit decision without having voted to commit");
         if (is_restored) step.alarm(kNotInCopy);
         if (is_prepared() || roles_.is_owned_here())
             termination_.defer_ack(from.node, coordinator().node, step.node);

@@ -29,7 +29,7 @@ namespace cinnabar::commit {
 // Alarms that Machine also raises, for transactions that it no longer holds.
 inline constexpr const char* kNotInCopy =
     "has committed, and what this node did for it may not be in the copy that it was restored from";
-inline constexpr const char* kToldOtherwise = "told another outcome than before";
+inline constexpr const char* kToldOtherwise = "received an outcome that contradicts an earlier one";
 
 class Transaction {
   public:

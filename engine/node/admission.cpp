@@ -9,15 +9,15 @@ namespace cinnabar::node {
 
 std::optional<Admission::Rejection> Admission::check(NodeId client) const {
     if (is_draining_)
-        return Rejection{
-            Refused::draining, Errc::unavailable,
-            "node " + text_of(self_) + " drains, and takes no new transactions: call another"};
+        return Rejection{Refused::draining, Errc::unavailable,
+                         "node " + text_of(self_) +
+                             " is draining and accepts no new transactions: call another node"};
     const auto open = open_.find(client);
     if (transactions_max_ != 0 && open != open_.end() && open->second >= transactions_max_)
         return Rejection{Refused::limit, Errc::over_limit,
                          "client " + text_of(client) + " has " + std::to_string(transactions_max_) +
                              " transactions open at node " + text_of(self_) +
-                             ", the limit: end one first"};
+                             ", which is the limit: end one first"};
     return {};
 }
 
@@ -38,7 +38,7 @@ void Admission::start_draining() {
         std::lock_guard lock(mutex_);
         if (std::exchange(is_draining_, true)) return;
     }
-    reporter_.notice("draining: no new transactions are taken");
+    reporter_.notice("draining: no new transactions are accepted");
 }
 
 // A refused client may retry in a tight loop, so the notices of each kind are rate-limited.

@@ -52,7 +52,7 @@ int end_process(const std::string& name) {
     const int pid = std::atoi(name.c_str());
     const std::string now = name_of_process(pid);
     if (now.empty() && pid > 0 && ::kill(pid, 0) == 0)
-        throw std::runtime_error("/proc cannot be read to see whether it is the same process");
+        throw std::runtime_error("cannot read /proc to check that it is the same process");
     if (now.empty() || now != name) return 0;
     if (::kill(pid, SIGKILL) != 0) return -1;
     // One of an earlier life has another parent, which waits for it.
@@ -110,7 +110,7 @@ Result<Breadcrumb> Breadcrumbs::descriptor(int descriptor, std::string what) {
 Result<Breadcrumb> Breadcrumbs::socket(int descriptor, std::string what) {
     struct stat status = {};
     if (::fstat(descriptor, &status) != 0 || !S_ISSOCK(status.st_mode))
-        return fail(Errc::invalid_argument, "the descriptor of '" + what + "' is no socket");
+        return fail(Errc::invalid_argument, "the descriptor of '" + what + "' is not a socket");
     return leave_descriptor(trail_, tid_, Kind::socket, descriptor, std::move(what));
 }
 
@@ -139,7 +139,7 @@ Result<Breadcrumb> Breadcrumbs::temporary_file(const std::filesystem::path& fold
     const std::string path = std::filesystem::absolute(folder / new_name(tid_), error);
     return trail_.leave_lasting(tid_, Kind::temporary_file, {}, path, [&]() -> Result<void> {
         const int descriptor = ::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-        if (descriptor < 0) return cannot("make a file in", folder);
+        if (descriptor < 0) return cannot("create a file in", folder);
         ::close(descriptor);
         return {};
     });
@@ -149,10 +149,10 @@ Result<Breadcrumb> Breadcrumbs::shared_memory(uint64_t bytes) {
     const std::string name = "/" + new_name(tid_);
     return trail_.leave_lasting(tid_, Kind::shared_memory, {}, name, [&]() -> Result<void> {
         const int descriptor = ::shm_open(name.c_str(), O_RDWR | O_CREAT | O_EXCL, 0600);
-        if (descriptor < 0) return cannot("make shared memory", name);
+        if (descriptor < 0) return cannot("create shared memory", name);
         Result<void> sized;
         if (::ftruncate(descriptor, static_cast<off_t>(bytes)) != 0) {
-            sized = cannot("size shared memory", name);
+            sized = cannot("resize shared memory", name);
             ::shm_unlink(name.c_str());
         }
         ::close(descriptor);
@@ -165,7 +165,8 @@ Result<Breadcrumb> Breadcrumbs::child_process(int pid) {
     const std::string name = name_of_process(pid);
     if (name.empty() ||
         ::waitid(P_PID, static_cast<id_t>(pid), &ignored, WEXITED | WNOHANG | WNOWAIT) != 0)
-        return fail(Errc::invalid_argument, std::to_string(pid) + " is no child of this process");
+        return fail(Errc::invalid_argument,
+                    std::to_string(pid) + " is not a child of this process");
     return trail_.leave_lasting(tid_, Kind::child_process, {}, name);
 }
 

@@ -18,31 +18,31 @@ Error error_of(const Tid& tid, commit::Refusal refusal, const TransactionTable& 
     const std::string name = "transaction " + text_of(tid);
     // If an owner still holds the branch of a forgotten transaction, the error is `ended`.
     if (refusal == Refusal::unknown && !table.has_branch(tid))
-        return make_error(Errc::not_found, "no " + name + " is under way here");
+        return make_error(Errc::not_found, "no " + name + " is in progress here");
     if (refusal == Refusal::log_full)
-        return make_error(Errc::full, "the log has no room for what was decided of " + name);
+        return make_error(Errc::full, "the log has no space for the outcome record of " + name);
     if (refusal == Refusal::undecided)
         return make_error(Errc::undecided,
-                          "nobody knows yet how " + name + " ends: decide it first");
+                          "the outcome of " + name + " is not known yet: resolve it first");
     if (refusal == Refusal::calls_open)
-        return make_error(Errc::working,
-                          name + " is worked for here, or has a call open: wait for that");
+        return make_error(
+            Errc::working,
+            name + " has an active enlistment or an open call here: wait until it ends");
     if (refusal == Refusal::unnamed)
         return make_error(Errc::invalid_argument,
-                          "nobody coordinates " + name + " yet: call a node that has a log");
+                          "no coordinator for " + name + " yet: call a node that has a log");
     if (refusal == Refusal::restarted)
-        return make_error(Errc::aborted,
-                          name + " can only abort: a node has lost what it did for it");
+        return make_error(Errc::aborted, name + " can only abort: a participant has lost its work");
     return make_error(Errc::ended, name + " has ended, or is about to");
 }
 
 Error error_of(const Tid& tid, const End& end, NodeId self, const Participants& participants) {
     if (end.outcome == Outcome::undecided)
         return make_error(Errc::undecided,
-                          "transaction " + text_of(tid) + " may have committed or not: " +
+                          "transaction " + text_of(tid) + " may or may not have committed: " +
                               (end.cause.reason == Reason::log_failed
-                                   ? "the log has failed, and says so when it is opened again"
-                                   : "the node that decides was not heard in time"));
+                                   ? "the log failed; reopen it to learn the outcome"
+                                   : "the coordinator did not answer in time"));
     std::string why(name_of(end.cause.reason));
     if (end.cause.node != self)
         why = cinnabar::text_of(end.cause);

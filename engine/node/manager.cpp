@@ -261,9 +261,10 @@ Result<void> Manager::finish(Branch& branch, bool commit, std::function<void(con
         const auto refusal = commit ? stepper_.step(commit::RequestCommit{tid}, actions).refusal
                                     : stepper_.step(commit::RequestAbort{tid}, actions).refusal;
         if (refusal == commit::Refusal::calls_open)
-            return fail(Errc::working, "transaction " + text_of(tid) +
-                                           " cannot commit while a service works for it: end "
-                                           "every Work first");
+            return fail(
+                Errc::working,
+                "transaction " + text_of(tid) +
+                    " cannot commit while a service is enlisted in it: end every Work first");
         end = branch.end;
         // An abort is refused once another node has been asked to commit. The owner stops waiting.
         if (!end && !commit && refusal && table_.is_undecided(tid))
@@ -294,7 +295,7 @@ Result<End> Manager::finish(Branch& branch, bool commit) {
 Result<void> Manager::hand_over(Branch& branch, const NodeLife& to) {
     if (to == life())
         return fail(Errc::invalid_argument,
-                    "transaction " + text_of(branch.tid) + " is this node's already");
+                    "transaction " + text_of(branch.tid) + " is already owned by this node");
     Actions actions;
     {
         std::lock_guard lock(mutex_);

@@ -12,9 +12,10 @@ namespace cinnabar {
 namespace {
 
 Error forked() {
-    return {Errc::forked,
-            "the node belongs to the parent process: a child opens one of its own, on another pool",
-            std::nullopt, std::nullopt};
+    return {
+        Errc::forked,
+        "the node belongs to the parent process: a child must open its own node on another pool",
+        std::nullopt, std::nullopt};
 }
 
 }  // namespace
@@ -57,9 +58,8 @@ Result<void> Service::recover(Replay& replay) {
         if (!first) return fail(first.error());
         if (!*first) return {};
     }
-    return fail(Errc::failed, "service '" + name_ +
-                                  "' has records in the log, and nothing reads them: it needs "
-                                  "a recover() of its own");
+    return fail(Errc::failed,
+                "service '" + name_ + "' has records in the log but does not override recover()");
 }
 std::optional<Vote> Service::vote(const Question&) {
     return keeps_ == Keeps::records ? Vote::recoverable : Vote::volatile_state;
@@ -67,7 +67,8 @@ std::optional<Vote> Service::vote(const Question&) {
 
 Result<void> Service::check_node() const {
     if (manager_ == nullptr)
-        return fail(Errc::failed, "service '" + name_ + "' is in no node: name it in NodeOptions");
+        return fail(Errc::failed,
+                    "service '" + name_ + "' is not part of a node: add it to NodeOptions");
     if (manager_->is_forked()) return fail(forked());
     return {};
 }

@@ -36,7 +36,8 @@ NodePool::NodePool(Log log, Stream stream, NodeId id)
 Result<NodePool> NodePool::claim(Log log, NodeId id, bool is_restored,
                                  std::optional<uint32_t> last_incarnation) {
     if (id.value == 0 || !id.has_log())
-        return fail(Errc::invalid_argument, "a node with a log has a number from 1 to 2^47 - 1");
+        return fail(Errc::invalid_argument,
+                    "the id of a node with a log must be from 1 to 2^47 - 1");
     const auto streams = log.streams();
     const bool is_new = std::ranges::find(streams, kStream, &StreamInfo::name) == streams.end();
     auto stream =
@@ -58,7 +59,7 @@ Result<NodePool> NodePool::inspect(Log log, NodeId id) {
     // Under presumed abort, a commit record that is lost to corruption would read as an abort.
     if (!log.report().damage.empty())
         return fail(Errc::corrupt,
-                    "the pool is damaged, and outcomes may have stood there: check and salvage it");
+                    "the pool is corrupt, so outcome records may be lost: check and salvage it");
     auto stream = log.stream(kStream);
     if (!stream) return fail(std::move(stream.error()));
     NodePool pool(std::move(log), std::move(*stream), id);
@@ -90,9 +91,9 @@ Result<void> NodePool::skip_incarnations(std::optional<uint32_t> last) {
         if (done || done.error().code != Errc::invalid_argument) return done;
         if (last || attempt == kAttempts)
             return fail(Errc::invalid_argument,
-                        "the clock is behind the last life of node " + text_of(life_.node) +
-                            ": it stands at " + std::to_string(skip_to) +
-                            " seconds since 1970; set it right, and open again");
+                        "the clock is earlier than the last incarnation of node " +
+                            text_of(life_.node) + ": the clock reads " + std::to_string(skip_to) +
+                            " seconds since 1970: correct the clock and open the node again");
         std::this_thread::sleep_for(std::chrono::seconds(1));
     }
 }

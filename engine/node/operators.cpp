@@ -19,7 +19,7 @@ Result<void> Manager::drain(std::chrono::milliseconds time) {
         if (left == 0) break;
         if (std::chrono::duration_cast<std::chrono::milliseconds>(executor_.now() - began) >= time)
             return fail(Errc::timed_out, "node " + text_of(life().node) +
-                                             " drains, and has transactions left: " +
+                                             " is draining and still has transactions: " +
                                              std::to_string(left) + "; list them to see why");
     }
     acks_.flush();
@@ -36,13 +36,14 @@ Result<void> Manager::decide(const Tid& tid, const commit::Event& decision,
         if (const commit::Transaction* transaction = table_.find(tid))
             for (const NodeId node : transaction->awaited(table_.options().decision_register))
                 if (peers_.is_connected(node))
-                    return fail(Errc::undecided,
-                                "transaction " + text_of(tid) + " waits for node " + text_of(node) +
-                                    ", which can be reached: it will say so itself");
+                    return fail(Errc::undecided, "transaction " + text_of(tid) +
+                                                     " waits for node " + text_of(node) +
+                                                     ", which is reachable: wait for its answer");
         const auto refusal = stepper_.step(decision, actions).refusal;
         if (refusal == commit::Refusal::ending)
-            return fail(Errc::ended, "transaction " + text_of(tid) +
-                                         " waits for no such decision here: nothing was changed");
+            return fail(Errc::ended,
+                        "transaction " + text_of(tid) +
+                            " is not waiting for such a decision here: nothing was changed");
         if (refusal) return fail(error_of(tid, *refusal, table_));
         if (!reason.empty()) {
             log_.append_reason(tid, reason);
@@ -57,7 +58,7 @@ Result<void> Manager::decide(const Tid& tid, const commit::Event& decision,
 Result<void> Manager::resolve(const Tid& tid, Outcome outcome, const std::string& reason) {
     if (outcome == Outcome::undecided || reason.size() > kNameBytesMax)
         return fail(Errc::invalid_argument,
-                    "a decision is to commit or to abort, with a reason of 1024 bytes at most");
+                    "the decision must be commit or abort, with a reason of at most 1024 bytes");
     if (auto done = decide(tid, commit::Resolve{tid, outcome}, reason); !done) return done;
     bool has_inherited_resources = false;
     {
@@ -85,22 +86,22 @@ Result<void> Manager::forget(const Tid& tid) {
 Result<void> Manager::write_off(NodeId node) {
     if (node == life().node)
         return fail(Errc::invalid_argument,
-                    "node " + text_of(node) + " is this one, which is there");
+                    "node " + text_of(node) + " is this node; it cannot forget itself");
     Actions actions;
     bool is_full = false;
     {
         std::lock_guard lock(mutex_);
         if (peers_.is_connected(node))
             return fail(Errc::invalid_argument,
-                        "node " + text_of(node) + " can be reached: it will acknowledge by itself");
+                        "node " + text_of(node) + " is reachable and will acknowledge by itself");
         is_full = stepper_.step(commit::WriteOff{node}, actions).refusal.has_value();
     }
     run(std::move(actions));
     if (is_full)
-        return fail(Errc::full, "the log has no room for what is written off with node " +
-                                    text_of(node) + ": make some, and try again");
+        return fail(Errc::full, "the log has no space for the records that forget node " +
+                                    text_of(node) + ": free some space and try again");
     transport_.give_up(node);
-    reporter_.notice("an operator has written off node " + text_of(node));
+    reporter_.notice("an operator has forgotten dead node " + text_of(node));
     return log_.make_durable();
 }
 
@@ -110,14 +111,14 @@ Result<void> Manager::remove_service(const std::string& name) {
         return fail(Errc::not_found, "no service named '" + name + "' has records in this pool");
     if (participants_.find(*id) != nullptr)
         return fail(Errc::invalid_argument,
-                    "service '" + name + "' is in this node: open the node without it first");
+                    "service '" + name + "' is part of this node: open the node without it first");
     {
         std::lock_guard lock(mutex_);
         for (const auto& [tid, transaction] : machine().transactions())
             if (transaction.outcome() == Outcome::undecided && transaction.has_service(*id))
                 return fail(Errc::undecided, "transaction " + text_of(tid) +
                                                  " is in doubt, and service '" + name +
-                                                 "' has a part in it: decide it first");
+                                                 "' participates in it: resolve it first");
     }
     // Another participant may get this id. The outcomes must be durable first, or a crash would
     // make that participant part of the old transactions.

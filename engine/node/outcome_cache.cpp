@@ -38,8 +38,8 @@ void OutcomeCache::on_recovered(const commit::Record& record, Lsn lsn, Lsn low_w
 // `recent_` takes precedence over the state machine, which knows a decision before it is durable.
 Result<Outcome> OutcomeCache::lookup(const Tid& tid, const InProtocol& protocol) const {
     if (heuristic_.contains(tid) && !protocol.current)
-        return fail(Errc::not_found, "an operator has decided transaction " + text_of(tid) +
-                                         " for this node: ask its coordinator");
+        return fail(Errc::not_found, "an operator resolved transaction " + text_of(tid) +
+                                         " at this node: ask its coordinator for the outcome");
     if (const auto& [recent, outcome] = recent_[tid.sequence % kCapacity]; tid && recent == tid)
         return outcome;
     if (std::ranges::find(recovered_commits_, tid) != recovered_commits_.end())
@@ -47,8 +47,8 @@ Result<Outcome> OutcomeCache::lookup(const Tid& tid, const InProtocol& protocol)
     if (protocol.current) return *protocol.current;
     if (protocol.has_committed) return Outcome::committed;
     if (coordinated_aborts_.contains(tid)) return Outcome::aborted;
-    return fail(Errc::not_found, "nothing is known of transaction " + text_of(tid) +
-                                     ": it has not committed here, or too long ago");
+    return fail(Errc::not_found, "no record of transaction " + text_of(tid) +
+                                     ": it did not commit here, or committed too long ago");
 }
 
 }  // namespace cinnabar::node

@@ -13,8 +13,8 @@ namespace cinnabar::node {
 namespace {
 
 tl::unexpected<Error> already_answered(const Tid& tid) {
-    return fail(Errc::ended, "the question about transaction " + text_of(tid) +
-                                 " was answered: nothing can be added to the vote");
+    return fail(Errc::ended, "the prepare request for transaction " + text_of(tid) +
+                                 " was already answered: no records can be added to the vote");
 }
 
 // Another participant may release the log between the two calls. Then the record has a newer copy.
@@ -91,7 +91,7 @@ Result<CheckpointPlan> plan_checkpoint(NodePool& pool, ServiceId service,
     // however often the checkpoint fails afterwards. The records may then be anywhere in the log,
     // so the header must list their transactions.
     const bool has_space = has_space_for_copies(pool, movable.relocation_bytes);
-    Result<Lsn> lowest = fail(Errc::full, "copies would free nothing");
+    Result<Lsn> lowest = fail(Errc::full, "relocating live records would free no space");
     if (has_space || frees_oldest_segment(pool, service, plan.needed_from))
         lowest = relocate(
             pool, movable.records, movable.relocation_bytes,
@@ -115,13 +115,14 @@ Result<Lsn> ParticipantLog::append(const Tid& tid, ServiceId service, Bytes reco
         return fail(Errc::invalid_argument, "service '" + participants_.find(service)->name() +
                                                 "' keeps no records: construct it with "
                                                 "Keeps::records");
-    if (kind >= kKindsEnd) return fail(Errc::invalid_argument, "a record's kind is below 0xFF00");
+    if (kind >= kKindsEnd)
+        return fail(Errc::invalid_argument, "a record's kind must be below 0xFF00");
     const TidBytes prefix = encode(tid);
     const Bytes pieces[] = {prefix, record};
     auto lsn = log_.pool().stream().append(
         pieces, {.durability = Durability::lazy, .service = service, .kind = kind});
     if (!lsn && lsn.error().code == Errc::full)
-        lsn.error().message += "; a service of a node releases by Service::checkpoint";
+        lsn.error().message += "; a service of a node frees space with Service::checkpoint";
     return lsn;
 }
 
@@ -193,9 +194,10 @@ Result<void> ParticipantLog::write_checkpoint(ServiceId service, Bytes state,
     std::unique_lock lock(mutex_);
     for (const Tid& tid : open)
         if (!table_.has_branch(tid))
-            return fail(Errc::invalid_argument,
-                        "transaction " + text_of(tid) + " has ended, and service '" +
-                            participants_.find(service)->name() + "' was told: it cannot be open");
+            return fail(Errc::invalid_argument, "transaction " + text_of(tid) +
+                                                    " has ended, and service '" +
+                                                    participants_.find(service)->name() +
+                                                    "' was notified: it cannot be listed as open");
     const auto plan = plan_checkpoint(pool, service, find_uncovered(table_, service, open));
     if (!plan) return fail(plan.error());
     const std::vector<std::byte> header = encode(plan->header);

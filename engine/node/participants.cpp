@@ -65,22 +65,22 @@ Result<void> Participants::validate(Service& service) const {
     const std::string& name = service.name();
     if (Access::id(service).value != 0)
         return fail(Errc::invalid_argument, "service '" + name +
-                                                "' was in a node before: make it anew, so that it "
-                                                "recovers to what the log says");
+                                                "' has already been used by a node: construct a "
+                                                "new one, so that it recovers from the log");
     if (Access::keeps_records(service) && Access::role(service) != ServiceClass::two_phase)
-        return fail(Errc::invalid_argument, "service '" + name +
-                                                "' keeps records and is not asked for a vote: "
-                                                "its class must be two_phase");
+        return fail(
+            Errc::invalid_argument,
+            "service '" + name + "' keeps records but does not vote: its class must be two_phase");
     for (const Service* other : by_id_)
         if (other != nullptr && other->name() == name)
             return fail(Errc::invalid_argument, "two services are named '" + name + "'");
     if (name.starts_with(kManagerRowPrefix))
         return fail(Errc::invalid_argument,
-                    "no service is named '" + name + "': such names are those of nodes");
+                    "a service cannot be named '" + name + "': such names are reserved for nodes");
     if (Access::keeps_records(service) && !log_.has_pool())
-        return fail(Errc::invalid_argument, "service '" + name +
-                                                "' keeps records, and the node has no log: "
-                                                "open it on a pool");
+        return fail(Errc::invalid_argument,
+                    "service '" + name +
+                        "' keeps records, but the node has no log: open the node on a pool");
     return {};
 }
 
@@ -153,11 +153,11 @@ std::optional<std::string> Participants::check_vote(commit::VoteGiven& vote, boo
     if (service == nullptr) return {};
     const bool is_recoverable = Access::keeps_records(*service);
     const char* fault = nullptr;
-    if (vote.vote == Vote::none && !vote.is_overruled && !may_defer) fault = "votes none";
+    if (vote.vote == Vote::none && !vote.is_overruled && !may_defer) fault = "gave no vote";
     if (vote.vote == Vote::recoverable && !is_recoverable)
-        fault = "keeps no records and votes recoverable";
+        fault = "voted recoverable but keeps no records";
     if ((vote.vote == Vote::read_only || vote.vote == Vote::volatile_state) && has_records)
-        fault = "has written records and does not vote recoverable";
+        fault = "wrote records but did not vote recoverable";
     // A participant with records undoes its work only in end(), so it is notified even if it votes
     // to abort. Calls may arrive while it votes, and it would be unclear which records it had
     // undone.
@@ -174,7 +174,7 @@ void Participants::notify(const Actions::Notify& notification) const {
     try {
         Access::end(*service, notification.tid, notification.how);
     } catch (...) {
-        reporter_.alarm(describe_exception(*service) + " when it was told that transaction " +
+        reporter_.alarm(describe_exception(*service) + " when it was notified that transaction " +
                         text_of(notification.tid) + " is " +
                         std::string(name_of(notification.how)));
     }
@@ -185,8 +185,8 @@ Result<void> Participants::recover(ServiceId id, Replaying& replaying) const {
     try {
         return Access::recover(service, replaying);
     } catch (...) {
-        return fail(Errc::failed, describe_exception(service) +
-                                      " when it recovered: nothing of its records was changed");
+        return fail(Errc::failed,
+                    describe_exception(service) + " during recovery: its records were not changed");
     }
 }
 

@@ -10,11 +10,11 @@ namespace cinnabar::node {
 Result<void> PeerTable::connect(const NodeLife& peer) {
     Peer& known = peers_[peer.node.value];
     if (peer.incarnation < known.incarnation)
-        return fail(Errc::invalid_argument, "node " + text_of(peer.node) + " lives its life " +
-                                                std::to_string(peer.incarnation) +
-                                                " and was here in life " +
-                                                std::to_string(known.incarnation) +
-                                                " before: its pool is a copy; open it as restored");
+        return fail(Errc::invalid_argument,
+                    "node " + text_of(peer.node) + " has incarnation " +
+                        std::to_string(peer.incarnation) + ", but was last seen with incarnation " +
+                        std::to_string(known.incarnation) +
+                        ": its pool was restored from a backup; open it as restored");
     known.incarnation = peer.incarnation;
     known.is_connected = true;
     return {};

@@ -65,7 +65,7 @@ Result<void> Manager::admit(const Call& call) {
         lock.unlock();
         return admission_.refuse(Refused::stranger, Errc::permission,
                                  "node " + text_of(client) + " calls for transaction " +
-                                     text_of(tid) + ", in which nobody has called it");
+                                     text_of(tid) + ", in which it has not been called");
     }
     Actions actions;
     const auto refusal =
@@ -102,9 +102,9 @@ void Manager::receive(const NodeLife& from, const commit::Message& message, Serv
         commit::Refusal::stranger) {
         lock.unlock();
         admission_.refuse(Refused::stranger, Errc::permission,
-                          "it is not for node " + text_of(from.node) + " to say '" +
+                          "node " + text_of(from.node) + " is not authorised to send '" +
                               std::string(commit::kMessageNames[message.index()]) +
-                              "' of transaction " + text_of(tid));
+                              "' for transaction " + text_of(tid));
         return;
     }
     if (const auto* handed = std::get_if<commit::HandedOver>(&message))
@@ -127,7 +127,7 @@ Result<void> Manager::peer_found(const NodeLife& peer) {
         std::lock_guard lock(mutex_);
         if (auto connected = peers_.connect(peer); !connected) return connected;
     }
-    reporter_.notice("met node " + text_of(peer));
+    reporter_.notice("connected to node " + text_of(peer));
     submit(commit::PeerFound{peer});
     return {};
 }

@@ -32,7 +32,7 @@ class Replaying {
         const auto record = reader_->next();
         if (!record) return fail(record.error());
         const auto found = decode_checkpoint((*record)->payload);
-        if (!found) return fail(not_of_a_node((*record)->lsn, "is no checkpoint"));
+        if (!found) return fail(not_of_a_node((*record)->lsn, "is not a checkpoint"));
         state.emplace(found->state.begin(), found->state.end());
         named_ = found->open;
         rest_from_ = found->rest_from.value == 0 ? *checkpoint : found->rest_from;
@@ -65,7 +65,7 @@ class Replaying {
             if (found.service != service_ || found.kind == kCheckpoint) continue;
             if (is_rest && found.lsn < rest_from_) continue;
             if (found.payload.size() < kTidBytes)
-                return fail(not_of_a_node(found.lsn, "names no transaction"));
+                return fail(not_of_a_node(found.lsn, "has no transaction id"));
             const Tid tid = decode_tid(found.payload);
             // Of those that are named, what was written before comes first. A copy of it may stand
             // in the rest, made for a checkpoint that a crash has cut off.
@@ -146,14 +146,14 @@ class NoEffects final : public commit::Effects {
 
 Result<void> analyse_protocol_record(const Record& record, Lsn low_water, RecoveredState& state) {
     const auto decoded = decode(record.kind, record.payload);
-    if (!decoded) return fail(not_of_a_node(record.lsn, "is unknown"));
+    if (!decoded) return fail(not_of_a_node(record.lsn, "has an unknown type"));
     const Tid tid = tid_of(*decoded);
     const Outcome outcome = outcome_of(*decoded);
     if (outcome != Outcome::undecided &&
         state.history.outcomes.try_emplace(tid, outcome).first->second != outcome)
-        return fail(not_of_a_node(record.lsn, "says of transaction " + text_of(tid) +
-                                                  " that it has " + std::string(name_of(outcome)) +
-                                                  ", and one before it says the opposite"));
+        return fail(not_of_a_node(record.lsn, "says that transaction " + text_of(tid) + " has " +
+                                                  std::string(name_of(outcome)) +
+                                                  ", but an earlier record says the opposite"));
     state.outcomes.on_recovered(*decoded, record.lsn, low_water);
     NoEffects none;
     state.machine.step(commit::Recovered{*decoded, record.lsn}, none);
@@ -167,14 +167,14 @@ Result<void> analyse_protocol_record(const Record& record, Lsn low_water, Recove
 Result<void> analyse_manager_record(const Record& record, Lsn low_water, RecoveredState& state) {
     if (record.kind == kReason) {
         const auto reason = decode_reason(record.payload);
-        if (!reason) return fail(not_of_a_node(record.lsn, "is no reason"));
+        if (!reason) return fail(not_of_a_node(record.lsn, "is not an operator's reason"));
         state.operator_reasons[reason->tid] = reason->text;
     } else if (record.kind == kBreadcrumb || record.kind == kAddress) {
         state.metadata[record.origin] = {record.kind,
                                          {record.payload.begin(), record.payload.end()}};
     } else if (record.kind == kDropped) {
         const auto dropped = decode_dropped(record.payload);
-        if (!dropped) return fail(not_of_a_node(record.lsn, "is unknown"));
+        if (!dropped) return fail(not_of_a_node(record.lsn, "has an unknown type"));
         state.metadata.erase(dropped->note);
     } else {
         return analyse_protocol_record(record, low_water, state);
@@ -238,7 +238,7 @@ Result<RecoveredState> recover(const NodePool& pool, const commit::Options& opti
         auto next = reader->next();
         if (!next && next.error().code == Errc::gap) {
             if (pool.restored() != 0) {
-                reporter.alarm(next.error().message + ": outcomes and votes may have stood there");
+                reporter.alarm(next.error().message + ": outcome and prepare records may be lost");
                 continue;
             }
             next.error().message += "; open the pool as restored (NodeOptions)";

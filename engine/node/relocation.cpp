@@ -39,7 +39,7 @@ Result<Lsn> lowest_location(const Stream& stream, std::span<const Lsn> origins) 
 Result<Lsn> relocate(NodePool& pool, std::span<const Lsn> origins, uint64_t bytes, Lsn release_to) {
     const bool is_full = !has_space_for_copies(pool, bytes);
     if (is_full && bytes > pool.log().segment_bytes() / 2)
-        return fail(Errc::full, "no room for copies");
+        return fail(Errc::full, "no space to relocate live records");
     if (origins.empty()) return kNoLsn;
     std::vector<Lsn> in_order(origins.begin(), origins.end());
     std::ranges::sort(in_order);
@@ -48,7 +48,7 @@ Result<Lsn> relocate(NodePool& pool, std::span<const Lsn> origins, uint64_t byte
         const auto locations = locate_all(stream, in_order);
         if (!locations) return fail(locations.error());
         if (is_full && std::ranges::min(*locations) >= stream.oldest_end())
-            return fail(Errc::full, "copies would free nothing");
+            return fail(Errc::full, "relocating live records would free no space");
         const auto copies = stream.carry_forward(*locations, release_to);
         if (copies) return std::ranges::min(*copies);
         // Another participant may have released the log under a record. Then it has a newer copy.

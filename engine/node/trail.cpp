@@ -26,11 +26,11 @@ Result<Breadcrumb> Trail::leave_lasting(const Tid& tid, BreadcrumbKind kind,
                                         const std::function<Result<void>()>& make) {
     Crumb crumb = lasting(kind, reclaimer, name);
     if (!crumb.handler)
-        return fail(Errc::invalid_argument, "nothing reclaims breadcrumbs of the kind '" +
+        return fail(Errc::invalid_argument, "no reclaimer for breadcrumbs of the kind '" +
                                                 reclaimer +
-                                                "': name it in NodeOptions::reclaimers");
+                                                "': add one to NodeOptions::reclaimers");
     if (reclaimer.size() + name.size() > kNameBytesMax)
-        return fail(Errc::invalid_argument, "the name of a breadcrumb has 1024 bytes at most");
+        return fail(Errc::invalid_argument, "the name of a breadcrumb must be at most 1024 bytes");
     return take(tid, std::move(crumb), [&](Crumb& taken) -> Result<void> {
         if (log_.has_pool()) {
             const auto note =
@@ -59,7 +59,7 @@ Result<Breadcrumb> Trail::take(const Tid& tid, Crumb crumb,
     if (keeper == std::end(keepers_))
         return fail(Errc::invalid_argument,
                     "the class " + std::string(name_of(crumb.when)) +
-                        " is told of no end: choose immediate, standard or delayed");
+                        " is not notified of outcomes: choose immediate, standard or delayed");
     const auto work = keeper->enter(tid);  // until then nobody tells of the end
     if (!work) return fail(work.error());
     crumb.client = client_of(tid);
@@ -68,7 +68,7 @@ Result<Breadcrumb> Trail::take(const Tid& tid, Crumb crumb,
         return admission_.refuse(Refused::limit, Errc::over_limit,
                                  "client " + text_of(crumb.client) + " has " +
                                      std::to_string(options_.limits.breadcrumbs) +
-                                     " breadcrumbs here, the limit: give some back first");
+                                     " breadcrumbs here, which is the limit: reclaim some first");
     if (auto made = make ? make(crumb) : Result<void>{}; !made) {
         if (crumb.note) log_.drop_metadata(*crumb.note);
         discharge(crumb.client);
@@ -110,7 +110,7 @@ Result<std::vector<Tid>> Trail::inherit() {
     const auto notes = log_.metadata(kBreadcrumb);
     for (const auto& [lsn, bytes] : notes | std::views::reverse) {
         const auto left = decode_lasting(bytes);
-        if (!left) return fail(not_of_a_node(lsn, "is no breadcrumb"));
+        if (!left) return fail(not_of_a_node(lsn, "is not a breadcrumb"));
         Crumb crumb = lasting(left->kind, left->reclaimer, left->name);
         crumb.note = lsn;
         // A full log has not taken the word that it was dropped, and the name is another's now.

@@ -17,7 +17,8 @@ class InDoubt(NodesTest):
         coordinator = self.serve(crash_at="forced")
         editor, self.tid = self.edit(9, 2, 3)
         self.assertEqual(self.listed("--in-doubt", "--orphans", "--heuristic", *self.at(2)), [])
-        self.refused(REFUSED, "no such decision", *self.resolve("abort"), *self.at(2))
+        self.refused(REFUSED, "is not waiting for such a decision", *self.resolve("abort"),
+                     *self.at(2))
         editor.stdin.write(b"\n")
         coordinator.wait(20)
         self.kill(editor)
@@ -41,8 +42,9 @@ class InDoubt(NodesTest):
         self.assertIn("waiting for node 2 (unreachable), node 3",
                       self.text("explain", "--pool", "9.pool"))
         self.assertTrue(pathlib.Path("9.pool").read_bytes() == before)
-        self.refused(REFUSED, "decide it first", "txn", "forget", self.tid, *self.at(2))
-        self.refused(REFUSED, "left: 1", "txn", "drain", "unix:2", "--plain-text", "--timeout", 1)
+        self.refused(REFUSED, "resolve it first", "txn", "forget", self.tid, *self.at(2))
+        self.refused(REFUSED, "still has transactions: 1", "txn", "drain", "unix:2", "--plain-text",
+                     "--timeout", 1)
         self.serve()
         self.ok("txn", "drain", "unix:2", "--plain-text")
         self.assertEqual(self.files(2), {"ore": "red\n"})
@@ -53,7 +55,7 @@ class InDoubt(NodesTest):
         self.assertEqual(self.listed("--heuristic", *self.at(2))[0]["operator_reason"], "ticket 7")
         self.assertTrue(self.ok_json("txn", "outcome", self.tid, *self.at(2))["heuristic"])
         self.serve()
-        self.hears(2, "an operator decided otherwise")
+        self.hears(2, "an operator decided against the coordinator")
         self.assertEqual(self.ok_json("txn", "counters", *self.at(2))["counters"]["alarms"], 1)
 
     def test_a_decision_in_a_pool_is_carried_out_by_its_service_later(self):
@@ -61,7 +63,7 @@ class InDoubt(NodesTest):
         self.refused(LOCKED, "use --node to query", "txn", "list", *pool)
         self.kill(self.servers[2])
         self.assertIn("holds temporary_file", self.text("show", *pool))
-        self.refused(REFUSED, "decide it first", "txn", "forget", "--service", "files", *pool)
+        self.refused(REFUSED, "resolve it first", "txn", "forget", "--service", "files", *pool)
         self.ok(*self.resolve("commit"), *pool)
         self.assertIn("ticket 7", self.text("show", *pool))
         self.file_server(2)
@@ -74,9 +76,9 @@ class InDoubt(NodesTest):
         self.kill(self.servers[3])
         coordinator = self.serve()
         self.soon(lambda: len(self.listed(*self.at(9))[0]["awaited"]) == 2)
-        self.refused(USAGE, "can be reached", "txn", "forget", "--node", 2, *self.at(9))
+        self.refused(USAGE, "is reachable", "txn", "forget", "--node", 2, *self.at(9))
         self.ok("txn", "forget", "--node", 3, *self.at(9))
-        self.hears(9, "an operator has written off node 3")
+        self.hears(9, "an operator has forgotten dead node 3")
         self.kill(coordinator)
         self.ok("txn", "forget", "--node", 100, "--pool", "9.pool")
         self.assertEqual(self.listed("--pool", "9.pool"), [])

@@ -213,7 +213,8 @@ TEST_F(OperatorTest, WhoWasWrongIsToldOfTheDamage) {
     machine.step(Received{kElsewhere, Ended{tid, Outcome::aborted, {}}}, ears);
     EXPECT_FALSE(ears.is_forgotten);  // that was nobody who knows
     machine.step(Received{kThere, Ended{tid, Outcome::aborted, {}}}, ears);
-    EXPECT_TRUE(ears.alarmed.starts_with("an operator decided otherwise")) << ears.alarmed;
+    EXPECT_TRUE(ears.alarmed.starts_with("an operator decided against the coordinator"))
+        << ears.alarmed;
     EXPECT_TRUE(ears.is_forgotten);
     EXPECT_EQ(ears.told.size(), 1u);
 }
@@ -226,7 +227,7 @@ TEST_F(OperatorTest, IsAskedForAfterARestart) {
     ASSERT_EQ(ears.sent.size(), 1u);
     EXPECT_TRUE(std::holds_alternative<Inquiry>(ears.sent.front().second));
     again.step(Received{kThere, Ended{tid, Outcome::aborted, {}}}, ears);
-    EXPECT_TRUE(ears.alarmed.starts_with("an operator decided otherwise"));
+    EXPECT_TRUE(ears.alarmed.starts_with("an operator decided against the coordinator"));
     EXPECT_TRUE(again.transactions().empty());
 }
 
@@ -473,7 +474,9 @@ TEST_F(MachineTest, AFormerOwnerDoesNotCommit) {
     machine.step(HandlerLeft{call, kTable}, ears);
     machine.step(Received{kElsewhere, HandedOver{call.tid, kHere, kThere, {kElsewhere}}}, ears);
     machine.step(Received{kElsewhere, Commit{call.tid, kHere, {}}}, ears);
-    EXPECT_EQ(ears.alarmed, "asked to commit by somebody who may not");
+    EXPECT_EQ(
+        ears.alarmed,
+        "commit was requested by a node that is not the owner, or for a different coordinator");
 }
 
 TEST_F(VoterTest, NobodyIsCalledWhenItsTimeIsOver) {

@@ -119,7 +119,8 @@ TEST_P(Handshake, AKnownNodeHasNoSayInTheTransactionsOfOthers) {
     const commit::CallTag guessed{tid, {{5}, 1}, server.node->node().life(), 1, tid.birth};
     EXPECT_EQ(call_as_five(at(2), {guessed}).error_code(), grpc::PERMISSION_DENIED);
     stranger.tell(commit::Ended{tid, Outcome::aborted, {}});
-    EXPECT_TRUE(server.has_noticed("not for node 5 to say 'ended' of transaction " + text_of(tid)));
+    EXPECT_TRUE(server.has_noticed("node 5 is not authorised to send 'ended' for transaction " +
+                                   text_of(tid)));
     EXPECT_EQ(server.refused("stranger"), 2u);
     must(change.commit());
     EXPECT_EQ(server.balance_after(0), 5);
@@ -189,7 +190,7 @@ TEST_P(Handshake, ALaterLifeOfTheOwnerIsAStranger) {
     Opening owner(at(2));
     ASSERT_TRUE(owner.say(later) && owner.say(ready()));
     owner.tell(commit::Ended{tid, Outcome::aborted, {}});
-    EXPECT_TRUE(server.has_noticed("not for node 6 to say 'ended'"));
+    EXPECT_TRUE(server.has_noticed("node 6 is not authorised to send 'ended'"));
 }
 
 // T17; and T28: the deadline has come with the call, and the voter asks then.

@@ -56,7 +56,7 @@ TEST_P(Relayed, WhoDoesNotAnswerAtItsAddressIsReachedByItsCallersUntilItDoes) {
     // By 2 and 3; or by 3 alone, if its vote has come before the address has failed.
     EXPECT_TRUE(chain_[1]->has_noticed("node 4.1 is reached via:"));
     std::filesystem::rename(folder_ / "hidden", folder_ / "4");
-    ASSERT_TRUE(chain_[4]->has_noticed("lost node 1.1\nmet node 1.1"));
+    ASSERT_TRUE(chain_[4]->has_noticed("lost node 1.1\nconnected to node 1.1"));
     chain_[3].reset();
     EXPECT_TRUE(chain_[4]->has_noticed("lost node 3"));
     std::this_thread::sleep_for(milliseconds(200));

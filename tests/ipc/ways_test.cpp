@@ -76,7 +76,7 @@ TEST_P(Ways, AnotherAtItsAddressDoesNotTakeAVotersNote) {
     const auto other = must(GrpcNode::open_without_log({}, {.plain_text = true}));
     grpc::ServerBuilder builder;
     must(other->serve(builder, at(4)));
-    ASSERT_TRUE(chain_[1]->has_noticed("met node ~"));
+    ASSERT_TRUE(chain_[1]->has_noticed("connected to node ~"));
     chain_[1].reset();
     Accounts accounts("accounts");
     const auto notes = must(node::open_manager(town_.pool({1}), {.services = {&accounts}}))
@@ -120,7 +120,7 @@ TEST_P(Ways, AnAddressIsWhoeverAnswersThere) {
     const auto other = must(GrpcNode::open_without_log({}, {.plain_text = true}));
     grpc::ServerBuilder builder;
     must(other->serve(builder, at(4)));
-    EXPECT_TRUE(chain_[3]->has_noticed("met node " + text_of(other->node().life())));
+    EXPECT_TRUE(chain_[3]->has_noticed("connected to node " + text_of(other->node().life())));
 }
 
 TEST_P(Ways, ACoordinatorThatClosesHasToldAll) {

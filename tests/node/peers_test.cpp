@@ -407,7 +407,7 @@ TEST_P(Peers, AnOwnerWhoHearsNothingAsksLater) {
         EXPECT_EQ(end.outcome, Outcome::undecided);
         const Error error = node::error_of(tid, end, here.node, manager->participants());
         EXPECT_EQ(error.code, Errc::undecided);
-        EXPECT_TRUE(contains(error.message, "was not heard in time")) << error.message;
+        EXPECT_TRUE(contains(error.message, "did not answer in time")) << error.message;
         EXPECT_EQ(must(manager->outcome(tid)), Outcome::undecided);
         manager->receive(there, commit::Ended{tid, truth, {}});
         EXPECT_EQ(must(manager->outcome(tid)), truth);

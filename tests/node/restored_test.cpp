@@ -161,7 +161,7 @@ TEST_P(Restored, TheClockMustBeRight) {
     EXPECT_EQ(must(lives(1000))->life().incarnation, 1001u);
     const auto behind = lives(1001);
     ASSERT_EQ(code_of(behind), Errc::invalid_argument);
-    EXPECT_TRUE(contains(behind.error().message, "set it right")) << behind.error().message;
+    EXPECT_TRUE(contains(behind.error().message, "correct the clock")) << behind.error().message;
     EXPECT_EQ(must(lives(1002))->life().incarnation, 1003u);
 }
 

@@ -62,7 +62,7 @@ TEST_P(Trouble, WhoThrowsAtTheEndHoldsUpNobody) {
     odd.join(transaction.tid());
     must(left_.add(transaction.tid(), 1, 1));
     must(transaction.commit());
-    EXPECT_TRUE(contains(alarms_, "service 'odd' threw when it was told")) << alarms_;
+    EXPECT_TRUE(contains(alarms_, "service 'odd' threw when it was notified")) << alarms_;
     EXPECT_EQ(left_.balance(1), 1);
 }
 
@@ -77,7 +77,7 @@ TEST_P(Trouble, WhoKeepsNoRecordsCannotVoteRecoverable) {
         EXPECT_EQ(code_of(work.append({&byte, 1})), Errc::invalid_argument);
     }
     EXPECT_EQ(code_of(transaction.commit()), Errc::aborted);
-    EXPECT_TRUE(contains(alarms_, "keeps no records and votes recoverable")) << alarms_;
+    EXPECT_TRUE(contains(alarms_, "voted recoverable but keeps no records")) << alarms_;
     EXPECT_EQ(code_of(odd.checkpoint({}, {})), Errc::invalid_argument);
 }
 
@@ -87,7 +87,7 @@ TEST_P(Trouble, WhoHasWrittenRecordsVotesRecoverable) {
     must(left_.add(transaction.tid(), 1, 1));
     left_.answer = Vote::read_only;
     EXPECT_EQ(code_of(transaction.commit()), Errc::aborted);
-    EXPECT_TRUE(contains(alarms_, "'left' has written records and does not vote")) << alarms_;
+    EXPECT_TRUE(contains(alarms_, "'left' wrote records but did not vote")) << alarms_;
     EXPECT_EQ(left_.told, std::vector{Ending::aborted});
 }
 
@@ -529,10 +529,11 @@ TEST_P(Trouble, ALogThatCannotBe) {
     for (const auto& both : {std::vector{committed, aborted}, std::vector{aborted, committed}})
         EXPECT_TRUE(contains(opened_with("node 1", node::kDecided, both), "says the opposite"));
     EXPECT_TRUE(contains(opened_with("node 1", 77, {committed}), "corrupt: the record at LSN"));
-    EXPECT_TRUE(contains(opened_with("node 1", node::kDecided, {{std::byte{1}}}), "is unknown"));
-    EXPECT_TRUE(contains(opened_with("accounts", 0, {{std::byte{1}}}), "names no transaction"));
     EXPECT_TRUE(
-        contains(opened_with("accounts", node::kCheckpoint, {{std::byte{1}}}), "is no checkpoint"));
+        contains(opened_with("node 1", node::kDecided, {{std::byte{1}}}), "has an unknown type"));
+    EXPECT_TRUE(contains(opened_with("accounts", 0, {{std::byte{1}}}), "has no transaction id"));
+    EXPECT_TRUE(contains(opened_with("accounts", node::kCheckpoint, {{std::byte{1}}}),
+                         "is not a checkpoint"));
 }
 
 TEST_P(Trouble, NodesAndServicesThatCannotBe) {

@@ -67,7 +67,7 @@ TEST(WithoutLog, NoServiceKeepsRecords) {
     Accounts accounts("accounts");
     const auto node = Node::open_without_log({.services = {&accounts}});
     EXPECT_EQ(code_of(node), Errc::invalid_argument);
-    EXPECT_TRUE(contains(node.error().message, "'accounts' keeps records, and the node has no log"))
+    EXPECT_TRUE(contains(node.error().message, "'accounts' keeps records, but the node has no log"))
         << node.error().message;
 }
 

@@ -435,7 +435,7 @@ void Cluster::hear_alarm(Member& member, const std::string& what) {
                             member.in_this_life([&] { member.operate_where_nobody_knows(); }));
     }
     const bool is_damage = truth_.hear_of_damage(member.id(), what);
-    if (!says("an operator decided") && !(is_damage && says("told another outcome")))
+    if (!says("an operator decided") && !(is_damage && says("contradicts an earlier")))
         return fail(member, {}, "alarm: " + what);
     take("an operator was wrong");
 }
