@@ -3,10 +3,13 @@
 find_package(GTest REQUIRED)
 include(GoogleTest)
 
-# cinnabar_test(NAME SOURCES file ... LIBRARIES room-or-target ... [LABELS label] [TIMEOUT seconds])
-# makes the executable test_NAME and the ctest entries NAME.Suite.Case.
+# cinnabar_test(NAME SOURCES file ... LIBRARIES room-or-target ... [LABELS label] [TIMEOUT seconds]
+#               [FULL pattern ...] [UNOPTIMISED])
+# makes the executable test_NAME and the ctest entries NAME.Suite.Case. The cases that match a FULL
+# pattern run only in `tools/test --full`. UNOPTIMISED compiles the sources in 60 % of the time; it
+# suits tests that spend their time in the libraries.
 function(cinnabar_test NAME)
-    cmake_parse_arguments(PARSE_ARGV 1 TEST "" "LABELS;TIMEOUT" "SOURCES;LIBRARIES")
+    cmake_parse_arguments(PARSE_ARGV 1 TEST "UNOPTIMISED" "LABELS;TIMEOUT" "SOURCES;LIBRARIES;FULL")
     if(TEST_UNPARSED_ARGUMENTS)
         message(FATAL_ERROR "cinnabar_test(${NAME}): not understood: ${TEST_UNPARSED_ARGUMENTS}")
     endif()
@@ -25,22 +28,31 @@ function(cinnabar_test NAME)
     target_include_directories(test_${NAME} PRIVATE ${cinnabar_SOURCE_DIR}/engine
                                ${cinnabar_SOURCE_DIR}/engine/include ${cinnabar_SOURCE_DIR}/tests)
     target_link_libraries(test_${NAME} PRIVATE ${libraries} cinnabar_flags GTest::gtest_main)
+    if(TEST_UNOPTIMISED)
+        target_compile_options(test_${NAME} PRIVATE -O0 -U_FORTIFY_SOURCE)
+    endif()
     set(properties TIMEOUT ${TEST_TIMEOUT})
     if(TEST_LABELS)
         list(APPEND properties LABELS ${TEST_LABELS})
     endif()
-    gtest_discover_tests(test_${NAME} DISCOVERY_MODE PRE_TEST DISCOVERY_TIMEOUT 60
-                         NO_PRETTY_TYPES NO_PRETTY_VALUES
-                         TEST_PREFIX "${NAME}." PROPERTIES ${properties})
+    set(discovery DISCOVERY_MODE PRE_TEST DISCOVERY_TIMEOUT 60 NO_PRETTY_TYPES NO_PRETTY_VALUES
+                  TEST_PREFIX "${NAME}.")
+    if(TEST_FULL)
+        list(JOIN TEST_FULL ":" long_cases)
+        gtest_discover_tests(test_${NAME} ${discovery} TEST_FILTER "${long_cases}"
+                             PROPERTIES TIMEOUT ${TEST_TIMEOUT} LABELS full)
+        list(APPEND discovery TEST_FILTER "-${long_cases}")
+    endif()
+    gtest_discover_tests(test_${NAME} ${discovery} PROPERTIES ${properties})
 endfunction()
 
 # cinnabar_hooked_test(NAME SOURCES file ... [LIBRARIES target ...] [LABELS label]
-#                      [TIMEOUT seconds])
+#                      [TIMEOUT seconds] [FULL pattern ...])
 # is the same with the sources and the engine in the hook build (engine/crashkit/sim/hooks.hpp);
 # nothing where that cannot be, as under a sanitizer. LIBRARIES may not name rooms: the simulator is
 # there, and a plain engine beside the hooked one would hide accesses.
 function(cinnabar_hooked_test NAME)
-    cmake_parse_arguments(PARSE_ARGV 1 TEST "" "LABELS;TIMEOUT" "SOURCES;LIBRARIES")
+    cmake_parse_arguments(PARSE_ARGV 1 TEST "" "LABELS;TIMEOUT" "SOURCES;LIBRARIES;FULL")
     get_property(rooms GLOBAL PROPERTY CINNABAR_ROOMS)
     foreach(library IN LISTS TEST_LIBRARIES)
         if(library IN_LIST rooms)

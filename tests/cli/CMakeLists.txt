@@ -14,7 +14,7 @@ add_dependencies(test_integration_kill kill_writer)
 if(TARGET cinnabar_ipc)
     add_executable(bank_node bank_node.cpp)
     cinnabar_test(integration_commit SOURCES commit_kill_test.cpp LIBRARIES ipc cinnabar_branches
-                  LABELS integration TIMEOUT 600)
+                  LABELS integration TIMEOUT 600 UNOPTIMISED)
     target_link_libraries(bank_node PRIVATE cinnabar::ipc cinnabar_branches cinnabar_flags
                                             GTest::gtest)
     target_compile_definitions(test_integration_commit PRIVATE

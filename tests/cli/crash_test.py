@@ -8,7 +8,7 @@ import subprocess
 import time
 import unittest
 
-from program import OK, PROGRAM, USAGE, ProgramTest
+from program import OK, PROGRAM, USAGE, ProgramTest, full_suite_only
 
 VIOLATION = 8
 ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../..")
@@ -49,11 +49,13 @@ class CrashLog(ProgramTest):
         self.assertLess(all_of_them["images_distinct"], sum(distinct))
         self.assertGreaterEqual(all_of_them["images_distinct"], max(distinct))
 
+    @full_suite_only
     def test_what_two_scenarios_show_is_one_image(self):
         done = self.campaign("--break", "close_store_swapped", "--images", 20)
         self.assertGreater(len(done["scenarios"]), 20)
         self.assert_union(done, done["scenarios"])
 
+    @full_suite_only
     def test_a_seed_gives_the_run_again(self):
         def counts(seed):
             done = self.campaign("--scenario", "two_threads", "--seed", seed)
@@ -141,6 +143,7 @@ class CrashLog(ProgramTest):
         self.assertIs(done["interrupted"], False)
         self.assertEqual((done["runs"], done["runs_not_ended"]), (4, 0))
 
+    @full_suite_only
     def test_interrupted_while_violations_are_explained(self):
         page = os.path.join(self.folder, "violation-1.html")
         out, said = self.interrupted(signal.SIGINT, 60, "--break", "forced_fence", "--page",
@@ -152,6 +155,7 @@ class CrashLog(ProgramTest):
                               r"runs had finished\nseed 1, ")
         self.assertIn("cinnabar: violations were found; see the report\n", said)
 
+    @full_suite_only
     def test_a_line_now_and_then_where_no_terminal_is(self):
         out, said = self.interrupted(signal.SIGINT, 12, "--matrix")
         self.assertRegex(said, r"^cinnabar: \d % done, now \d+ of \d{4} runs, [\d ]+ images\n")
@@ -331,6 +335,7 @@ class CrashLog(ProgramTest):
         caught = sum(run["defect"] for run in mutants)
         self.assertIn(f"{caught} of {len(mutants)} mutants are detected", document)
 
+    @full_suite_only
     def test_columns_of_the_kill_matrix(self):
         """Run again: those that take a second, and one that CINNABAR_SEED chooses."""
         _, table, rows = self.recorded_matrix()

@@ -7,7 +7,7 @@ import re
 import subprocess
 import unittest
 
-from program import CORRUPT, GAPS, IO, OK, VERSION, ProgramTest
+from program import CORRUPT, GAPS, IO, IS_FULL_SUITE, OK, VERSION, ProgramTest
 
 LINE = 64
 MARKS = [b"CINNABAR", b"CSEGMENT"]
@@ -175,7 +175,7 @@ class Damage(ProgramTest):
         source = random.Random(seed)
         edges = [place for mark in MARKS for place in self.places_of(mark)]
         last = self.place_of(1999) + 4096
-        for turn in range(60):
+        for turn in range(60 if IS_FULL_SUITE else 15):
             self.mend()
             for _ in range(source.choice([1, 1, 3, 20])):
                 offset = source.choice([source.randrange(len(self.sound)),

@@ -7,7 +7,8 @@ import subprocess
 import time
 import unittest
 
-from program import CORRUPT, GAPS, IO, LOCKED, OK, PROGRAM, REFUSED, USAGE, ProgramTest
+from program import (CORRUPT, GAPS, IO, IS_FULL_SUITE, LOCKED, OK, PROGRAM, REFUSED, USAGE,
+                     ProgramTest)
 
 LINE = 64
 
@@ -189,7 +190,7 @@ class Salvage(ProgramTest):
         whole_s = time.monotonic() - begin
         os.remove(self.new)
         made = 0
-        for turn in range(40):
+        for turn in range(40 if IS_FULL_SUITE else 10):
             verb = source.choice(["copy", "salvage"])
             process = subprocess.Popen([PROGRAM, verb, self.pool, self.new],
                                        stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
@@ -213,7 +214,7 @@ class Salvage(ProgramTest):
         source = random.Random(seed)
         catalogue = self.sound.find(b"CINNABAR")
         known = set(self.lines)
-        for turn in range(40):
+        for turn in range(40 if IS_FULL_SUITE else 10):
             damaged = bytearray(self.sound)
             for _ in range(source.choice([1, 3, 20, 300])):
                 # One superblock copy stays.

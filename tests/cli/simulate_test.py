@@ -6,19 +6,27 @@ import subprocess
 import time
 import unittest
 
-from program import OK, PROGRAM, USAGE, ProgramTest
+from program import OK, PROGRAM, USAGE, ProgramTest, full_suite_only
 
 VIOLATION = 8
 SMALL = ("--nodes", 3, "--transactions", 20)
 
 
 class SimulateCommit(ProgramTest):
-    def test_a_clean_run_says_what_it_was(self):
+    def clean_run(self):
         done = json.loads(self.ok("simulate", "commit", "--seeds", 30, *SMALL, "--json"))
         self.assertEqual((done["schema"], done["runs"], done["failures"]), (1, 30, []))
         self.assertGreater(done["committed"], 100)
         self.assertGreater(done["power_failures"], 10)
         self.assertGreater(len(done["places"]), 3)
+        return done
+
+    def test_a_clean_run_says_what_it_was(self):
+        self.clean_run()
+
+    @full_suite_only
+    def test_the_text_says_what_the_json_says(self):
+        done = self.clean_run()
         text = self.ok("simulate", "commit", "--seeds", 30, *SMALL).decode()
         self.assertRegex(text, r"(?m)^30 runs of 3 nodes and 20 transactions: clean; \d+ runs per")
         self.assertIn(f"committed {done['committed']}, aborted {done['aborted']}", text)
@@ -28,6 +36,7 @@ class SimulateCommit(ProgramTest):
         self.assertGreater(story.count(b"begins"), 10)
         self.assertEqual(story, self.ok("simulate", "commit", "--seed", 3, *SMALL, "--story"))
 
+    @full_suite_only
     def test_a_violation_is_told_and_its_seed_shows_it_again(self):
         words = ("simulate", "commit", "--break", "vote_given_early")
         done = json.loads(self.expect(VIOLATION, *words, "--seeds", 500, "--json").stdout)

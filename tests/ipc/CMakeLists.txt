@@ -14,4 +14,4 @@ target_include_directories(cinnabar_branches INTERFACE
 
 cinnabar_test(ipc SOURCES calls_test.cpp clients_test.cpp fuzz_test.cpp handshake_test.cpp
                           peers_test.cpp relay_test.cpp trust_test.cpp ways_test.cpp
-              LIBRARIES ipc cinnabar_branches cinnabar_ipc_proto)
+              LIBRARIES ipc cinnabar_branches cinnabar_ipc_proto UNOPTIMISED)

@@ -1,8 +1,10 @@
 """spin over wake_up.pml: whole, and with each thing broken that the handshake consists of."""
+import os
 import unittest
 
 from spin import errors
 
+IS_FULL_SUITE = os.environ.get("CINNABAR_TEST_FULL") == "1"
 MODEL = "wake_up.pml"
 FORMS = ("ONE", "LOCKED", "MANY")
 # What is broken, and in which forms it is there to be broken.
@@ -28,7 +30,7 @@ class WakeUp(unittest.TestCase):
 
     def test_every_part_is_needed(self):
         for what, forms in BROKEN.items():
-            for form in forms:
+            for form in forms if IS_FULL_SUITE else forms[:1]:
                 with self.subTest(broken=what, form=form):
                     self.assertEqual(errors(MODEL, form, what)[0], 1)
 

@@ -4,7 +4,7 @@ cinnabar_test(kit SOURCES bad_input_test.cpp bad_recovery_test.cpp budget_test.c
                           cause_test.cpp interrupted_test.cpp json_test.cpp oracle_test.cpp
                           recovery_crash_test.cpp region_test.cpp report_test.cpp
                           unavailable_test.cpp violation_page_test.cpp
-              LIBRARIES crash nlohmann_json::nlohmann_json LABELS crash)
+              LIBRARIES crash nlohmann_json::nlohmann_json LABELS crash UNOPTIMISED)
 
 # A structure with plain stores, compiled with hooks.
 if(TARGET cinnabar_crash_hooks)
@@ -25,7 +25,8 @@ cinnabar_test(kit_foreign SOURCES file_recovery_crash_test.cpp file_report_test.
                                   libpmem_test.cpp ${pools}
                                   $<$<TARGET_EXISTS:PkgConfig::PMEMLOG>:pmemlog_test.cpp>
               LIBRARIES crash_interposer node $<TARGET_NAME_IF_EXISTS:PkgConfig::PMEMLOG>
-                        PkgConfig::PMEMOBJ PkgConfig::PMEM LABELS crash TIMEOUT 400)
+                        PkgConfig::PMEMOBJ PkgConfig::PMEM LABELS crash TIMEOUT 400 UNOPTIMISED
+              FULL Node.What* Pmemobj.* PoolItself.*Cop* PoolLife.* PoolTables.AChangeMade*)
 
 if(TARGET cinnabar_crash_hooks)
     cinnabar_test(kit_foreign_hooked SOURCES hooked_file_test.cpp
@@ -52,5 +53,6 @@ if(TARGET cinnabar_program AND NOT CINNABAR_SANITIZE)
                          PROPERTIES LABELS crash TIMEOUT 120 ENVIRONMENT "${programs}")
     set_tests_properties(kit.crash_run kit.crash_run_end kit.crash_run_recovery
                          PROPERTIES TIMEOUT 400 COST ${cost_long})
+    set_property(TEST kit.crash_run_end APPEND PROPERTY LABELS full)
     set_tests_properties(kit.page PROPERTIES SKIP_RETURN_CODE 77)
 endif()

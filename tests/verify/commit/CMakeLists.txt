@@ -2,5 +2,6 @@
 cinnabar_test(cluster SOURCES simulation_test.cpp LIBRARIES cluster TIMEOUT 300)
 if(NOT CINNABAR_SANITIZE)
     cinnabar_test(cluster_mutants SOURCES mutant_test.cpp ../../commit/cluster.cpp
-                  LIBRARIES commit_mutants cluster TIMEOUT 300)
+                  LIBRARIES commit_mutants cluster TIMEOUT 300
+                  FULL */written_off_and_lied_to Mutant.NamedEarly)
 endif()

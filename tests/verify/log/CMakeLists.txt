@@ -4,10 +4,12 @@ cinnabar_test(crash SOURCES append_test.cpp campaign_test.cpp explained_test.cpp
                             recovery_crash_test.cpp repeated_crash_test.cpp
                             reserve_threads_test.cpp rules_test.cpp trap_space_test.cpp
                             trap_test.cpp trap_threads_test.cpp wake_up_test.cpp
-              LIBRARIES format_mutants LABELS crash TIMEOUT 300)
+              LIBRARIES format_mutants LABELS crash TIMEOUT 300
+              FULL Explained.ARecoveryThatDoesNotEnd)
 # In the hook build. hooks_twin is plain code in the same program.
 cinnabar_hooked_test(hooks SOURCES hooked_engine_test.cpp hooks_test.cpp lazy_log_test.cpp
-                     LIBRARIES hooks_twin LABELS crash)
+                     LIBRARIES hooks_twin LABELS crash
+                     FULL LazyLog.RecyclingIsExhausted LazyLog.LazyRecordsAreExhausted)
 if(TARGET test_hooks)
     # As a distribution may have it: copies that are checked would be other functions.
     set_source_files_properties(hooks_test.cpp PROPERTIES COMPILE_DEFINITIONS _FORTIFY_SOURCE=2)
