@@ -36,6 +36,10 @@ std::string_view name_of(Errc code) {
         case Errc::undecided: return "undecided";
         case Errc::over_limit: return "over_limit";
         case Errc::unavailable: return "unavailable";
+        case Errc::no_resource: return "no_resource";
+        case Errc::replaced: return "replaced";
+        case Errc::unsafe_shutdown: return "unsafe_shutdown";
+        case Errc::no_memory: return "no_memory";
     }
     return "unknown";
 }

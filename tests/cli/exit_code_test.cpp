@@ -8,7 +8,7 @@
 namespace cinnabar::tool {
 namespace {
 
-constexpr int kErrcLast = static_cast<int>(Errc::unavailable);
+constexpr int kErrcLast = static_cast<int>(Errc::unsafe_shutdown);
 
 TEST(ExitCode, OfEveryErrorCode) {
     const std::map<Errc, int> expected = {
@@ -41,6 +41,9 @@ TEST(ExitCode, OfEveryErrorCode) {
         {Errc::undecided, 7},
         {Errc::over_limit, 7},
         {Errc::unavailable, 2},
+        {Errc::no_resource, 2},
+        {Errc::replaced, 2},
+        {Errc::unsafe_shutdown, 7},
         {Errc::gap, 4},
     };
     EXPECT_EQ(expected.size(), static_cast<size_t>(kErrcLast));

@@ -38,7 +38,7 @@ extern "C" {
 
 // --- versions, errors, handles ------------------------------------------------------------------
 
-#define CNB_ABI_VERSION 2
+#define CNB_ABI_VERSION 3
 // Of the library that runs: it has all that a header of this version or an earlier one names.
 uint32_t cnb_abi_version(void);
 const char* cnb_version(void);  // "0.1.0"
@@ -77,6 +77,9 @@ enum {
     CNB_E_UNDECIDED = -310028,
     CNB_E_OVER_LIMIT = -310029,
     CNB_E_UNAVAILABLE = -310030,
+    CNB_E_NO_RESOURCE = -310031,  // This and the next two exist since ABI version 3.
+    CNB_E_REPLACED = -310032,
+    CNB_E_UNSAFE_SHUTDOWN = -310033,
     CNB_E_CLOSED = -310101,
     CNB_E_BUSY = -310102,
     CNB_E_NO_MEMORY = -310103,

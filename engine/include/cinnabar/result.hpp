@@ -46,6 +46,10 @@ enum class Errc : int32_t {
     undecided = 28,            // whether it has committed is known later
     over_limit = 29,           // a client has as much at a node as one may have
     unavailable = 30,          // the node cannot be reached, or takes no new transactions
+    no_resource = 31,          // the system refused a thread or a file descriptor
+    replaced = 32,             // the pool's file was removed, replaced or overwritten while open
+    unsafe_shutdown = 33,      // the device may have lost durable data while the pool was open
+    no_memory = 103,           // the system refused memory or address space
 };
 
 // The name of a code as it stands in the enumeration ("corrupt").

@@ -16,6 +16,9 @@ ExitCode exit_code_of(Errc code) {
         case Errc::never_appended:
         case Errc::below_low_water:
         case Errc::unavailable:
+        case Errc::no_resource:
+        case Errc::no_memory:
+        case Errc::replaced:
         case Errc::failed: return ExitCode::not_found_or_io;
         case Errc::truncated:
         case Errc::corrupt: return ExitCode::corrupt;
@@ -33,6 +36,7 @@ ExitCode exit_code_of(Errc code) {
         case Errc::aborted:
         case Errc::undecided:
         case Errc::over_limit:
+        case Errc::unsafe_shutdown:
         case Errc::pinned: return ExitCode::refused;
         case Errc::gap: return ExitCode::salvaged_with_gaps;
     }
