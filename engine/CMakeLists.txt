@@ -4,7 +4,6 @@
 # it, also in a project that embeds this one.
 set(CMAKE_FIND_PACKAGE_TARGETS_GLOBAL ON)
 find_package(tl-expected REQUIRED)
-find_package(TBB REQUIRED)
 find_package(Threads REQUIRED)
 pkg_check_modules(PMEM REQUIRED IMPORTED_TARGET GLOBAL libpmem>=1.12)
 pkg_check_modules(PMEMOBJ REQUIRED IMPORTED_TARGET GLOBAL libpmemobj>=1.12)

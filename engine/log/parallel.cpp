@@ -1,44 +1,49 @@
 #include "log/parallel.hpp"
 
-#include <tbb/blocked_range.h>
-#include <tbb/parallel_for.h>
+#include <sched.h>
 
-#include "base/fork_guard.hpp"
+#include <algorithm>
+#include <atomic>
+#include <exception>
+#include <thread>
+#include <vector>
 
 namespace cinnabar::log {
 
 namespace {
 
-// ThreadSanitizer does not see how oneTBB's library hands work over, and takes it all for races.
-#if defined(__SANITIZE_THREAD__)
-constexpr bool kLooksForRaces = true;
-#elif defined(__has_feature)
-constexpr bool kLooksForRaces = __has_feature(thread_sanitizer);
-#else
-constexpr bool kLooksForRaces = false;
-#endif
+// Bounds the time that a small recovery spends starting threads on a large machine.
+constexpr size_t kRecoveryThreadsMax = 16;
 
-// Taken as the library is loaded: a child that took its own first use for the first at all would
-// count on threads that its parent was about to start.
-const uint32_t life_at_load = begin_life();
-
-// A child has none of its parent's threads, but all of oneTBB's belief in them: it can wait for
-// ever for a lock that one of them held at the fork.
-bool has_its_threads() {
-    return begin_life() == life_at_load;
+size_t usable_cores() {
+    cpu_set_t cores;
+    if (::sched_getaffinity(0, sizeof cores, &cores) != 0) return kRecoveryThreadsMax;
+    return static_cast<size_t>(CPU_COUNT(&cores));
 }
 
 }  // namespace
 
 void parallel_for(size_t count, const std::function<void(size_t)>& piece) {
-    if (count <= 1 || kLooksForRaces || !has_its_threads()) {
-        for (size_t i = 0; i < count; ++i) piece(i);
-        return;
+    std::atomic<size_t> next = 0;
+    std::atomic_flag has_failed;
+    std::exception_ptr failure;
+    const auto work = [&] {
+        try {
+            for (size_t i = next++; i < count; i = next++) piece(i);
+        } catch (...) {
+            if (!has_failed.test_and_set()) failure = std::current_exception();
+        }
+    };
+    const size_t threads = std::min({count, usable_cores(), kRecoveryThreadsMax});
+    std::vector<std::thread> helpers;
+    try {
+        while (helpers.size() + 1 < threads) helpers.emplace_back(work);
+    } catch (const std::exception&) {
+        // The system has no further thread, so the others do its share.
     }
-    tbb::parallel_for(tbb::blocked_range<size_t>(0, count, 1),
-                      [&](const tbb::blocked_range<size_t>& range) {
-                          for (size_t i = range.begin(); i != range.end(); ++i) piece(i);
-                      });
+    work();
+    for (std::thread& helper : helpers) helper.join();
+    if (failure) std::rethrow_exception(failure);
 }
 
 }  // namespace cinnabar::log

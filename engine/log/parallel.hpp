@@ -1,4 +1,4 @@
-// Recovery's parallelism: oneTBB, in this room alone.
+// Runs the pieces of a recovery on several cores.
 #pragma once
 
 #include <cstddef>
@@ -6,8 +6,9 @@
 
 namespace cinnabar::log {
 
-// A ParallelFor (seam/world.hpp) over the machine's cores. In a child of a process that has used
-// it, under ThreadSanitizer, and where threads cannot be started, it runs the pieces itself.
+// A ParallelFor (seam/world.hpp). The caller works too, and the other threads have ended at return.
+// If the system refuses threads, the caller runs all pieces. If a piece throws, later ones may be
+// left out, and the caller gets the exception.
 void parallel_for(size_t count, const std::function<void(size_t)>& piece);
 
 }  // namespace cinnabar::log

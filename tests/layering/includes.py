@@ -11,11 +11,10 @@ import sys
 LIBRARY_OF = (
     (re.compile(r"libpmem\.h$"), "PkgConfig::PMEM"),
     (re.compile(r"libpmemobj(\.h$|/|\+\+/)"), "PkgConfig::PMEMOBJ"),
-    (re.compile(r"(tbb|oneapi)/"), "TBB::tbb"),
     (re.compile(r"(grpc|grpcpp|google|openssl)/"), "PkgConfig::GRPC"),
 )
 INCLUDE = re.compile(r'^\s*#\s*include\s*([<"])([^>"]+)[>"]', re.MULTILINE)
-HIDDEN = re.compile(r"\w*(libpmem|pmemobj|pmem_|pmem::|tbb|grpc)\w*", re.IGNORECASE)
+HIDDEN = re.compile(r"\w*(libpmem|pmemobj|pmem_|pmem::|grpc)\w*", re.IGNORECASE)
 COMMENT_OR_STRING = re.compile(r'//[^\n]*|/\*.*?\*/|"(?:\\.|[^"\\\n])*"', re.DOTALL)
 
 

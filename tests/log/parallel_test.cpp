@@ -20,23 +20,13 @@ TEST(Parallel, RunsEveryPieceOnce) {
     }
 }
 
-// Also where the parent has not worked in parallel before: it may be about to, in another thread.
-TEST(Parallel, AChildWorksAloneFromItsFirstPieceOn) {
-    const pid_t child = ::fork();
-    ASSERT_GE(child, 0);
-    if (child == 0) {
-        ::alarm(10);
-        const auto self = std::this_thread::get_id();
-        std::atomic<int> elsewhere{0};
-        parallel_for(64, [&](size_t) {
-            if (std::this_thread::get_id() != self) ++elsewhere;
-            ::usleep(1000);
-        });
-        ::_exit(elsewhere == 0 ? 0 : 1);
-    }
-    int status = 0;
-    ASSERT_EQ(::waitpid(child, &status, 0), child);
-    EXPECT_TRUE(WIFEXITED(status) && WEXITSTATUS(status) == 0);
+TEST(Parallel, TheCallerGetsTheExceptionOfAnyThread) {
+    const auto caller = std::this_thread::get_id();
+    const auto piece = [&](size_t i) {
+        if (std::this_thread::get_id() != caller || i == 999) throw std::bad_alloc();
+        ::usleep(100);
+    };
+    EXPECT_THROW(parallel_for(1000, piece), std::bad_alloc);
 }
 
 // Forked while the workers wake, work and go to sleep: a child that counted on them would wait for

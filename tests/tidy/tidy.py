@@ -27,8 +27,6 @@ ONLY_IN = (
      "libpmem is known to engine/medium and to the interposer alone"),
     (r"\bpmemobj_\w+\s*\(|\bpmem::|<libpmemobj", ("engine/pool", "bench", "tests"),
      "libpmemobj and libpmemobj++ are known to engine/pool alone"),
-    (r"\btbb::|<(oneapi/)?tbb/", ("engine/log", "bench", "tests"),
-     "oneTBB is known to engine/log alone"),
     (r"\b(msync|fsync|fdatasync)\s*\(",
      ("engine/medium", "engine/pool", "engine/crashkit/crash", "bench", "tests", "tools",
       "bindings/examples/file_server.cpp", "bindings/pmemlog/byte_log.cpp"),

@@ -1,5 +1,5 @@
 # What an installation holds: the libraries, the public headers, and two descriptions of how to use
-# them, for find_package and for pkg-config. Nothing of it names a header of libpmemobj++ or oneTBB.
+# them, for find_package and for pkg-config. Nothing of it names a header of libpmemobj++.
 include(GNUInstallDirs)
 include(CMakePackageConfigHelpers)
 
@@ -53,7 +53,7 @@ set(kit ${libraries})
 list(FILTER kit INCLUDE REGEX "_(sim|explain|crash)$")
 list(REMOVE_ITEM libraries ${kit})
 
-set(below libpmemobj libpmem tbb)
+set(below libpmemobj libpmem)
 
 cinnabar_pc(cinnabar DESCRIPTION "${PROJECT_DESCRIPTION}" REQUIRES ${below} LIBS ${libraries})
 cinnabar_pc(cinnabar-crash DESCRIPTION "Crash tests of structures on storage-class memory"

@@ -44,7 +44,7 @@ deb(TOOLS cinnabar utils "command line" "Benchmarks, crash tests, and tools for 
 deb(PYTHON python3-cinnabar-log python "Python 3" "The package cinnabar_log.")
 
 set(CPACK_DEBIAN_DEV_PACKAGE_DEPENDS "libcinnabar0 (= ${PROJECT_VERSION}), libexpected-dev, \
-libpmem-dev, libpmemobj-dev, libtbb-dev, pkgconf | pkg-config")
+libpmem-dev, libpmemobj-dev, pkgconf | pkg-config")
 set(CPACK_DEBIAN_DEV_PACKAGE_SUGGESTS
     "libgrpc++-dev, libprotobuf-dev, libssl-dev, protobuf-compiler-grpc")
 math(EXPR next "${CINNABAR_PYTHON_MINOR} + 1")

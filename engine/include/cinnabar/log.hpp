@@ -6,8 +6,7 @@
 // close(), moving and destruction need that no other call is running. The library starts no thread
 // but those of its parallel recovery, and installs no signal handler (bus_error.hpp has one to ask
 // for). In a child process after fork every call on the parent's log fails with `forked`; the child
-// may open logs of its own, which recover in one thread (oneTBB does not survive a fork: a program
-// that uses it itself opens no log in a forked child).
+// may open logs of its own.
 //
 // Locking. A pool is open in one place at a time, on overlayfs too. A child of fork() does not keep
 // the lock. FORMAT.md, section 12, has the details.
