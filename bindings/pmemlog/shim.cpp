@@ -38,6 +38,7 @@ int errno_of(int32_t code) {
         case CNB_E_DISK_FULL: return ENOSPC;
         case CNB_E_LOCKED: return EWOULDBLOCK;
         case CNB_E_NO_MEMORY: return ENOMEM;
+        case CNB_E_NO_RESOURCE: return EMFILE;
         case CNB_E_BUSY: return EDEADLK;
         case CNB_E_CLOSED:
         case CNB_E_FORKED: return EBADF;

@@ -7,7 +7,9 @@
 #include <atomic>
 #include <utility>
 
+#include "base/refused_resource.hpp"
 #include "ipc/calls.hpp"
+#include "ipc/headroom.hpp"
 #include "ipc/operator.hpp"
 #include "ipc/peers.hpp"
 #include "ipc/trust.hpp"
@@ -225,13 +227,16 @@ Result<std::unique_ptr<GrpcNode>> GrpcNode::open_without_log(const NodeOptions& 
 template <class Open>
 Result<std::unique_ptr<GrpcNode>> GrpcNode::make(const GrpcOptions& calls, NodeId self,
                                                  const Open& open) {
-    auto parts = ipc::Connected::make(calls, self);
-    if (!parts) return fail(std::move(parts.error()));
-    auto manager = open({.transport = parts->get(), .can_coordinate = calls.can_coordinate},
-                        (*parts)->trust());
-    if (!manager) return fail(std::move(manager.error()));
-    (*parts)->begin(std::move(*manager), calls);
-    return std::unique_ptr<GrpcNode>(new GrpcNode(std::move(*parts)));
+    if (auto enough = ipc::check_headroom(); !enough) return fail(std::move(enough.error()));
+    return catch_refusal("open the node", [&]() -> Result<std::unique_ptr<GrpcNode>> {
+        auto parts = ipc::Connected::make(calls, self);
+        if (!parts) return fail(std::move(parts.error()));
+        auto manager = open({.transport = parts->get(), .can_coordinate = calls.can_coordinate},
+                            (*parts)->trust());
+        if (!manager) return fail(std::move(manager.error()));
+        (*parts)->begin(std::move(*manager), calls);
+        return std::unique_ptr<GrpcNode>(new GrpcNode(std::move(*parts)));
+    });
 }
 
 Node& GrpcNode::node() {

@@ -1,5 +1,6 @@
 #include "ipc/operator.hpp"
 
+#include "ipc/headroom.hpp"
 #include "ipc/operator.grpc.pb.h"
 #include "node/manager.hpp"
 
@@ -47,6 +48,7 @@ std::unique_ptr<grpc::Service> make_operator_service(Node& node, node::Manager& 
 Result<std::string> send_order(const std::string& address, const std::string& name,
                                const GrpcOptions& options, const Order& order,
                                std::chrono::milliseconds time) {
+    if (auto enough = check_headroom(); !enough) return fail(std::move(enough.error()));
     const auto trust = Trust::make(options);
     if (!trust) return fail(trust.error());
     if (auto right = trust->check_address(address); !right) return fail(right.error());

@@ -49,7 +49,7 @@ void Peers::close() {
         is_sending_ = false;
         more_to_send_.notify_one();
     }
-    writer_.join();
+    if (writer_.joinable()) writer_.join();
     Lock lock(mutex_);
     is_closing_ = true;
     for (const auto& [node, line] : lines_)

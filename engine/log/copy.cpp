@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "base/crc32c_path.hpp"
+#include "base/refused_resource.hpp"
 #include "log/copy_pool.hpp"
 #include "log/parallel.hpp"
 #include "log/scan.hpp"
@@ -64,10 +65,8 @@ Result<CopyReport> make_copy(const pool::Space& old, const log::PoolSurvey& surv
     return report;
 }
 
-}  // namespace
-
-Result<CopyReport> copy_pool(const std::filesystem::path& from, const std::filesystem::path& to,
-                             const CopyOptions& options) {
+Result<CopyReport> copy_sound(const std::filesystem::path& from, const std::filesystem::path& to,
+                              const CopyOptions& options) {
     if (auto ok = check_crc32c_path(); !ok) return fail(std::move(ok.error()));
     pool::OpenOptions open;
     open.read_only = true;
@@ -84,7 +83,7 @@ Result<CopyReport> copy_pool(const std::filesystem::path& from, const std::files
     return make_copy(old->space(), survey, old->file_bytes(), to, options, std::move(report));
 }
 
-Result<CopyReport> salvage_pool(const std::filesystem::path& from, const std::filesystem::path& to,
+Result<CopyReport> copy_corrupt(const std::filesystem::path& from, const std::filesystem::path& to,
                                 const CopyOptions& options) {
     if (auto ok = check_crc32c_path(); !ok) return fail(std::move(ok.error()));
     auto old = pool::RawPool::open(from, options.lock_timeout);
@@ -95,6 +94,18 @@ Result<CopyReport> salvage_pool(const std::filesystem::path& from, const std::fi
     const log::PoolSurvey survey =
         log::survey_pool(old->space(), log::Condition::damaged, log::parallel_for);
     return make_copy(old->space(), survey, old->file_bytes(), to, options, std::move(report));
+}
+
+}  // namespace
+
+Result<CopyReport> copy_pool(const std::filesystem::path& from, const std::filesystem::path& to,
+                             const CopyOptions& options) {
+    return catch_refusal("copy the pool", [&] { return copy_sound(from, to, options); });
+}
+
+Result<CopyReport> salvage_pool(const std::filesystem::path& from, const std::filesystem::path& to,
+                                const CopyOptions& options) {
+    return catch_refusal("salvage the pool", [&] { return copy_corrupt(from, to, options); });
 }
 
 }  // namespace cinnabar

@@ -6,6 +6,7 @@
 #include <algorithm>
 
 #include "base/crc32c_path.hpp"
+#include "base/refused_resource.hpp"
 #include "log/log_core.hpp"
 #include "log/reader_core.hpp"
 
@@ -151,12 +152,14 @@ Log::~Log() {
 
 Result<void> Log::create(const std::filesystem::path& path, const CreateOptions& options) {
     if (auto ok = check_crc32c_path(); !ok) return ok;
-    return pool::Pool::create(path, {options.pool_bytes, options.segment_bytes});
+    return catch_refusal("create the pool", [&] {
+        return pool::Pool::create(path, {options.pool_bytes, options.segment_bytes});
+    });
 }
 
 Result<Log> Log::open(const std::filesystem::path& path, const OpenOptions& options) {
     if (auto ok = check_crc32c_path(); !ok) return fail(std::move(ok.error()));
-    auto core = LogCore::open(path, options);
+    auto core = catch_refusal("open the log", [&] { return LogCore::open(path, options); });
     if (!core) return fail(std::move(core.error()));
     return Log(std::move(*core));
 }
@@ -277,7 +280,9 @@ Result<void> Log::release(ServiceId service, Lsn to) {
 
 Result<std::vector<Damage>> Log::check() const {
     if (auto ok = core_->usable(); !ok) return fail(std::move(ok.error()));
-    return all_damage(report(), core_->engine().check());
+    return catch_refusal("check the log", [&]() -> Result<std::vector<Damage>> {
+        return all_damage(report(), core_->engine().check());
+    });
 }
 
 Result<void> Log::close() {

@@ -3,6 +3,7 @@
 
 #include <utility>
 
+#include "base/refused_resource.hpp"
 #include "node/errors.hpp"
 #include "node/manager.hpp"
 #include "node/opening.hpp"
@@ -161,10 +162,14 @@ Node::~Node() {
 
 Result<std::unique_ptr<Node>> Node::open(const std::filesystem::path& path,
                                          const NodeOptions& options) {
-    return node::open_manager(path, options).map(node::Manager::face);
+    return catch_refusal("open the node", [&] {
+        return node::open_manager(path, options).map(node::Manager::face);
+    });
 }
 Result<std::unique_ptr<Node>> Node::open_without_log(const NodeOptions& options) {
-    return node::open_manager_without_log(options).map(node::Manager::face);
+    return catch_refusal("open the node", [&] {
+        return node::open_manager_without_log(options).map(node::Manager::face);
+    });
 }
 
 Transaction Node::begin(std::optional<std::chrono::milliseconds> deadline) {

@@ -1,7 +1,7 @@
 #include "node/threads.hpp"
 
 #include <chrono>
-#include <system_error>
+#include <exception>
 #include <utility>
 
 namespace cinnabar::node {
@@ -13,6 +13,21 @@ constexpr std::chrono::milliseconds kPatience{10};
 constexpr size_t kMore = 10;
 
 }  // namespace
+
+Threads::Threads() {
+    threads_.emplace_back([this] { work(); });
+    try {
+        clock_ = std::thread([this] { watch_clock(); });
+    } catch (...) {
+        {
+            std::lock_guard lock(mutex_);
+            is_closing_ = true;
+            more_.notify_all();
+        }
+        threads_.front().join();
+        throw;
+    }
+}
 
 Threads::~Threads() {
     {
@@ -49,7 +64,7 @@ void Threads::add_thread() {
     if (threads_.size() >= threads_max_) return earlier_.notify_one();
     try {
         threads_.emplace_back([this] { work(); });
-    } catch (const std::system_error&) {  // the system has none
+    } catch (const std::exception&) {  // the system has none
         earlier_.notify_one();
     }
 }

@@ -17,7 +17,8 @@ namespace cinnabar::node {
 
 class Threads final : public Executor {
   public:
-    Threads() : clock_([this] { watch_clock(); }) {}
+    // Throws std::system_error unless it gets the clock's thread and one for tasks.
+    Threads();
     // Runs what is due, waits for all that runs, and drops the rest.
     ~Threads() override;
 

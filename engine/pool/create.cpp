@@ -1,6 +1,7 @@
 // Pool::create: a whole pool file under a name of its own, then renamed.
 #include <fcntl.h>
 #include <sys/random.h>
+#include <sys/resource.h>
 #include <sys/stat.h>
 
 #include <algorithm>
@@ -241,15 +242,23 @@ Result<void> make_or_explain(const std::filesystem::path& temporary,
                              const std::filesystem::path& path, const CreateOptions& options,
                              const Fill& fill) {
     const std::string doing = "create " + quoted(path);
+    // The kernel would refuse the size with SIGXFSZ, which ends the process.
+    if (rlimit limit = {};
+        ::getrlimit(RLIMIT_FSIZE, &limit) == 0 &&
+        options.pool_bytes / system_page_bytes() * system_page_bytes() > limit.rlim_cur)
+        return fail(system_error(EFBIG, doing + " with " + size_text(options.pool_bytes)));
     try {
         errno = 0;
         return make(temporary, options, fill);
     } catch (const pmem::pool_error& error) {
         const int number = errno;
         if (number == ENOSPC || number == EDQUOT || number == EFBIG || number == EACCES ||
-            number == EPERM || number == EROFS || number == ENODEV || number == ENOENT)
+            number == EPERM || number == EROFS || number == ENODEV || number == ENOENT ||
+            number == ENOMEM || number == EMFILE || number == ENFILE)
             return fail(system_error(number, doing + " with " + size_text(options.pool_bytes)));
         return fail(Errc::io, "cannot " + doing + ": " + error.what());
+    } catch (const std::bad_alloc&) {
+        return fail(system_error(ENOMEM, doing));
     } catch (const std::exception& error) {
         return fail(Errc::io, "cannot " + doing + ": " + error.what());
     }

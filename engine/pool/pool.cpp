@@ -15,6 +15,7 @@
 #include "base/system_page.hpp"
 #include "format/codec.hpp"
 #include "medium/domain.hpp"
+#include "pool/blocks.hpp"
 #include "pool/bus_error.hpp"
 #include "pool/fork_cleanup.hpp"
 #include "pool/pool_lock.hpp"
@@ -307,6 +308,9 @@ Result<Probed> Pool::Impl::lock_and_map(std::chrono::steady_clock::time_point de
     if (!acquired) return fail(explain_lock_failure(std::move(acquired.error()), path, read_only));
     auto probed = probe(path, (*acquired)->descriptor());
     if (!probed) return probed;
+    const auto secure_blocks = read_only ? check_space_to_read : allocate_blocks;
+    if (auto done = secure_blocks((*acquired)->descriptor(), probed->file_bytes, name); !done)
+        return fail(std::move(done.error()));
 
     const ForkBarrier barrier;
     (*acquired)->hand_over_flock();

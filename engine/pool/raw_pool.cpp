@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <cerrno>
 
+#include "pool/blocks.hpp"
 #include "pool/find_catalogue.hpp"
 #include "pool/pool.hpp"
 #include "pool/probe.hpp"
@@ -51,7 +52,9 @@ Result<void> RawPool::map(const std::string& name, uint64_t present_bytes, uint6
         if (::mmap(page, lost.size(), PROT_READ, MAP_PRIVATE | MAP_ANONYMOUS | MAP_FIXED, -1, 0) ==
             MAP_FAILED)
             return fail(system_error(errno, "map " + name));
-        unreadable_bytes_ += lost.size();
+        // A hole on a full tmpfs cannot be mapped, but zeros are its true content.
+        const ByteRange range{static_cast<uint64_t>(page - mapping_.at()), lost.size()};
+        if (!is_hole(lock_->descriptor(), range)) unreadable_bytes_ += lost.size();
     }
     return {};
 }

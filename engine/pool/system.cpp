@@ -11,6 +11,8 @@
 #include <sstream>
 #include <system_error>
 
+#include "base/refused_resource.hpp"
+
 namespace cinnabar::pool {
 
 namespace {
@@ -57,6 +59,8 @@ const char* advice(Errc code) {
         case Errc::permission: return "; check the permissions, or choose another location";
         case Errc::disk_full: return "; free some space, or make the pool smaller";
         case Errc::cannot_map: return "; choose a file system that supports mmap";
+        case Errc::no_memory: return kMemoryAdvice;
+        case Errc::no_resource: return kDescriptorAdvice;
         default: return "";
     }
 }
@@ -71,6 +75,9 @@ Errc code_of(int number) {
         case ENOSPC:
         case EDQUOT:
         case EFBIG: return Errc::disk_full;
+        case ENOMEM: return Errc::no_memory;
+        case EMFILE:
+        case ENFILE: return Errc::no_resource;
         case ENODEV: return Errc::cannot_map;
         case EEXIST: return Errc::already_exists;
         case ENAMETOOLONG:
@@ -103,8 +110,10 @@ std::string quoted(const std::filesystem::path& path) {
 
 Error system_error(int number, const std::string& doing) {
     const Errc code = code_of(number);
-    return Error{code,
-                 "cannot " + doing + ": " + std::generic_category().message(number) + advice(code),
+    const char* const remedy =
+        number == EFBIG ? "; raise the limit of file size (ulimit -f), or make the pool smaller"
+                        : advice(code);
+    return Error{code, "cannot " + doing + ": " + std::generic_category().message(number) + remedy,
                  std::nullopt, std::nullopt};
 }
 

@@ -21,7 +21,8 @@
 //
 // Errors that any call may return: forked; failed (the log was closed, or an earlier force failed:
 // what was not durable then may be lost; reopen the log to learn what survived); io (this force
-// failed: as `failed`, with the system's reason).
+// failed: as `failed`, with the system's reason). create, open and check also return no_memory and
+// no_resource (no file descriptor). Recovery does without threads that the system refuses.
 #pragma once
 
 #include <chrono>
@@ -342,9 +343,10 @@ class Log {
     // Opens a pool and recovers every stream: verifies what is not testified durable, makes durable
     // what it accepts, erases what it cuts; only then returns.
     // Errors: not_found, permission, locked (the message names the process), not_a_pool,
-    // wrong_layout, truncated, unsupported_version, cannot_map, io; invalid_argument (libpmem is
-    // told by PMEM_IS_PMEM_FORCE to take a file for persistent memory, and the open for writing is
-    // not emulated; the environment variable CINNABAR_CPU_PATH names no checksum path that this
+    // wrong_layout, truncated, unsupported_version, cannot_map, io; disk_full (a sparse or
+    // reflinked copy gets its own blocks first, and there are too few); invalid_argument (libpmem
+    // is told by PMEM_IS_PMEM_FORCE to take a file for persistent memory, and the open for writing
+    // is not emulated; the environment variable CINNABAR_CPU_PATH names no checksum path that this
     // processor has); corrupt (nothing of the log was written). Of damage in the log itself a
     // read-only open returns no error: it reads what verifies. What lies before the log no open can
     // do without, and salvage_pool can.
@@ -403,7 +405,8 @@ class Log {
     Result<void> release(ServiceId service, Lsn to);
 
     // Reads and verifies every record of every stream, every header, row and mark. A page that
-    // cannot be read is reported like any other damage (Linux 5.14).
+    // the kernel knows to be unreadable is reported like any other damage (Linux 5.14). Poison in
+    // persistent memory that the kernel has not seen yet raises SIGBUS (bus_error.hpp).
     Result<std::vector<Damage>> check() const;
 
     // Closes: writes a testifying frame to each stream that this life appended to, so that a later

@@ -317,7 +317,7 @@ class Node {
     // Errors: as Log::open and Log::add_stream; invalid_argument (no such id can be; the pool is
     // another node's; it was restored, and the clock is behind its last life; a null service, or
     // one of a name that another has, or that was in a node before, or that keeps records and is
-    // not two_phase); what a service returns.
+    // not two_phase); no_resource (a node needs two threads); what a service returns.
     static Result<std::unique_ptr<Node>> open(const std::filesystem::path& path,
                                               const NodeOptions& options);
     // A node of a process that has no pool, for services that keep no records: what they agree on

@@ -9,7 +9,8 @@ add_library(cinnabar_tool STATIC
     verb_import.cpp verb_info.cpp verb_release.cpp verb_service.cpp verb_stream.cpp
     $<$<TARGET_EXISTS:cinnabar_bench_force>:results.cpp>
     $<$<TARGET_EXISTS:cinnabar_bench_force>:verb_bench.cpp>)
-target_include_directories(cinnabar_tool PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
+target_include_directories(cinnabar_tool PUBLIC ${CMAKE_CURRENT_SOURCE_DIR}
+                                         PRIVATE ${cinnabar_SOURCE_DIR}/engine)
 target_compile_definitions(cinnabar_tool PUBLIC
     CINNABAR_TOOL_BENCH=$<TARGET_EXISTS:cinnabar_bench_force>
     CINNABAR_TOOL_VERSION="${PROJECT_VERSION}")

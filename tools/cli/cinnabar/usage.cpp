@@ -6,6 +6,7 @@
 #include <sstream>
 #include <string_view>
 
+#include "base/refused_resource.hpp"
 #include "output.hpp"
 
 namespace cinnabar::tool {
@@ -130,7 +131,8 @@ int run_verb(CLI::App& program, const Chosen& chosen, int argc, char** argv) {
     } catch (const CLI::ParseError& error) {
         return static_cast<int>(end_with_parse_error(program, error, argc, argv));
     }
-    return static_cast<int>(chosen());
+    const auto code = catch_refusal("go on", [&]() -> Result<ExitCode> { return chosen(); });
+    return static_cast<int>(code ? *code : end_with(code.error(), asks_for_json(argc, argv)));
 }
 
 }  // namespace cinnabar::tool
