@@ -9,6 +9,7 @@
 #include "log/parallel.hpp"
 #include "log/scan.hpp"
 #include "log/survey.hpp"
+#include "pool/pmemobj_header.hpp"
 #include "pool/pool.hpp"
 #include "pool/raw_pool.hpp"
 #include "pool/tables.hpp"
@@ -83,13 +84,23 @@ Result<CopyReport> copy_sound(const std::filesystem::path& from, const std::file
     return make_copy(old->space(), survey, old->file_bytes(), to, options, std::move(report));
 }
 
+// Only libpmemobj knows the device's count. The answer is no if it cannot open the pool.
+bool had_unsafe_shutdown(const std::filesystem::path& path, const CopyOptions& options) {
+    if (!pool::was_left_open(path)) return false;
+    const auto opened =
+        pool::Pool::open(path, {.read_only = true, .lock_timeout = options.lock_timeout});
+    return opened && opened->had_unsafe_shutdown();
+}
+
 Result<CopyReport> copy_corrupt(const std::filesystem::path& from, const std::filesystem::path& to,
                                 const CopyOptions& options) {
     if (auto ok = check_crc32c_path(); !ok) return fail(std::move(ok.error()));
+    const bool is_unsafe = had_unsafe_shutdown(from, options);
     auto old = pool::RawPool::open(from, options.lock_timeout);
     if (!old) return fail(std::move(old.error()));
     CopyReport report;
     report.notes = old->notes();
+    if (is_unsafe) report.notes.push_back(pool::quoted(from) + " " + pool::kUnsafeShutdown);
     report.bytes_missing = old->bytes_missing();
     const log::PoolSurvey survey =
         log::survey_pool(old->space(), log::Condition::damaged, log::parallel_for);

@@ -45,6 +45,7 @@ class LogCoreOn final : public LogCore {
         const auto begin = std::chrono::steady_clock::now();
         report_.notes = notes_of_fall_backs();
         report_.notes.insert(report_.notes.end(), pool_.notes().begin(), pool_.notes().end());
+        report_.unsafe_shutdown = pool_.had_unsafe_shutdown();
         auto engine = log::Engine<W>::open(pool_.space(), medium_, std::move(options), report_);
         report_.recovery_ns = static_cast<uint64_t>(
             std::chrono::nanoseconds(std::chrono::steady_clock::now() - begin).count());
@@ -99,6 +100,7 @@ Result<std::shared_ptr<LogCore>> LogCore::open(const std::filesystem::path& path
     pool_options.emulate = options.emulate;
     pool_options.modelled = options.modelled;
     pool_options.lock_timeout = options.lock_timeout;
+    pool_options.accept_unsafe_shutdown = options.accept_unsafe_shutdown;
     auto pool = pool::Pool::open(path, pool_options);
     if (!pool) return fail(std::move(pool.error()));
     const Domain domain = pool->medium().domain;

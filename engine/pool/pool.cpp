@@ -2,7 +2,6 @@
 
 #include <unistd.h>
 
-#include <libpmemobj/ctl.h>
 #include <cerrno>
 #include <cstring>
 #include <libpmemobj++/transaction.hpp>
@@ -19,6 +18,7 @@
 #include "pool/bus_error.hpp"
 #include "pool/fork_cleanup.hpp"
 #include "pool/pool_lock.hpp"
+#include "pool/pool_mapping.hpp"
 #include "pool/probe.hpp"
 #include "pool/root.hpp"
 #include "pool/superblock.hpp"
@@ -34,66 +34,12 @@ using format::RegisterRole;
 using format::ServiceRow;
 using format::StreamRow;
 
-constexpr char kCopyOnWrite[] = "copy_on_write.at_open";
-
-// Opens of this process, one at a time: what decides between sharing and copying is a switch of
-// the whole process, set for the length of the call and put back.
-pmem::obj::pool<Root> open_pmemobj(const std::filesystem::path& path, bool read_only) {
-    static std::mutex switch_mutex;
-    const std::lock_guard lock(switch_mutex);
-    int before = 0;
-    int wanted = read_only ? 1 : 0;
-    const bool known = pmemobj_ctl_get(nullptr, kCopyOnWrite, &before) == 0;
-    if (!known || (wanted != before && pmemobj_ctl_set(nullptr, kCopyOnWrite, &wanted) != 0))
-        throw pmem::pool_error("libpmemobj does not support the setting ").with_pmemobj_errormsg();
-    struct PutBack {
-        int value;
-        ~PutBack() {
-            const int number = errno;
-            pmemobj_ctl_set(nullptr, kCopyOnWrite, &value);
-            errno = number;
-        }
-    } put_back{before};
-    errno = 0;
-    return pmem::obj::pool<Root>::open(path.string(), kLayoutName);
-}
-
 Error not_writable(const std::filesystem::path& path) {
     return {Errc::permission,
             "cannot open " + quoted(path) +
                 " read-only: libpmemobj needs write permission even to read a pool; copy the file "
                 "to a writable location and read the copy",
             std::nullopt, std::nullopt};
-}
-
-// Why libpmemobj refused a file that the probe let pass.
-Error explain(int number, const std::string& what, const std::filesystem::path& path) {
-    const auto error = [](Errc code, std::string sentence) {
-        return Error{code, std::move(sentence), std::nullopt, std::nullopt};
-    };
-    const std::string name = quoted(path);
-    if (number == EAGAIN) return locked_error(path);
-    if (number == EEXIST)
-        return error(Errc::io, "cannot open " + name +
-                                   ": libpmemobj opens a pool only once per process, and this "
-                                   "process has a copy of the file open or was forked while it was "
-                                   "open; close the copy, or open the pool after exec");
-    if (number == EINVAL || number <= 0)  // it leaves -1 where its heap's header does not verify
-        return error(Errc::corrupt, name + " is corrupt in libpmemobj's metadata (" + what +
-                                        "); restore it from a backup, or run cinnabar salvage");
-    return system_error(number, "open " + name);
-}
-
-Result<pmem::obj::pool<Root>> try_open(const std::filesystem::path& path, bool read_only) {
-    const FileAtHand at_hand(path);
-    try {
-        return open_pmemobj(path, read_only);
-    } catch (const pmem::pool_error& error) {
-        const int number = errno;
-        return fail(explain(number, error.what(), path));
-    } catch (const std::exception& error) {
-        return fail(Errc::io, "cannot open " + quoted(path) + ": " + error.what());
-    }
 }
 
 // A file that cannot be opened for writing may be no pool at all, which is the more useful error.
@@ -107,7 +53,7 @@ Error explain_lock_failure(Error error, const std::filesystem::path& path, bool 
 
 struct Pool::Impl {
     std::unique_ptr<PoolLock> file_lock;
-    pmem::obj::pool<Root> pool;
+    PoolMapping pool;
     const uint32_t life = begin_life();
     const pid_t owner = ::getpid();
     std::filesystem::path path;
@@ -123,7 +69,8 @@ struct Pool::Impl {
 
     ~Impl();
     bool is_owner() const;
-    Result<Probed> lock_and_map(std::chrono::steady_clock::time_point deadline);
+    Result<Probed> lock_and_map(const OpenOptions& options,
+                                std::chrono::steady_clock::time_point deadline);
     Result<void> close();
     void lay_out(const Probed& probed);
     void find_medium(const Probed& probed, const OpenOptions& options);
@@ -142,7 +89,7 @@ struct Pool::Impl {
 };
 
 Pool::Impl::~Impl() {
-    if (pool.handle() != nullptr) (void)close();
+    (void)close();
 }
 
 // The process number tells where the word cannot: after a bare clone without wipe-on-fork.
@@ -152,32 +99,22 @@ bool Pool::Impl::is_owner() const {
 
 // In a child after fork the pool belongs to the parent: libpmemobj would write to it.
 Result<void> Pool::Impl::close() {
-    if (pool.handle() == nullptr) return {};
+    if (pool.base() == nullptr) return {};
     // Before it is unmapped: what is mapped at this place afterwards is somebody else's.
     mapping.forget();
     const ForkBarrier barrier;
     const std::unique_ptr<PoolLock> released_last = std::move(file_lock);
-    if (!is_owner()) {
-        revoke_mapping(space.base, whole_pages_of(file_bytes));
-        pool = {};
-        return {};
-    }
-    const FileAtHand at_hand(path);
-    try {
-        pool.close();
-    } catch (const std::exception& error) {
-        return fail(Errc::io, "cannot close " + name + ": " + error.what());
-    }
-    pool = {};
+    if (is_owner()) return pool.close(path);
+    pool.abandon();
     return {};
 }
 
 void Pool::Impl::lay_out(const Probed& probed) {
     superblock = probed.superblock;
     notes = probed.notes;
+    if (pool.had_unsafe_shutdown()) notes.push_back(name + " " + kUnsafeShutdown);
     file_bytes = probed.file_bytes;
-    space =
-        space_of(superblock, reinterpret_cast<std::byte*>(pool.handle()), probed.catalogue_offset);
+    space = space_of(superblock, pool.base(), probed.catalogue_offset);
 }
 
 void Pool::Impl::find_medium(const Probed& probed, const OpenOptions& options) {
@@ -215,9 +152,9 @@ Result<void> Pool::Impl::try_reads() {
 void Pool::Impl::replace_damaged_copy(const Probed& probed) {
     Catalogue& to = catalogue();
     if (probed.copy_a_damaged)
-        pool.memcpy_persist(&to.superblock_a, &superblock, sizeof(superblock));
+        pool.pmemobj().memcpy_persist(&to.superblock_a, &superblock, sizeof(superblock));
     if (probed.copy_b_damaged)
-        pool.memcpy_persist(&to.superblock_b, &superblock, sizeof(superblock));
+        pool.pmemobj().memcpy_persist(&to.superblock_b, &superblock, sizeof(superblock));
 }
 
 // The pool remembers what its medium was when it was last opened for writing.
@@ -242,7 +179,7 @@ Result<void> Pool::Impl::writable() const {
 template <class Row>
 Result<void> Pool::Impl::change(Row& row, Row value) {
     try {
-        pmem::obj::transaction::run(pool, [&] {
+        pmem::obj::transaction::run(pool.pmemobj(), [&] {
             pmem::obj::transaction::snapshot(&row);
             row = value;
         });
@@ -283,7 +220,7 @@ Result<void> Pool::Impl::keep_mark_of_last(const ServiceRow& last) {
 }
 
 void Pool::Impl::store_slot(format::RegisterSlot& slot, const format::RegisterSlot& value) {
-    pool.memcpy_persist(&slot, &value, sizeof(slot));
+    pool.pmemobj().memcpy_persist(&slot, &value, sizeof(slot));
 }
 
 // The greater value goes where the valid one is not, so that a torn write costs nothing.
@@ -303,7 +240,8 @@ Pool& Pool::operator=(Pool&&) noexcept = default;
 Pool::~Pool() = default;
 
 // After an error nothing is locked or mapped.
-Result<Probed> Pool::Impl::lock_and_map(std::chrono::steady_clock::time_point deadline) {
+Result<Probed> Pool::Impl::lock_and_map(const OpenOptions& options,
+                                        std::chrono::steady_clock::time_point deadline) {
     auto acquired = PoolLock::acquire(path, PoolLock::Access::write, deadline);
     if (!acquired) return fail(explain_lock_failure(std::move(acquired.error()), path, read_only));
     auto probed = probe(path, (*acquired)->descriptor());
@@ -314,12 +252,12 @@ Result<Probed> Pool::Impl::lock_and_map(std::chrono::steady_clock::time_point de
 
     const ForkBarrier barrier;
     (*acquired)->hand_over_flock();
-    auto opened = try_open(path, read_only);
+    auto opened = PoolMapping::open(path, (*acquired)->descriptor(), probed->file_bytes, options);
     if (!opened) return fail(std::move(opened.error()));
     pool = *opened;
     file_lock = std::move(*acquired);
     file_lock->take_back_flock();
-    file_lock->replace_in_children(pool.handle(), whole_pages_of(probed->file_bytes));
+    file_lock->replace_in_children(pool.base(), whole_pages_of(probed->file_bytes));
     return probed;
 }
 
@@ -329,12 +267,12 @@ Result<Pool> Pool::open(const std::filesystem::path& path, const OpenOptions& op
     impl->name = quoted(path);
     impl->read_only = options.read_only;
     const auto deadline = deadline_after(options.lock_timeout);
-    auto probed = impl->lock_and_map(deadline);
+    auto probed = impl->lock_and_map(options, deadline);
     // A program that knows only the flock can take it during the handover to libpmemobj.
     while (!probed && probed.error().code == Errc::locked &&
            std::chrono::steady_clock::now() < deadline) {
         std::this_thread::sleep_for(kLockPoll);
-        probed = impl->lock_and_map(deadline);
+        probed = impl->lock_and_map(options, deadline);
     }
     if (!probed) return fail(probed.error());
 
@@ -393,6 +331,10 @@ int Pool::descriptor() const {
 }
 const std::vector<std::string>& Pool::notes() const {
     return impl_->notes;
+}
+
+bool Pool::had_unsafe_shutdown() const {
+    return impl_->pool.had_unsafe_shutdown();
 }
 
 // --- tables -------------------------------------------------------------------------------------
@@ -472,7 +414,7 @@ Result<ServiceId> Pool::add_service(uint32_t stream, std::string_view name, uint
     format::RegisterLine line;
     line.slot[0] = format::register_slot(impl_->superblock.pool_id,
                                          format::register_key(RegisterRole::mark, *free), mark);
-    impl_->pool.memcpy_persist(&catalogue.marks[*free], &line, sizeof(line));
+    impl_->pool.pmemobj().memcpy_persist(&catalogue.marks[*free], &line, sizeof(line));
     if (auto done = impl_->change(catalogue.services[*free], row); !done) return fail(done.error());
     return ServiceId{row.service};
 }

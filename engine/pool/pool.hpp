@@ -42,7 +42,12 @@ struct OpenOptions {
     Emulate emulate = Emulate::no;
     ModelledLatency modelled = {};
     std::chrono::milliseconds lock_timeout{0};  // how long to wait for another process
+    bool accept_unsafe_shutdown = false;
 };
+
+// The rest of a sentence that begins with the pool's name.
+inline constexpr const char* kUnsafeShutdown =
+    "was open during an unsafe shutdown of its device, so acknowledged records may be missing";
 
 struct StreamInfo {
     uint32_t stream = 0;
@@ -100,6 +105,8 @@ class Pool {
 
     // What open found and survived, a sentence each.
     const std::vector<std::string>& notes() const;
+    // An open for writing fails with unsafe_shutdown instead, unless the options accept it.
+    bool had_unsafe_shutdown() const;
 
     // The pool remembers what its medium is now, for whoever opens it later. Not done by open: a
     // pool whose log turns out to be damaged is left as it was. read_only, io.

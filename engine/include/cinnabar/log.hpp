@@ -9,7 +9,8 @@
 // may open logs of its own.
 //
 // Locking. A pool is open in one place at a time, on overlayfs too. A child of fork() does not keep
-// the lock. FORMAT.md, section 12, has the details.
+// the lock. A copy of the file can be open beside the original. FORMAT.md, section 12, has the
+// details.
 //
 // Ownership. A Stream and a Reader keep the log's insides alive; after Log::close they fail with
 // `failed`. Bytes handed to append are copied before it returns. Bytes of a Record stay valid as
@@ -70,6 +71,9 @@ struct OpenOptions {
     std::function<void(const LowSpace&)> on_low_space;
     // Write forced frames with cached stores and flushes instead of non-temporal stores.
     bool forced_cached = false;
+    // Opens a pool for writing that would be refused with unsafe_shutdown. The acceptance is
+    // durable, so later opens do not need this.
+    bool accept_unsafe_shutdown = false;
 };
 
 // How a stream is appended to, fixed at its creation.
@@ -148,6 +152,9 @@ struct OpenReport {
     // or wiping on fork.
     std::vector<std::string> notes;
     uint64_t recovery_ns = 0;
+    // The pool was open during an unsafe shutdown of its device: acknowledged records may be
+    // missing, even if the report is clean. A note says so too.
+    bool unsafe_shutdown = false;
     bool clean() const { return damage.empty(); }
 };
 
@@ -344,12 +351,12 @@ class Log {
     // what it accepts, erases what it cuts; only then returns.
     // Errors: not_found, permission, locked (the message names the process), not_a_pool,
     // wrong_layout, truncated, unsupported_version, cannot_map, io; disk_full (a sparse or
-    // reflinked copy gets its own blocks first, and there are too few); invalid_argument (libpmem
-    // is told by PMEM_IS_PMEM_FORCE to take a file for persistent memory, and the open for writing
-    // is not emulated; the environment variable CINNABAR_CPU_PATH names no checksum path that this
-    // processor has); corrupt (nothing of the log was written). Of damage in the log itself a
-    // read-only open returns no error: it reads what verifies. What lies before the log no open can
-    // do without, and salvage_pool can.
+    // reflinked copy gets its own blocks first, and there are too few); unsafe_shutdown (only for
+    // writing); invalid_argument (libpmem is told by PMEM_IS_PMEM_FORCE to take a file for
+    // persistent memory, and the open for writing is not emulated; the environment variable
+    // CINNABAR_CPU_PATH names no checksum path that this processor has); corrupt (nothing of the
+    // log was written). Of damage in the log itself a read-only open returns no error: it reads
+    // what verifies. What lies before the log no open can do without, and salvage_pool can.
     static Result<Log> open(const std::filesystem::path& path, const OpenOptions& options = {});
 
     Log(Log&&) noexcept;

@@ -1,5 +1,7 @@
 #include "pool_options.hpp"
 
+#include "output.hpp"
+
 namespace cinnabar::tool {
 
 Result<Log> PoolOptions::open(bool read_only) const {
@@ -7,6 +9,7 @@ Result<Log> PoolOptions::open(bool read_only) const {
     options.read_only = read_only;
     options.emulate = emulate;
     options.lock_timeout = std::chrono::milliseconds(lock_timeout_ms);
+    options.accept_unsafe_shutdown = accept_unsafe_shutdown;
     auto log = Log::open(path, options);
     if (!log && !read_only && log.error().code == Errc::corrupt)
         log.error().message +=
@@ -14,6 +17,8 @@ Result<Log> PoolOptions::open(bool read_only) const {
             "These never modify the file; any open for writing, including this one, may modify "
             "libpmemobj's metadata and repairs a corrupt superblock copy";
     if (!log) return fail(with_lock_timeout(std::move(log.error())));
+    if (log->report().unsafe_shutdown)
+        say("warning: after an unsafe shutdown, '" + path + "' may lack acknowledged records");
     return log;
 }
 

@@ -15,6 +15,7 @@ struct PoolOptions {
     Emulate emulate = Emulate::no;
     uint32_t lock_timeout_ms = 0;
     bool json = false;
+    bool accept_unsafe_shutdown = false;
 
     Result<Log> open(bool read_only) const;
 };

@@ -22,6 +22,7 @@ void add_check(CLI::App& program, Chosen& chosen);
 void add_release(CLI::App& program, Chosen& chosen);
 void add_copy(CLI::App& program, Chosen& chosen);
 void add_salvage(CLI::App& program, Chosen& chosen);
+void add_accept_shutdown(CLI::App& program, Chosen& chosen);
 void add_import(CLI::App& program, Chosen& chosen);
 void add_bench(CLI::App& program, Chosen& chosen);
 

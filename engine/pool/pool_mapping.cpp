@@ -1,0 +1,129 @@
+#include "pool/pool_mapping.hpp"
+
+#include <libpmemobj/ctl.h>
+#include <sys/mman.h>
+
+#include <cerrno>
+#include <mutex>
+#include <string>
+#include <utility>
+
+#include "base/system_page.hpp"
+#include "pool/bus_error.hpp"
+#include "pool/fork_cleanup.hpp"
+#include "pool/pmemobj_header.hpp"
+#include "pool/pool_lock.hpp"
+#include "pool/system.hpp"
+
+namespace cinnabar::pool {
+
+namespace {
+
+constexpr char kCopyOnWrite[] = "copy_on_write.at_open";
+
+// Opens of this process, one at a time: what decides between sharing and copying is a switch of
+// the whole process, set for the length of the call and put back.
+pmem::obj::pool<Root> open_pmemobj(const std::filesystem::path& path, bool read_only) {
+    static std::mutex switch_mutex;
+    const std::lock_guard lock(switch_mutex);
+    int before = 0;
+    int wanted = read_only ? 1 : 0;
+    const bool known = pmemobj_ctl_get(nullptr, kCopyOnWrite, &before) == 0;
+    if (!known || (wanted != before && pmemobj_ctl_set(nullptr, kCopyOnWrite, &wanted) != 0))
+        throw pmem::pool_error("libpmemobj does not support the setting ").with_pmemobj_errormsg();
+    struct PutBack {
+        int value;
+        ~PutBack() {
+            const int number = errno;
+            pmemobj_ctl_set(nullptr, kCopyOnWrite, &value);
+            errno = number;
+        }
+    } put_back{before};
+    errno = 0;
+    return pmem::obj::pool<Root>::open(path.string(), kLayoutName);
+}
+
+// Why libpmemobj refused a file that has passed the probe.
+Error explain_refusal(int number, const std::string& what, const std::filesystem::path& path) {
+    const auto error = [](Errc code, std::string sentence) {
+        return Error{code, std::move(sentence), std::nullopt, std::nullopt};
+    };
+    const std::string name = quoted(path);
+    if (number == EAGAIN) return locked_error(path);
+    if (number == EEXIST)
+        return error(Errc::already_exists,
+                     "cannot open " + name + ": this process has a copy of it open; try again");
+    // The error number is EINVAL, as for corruption.
+    if (what.find("ADR failure") != std::string::npos)
+        return error(Errc::unsafe_shutdown,
+                     name + " " + kUnsafeShutdown +
+                         "; inspect it with cinnabar check, and then restore it from a backup or "
+                         "accept the risk with cinnabar accept-shutdown");
+    if (number == EINVAL || number <= 0)  // It leaves -1 if its heap's header does not verify.
+        return error(Errc::corrupt, name + " is corrupt in libpmemobj's metadata (" + what +
+                                        "); restore it from a backup, or run cinnabar salvage");
+    return system_error(number, "open " + name);
+}
+
+Result<pmem::obj::pool<Root>> try_open(const std::filesystem::path& path, bool read_only) {
+    const FileAtHand at_hand(path);
+    try {
+        return open_pmemobj(path, read_only);
+    } catch (const pmem::pool_error& error) {
+        const int number = errno;
+        return fail(explain_refusal(number, error.what(), path));
+    } catch (const std::bad_alloc&) {
+        return fail(system_error(ENOMEM, "open " + quoted(path)));
+    } catch (const std::exception& error) {
+        return fail(Errc::io, "cannot open " + quoted(path) + ": " + error.what());
+    }
+}
+
+}  // namespace
+
+Result<PoolMapping> PoolMapping::open(const std::filesystem::path& path, int file,
+                                      uint64_t file_bytes, const OpenOptions& options) {
+    PoolMapping mapping;
+    mapping.bytes_ = whole_pages_of(file_bytes);
+    auto opened = try_open(path, options.read_only);
+    const auto is_refused = [&](Errc why) { return !opened && opened.error().code == why; };
+    const auto reopen = [&] { return try_open(path, false); };
+    mapping.had_unsafe_shutdown_ = is_refused(Errc::unsafe_shutdown);
+
+    if (options.read_only && (mapping.had_unsafe_shutdown_ || is_refused(Errc::already_exists))) {
+        void* const base = ::mmap(nullptr, mapping.bytes_, PROT_READ | PROT_WRITE,
+                                  MAP_PRIVATE | MAP_NORESERVE, file, 0);
+        if (base == MAP_FAILED) return fail(system_error(errno, "map " + quoted(path)));
+        mapping.base_ = static_cast<std::byte*>(base);
+        return mapping;
+    }
+    if (mapping.had_unsafe_shutdown_ && options.accept_unsafe_shutdown)
+        opened = clear_open_flag(file, quoted(path)).and_then(reopen);
+    if (is_refused(Errc::already_exists))
+        opened = change_pmemobj_id(file, quoted(path)).and_then(reopen);
+    if (!opened) return fail(std::move(opened.error()));
+    mapping.pmemobj_ = *opened;
+    mapping.base_ = reinterpret_cast<std::byte*>(opened->handle());
+    return mapping;
+}
+
+Result<void> PoolMapping::close(const std::filesystem::path& path) {
+    std::byte* const base = std::exchange(base_, nullptr);
+    if (pmemobj_.handle() == nullptr) {
+        ::munmap(base, bytes_);
+        return {};
+    }
+    const FileAtHand at_hand(path);
+    try {
+        pmemobj_.close();
+    } catch (const std::exception& error) {
+        return fail(Errc::io, "cannot close " + quoted(path) + ": " + error.what());
+    }
+    return {};
+}
+
+void PoolMapping::abandon() {
+    revoke_mapping(std::exchange(base_, nullptr), bytes_);
+}
+
+}  // namespace cinnabar::pool

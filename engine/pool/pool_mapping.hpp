@@ -1,0 +1,45 @@
+// The mapping of a pool file, which libpmemobj makes as a rule.
+//
+// libpmemobj refuses two kinds of sound pool: a copy of one that this process has open, and one
+// that was open during an unsafe shutdown. A read-only open maps those itself, without rolling back
+// an interrupted change of a table row. An open for writing removes the reason from the header
+// first.
+//
+// The caller holds the PoolLock and a ForkBarrier during each call.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <filesystem>
+
+#include "pool/pool.hpp"
+#include "pool/root.hpp"
+
+namespace cinnabar::pool {
+
+class PoolMapping {
+  public:
+    // `file` is a descriptor of `path`, which has passed the probe. Errors: as Pool::open.
+    static Result<PoolMapping> open(const std::filesystem::path& path, int file,
+                                    uint64_t file_bytes, const OpenOptions& options);
+
+    // Null once the mapping is closed or abandoned. The owner has to do one of the two.
+    std::byte* base() const { return base_; }
+    // Only for a pool that is open for writing.
+    pmem::obj::pool<Root>& pmemobj() { return pmemobj_; }
+    bool had_unsafe_shutdown() const { return had_unsafe_shutdown_; }
+
+    // Errors: io.
+    Result<void> close(const std::filesystem::path& path);
+    // Gives the mapping up without any access to it. libpmemobj keeps pointers in the mapped file,
+    // and must not follow them in a forked child or after the file was overwritten.
+    void abandon();
+
+  private:
+    pmem::obj::pool<Root> pmemobj_;
+    std::byte* base_ = nullptr;
+    size_t bytes_ = 0;
+    bool had_unsafe_shutdown_ = false;
+};
+
+}  // namespace cinnabar::pool
