@@ -32,6 +32,8 @@ struct EngineOptions {
     // With which check() asks before it reads; may be empty.
     std::function<std::vector<Bytes>(const std::byte*, uint64_t)> find_unreadable;
     ParallelFor parallel_for;
+    // Fails if another program has overwritten the pool's file. Empty where there is no file.
+    std::function<Result<void>()> check_file;
 };
 
 // A stream's row in the catalogue.
@@ -200,9 +202,10 @@ class Engine final : public EngineBase {
 
     Result<void> close() override {
         std::lock_guard lock(mutex_);
-        Result<void> done = healthy();
+        const Result<void> intact = check_not_overwritten();
+        Result<void> done = intact ? healthy() : intact;
         for (auto& [name, core] : streams_) {
-            auto closed = core->write_close_frame();
+            auto closed = intact ? core->write_close_frame() : intact;
             if (!closed && done) done = std::move(closed);
             core->close();
         }
@@ -216,7 +219,7 @@ class Engine final : public EngineBase {
         : options_(std::move(options)),
           medium_(space, medium),
           segments_(medium_, {options_.read_only ? 0 : options_.spares_max, options_.prefault,
-                              options_.prepare_pages}) {}
+                              options_.prepare_pages, options_.check_file}) {}
 
     static StreamReport report_of(const StreamScan& stream, const pool::Space& space) {
         const uint64_t span = format::frame_space(space.segment_bytes);
@@ -253,6 +256,25 @@ class Engine final : public EngineBase {
         if (options_.read_only) return {};
         prepare_pages();
         return fill_spares();
+    }
+
+    // A copy from this run that was written back in place differs only in the newest records.
+    Result<void> check_not_overwritten() {
+        if (!options_.check_file) return {};
+        if (auto intact = options_.check_file(); !intact) return intact;
+        for (const auto& [name, core] : streams_) {
+            if (core->counters().records == 0) continue;
+            const uint64_t end = core->published();
+            auto last = core->pin(end - format::kLineBytes);
+            if (!last) continue;
+            const bool verifies = verifies_below(last->life, end);
+            core->unpin(last->ordinal);
+            if (!verifies)
+                return fail(Errc::replaced, "the newest records of stream '" + name +
+                                                "' were overwritten while the pool was open; run "
+                                                "cinnabar check to see what is left");
+        }
+        return {};
     }
 
     // Prepares the pages that the first forces and every release will write.

@@ -280,6 +280,7 @@ Result<void> Log::release(ServiceId service, Lsn to) {
 
 Result<std::vector<Damage>> Log::check() const {
     if (auto ok = core_->usable(); !ok) return fail(std::move(ok.error()));
+    if (auto ok = core_->pool().check_path(); !ok) return fail(std::move(ok.error()));
     return catch_refusal("check the log", [&]() -> Result<std::vector<Damage>> {
         return all_damage(report(), core_->engine().check());
     });

@@ -42,6 +42,7 @@ class LogCoreOn final : public LogCore {
 
     Result<void> recover(log::EngineOptions options) {
         const bool read_only = options.read_only;
+        options.check_file = [this] { return pool_.check_content(); };
         const auto begin = std::chrono::steady_clock::now();
         report_.notes = notes_of_fall_backs();
         report_.notes.insert(report_.notes.end(), pool_.notes().begin(), pool_.notes().end());
@@ -128,7 +129,7 @@ Result<void> LogCore::writable() const {
     if (auto ok = usable(); !ok) return ok;
     if (read_only_)
         return fail(Errc::read_only, "the log was opened read-only; open it for writing");
-    return engine_->healthy();
+    return engine_->healthy().and_then([this] { return pool_.check_content(); });
 }
 
 Result<pool::StreamInfo> LogCore::find_stream(std::string_view name) const {

@@ -389,6 +389,16 @@ SegmentScan scan_segment(const SegmentLife& life, uint64_t offset) {
     return scan;
 }
 
+bool verifies_below(const SegmentLife& life, uint64_t end_lsn) {
+    const uint64_t end = life.offset_of(end_lsn);
+    for (uint64_t offset = kFramesOffset; offset < end;) {
+        const format::Seen seen = format::look(life, offset, false);
+        if (seen.verdict != Verdict::valid) return false;
+        offset += seen.frame_bytes;
+    }
+    return true;
+}
+
 uint64_t next_valid(const SegmentLife& life, uint64_t offset) {
     const uint32_t low = static_cast<uint32_t>(life.generation);
     for (; offset < life.segment_bytes; offset += kLineBytes) {

@@ -55,6 +55,9 @@ struct SegmentScan {
 
 SegmentScan scan_segment(const format::SegmentLife& life, uint64_t offset);
 
+// Whether every frame of the segment that begins below `end_lsn` verifies.
+bool verifies_below(const format::SegmentLife& life, uint64_t end_lsn);
+
 // The next offset at or behind `offset` where a frame of this life verifies; the segment's size
 // when there is none.
 uint64_t next_valid(const format::SegmentLife& life, uint64_t offset);

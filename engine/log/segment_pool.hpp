@@ -56,6 +56,8 @@ class SegmentPool {
         std::function<void(std::byte*, size_t)> prefault;
         // Called with the beginning of a segment each time that it becomes a spare.
         std::function<void(const std::byte*, size_t)> prepare_pages;
+        // Called before a segment is prepared. An error prevents that.
+        std::function<Result<void>()> check_file;
     };
 
     SegmentPool(PoolMedium<W>& medium, Options options)
@@ -201,6 +203,8 @@ class SegmentPool {
 
     Result<uint64_t> prepare(uint32_t segment, Maintenance& maintenance) {
         if (medium_.failed()) return fail(PoolMedium<W>::failure());
+        if (options_.check_file)
+            if (auto intact = options_.check_file(); !intact) return fail(intact.error());
         const uint64_t generation = format::next_generation(generation_);
         const bool late = M::mutant(Mutant::ceiling_after_header);
         if (!late)

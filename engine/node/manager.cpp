@@ -104,6 +104,9 @@ Manager::~Manager() {
         CNB_CHECK(every_work_is_destroyed_before_its_node, {"transaction", tid.sequence});
     }
     for (const ServiceId id : participants_.ids()) participants_.find(id)->manager_ = nullptr;
+    if (!log_.has_pool()) return;
+    if (auto closed = log_.pool().log().close(); !closed && closed.error().code == Errc::replaced)
+        reporter_.alarm(closed.error().message);
 }
 
 std::unique_ptr<Node> Manager::face(std::unique_ptr<Manager> manager) {

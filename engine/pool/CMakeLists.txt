@@ -16,7 +16,7 @@ else()
 endif()
 
 cinnabar_room(pool
-    SOURCES blocks.cpp bus_error.cpp create.cpp find_catalogue.cpp fork_cleanup.cpp
+    SOURCES blocks.cpp bus_error.cpp create.cpp file_watch.cpp find_catalogue.cpp fork_cleanup.cpp
             pmemobj_bytes.cpp pmemobj_header.cpp pool.cpp pool_lock.cpp pool_mapping.cpp
             prefault.cpp probe.cpp raw_pool.cpp superblock.cpp system.cpp tables.cpp unreadable.cpp
     USES format medium

@@ -16,6 +16,7 @@
 #include "medium/domain.hpp"
 #include "pool/blocks.hpp"
 #include "pool/bus_error.hpp"
+#include "pool/file_watch.hpp"
 #include "pool/fork_cleanup.hpp"
 #include "pool/pool_lock.hpp"
 #include "pool/pool_mapping.hpp"
@@ -66,6 +67,7 @@ struct Pool::Impl {
     std::vector<std::string> notes;
     mutable std::mutex tables;
     KnownMapping mapping;
+    std::optional<FileWatch> watch;
 
     ~Impl();
     bool is_owner() const;
@@ -104,9 +106,13 @@ Result<void> Pool::Impl::close() {
     mapping.forget();
     const ForkBarrier barrier;
     const std::unique_ptr<PoolLock> released_last = std::move(file_lock);
-    if (is_owner()) return pool.close(path);
+    const bool is_watched = is_owner() && watch;
+    const Result<void> content = is_watched ? watch->check_content() : Result<void>{};
+    const Result<void> place = is_watched && !read_only ? watch->check_path() : Result<void>{};
+    watch.reset();
+    if (is_owner() && content) return pool.close(path).and_then([&] { return place; });
     pool.abandon();
-    return {};
+    return content;
 }
 
 void Pool::Impl::lay_out(const Probed& probed) {
@@ -276,6 +282,7 @@ Result<Pool> Pool::open(const std::filesystem::path& path, const OpenOptions& op
     }
     if (!probed) return fail(probed.error());
 
+    impl->watch.emplace(path, impl->file_lock->descriptor(), probed->file_bytes);
     impl->lay_out(*probed);
     impl->mapping.know(path, impl->space.base, whole_pages_of(impl->file_bytes));
     if (auto done = impl->try_reads(); !done) return fail(done.error());
@@ -333,6 +340,12 @@ const std::vector<std::string>& Pool::notes() const {
     return impl_->notes;
 }
 
+Result<void> Pool::check_content() const {
+    return impl_->watch ? impl_->watch->check_content() : Result<void>{};
+}
+Result<void> Pool::check_path() const {
+    return impl_->watch && !impl_->read_only ? impl_->watch->check_path() : Result<void>{};
+}
 bool Pool::had_unsafe_shutdown() const {
     return impl_->pool.had_unsafe_shutdown();
 }

@@ -108,6 +108,10 @@ class Pool {
     // An open for writing fails with unsafe_shutdown instead, unless the options accept it.
     bool had_unsafe_shutdown() const;
 
+    // See FileWatch. The path of a read-only pool is not checked. Errors: replaced.
+    Result<void> check_content() const;
+    Result<void> check_path() const;
+
     // The pool remembers what its medium is now, for whoever opens it later. Not done by open: a
     // pool whose log turns out to be damaged is left as it was. read_only, io.
     Result<void> keep_medium();
@@ -139,7 +143,7 @@ class Pool {
     std::vector<StreamInfo> streams() const;
     std::vector<ServiceInfo> services() const;
 
-    // Unmaps the pool and lets others open it. A second call does nothing.
+    // Unmaps the pool and lets others open it. A second call does nothing. replaced, io.
     Result<void> close();
 
   private:

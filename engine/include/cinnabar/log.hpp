@@ -20,6 +20,9 @@
 // Group commit. In the page domain one msync serves all threads that wait for a force, in every
 // stream of the pool. If it fails, each of them gets `io`. pthread_cancel does not interrupt it.
 //
+// The file. close() and check() return `replaced` if the file of a writable log was removed or
+// replaced. If it was overwritten, close() returns that, and so may any call that changes the log.
+//
 // Errors that any call may return: forked; failed (the log was closed, or an earlier force failed:
 // what was not durable then may be lost; reopen the log to learn what survived); io (this force
 // failed: as `failed`, with the system's reason). create, open and check also return no_memory and
@@ -418,7 +421,7 @@ class Log {
 
     // Closes: writes a testifying frame to each stream that this life appended to, so that a later
     // loss of its last records is noticed; not where its segment is full or kept back (Reserve).
-    // Idempotent. Errors: io, failed.
+    // Idempotent. Errors: io, failed, replaced. The log is closed in any case.
     Result<void> close();
 
   private:

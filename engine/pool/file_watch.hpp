@@ -1,0 +1,46 @@
+// Notices that an open pool's file was removed, replaced or overwritten. The pool's lock is
+// advisory, so rm, mv and cp ignore it. Any thread may call the checks.
+#pragma once
+
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <filesystem>
+#include <optional>
+
+#include "cinnabar/result.hpp"
+
+namespace cinnabar::pool {
+
+class FileWatch {
+  public:
+    // Call it after libpmemobj has opened the file. `file` must be valid during each check.
+    FileWatch(const std::filesystem::path& path, int file, uint64_t file_bytes);
+    FileWatch(const FileWatch&) = delete;
+    FileWatch& operator=(const FileWatch&) = delete;
+    ~FileWatch();
+
+    // Fails if the file was truncated, even if it has its old size again, or if it holds another
+    // pool or another run of this one. Errors: replaced.
+    Result<void> check_content() const;
+    // Fails if the file has no name any more, or the path names another file. A file that was only
+    // renamed passes. Errors: replaced.
+    Result<void> check_path() const;
+
+  private:
+    // libpmemobj's header, its number of the run, and the addresses that it stores for this run.
+    static constexpr size_t kHeadBytes = 6784;
+    using Head = std::array<std::byte, kHeadBytes>;
+
+    std::optional<Head> read_head() const;
+
+    const std::filesystem::path path_;
+    std::filesystem::path absolute_path_;
+    const int file_;
+    const uint64_t file_bytes_;
+    const std::optional<Head> head_;
+    // A private, changed copy of the file's first page. Truncation discards even such a page.
+    volatile char* canary_ = nullptr;
+};
+
+}  // namespace cinnabar::pool
