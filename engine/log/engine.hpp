@@ -2,6 +2,7 @@
 // closing. The public Log is this over a pool file; tests run it over memory.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <functional>
 #include <map>
@@ -9,6 +10,7 @@
 #include <mutex>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "log/check_pool.hpp"
@@ -254,6 +256,7 @@ class Engine final : public EngineBase {
         }
         keep_back();
         if (options_.read_only) return {};
+        report_low_space(report);
         prepare_pages();
         return fill_spares();
     }
@@ -325,12 +328,40 @@ class Engine final : public EngineBase {
     typename StreamCore<W>::Hooks hooks() {
         return {[this](const StreamCore<W>& core) { return holder_for(core.name()); },
                 [this](const StreamCore<W>& core) {
-                    const uint32_t free = segments_.open_count();
-                    if (options_.on_low_space && free < options_.low_space_segments)
-                        options_.on_low_space({core.name(), free, holder_for(core.name())});
+                    if (options_.on_low_space && is_low()) notify_low_space(core.name());
+                },
+                [this](const StreamCore<W>& core) {
+                    if (options_.on_low_space) notify_low_space(core.name());
                 },
                 [this](uint32_t stream, ServiceId service) { return owns(stream, service); },
                 options_.prepare_pages};
+    }
+
+    bool is_low() const {
+        const auto total = static_cast<uint32_t>(medium_.space().segments.size());
+        const uint32_t stated = options_.low_space_segments;
+        return segments_.open_count() < (stated != 0 ? stated : std::max(total / 4, 2U));
+    }
+
+    LowSpace low_space(const std::string& stream) const {
+        return {stream, segments_.open_count(), holder_for(stream)};
+    }
+
+    // The appends of the callback itself do not call it again, or a refused one would never end.
+    void notify_low_space(const std::string& stream) {
+        static thread_local const Engine* notifying = nullptr;
+        if (notifying == this) return;
+        struct Restore {
+            const Engine* outer;
+            ~Restore() { notifying = outer; }
+        } restore{std::exchange(notifying, this)};
+        options_.on_low_space(low_space(stream));
+    }
+
+    void report_low_space(OpenReport& report) const {
+        const auto largest = std::ranges::max_element(report.streams, {}, &StreamReport::segments);
+        if (largest != report.streams.end() && is_low())
+            report.low_space = low_space(largest->name);
     }
 
     bool owns(uint32_t stream, ServiceId service) const {

@@ -66,6 +66,8 @@ class StreamCore final : public StreamCoreBase {
         std::function<std::string(const StreamCore&)> holder;
         // The stream took another segment.
         std::function<void(const StreamCore&)> crossed;
+        // The stream refused an append or a reservation for lack of space.
+        std::function<void(const StreamCore&)> refused;
         // Is this a service of the stream?
         std::function<bool(uint32_t stream, ServiceId service)> owns;
         // See EngineOptions. May be empty.
@@ -285,7 +287,7 @@ class StreamCore final : public StreamCoreBase {
     const std::byte* base_if_live(uint64_t base_lsn) const;
     void put_live(const Live& segment);
     void give_back_released();
-    Error full(const std::string& why) const;
+    Error full(const std::string& why, bool is_copy = false) const;
     Error never_appended(Lsn lsn) const;
 
     PoolMedium<W>& medium_;

@@ -82,7 +82,7 @@ Result<typename StreamCore<W>::Taken> StreamCore<W>::take(const Draw& draw,
         auto stepped = step_locked(draw, place);
         if (!stepped) return fail(std::move(stepped.error()));
         step = *stepped;
-        if (step == Step::refused) return fail(full(segments_.why_none()));
+        if (step == Step::refused) return fail(full(segments_.why_none(), draw.copy));
         // Who carries forward knows that space is low, and may be in that very call.
         if (step == Step::crossed && !draw.copy) hooks_.crossed(*this);
     }
@@ -171,9 +171,11 @@ Result<typename StreamCore<W>::Step> StreamCore<W>::cross(uint64_t word, const D
 }
 
 template <World W>
-Error StreamCore<W>::full(const std::string& why) const {
-    return {Errc::full, "stream '" + name() + "': " + why + "; " + hooks_.holder(*this),
-            Lsn{appended()}, std::nullopt};
+Error StreamCore<W>::full(const std::string& why, bool is_copy) const {
+    Error error{Errc::full, "stream '" + name() + "': " + why + "; " + hooks_.holder(*this),
+                Lsn{appended()}, std::nullopt};
+    if (!is_copy) hooks_.refused(*this);
+    return error;
 }
 
 template <World W>

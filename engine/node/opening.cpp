@@ -2,6 +2,8 @@
 
 #include <sys/random.h>
 
+#include <atomic>
+#include <chrono>
 #include <utility>
 
 #include "base/check.hpp"
@@ -10,6 +12,9 @@
 namespace cinnabar::node {
 
 namespace {
+
+// Gives the program time to store the node that its callback may use.
+constexpr std::chrono::milliseconds kLowSpaceAfterOpen{50};
 
 // The transport of a node without peers. Its pool may still hold transactions that wait for some.
 class NoTransport final : public Transport {
@@ -58,13 +63,21 @@ Result<NodePool> claim_pool(Log log, const NodeOptions& options, const Surroundi
 
 // The log reports low space in the appending thread, which may hold the node's mutex or a lock of
 // a participant. The program reacts with checkpoints, which take both, so it is called in a thread
-// of the executor.
+// of the executor. Reports are dropped until it returns: its own checkpoint may be refused.
 OpenOptions with_deferred_low_space(OpenOptions options, Executor& executor) {
     if (!options.on_low_space) return options;
-    const auto callback = std::make_shared<const std::function<void(const LowSpace&)>>(
-        std::move(options.on_low_space));
-    options.on_low_space = [callback, &executor](const LowSpace& low) {
-        executor.run_soon([callback, low] { (*callback)(low); });
+    struct Reaction {
+        std::function<void(const LowSpace&)> callback;
+        std::atomic<bool> is_pending = false;
+    };
+    const auto reaction = std::make_shared<Reaction>();
+    reaction->callback = std::move(options.on_low_space);
+    options.on_low_space = [reaction, &executor](const LowSpace& low) {
+        if (reaction->is_pending.exchange(true)) return;
+        executor.run_soon([reaction, low] {
+            reaction->callback(low);
+            reaction->is_pending = false;
+        });
     };
     return options;
 }
@@ -74,10 +87,17 @@ OpenOptions with_deferred_low_space(OpenOptions options, Executor& executor) {
 OpenedManager open_manager(const std::filesystem::path& path, const NodeOptions& options,
                            const Surroundings& surroundings) {
     Manager::Setup setup = setup_for(surroundings);
-    auto log = Log::open(path, with_deferred_low_space(options.log, *setup.surroundings.executor));
+    Executor& executor = *setup.surroundings.executor;
+    const OpenOptions log_options = with_deferred_low_space(options.log, executor);
+    auto log = Log::open(path, log_options);
     if (!log) return fail(std::move(log.error()));
+    const std::optional<LowSpace> low = log->report().low_space;
     auto pool = claim_pool(std::move(*log), options, surroundings);
-    return start_on_pool(std::move(pool), options, std::move(setup));
+    auto manager = start_on_pool(std::move(pool), options, std::move(setup));
+    if (manager && low && log_options.on_low_space)
+        executor.run_at(executor.now() + kLowSpaceAfterOpen,
+                        [notify = log_options.on_low_space, low] { notify(*low); });
+    return manager;
 }
 
 OpenedManager open_manager(Log log, const NodeOptions& options, const Surroundings& surroundings) {

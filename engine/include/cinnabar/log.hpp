@@ -53,7 +53,7 @@ struct CreateOptions {
 
 // The pool runs out of segments.
 struct LowSpace {
-    std::string stream;          // that took the last one
+    std::string stream;          // that asked for space; at open, the largest
     uint32_t segments_free = 0;  // beyond those kept back
     std::string holder;          // who holds the pool's space, in words
 };
@@ -67,9 +67,11 @@ struct OpenOptions {
     std::chrono::milliseconds lock_timeout{0};  // how long to wait for another process
     // Segments that are prepared ahead, at open and by release, for all streams together.
     uint32_t spare_segments = 4;
-    // Called when a stream takes a segment and fewer than `low_space_segments` are left free, in
-    // the thread whose append took it, outside of every lock: release() and carry_forward() may be
-    // called from it. Not for segments that carried copies take.
+    // Called when a stream takes a segment and fewer than `low_space_segments` are left free, and
+    // before an append or a reservation is refused with `full`. 0 means a quarter of the segments,
+    // and at least 2. It runs in the appending thread, outside of every lock: release() and
+    // carry_forward() may be called from it. Its own appends and carried copies do not call it.
+    // open() does not call it, because it could not use the log yet: see OpenReport::low_space.
     uint32_t low_space_segments = 0;
     std::function<void(const LowSpace&)> on_low_space;
     // Write forced frames with cached stores and flushes instead of non-temporal stores.
@@ -158,6 +160,7 @@ struct OpenReport {
     // The pool was open during an unsafe shutdown of its device: acknowledged records may be
     // missing, even if the report is clean. A note says so too.
     bool unsafe_shutdown = false;
+    std::optional<LowSpace> low_space;  // Set if a writable pool is low on space already.
     bool clean() const { return damage.empty(); }
 };
 

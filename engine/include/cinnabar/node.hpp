@@ -290,7 +290,8 @@ struct NodeOptions {
     // The clock must be right: its seconds number the next life.
     bool restored = false;
     // on_low_space is called in a thread of the node: it may have services write checkpoints. Who
-    // appends faster than they do finds the log full, and tries again.
+    // appends faster than they do finds the log full, and tries again. Calls do not overlap. If
+    // space is low already, it is called 50 ms after the node has opened.
     OpenOptions log = {};
     std::chrono::milliseconds deadline{60'000};  // of a transaction that states none
     std::vector<Service*> services = {};
