@@ -152,6 +152,18 @@ Verifying start_verifying(const PoolScan& pool, const pool::Space& space, Stream
     for (const uint32_t segment : stream.kept)
         stream.testified = std::max(stream.testified, pool.segments[segment].testified);
     const uint64_t begin = stream.first_ordinal * span;
+    // The links of a long run of lazy records all record the same old LSN. Frames that were written
+    // after the run was forced know better, and they are in the last segment.
+    if (!stream.kept.empty()) {
+        const SegmentReading& last = pool.segments[stream.kept.back()];
+        if (std::max(stream.testified, begin) + kReverifiedBytesMax < last.base_lsn) {
+            SegmentLife life =
+                life_of(space, stream.kept.back(), last.header.generation, last.base_lsn);
+            life.unreadable = space.unreadable_in(life.base, life.segment_bytes);
+            const uint64_t recorded = scan_segment(life, kFramesOffset).testified;
+            stream.testified = std::max(stream.testified, std::min(recorded, last.base_lsn));
+        }
+    }
     stream.verified_from = std::clamp(stream.testified, begin, begin + stream.kept.size() * span);
     Verifying verifying;
     verifying.first = static_cast<size_t>((stream.verified_from - begin) / span);

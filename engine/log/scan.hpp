@@ -15,6 +15,9 @@
 
 namespace cinnabar::log {
 
+// Recovery verifies this much again rather than look for a later record of the durable LSN.
+inline constexpr uint64_t kReverifiedBytesMax = uint64_t{2} << 20;
+
 // One segment as its header and link frame say.
 struct SegmentReading {
     format::HeaderReading header;

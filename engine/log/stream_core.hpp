@@ -32,6 +32,7 @@
 #include "log/frontiers.hpp"
 #include "log/holder.hpp"
 #include "log/reserved_space.hpp"
+#include "log/scan.hpp"
 #include "log/segment_pool.hpp"
 #include "log/stream_core_base.hpp"
 
@@ -281,6 +282,8 @@ class StreamCore final : public StreamCoreBase {
     Result<void> settle(uint64_t end, CounterStripes::Work& work);
     Result<void> force_published(CounterStripes::Work& work);
     Result<void> sync_to(uint64_t end, CounterStripes::Work& work);
+    Result<void> record_durable_lsn();
+    Result<void> force_close_frame(const Place& place);
     uint64_t flush_range(Site site, uint64_t from, uint64_t to);
     template <class Piece>
     void for_each_piece(uint64_t from, uint64_t to, Piece&& piece) const;

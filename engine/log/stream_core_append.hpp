@@ -353,7 +353,7 @@ Result<void> StreamCore<W>::sync_to(uint64_t end, CounterStripes::Work& work) {
     work.lines += (to - std::min(durable(), to)) / format::kLineBytes;
     frontiers_.raise_durable(to);
     if (to - from < kSmallForceBytes) prepare_pages_after(to);
-    return {};
+    return to - from > kReverifiedBytesMax ? record_durable_lsn() : Result<void>{};
 }
 
 // Page domain: keeps the page cache prepared for small forces ahead of `lsn`, within its segment.

@@ -279,7 +279,22 @@ Result<void> StreamCore<W>::write_close_frame() {
     // No room, and no segment for it alone; nor what is kept back, which may be promised again.
     if (line_of(word) + 1 > segment_lines_) return {};
     CNB_CHECK(advance_tail(word, 1), {"tail", word});
-    const Place place{&live(ordinal_of(word)), lsn_of(word), 1};
+    return force_close_frame({&live(ordinal_of(word)), lsn_of(word), 1});
+}
+
+// After a long sync. Without a later frame, the next open would verify all that it covered. If the
+// segment is full, the link of a new one serves; so does the frame of a writer that comes first.
+template <World W>
+Result<void> StreamCore<W>::record_durable_lsn() {
+    Place place;
+    if (try_take(1, place)) return force_close_frame(place);
+    (void)step_locked({.lines = 1}, place);
+    return {};
+}
+
+template <World W>
+Result<void> StreamCore<W>::force_close_frame(const Place& place) {
+    CounterStripes::Work work;
     Frame frame;
     frame.type = format::FrameType::close;
     frame.forced = true;

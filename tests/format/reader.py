@@ -586,6 +586,12 @@ class Pool:
 
     def _scan(self, stream):
         testified = max((segment.link.testimony for segment in stream.kept), default=0)
+        if stream.kept and max(testified, stream.begin) + (2 << 20) < stream.kept[-1].base:
+            last = stream.kept[-1]
+            frames = (self._life_frame(last, line)
+                      for line in range(FRAMES_AT, self.segment_bytes, LINE))
+            recorded = max((frame.testimony for frame in frames if frame), default=0)
+            testified = max(testified, min(recorded, last.base))
         stream.verified_from = max(stream.begin, min(testified, stream.end))
         cut = None
         for segment in stream.kept:
