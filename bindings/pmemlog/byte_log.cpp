@@ -7,6 +7,9 @@
 #include <cinttypes>
 #include <cstdio>
 #include <cstring>
+#include <random>
+
+#include "pmemlog/prepared_file.hpp"
 
 namespace cinnabar::pmemlog {
 
@@ -73,8 +76,7 @@ Result<void> put_in_place(const std::filesystem::path& made, const std::filesyst
     const int folder = ::open(path.has_parent_path() ? path.parent_path().c_str() : ".",
                               O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     const bool is_done = folder >= 0 && ::chmod(made.c_str(), what.mode) == 0 &&
-                         (what.replaces ? ::rename : ::link)(made.c_str(), path.c_str()) == 0 &&
-                         ::fsync(folder) == 0;
+                         ::link(made.c_str(), path.c_str()) == 0 && ::fsync(folder) == 0;
     const int error = errno;
     if (folder >= 0) ::close(folder);
     if (is_done) return {};
@@ -82,20 +84,33 @@ Result<void> put_in_place(const std::filesystem::path& made, const std::filesyst
                 "cannot create '" + path.string() + "': " + std::strerror(error));
 }
 
+// A prepared file may be in a directory that its user cannot write.
+std::filesystem::path scratch_path(const std::filesystem::path& path, const ByteLog::New& what) {
+    std::filesystem::path folder = path.has_parent_path() ? path.parent_path() : ".";
+    if (what.prepared_file >= 0 && ::eaccess(folder.c_str(), R_OK | W_OK | X_OK) != 0)
+        folder = std::filesystem::temp_directory_path();
+    std::random_device random;
+    return folder /
+           ("cinnabar-creating." + std::to_string(random()) + "." + std::to_string(random()));
+}
+
 }  // namespace
 
 Result<void> ByteLog::create(const std::filesystem::path& path, const New& what) {
-    if (!what.replaces && ::access(path.c_str(), F_OK) == 0)
+    if (what.prepared_file < 0 && ::access(path.c_str(), F_OK) == 0)
         return fail(Errc::already_exists,
                     "'" + path.string() + "' already exists: choose another name");
     if (what.capacity > kCapacityMax)
         return fail(Errc::invalid_argument, "the maximum capacity is 90 GiB");
-    const std::string made = path.string() + ".new-" + std::to_string(::gettid());
-    ::unlink(made.c_str());  // of a process that was killed here
+    const std::filesystem::path made = scratch_path(path, what);
     const uint64_t segments = segments_for(what.capacity) * 5 / 2;
     const auto done = Log::create(made, {kPoolHeadBytes + segments * kSegmentBytes, kSegmentBytes})
                           .and_then([&] { return fill(made, what); })
-                          .and_then([&] { return put_in_place(made, path, what); });
+                          .and_then([&] {
+                              return what.prepared_file < 0
+                                         ? put_in_place(made, path, what)
+                                         : move_pool_into(what.prepared_file, path, made);
+                          });
     ::unlink(made.c_str());
     return done;
 }

@@ -31,9 +31,9 @@ class ByteLog {
         uint64_t capacity = 0;
         Bytes content = {};
         mode_t mode = 0600;
-        bool replaces = false;  // a file that is there
+        int prepared_file = -1;  // If the path exists, a descriptor of it (prepared_file.hpp).
     };
-    // The path names a whole pool, or what it did before.
+    // The path names a whole pool, or no pool at all.
     static Result<void> create(const std::filesystem::path& path, const New& what);
     // Verifies all bytes. PMEM_IS_PMEM_FORCE=1 in the environment opens it as emulated.
     // Errors: also wrong_layout (a pool that holds something else).

@@ -1,12 +1,16 @@
 // libpmemlog.so.1 on cinnabar: the functions of libpmemlog.h, which set errno. README.md beside
 // this says what differs.
+#include <fcntl.h>
 #include <pthread.h>
+#include <sys/file.h>
 #include <sys/stat.h>
 #include <sys/uio.h>
+#include <unistd.h>
 
 #include <cstdio>
-#include <fstream>
 #include <mutex>
+#include <system_error>
+#include <utility>
 
 #include "c/arguments.hpp"
 #include "c/handles.hpp"
@@ -29,7 +33,11 @@ struct OpenLog final : Object {
     uint32_t walks = 0;  // of the thread that has the lock
 };
 
+// The error number of the system call that failed, which says more than an error code, or 0.
+thread_local int exact_errno = 0;
+
 int errno_of(int32_t code) {
+    if (exact_errno != 0) return std::exchange(exact_errno, 0);
     switch (code) {
         case CNB_E_NOT_FOUND: return ENOENT;
         case CNB_E_ALREADY_EXISTS: return EEXIST;
@@ -73,7 +81,36 @@ ByteLog& to_change(OpenLog& pool) {
     return pool.log;
 }
 
+[[noreturn]] void refuse_with(int number, const std::string& doing) {
+    exact_errno = number;
+    refuse(CNB_E_IO, "cannot " + doing + ": " + std::generic_category().message(number));
+}
+
+// A file, opened as libpmemlog opens it, so that a failure leaves the same errno.
+class ExistingFile {
+  public:
+    explicit ExistingFile(const std::string& path)
+        : file_(::open(path.c_str(), O_RDWR | O_CLOEXEC | O_NONBLOCK | O_NOCTTY)) {
+        if (file_ < 0) {
+            const int number = errno;
+            refuse_with(number, "open '" + path + "'");
+        }
+    }
+    ExistingFile(const ExistingFile&) = delete;
+    ExistingFile& operator=(const ExistingFile&) = delete;
+    ~ExistingFile() {
+        ::flock(file_, LOCK_UN);  // A child that was forked meanwhile would keep the lock.
+        ::close(file_);
+    }
+
+    int get() const { return file_; }
+
+  private:
+    const int file_;
+};
+
 Result<ByteLog> open_or_advise(const char* path, bool read_only) {
+    const ExistingFile accessible(given(path, "path"));
     auto log = ByteLog::open(given(path, "path"), read_only);
     if (!log && OldPool::open(path))
         refuse(CNB_E_NOT_A_POOL, "'" + std::string(path) +
@@ -82,20 +119,34 @@ Result<ByteLog> open_or_advise(const char* path, bool read_only) {
     return log;
 }
 
-// A size of 0 means a file that was made before, and begins with zeros.
-ByteLog::New new_log(const char* path, size_t size, mode_t mode) {
-    const bool is_there = size == 0;
-    if (struct stat file = {}; is_there) {
-        if (::stat(path, &file) != 0 || !S_ISREG(file.st_mode))
-            refuse(CNB_E_NOT_FOUND, "a size of 0 needs a regular file");
-        std::string head(kPageBytes, 'x');
-        std::ifstream(path).read(head.data(), kPageBytes);
-        if (head != std::string(kPageBytes, 0))
-            refuse(CNB_E_ALREADY_EXISTS, "the file does not begin with zeros");
-        size = static_cast<size_t>(file.st_size), mode = file.st_mode & 07777;
-    }
+uint64_t capacity_of(size_t size) {
     if (size < kPoolBytesMin) refuse_argument("poolsize", "is less than 2 MiB");
-    return {size / kPageBytes * kPageBytes - kHeadBytes, {}, mode, is_there};
+    return size / kPageBytes * kPageBytes - kHeadBytes;
+}
+
+// The lock makes one of several creators win, as it does in libpmemlog.
+void format_prepared(const std::string& path) {
+    const ExistingFile file(path);
+    if (::flock(file.get(), LOCK_EX | LOCK_NB) != 0)
+        refuse(CNB_E_LOCKED, "'" + path + "' is open elsewhere");
+    struct stat status = {};
+    ::fstat(file.get(), &status);
+    const uint64_t capacity = capacity_of(static_cast<size_t>(status.st_size));
+    std::string head(kPageBytes, 'x');
+    if (::pread(file.get(), head.data(), kPageBytes, 0) < 0 || head != std::string(kPageBytes, 0))
+        refuse(CNB_E_ALREADY_EXISTS, "the file does not begin with zeros");
+    must(ByteLog::create(std::filesystem::canonical(path),
+                         {.capacity = capacity, .prepared_file = file.get()}));
+}
+
+void create_new(const std::filesystem::path& path, size_t size, mode_t mode) {
+    const std::string doing = "create '" + path.string() + "'";
+    if (::access(path.c_str(), F_OK) == 0) refuse_with(EEXIST, doing);
+    if (errno != ENOENT) refuse_with(errno, doing);
+    const uint64_t capacity = capacity_of(size);
+    const std::filesystem::path folder = path.has_parent_path() ? path.parent_path() : ".";
+    if (::eaccess(folder.c_str(), W_OK | X_OK) != 0) refuse_with(errno, doing);
+    must(ByteLog::create(path, {.capacity = capacity, .mode = mode}));
 }
 
 void walk(const ByteLog& log, size_t chunk_bytes, const std::function<bool(Bytes)>& process) {
@@ -131,8 +182,8 @@ void* pmemlog_open(const char* path) {
 
 void* pmemlog_create(const char* path, size_t poolsize, mode_t mode) {
     const int result = with_errno([&] {
-        const ByteLog::New what = new_log(given(path, "path"), poolsize, mode);
-        must(ByteLog::create(what.replaces ? std::filesystem::canonical(path) : path, what));
+        given(path, "path");
+        poolsize == 0 ? format_prepared(path) : create_new(path, poolsize, mode);
     });
     return result == 0 ? pmemlog_open(path) : nullptr;
 }

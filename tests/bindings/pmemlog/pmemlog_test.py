@@ -1,4 +1,5 @@
 """One program, not linked anew, on the real libpmemlog and on ours; and the real one's pools."""
+import concurrent.futures
 import fcntl
 import itertools
 import json
@@ -58,6 +59,75 @@ def test_both_answer_alike_at_random(real, ours):
         pathlib.Path(name).write_bytes(bytes(2 << 20))
     assert ours("new", words, PMEM_IS_PMEM_FORCE="1") == real("old", words)
     assert os.path.islink("new")
+
+
+def prepare(path, size=2 << 20, head=b"", mode=0o604):
+    """Only the first page has to be zero."""
+    pathlib.Path(path).write_bytes((head.ljust(4096, b"\0") + b"\xa5" * size)[:size])
+    os.chmod(path, mode)
+
+
+def prepare_in(folder, mode):
+    os.mkdir(folder)
+    prepare(folder + "/log", mode=0o666)
+    os.chmod(folder, mode)
+    return folder + "/log"
+
+
+PLACES = {
+    "missing": lambda at: at,
+    "no folder": lambda at: at + "/log",
+    "folder": os.mkdir,
+    "below a file": lambda at: prepare(at) or at + "/log",
+    "long name": lambda at: at + "x" * 300,
+    "longest name": lambda at: at.ljust(255, "x"),
+    "loop": lambda at: os.symlink(at, at),
+    "dangling link": lambda at: os.symlink(at + ".none", at),
+    "empty": lambda at: prepare(at, size=0, mode=0o666),
+    "small": lambda at: prepare(at, size=1 << 20, mode=0o666),
+    "odd size": lambda at: prepare(at, size=3_000_001, mode=0o666),
+    "not zero": lambda at: prepare(at, head=b"\0\1", mode=0o666),
+    "read-only": lambda at: prepare(at, mode=0o444),
+    "read-only folder": lambda at: prepare_in(at, 0o555),
+    "new in a read-only folder": lambda at: prepare_in(at, 0o555) + ".new",
+}
+
+
+@pytest.mark.parametrize("place", PLACES)
+@pytest.mark.parametrize("create", ["create:0", CREATE])
+def test_both_treat_a_path_alike(real, ours, place, create):
+    os.chmod(".", 0o777)
+    words = ("user:54321 " if os.getuid() == 0 else "") + f"open {create} close open close check"
+    old, new = (PLACES[place](name) or name for name in ("old", "new"))
+    assert ours(new, words) == real(old, words)
+
+
+def test_a_prepared_file_stays_the_same_file(ours):
+    prepare("pool")
+    os.link("pool", "link")
+    if os.getuid() == 0:
+        os.chown("pool", 54321, 54321)
+    before = os.stat("pool")
+    assert ours("pool", "create:0 append:9 nbyte") == ["0", "0", str(CAPACITY)]
+    assert os.stat("pool")[:6] == before[:6], "mode, inode, device, links, owner and group"
+    assert ours("link", "open tell") == ["0", "9"]
+    assert cinnabar("check", "pool").returncode == 0
+    assert sorted(os.listdir()) == ["link", "pool"]
+
+
+def test_a_locked_file_is_not_formatted(real, ours):
+    prepare("pool")
+    with open("pool") as held:
+        fcntl.flock(held, fcntl.LOCK_EX)
+        assert ours("pool", "create:0") == real("pool", "create:0") == ["EAGAIN"]
+
+
+def test_one_of_several_creators_wins(ours):
+    prepare("pool")
+    with concurrent.futures.ThreadPoolExecutor(4) as threads:
+        said = list(threads.map(lambda _: ours("pool", "create:0"), range(4)))
+    assert said.count(["0"]) <= 1
+    assert ours("pool", "open nbyte") == ["0", str(CAPACITY)]
 
 
 def test_a_kill_at_each_msync_leaves_whole_appends(ours, build):

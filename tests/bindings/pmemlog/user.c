@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 static PMEMlogpool* pool;
 static unsigned char bytes[(8 << 20) + 251];  // byte n of a log is n % 251
@@ -36,6 +37,7 @@ static int obey(const char* verb, const char* path, size_t a, size_t b) {
     if (!strcmp(verb, "tell")) return (int)pmemlog_tell(pool);
     if (!strcmp(verb, "append")) return append(a);
     if (!strcmp(verb, "version")) return pmemlog_check_version((unsigned)a, (unsigned)b) == NULL;
+    if (!strcmp(verb, "user")) return setegid((gid_t)a) || setuid((uid_t)a) ? -1 : 0;
     if (!strcmp(verb, "close")) return pmemlog_close(pool), 0;
     if (!strcmp(verb, "rewind")) return pmemlog_rewind(pool), 0;
     if (!strcmp(verb, "why")) return puts(pmemlog_errormsg()), 0;
