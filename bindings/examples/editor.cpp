@@ -9,6 +9,7 @@
 #include <iostream>
 
 #include "files.grpc.pb.h"
+#include "security.hpp"
 #include "windows.grpc.pb.h"
 
 using namespace cinnabar;
@@ -46,7 +47,7 @@ int main(int argc, char** argv) {
         Log::create("editor.pool", {.pool_bytes = 16 << 20, .segment_bytes = 256 << 10});
     if (!made && made.error().code != Errc::already_exists) return failed(made.error().message);
     auto node = GrpcNode::open("editor.pool", {.id = {100}},
-                               {.peers = peers, .plain_text = true, .can_coordinate = false});
+                               with_security({.peers = peers, .can_coordinate = false}));
     if (!node) return failed(node.error().message);
     files::File file;
     file.set_name(argv[1]);

@@ -12,6 +12,7 @@
 #include <mutex>
 
 #include "files.grpc.pb.h"
+#include "security.hpp"
 
 using namespace cinnabar;
 namespace fs = std::filesystem;
@@ -146,7 +147,7 @@ int main(int argc, char** argv) {
     options.log.low_space_segments = 16;
     options.log.on_low_space = [&](const LowSpace&) { files.folder.release_log(); };
     options.on_alarm = [](const std::string& what) { std::fprintf(stderr, "%s\n", what.c_str()); };
-    auto node = GrpcNode::open(pool, options, {.peers = files.mirrors, .plain_text = true});
+    auto node = GrpcNode::open(pool, options, with_security({.peers = files.mirrors}));
     if (!node) return std::puts(node.error().message.c_str()), 1;
     files.node = node->get();
     grpc::ServerBuilder builder;

@@ -2,13 +2,14 @@
 #include <cinnabar/grpc.hpp>
 #include <cstdio>
 
+#include "security.hpp"
 #include "windows.grpc.pb.h"
 
 using namespace cinnabar;
 
 int main(int argc, char** argv) {
     const std::string server = argc > 1 ? argv[1] : "localhost:7001";
-    auto node = GrpcNode::open_without_log({}, {.peers = {server}, .plain_text = true});
+    auto node = GrpcNode::open_without_log({}, with_security({.peers = {server}}));
     if (!node) return std::puts(node.error().message.c_str()), 1;
     const auto there = (*node)->wait_for(server, std::chrono::seconds(5));
     if (!there) return std::puts(there.error().message.c_str()), 1;

@@ -3,6 +3,7 @@
 #include <cinnabar/grpc.hpp>
 #include <cstdio>
 
+#include "security.hpp"
 #include "windows.grpc.pb.h"
 
 using namespace cinnabar;
@@ -29,7 +30,7 @@ int main(int argc, char** argv) {
     const char* address = argc > 1 ? argv[1] : "localhost:7001";
     std::setvbuf(stdout, nullptr, _IOLBF, 0);
     Windows windows;  // outlives the node
-    auto node = GrpcNode::open_without_log({}, {.plain_text = true});
+    auto node = GrpcNode::open_without_log({}, with_security({}));
     if (!node) return std::puts(node.error().message.c_str()), 1;
     windows.node = node->get();
     grpc::ServerBuilder builder;

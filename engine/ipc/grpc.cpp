@@ -64,7 +64,7 @@ class Connected final : public node::Transport {
                 tagging;
             tagging.push_back(calls_.client_side(address));
             channels_[address] = grpc::experimental::CreateCustomChannelWithInterceptors(
-                address, trust_.for_channels(), arguments(), std::move(tagging));
+                address, trust_.for_channels_at(address), arguments(), std::move(tagging));
         }
     }
     // First nobody calls any more, then nobody is there, then the node ends.
@@ -91,8 +91,9 @@ class Connected final : public node::Transport {
         return here.empty() ? nullptr : channel(here[next_server_++ % here.size()]);
     }
 
-    static Result<std::unique_ptr<Connected>> make(const GrpcOptions& options, NodeId self) {
-        auto trust = Trust::make(options);
+    static Result<std::unique_ptr<Connected>> make(const GrpcOptions& options, NodeId self,
+                                                   const CertificateWatcher::Notify& notify) {
+        auto trust = Trust::make(options, notify);
         if (!trust) return fail(std::move(trust.error()));
         if (auto own = trust->check_own(self); !own) return fail(own.error());
         for (const std::string& address : options.peers)
@@ -163,7 +164,7 @@ class Connected final : public node::Transport {
     }
     Peers::Connect connect() const {
         return [this](const std::string& address) {
-            return grpc::CreateCustomChannel(address, trust_.for_channels(), arguments());
+            return grpc::CreateCustomChannel(address, trust_.for_channels_at(address), arguments());
         };
     }
 
@@ -210,14 +211,15 @@ GrpcNode::~GrpcNode() = default;
 Result<std::unique_ptr<GrpcNode>> GrpcNode::open(const std::filesystem::path& path,
                                                  const NodeOptions& options,
                                                  const GrpcOptions& calls) {
-    return make(calls, options.id, [&](const node::Surroundings& around, const ipc::Trust&) {
-        return node::open_manager(path, options, around);
-    });
+    return make(calls, options.id, options,
+                [&](const node::Surroundings& around, const ipc::Trust&) {
+                    return node::open_manager(path, options, around);
+                });
 }
 
 Result<std::unique_ptr<GrpcNode>> GrpcNode::open_without_log(const NodeOptions& options,
                                                              const GrpcOptions& calls) {
-    return make(calls, {NodeId::kWithoutLog},
+    return make(calls, {NodeId::kWithoutLog}, options,
                 [&](const node::Surroundings& around, const ipc::Trust& trust) {
                     return node::open_manager_without_log(trust.life_without_log(), options,
                                                           around);
@@ -226,10 +228,10 @@ Result<std::unique_ptr<GrpcNode>> GrpcNode::open_without_log(const NodeOptions& 
 
 template <class Open>
 Result<std::unique_ptr<GrpcNode>> GrpcNode::make(const GrpcOptions& calls, NodeId self,
-                                                 const Open& open) {
+                                                 const NodeOptions& options, const Open& open) {
     if (auto enough = ipc::check_headroom(); !enough) return fail(std::move(enough.error()));
     return catch_refusal("open the node", [&]() -> Result<std::unique_ptr<GrpcNode>> {
-        auto parts = ipc::Connected::make(calls, self);
+        auto parts = ipc::Connected::make(calls, self, options.on_notice);
         if (!parts) return fail(std::move(parts.error()));
         auto manager = open({.transport = parts->get(), .can_coordinate = calls.can_coordinate},
                             (*parts)->trust());

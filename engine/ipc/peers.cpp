@@ -32,8 +32,9 @@ Peers::Peers(const GrpcOptions& options, Connect connect, const Trust& trust)
 void Peers::open(node::Manager& manager) {
     std::lock_guard lock(mutex_);
     manager_ = &manager;
-    const auto seals =
-        trust_.is_plain() ? nullptr : std::make_shared<Seals>(*trust_.certificates());
+    const auto seals = trust_.is_plain() ? nullptr
+                                         : std::make_shared<Seals>(trust_.watcher().validated(),
+                                                                   trust_.watcher().revocations());
     relay_.emplace(Tunnel::Around{*this, manager, seals}, [this](NodeId node) {
         const Line* line = line_to(node);
         return line != nullptr && line->is_ready ? line->session : nullptr;

@@ -41,7 +41,7 @@ Result<Seal> Seals::make(Side side) {
     if (tls == nullptr) return tls_failure("cannot initialise TLS");
     SSL_set_bio(tls, BIO_new(BIO_s_mem()), BIO_new(BIO_s_mem()));
     side == Side::opens ? SSL_set_connect_state(tls) : SSL_set_accept_state(tls);
-    return Seal(tls);
+    return Seal(tls, revocations_);
 }
 
 Result<Seal::Turn> Seal::turn(std::string_view said, std::string_view carried) {
@@ -66,6 +66,9 @@ Result<Seal::Turn> Seal::turn(std::string_view said, std::string_view carried) {
 }
 
 Identity Seal::other() const {
+    const STACK_OF(X509)* const chain = SSL_get0_verified_chain(tls_.get());
+    for (int i = 0; revocations_ && i < sk_X509_num(chain); ++i)
+        if (revocations_->contains(*sk_X509_value(chain, i))) return {};
     const X509* const certificate = SSL_get0_peer_certificate(tls_.get());
     return certificate != nullptr ? identity_of(*certificate) : Identity{};
 }

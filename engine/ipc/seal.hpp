@@ -25,26 +25,30 @@ class Seal {
     // Takes what this end says, and what was carried here; either may be empty. What is said during
     // the handshake waits for its end. Errors: permission; nothing passes after that.
     Result<Turn> turn(std::string_view said, std::string_view carried);
-    // When something was heard.
+    // When something was heard. It is empty if the certificate is revoked.
     Identity other() const;
 
   private:
     friend class Seals;
-    explicit Seal(SSL* tls) : tls_(tls, SSL_free) {}
+    Seal(SSL* tls, std::shared_ptr<const Revocations> revocations)
+        : tls_(tls, SSL_free), revocations_(std::move(revocations)) {}
 
     std::unique_ptr<SSL, decltype(&SSL_free)> tls_;
+    std::shared_ptr<const Revocations> revocations_;  // It may be null.
     std::string unsaid_;
 };
 
 // Makes them, with the files as they were a second ago at most. Any thread.
 class Seals {
   public:
-    explicit Seals(Certificates files) : files_(std::move(files)) {}
+    explicit Seals(Certificates files, std::shared_ptr<const Revocations> revocations = {})
+        : files_(std::move(files)), revocations_(std::move(revocations)) {}
     // Errors: permission.
     Result<Seal> make(Side side);
 
   private:
     const Certificates files_;
+    const std::shared_ptr<const Revocations> revocations_;
     std::mutex mutex_;
     Result<std::shared_ptr<SSL_CTX>> rules_;
     std::chrono::steady_clock::time_point read_again_;

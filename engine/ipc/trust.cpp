@@ -1,16 +1,12 @@
 #include "ipc/trust.hpp"
 
 #include <arpa/inet.h>
-#include <openssl/err.h>
-#include <openssl/pem.h>
-#include <openssl/x509v3.h>
+#include <openssl/evp.h>
 #include <sys/random.h>
 
 #include <algorithm>
 #include <array>
-#include <cstdio>
 #include <string_view>
-#include <system_error>
 
 #include <grpcpp/security/tls_certificate_provider.h>
 #include <grpcpp/security/tls_certificate_verifier.h>
@@ -76,95 +72,47 @@ bool is_of_this_machine(std::string_view address) {
            (host.starts_with("127.") && ::inet_pton(AF_INET, host.c_str(), &number) == 1);
 }
 
-template <class T>
-Result<std::shared_ptr<T>> read_pem(const std::string& file, const char* what,
-                                    T* (*read)(FILE*, T**, pem_password_cb*, void*),
-                                    void (*free)(T*)) {
-    FILE* const open = std::fopen(file.c_str(), "re");
-    if (open == nullptr)
-        return fail(Errc::not_found, "cannot read '" + file + "', " + what + ": " +
-                                         std::generic_category().message(errno));
-    T* const found = read(
-        open, nullptr, [](char*, int, int, void*) { return 0; }, nullptr);
-    std::fclose(open);
-    ERR_clear_error();
-    if (found == nullptr)
+Result<void> check_peer_options(const GrpcOptions& options) {
+    if (options.plain_text && !(options.peer_identities.empty() && options.revocation_list.empty()))
         return fail(Errc::invalid_argument,
-                    "'" + file + "' does not contain " + what + " in unencrypted PEM format");
-    return std::shared_ptr<T>(found, free);
+                    "expected identities and a revocation list need certificates, not plain text");
+    for (const auto& [address, name] : options.peer_identities)
+        if (std::ranges::count(options.peers, address) == 0 ||
+            !(name.starts_with("node") || name.starts_with("client")))
+            return fail(Errc::invalid_argument,
+                        "cannot expect '" + name + "' at '" + address +
+                            "': give a peer's address, and a name such as node/9 or client/NAME");
+    return {};
 }
 
-// gRPC takes any files, and then fails each handshake without a reason.
-Result<Identity> check_files(const Certificates& files) {
-    const auto authority =
-        read_pem(files.authority, "the CA certificate", PEM_read_X509, X509_free);
-    if (!authority) return fail(authority.error());
-    const auto own = read_pem(files.certificate, "the certificate", PEM_read_X509, X509_free);
-    if (!own) return fail(own.error());
-    const auto key = read_pem(files.key, "the private key", PEM_read_PrivateKey, EVP_PKEY_free);
-    if (!key) return fail(key.error());
-    const std::string name = "the certificate '" + files.certificate + "' ";
-    if (X509_cmp_current_time(X509_get0_notAfter(own->get())) <= 0)
-        return fail(Errc::permission, name + "has expired: renew it");
-    if (X509_cmp_current_time(X509_get0_notBefore(own->get())) >= 0)
-        return fail(Errc::permission, name + "is not valid yet: check the system clock");
-    const bool fits = X509_check_private_key(own->get(), key->get()) == 1;
-    ERR_clear_error();
-    if (!fits)
-        return fail(Errc::permission, name + "does not match the private key '" + files.key + "'");
-    return identity_of(**own);
-}
-
-// Who somebody is stands in the certificate, and not in the address.
-void demand_certificates(tls::TlsCredentialsOptions& options) {
-    options.watch_root_certs();
-    options.watch_identity_key_cert_pairs();
-    options.set_certificate_verifier(std::make_shared<tls::NoOpCertificateVerifier>());
-}
-
-tls::TlsChannelCredentialsOptions calling_with(
-    const std::shared_ptr<tls::CertificateProviderInterface>& provider) {
-    tls::TlsChannelCredentialsOptions calling;
-    calling.set_certificate_provider(provider);
-    calling.set_verify_server_certs(true);
-    calling.set_check_call_host(false);
-    demand_certificates(calling);
-    return calling;
-}
-
-class NameVerifier final : public tls::ExternalCertificateVerifier {
+// Checks a certificate that the authority has signed. An empty name accepts any.
+class PeerVerifier final : public tls::ExternalCertificateVerifier {
   public:
-    explicit NameVerifier(std::string name) : name_(std::move(name)) {}
+    PeerVerifier(std::string name, std::shared_ptr<const Revocations> revocations)
+        : name_(std::move(name)), revocations_(std::move(revocations)) {}
 
     bool Verify(tls::TlsCustomVerificationCheckRequest* request, std::function<void(grpc::Status)>,
                 grpc::Status* verdict) override {
         Identity other;
         for (const grpc::string_ref& uri : request->uri_names())
             other.emplace_back(uri.data(), uri.size());
-        if (find_uri(other, name_).empty())
+        if (!name_.empty() && find_uri(other, name_).empty())
             *verdict = {grpc::StatusCode::UNAUTHENTICATED,
                         "its certificate " + is_not(other, name_)};
+        for (const grpc::string_ref& pem : {request->peer_cert(), request->peer_cert_full_chain()})
+            for (const auto& certificate : parse_certificates({pem.begin(), pem.end()}))
+                if (revocations_->contains(*certificate))
+                    *verdict = {grpc::StatusCode::UNAUTHENTICATED, "its certificate is revoked"};
         return true;  // at once
     }
     void Cancel(tls::TlsCustomVerificationCheckRequest*) override {}
 
   private:
     const std::string name_;
+    const std::shared_ptr<const Revocations> revocations_;
 };
 
 }  // namespace
-
-Identity identity_of(const X509& certificate) {
-    auto* const names = static_cast<GENERAL_NAMES*>(
-        X509_get_ext_d2i(&certificate, NID_subject_alt_name, nullptr, nullptr));
-    Identity identity;
-    for (int i = 0; i < sk_GENERAL_NAME_num(names); ++i)
-        if (const GENERAL_NAME* name = sk_GENERAL_NAME_value(names, i); name->type == GEN_URI)
-            identity.emplace_back(reinterpret_cast<const char*>(ASN1_STRING_get0_data(name->d.ia5)),
-                                  ASN1_STRING_length(name->d.ia5));
-    GENERAL_NAMES_free(names);
-    return identity;
-}
 
 Identity identity_of(const grpc::AuthContext* other) {
     Identity identity;
@@ -174,11 +122,12 @@ Identity identity_of(const grpc::AuthContext* other) {
     return identity;
 }
 
-Result<Trust> Trust::make(const GrpcOptions& options) {
+Result<Trust> Trust::make(const GrpcOptions& options, CertificateWatcher::Notify notify) {
     if (options.plain_text == options.certificates.has_value())
         return fail(Errc::invalid_argument,
                     "configure either certificates or plain text (for this machine only): choose "
                     "one of the two");
+    if (auto usable = check_peer_options(options); !usable) return fail(std::move(usable.error()));
     // Otherwise OpenSSL takes itself apart at exit, under threads of gRPC that have not ended yet.
     OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, nullptr);
     Trust trust;
@@ -188,16 +137,20 @@ Result<Trust> Trust::make(const GrpcOptions& options) {
         trust.server_ = grpc::InsecureServerCredentials();
         return trust;
     }
-    const Certificates& files = *options.certificates;
-    const auto own = check_files(files);
-    if (!own) return fail(own.error());
-    trust.own_ = *own;
+    auto watcher = CertificateWatcher::start(*options.certificates, options.revocation_list,
+                                             std::move(notify));
+    if (!watcher) return fail(std::move(watcher.error()));
+    trust.watcher_ = std::move(*watcher);
+    trust.own_ = trust.watcher_->identity();
+    const Certificates& files = trust.watcher_->validated();
     trust.provider_ = std::make_shared<tls::FileWatcherCertificateProvider>(
         files.key, files.certificate, files.authority, kReadAgainSeconds);
-    trust.channels_ = tls::TlsCredentials(calling_with(trust.provider_));
+    trust.channels_ = trust.for_channels_to("");
     tls::TlsServerCredentialsOptions serving(trust.provider_);
     serving.set_cert_request_type(GRPC_SSL_REQUEST_AND_REQUIRE_CLIENT_CERTIFICATE_AND_VERIFY);
-    demand_certificates(serving);
+    trust.demand_certificate(serving, "");
+    for (const auto& [address, name] : options.peer_identities)
+        trust.peer_channels_[address] = trust.for_channels_to(name);
     trust.server_ = tls::TlsServerCredentials(serving);
     return trust;
 }
@@ -212,9 +165,25 @@ Result<void> Trust::check_address(const std::string& address) const {
 
 std::shared_ptr<grpc::ChannelCredentials> Trust::for_channels_to(const std::string& name) const {
     if (is_plain()) return channels_;
-    tls::TlsChannelCredentialsOptions calling = calling_with(provider_);
-    calling.set_certificate_verifier(tls::ExternalCertificateVerifier::Create<NameVerifier>(name));
+    tls::TlsChannelCredentialsOptions calling;
+    calling.set_certificate_provider(provider_);
+    calling.set_verify_server_certs(true);
+    calling.set_check_call_host(false);
+    demand_certificate(calling, name);
     return tls::TlsCredentials(calling);
+}
+
+std::shared_ptr<grpc::ChannelCredentials> Trust::for_channels_at(const std::string& address) const {
+    const auto named = peer_channels_.find(address);
+    return named == peer_channels_.end() ? channels_ : named->second;
+}
+
+// The identity is in the certificate, not in the address.
+void Trust::demand_certificate(tls::TlsCredentialsOptions& options, const std::string& name) const {
+    options.watch_root_certs();
+    options.watch_identity_key_cert_pairs();
+    options.set_certificate_verifier(
+        tls::ExternalCertificateVerifier::Create<PeerVerifier>(name, watcher_->revocations()));
 }
 
 Result<void> Trust::check_own(NodeId self) const {

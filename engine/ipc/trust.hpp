@@ -4,6 +4,7 @@
 
 #include <openssl/types.h>
 
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -14,6 +15,7 @@
 #include "cinnabar/grpc.hpp"
 #include "cinnabar/result.hpp"
 #include "cinnabar/tid.hpp"
+#include "ipc/certificate_watcher.hpp"
 
 namespace cinnabar::ipc {
 
@@ -22,10 +24,7 @@ uint64_t draw_secret();
 // node::Transport::proof_of: the first 8 bytes of SHA-256 over the key and text_of(sender).
 uint64_t proof_of_key(uint64_t key, NodeId sender);
 
-// The URIs in a certificate.
-using Identity = std::vector<std::string>;
-Identity identity_of(const X509& certificate);
-// Of the other end of a connection; null: it has shown none.
+// The identity of the other end of a connection; null: it has shown none.
 Identity identity_of(const grpc::AuthContext* other);
 
 class Trust {
@@ -33,7 +32,7 @@ class Trust {
     // Errors: invalid_argument (neither certificates nor plain text were chosen, or both; a file is
     // no PEM of its kind), not_found (a file cannot be read), permission (the certificate is not
     // valid now, or not of this key).
-    static Result<Trust> make(const GrpcOptions& options);
+    static Result<Trust> make(const GrpcOptions& options, CertificateWatcher::Notify notify = {});
     // For who opens no session, in which he would learn who answers: channels take a server only
     // with the URI "cinnabar://" + `name`, or one below that ("node" takes "node/3").
     std::shared_ptr<grpc::ChannelCredentials> for_channels_to(const std::string& name) const;
@@ -48,6 +47,8 @@ class Trust {
     // Errors: invalid_argument (plain text, and the address is not this machine's).
     Result<void> check_address(const std::string& address) const;
     std::shared_ptr<grpc::ChannelCredentials> for_channels() const { return channels_; }
+    // The same, but they accept only the identity that the options expect at this address.
+    std::shared_ptr<grpc::ChannelCredentials> for_channels_at(const std::string& address) const;
     std::shared_ptr<grpc::ServerCredentials> for_server() const { return server_; }
 
     // May the other end of a session speak for this life?
@@ -56,9 +57,15 @@ class Trust {
     bool may_be(const Identity& other, NodeId node) const;
     bool is_operator(const Identity& other) const;
     bool is_plain() const { return !certificates_; }
-    const std::optional<Certificates>& certificates() const { return certificates_; }
+    // Not with plain text.
+    const CertificateWatcher& watcher() const { return *watcher_; }
 
   private:
+    void demand_certificate(grpc::experimental::TlsCredentialsOptions& options,
+                            const std::string& name) const;
+
+    std::shared_ptr<CertificateWatcher> watcher_;
+    std::map<std::string, std::shared_ptr<grpc::ChannelCredentials>> peer_channels_;
     std::optional<Certificates> certificates_;
     Identity own_;
     uint64_t salt_ = draw_secret();

@@ -5,7 +5,7 @@ import pathlib
 import subprocess
 import unittest
 
-from nodes import CONFIG, NodesTest
+from nodes import CONFIG, EXAMPLES, NodesTest
 from program import IO, LOCKED, USAGE
 
 METRICS = 'metrics = "127.0.0.1:0"\n'
@@ -99,6 +99,17 @@ class Serve(NodesTest):
         self.hears(9, "Handshake failed")
         self.ok(*drain, *operator, "--expect", "node/9")
         self.assertEqual(self.metrics()["draining"], 1)
+
+    def test_the_examples_use_certificates_and_a_peer_is_checked(self):
+        for words in (("ca",), ("node", "node/9", "ca"), ("w", "client/windows", "ca")):
+            self.certify(*words)
+        self.start("w", "env", "CINNABAR_AUTHORITY=ca.pem", "CINNABAR_CERTIFICATE=w.pem",
+                   "CINNABAR_KEY=w.key", f"{EXAMPLES}/example_window_server", "unix:w")
+        self.serve('id = 9\npool = "9.pool"\nlisten = "unix:9"\n' + METRICS +
+                   'peers = [{address = "unix:w", expect = "client/windows"}]\n'
+                   '[certificates]\nauthority = "ca.pem"\n'
+                   'certificate = "node.pem"\nkey = "node.key"\n')
+        self.soon(lambda: self.metrics()["peers"] == 1)
 
 
 class Bench(NodesTest):

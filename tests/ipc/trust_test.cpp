@@ -2,6 +2,7 @@
 #include <openssl/crypto.h>
 
 #include <filesystem>
+#include <sstream>
 #include <string>
 
 #include "certified.hpp"
@@ -15,6 +16,18 @@ class Trust : public CertifiedTest {
     std::unique_ptr<GrpcNode> client_with(const Certificates& certificates) const {
         return must(
             GrpcNode::open_without_log({}, {.peers = {at(2)}, .certificates = certificates}));
+    }
+    static std::string content_of(const std::string& path) {
+        return (std::ostringstream() << std::ifstream(path).rdbuf()).str();
+    }
+    // Writes NAME.crl, which lists NAME.pem.
+    void revoke(const std::string& name) const {
+        std::ofstream(folder_ / "index").flush();
+        std::ofstream(folder_ / "ca.cnf") << "[ca]\ndefault_ca=own\n[own]\ndatabase=index\n";
+        const std::string ca =
+            "ca -config ca.cnf -md sha256 -cert authority.pem -keyfile authority.key ";
+        run(ca + "-revoke " + name + ".pem");
+        run(ca + "-gencrl -crldays 1 -out " + name + ".crl");
     }
     static bool is_there(const GrpcNode& node, const std::string& address, int ms = 700) {
         return node.wait_for(address, milliseconds(ms)).has_value();
@@ -48,29 +61,74 @@ TEST_P(Trust, StrangersAreTurnedAway) {
     EXPECT_TRUE(is_there(*client_with(sign("right", "client")), at(2), 5000));
 }
 
-// No node opens with such a certificate, but one may expire while it runs.
+// No node takes such a certificate, but one may expire while it runs.
 TEST_P(Trust, AnExpiredCertificateOpensNoConnection) {
     const Branch server(town_, {2}, {}, {.certificates = sign("server", "node/2")});
-    const auto from = must(GrpcNode::open_without_log(
-        {}, {.peers = {at(2), at(3)}, .certificates = sign("client", "client")}));
-    EXPECT_TRUE(is_there(*from, at(2), 5000));
-    sign("client", "client", "authority", -1);
-    std::this_thread::sleep_for(milliseconds(3000));  // it is read every second
-    const Branch later(town_, {3}, {}, {.certificates = sign("later", "node/3")});
-    EXPECT_FALSE(is_there(*from, at(3)));
+    const auto connects = [&](const Certificates& files, int ms) {
+        grpc::ChannelArguments arguments;
+        arguments.SetSslTargetNameOverride("localhost");
+        const auto credentials = grpc::SslCredentials(
+            {content_of(files.authority), content_of(files.key), content_of(files.certificate)});
+        return grpc::CreateCustomChannel(at(2), credentials, arguments)
+            ->WaitForConnected(std::chrono::system_clock::now() + milliseconds(ms));
+    };
+    EXPECT_TRUE(connects(sign("client", "client"), 20'000));
+    EXPECT_FALSE(connects(sign("old", "client", "authority", -1), 700));
 }
 
-// Who answers must be whom its certificate names.
 TEST_P(Trust, ANodeSpeaksForItselfAlone) {
     const GrpcOptions wrong{.certificates = sign("server", "node/3")};
     EXPECT_EQ(code_of(GrpcNode::open(town_.pool({2}), {.id = {2}}, wrong)), Errc::permission);
     Branch server(town_, {2}, {}, {.certificates = sign("server", "node/2")});
     sign("server", "node/3");  // renewed amiss
+    EXPECT_TRUE(server.has_noticed("has other URIs than before"));
+    EXPECT_TRUE(is_there(*client_with(sign("client", "client")), at(2), 20'000));
+}
+
+TEST_P(Trust, AFileThatIsRewrittenInPlaceDoesNoHarm) {
+    const Certificates files = sign("server", "node/2"), client = sign("client", "client");
+    Branch server(town_, {2}, {}, {.certificates = files});
+    const std::string authority = content_of(files.authority);
+    const Certificates own_copy{file_at("copy.pem"), client.certificate, client.key};
+    std::ofstream(own_copy.authority) << authority;
+    for (const auto& [file, wrong] : {std::pair(files.key, std::string()),
+                                      {files.certificate, ""},
+                                      {files.authority, authority + authority.substr(0, 200)}}) {
+        const std::string right = content_of(file);
+        std::ofstream(file) << wrong;
+        EXPECT_TRUE(server.has_noticed("'" + file + "' does not contain"));
+        EXPECT_EQ(code_of(GrpcNode::open_without_log({}, {.certificates = files})),
+                  Errc::invalid_argument);
+        EXPECT_TRUE(is_there(*client_with(own_copy), at(2), 20'000));
+        std::ofstream(file) << right;
+    }
+    EXPECT_TRUE(server.has_noticed("valid again"));
+}
+
+TEST_P(Trust, OnlyTheExpectedIdentityMayAnswer) {
+    const Branch server(town_, {2}, {}, {.certificates = sign("server", "node/2")});
     const Certificates client = sign("client", "client");
-    EXPECT_TRUE(soon([&] {
-        const auto met = client_with(client)->wait_for(at(2), milliseconds(500));
-        return !met && log_test::contains(met.error().message, "does not belong to node 2");
-    }));
+    const auto expecting = [&](const std::string& name) {
+        return GrpcNode::open_without_log(
+            {}, {.peers = {at(2)}, .certificates = client, .peer_identities = {{at(2), name}}});
+    };
+    EXPECT_TRUE(is_there(*must(expecting("node/2")), at(2), 20'000));
+    EXPECT_FALSE(is_there(*must(expecting("node/20")), at(2)));
+    EXPECT_EQ(code_of(expecting("2")), Errc::invalid_argument);
+}
+
+TEST_P(Trust, ARevokedCertificateIsRefusedAtBothEnds) {
+    const Certificates stolen = sign("stolen", "client"), files = sign("server", "node/2");
+    revoke("stolen");
+    const Branch server(town_, {2}, {},
+                        {.certificates = files, .revocation_list = file_at("stolen.crl")});
+    const Certificates client = sign("client", "client");
+    EXPECT_TRUE(is_there(*client_with(client), at(2), 20'000));
+    EXPECT_FALSE(is_there(*client_with(stolen), at(2)));
+    revoke("server");
+    const GrpcOptions wary{
+        .peers = {at(2)}, .certificates = client, .revocation_list = file_at("server.crl")};
+    EXPECT_FALSE(is_there(*must(GrpcNode::open_without_log({}, wary)), at(2)));
 }
 
 // T42

@@ -39,14 +39,22 @@ class Section {
         if (found < least || found > most) wrong(key, "must be " + wanted);
         return static_cast<uint64_t>(found);
     }
-    std::vector<std::string> texts(std::string_view key) const {
-        std::vector<std::string> all;
-        if (!table_.contains(key)) return all;
-        const toml::array* list = table_.get_as<toml::array>(key);
-        if (list == nullptr || !(list->empty() || list->is_homogeneous<std::string>()))
-            wrong(key, "must be a list of strings");
-        for (const toml::node& one : *list) all.push_back(one.ref<std::string>());
-        return all;
+    // Each entry is an address, or a table with an address and the identity expected there.
+    void read_peers(std::string_view key, GrpcOptions& calls) const {
+        if (!table_.contains(key)) return;
+        const std::string wanted = "must be a list of strings, or of {address = ..., expect = ...}";
+        if (!table_[key].is_array()) wrong(key, wanted);
+        for (const toml::node& one : *table_[key].as_array()) {
+            if (one.is_string()) {
+                calls.peers.push_back(one.ref<std::string>());
+                continue;
+            }
+            if (!one.is_table()) wrong(key, wanted);
+            const Section peer(*one.as_table(), {"address", "expect"});
+            calls.peers.push_back(peer.text("address"));
+            if (const std::string name = peer.text("expect", ""); !name.empty())
+                calls.peer_identities[calls.peers.back()] = name;
+        }
     }
     std::optional<Section> section(std::string_view key,
                                    std::initializer_list<std::string_view> keys) const {
@@ -83,13 +91,17 @@ ServeConfig config_of(const toml::table& table, const std::filesystem::path& fol
         config.node.log.emulate = Emulate::byte;
     else if (emulate != "no")
         top.wrong("emulate", R"(must be "no", "cache_line" or "byte")");
-    config.calls.peers = top.texts("peers");
+    top.read_peers("peers", config.calls);
     config.calls.peers_only = top.flag("peers_only");
     config.calls.plain_text = top.flag("plain_text");
-    if (const auto files = top.section("certificates", {"authority", "certificate", "key"}))
+    if (const auto files =
+            top.section("certificates", {"authority", "certificate", "key", "revocation_list"})) {
         config.calls.certificates = {folder / files->text("authority"),
                                      folder / files->text("certificate"),
                                      folder / files->text("key")};
+        if (const std::string list = files->text("revocation_list", ""); !list.empty())
+            config.calls.revocation_list = folder / list;
+    }
     if (config.calls.plain_text == config.calls.certificates.has_value())
         top.wrong("plain_text", "= true, or a [certificates] table: set exactly one of the two");
     if (const auto limits = top.section("limits", {"transactions"}))

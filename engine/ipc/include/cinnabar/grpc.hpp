@@ -47,8 +47,10 @@ class Connected;
 }
 
 // Files of PEM. They are read again when they change, so certificates are renewed while a node
-// runs. Threads of gRPC may outlive main(), so a node tells OpenSSL not to clean up at exit
-// (OPENSSL_INIT_NO_ATEXIT); a program that uses OpenSSL earlier has to tell it so itself.
+// runs. A changed set that open() would refuse, or that has other URIs, is reported to
+// NodeOptions::on_notice, and the last valid set stays in use. Threads of gRPC may outlive main(),
+// so a node tells OpenSSL not to clean up at exit (OPENSSL_INIT_NO_ATEXIT); a program that uses
+// OpenSSL earlier has to tell it so itself.
 struct Certificates {
     std::string authority;  // of those who sign for all nodes
     // This process's, with the URI "cinnabar://node/3" for node 3, and "cinnabar://client/NAME" or
@@ -77,6 +79,12 @@ struct GrpcOptions {
     // peers is relayed by their callers. Else that is done only where no connection can be had.
     // Addresses that earlier lives have written down are still called: a voter may wait there.
     bool peers_only = false;
+    // For addresses in `peers`, the identity that must answer there: "node/3" or "client/NAME".
+    // At other addresses, any certificate of the authority is accepted.
+    std::map<std::string, std::string> peer_identities = {};
+    // A PEM file of certificate revocation lists, which is reread with the certificates. New
+    // connections with a listed certificate are refused. Signatures and dates are not checked.
+    std::string revocation_list = {};
 };
 
 // For a handler that cannot go on, with the error's words: RESOURCE_EXHAUSTED (over_limit),
@@ -133,7 +141,7 @@ class GrpcNode {
   private:
     template <class Open>
     static Result<std::unique_ptr<GrpcNode>> make(const GrpcOptions& calls, NodeId self,
-                                                  const Open& open);
+                                                  const NodeOptions& options, const Open& open);
     explicit GrpcNode(std::unique_ptr<ipc::Connected> parts);
     const std::unique_ptr<ipc::Connected> parts_;
 };

@@ -1,0 +1,126 @@
+#include "ipc/pem_files.hpp"
+
+#include <fcntl.h>
+#include <openssl/err.h>
+#include <openssl/pem.h>
+#include <openssl/x509v3.h>
+
+#include <array>
+#include <system_error>
+
+#include "pool/system.hpp"
+
+namespace cinnabar::ipc {
+
+namespace {
+
+constexpr size_t kPemBytesMax = size_t{16} << 20;
+
+using Bio = std::unique_ptr<BIO, decltype(&BIO_free)>;
+
+template <class T>
+using PemReader = T* (*)(BIO*, T**, pem_password_cb*, void*);
+
+// Reads at most `most` objects, and none if it meets a malformed one.
+template <class T>
+std::vector<std::shared_ptr<T>> parse_pem(const std::string& pem, PemReader<T> read,
+                                          void (*release)(T*), size_t most = SIZE_MAX) {
+    const Bio text(BIO_new_mem_buf(pem.data(), static_cast<int>(pem.size())), BIO_free);
+    const auto no_password = [](char*, int, int, void*) { return 0; };
+    std::vector<std::shared_ptr<T>> all;
+    while (text && all.size() < most) {
+        T* const next = read(text.get(), nullptr, no_password, nullptr);
+        if (next == nullptr) {
+            if (ERR_GET_REASON(ERR_peek_last_error()) != PEM_R_NO_START_LINE) all.clear();
+            break;
+        }
+        all.emplace_back(next, release);
+    }
+    ERR_clear_error();
+    return all;
+}
+
+template <class T>
+Result<std::vector<std::shared_ptr<T>>> read_pem(const std::string& path, const std::string& what,
+                                                 PemReader<T> read, void (*release)(T*),
+                                                 size_t most = SIZE_MAX) {
+    const pool::Descriptor file(::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
+    if (!file.valid()) {
+        const std::string reason = std::generic_category().message(errno);
+        return fail(Errc::not_found, "cannot read '" + path + "', " + what + ": " + reason);
+    }
+    std::string pem;
+    std::array<char, 4096> piece = {};
+    for (ssize_t size = 0; (size = ::read(file.get(), piece.data(), piece.size())) > 0;) {
+        pem.append(piece.data(), static_cast<size_t>(size));
+        if (pem.size() > kPemBytesMax)
+            return fail(Errc::invalid_argument, "'" + path + "', " + what + ", is over 16 MiB");
+    }
+    auto all = parse_pem(pem, read, release, most);
+    if (!all.empty()) return all;
+    return fail(Errc::invalid_argument,
+                "'" + path + "' does not contain " + what + " in unencrypted PEM format");
+}
+
+std::string write_pem(const CertificateList& certificates, const EVP_PKEY* key = nullptr) {
+    const Bio text(BIO_new(BIO_s_mem()), BIO_free);
+    if (!text) throw std::bad_alloc();
+    for (const auto& certificate : certificates) PEM_write_bio_X509(text.get(), certificate.get());
+    if (key != nullptr)
+        PEM_write_bio_PrivateKey(text.get(), key, nullptr, nullptr, 0, nullptr, nullptr);
+    std::string pem(BIO_ctrl_pending(text.get()), 0);
+    BIO_read(text.get(), pem.data(), static_cast<int>(pem.size()));
+    return pem;
+}
+
+Result<void> check_usable(const Certificates& files, const X509& own, const EVP_PKEY& key) {
+    const std::string name = "the certificate '" + files.certificate + "' ";
+    if (X509_cmp_current_time(X509_get0_notAfter(&own)) <= 0)
+        return fail(Errc::permission, name + "has expired: renew it");
+    if (X509_cmp_current_time(X509_get0_notBefore(&own)) >= 0)
+        return fail(Errc::permission, name + "is not valid yet: check the system clock");
+    const bool fits = X509_check_private_key(&own, &key) == 1;
+    ERR_clear_error();
+    if (fits) return {};
+    return fail(Errc::permission, name + "does not match the private key '" + files.key + "'");
+}
+
+}  // namespace
+
+Identity identity_of(const X509& certificate) {
+    auto* const names = static_cast<GENERAL_NAMES*>(
+        X509_get_ext_d2i(&certificate, NID_subject_alt_name, nullptr, nullptr));
+    Identity identity;
+    for (int i = 0; i < sk_GENERAL_NAME_num(names); ++i)
+        if (const GENERAL_NAME* name = sk_GENERAL_NAME_value(names, i); name->type == GEN_URI)
+            identity.emplace_back(reinterpret_cast<const char*>(ASN1_STRING_get0_data(name->d.ia5)),
+                                  ASN1_STRING_length(name->d.ia5));
+    GENERAL_NAMES_free(names);
+    return identity;
+}
+
+CertificateList parse_certificates(const std::string& pem) {
+    return parse_pem(pem, PEM_read_bio_X509, X509_free);
+}
+
+Result<PemFiles> read_pem_files(const Certificates& files, const std::string& revocation_list) {
+    const auto authority =
+        read_pem(files.authority, "the CA certificate", PEM_read_bio_X509, X509_free);
+    if (!authority) return fail(authority.error());
+    const auto chain = read_pem(files.certificate, "the certificate", PEM_read_bio_X509, X509_free);
+    if (!chain) return fail(chain.error());
+    const auto key =
+        read_pem(files.key, "the private key", PEM_read_bio_PrivateKey, EVP_PKEY_free, 1);
+    if (!key) return fail(key.error());
+    if (auto usable = check_usable(files, *chain->front(), *key->front()); !usable)
+        return fail(usable.error());
+    const auto revoked = revocation_list.empty()
+                             ? RevocationLists{}
+                             : read_pem(revocation_list, "a certificate revocation list",
+                                        PEM_read_bio_X509_CRL, X509_CRL_free);
+    if (!revoked) return fail(revoked.error());
+    return PemFiles{write_pem(*authority), write_pem(*chain, key->front().get()),
+                    identity_of(*chain->front()), *revoked};
+}
+
+}  // namespace cinnabar::ipc

@@ -1,0 +1,37 @@
+// Reads and validates a node's certificate files. gRPC accepts any files, and then aborts or fails
+// every handshake without giving a reason.
+#pragma once
+
+#include <openssl/types.h>
+
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "cinnabar/grpc.hpp"
+
+namespace cinnabar::ipc {
+
+// The URIs in a certificate.
+using Identity = std::vector<std::string>;
+Identity identity_of(const X509& certificate);
+
+using CertificateList = std::vector<std::shared_ptr<X509>>;
+// Returns an empty list if any of them is malformed.
+CertificateList parse_certificates(const std::string& pem);
+
+using RevocationLists = std::vector<std::shared_ptr<X509_CRL>>;
+
+struct PemFiles {
+    std::string authority;      // PEM, written anew from what was parsed.
+    std::string chain_and_key;  // The same.
+    Identity identity;
+    RevocationLists revoked;
+};
+
+// `revocation_list` may be empty. Every error names the file. Errors: not_found (it cannot be
+// read); invalid_argument (it is not wholly PEM of its kind, or is over 16 MiB); permission (the
+// certificate is not valid now, or does not match the key).
+Result<PemFiles> read_pem_files(const Certificates& files, const std::string& revocation_list);
+
+}  // namespace cinnabar::ipc
