@@ -29,6 +29,7 @@ constexpr std::pair<const char*, int> kArguments[] = {
     {GRPC_ARG_ENABLE_HTTP_PROXY, 0},
     {GRPC_ARG_INITIAL_RECONNECT_BACKOFF_MS, 100},
     {GRPC_ARG_MAX_RECONNECT_BACKOFF_MS, 100},
+    {GRPC_ARG_DNS_MIN_TIME_BETWEEN_RESOLUTIONS_MS, 500},
     {GRPC_ARG_KEEPALIVE_TIME_MS, 2000},
     {GRPC_ARG_KEEPALIVE_TIMEOUT_MS, 3000},
     {GRPC_ARG_KEEPALIVE_PERMIT_WITHOUT_CALLS, 1},
@@ -51,13 +52,27 @@ bool is_served_socket(std::string_view address) {
 
 }  // namespace
 
+// ServerBuilder can replace its list of interceptors, but has no call that reads or extends it. An
+// explicit instantiation may name a private member; if gRPC renames it, this stops compiling.
+using ServerInterceptors =
+    std::vector<std::unique_ptr<grpc::experimental::ServerInterceptorFactoryInterface>>;
+ServerInterceptors& interceptors_of(grpc::ServerBuilder& builder);
+template <ServerInterceptors grpc::ServerBuilder::*kList>
+struct InterceptorAccess {
+    friend ServerInterceptors& interceptors_of(grpc::ServerBuilder& builder) {
+        return builder.*kList;
+    }
+};
+template struct InterceptorAccess<&grpc::ServerBuilder::interceptor_creators_>;
+
 // The parts of a connected node, in the order in which they need each other.
 class Connected final : public node::Transport {
   public:
     Connected(const GrpcOptions& options, Trust trust)
-        : trust_(std::move(trust)),
+        : add_arguments_(options.channel_arguments),
+          trust_(std::move(trust)),
           peers_(std::make_shared<Peers>(options, connect(), trust_)),
-          sessions_(*peers_),
+          sessions_(*peers_, trust_),
           calls_(*peers_, trust_) {
         for (const std::string& address : options.peers) {
             std::vector<std::unique_ptr<grpc::experimental::ClientInterceptorFactoryInterface>>
@@ -115,10 +130,8 @@ class Connected final : public node::Transport {
         if (is_served_socket(address))
             return fail(Errc::io, "cannot serve at " + address + ": the address is in use");
         if (!trust_.is_plain()) trust_.for_server()->SetAuthMetadataProcessor(calls_.doorkeeper());
-        std::vector<std::unique_ptr<grpc::experimental::ServerInterceptorFactoryInterface>>
-            admitting;
-        admitting.push_back(calls_.server_side());
-        builder.experimental().SetInterceptorCreators(std::move(admitting));
+        ServerInterceptors& interceptors = interceptors_of(builder);
+        interceptors.insert(interceptors.begin(), calls_.server_side());
         builder.RegisterService(&sessions_);
         builder.RegisterService(operator_.get());
         for (const auto& [name, value] : kArguments) builder.AddChannelArgument(name, value);
@@ -149,6 +162,7 @@ class Connected final : public node::Transport {
         for (const auto& [name, value] : kArguments) arguments.SetInt(name, value);
         // Its calls and sessions share connections, and those of other nodes of the process do not.
         arguments.SetString("cinnabar.node", name_);
+        if (add_arguments_) add_arguments_(arguments);  // Of two values, gRPC takes the first.
         return arguments;
     }
     // Where a force costs more than a message, one for each call is too many.
@@ -182,6 +196,7 @@ class Connected final : public node::Transport {
     }
 
     const std::string name_ = std::to_string(draw_secret());
+    const std::function<void(grpc::ChannelArguments&)> add_arguments_;
     const Trust trust_;
     const std::shared_ptr<Peers> peers_;
     SessionService sessions_;

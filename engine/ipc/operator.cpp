@@ -25,6 +25,9 @@ class OperatorService final : public v1::Operator::Service {
 
     Result<std::string> obey_if_operator(const grpc::ServerContext& context,
                                          const v1::Order& order) {
+        if (const auto local = trust_.check_caller(context.peer()); !local)
+            return manager_.admission().refuse(node::Refused::identity, Errc::permission,
+                                               local.error().message);
         if (!trust_.is_operator(identity_of(context.auth_context().get())))
             return manager_.admission().refuse(
                 node::Refused::identity, Errc::permission,

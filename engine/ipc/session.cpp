@@ -144,6 +144,12 @@ std::shared_ptr<Session> open_session(const std::shared_ptr<grpc::Channel>& chan
 
 grpc::ServerBidiReactor<v1::Packet, v1::Packet>* SessionService::Session(
     grpc::CallbackServerContext* context) {
+    struct Refusal final : grpc::ServerBidiReactor<v1::Packet, v1::Packet> {
+        explicit Refusal(const Error& error) { Finish(status_of(error)); }
+        void OnDone() override { delete this; }
+    };
+    if (const auto local = trust_.check_caller(context->peer()); !local)
+        return new Refusal(local.error());
     const auto session = std::make_shared<Callee>(*context, hearer_);
     hearer_.hear_begin(session);
     session->start();

@@ -54,7 +54,8 @@ std::shared_ptr<Session> open_session(const std::shared_ptr<grpc::Channel>& chan
 // Takes the sessions that others open.
 class SessionService final : public v1::Peer::CallbackService {
   public:
-    explicit SessionService(ipc::Session::Hearer& hearer) : hearer_(hearer) {}
+    SessionService(ipc::Session::Hearer& hearer, const Trust& trust)
+        : hearer_(hearer), trust_(trust) {}
     grpc::ServerBidiReactor<v1::Packet, v1::Packet>* Session(
         grpc::CallbackServerContext* context) override;
     grpc::ServerUnaryReactor* Join(grpc::CallbackServerContext* context, const v1::Nothing*,
@@ -62,6 +63,7 @@ class SessionService final : public v1::Peer::CallbackService {
 
   private:
     ipc::Session::Hearer& hearer_;
+    const Trust& trust_;
 };
 
 }  // namespace cinnabar::ipc

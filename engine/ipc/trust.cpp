@@ -163,6 +163,16 @@ Result<void> Trust::check_address(const std::string& address) const {
             "' is not a local address: use certificates, or an address such as localhost:7000");
 }
 
+Result<void> Trust::check_caller(std::string caller) const {
+    constexpr std::string_view kEscapedLoopback = "ipv6:%5B::1%5D:";
+    if (caller.starts_with(kEscapedLoopback)) caller.replace(0, kEscapedLoopback.size(), "[::1]:");
+    if (!is_plain() || is_of_this_machine(caller)) return {};
+    return fail(Errc::permission,
+                "this node uses plain text, so it accepts only callers on a "
+                "loopback address or a unix socket, not '" +
+                    caller + "'");
+}
+
 std::shared_ptr<grpc::ChannelCredentials> Trust::for_channels_to(const std::string& name) const {
     if (is_plain()) return channels_;
     tls::TlsChannelCredentialsOptions calling;

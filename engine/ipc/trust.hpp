@@ -56,6 +56,9 @@ class Trust {
     // Of a call, which has no salt: that it knows the name of the session tells the rest.
     bool may_be(const Identity& other, NodeId node) const;
     bool is_operator(const Identity& other) const;
+    // The program may serve further ports. `caller` is what ServerContext::peer() returns.
+    // Errors: permission (plain text, and the caller is not on a loopback address or unix socket).
+    Result<void> check_caller(std::string caller) const;
     bool is_plain() const { return !certificates_; }
     // Not with plain text.
     const CertificateWatcher& watcher() const { return *watcher_; }

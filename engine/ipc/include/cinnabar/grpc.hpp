@@ -85,6 +85,9 @@ struct GrpcOptions {
     // A PEM file of certificate revocation lists, which is reread with the certificates. New
     // connections with a listed certificate are refused. Signatures and dates are not checked.
     std::string revocation_list = {};
+    // Adds arguments to every channel, such as SetMaxReceiveMessageSize for replies over 4 MiB. It
+    // cannot change those that the node sets (retries, keepalive, reconnection). Any thread.
+    std::function<void(grpc::ChannelArguments&)> channel_arguments = {};
 };
 
 // For a handler that cannot go on, with the error's words: RESOURCE_EXHAUSTED (over_limit),
@@ -114,8 +117,9 @@ class GrpcNode {
                                  std::optional<std::chrono::milliseconds> deadline = {});
 
     // Serves what was registered with the builder, at this address; port 0: any. Returns the port.
-    // Once. The services outlive the node. It sets the builder's interceptors,
-    // and adds services for other nodes and for operators. Errors: io (the address cannot be had);
+    // Once. The services outlive the node. It adds an interceptor to those of the builder, and
+    // services for other nodes and for operators. With plain text, these refuse callers from other
+    // machines on every port of the builder. Errors: io (the address cannot be had);
     // invalid_argument (plain text, and others could reach it).
     Result<int> serve(grpc::ServerBuilder& builder, const std::string& address);
 
