@@ -6,6 +6,7 @@
 #include <cerrno>
 #include <cstring>
 #include <fstream>
+#include <limits>
 
 #include "base/check.hpp"
 
@@ -37,11 +38,18 @@ Result<std::vector<uint32_t>> read_trace(const std::string& path) {
     std::ifstream file(path, std::ios::binary);
     if (!file) return fail(Errc::not_found, "trace " + path + ": " + std::strerror(errno));
     std::vector<uint32_t> lengths;
-    std::string line;
-    while (std::getline(file, line)) {
-        const size_t bytes = line.size() + (file.eof() ? 0 : 1);
+    // A long trace is thinned out evenly, so that memory stays bounded.
+    uint64_t stride = 1;
+    for (uint64_t line = 0;
+         file.ignore(std::numeric_limits<std::streamsize>::max(), '\n').gcount() > 0; ++line) {
+        if (line % stride != 0) continue;
+        const auto bytes = static_cast<size_t>(file.gcount());
         lengths.push_back(
             static_cast<uint32_t>(std::clamp<size_t>(bytes, kRecordBytesMin, kRecordBytesMax)));
+        if (lengths.size() < 64 * kTraceCycle) continue;
+        for (size_t i = 0; 2 * i < lengths.size(); ++i) lengths[i] = lengths[2 * i];
+        lengths.resize(lengths.size() / 2);
+        stride *= 2;
     }
     if (file.bad()) return fail(Errc::io, "trace " + path + ": " + std::strerror(errno));
     if (lengths.empty()) return fail(Errc::invalid_argument, "trace " + path + " is empty");

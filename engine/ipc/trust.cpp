@@ -6,6 +6,8 @@
 
 #include <algorithm>
 #include <array>
+#include <cstdlib>
+#include <sstream>
 #include <string_view>
 
 #include <grpcpp/security/tls_certificate_provider.h>
@@ -70,6 +72,20 @@ bool is_of_this_machine(std::string_view address) {
     in_addr number = {};
     return host == "localhost" || host == "[::1]" ||
            (host.starts_with("127.") && ::inet_pton(AF_INET, host.c_str(), &number) == 1);
+}
+
+// The resolver would take the number modulo 65536. A list has a port in each entry.
+bool has_port_out_of_range(const std::string& address) {
+    if (address.starts_with("unix:") || address.starts_with("unix-abstract:")) return false;
+    std::istringstream entries(address);
+    for (std::string entry; std::getline(entries, entry, ',');) {
+        const size_t colon = entry.rfind(':');
+        if (colon == std::string::npos) continue;
+        char* end = nullptr;
+        const long long port = std::strtoll(entry.c_str() + colon + 1, &end, 10);
+        if (*end == 0 && (port < 0 || port > UINT16_MAX)) return true;
+    }
+    return false;
 }
 
 Result<void> check_peer_options(const GrpcOptions& options) {
@@ -156,6 +172,9 @@ Result<Trust> Trust::make(const GrpcOptions& options, CertificateWatcher::Notify
 }
 
 Result<void> Trust::check_address(const std::string& address) const {
+    if (has_port_out_of_range(address))
+        return fail(Errc::invalid_argument,
+                    "'" + address + "' has an invalid port: use 0 to 65535");
     if (!is_plain() || is_of_this_machine(address)) return {};
     return fail(
         Errc::invalid_argument,

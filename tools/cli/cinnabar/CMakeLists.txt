@@ -4,7 +4,7 @@ find_package(nlohmann_json 3.11 REQUIRED)
 
 add_library(cinnabar_tool STATIC
     beside.cpp exit_code.cpp gaps.cpp interruption.cpp names.cpp output.cpp pool_options.cpp
-    record_input.cpp usage.cpp values.cpp verb_accept_shutdown.cpp
+    record_input.cpp usage.cpp user_text.cpp values.cpp verb_accept_shutdown.cpp
     verb_append.cpp verb_check.cpp verb_copy.cpp verb_create.cpp verb_dump.cpp
     verb_import.cpp verb_info.cpp verb_release.cpp verb_service.cpp verb_stream.cpp
     $<$<TARGET_EXISTS:cinnabar_bench_force>:results.cpp>

@@ -4,6 +4,8 @@
 #include <cstdio>
 #include <cstring>
 
+#include "user_text.hpp"
+
 namespace cinnabar::tool {
 
 namespace {
@@ -82,13 +84,14 @@ void put(std::string_view bytes) {
 }
 
 void put_line(std::string_view text) {
-    put(text);
+    put(inert(text));
     put("\n");
 }
 
 // Names of files need not be UTF-8: what is not is replaced, never thrown about.
 void put_json(const Json& json) {
-    put_line(json.dump(-1, ' ', false, Json::error_handler_t::replace));
+    put(json.dump(-1, ' ', false, Json::error_handler_t::replace));
+    put("\n");
 }
 
 Result<void> flush_output() {
@@ -100,7 +103,7 @@ Result<void> flush_output() {
 
 void say(std::string_view text) {
     (void)flush_output();  // or it would stand amidst that, where both go to one file
-    std::fprintf(stderr, "cinnabar: %.*s\n", static_cast<int>(text.size()), text.data());
+    std::fprintf(stderr, "cinnabar: %s\n", inert(text).c_str());
 }
 
 ExitCode end_with(const Error& error, bool json, Json out) {

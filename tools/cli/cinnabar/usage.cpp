@@ -3,11 +3,13 @@
 #include <algorithm>
 #include <cctype>
 #include <optional>
+#include <set>
 #include <sstream>
 #include <string_view>
 
 #include "base/refused_resource.hpp"
 #include "output.hpp"
+#include "user_text.hpp"
 
 namespace cinnabar::tool {
 
@@ -105,6 +107,19 @@ std::optional<std::string> unknown_verb(const CLI::App& program, int argc, char*
     return std::nullopt;
 }
 
+// Paths, names and commands may begin or end with white space; other values cannot.
+void trim_values(CLI::App& app) {
+    static const std::set<std::string> kTrimmed = {
+        "ADDRESS", "LINE", "LSN", "MS", "N", "N,...", "NS", "S", "SECONDS", "SIZE", "TID"};
+    for (CLI::Option* option : app.get_options()) {
+        const std::string described = option->get_type_name();
+        const std::string type = described.substr(0, described.find(':'));
+        if (kTrimmed.contains(type) || type.find('|') != std::string::npos)
+            option->transform([](const std::string& text) { return trimmed(text); });
+    }
+    for (CLI::App* verb : app.get_subcommands({})) trim_values(*verb);
+}
+
 // What CLI11 found wrong, or the help or version that it was asked for.
 ExitCode end_with_parse_error(const CLI::App& program, const CLI::ParseError& error, int argc,
                               char** argv) {
@@ -126,6 +141,7 @@ ExitCode end_with_usage(const std::string& sentence, int argc, char** argv) {
 int run_verb(CLI::App& program, const Chosen& chosen, int argc, char** argv) {
     if (const auto wrong = unknown_verb(program, argc, argv))
         return static_cast<int>(end_with_usage(*wrong, argc, argv));
+    trim_values(program);
     try {
         program.parse(argc, argv);
     } catch (const CLI::ParseError& error) {

@@ -5,6 +5,8 @@
 #include <charconv>
 #include <limits>
 
+#include "user_text.hpp"
+
 namespace cinnabar::tool {
 
 namespace {
@@ -36,7 +38,7 @@ Result<uint64_t> parse_size(const std::string& text) {
         return refuse(
             "is a fraction; write a whole number in a smaller unit, for example 1536M for one and "
             "a half G");
-    const auto shift = shift_of(std::string(rest, end));
+    const auto shift = shift_of(trimmed({rest, end}));
     if (problem != std::errc() || !shift)
         return refuse("is not a size; write a whole number and K, M, G or T, for example 64M");
     if (number > UINT64_MAX >> *shift) return refuse("is too large a size");

@@ -12,7 +12,7 @@
 
 namespace cinnabar::tool {
 
-// "65536", "64K", "64KiB", "64kb", "1G", "2T": powers of two. Errors: invalid_argument.
+// "65536", "64K", "64 KiB", "64kb", "1G", "2T": powers of two. Errors: invalid_argument.
 Result<uint64_t> parse_size(const std::string& text);
 void add_size_option(CLI::App& app, const std::string& name, uint64_t& bytes,
                      const std::string& help);

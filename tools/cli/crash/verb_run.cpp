@@ -28,6 +28,7 @@
 #include "run_again.hpp"
 #include "run_report.hpp"
 #include "run_workload.hpp"
+#include "user_text.hpp"
 
 namespace cinnabar::tool {
 
@@ -273,7 +274,7 @@ void leave_mark(const RunRequest& verb) {
 // The workload has run.
 ExitCode deliver(const RunRequest& verb, const crash::Report& report) {
     const std::string& wrong = report.workload_end;
-    if (verb.json_file != "-") put(text_of(verb, report));
+    if (verb.json_file != "-") put(inert(text_of(verb, report), LineBreaks::kept));
     if (const ExitCode code = write_results(report.json(), verb.json_file); code != ExitCode::ok)
         return code;
     if (report.clean()) return no_violation(verb, wrong);

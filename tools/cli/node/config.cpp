@@ -5,9 +5,15 @@
 #include <algorithm>
 #include <fstream>
 
+#include "user_text.hpp"
+
 namespace cinnabar::tool {
 
 namespace {
+
+constexpr size_t kConfigBytesMax = size_t{1} << 20;
+// The parser limits the nesting of values, but recurses for every part of a dotted key.
+constexpr std::ptrdiff_t kConfigDotsMax = 4096;
 
 // Reads one table. What is wrong is thrown as the parser's own errors are, with its place.
 class Section {
@@ -46,13 +52,13 @@ class Section {
         if (!table_[key].is_array()) wrong(key, wanted);
         for (const toml::node& one : *table_[key].as_array()) {
             if (one.is_string()) {
-                calls.peers.push_back(one.ref<std::string>());
+                calls.peers.push_back(trimmed(one.ref<std::string>()));
                 continue;
             }
             if (!one.is_table()) wrong(key, wanted);
             const Section peer(*one.as_table(), {"address", "expect"});
-            calls.peers.push_back(peer.text("address"));
-            if (const std::string name = peer.text("expect", ""); !name.empty())
+            calls.peers.push_back(trimmed(peer.text("address")));
+            if (const std::string name = trimmed(peer.text("expect", "")); !name.empty())
                 calls.peer_identities[calls.peers.back()] = name;
         }
     }
@@ -81,10 +87,10 @@ ServeConfig config_of(const toml::table& table, const std::filesystem::path& fol
     ServeConfig config;
     config.node.id = {top.number("id", 1, NodeId::kWithoutLog - 1)};
     config.pool = folder / top.text("pool");
-    config.listen = top.text("listen");
-    config.metrics = top.text("metrics", "");
+    config.listen = trimmed(top.text("listen"));
+    config.metrics = trimmed(top.text("metrics", ""));
     config.drain = std::chrono::seconds(top.number("drain_s", 0, 86'400, 10));
-    const std::string emulate = top.text("emulate", "no");
+    const std::string emulate = trimmed(top.text("emulate", "no"));
     if (emulate == "cache_line")
         config.node.log.emulate = Emulate::cache_line;
     else if (emulate == "byte")
@@ -115,8 +121,15 @@ Result<ServeConfig> read_config(const std::string& path) {
     std::error_code ignored;
     if (!std::filesystem::is_regular_file(path, ignored) || !std::ifstream(path))
         return fail(Errc::not_found, "'" + path + "' is not a readable file");
+    std::string text(kConfigBytesMax + 1, 0);
+    std::ifstream file(path, std::ios::binary);
+    text.resize(static_cast<size_t>(file.read(text.data(), std::ssize(text)).gcount()));
+    if (text.size() > kConfigBytesMax || std::ranges::count(text, '.') > kConfigDotsMax)
+        return fail(Errc::invalid_argument, "'" + path +
+                                                "' is too large or too deeply nested: the "
+                                                "limits are 1 MiB and 4096 dots; check the path");
     try {
-        return config_of(toml::parse_file(path), std::filesystem::path(path).parent_path());
+        return config_of(toml::parse(text, path), std::filesystem::path(path).parent_path());
     } catch (const toml::parse_error& error) {
         return fail(Errc::invalid_argument, path + ":" + std::to_string(error.source().begin.line) +
                                                 ": " + std::string(error.description()));

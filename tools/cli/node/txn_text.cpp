@@ -7,6 +7,8 @@
 #include <set>
 #include <vector>
 
+#include "user_text.hpp"
+
 namespace cinnabar::tool {
 
 namespace {
@@ -45,7 +47,8 @@ void print_columns(const std::vector<std::vector<std::string>>& rows) {
     for (const auto& row : rows)
         for (size_t i = 0; i < row.size(); ++i) widths[i] = std::max(widths[i], row[i].size());
     for (const auto& row : rows) {
-        for (size_t i = 0; i + 1 < row.size(); ++i) put(fmt::format("{:{}}  ", row[i], widths[i]));
+        for (size_t i = 0; i + 1 < row.size(); ++i)
+            put(fmt::format("{:{}}  ", inert(row[i]), widths[i]));
         put_line(row.back());
     }
 }

@@ -12,6 +12,7 @@
 #include "node_verbs.hpp"
 #include "output.hpp"
 #include "pool_options.hpp"
+#include "user_text.hpp"
 
 namespace cinnabar::tool {
 
@@ -34,7 +35,8 @@ void hear_grpc(gpr_log_func_args* line) {
     const bool is_handshake = std::string_view(line->message).starts_with("Handshake failed");
     failed_handshakes += is_handshake;
     const std::time_t now = std::time(nullptr);
-    if (!is_handshake || last_told.exchange(now) != now) journal().warn("gRPC: {}", line->message);
+    if (!is_handshake || last_told.exchange(now) != now)
+        journal().warn("gRPC: {}", inert(line->message));
 }
 
 // Before any thread is there, which would take them.
@@ -75,8 +77,8 @@ struct Serve {
         std::signal(SIGPIPE, SIG_IGN);  // who read its log is gone: others still need it
         gpr_set_log_function(hear_grpc);
         config->node.restored = restored;
-        config->node.on_alarm = [](const std::string& what) { journal().error("{}", what); };
-        config->node.on_notice = [](const std::string& what) { journal().info("{}", what); };
+        config->node.on_alarm = [](const std::string& what) { journal().error("{}", inert(what)); };
+        config->node.on_notice = [](const std::string& what) { journal().info("{}", inert(what)); };
         const auto opened = GrpcNode::open(config->pool, config->node, config->calls);
         if (!opened) return fail(opened.error());
         Node& node = (*opened)->node();
