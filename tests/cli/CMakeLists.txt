@@ -41,7 +41,7 @@ if(TARGET cinnabar_program)
     add_library(failing_msync MODULE failing_msync.cpp)
     target_link_libraries(failing_msync PRIVATE cinnabar_flags)
     foreach(name bad_input bench bench_page byte_class crash damage gaps round_trip salvage
-                 sentences simulate user_text verbs)
+                 sentences simulate system user_text verbs)
         add_test(NAME integration.${name}
                  COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/${name}_test.py)
         set(programs "CINNABAR_PROGRAM=$<TARGET_FILE:cinnabar_program>"

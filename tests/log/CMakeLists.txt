@@ -1,9 +1,9 @@
 cinnabar_test(log
     SOURCES append_test.cpp batch_test.cpp bus_error_test.cpp byte_class_test.cpp carry_test.cpp
             close_test.cpp copy_test.cpp counters_test.cpp damage_test.cpp failed_pool_test.cpp
-            fallback_test.cpp fork_test.cpp frontier_test.cpp group_commit_test.cpp holder_test.cpp
-            instructions_test.cpp msync.cpp page_cache_test.cpp parallel_test.cpp reader_test.cpp
-            recovery_test.cpp refusal_test.cpp reserve_test.cpp salvage_owner_test.cpp
-            salvage_test.cpp space_test.cpp tables_test.cpp threads_test.cpp
+            fallback_test.cpp file_test.cpp fork_test.cpp frontier_test.cpp group_commit_test.cpp
+            holder_test.cpp instructions_test.cpp low_space_test.cpp msync.cpp page_cache_test.cpp
+            parallel_test.cpp reader_test.cpp recovery_test.cpp refusal_test.cpp reserve_test.cpp
+            salvage_owner_test.cpp salvage_test.cpp space_test.cpp tables_test.cpp threads_test.cpp
             ../medium/instruction.cpp ../medium/single_step.cpp
     LIBRARIES log)

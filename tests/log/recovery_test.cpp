@@ -369,5 +369,33 @@ TEST_P(RecoveryTest, ALifeWhoseMediumAsksForLessSaysSoBeforeItAppends) {
     EXPECT_EQ(known_durable_of(must(again.stream("s"))), std::vector<bool>(4, false));
 }
 
+class LongLazyRun : public LogTest {};
+INSTANTIATE_TEST_SUITE_P(Log, LongLazyRun, kBoth, medium_name);
+
+TEST_P(LongLazyRun, IsNotVerifiedAgainOnceItIsForced) {
+    create(kMegabyte / 16, 32 * kMegabyte);
+    Log log = open();
+    const auto large = pattern(0, 8000), small = pattern(0, 8);
+    for (const std::string name : {"with room", "without room"}) {
+        Stream stream = must(log.add_stream(name, Writers::one));
+        const uint64_t span = stream.oldest_end().value;
+        Lsn last;
+        while (last.value < 8 * kMegabyte) last = must(stream.append(large, lazy()));
+        while (name == "without room" && stream.appended().value % span != 0)
+            last = must(stream.append(small, lazy()));
+        must(stream.force(last));
+    }
+    const auto killed = as_killed(log);
+    for (const auto& path : {killed, path_}) {
+        Log again = open_at(path);
+        ASSERT_EQ(again.report().streams.size(), 2u);
+        for (const StreamReport& stream : again.report().streams) {
+            EXPECT_LT(stream.bytes_verified, kMegabyte) << stream.name;
+            EXPECT_GT(stream.end.value, 8 * kMegabyte) << stream.name;
+        }
+        EXPECT_TRUE(must(again.check()).empty());
+    }
+}
+
 }  // namespace
 }  // namespace cinnabar::log_test

@@ -470,6 +470,40 @@ TEST_P(Trouble, ACheckpointAtLowSpaceKeepsTheLogFromFilling) {
     EXPECT_EQ(left_.balance(1), 120000);
 }
 
+TEST_P(Trouble, AFullNodeAsksForACheckpointWhenItOpens) {
+    {
+        Accounts first("left");
+        const auto node = must(Node::open(path_, node_options({&first})));
+        for (bool has_room = true; has_room;) {
+            Transaction transaction = node->begin();
+            for (int i = 0; i < 200 && has_room; ++i)
+                has_room = first.add(transaction.tid(), 1, 1).has_value();
+            has_room = has_room && transaction.commit();
+        }
+    }
+    Accounts second("left");
+    NodeOptions options = node_options({&second});
+    std::atomic<bool> has_checkpoint = false;
+    options.log.on_low_space = [&](const LowSpace&) {
+        has_checkpoint = second.write_checkpoint().has_value();
+    };
+    const auto node = must(Node::open(path_, options));
+    ASSERT_TRUE(soon([&] { return has_checkpoint.load(); }));
+    Transaction transaction = node->begin();
+    must(second.add(transaction.tid(), 1, 1));
+    must(transaction.commit());
+}
+
+TEST_P(Trouble, ARemovedPoolIsAnAlarm) {
+    NodeOptions options = node_options({&left_});
+    std::string alarm;
+    options.on_alarm = [&](const std::string& what) { alarm = what; };
+    auto node = must(Node::open(path_, options));
+    std::filesystem::remove(path_);
+    node.reset();
+    EXPECT_TRUE(log_test::contains(alarm, "was removed while it was open")) << alarm;
+}
+
 TEST_P(Trouble, ACheckpointNamesOnlyWhatIsOpen) {
     const auto node = open_node();
     EXPECT_EQ(code_of(left_.write_checkpoint_with({{{1}, 1}, 77})), Errc::invalid_argument);
