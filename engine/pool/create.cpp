@@ -19,6 +19,7 @@
 #include "pool/fork_cleanup.hpp"
 #include "pool/pmemobj_bytes.hpp"
 #include "pool/pool.hpp"
+#include "pool/pool_mapping.hpp"
 #include "pool/root.hpp"
 #include "pool/superblock.hpp"
 #include "pool/system.hpp"
@@ -247,6 +248,7 @@ Result<void> make_or_explain(const std::filesystem::path& temporary,
         ::getrlimit(RLIMIT_FSIZE, &limit) == 0 &&
         options.pool_bytes / system_page_bytes() * system_page_bytes() > limit.rlim_cur)
         return fail(system_error(EFBIG, doing + " with " + size_text(options.pool_bytes)));
+    if (!has_memory_for_pool(options.pool_bytes)) return fail(system_error(ENOMEM, doing));
     try {
         errno = 0;
         return make(temporary, options, fill);

@@ -81,8 +81,19 @@ Result<pmem::obj::pool<Root>> try_open(const std::filesystem::path& path, bool r
 
 }  // namespace
 
+bool has_memory_for_pool(uint64_t file_bytes) {
+    constexpr size_t kWorkingBytes = size_t{16} << 20;
+    void* const space = ::mmap(nullptr, file_bytes + kWorkingBytes, PROT_NONE,
+                               MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
+    if (space == MAP_FAILED) return false;
+    const bool is_granted = ::mprotect(space, kWorkingBytes, PROT_READ | PROT_WRITE) == 0;
+    ::munmap(space, file_bytes + kWorkingBytes);
+    return is_granted;
+}
+
 Result<PoolMapping> PoolMapping::open(const std::filesystem::path& path, int file,
                                       uint64_t file_bytes, const OpenOptions& options) {
+    if (!has_memory_for_pool(file_bytes)) return fail(system_error(ENOMEM, "open " + quoted(path)));
     PoolMapping mapping;
     mapping.bytes_ = whole_pages_of(file_bytes);
     auto opened = try_open(path, options.read_only);

@@ -17,6 +17,10 @@
 
 namespace cinnabar::pool {
 
+// Whether the process can map a pool of this size and give libpmemobj its working memory. When an
+// allocation fails there, libpmemobj reports corruption or loops for ever.
+bool has_memory_for_pool(uint64_t file_bytes);
+
 class PoolMapping {
   public:
     // `file` is a descriptor of `path`, which has passed the probe. Errors: as Pool::open.

@@ -12,13 +12,13 @@ class Settings : public IpcTest {};
 INSTANTIATE_TEST_SUITE_P(Ipc, Settings, testing::Values(log_test::kCacheLine),
                          log_test::medium_name);
 
-grpc::Status ask_for_counters(const std::string& address, ipc::v1::Obeyed& answer) {
+grpc::Status ask_for_counters(const std::string& address, v1::Obeyed& answer) {
     grpc::ChannelArguments arguments;
     arguments.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, 0);
     const auto channel =
         grpc::CreateCustomChannel(address, grpc::InsecureChannelCredentials(), arguments);
     grpc::ClientContext context;
-    return ipc::v1::Operator::NewStub(channel)->Obey(&context, {}, &answer);
+    return v1::Operator::NewStub(channel)->Obey(&context, {}, &answer);
 }
 
 TEST_P(Settings, ChannelArgumentsApplyToCalls) {
@@ -50,7 +50,7 @@ TEST_P(Settings, TheProgramsInterceptorsStay) {
     builder.experimental().SetInterceptorCreators(std::move(own));
     const auto node = must(GrpcNode::open_without_log({}, {.plain_text = true}));
     must(node->serve(builder, at(2)));
-    ipc::v1::Obeyed answer;
+    v1::Obeyed answer;
     EXPECT_TRUE(ask_for_counters(at(2), answer).ok());
     EXPECT_EQ(calls, 1);
 }
