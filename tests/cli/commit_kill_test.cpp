@@ -121,10 +121,12 @@ class CommitKill : public testing::Test {
             Process& node =
                 place.ends_with("commit") ? *nodes_.back() : *nodes_[random_() % (kNodes - 1)];
             restart(node, place + ":" + std::to_string(needs_loss ? 1 : 1 + random_() % 5));
+            // On a busy machine, nodes that restart too often never get to a transaction.
+            const milliseconds step(5 * (1 + attempt / 4));
             for (int waited = 1; node.is_running() && waited < 300; ++waited) {
                 if (Process& other = any_node(); needs_loss && waited % 40 == 0 && &other != &node)
                     restart(other);
-                std::this_thread::sleep_for(milliseconds(5));
+                std::this_thread::sleep_for(step);
             }
             const bool is_hit = !node.is_running();
             restart(node);
