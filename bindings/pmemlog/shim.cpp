@@ -92,7 +92,7 @@ class ExistingFile {
     explicit ExistingFile(const std::string& path)
         : file_(::open(path.c_str(), O_RDWR | O_CLOEXEC | O_NONBLOCK | O_NOCTTY)) {
         if (file_ < 0) {
-            const int number = errno;
+            const int number = errno == EISDIR ? EINVAL : errno;
             refuse_with(number, "open '" + path + "'");
         }
     }

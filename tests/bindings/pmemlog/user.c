@@ -38,7 +38,7 @@ static int obey(const char* verb, const char* path, size_t a, size_t b) {
     if (!strcmp(verb, "append")) return append(a);
     if (!strcmp(verb, "version")) return pmemlog_check_version((unsigned)a, (unsigned)b) == NULL;
     if (!strcmp(verb, "user")) return setegid((gid_t)a) || setuid((uid_t)a) ? -1 : 0;
-    if (!strcmp(verb, "close")) return pmemlog_close(pool), 0;
+    if (!strcmp(verb, "close")) return pool ? pmemlog_close(pool), 0 : 0;
     if (!strcmp(verb, "rewind")) return pmemlog_rewind(pool), 0;
     if (!strcmp(verb, "why")) return puts(pmemlog_errormsg()), 0;
     if (!strcmp(verb, "within")) return pmemlog_walk(pool, 0, append_within, &result), result;
