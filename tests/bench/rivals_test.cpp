@@ -104,7 +104,9 @@ TEST_P(Rivals, NoticeAChangedByte) {
     damage(0);
     const auto same = engine_->verify();
     ASSERT_FALSE(same);
-    EXPECT_EQ(same.error().code, Errc::corrupt) << same.error().message;
+    // The log on a disk notices it already when it closes.
+    EXPECT_TRUE(same.error().code == Errc::corrupt || same.error().code == Errc::replaced)
+        << same.error().message;
 }
 
 TEST_P(Rivals, TimeEveryForceAndNothingElse) {

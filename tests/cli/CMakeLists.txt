@@ -40,11 +40,14 @@ if(TARGET cinnabar_program)
         LABELS integration)
     add_library(failing_msync MODULE failing_msync.cpp)
     target_link_libraries(failing_msync PRIVATE cinnabar_flags)
+    add_library(blind_to_holes MODULE blind_to_holes.cpp)
+    target_link_libraries(blind_to_holes PRIVATE cinnabar_flags)
     foreach(name bad_input bench bench_page byte_class crash damage gaps round_trip salvage
                  sentences simulate system user_text verbs)
         add_test(NAME integration.${name}
                  COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/${name}_test.py)
         set(programs "CINNABAR_PROGRAM=$<TARGET_FILE:cinnabar_program>"
+                     "BLIND_TO_HOLES=$<TARGET_FILE:blind_to_holes>"
                      "FAILING_MSYNC=$<TARGET_FILE:failing_msync>")
         set_tests_properties(integration.${name} PROPERTIES
             LABELS integration TIMEOUT 400 ENVIRONMENT "${programs}")

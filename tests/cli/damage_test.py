@@ -198,6 +198,8 @@ class Damage(ProgramTest):
             with self.assertRaises(OSError):
                 while True:
                     filler.write(bytes(4096))
+        os.environ["LD_PRELOAD"] = os.environ["BLIND_TO_HOLES"]
+        self.addCleanup(os.environ.pop, "LD_PRELOAD")
         return page
 
     def move_to(self, place):

@@ -1,8 +1,15 @@
 // The program's own gRPC settings beside those of its node.
+#include <arpa/inet.h>
+#include <net/if.h>
+#include <sched.h>
+#include <sys/ioctl.h>
+
 #include <atomic>
+#include <cstring>
 
 #include "branches.hpp"
 #include "ipc/operator.grpc.pb.h"
+#include "ipc/peer.grpc.pb.h"
 #include "ipc/trust.hpp"
 
 namespace cinnabar::ipc_test {
@@ -12,13 +19,15 @@ class Settings : public IpcTest {};
 INSTANTIATE_TEST_SUITE_P(Ipc, Settings, testing::Values(log_test::kCacheLine),
                          log_test::medium_name);
 
-grpc::Status ask_for_counters(const std::string& address, v1::Obeyed& answer) {
+std::shared_ptr<grpc::Channel> direct_channel(const std::string& address) {
     grpc::ChannelArguments arguments;
     arguments.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, 0);
-    const auto channel =
-        grpc::CreateCustomChannel(address, grpc::InsecureChannelCredentials(), arguments);
+    return grpc::CreateCustomChannel(address, grpc::InsecureChannelCredentials(), arguments);
+}
+
+grpc::Status ask_for_counters(const std::string& address, v1::Obeyed& answer) {
     grpc::ClientContext context;
-    return v1::Operator::NewStub(channel)->Obey(&context, {}, &answer);
+    return v1::Operator::NewStub(direct_channel(address))->Obey(&context, {}, &answer);
 }
 
 TEST_P(Settings, ChannelArgumentsApplyToCalls) {
@@ -53,6 +62,39 @@ TEST_P(Settings, TheProgramsInterceptorsStay) {
     v1::Obeyed answer;
     EXPECT_TRUE(ask_for_counters(at(2), answer).ok());
     EXPECT_EQ(calls, 1);
+}
+
+// Moves this thread into an empty network namespace, whose only interface has this address.
+bool enter_private_network(const char* address) {
+    if (::unshare(CLONE_NEWNET) != 0) return false;
+    const pool::Descriptor control(::socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0));
+    sockaddr_in own = {};
+    own.sin_family = AF_INET;
+    ::inet_pton(AF_INET, address, &own.sin_addr);
+    ifreq request = {};
+    std::string_view("lo").copy(request.ifr_name, 2);
+    std::memcpy(&request.ifr_addr, &own, sizeof own);
+    if (::ioctl(control.get(), SIOCSIFADDR, &request) != 0) return false;
+    request.ifr_flags = IFF_UP;
+    return ::ioctl(control.get(), SIOCSIFFLAGS, &request) == 0;
+}
+
+TEST_P(Settings, AFurtherPortDoesNotExposeThePlainTextServices) {
+    std::thread([&] {
+        if (!enter_private_network("192.0.2.1")) GTEST_SKIP() << "no network namespace";
+        const std::string further = "192.0.2.1:7000";
+        grpc::ServerBuilder builder;
+        builder.AddListeningPort(further, grpc::InsecureServerCredentials());
+        const auto node = must(GrpcNode::open_without_log({}, {.plain_text = true}));
+        must(node->serve(builder, at(2)));
+        v1::Obeyed answer;
+        ASSERT_TRUE(ask_for_counters(further, answer).ok());
+        EXPECT_EQ(answer.error(), static_cast<int>(Errc::permission));
+        grpc::ClientContext context;
+        const auto stub = v1::Peer::NewStub(direct_channel(further));
+        EXPECT_EQ(stub->Session(&context)->Finish().error_code(),
+                  grpc::StatusCode::PERMISSION_DENIED);
+    }).join();
 }
 
 TEST_P(Settings, PlainTextIsForLocalCallers) {

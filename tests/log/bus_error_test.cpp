@@ -263,8 +263,8 @@ TEST_P(UnreadableTest, AReadOnlyOpenReadsUpToIt) {
     EXPECT_LE(read, kLost);
 }
 
-// A real one, found by the open itself: a hole in the file on a file system without room.
-TEST_P(UnreadableTest, AHoleOnAFullFileSystemIsFoundByTheOpen) {
+// Such a page cannot be read either, but the medium is sound.
+TEST_P(UnreadableTest, AHoleOnAFullFileSystemIsNotCalledCorrupt) {
     const pid_t child = ::fork();
     if (child == 0) {
         const auto place = folder_ / "small";
@@ -291,13 +291,8 @@ TEST_P(UnreadableTest, AHoleOnAFullFileSystemIsFoundByTheOpen) {
             const std::vector<char> block(4096, 'x');
             if (::write(filler, block.data(), block.size()) <= 0) break;
         }
-        Log log = open(read_only());
-        EXPECT_EQ(log.report().damage.size(), 1u);
-        if (!log.report().clean()) {
-            EXPECT_EQ(log.report().damage[0].verdict, "corrupt_unreadable");
-            EXPECT_EQ(log.report().damage[0].stream, "s");
-        }
-        EXPECT_GT(read_all(must(log.stream("s"))).size(), kRecords - 20);
+        EXPECT_EQ(code_of(Log::open(path_, read_only())), Errc::disk_full);
+        EXPECT_EQ(code_of(Log::open(path_, options())), Errc::disk_full);
         ::_exit(HasFailure() ? 1 : 0);
     }
     int status = 0;

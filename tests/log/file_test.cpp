@@ -90,7 +90,7 @@ TEST_P(PoolFile, AnotherPoolStopsTheAppends) {
     Stream stream = must(log.stream("s"));
     write_in_place(folder_ / "other");
     Result<Lsn> appended;
-    for (int i = 0; i < 100 && appended; ++i) appended = stream.append(pattern(1, 900));
+    for (int i = 0; i < 100 && appended; ++i) appended = stream.append(pattern(1, 500));
     EXPECT_EQ(code_of(appended), Errc::replaced);
     EXPECT_EQ(code_of(log.close()), Errc::replaced);
 }

@@ -63,13 +63,13 @@ class BusError : public PoolTest {
 };
 INSTANTIATE_TEST_SUITE_P(Pool, BusError, kPlaces, place_name);
 
-TEST_P(BusError, WhileAPoolIsClosed) {
+TEST_P(BusError, NoneWhileATruncatedPoolIsClosed) {
     make();
-    expect_words(end_of([&] {
-        Pool pool = open();
-        std::filesystem::resize_file(path_, 0);
-        (void)pool.close();
-    }));
+    Pool pool = open();
+    std::filesystem::resize_file(path_, 0);
+    const auto closed = pool.close();
+    ASSERT_FALSE(closed);
+    EXPECT_EQ(closed.error().code, Errc::replaced);
 }
 
 // Another thread maps something of its own where the pool was, before the close is through.

@@ -259,12 +259,12 @@ TEST_P(Lock, AChildReadsTheMappingAndCannotChangeTheFile) {
     EXPECT_EQ(*segment, std::byte{1});
 }
 
-TEST_P(Lock, AChildIsToldWhyItCannotOpenWhatItsParentClosed) {
+TEST_P(Lock, AChildOpensWhatItsParentClosed) {
     Pool pool = open();
     const pid_t child = ::fork();
     if (child == 0) {
-        const auto opened = try_open(path_, {.lock_timeout = std::chrono::minutes(1)});
-        ::_exit(!opened && contains(opened.error().message, "forked") ? 0 : 1);
+        auto opened = Pool::open(path_, {.lock_timeout = std::chrono::minutes(1)});
+        ::_exit(opened && opened->add_stream("of the child", false) && opened->close() ? 0 : 1);
     }
     EXPECT_TRUE(pool.close());
     int status = -1;
