@@ -53,9 +53,10 @@ Result<std::vector<std::shared_ptr<T>>> read_pem(const std::string& path, const 
     std::array<char, 4096> piece = {};
     for (ssize_t size = 0; (size = ::read(file.get(), piece.data(), piece.size())) > 0;) {
         pem.append(piece.data(), static_cast<size_t>(size));
-        if (pem.size() > kPemBytesMax)
-            return fail(Errc::invalid_argument, "'" + path + "', " + what + ", is over 16 MiB");
+        if (pem.size() > kPemBytesMax) break;
     }
+    if (pem.size() > kPemBytesMax)
+        return fail(Errc::invalid_argument, "'" + path + "', " + what + ", is over 16 MiB");
     auto all = parse_pem(pem, read, release, most);
     if (!all.empty()) return all;
     return fail(Errc::invalid_argument,
