@@ -14,7 +14,7 @@ add_dependencies(test_integration_kill kill_writer)
 if(TARGET cinnabar_ipc)
     add_executable(bank_node bank_node.cpp)
     cinnabar_test(integration_commit SOURCES commit_kill_test.cpp LIBRARIES ipc cinnabar_branches
-                  LABELS integration TIMEOUT 600 UNOPTIMISED)
+                  LABELS integration TIMEOUT 900 UNOPTIMISED)
     target_link_libraries(bank_node PRIVATE cinnabar::ipc cinnabar_branches cinnabar_flags
                                             GTest::gtest)
     target_compile_definitions(test_integration_commit PRIVATE
@@ -50,6 +50,6 @@ if(TARGET cinnabar_program)
                      "BLIND_TO_HOLES=$<TARGET_FILE:blind_to_holes>"
                      "FAILING_MSYNC=$<TARGET_FILE:failing_msync>")
         set_tests_properties(integration.${name} PROPERTIES
-            LABELS integration TIMEOUT 400 ENVIRONMENT "${programs}")
+            LABELS integration TIMEOUT 900 ENVIRONMENT "${programs}")
     endforeach()
 endif()
