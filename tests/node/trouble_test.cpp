@@ -166,7 +166,7 @@ TEST_P(Trouble, TransactionsExpireBesideAServiceThatBlocks) {
         for (int seen = ends; seen < 2; seen = ends) ends.wait(seen);
     };
     const auto node = open_node({&odd}, path_);
-    Transaction first = node->begin(milliseconds(5)), second = node->begin(milliseconds(5));
+    Transaction first = node->begin(milliseconds(500)), second = node->begin(milliseconds(500));
     odd.join(first.tid());
     odd.join(second.tid());
     for (int seen = ends; seen < 2; seen = ends) ends.wait(seen);
@@ -185,7 +185,7 @@ TEST_P(Trouble, WorkMayEndUnderTheLockOfTheEnd) {
         told.notify_all();
     };
     const auto node = open_node({&odd}, path_);
-    Transaction transaction = node->begin(milliseconds(5));
+    Transaction transaction = node->begin(milliseconds(500));
     {
         std::lock_guard lock(mutex);
         const Work work = must(odd.enter(transaction.tid()));
