@@ -1,6 +1,7 @@
 // The pool's file is copied, removed, replaced or overwritten while the log is open.
 #include <sys/stat.h>
 
+#include "expected_leaks.hpp"
 #include "fixture.hpp"
 
 namespace cinnabar::log_test {
@@ -24,6 +25,8 @@ class PoolFile : public LogTest {
     }
     static void append_to(Log& log) { must(must(log.stream("s")).append(pattern(1, 100))); }
     static size_t records_in(Log& log) { return read_all(must(log.stream("s"))).size(); }
+
+    ExpectedLeaks leaks_;
 };
 INSTANTIATE_TEST_SUITE_P(Log, PoolFile, kBoth, medium_name);
 

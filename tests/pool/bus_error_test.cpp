@@ -6,6 +6,7 @@
 
 #include <thread>
 
+#include "expected_leaks.hpp"
 #include "fixture.hpp"
 #include "pool/raw_pool.hpp"
 
@@ -64,6 +65,7 @@ class BusError : public PoolTest {
 INSTANTIATE_TEST_SUITE_P(Pool, BusError, kPlaces, place_name);
 
 TEST_P(BusError, NoneWhileATruncatedPoolIsClosed) {
+    [[maybe_unused]] const ExpectedLeaks leaks;
     make();
     Pool pool = open();
     std::filesystem::resize_file(path_, 0);
