@@ -75,7 +75,7 @@ class Pool {
     // left; a process killed meanwhile leaves the file of the other name.
     // `fill` may be empty: then the pool has no streams.
     // invalid_argument, already_exists, not_found, permission, disk_full, cannot_map, io; what
-    // `fill` returns.
+    // `fill` returns; no_memory, no_resource.
     static Result<void> create(const std::filesystem::path& path, const CreateOptions& options,
                                const Fill& fill = {});
 
@@ -85,6 +85,7 @@ class Pool {
     // whose head is not that of a pool is corrupt if a superblock verifies in it. A writable open
     // verifies every row and register and replaces a damaged copy of the superblock; a read-only
     // one takes both as they are, so that what can be read of a damaged pool can be saved.
+    // Further errors: disk_full (blocks.hpp), no_memory, no_resource, unsafe_shutdown.
     static Result<Pool> open(const std::filesystem::path& path, const OpenOptions& options);
 
     Pool(Pool&&) noexcept;
