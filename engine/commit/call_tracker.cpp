@@ -30,6 +30,7 @@ bool CallTracker::end_call(const NodeLife& callee, uint32_t number, const ReplyT
     --open_calls_;
     if (reply != nullptr) {
         if (reply->settled) found->calls.erase(number);
+        found->needs_relay = reply->needs_relay;
         merge_reports(reply->reports);
     }
     return true;
@@ -83,6 +84,16 @@ bool CallTracker::has_reported_its_calls(const NodeLife& peer) const {
     if (received == callers_.end()) return true;
     const auto made = std::ranges::find(report->made, incarnation_, &Edge::node);
     return made != report->made.end() && made->calls.includes(received->calls);
+}
+
+bool CallTracker::has_released(NodeId node) const {
+    const Report* report = reports_.find(node);
+    if (report == nullptr || !report->released) return false;
+    const auto callee = std::ranges::find(callees_, node, &Callee::id);
+    if (callee == callees_.end() || callee->calls.empty() || report->vote == Vote::abort)
+        return true;
+    const auto received = std::ranges::find(report->heard, incarnation_, &Edge::node);
+    return received != report->heard.end() && received->calls.includes(callee->calls);
 }
 
 // Only a recoverable vote survives the loss of the voter. The exception is a former owner, which is

@@ -54,6 +54,8 @@ class CallTracker {
     bool is_only_call(uint32_t number) const;
     // Returns whether `peer` has voted, and its report counts every call received from it.
     bool has_reported_its_calls(const NodeLife& peer) const;
+    // Returns whether `node` has reported that it keeps nothing, and has not been called since.
+    bool has_released(NodeId node) const;
     // Returns whether the loss of `peer` may lose work that this node's calls did there.
     bool has_calls_at_risk(const NodeLife& peer, bool is_former_owner) const;
 
@@ -64,6 +66,13 @@ class CallTracker {
             if (!callee.calls.empty()) visit(callee.node);
     }
 
+    // Calls `visit` with each callee that has asked this node to pass on the outcome.
+    template <class Visit>
+    void for_each_relay(const Visit& visit) const {
+        for (const Callee& callee : callees_)
+            if (callee.needs_relay) visit(callee.node);
+    }
+
     void dump(JsonObject& json, uint32_t running_handlers) const;
 
   private:
@@ -72,6 +81,7 @@ class CallTracker {
         CallSet calls = {};  // The calls that left something behind or were not answered.
         uint32_t last_number = 0;
         uint32_t open_calls = 0;
+        bool needs_relay = false;  // As its last reply said.
 
         NodeId id() const { return node.node; }
     };

@@ -67,7 +67,7 @@ std::vector<NodeId> Coordinator::awaited_votes() const {
 }
 
 void Coordinator::answer_inquiry(const NodeLife& from, const Decision& decision, const Step& step) {
-    if (decision.outcome != Outcome::undecided)
+    if (decision.outcome != Outcome::undecided && (!is_withheld_ || awaits_ack(from)))
         return step.out.send(from.node, Ended{step.tid, decision.outcome, decision.cause},
                              decision.lsn);
     if (std::ranges::find(inquirers_, from) == inquirers_.end()) inquirers_.push_back(from);
@@ -115,19 +115,41 @@ void Coordinator::end_register_wait() {
     awaits_register_ = false;
 }
 
+// With a register, no abort is presumed for an earlier incarnation.
+void Coordinator::withhold_if_unlogged(const Reports& reports, const NodeLife& owner,
+                                       const Step& step) {
+    if (is_stored() || owner == step.node.self || step.node.has_register()) return;
+    is_withheld_ =
+        !mutant(Mutant::owner_not_told_first) &&
+        std::ranges::any_of(reports, [&](const Report& report) {
+            return report.node != owner && (report.told || report.vote == Vote::volatile_state);
+        });
+}
+
 // A node that only notifies one-phase services is told once, and does not acknowledge.
 void Coordinator::announce_commit(const Reports& reports, Lsn decision, Lsn own_record,
                                   const Step& step) {
     CNB_CHECK(!awaits_register_);
     for (const Report& report : reports) {
-        const bool must_ack =
-            std::ranges::find(pending_acks_, report.node, &Debt::node) != pending_acks_.end();
-        if (report.node != step.node.self && (must_ack || report.told))
+        const bool is_due = awaits_ack(report.node) || (report.told && !is_withheld_);
+        if (report.node != step.node.self && is_due)
             step.out.send(report.node.node, Ended{step.tid, Outcome::committed, {}, report.node},
                           decision);
     }
     if (pending_acks_.empty()) return forget(own_record, step);
     step.out.retry_later(step.tid);
+}
+
+bool Coordinator::end_withholding(const Reports& reports, const NodeLife& owner, Lsn decision,
+                                  const Step& step) {
+    if (!is_withheld_) return true;
+    if (!pending_acks_.empty() && !is_stored()) return false;
+    is_withheld_ = false;
+    for (const Report& report : reports)
+        if (report.told && report.node != step.node.self && report.node != owner)
+            step.out.send(report.node.node, Ended{step.tid, Outcome::committed, {}, report.node},
+                          decision);
+    return true;
 }
 
 // Every node passes an abort on to its callees, because it always has a session with them. The
@@ -139,9 +161,8 @@ void Coordinator::announce_abort(const Roles& roles, const CallTracker& calls,
     const NodeLife& self = step.node.self;
     std::vector<NodeLife> notified;
     const auto notify = [&](const NodeLife& node) {
-        const Report* report = calls.reports().find(node.node);
         if (node.node == self.node || node.node == source.node) return;
-        if (report != nullptr && report->released) return;
+        if (calls.has_released(node.node)) return;
         if (std::ranges::find(notified, node) != notified.end()) return;
         notified.push_back(node);
         step.out.send(node.node, Ended{step.tid, decision.outcome, decision.cause}, decision.lsn);
@@ -178,10 +199,10 @@ void Coordinator::resend_to(NodeId node, const Decision& decision, const Step& s
 }
 
 // A node without a log restarts under a new id, so its acknowledgement may never come.
-std::vector<NodeLife> Coordinator::count_retry(const Options& node) {
-    std::vector<NodeLife> without_log;
+std::vector<Debt> Coordinator::count_retry(const Options& node) {
+    std::vector<Debt> without_log;
     for (const Debt& ack : pending_acks_)
-        if (!ack.node.node.has_log()) without_log.push_back(ack.node);
+        if (!ack.node.node.has_log()) without_log.push_back(ack);
     if (!without_log.empty() && ++retries_ <= node.tells_max) without_log.clear();
     return without_log;
 }
@@ -211,6 +232,10 @@ bool Coordinator::write_off(NodeId node, const NodeLife& coordinator, Outcome ou
 void Coordinator::write_off_all(Lsn own_record, const Step& step) {
     pending_acks_.clear();
     forget(own_record, step);
+}
+
+bool Coordinator::awaits_ack(const NodeLife& node) const {
+    return std::ranges::find(pending_acks_, node, &Debt::node) != pending_acks_.end();
 }
 
 bool Coordinator::remove_pending_ack(NodeId node) {

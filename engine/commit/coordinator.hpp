@@ -5,6 +5,10 @@
 // commit, and resends it until every node that depends on it has acknowledged. An abort needs no
 // record and no acknowledgement, since a missing record means abort.
 //
+// A commit on which no durable state depends is not logged. A crash may then erase it, and a remote
+// owner would be given a presumed abort. Such a commit is therefore withheld from all other nodes
+// and services until the owner has acknowledged it, or until it is logged after all.
+//
 // Every transaction has this part. It stays empty at a node that does not coordinate.
 #pragma once
 
@@ -75,7 +79,15 @@ class Coordinator {
     // forget the commit only after that is durable.
     const std::vector<Debt>& pending_acks() const { return pending_acks_; }
     void expect_acks(std::vector<Debt> acks) { pending_acks_ = std::move(acks); }
+    // Call it before announce_commit(). Does nothing if the commit is stored, or if the owner is
+    // local or is the only one to be notified.
+    void withhold_if_unlogged(const Reports& reports, const NodeLife& owner, const Step& step);
+    bool is_withheld() const { return is_withheld_; }
     void announce_commit(const Reports& reports, Lsn decision, Lsn own_record, const Step& step);
+    // Announces a withheld commit to the other nodes if that is safe now. Returns false if it stays
+    // withheld.
+    bool end_withholding(const Reports& reports, const NodeLife& owner, Lsn decision,
+                         const Step& step);
     // Sends the abort to every node that this one answers for, except `source`, which knows. An
     // empty `source` means that the abort originates here. Any node may call this.
     void announce_abort(const Roles& roles, const CallTracker& calls, const Decision& decision,
@@ -86,7 +98,7 @@ class Coordinator {
     void resend(const Decision& decision, const Step& step) const;
     void resend_to(NodeId node, const Decision& decision, const Step& step) const;
     // Counts a retry, and returns the nodes without a log that have used up theirs.
-    std::vector<NodeLife> count_retry(const Options& node);
+    std::vector<Debt> count_retry(const Options& node);
     // Returns whether `peer` has restarted since it voted, and lost all that needed the outcome.
     bool has_lost_volatile_state(const NodeLife& peer) const;
     // An operator gives up on one node's acknowledgement. Returns false if that was not pending.
@@ -104,6 +116,7 @@ class Coordinator {
         bool outstanding = false;
     };
 
+    bool awaits_ack(const NodeLife& node) const;
     bool remove_pending_ack(NodeId node);
     void forget(Lsn own_record, const Step& step);
 
@@ -114,6 +127,7 @@ class Coordinator {
     uint32_t retries_ = 0;  // Counted only while a node without a log has not acknowledged.
     Store store_ = Store::none;
     bool awaits_register_ = false;
+    bool is_withheld_ = false;
 };
 
 }  // namespace cinnabar::commit

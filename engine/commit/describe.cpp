@@ -104,7 +104,8 @@ std::string describe(const CallTag& call) {
 
 std::string describe(const ReplyTag& reply) {
     if (reply.settled) return "nothing left behind";
-    return list_of(reply.reports) + because(reply.doom);
+    return list_of(reply.reports) + because(reply.doom) +
+           (reply.needs_relay ? ", needs a relay" : "");
 }
 
 std::string describe(const Message& message) {

@@ -78,6 +78,7 @@ void CallTracker::dump(JsonObject& json, uint32_t running_handlers) const {
             .add("calls", one.calls.text())
             .add("last", uint64_t{one.last_number})
             .add("open", uint64_t{one.open_calls})
+            .add("needs_relay", uint64_t{one.needs_relay})
             .text();
     };
     json.add("heard_in", text_of(incarnation_))
@@ -129,6 +130,7 @@ void Coordinator::dump_phase_two(JsonObject& json) const {
     json.raw("owed", json_array(pending_acks_, [](const Debt& debt) { return json_of(debt); }))
         .add("tells", uint64_t{retries_})
         .add("debts_in", static_cast<uint64_t>(store_))
+        .add("withheld", uint64_t{is_withheld_})
         .add("deciding", uint64_t{awaits_register_});
 }
 
@@ -152,7 +154,8 @@ std::string Transaction::dump() const {
         .raw("cause", json_of(cause()))
         .raw("doom", json_of(doom()))
         .add("expired", uint64_t{expired_})
-        .add("orphaned", uint64_t{orphaned_});
+        .add("orphaned", uint64_t{orphaned_})
+        .add("cut_off", uint64_t{cut_off_});
     calls_.dump(json, services_.running_handlers());
     services_.dump(json);
     participant_.dump(json);
@@ -191,10 +194,8 @@ std::string DecisionRegister::dump() const {
 std::string Machine::dump() const {
     const auto transaction = [](const auto& entry) { return entry.second.dump(); };
     const auto name = [](const Tid& tid) { return json_string(text_of(tid)); };
-    const auto life = [](const auto& entry) {
-        const auto& [node, last] = entry;
-        return json_string(text_of(NodeLife{node, last.voter}) + " until life " +
-                           std::to_string(last.coordinator));
+    const auto cancelled = [](const auto& calls) {
+        return json_string(text_of(calls.first) + " from " + text_of(calls.second));
     };
     return JsonObject()
         .add("node", text_of(options_.self))
@@ -206,7 +207,8 @@ std::string Machine::dump() const {
         .raw("committed", json_array(committed_, name))
         .raw("decided", json_array(decided_, name))
         .raw("undone", json_array(undone_, name))
-        .raw("written_off", json_array(written_off_, life))
+        .raw("cancelled", json_array(cancelled_, cancelled))
+        .raw("written_off", write_offs_.dump())
         .text();
 }
 

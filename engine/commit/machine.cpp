@@ -29,7 +29,7 @@ bool Machine::with(Tid tid, Effects& out, const A& act) {
     act(found->second, Step{tid, options_, serial_, out});
     if (!found->second.is_over()) return true;
     const Outcome outcome = found->second.outcome();  // undecided: nothing was left of it here
-    const bool may_be_asked = found->second.may_come_again(options_) || !written_off_.empty();
+    const bool may_be_asked = found->second.may_come_again(options_) || !write_offs_.empty();
     if (outcome != Outcome::undecided && may_be_asked)
         (outcome == Outcome::committed ? committed_ : aborted_).add(tid);
     if (outcome == Outcome::committed && may_be_asked &&
@@ -77,7 +77,7 @@ void Machine::on(const E& event, Effects& out) {
             t.on_call_returned(e.callee, e.number, e.reply ? &*e.reply : nullptr, step);
         },
         [](Transaction& t, const Step& step, const HandlerLeft& e) {
-            t.on_handler_left(e.tag, e.service, e.early, step);
+            t.on_handler_left(e.tag, e.service, e.early, e.reaches_coordinator, step);
         },
         [](Transaction& t, const Step& step, const VoteGiven& e) {
             t.on_service_vote(e.service, e.question, e.vote, e.is_overruled, step);
@@ -89,7 +89,6 @@ void Machine::on(const E& event, Effects& out) {
             t.on_unreachable(e.node, step);
         },
         [](Transaction& t, const Step& step, const DeadlinePassed&) { t.on_deadline(step); },
-        [](Transaction& t, const Step& step, const RetryDue&) { t.retry(step); },
         [](Transaction& t, const Step& step, const Resolve& e) { t.resolve(e.outcome, step); },
     };
     Tid tid;
@@ -112,7 +111,9 @@ void Machine::on(const CallArrived& event, Effects& out) {
     if (tag.callee != options_.self || has_lost(tag.coordinator))
         return out.refused(tag.tid, Refusal::restarted);
     if (!transactions_.contains(tag.tid)) {
-        if (aborted_.contains(tag.tid) || committed_.contains(tag.tid))
+        const bool is_cancelled =
+            std::ranges::find(cancelled_, std::pair(tag.tid, tag.caller.node)) != cancelled_.end();
+        if (aborted_.contains(tag.tid) || committed_.contains(tag.tid) || is_cancelled)
             return out.refused(tag.tid, Refusal::ending);
         if (tag.tid.birth == options_.self) return out.refused(tag.tid, Refusal::unknown);
         if (has_lost(tag.tid.birth)) return out.refused(tag.tid, Refusal::restarted);
@@ -189,7 +190,7 @@ void Machine::answer_unknown(const NodeLife& from, const Message& message, Effec
         },
         // It was acknowledged before, or will be once the note of it is durable: not earlier now.
         [&](const Ended& m) {
-            if (m.outcome != Outcome::committed) return;
+            if (m.outcome != Outcome::committed) return cancel_calls(m.tid, from);
             const bool is_register = from.node == options_.decision_register;
             if (is_register && m.voter != options_.self) return;  // others may still be owed it
             if (options_.may_miss(m.voter) && !committed_.contains(m.tid))
@@ -197,7 +198,13 @@ void Machine::answer_unknown(const NodeLife& from, const Message& message, Effec
             if (undone_.contains(m.tid)) out.alarm(m.tid, kToldOtherwise);
             out.send(from.node, Acknowledged{m.tid}, noted_);
         },
-        [&](const Inquiry& m) { out.send(from.node, reply_to(from.node, m), {}); },
+        [&](const Inquiry& m) {
+            if (m.is_owner) cancel_calls(m.tid, from);
+            out.send(from.node, reply_to(from.node, m), {});
+        },
+        [&](const Unanswered& m) {
+            if (m.answer == Answer::dropped) cancel_calls(m.tid, from);
+        },
         [&](const Decide& m) {
             if (from.node != options_.decision_register)
                 return out.refused(m.tid, Refusal::stranger);
@@ -214,10 +221,14 @@ void Machine::answer_unknown(const NodeLife& from, const Message& message, Effec
             with(m.tid, out, [](Transaction& t, const Step& step) { t.retry(step); });
         },
         [&](const HandedOver& m) {
-            const bool is_late = aborted_.contains(m.tid) || committed_.contains(m.tid);
             // Who coordinates knows it until it has ended.
-            if (m.owner != options_.self || m.coordinator.node == here || is_late) return;
+            if (m.owner != options_.self || m.coordinator.node == here ||
+                committed_.contains(m.tid))
+                return;
             if (from != m.coordinator) return out.refused(m.tid, Refusal::stranger);
+            if (aborted_.contains(m.tid))
+                return out.send(from.node, Ended{m.tid, Outcome::aborted, {Reason::unknown, here}},
+                                {});
             transactions_.try_emplace(m.tid, m.tid, m.coordinator, options_.self);
             out.watch_deadline(m.tid);
             with(m.tid, out, [&](Transaction& t, const Step& step) { t.on_hand_over(m, step); });
@@ -227,26 +238,39 @@ void Machine::answer_unknown(const NodeLife& from, const Message& message, Effec
     std::visit(answer, message);
 }
 
-// To who asks for the outcome of a transaction that is not known here any more.
+// A call that has timed out can be overtaken by the abort. It would otherwise begin a transaction
+// that only the deadline ends. The list is short, because each first call searches it.
+void Machine::cancel_calls(const Tid& tid, const NodeLife& caller) {
+    constexpr size_t kCancelledMax = 256;
+    if (aborted_.contains(tid) || committed_.contains(tid) || mutant(Mutant::late_call_admitted))
+        return;
+    const std::pair calls(tid, caller.node);
+    if (std::ranges::find(cancelled_, calls) == cancelled_.end()) cancelled_.push_back(calls);
+    if (cancelled_.size() > kCancelledMax) cancelled_.pop_front();
+}
+
+// Answers an inquiry about a transaction that is not known here any more. A commit is kept until
+// the prepared nodes and the owner have acknowledged it, so abort can be presumed for them, unless
+// they were written off. Any other node gets only an outcome that is still remembered.
 Message Machine::reply_to(NodeId asker, const Inquiry& m) const {
     const auto has = [&](Outcome how, Cause cause = {}) {
         return Ended{m.tid, how, cause, m.voter};
     };
     const Cause unknown{Reason::unknown, options_.self.node};
     const auto who = options_.who_knows(m.coordinator);
-    const bool may_be_forgotten = !asker.has_log() && !mutant(Mutant::forgotten_means_aborted);
-    const bool may_be_written_off =
-        m.is_prepared && asker.has_log() && !mutant(Mutant::written_off_and_lied_to);
     if (m.coordinator.node != options_.self.node) return Unanswered{m.tid, Answer::not_mine};
-    if (may_be_written_off && decided_.contains(m.tid)) return has(Outcome::committed);
+    const bool is_in_doubt = m.is_prepared && asker.has_log();  // It cannot drop the transaction.
+    const bool is_honest = !mutant(asker.has_log() ? Mutant::written_off_and_lied_to
+                                                   : Mutant::forgotten_means_aborted);
+    if (is_honest && decided_.contains(m.tid)) return has(Outcome::committed);
     if (m.is_prepared && undone_.contains(m.tid)) return has(Outcome::aborted, unknown);
-    if (!m.is_prepared || (may_be_forgotten && who != Answer::ask_register))
-        return Unanswered{m.tid, Answer::forgotten};
-    if (who) return Unanswered{m.tid, *who};
-    const bool has_ended_here = m.coordinator == options_.self && aborted_.contains(m.tid);
-    if (may_be_written_off && !has_ended_here && is_written_off(m.voter, m.coordinator))
-        return Unanswered{m.tid, Answer::ask_operator};
-    return has(Outcome::aborted, unknown);
+    if (who && m.is_prepared && (is_in_doubt || who == Answer::ask_register))
+        return Unanswered{m.tid, *who};
+    const bool has_aborted_here = m.coordinator == options_.self && aborted_.contains(m.tid);
+    const bool may_presume = (m.is_prepared || m.is_owner) && !who &&
+                             !(is_honest && write_offs_.covers(m.voter, m.coordinator));
+    if (has_aborted_here || may_presume) return has(Outcome::aborted, unknown);
+    return Unanswered{m.tid, is_in_doubt ? Answer::ask_operator : Answer::forgotten};
 }
 
 void Machine::on(const PeerLost& event, Effects& out) {
@@ -257,38 +281,20 @@ void Machine::on(const PeerFound& event, Effects& out) {
     with_all(out, [&](Transaction& t, const Step& step) { t.on_peer_found(event.peer, step); });
 }
 
-// Who comes back with a vote of such a life may hear no "aborted" of what was decided until then:
-// it may have committed.
-bool Machine::is_written_off(const NodeLife& voter, const NodeLife& coordinator) const {
-    const auto last = written_off_.find(voter.node);
-    return last != written_off_.end() && voter.incarnation <= last->second.voter &&
-           coordinator.incarnation <= last->second.coordinator;
-}
-
-// An older record may come later, as a copy.
-void Machine::remember(const WrittenOff& record) {
-    Lives& last = written_off_[record.tid.birth.node];
-    last.voter = std::max(last.voter, record.tid.birth.incarnation);
-    last.coordinator = std::max(last.coordinator, static_cast<uint32_t>(record.tid.sequence));
-}
-
-// False: the log is full. Without a log nobody comes back.
-bool Machine::write_off(const std::vector<Debt>& debts, Effects& out) {
-    for (const Debt& debt : debts) {
-        if (!debt.node.node.has_log() || is_written_off(debt.node, options_.self)) continue;
-        const WrittenOff record{{debt.node, kOfNoTransaction | options_.self.incarnation}};
-        const auto lsn = out.append(record);
-        if (!lsn) return false;
-        out.force(*lsn);
-        remember(record);
-    }
-    return true;
+void Machine::on(const RetryDue& event, Effects& out) {
+    with(event.tid, out, [&](Transaction& t, const Step& step) {
+        const std::vector<Debt> overdue = t.count_retry(options_);
+        if (write_offs_.add(overdue, options_.self, out))
+            for (const Debt& ack : overdue) t.on_ack(ack.node, step);
+        t.retry(step);
+    });
 }
 
 void Machine::on(const Forget& event, Effects& out) {
     const auto found = transactions_.find(event.tid);
     if (found == transactions_.end()) return out.refused(event.tid, Refusal::unknown);
-    if (!write_off(found->second.owed(), out)) return out.refused(event.tid, Refusal::log_full);
+    if (!write_offs_.add(found->second.owed(), options_.self, out))
+        return out.refused(event.tid, Refusal::log_full);
     with(event.tid, out, [](Transaction& t, const Step& step) { t.forget(step); });
 }
 
@@ -299,7 +305,7 @@ void Machine::on(const WriteOff& event, Effects& out) {
             if (debt.node.node == event.node) debts.push_back(debt);
     // The last of its lives speaks for the others.
     std::ranges::sort(debts, std::greater{}, [](const Debt& debt) { return debt.node; });
-    if (!write_off(debts, out)) return out.refused({}, Refusal::log_full);
+    if (!write_offs_.add(debts, options_.self, out)) return out.refused({}, Refusal::log_full);
     with_all(out, [&](Transaction& t, const Step& step) { t.write_off(event.node, step); });
 }
 
@@ -323,7 +329,7 @@ void Machine::on(const Recovered& event, Effects&) {
             committed_.add(record.tid);  // its owner may repeat its request
             decided_.add(record.tid);
         },
-        [&](const WrittenOff& record) { remember(record); },
+        [&](const WrittenOff& record) { write_offs_.remember(record); },
         [&](const Withdrawn& record) { transactions_.erase(record.tid); },
         [&](const Resolved& record) {
             transactions_.erase(record.tid);

@@ -5,15 +5,18 @@
 #pragma once
 
 #include <cstdint>
+#include <deque>
 #include <map>
 #include <optional>
 #include <string>
+#include <utility>
 #include <variant>
 
 #include "commit/effects.hpp"
 #include "commit/last_tids.hpp"
 #include "commit/protocol.hpp"
 #include "commit/transaction.hpp"
+#include "commit/write_offs.hpp"
 
 namespace cinnabar::commit {
 
@@ -66,6 +69,7 @@ struct HandlerLeft {
     CallTag tag;
     ServiceId service;
     EarlyVote early = EarlyVote::off;
+    bool reaches_coordinator = true;  // This node has a session with it.
 };
 
 // --- services -----------------------------------------------------------------------------------
@@ -82,7 +86,7 @@ struct EndDone {
     ServiceId service;
 };
 
-// An operator decides for a node that is bound by its vote, and can reach nobody who knows.
+// An operator decides for a node in doubt, or aborts a transaction that has not voted here.
 struct Resolve {
     Tid tid;
     Outcome outcome = Outcome::aborted;
@@ -110,7 +114,7 @@ struct PeerLost {
 struct PeerFound {
     NodeLife peer;
 };
-// A question to this node, Prepare or Inquiry, has not left: there is no way there now.
+// A message that this node depends on could not be sent: there is no session with `node`.
 struct Unreached {
     Tid tid;
     NodeId node;
@@ -143,6 +147,7 @@ class Machine {
     const std::map<Tid, Transaction>& transactions() const { return transactions_; }
     // Lately, for another node. (Of those that count as aborted here, some were only dropped.)
     bool has_committed(const Tid& tid) const { return committed_.contains(tid); }
+    const WriteOffs& write_offs() const { return write_offs_; }
     // The whole state as JSON. Equal states give equal texts.
     std::string dump() const;
 
@@ -152,6 +157,7 @@ class Machine {
     void on(const Received& event, Effects& out);
     void on(const PeerLost& event, Effects& out);
     void on(const PeerFound& event, Effects& out);
+    void on(const RetryDue& event, Effects& out);
     void on(const Forget& event, Effects& out);
     void on(const WriteOff& event, Effects& out);
     void on(const Recovered& event, Effects& out);
@@ -169,9 +175,7 @@ class Machine {
     Message reply_to(NodeId asker, const Inquiry& message) const;
     void answer_unknown(const NodeLife& from, const Message& message, Effects& out);
     bool has_lost(const NodeLife& life) const;
-    bool is_written_off(const NodeLife& voter, const NodeLife& coordinator) const;
-    bool write_off(const std::vector<Debt>& debts, Effects& out);
-    void remember(const WrittenOff& record);
+    void cancel_calls(const Tid& tid, const NodeLife& caller);
 
     Options options_;
     uint64_t begun_ = 0;   // transactions of this life
@@ -183,12 +187,10 @@ class Machine {
     LastTids decided_{options_.ended_max};
     // What this node was bound to: who says "committed" is wrong.
     LastTids undone_{options_.ended_max};
-    // Of nodes that operators have written off: the last life, and that of this node then.
-    struct Lives {
-        uint32_t voter = 0;
-        uint32_t coordinator = 0;
-    };
-    std::map<NodeId, Lives> written_off_;
+    // These callers have reported the end of a transaction that is not known here. A call of theirs
+    // may still arrive. Any node can claim that, so it bars only its own calls.
+    std::deque<std::pair<Tid, NodeId>> cancelled_;
+    WriteOffs write_offs_;
     Lsn noted_;  // the last outcome that a voter here wrote down
 };
 

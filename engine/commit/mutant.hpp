@@ -29,6 +29,9 @@ namespace cinnabar::commit {
     X(told_undecided)          /* before the register has answered */                      \
     X(abort_not_kept)          /* by the register: a late request would commit */          \
     X(register_not_asked)      /* by who is bound, and whose coordinator is away */        \
+    X(owner_not_told_first)    /* of a commit that is not logged */                        \
+    X(abort_not_passed_on)     /* to the callees of a node that votes to abort */          \
+    X(late_call_admitted)      /* after its caller has reported the end */                 \
     X(former_owner_forgotten)  /* and what it called */                                    \
     X(caller_released)         /* when it has only read: nobody else knows whom it called */
 

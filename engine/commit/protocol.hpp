@@ -54,6 +54,8 @@ struct ReplyTag {
     bool settled = false;  // the call left nothing behind: nobody needs to count it
     Cause doom = {};       // the transaction can only abort
     std::vector<Report> reports = {};
+    // The callee waits for the outcome but cannot ask the coordinator: the caller must pass it on.
+    bool needs_relay = false;
 };
 
 // --- messages between nodes ---------------------------------------------------------------------
@@ -89,6 +91,7 @@ struct Inquiry {
     NodeLife coordinator;
     bool is_prepared = false;  // if not, it asks for the owner's process alone
     NodeLife voter = {};       // the life that voted
+    bool is_owner = false;     // It has requested commit, and so must acknowledge a commit.
 };
 enum class Answer : uint8_t {
     in_progress,   // not decided yet
@@ -174,8 +177,7 @@ struct Resolved {
 // No transaction has such a sequence.
 inline constexpr uint64_t kOfNoTransaction = uint64_t{1} << 47;
 
-// An operator has written off what a node is owed. It may come back with votes of this life, or of
-// an earlier one: nobody tells it that these have aborted.
+// The coordinator has stopped waiting for a node's acknowledgements (write_offs.hpp).
 struct WrittenOff {
     Tid tid;  // of no transaction: its last life, and in the sequence that of this node then
     friend bool operator==(const WrittenOff&, const WrittenOff&) = default;

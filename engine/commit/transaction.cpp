@@ -81,6 +81,9 @@ void Transaction::hand_over(const NodeLife& to, const Step& step) {
 
 void Transaction::on_hand_over(const HandedOver& message, const Step& step) {
     const bool is_coordinator = decides(step);
+    if (outcome() == Outcome::aborted && message.owner == step.node.self && !is_coordinator)
+        return step.out.send(message.coordinator.node,
+                             Ended{tid_, Outcome::aborted, step.here(Reason::unknown)}, {});
     if (is_decided() || !roles_.on_hand_over(message, step.node.self)) return;
     if (is_coordinator) calls_.merge_reports(message.reports);
     if (owner() == step.node.self) {
@@ -159,8 +162,9 @@ void Transaction::on_call(const CallTag& tag, ServiceId service, ServiceClass ro
 }
 
 void Transaction::on_handler_left(const CallTag& tag, ServiceId service, EarlyVote early,
-                                  const Step& step) {
+                                  bool reaches_coordinator, const Step& step) {
     services_.leave(service);
+    cut_off_ |= !coordinator() || !reaches_coordinator;
     // A vote that involves no two-phase service always rides on the reply. Any other vote may
     // prepare the node, and so needs a coordinator.
     const bool is_allowed =
@@ -205,6 +209,7 @@ void Transaction::release_replies(bool is_released, const Step& step) {
     for (const CallTag& call : participant_.take_held_replies()) {
         ReplyTag reply{.settled = is_released && calls_.is_only_call(call.number), .doom = doom()};
         if (!reply.settled && !is_decided()) reply.reports = pass_reports(step);
+        reply.needs_relay = cut_off_ && !is_released && participant_.vote() == Vote::read_only;
         step.out.reply(call, std::move(reply), participant_.lsn());
     }
 }
@@ -212,7 +217,11 @@ void Transaction::release_replies(bool is_released, const Step& step) {
 // --- The vote of this node ----------------------------------------------------------------------
 
 void Transaction::on_prepare(const NodeLife& from, const Prepare& message, const Step& step) {
-    if (is_decided()) return;  // This node has aborted on its own, and has said so.
+    if (is_decided()) {  // This node has given up, and is still notifying its services.
+        const Cause why = cause() ? cause() : step.here(Reason::refused);
+        const Report refusal{step.node.self, ++step.serial, Vote::abort, true, false, false, why};
+        return step.out.send(from.node, Voted{tid_, {refusal}}, {});
+    }
     if (!roles_.adopt_coordinator(message.coordinator))
         return step.alarm("received a prepare request from a different coordinator");
     participant_.request_vote(from);
@@ -268,7 +277,10 @@ void Transaction::send_vote(const Step& step) {
                       participant_.lsn());
     } else {
         over_ = own.released;
-        if (is_abort) conclude(Outcome::aborted, doom(), step);
+        if (is_abort && mutant(Mutant::abort_not_passed_on))
+            conclude(Outcome::aborted, doom(), step);
+        else if (is_abort)
+            abort(doom(), step, requester);
         step.out.send(requester.node, Voted{tid_, pass_reports(step)}, participant_.lsn());
     }
 }
@@ -359,9 +371,15 @@ void Transaction::on_register_decision(Outcome outcome, const Step& step) {
 // The pending acknowledgements are set first, because they keep the transaction from being over.
 void Transaction::commit(const Step& step) {
     coordinator_.expect_acks(required_acks(step));
+    coordinator_.withhold_if_unlogged(calls_.reports(), owner(), step);
     conclude(Outcome::committed, {}, step);
     if (!is_decided()) return coordinator_.expect_acks({});
     coordinator_.announce_commit(calls_.reports(), decision_.lsn, participant_.lsn(), step);
+}
+
+// The owner has not acknowledged in time. If the log is full, the next retry tries again.
+void Transaction::log_withheld_commit(const Step& step) {
+    if (coordinator_.is_withheld() && log_decision(Outcome::committed, step)) finish(step);
 }
 
 // `source` is the node that reported the abort, or is gone. It is empty if this node aborts on its
@@ -396,21 +414,26 @@ void Transaction::apply_outcome(Outcome outcome, Cause cause, const Step& step) 
 // the outcome, and the services are told `lost`.
 void Transaction::drop(const Step& step) {
     // After a vote to abort, the outcome is certain.
-    if (participant_.vote() == Vote::abort) return conclude(Outcome::aborted, doom(), step);
+    if (participant_.vote() == Vote::abort) return abort(doom(), step);
     decision_.outcome = Outcome::aborted;
     ending_ = Ending::lost;
-    // An orphan's callees would otherwise wait until their deadlines.
-    calls_.for_each_callee([&](const NodeLife& callee) {
-        if (orphaned_ && callee != coordinator())
-            step.out.send(callee.node, Unanswered{tid_, Answer::dropped}, {});
-    });
+    abandon_callees(step);
     if (roles_.is_owned_here())
         step.out.finished(tid_, Outcome::undecided, {Reason::unknown, coordinator().node}, {});
     finish(step);
 }
 
+// This node will pass on no outcome. Its callees would otherwise wait until their deadlines.
+void Transaction::abandon_callees(const Step& step) {
+    calls_.for_each_callee([&](const NodeLife& callee) {
+        if (callee != coordinator())
+            step.out.send(callee.node, Unanswered{tid_, Answer::dropped}, {});
+    });
+}
+
 // Notifies the services, and acknowledges the outcome once all of them have finished.
 void Transaction::finish(const Step& step) {
+    if (!coordinator_.end_withholding(calls_.reports(), owner(), decision_.lsn, step)) return;
     if (!services_.notify(ending_, decision_.lsn, step)) return;
     termination_.send_ack(participant_.lsn(), step);
     over_ = owed().empty() && !is_resolved();
@@ -440,14 +463,7 @@ void Transaction::on_outcome(const NodeLife& from, const Ended& message, const S
         if (is_register) on_register_decision(message.outcome, step);
         return;
     }
-    if (message.outcome == Outcome::committed) {
-        if (!participant_.has_voted() || participant_.vote() == Vote::abort || decides(step))
-            return step.alarm("received a commit decision without having voted to commit");
-        if (is_restored) step.alarm(kNotInCopy);
-        if (is_prepared() || roles_.is_owned_here())
-            termination_.defer_ack(from.node, coordinator().node, step.node);
-        return conclude(Outcome::committed, {}, step);
-    }
+    if (message.outcome == Outcome::committed) return on_commit_decision(from, step);
     // The owner's abort is final, because it has not requested commit. So is any abort while no
     // coordinator is named, because no node is prepared then. Other senders speak for themselves.
     const bool is_final =
@@ -456,6 +472,22 @@ void Transaction::on_outcome(const NodeLife& from, const Ended& message, const S
     if (!decides(step)) return request_outcome(step);
     participant_.veto(message.cause);
     if (is_committing()) abort(doom(), step);
+}
+
+void Transaction::on_commit_decision(const NodeLife& from, const Step& step) {
+    if (!participant_.has_voted() || participant_.vote() == Vote::abort || decides(step))
+        return step.alarm("received a commit decision without having voted to commit");
+    const bool is_relayed = coordinator() && from.node != coordinator().node &&
+                            from.node != step.node.decision_register;
+    if (is_in_doubt()) {
+        if (is_relayed) return;  // A node that depends on the outcome believes only its source.
+        if (is_prepared() && step.node.may_miss(calls_.incarnation())) step.alarm(kNotInCopy);
+        termination_.defer_ack(from.node, coordinator().node, step.node);
+    }
+    calls_.for_each_relay([&](const NodeLife& callee) {
+        if (callee != from) step.out.send(callee.node, Ended{tid_, Outcome::committed, {}}, {});
+    });
+    conclude(Outcome::committed, {}, step);
 }
 
 void Transaction::on_ack(const NodeLife& from, const Step& step) {
@@ -488,12 +520,14 @@ bool Transaction::awaits_end() const {
 }
 
 void Transaction::on_peer_lost(const NodeLife& peer, const Step& step) {
+    if (peer == owner()) log_withheld_commit(step);
     if (is_decided()) return;
     const Cause lost{Reason::node_lost, peer.node};
     // A former owner may exit after it has voted. Only the coordinator can tell whether it has.
     const bool was_owner = roles_.is_former_owner(peer);
     const bool may_exit = was_owner && (!decides(step) || calls_.has_reported_its_calls(peer));
     const bool is_lost_caller = !may_exit && calls_.is_caller(peer);
+    const bool was_orphaned = orphaned_;
     orphaned_ |= is_lost_caller;
     if (decides(step)) {
         if (peer == owner() && !is_committing())
@@ -505,7 +539,7 @@ void Transaction::on_peer_lost(const NodeLife& peer, const Step& step) {
     } else if (is_lost_caller && awaits_end()) {
         // The outcome does not depend on this node, but its services want to know it.
         return coordinator() && coordinator() != peer ? request_outcome(step) : drop(step);
-    } else if (is_lost_caller && calls_.is_first_caller(peer)) {
+    } else if (is_lost_caller && (was_orphaned || calls_.is_first_caller(peer))) {
         return abort(lost, step);
     }
     const bool has_lost_work =
@@ -519,7 +553,8 @@ void Transaction::on_peer_found(const NodeLife& peer, const Step& step) {
     coordinator_.resend_to(peer.node, decision_, step);
     if (peer.node != coordinator().node) return;
     if (is_resolved()) return request_outcome(step);
-    if (!is_decided() && !decides(step) && is_in_doubt()) {
+    // A node that has lost the coordinator is doomed or in doubt, and may have missed the outcome.
+    if (!is_decided() && !decides(step) && (is_in_doubt() || doom() || peer != coordinator())) {
         termination_.on_coordinator_alive();  // Earlier inquiries may never have reached it.
         request_outcome(step);
     }
@@ -527,8 +562,11 @@ void Transaction::on_peer_found(const NodeLife& peer, const Step& step) {
 
 // A node in doubt keeps asking. Any other node stops waiting for an answer that cannot come.
 void Transaction::on_unreachable(NodeId node, const Step& step) {
+    if (node == owner().node) log_withheld_commit(step);
     if (is_decided()) return;
     if (decides(step)) {
+        if (node == owner().node && !is_committing())
+            return abort({Reason::owner_lost, node}, step);
         if (coordinator_.awaits_vote(node)) abort({Reason::node_lost, node}, step);
     } else if (orphaned_ && awaits_end() && !is_in_doubt()) {
         drop(step);
@@ -551,10 +589,8 @@ void Transaction::on_deadline(const Step& step) {
 
 void Transaction::retry(const Step& step) {
     if (is_resolved()) return request_outcome(step);
-    if (is_decided()) {
-        for (const NodeLife& node : coordinator_.count_retry(step.node)) on_ack(node, step);
-        return coordinator_.resend(decision_, step);
-    }
+    log_withheld_commit(step);
+    if (is_decided()) return coordinator_.resend(decision_, step);
     const bool has_inquired = is_in_doubt() || (orphaned_ && awaits_end() && coordinator());
     if (has_inquired && !decides(step)) request_outcome(step);
 }
@@ -564,7 +600,8 @@ void Transaction::request_outcome(const Step& step) {
     if (coordinator_.awaits_register())
         step.out.send(step.node.decision_register, Decide{tid_, coordinator(), required_acks(step)},
                       participant_.lsn());
-    else if (!termination_.inquire({tid_, coordinator(), is_prepared(), calls_.incarnation()},
+    else if (!termination_.inquire({tid_, coordinator(), is_prepared(), calls_.incarnation(),
+                                    roles_.is_owned_here() && is_in_doubt()},
                                    step))
         on_outcome_unknowable(step);
 }
@@ -593,8 +630,8 @@ void Transaction::on_answer(const NodeLife& from, Answer answer, const Step& ste
     if (is_resolved()) return abandon_heuristic(step);
     if (is_decided()) return;
     if (awaits_end()) return drop(step);
-    // This node was called after it voted and asked, and no commit is possible without a new vote.
-    abort({Reason::unknown, coordinator().node}, step);
+    // No commit is possible without this node's vote.
+    abort(doom() ? doom() : Cause{Reason::unknown, coordinator().node}, step);
 }
 
 void Transaction::on_outcome_unknowable(const Step& step) {
@@ -614,6 +651,9 @@ void Transaction::resolve(Outcome outcome, const Step& step) {
         if (outcome == Outcome::committed) return commit(step);
         return abort(step.here(Reason::operated), step);
     }
+    const bool can_abort = decides(step) || (!is_prepared() && !awaits_end());
+    if (!is_decided() && outcome == Outcome::aborted && can_abort)
+        return abort(step.here(Reason::operated), step);
     if (is_decided() || !is_prepared() || decides(step)) return step.refuse(Refusal::ending);
     if (participant_.lsn().value != 0) {  // A volatile vote leaves nothing to recover.
         const std::optional<Lsn> lsn =
@@ -636,6 +676,7 @@ void Transaction::check_heuristic(const NodeLife& from, Outcome truth, const Ste
     if (!participant_.log_outcome(outcome(), step)) return step.out.retry_later(tid_);
     termination_.check_heuristic(outcome(), truth, step);
     decision_.outcome = truth;
+    abandon_callees(step);
     if (truth == Outcome::committed)
         termination_.defer_ack(from.node, coordinator().node, step.node);
     finish(step);
@@ -646,6 +687,7 @@ void Transaction::abandon_heuristic(const Step& step) {
     if (participant_.lsn().value != 0 && !step.out.append(Decided{tid_, outcome(), {}}))
         return step.refuse(Refusal::log_full);
     termination_.abandon_heuristic(step);
+    abandon_callees(step);
     finish(step);
 }
 
@@ -686,7 +728,8 @@ bool Transaction::may_say(const NodeLife& from, bool is_insider, const Message& 
         return is_owner || node.who_knows(request->coordinator);
     if (const auto* ended = std::get_if<Ended>(&message))
         return is_decider ||
-               (ended->outcome == Outcome::aborted && (is_owner || calls_.is_caller(from)));
+               (ended->outcome == Outcome::aborted ? is_owner || calls_.is_caller(from)
+                                                   : cut_off_ && calls_.is_caller(from));
     if (const auto* unanswered = std::get_if<Unanswered>(&message))
         return unanswered->answer == Answer::dropped ? calls_.is_caller(from) : is_decider;
     return true;  // Any node may inquire, or acknowledge for itself.

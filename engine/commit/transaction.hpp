@@ -57,7 +57,8 @@ class Transaction {
     void on_call_returned(const NodeLife& callee, uint32_t number, const ReplyTag* reply,
                           const Step& step);
     void on_call(const CallTag& tag, ServiceId service, ServiceClass role, const Step& step);
-    void on_handler_left(const CallTag& tag, ServiceId service, EarlyVote early, const Step& step);
+    void on_handler_left(const CallTag& tag, ServiceId service, EarlyVote early,
+                         bool reaches_coordinator, const Step& step);
     void on_service_vote(ServiceId service, uint32_t question, Vote vote, bool is_overruled,
                          const Step& step);
     void on_service_notified(ServiceId service, const Step& step);
@@ -83,6 +84,8 @@ class Transaction {
     void on_deadline(const Step& step);
     // Repeats the inquiry or the outcome that is still unanswered.
     void retry(const Step& step);
+    // Counts a retry, and returns the nodes without a log that have used up theirs.
+    std::vector<Debt> count_retry(const Options& node) { return coordinator_.count_retry(node); }
 
     // Requests of an operator.
     void resolve(Outcome outcome, const Step& step);
@@ -98,6 +101,8 @@ class Transaction {
     const Cause& doom() const { return participant_.doom(); }
     bool is_prepared() const { return participant_.is_prepared(); }
     bool is_committing() const { return roles_.is_committing(); }
+    // Returns whether the services, which may hold locks, have not been told the end yet.
+    bool holds_services() const { return !is_decided() || coordinator_.is_withheld(); }
     bool is_orphaned() const { return orphaned_; }
     bool is_resolved() const { return termination_.is_heuristic(); }
     bool needs_operator() const { return termination_.needs_operator() && !is_decided(); }
@@ -158,7 +163,10 @@ class Transaction {
     void abort(Cause cause, const Step& step, const NodeLife& source = {});
     void conclude(Outcome outcome, Cause cause, const Step& step);
     void apply_outcome(Outcome outcome, Cause cause, const Step& step);
+    void log_withheld_commit(const Step& step);
+    void on_commit_decision(const NodeLife& from, const Step& step);
     void drop(const Step& step);
+    void abandon_callees(const Step& step);
     void finish(const Step& step);
 
     void request_outcome(const Step& step);
@@ -178,6 +186,7 @@ class Transaction {
     Ending ending_ = Ending::aborted;  // What the services are told, which may be `lost`.
     bool expired_ = false;             // The deadline has passed, so no more work is admitted.
     bool orphaned_ = false;            // A caller has been lost.
+    bool cut_off_ = false;             // A reply has left while the coordinator could not be asked.
     bool over_ = false;
 };
 

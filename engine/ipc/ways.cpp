@@ -20,10 +20,10 @@ namespace {
 using std::chrono::milliseconds;
 
 // Between two attempts: short while a restart may take, then long.
-constexpr milliseconds kPauseShort{25}, kPauseLong{1000};
+constexpr milliseconds kPauseShort{25}, kPauseLong{250};
 constexpr uint32_t kShortPauses = 400;
 // Who has no log and is away so long, some minutes, is not looked for any more.
-constexpr uint32_t kAttemptsWithoutLog = kShortPauses + 200;
+constexpr uint32_t kAttemptsWithoutLog = kShortPauses + 800;
 // Who has not answered a hello by then is not there.
 constexpr milliseconds kAnswerMax{2000};
 // Of what others say.

@@ -89,6 +89,7 @@ void write(v1::Message& whole, const commit::Inquiry& message) {
     write(*out.mutable_tid(), message.tid);
     write(*out.mutable_coordinator(), message.coordinator);
     out.set_is_prepared(message.is_prepared);
+    out.set_is_owner(message.is_owner);
     write(*out.mutable_voter(), message.voter);
 }
 void write(v1::Message& whole, const commit::Unanswered& message) {
@@ -209,7 +210,8 @@ std::optional<commit::Message> read(WireReader& in, const v1::Message& whole) {
         case v1::Message::kInquiry: {
             const v1::Inquiry& stated = whole.inquiry();
             return commit::Inquiry{in.tid(stated.tid()), in.some_life(stated.coordinator()),
-                                   stated.is_prepared(), in.life(stated.voter())};
+                                   stated.is_prepared(), in.life(stated.voter()),
+                                   stated.is_owner()};
         }
         case v1::Message::kUnanswered:
             return commit::Unanswered{
@@ -301,6 +303,7 @@ std::optional<TaggedCall> decode_call(std::string_view bytes) {
 std::string encode(const commit::ReplyTag& reply, const Addresses& addresses) {
     v1::Reply out;
     out.set_settled(reply.settled);
+    out.set_needs_relay(reply.needs_relay);
     if (reply.doom) write(*out.mutable_doom(), reply.doom);
     write_all(*out.mutable_reports(), reply.reports);
     encode(addresses, *out.mutable_addresses());
@@ -312,7 +315,7 @@ std::optional<TaggedReply> decode_reply(std::string_view bytes) {
     if (!stated.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) return {};
     WireReader in;
     commit::ReplyTag reply{stated.settled(), in.cause(stated.doom()),
-                           in.all<commit::Report>(stated.reports())};
+                           in.all<commit::Report>(stated.reports()), stated.needs_relay()};
     if (!in.is_right()) return {};
     return TaggedReply{std::move(reply), decode(stated.addresses())};
 }

@@ -42,7 +42,9 @@ Error error_of(const Tid& tid, const End& end, NodeId self, const Participants& 
                           "transaction " + text_of(tid) + " may or may not have committed: " +
                               (end.cause.reason == Reason::log_failed
                                    ? "the log failed; reopen it to learn the outcome"
-                                   : "the coordinator did not answer in time"));
+                               : end.cause.reason == Reason::deadline
+                                   ? "the coordinator did not answer in time"
+                                   : "the coordinator cannot be asked, or no longer knows"));
     std::string why(name_of(end.cause.reason));
     if (end.cause.node != self)
         why = cinnabar::text_of(end.cause);

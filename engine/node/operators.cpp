@@ -33,18 +33,27 @@ Result<void> Manager::decide(const Tid& tid, const commit::Event& decision,
     Actions actions;
     {
         std::lock_guard lock(mutex_);
-        if (const commit::Transaction* transaction = table_.find(tid))
+        const commit::Transaction* transaction = table_.find(tid);
+        // At the coordinator, or before the vote, the decision is the real outcome.
+        const bool is_heuristic = std::holds_alternative<commit::Resolve>(decision) &&
+                                  transaction != nullptr && transaction->is_prepared() &&
+                                  transaction->coordinator() != life();
+        if (transaction != nullptr)
             for (const NodeId node : transaction->awaited(table_.options().decision_register))
                 if (peers_.is_connected(node))
                     return fail(Errc::undecided, "transaction " + text_of(tid) +
                                                      " waits for node " + text_of(node) +
                                                      ", which is reachable: wait for its answer");
-        const auto refusal = stepper_.step(decision, actions).refusal;
+        // A standing transaction ends only with its session.
+        const auto refusal = transaction != nullptr && table_.branch(tid).is_standing
+                                 ? commit::Refusal::ending
+                                 : stepper_.step(decision, actions).refusal;
         if (refusal == commit::Refusal::ending)
             return fail(Errc::ended,
                         "transaction " + text_of(tid) +
                             " is not waiting for such a decision here: nothing was changed");
         if (refusal) return fail(error_of(tid, *refusal, table_));
+        if (is_heuristic) outcomes_.remember_heuristic(tid);
         if (!reason.empty()) {
             log_.append_reason(tid, reason);
             actions.release_log |= log_.is_release_due();
@@ -62,10 +71,8 @@ Result<void> Manager::resolve(const Tid& tid, Outcome outcome, const std::string
     if (auto done = decide(tid, commit::Resolve{tid, outcome}, reason); !done) return done;
     bool has_inherited_resources = false;
     {
-        // At the coordinator, the operator's decision is the real outcome and not a heuristic one.
         std::lock_guard lock(mutex_);
         const commit::Transaction* transaction = table_.find(tid);
-        if (transaction == nullptr || transaction->is_resolved()) outcomes_.remember_heuristic(tid);
         if (transaction != nullptr && transaction->is_resolved())
             has_inherited_resources =
                 std::exchange(table_.branch(tid).has_inherited_resources, false);

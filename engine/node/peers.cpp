@@ -83,7 +83,15 @@ Result<void> Manager::admit(const Call& call) {
 }
 
 void Manager::leave(const commit::CallTag& call, EarlyVote early, Services called) {
-    submit(commit::HandlerLeft{call, {}, early}, called);
+    Actions actions;
+    {
+        std::lock_guard lock(mutex_);
+        const commit::Transaction* transaction = table_.find(call.tid);
+        const bool reaches_coordinator =
+            transaction != nullptr && peers_.is_connected(transaction->coordinator().node);
+        stepper_.step(commit::HandlerLeft{call, {}, early, reaches_coordinator}, actions);
+    }
+    run(std::move(actions), called);
 }
 
 // --- Messages -----------------------------------------------------------------------------------
@@ -115,8 +123,11 @@ void Manager::receive(const NodeLife& from, const commit::Message& message, Serv
 }
 
 void Manager::undelivered(NodeId to, const commit::Message& message) {
+    const auto* ended = std::get_if<commit::Ended>(&message);
     if (std::holds_alternative<commit::Prepare>(message) ||
-        std::holds_alternative<commit::Inquiry>(message))
+        std::holds_alternative<commit::Inquiry>(message) ||
+        std::holds_alternative<commit::HandedOver>(message) ||
+        (ended != nullptr && ended->outcome == Outcome::committed))
         submit(commit::Unreached{subject_of(message), to}, Services::elsewhere);
 }
 

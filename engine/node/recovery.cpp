@@ -244,7 +244,13 @@ Result<RecoveredState> recover(const NodePool& pool, const commit::Options& opti
             next.error().message += "; open the pool as restored (NodeOptions)";
         }
         if (!next) return fail(std::move(next.error()));
-        if (!*next) return state;
+        if (!*next) {
+            std::erase_if(state.live_records, [&](const auto& live) {
+                const bool is_write_off = live.first.sequence >= commit::kOfNoTransaction;
+                return is_write_off && !state.machine.write_offs().needs({live.first});
+            });
+            return state;
+        }
         const Record& record = **next;
         if (record.kind == kCheckpoint) {
             state.history.checkpoints[record.service.value] = record.lsn;

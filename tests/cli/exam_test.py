@@ -75,6 +75,32 @@ class Exam(NodesTest):
         self.assertIn("closed 'not saved at unix:1'", self.said("w"))
         self.assertEqual(self.breadcrumbs(), [])
 
+    def test_all_nodes_learn_the_outcome_wherever_the_coordinator_dies(self):
+        """The editor's deadline is an hour."""
+        kept = {}
+        for place, commits in (("send prepare", False), ("sent prepare", False), ("forced", True),
+                               ("send ended", True), ("sent ended", True)):
+            with self.subTest(place):
+                first = self.serve(crash_at=place)
+                editor, _ = self.edit(9, 2, 3, text=place.encode())
+                editor.stdin.write(b"\n")
+                first.wait(20)
+                second = self.serve()
+                editor.wait(20)
+                self.assertIn("\ncommitted" if commits else "has aborted", self.said("editor"))
+                self.settle(2, 3, "w")
+                kept = {"ore": place + "\n"} if commits else kept
+                self.assertEqual([self.files(2), self.files(3)], [kept] * 2)
+                self.settle(9)
+                self.kill(second)
+
+    def test_an_idle_transaction_is_freed_when_its_coordinator_has_restarted(self):
+        first = self.serve()
+        self.edit(9, 2, 3)
+        self.kill(first)
+        self.serve()
+        self.settle(2, 3, "w")
+
     def test_a_server_that_is_killed_in_its_commit_completes_it(self):
         first = self.file_server(1, 2, crash_at="forced")
         editor, _ = self.edit(1, 1, 3)

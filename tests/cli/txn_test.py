@@ -17,7 +17,7 @@ class InDoubt(NodesTest):
         coordinator = self.serve(crash_at="forced")
         editor, self.tid = self.edit(9, 2, 3)
         self.assertEqual(self.listed("--in-doubt", "--orphans", "--heuristic", *self.at(2)), [])
-        self.refused(REFUSED, "is not waiting for such a decision", *self.resolve("abort"),
+        self.refused(REFUSED, "is not waiting for such a decision", *self.resolve("commit"),
                      *self.at(2))
         editor.stdin.write(b"\n")
         coordinator.wait(20)
@@ -82,6 +82,35 @@ class InDoubt(NodesTest):
         self.kill(coordinator)
         self.ok("txn", "forget", "--node", 100, "--pool", "9.pool")
         self.assertEqual(self.listed("--pool", "9.pool"), [])
+
+
+class NotVoted(NodesTest):
+    def setUp(self):
+        super().setUp()
+        self.windows()
+        self.file_server(2)
+        self.file_server(3)
+        self.serve()
+        self.client, self.tid = self.edit(9, 2, 3)
+
+    def abort_at(self, node):
+        self.ok("txn", "resolve", self.tid, "abort", "--reason", "stuck", *self.at(node))
+        self.settle(node)
+
+    def test_an_abort_at_a_participant_frees_it_and_prevents_the_commit(self):
+        self.abort_at(2)
+        self.assertEqual(self.files(2), {})
+        self.client.communicate(b"\n", timeout=20)
+        self.assertIn("has aborted", self.said("editor"))
+        self.settle(3, 9, "w")
+        self.assertEqual(self.files(3), {})
+
+    def test_an_abort_at_the_coordinator_frees_all_nodes(self):
+        self.abort_at(9)
+        self.settle(2, 3, "w")
+        self.assertEqual(self.ok("txn", "outcome", self.tid, *self.at(9)), b"aborted\n")
+        self.client.communicate(b"\n", timeout=20)
+        self.assertIn("has aborted: operated", self.said("editor"))
 
 
 class BadInput(NodesTest):

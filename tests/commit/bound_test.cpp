@@ -354,11 +354,25 @@ TEST_F(VoterTest, AnOperatorsDecisionIsAskedForAnew) {
     EXPECT_EQ(machine.transactions().at(tid).awaited({}), std::vector{kThere.node});
 }
 
-TEST_F(VoterTest, AnOperatorDecidesOnlyForWhoIsBound) {
+TEST_F(VoterTest, AnOperatorCanOnlyAbortBeforeTheVote) {
     const CallTag tag{tid, kThere, kHere, 1, kThere};
     machine.step(CallArrived{tag, kTable}, ears);
-    EXPECT_EQ(refuses(Resolve{tid, Outcome::aborted}), Refusal::ending);
+    machine.step(HandlerLeft{tag, kTable}, ears);
+    EXPECT_EQ(refuses(Resolve{tid, Outcome::committed}), Refusal::ending);
     EXPECT_EQ(refuses(Resolve{{kThere, 9}, Outcome::aborted}), Refusal::unknown);
+    machine.step(Resolve{tid, Outcome::aborted}, ears);
+    EXPECT_EQ(ears.told, std::vector{Ending::aborted});
+    EXPECT_TRUE(ears.records.empty());
+
+    // The coordinator gets its answer both while the service undoes its work and afterwards.
+    for (int round = 0; round < 2; ++round) {
+        ears.sent.clear();
+        machine.step(Received{kThere, Prepare{tid, kThere}}, ears);
+        ASSERT_EQ(ears.sent.size(), 1u);
+        EXPECT_EQ(std::get<Voted>(ears.sent[0].second).reports.at(0).vote, Vote::abort);
+        machine.step(EndDone{tid, kTable}, ears);
+    }
+    EXPECT_TRUE(machine.transactions().empty());
 }
 
 // A register may have committed what an earlier life was asked to commit, and the owner's request

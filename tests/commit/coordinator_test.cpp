@@ -93,7 +93,7 @@ TEST_F(CoordinatorTest, OnlyVolatileAndLoglessNodesAreGivenUp) {
     EXPECT_FALSE(coordinator.has_lost_volatile_state(kThird));
     EXPECT_TRUE(coordinator.has_lost_volatile_state({kThird.node, 2}));
     EXPECT_TRUE(coordinator.count_retry(options).empty());
-    EXPECT_EQ(coordinator.count_retry(options), std::vector{kLogless});
+    EXPECT_EQ(coordinator.count_retry(options), (std::vector<Debt>{{kLogless}}));
 }
 
 TEST_F(CoordinatorTest, AWriteOffUpdatesTheStoreThatHoldsTheCommit) {

@@ -63,7 +63,10 @@ TEST_F(MachineTest, ATransactionIsHandedOverOnce) {
     ignores(Received{kThere, message});
     machine.step(Received{kThere, Ended{tid, Outcome::aborted, {}}}, ears);
     EXPECT_TRUE(machine.transactions().empty());
-    ignores(Received{kThere, message});
+    // The coordinator would otherwise wait for an owner that has given up.
+    machine.step(Received{kThere, message}, ears);
+    EXPECT_TRUE(machine.transactions().empty());
+    EXPECT_EQ(std::get<Ended>(ears.sent.back().second).outcome, Outcome::aborted);
     // Nor is one taken over that an earlier life of this node should coordinate.
     const HandedOver lost{{kThere, 2}, {kHere.node, 0}, kHere, {kThere}};
     ignores(Received{kThere, lost});
@@ -220,6 +223,17 @@ TEST_F(MachineTest, AStrangerMovesNothing) {
     expect_refused(0);
     // Nor does its owner say that it has committed.
     EXPECT_EQ(refuses(Received{kThere, Ended{tid, Outcome::committed, {}}}), Refusal::stranger);
+}
+
+// The call has timed out at its caller, and the abort has overtaken it.
+TEST_F(MachineTest, ALateCallIsRefusedOnlyIfItsOwnCallerHasReportedTheEnd) {
+    const CallTag call{{kThere, 1}, kThere, kHere, 1, kThere};
+    machine.step(Received{kThere, Ended{call.tid, Outcome::aborted, {}}}, ears);
+    EXPECT_EQ(refuses(CallArrived{call, kTable}), Refusal::ending);
+    const CallTag next{{kThere, 2}, kThere, kHere, 1, kThere};
+    machine.step(Received{kElsewhere, Ended{next.tid, Outcome::aborted, {}}}, ears);
+    machine.step(CallArrived{next, kTable}, ears);
+    EXPECT_TRUE(machine.transactions().contains(next.tid));
 }
 
 // Others would believe this node, as the owner or the coordinator.

@@ -82,7 +82,7 @@ void Cluster::plan_restore(const Restore& restore) {
 }
 
 void Cluster::run(Time until) {
-    while (!truth_.wrong() && world_.now() < until && world_.next()) bury_the_dead();
+    while (!truth_.wrong() && world_.next(until)) bury_the_dead();
 }
 
 void Cluster::bury_the_dead() {
@@ -118,6 +118,10 @@ void Cluster::end_faults() {
     register_away_until_ = {};
     say(*members_.front(), {}, "fault injection ends; all nodes restart");
     for (const auto& member : members_) meet_register(*member);
+    for (auto& [ends, way] : sessions_) {
+        way.silent_until[0] = way.silent_until[1] = {};
+        if (way.has_lost_data) cut(ends.first, ends.second);
+    }
 }
 
 void Cluster::take_away(std::span<const NodeId> nodes) {
@@ -144,6 +148,9 @@ void Cluster::check_who_waits() {
         if (!member->is_up()) continue;
         for (const auto& [tid, transaction] : member->manager().machine().transactions()) {
             const std::vector<NodeId> awaited = transaction.awaited(decision_register());
+            // A node that is not in doubt cannot tell which node it waits for.
+            if (awaited.empty() && transaction.holds_services() && !transaction.needs_operator())
+                continue;
             const bool asks_register = std::ranges::find(awaited, kRegister) != awaited.end();
             if (asks_register || std::ranges::all_of(awaited, is_there))
                 return fail(*member, tid,
@@ -151,6 +158,18 @@ void Cluster::check_who_waits() {
                                 transaction.dump());
             take("waits for who is away");
         }
+    }
+}
+
+void Cluster::check_outcomes_are_known() {
+    for (const auto& member : members_) {
+        if (!member->is_up()) return fail(*member, {}, "is not running");
+        for (const auto& [tid, transaction] : member->manager().machine().transactions())
+            if (transaction.is_resolved() ||
+                (transaction.holds_services() && !transaction.needs_operator()))
+                return fail(*member, tid,
+                            "still waits for the outcome although all nodes are connected: " +
+                                transaction.dump());
     }
 }
 
@@ -219,10 +238,13 @@ bool Cluster::is_lost(NodeId from, NodeId to) {
 // Takes it there, at a time of its own, unless the session breaks before.
 void Cluster::carry(NodeId from, NodeId to, const std::function<void(Member&)>& deliver) {
     if (to.value == 0) return;
-    const Session& way = session(from, to);
+    Session& way = session(from, to);
     if (!way.is_up) return;
     if (world_.chance(faults_.cut)) return world_.chance(0.1) ? isolate(from) : cut(from, to);
-    if (is_lost(from, to)) return say(member(from), {}, "sends a message that is lost");
+    if (is_lost(from, to)) {
+        way.has_lost_data = true;
+        return say(member(from), {}, "sends a message that is lost");
+    }
     Member& there = member(to);
     world_.after(draw_delay(),
                  there.in_this_life([this, &way, &there, number = way.number, deliver] {
@@ -305,6 +327,7 @@ void Cluster::connect(NodeId a, NodeId b) {
     other.notice_loss(a);
     if (!one.is_up() || !other.is_up()) return;
     way.is_up = true;
+    way.has_lost_data = false;
     ++way.number;
     one.meet(b, second);
     if (other.is_up()) other.meet(a, first);
@@ -459,8 +482,17 @@ void Cluster::operated(Member& member, const Tid& tid, Outcome outcome) {
     say(member, tid, "operator decides: " + std::string(name_of(outcome)));
 }
 
+// A register keeps no outcome for an owner that has not prepared, and an operator may forget a
+// coordinator.
+bool Cluster::may_lose_outcomes() const {
+    return scenario_.registers || scenario_.faults.operate > 0 || scenario_.restore.has_value();
+}
+
 void Cluster::finish(Member& member, const Tid& tid, const End& end) {
     if (end.cause) take("aborts: " + std::string(name_of(end.cause.reason)));
+    if (end.outcome == Outcome::undecided && end.cause.reason != Reason::deadline &&
+        !may_lose_outcomes())
+        return fail(member, tid, "reports 'undecided' to the owner before the deadline");
     if (end.outcome == Outcome::committed) hear(member, tid, Ending::committed);
     if (end.outcome == Outcome::aborted) hear(member, tid, Ending::aborted);
 }
@@ -468,7 +500,8 @@ void Cluster::finish(Member& member, const Tid& tid, const End& end) {
 void Cluster::hear(Member& member, const Tid& tid, Ending how) {
     say(member, tid, "notified: " + std::string(name_of(how)));
     if (how == Ending::lost) {
-        if (member.has_log()) return fail(member, tid, "is not notified of an outcome");
+        if (member.has_log() || !may_lose_outcomes())
+            return fail(member, tid, "is not notified of an outcome");
         take("a client hears no outcome");
         return truth_.lose(member.id(), tid);
     }

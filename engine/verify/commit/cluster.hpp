@@ -39,6 +39,8 @@ class Cluster {
     void bring_back();
     // Whatever is left waits for somebody who is away.
     void check_who_waits();
+    // All nodes have been up and connected for a second: none may still wait for an outcome.
+    void check_outcomes_are_known();
     // Nothing moves any more: all have forgotten all, and hold what they should.
     void check();
     // Each node writes a checkpoint and commits one more transaction: no log is full for ever.
@@ -60,6 +62,7 @@ class Cluster {
         uint64_t number = 0;  // what was sent over an earlier one is lost
         // From the first node to the other, and back: until then all is lost.
         Time silent_until[2] = {};
+        bool has_lost_data = false;  // A real session then breaks, sooner or later.
     };
     struct Task {
         Tid tid;
@@ -85,6 +88,7 @@ class Cluster {
     void fail(const Member& member, const Tid& tid, const std::string& what);
     void say(const Member& member, const Tid& tid, const std::string& what);
 
+    bool may_lose_outcomes() const;
     void take(const std::string& path) { ++counts_.paths[path]; }
     Member& member(NodeId id) { return *members_[id.value - 1]; }
     // The place of whoever calls itself so; nothing: nobody does any more.

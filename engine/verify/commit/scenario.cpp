@@ -57,11 +57,12 @@ Scenario draw_scenario(uint64_t seed, uint32_t nodes, uint32_t transactions) {
     scenario.services = draw_services(world);
     if (world.chance(0.3)) scenario.clients = static_cast<uint32_t>(1 + world.below(2));
     for (uint32_t i = 0; i < transactions; ++i)
-        scenario.transactions.push_back({.when = draw_time(world),
-                                         .job = draw_job(world, nodes + scenario.clients, 3),
-                                         .commits = world.chance(0.9),
-                                         .deadline = std::chrono::milliseconds(
-                                             world.chance(0.2) ? 1 + world.below(20) : 2000)});
+        scenario.transactions.push_back(
+            {.when = draw_time(world),
+             .job = draw_job(world, nodes + scenario.clients, 3),
+             .commits = world.chance(0.9),
+             .deadline = world.chance(0.2) ? std::chrono::milliseconds(1 + world.below(20))
+                                           : kLongDeadline});
     for (uint64_t i = world.below(100); i > 0; --i)
         scenario.checkpoints.push_back({draw_time(world), {1 + world.below(nodes)}});
     if (world.chance(0.3))

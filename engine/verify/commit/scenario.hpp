@@ -1,6 +1,7 @@
 // What happens in one simulated run: who does what when, and what goes wrong.
 #pragma once
 
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
@@ -23,12 +24,15 @@ struct Job {
     bool at_once = false;          // it calls all without waiting for a reply
 };
 
+// No run lasts this long, so such a transaction must end without the help of its deadline.
+inline constexpr std::chrono::milliseconds kLongDeadline = std::chrono::hours(24);
+
 struct Planned {
     Time when;
     Job job;  // the owner's own, without a call
     bool commits = true;
     std::optional<NodeId> heir = {};  // whom its owner hands it over to, which commits
-    std::chrono::milliseconds deadline{2000};
+    std::chrono::milliseconds deadline = kLongDeadline;
 };
 
 // Something that a node does by itself, or that happens to it.

@@ -13,7 +13,10 @@ namespace cinnabar::cluster {
 
 namespace {
 
-// All must be settled by then: deadlines have passed, and who asks has asked often.
+// Once all nodes are up, each must learn every outcome within this time. A node does not notice
+// that the register is back, so with one the longest backoff applies, twice.
+constexpr std::chrono::seconds kUntilKnown{1}, kUntilKnownWithRegister{21};
+// By then the coordinators have also given up on the nodes that will never acknowledge.
 constexpr std::chrono::minutes kUntilSettled{10};
 
 // In memory, where there is some: the disks are simulated anyway.
@@ -52,6 +55,8 @@ Report Simulator::play(const Scenario& scenario, bool tells) {
         cluster.check_who_waits();
         cluster.bring_back();
     }
+    cluster.run(world.now() + (scenario.registers ? kUntilKnownWithRegister : kUntilKnown));
+    cluster.check_outcomes_are_known();
     cluster.run(world.now() + kUntilSettled);
     cluster.check();
     const uint64_t committed = cluster.truth().count(Outcome::committed);

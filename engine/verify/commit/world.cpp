@@ -5,8 +5,8 @@
 
 namespace cinnabar::cluster {
 
-bool World::next() {
-    if (queue_.empty()) return false;
+bool World::next(Time until) {
+    if (queue_.empty() || queue_.begin()->first > until) return false;
     auto first = queue_.extract(queue_.begin());
     now_ = first.key();
     first.mapped()();

@@ -37,8 +37,8 @@ class World {
     void after(microseconds delay, std::function<void()> event) {
         at(now_ + delay, std::move(event));
     }
-    // Lets the next thing happen. False: nothing is left.
-    bool next();
+    // Runs the next event. Returns false if there is none up to `until`.
+    bool next(Time until);
 
     std::mt19937_64& random() { return random_; }
     uint64_t below(uint64_t end) { return random_() % end; }

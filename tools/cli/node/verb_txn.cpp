@@ -139,7 +139,7 @@ struct Txn {
     Result<Json> resolve() {
         return done(target.ask({decision, tid, reason}),
                     std::string(decision == Verb::commit ? "has committed " : "has aborted ") +
-                        tid + "; other in-doubt nodes need the same decision");
+                        tid + "; if it was in doubt, other in-doubt nodes need the same decision");
     }
 
     // --node names whom to ask by an address, and whom to forget by a number.
@@ -262,9 +262,9 @@ void add_txn(CLI::App& program, Chosen& chosen) {
         add("explain", &Txn::explain, "Explain a transaction's state and what is safe to do");
     auto* outcome =
         add("outcome", &Txn::outcome, "Show whether a transaction committed or aborted");
-    auto* resolve =
-        add("resolve", &Txn::resolve,
-            "Commit or abort an in-doubt transaction at this node (a heuristic decision)");
+    auto* resolve = add("resolve", &Txn::resolve,
+                        "Commit or abort an in-doubt transaction at this node (a heuristic "
+                        "decision), or abort one that has not voted");
     auto* forget = add("forget", &Txn::forget,
                        "Stop waiting for a reply that will never come: for one TID, or from a dead "
                        "node (--node NUMBER)");
