@@ -38,8 +38,8 @@ std::string text(const Commit& m) {
 std::string text(const Ended& m) {
     return std::string(name_of(m.outcome)) + because(m.cause);
 }
-std::string text(const Acknowledged&) {
-    return "acknowledged";
+std::string text(const Acknowledged& m) {
+    return m.is_mismatch ? "acknowledged, heuristic mismatch" : "acknowledged";
 }
 std::string text(const Inquiry& m) {
     return "inquiry" + coordinated_by(m.coordinator);
@@ -86,7 +86,8 @@ std::string text(const Withdrawn&) {
 }
 
 std::string text(const Resolved& r) {
-    return std::string(name_of(r.outcome)) + " by an operator" + coordinated_by(r.coordinator);
+    return std::string(name_of(r.outcome)) + (r.voter ? " by an operator" : " in error") +
+           coordinated_by(r.coordinator);
 }
 
 }  // namespace

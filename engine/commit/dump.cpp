@@ -139,7 +139,8 @@ void Termination::dump(JsonObject& json) const {
         .add("owing", ack_to_.value)
         .add("lost_there", uint64_t{coordinator_cannot_know_})
         .add("unknowable", uint64_t{needs_operator_})
-        .add("resolved", uint64_t{heuristic_});
+        .add("resolved", uint64_t{heuristic_})
+        .add("mismatch", uint64_t{mismatch_});
 }
 
 // The exhaustive search tells states apart by this text, so it must cover every field of every

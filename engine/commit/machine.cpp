@@ -127,6 +127,13 @@ void Machine::on(const CallArrived& event, Effects& out) {
 
 void Machine::on(const Received& event, Effects& out) {
     const NodeLife& from = event.from;
+    if (const auto* ack = std::get_if<Acknowledged>(&event.message); ack && ack->is_mismatch) {
+        const std::string what =
+            "node " + text_of(from.node) +
+            " reports a heuristic mismatch: an operator applied the opposite outcome there; repair "
+            "its data, then forget the transaction at that node";
+        out.alarm(ack->tid, what.c_str());
+    }
     const Overloaded act{
         [&](Transaction& t, const Step& step, const Prepare& m) { t.on_prepare(from, m, step); },
         [&](Transaction& t, const Step& step, const Voted& m) { t.on_vote(from, m, step); },

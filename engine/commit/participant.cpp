@@ -94,11 +94,19 @@ bool Participant::log_prepare(const Prepared& record, const Step& step) {
     return true;
 }
 
+bool Participant::log_outcome(Outcome outcome, const Step& step) {
+    return log_lazily(Decided{step.tid, outcome, {}}, step);
+}
+
+bool Participant::log_mismatch(const NodeLife& coordinator, Outcome heuristic, const Step& step) {
+    return log_lazily(Resolved{step.tid, coordinator, {}, heuristic}, step);
+}
+
 // Only a node with a prepare record needs an outcome record. It is not forced: if a crash loses it,
 // the node has not acknowledged yet, and asks again.
-bool Participant::log_outcome(Outcome outcome, const Step& step) {
+bool Participant::log_lazily(const Record& record, const Step& step) {
     if (lsn_.value == 0) return true;
-    const std::optional<Lsn> lsn = step.out.append(Decided{step.tid, outcome, {}});
+    const std::optional<Lsn> lsn = step.out.append(record);
     if (lsn) lsn_ = *lsn;
     return lsn.has_value();
 }

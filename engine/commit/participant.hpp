@@ -80,15 +80,17 @@ class Participant {
     // Takes a new serial number for the next report, unless the vote is cast.
     void renew_serial(const Step& step);
 
-    // Both return false, and change nothing, if the log is full.
+    // These return false, and change nothing, if the log is full.
     bool log_prepare(const Prepared& record, const Step& step);
     bool log_outcome(Outcome outcome, const Step& step);
+    bool log_mismatch(const NodeLife& coordinator, Outcome heuristic, const Step& step);
     // The coordinator's commit record, in the same log, makes log_outcome() unnecessary.
     void skip_outcome_record() { lsn_ = {}; }
 
     void dump(JsonObject& json) const;
 
   private:
+    bool log_lazily(const Record& record, const Step& step);
     void begin_vote(bool early, Enlistments& services, const Step& step);
 
     Stage stage_ = Stage::working;

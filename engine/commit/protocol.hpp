@@ -84,6 +84,7 @@ struct Ended {
 // Whoever was owed the outcome has it, and will not ask again.
 struct Acknowledged {
     Tid tid;
+    bool is_mismatch = false;  // An operator has applied the opposite outcome at the sender.
 };
 // Who voted and heard nothing asks the coordinator. The answer is Ended, or Unanswered.
 struct Inquiry {
@@ -170,7 +171,7 @@ struct Forgotten {
 struct Resolved {
     Tid tid;
     NodeLife coordinator;
-    NodeLife voter;  // the life that voted
+    NodeLife voter;  // The incarnation that voted. Empty once the true outcome is known to differ.
     Outcome outcome = Outcome::undecided;
     friend bool operator==(const Resolved&, const Resolved&) = default;
 };

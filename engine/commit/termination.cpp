@@ -44,7 +44,8 @@ void Termination::begin_heuristic() {
 void Termination::check_heuristic(Outcome heuristic, Outcome truth, const Step& step) {
     CNB_CHECK(heuristic_ && !needs_operator_);
     heuristic_ = false;
-    if (heuristic != truth)
+    mismatch_ = heuristic != truth;
+    if (mismatch_)
         step.alarm(
             "an operator decided against the coordinator's outcome: this node is inconsistent with "
             "the other participants");
@@ -65,7 +66,7 @@ void Termination::defer_ack(NodeId sender, NodeId coordinator, const Options& no
 // The acknowledgement lets the coordinator forget the outcome, so this node must never ask again.
 void Termination::send_ack(Lsn outcome_record, const Step& step) {
     if (ack_to_.value == 0) return;
-    step.out.send(std::exchange(ack_to_, {}), Acknowledged{step.tid},
+    step.out.send(std::exchange(ack_to_, {}), Acknowledged{step.tid, mismatch_},
                   mutant(Mutant::acknowledged_early) ? Lsn{} : outcome_record);
 }
 

@@ -3,7 +3,8 @@
 //
 // A node in doubt asks the coordinator, and then the decision register if there is one. It never
 // decides by a timeout. If neither can know, it raises an alarm and waits for an operator. The
-// operator's decision is heuristic: the node goes on asking, and reports a different outcome.
+// operator's decision is heuristic: the node goes on asking. If the true outcome differs, the node
+// keeps that mismatch, and reports it to the coordinator, until an operator forgets it.
 #pragma once
 
 #include <cstdint>
@@ -32,12 +33,17 @@ class Termination {
     // An operator has decided, and the true outcome is not known yet.
     bool is_heuristic() const { return heuristic_; }
     void begin_heuristic();
-    // The true outcome has arrived. Raises an alarm if it differs from the operator's.
+    // The true outcome has arrived. If it differs from the operator's, that is a mismatch and an
+    // alarm.
     void check_heuristic(Outcome heuristic, Outcome truth, const Step& step);
     // The true outcome will never arrive. Raises an alarm.
     void abandon_heuristic(const Step& step);
 
-    // Notes that the commit which `sender` has announced must be acknowledged.
+    bool is_mismatch() const { return mismatch_; }
+    void restore_mismatch() { mismatch_ = true; }
+    void forget_mismatch() { mismatch_ = false; }
+
+    // Notes that the commit which `sender` has announced, or the mismatch, must be acknowledged.
     void defer_ack(NodeId sender, NodeId coordinator, const Options& node);
     // Sends the deferred acknowledgement, if there is one, once `outcome_record` is durable.
     void send_ack(Lsn outcome_record, const Step& step);
@@ -50,6 +56,7 @@ class Termination {
     bool coordinator_cannot_know_ = false;
     bool needs_operator_ = false;  // Never true together with heuristic_.
     bool heuristic_ = false;
+    bool mismatch_ = false;  // Never true together with heuristic_.
 };
 
 }  // namespace cinnabar::commit

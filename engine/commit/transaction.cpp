@@ -27,7 +27,10 @@ Transaction::Transaction(const Resolved& record, Lsn lsn)
       calls_(record.voter),
       participant_(Vote::recoverable, 0, lsn),
       decision_{record.outcome} {
-    termination_.begin_heuristic();
+    if (record.voter)
+        termination_.begin_heuristic();
+    else
+        termination_.restore_mismatch();
 }
 
 Transaction::Transaction(const Tid& tid, Outcome outcome, Coordinator coordinator,
@@ -436,7 +439,7 @@ void Transaction::finish(const Step& step) {
     if (!coordinator_.end_withholding(calls_.reports(), owner(), decision_.lsn, step)) return;
     if (!services_.notify(ending_, decision_.lsn, step)) return;
     termination_.send_ack(participant_.lsn(), step);
-    over_ = owed().empty() && !is_resolved();
+    over_ = owed().empty() && !is_resolved() && !is_mismatch();
 }
 
 void Transaction::on_service_notified(ServiceId service, const Step& step) {
@@ -454,6 +457,9 @@ void Transaction::on_outcome(const NodeLife& from, const Ended& message, const S
     if (is_presumed && is_prepared() && is_register && !step.node.self.node.has_log())
         return on_answer(from, Answer::forgotten, step);
     if (is_resolved()) return check_heuristic(from, message.outcome, step);
+    if (is_mismatch())  // The coordinator resends a commit until it is acknowledged.
+        return message.outcome == Outcome::committed && message.voter ? report_mismatch(step)
+                                                                      : void();
     if (is_decided()) {
         // A late inquiry gets a presumed abort after all nodes have acknowledged a commit.
         if (outcome() != message.outcome && !is_presumed) step.alarm(kToldOtherwise);
@@ -552,6 +558,7 @@ void Transaction::on_peer_found(const NodeLife& peer, const Step& step) {
     if (coordinator_.has_lost_volatile_state(peer)) return on_ack(peer, step);
     coordinator_.resend_to(peer.node, decision_, step);
     if (peer.node != coordinator().node) return;
+    if (is_mismatch()) return report_mismatch(step);
     if (is_resolved()) return request_outcome(step);
     // A node that has lost the coordinator is doomed or in doubt, and may have missed the outcome.
     if (!is_decided() && !decides(step) && (is_in_doubt() || doom() || peer != coordinator())) {
@@ -673,12 +680,21 @@ void Transaction::check_heuristic(const NodeLife& from, Outcome truth, const Ste
     if (from.node != coordinator().node && from.node != owner().node &&
         from.node != step.node.decision_register)
         return;
-    if (!participant_.log_outcome(outcome(), step)) return step.out.retry_later(tid_);
+    const bool is_logged = truth == outcome()
+                               ? participant_.log_outcome(truth, step)
+                               : participant_.log_mismatch(coordinator(), outcome(), step);
+    if (!is_logged) return step.out.retry_later(tid_);
     termination_.check_heuristic(outcome(), truth, step);
-    decision_.outcome = truth;
     abandon_callees(step);
+    if (is_mismatch()) return report_mismatch(step);
     if (truth == Outcome::committed)
         termination_.defer_ack(from.node, coordinator().node, step.node);
+    finish(step);
+}
+
+// The report also acknowledges the true outcome. It is repeated in every new session.
+void Transaction::report_mismatch(const Step& step) {
+    termination_.defer_ack(coordinator().node, coordinator().node, step.node);
     finish(step);
 }
 
@@ -694,6 +710,11 @@ void Transaction::abandon_heuristic(const Step& step) {
 void Transaction::forget(const Step& step) {
     if (!is_decided()) return step.refuse(Refusal::undecided);
     if (is_resolved()) return abandon_heuristic(step);
+    if (is_mismatch()) {
+        if (!participant_.log_outcome(outcome(), step)) return step.refuse(Refusal::log_full);
+        termination_.forget_mismatch();
+        return finish(step);
+    }
     if (owed().empty()) return step.refuse(Refusal::ending);
     coordinator_.write_off_all(participant_.lsn(), step);
     finish(step);

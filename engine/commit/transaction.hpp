@@ -105,6 +105,8 @@ class Transaction {
     bool holds_services() const { return !is_decided() || coordinator_.is_withheld(); }
     bool is_orphaned() const { return orphaned_; }
     bool is_resolved() const { return termination_.is_heuristic(); }
+    // An operator's decision, which outcome() returns, is known to differ from the true outcome.
+    bool is_mismatch() const { return termination_.is_mismatch(); }
     bool needs_operator() const { return termination_.needs_operator() && !is_decided(); }
     bool has_called(NodeId node) const { return calls_.has_called(node); }
     bool has_service(ServiceId id) const { return services_.contains(id); }
@@ -172,6 +174,7 @@ class Transaction {
     void request_outcome(const Step& step);
     void on_outcome_unknowable(const Step& step);
     void check_heuristic(const NodeLife& from, Outcome truth, const Step& step);
+    void report_mismatch(const Step& step);
     void abandon_heuristic(const Step& step);
 
     Tid tid_;

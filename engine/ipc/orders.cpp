@@ -101,7 +101,8 @@ Result<void> obey_about_transaction(Node& node, const Order& order, JsonObject& 
     const auto found = std::ranges::find(all, *tid, &TransactionStatus::tid);
     if (order.verb == outcome) {
         answer.raw("heuristic",
-                   json_flag(found != all.end() && found->state == TransactionState::heuristic));
+                   json_flag(found != all.end() && (found->state == TransactionState::heuristic ||
+                                                    found->state == TransactionState::mismatch)));
         // Not to know is an answer: a script must tell it from not having been able to ask.
         if (const auto how = node.outcome(*tid))
             answer.raw("outcome", json_name(*how));

@@ -83,6 +83,7 @@ void write(v1::Message& whole, const commit::Ended& message) {
 }
 void write(v1::Message& whole, const commit::Acknowledged& message) {
     write(*whole.mutable_acknowledged()->mutable_tid(), message.tid);
+    whole.mutable_acknowledged()->set_is_mismatch(message.is_mismatch);
 }
 void write(v1::Message& whole, const commit::Inquiry& message) {
     v1::Inquiry& out = *whole.mutable_inquiry();
@@ -206,7 +207,8 @@ std::optional<commit::Message> read(WireReader& in, const v1::Message& whole) {
                                  in.cause(stated.cause()), in.life(stated.voter())};
         }
         case v1::Message::kAcknowledged:
-            return commit::Acknowledged{in.tid(whole.acknowledged().tid())};
+            return commit::Acknowledged{in.tid(whole.acknowledged().tid()),
+                                        whole.acknowledged().is_mismatch()};
         case v1::Message::kInquiry: {
             const v1::Inquiry& stated = whole.inquiry();
             return commit::Inquiry{in.tid(stated.tid()), in.some_life(stated.coordinator()),

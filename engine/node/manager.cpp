@@ -74,9 +74,9 @@ Result<void> Manager::start() {
         return participants_.resources().inherit().map([](const auto&) {});
 
     // The space for outcomes is reserved before anything is appended. A transaction that waits for
-    // acknowledgements has logged its outcome already.
+    // acknowledgements, or is a mismatch, has logged its outcome already.
     for (const auto& [tid, transaction] : machine().transactions())
-        if (transaction.owed().empty())
+        if (transaction.owed().empty() && !transaction.is_mismatch())
             if (auto done = log_.restore_reservation(tid, transaction.is_resolved()); !done)
                 return done;
     if (auto done = replay(state->history, participants_, table_, log_); !done) return done;

@@ -14,7 +14,9 @@ Result<void> Manager::drain(std::chrono::milliseconds time) {
     transport_.drains();
     for (const Time began = executor_.now();; std::this_thread::sleep_for(kPollInterval)) {
         std::lock_guard lock(mutex_);
-        size_t left = machine().transactions().size();
+        size_t left = 0;
+        for (const auto& [tid, transaction] : machine().transactions())
+            left += !transaction.is_mismatch();
         for (const Tid& tid : peers_.standing_transactions()) left -= table_.find(tid) != nullptr;
         if (left == 0) break;
         if (std::chrono::duration_cast<std::chrono::milliseconds>(executor_.now() - began) >= time)

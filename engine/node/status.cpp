@@ -9,8 +9,8 @@
 namespace cinnabar {
 
 constexpr std::string_view kStateNames[] = {"active",    "committing", "prepared", "in_doubt",
-                                            "heuristic", "ended",      "standing"};
-static_assert(std::size(kStateNames) == static_cast<size_t>(TransactionState::standing) + 1);
+                                            "heuristic", "ended",      "standing", "mismatch"};
+static_assert(std::size(kStateNames) == static_cast<size_t>(TransactionState::mismatch) + 1);
 
 std::string_view name_of(TransactionState state) {
     return kStateNames[static_cast<size_t>(state)];
@@ -30,6 +30,7 @@ class StatusView {
     TransactionState state_of(const commit::Transaction& transaction) const {
         using enum TransactionState;
         if (transaction.is_resolved()) return heuristic;
+        if (transaction.is_mismatch()) return mismatch;
         if (transaction.outcome() != Outcome::undecided) return ended;
         if (table_.branch(transaction.tid()).is_standing) return standing;
         if (transaction.needs_operator()) return in_doubt;

@@ -54,9 +54,27 @@ class InDoubt(NodesTest):
         self.assertEqual(self.files(2), {})
         self.assertEqual(self.listed("--heuristic", *self.at(2))[0]["operator_reason"], "ticket 7")
         self.assertTrue(self.ok_json("txn", "outcome", self.tid, *self.at(2))["heuristic"])
-        self.serve()
+        coordinator = self.serve()
         self.hears(2, "an operator decided against the coordinator")
-        self.assertEqual(self.ok_json("txn", "counters", *self.at(2))["counters"]["alarms"], 1)
+        self.hears(9, f"{self.tid}: node 2 reports a heuristic mismatch")
+        counters = self.ok_json("txn", "counters", *self.at(2))["counters"]
+        self.assertEqual((counters["alarms"], counters["transactions"]["mismatch"]), (1, 1))
+
+        # The mismatch outlives both nodes, and blocks neither a drain nor the coordinator.
+        self.ok("txn", "drain", "unix:2", "--plain-text")
+        self.soon(lambda: len(self.listed(*self.at(9))[0]["awaited"]) == 1)
+        self.kill(coordinator)
+        self.kill(self.servers[2])
+        restarted = self.file_server(2)
+        (listed,) = self.listed("--heuristic", *self.at(2))
+        self.assertEqual((listed["state"], listed["outcome"]), ("mismatch", "aborted"))
+        self.assertEqual(self.files(2), {})
+        self.assertIn("decided the opposite", self.text("explain", *self.at(2)))
+        self.serve()
+        self.hears(9, "node 2 reports a heuristic mismatch")
+        self.ok("txn", "forget", self.tid, *self.at(2))
+        self.kill(restarted)
+        self.assertEqual(self.listed("--pool", "files2.pool"), [])
 
     def test_a_decision_in_a_pool_is_carried_out_by_its_service_later(self):
         pool = "--pool", "files2.pool"

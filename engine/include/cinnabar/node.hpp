@@ -355,14 +355,16 @@ class Node {
     Result<void> drain(std::chrono::milliseconds time);
 
     // Decides, for this node alone, a transaction that is in doubt; its services are told. If the
-    // coordinator says otherwise later, that is an alarm. A transaction that has not voted here, or
-    // that this node coordinates, can be aborted. Durable at return, with the reason if the log has
+    // coordinator says otherwise later, both nodes raise an alarm, and this one lists a `mismatch`
+    // until forget(). A transaction that has not voted here, or that this node coordinates, can be
+    // aborted. Durable at return, with the reason if the log has
     // room. Errors: undecided (somebody can be reached who knows), ended (it is in no such state),
     // not_found, invalid_argument (no outcome; a reason of more than 1024 bytes), full, as
     // Stream::force.
     Result<void> resolve(const Tid& tid, Outcome outcome, const std::string& reason);
     // Of a transaction that has ended: nobody waits any more for those who have not acknowledged
-    // it, nor for the coordinator to say whether an operator was right. Durable at return.
+    // it, nor for the coordinator to say whether an operator was right. A `mismatch` is no longer
+    // listed. Durable at return.
     // Errors: undecided (it has not ended; or who is waited for can be reached), ended (nobody is),
     // not_found, full, as Stream::force.
     Result<void> forget(const Tid& tid);

@@ -25,6 +25,7 @@ enum class TransactionState : uint8_t {
     heuristic,   // an operator has decided, and the coordinator has not said yet
     ended,       // services are being told, or other nodes have not acknowledged
     standing,    // it holds the breadcrumbs of a client, and ends with its session
+    mismatch,    // The operator's decision differs from the true outcome. Node::forget ends this.
 };
 std::string_view name_of(TransactionState state);
 

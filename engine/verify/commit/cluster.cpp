@@ -26,6 +26,7 @@ std::vector<std::string> rare_paths() {
             "aborts: refused",
             "aborts: unsettled",
             "an operator was wrong",
+            "keeps a heuristic mismatch",
             "answers dropped",
             "answers forgotten",
             "answers in_progress",
@@ -151,6 +152,7 @@ void Cluster::check_who_waits() {
             // A node that is not in doubt cannot tell which node it waits for.
             if (awaited.empty() && transaction.holds_services() && !transaction.needs_operator())
                 continue;
+            if (transaction.is_mismatch()) continue;
             const bool asks_register = std::ranges::find(awaited, kRegister) != awaited.end();
             if (asks_register || std::ranges::all_of(awaited, is_there))
                 return fail(*member, tid,
@@ -183,9 +185,9 @@ void Cluster::check() {
     for (const auto& member : members_) {
         if (!member->is_up()) return fail(*member, {}, "is not running");
         const commit::Machine& machine = member->manager().machine();
-        if (!machine.transactions().empty())
-            fail(*member, machine.transactions().begin()->first,
-                 "still holds a transaction: " + machine.dump());
+        for (const auto& [tid, transaction] : machine.transactions())
+            if (!transaction.is_mismatch())
+                fail(*member, tid, "still holds a transaction: " + machine.dump());
         if (!member->ledger().is_at_rest())
             fail(*member, {}, "has not notified its participant of an outcome");
         if (truth_.wrong()) return;
@@ -200,6 +202,24 @@ void Cluster::check() {
                                   !counts_.paths.contains("writes off a node") &&
                                   !counts_.paths.contains("a pool is restored");
     if (is_history_whole) truth_.compare_reads();
+}
+
+void Cluster::forget_mismatches() {
+    for (const auto& member : members_) {
+        if (!member->is_up()) return;
+        for (const TransactionStatus& status : member->manager().transactions()) {
+            const std::pair name(member->id(), "transaction " + text_of(status.tid));
+            mismatches_.erase(name);
+            take("keeps a heuristic mismatch");
+            if (status.coordinator != member->id() && !mismatches_reported_.contains(name))
+                return fail(*member, status.tid, "has not reported a heuristic mismatch");
+            if (!member->manager().forget(status.tid))
+                return fail(*member, status.tid, "cannot forget a heuristic mismatch");
+        }
+    }
+    if (!mismatches_.empty() && !scenario_.restore)
+        fail(member(mismatches_.begin()->first), {},
+             "no longer lists the heuristic mismatch of " + mismatches_.begin()->second);
 }
 
 void Cluster::go_on_everywhere() {
@@ -457,6 +477,15 @@ void Cluster::hear_alarm(Member& member, const std::string& what) {
         return world_.after(draw_delay(),
                             member.in_this_life([&] { member.operate_where_nobody_knows(); }));
     }
+    const std::string subject = what.substr(0, what.find(':'));
+    if (says("reports a heuristic mismatch")) {
+        const size_t from = what.find("node ") + 5;
+        const NodeId reporter = parse_node(what.substr(from, what.find(' ', from) - from)).value();
+        mismatches_reported_.emplace(reporter, subject);
+        return;
+    }
+    if (says("an operator decided against") && member.has_log())
+        mismatches_.emplace(member.id(), subject);
     const bool is_damage = truth_.hear_of_damage(member.id(), what);
     if (!says("an operator decided") && !(is_damage && says("contradicts an earlier")))
         return fail(member, {}, "alarm: " + what);

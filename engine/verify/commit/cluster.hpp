@@ -43,6 +43,9 @@ class Cluster {
     void check_outcomes_are_known();
     // Nothing moves any more: all have forgotten all, and hold what they should.
     void check();
+    // Every heuristic mismatch must still be listed, and its coordinator must have heard of it. An
+    // operator then forgets them.
+    void forget_mismatches();
     // Each node writes a checkpoint and commits one more transaction: no log is full for ever.
     void go_on_everywhere();
     // Power fails everywhere, and all begin again.
@@ -120,6 +123,8 @@ class Cluster {
     Truth truth_;
     std::vector<std::unique_ptr<Member>> members_;
     std::set<NodeId> away_;
+    // The alarms about heuristic mismatches, by the participant and the start of the text.
+    std::set<std::pair<NodeId, std::string>> mismatches_, mismatches_reported_;
     std::map<Pair, Session> sessions_;
     commit::DecisionRegister register_;
     Time register_away_until_;

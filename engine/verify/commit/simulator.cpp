@@ -65,6 +65,7 @@ Report Simulator::play(const Scenario& scenario, bool tells) {
     cluster.restart_all();
     cluster.run(world.now() + kUntilSettled);
     cluster.check();
+    cluster.forget_mismatches();
     return {.wrong = cluster.truth().wrong(),
             .committed = committed,
             .aborted = aborted,

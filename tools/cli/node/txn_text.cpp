@@ -33,6 +33,7 @@ std::string waited_for(const Json& transaction) {
     for (const Json& one : transaction.at("awaited"))
         all.push_back("node " + word(one, "node") + (one.at("reachable") ? "" : " (unreachable)"));
     if (!all.empty()) return fmt::format("{}", fmt::join(all, ", "));
+    if (transaction.at("state") == "mismatch") return "an operator";
     return transaction.at("state") == "active" ? "its owner" : "-";
 }
 
@@ -172,6 +173,11 @@ std::string explanation_of(const Json& transaction, bool is_running) {
                " the transaction here (a heuristic decision), and " + coordinator +
                " has not yet confirmed the outcome. Use 'forget' only if that node will never "
                "return.";
+    if (state == "mismatch")
+        return "An operator has " + word(transaction, "outcome") + " the transaction here, but " +
+               coordinator +
+               " decided the opposite. This node's data disagrees with the other participants. "
+               "Repair it by hand, then 'forget' the transaction at this node.";
     if (state == "prepared")
         return "This node is prepared. The coordinator, " + coordinator +
                ", is reachable and will send the outcome. Wait, or inspect the transaction there.";

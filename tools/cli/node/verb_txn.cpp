@@ -95,12 +95,13 @@ struct Txn {
     Result<Json> list() {
         auto answer = target.ask({Verb::list});
         if (answer && (in_doubt || orphans || heuristic))
-            std::erase_if(answer->at("transactions").get_ref<Json::array_t&>(),
-                          [&](const Json& one) {
-                              return !(in_doubt && one.at("state") == "in_doubt") &&
-                                     !(orphans && one.at("orphan")) &&
-                                     !(heuristic && one.at("state") == "heuristic");
-                          });
+            std::erase_if(
+                answer->at("transactions").get_ref<Json::array_t&>(), [&](const Json& one) {
+                    return !(in_doubt && one.at("state") == "in_doubt") &&
+                           !(orphans && one.at("orphan")) &&
+                           !(heuristic &&
+                             (one.at("state") == "heuristic" || one.at("state") == "mismatch"));
+                });
         return shown(answer, [](const Json& out) { print_list(out.at("transactions")); });
     }
     Result<Json> breadcrumbs() {
@@ -226,6 +227,7 @@ constexpr const char* kListFooter =
     "  prepared    This node has voted to commit, and the coordinator is reachable.\n"
     "  in_doubt    This node has voted to commit, and cannot learn the outcome.\n"
     "  heuristic   An operator resolved it; the coordinator has not confirmed the outcome.\n"
+    "  mismatch    An operator resolved it, and the coordinator decided the opposite.\n"
     "  ended       Participants are being notified, or acknowledgements are pending.\n"
     "  standing    Holds a client's resources until the client disconnects.\n"
     "\n"
@@ -255,7 +257,7 @@ void add_txn(CLI::App& program, Chosen& chosen) {
     list->add_flag("--orphans", txn->orphans,
                    "Only those that are undecided and have lost a caller");
     list->add_flag("--heuristic", txn->heuristic,
-                   "Only those resolved by an operator and not yet confirmed");
+                   "Only those resolved by an operator: not yet confirmed, or mismatched");
     auto* show = add("show", &Txn::show,
                      "Show a transaction's call tree, votes and age, and what it waits for");
     auto* explain =
@@ -267,7 +269,7 @@ void add_txn(CLI::App& program, Chosen& chosen) {
                         "decision), or abort one that has not voted");
     auto* forget = add("forget", &Txn::forget,
                        "Stop waiting for a reply that will never come: for one TID, or from a dead "
-                       "node (--node NUMBER)");
+                       "node (--node NUMBER). Also clears a repaired mismatch");
     for (auto* app : {show, explain, outcome, resolve, forget})
         app->add_option("tid", txn->tid, "Transaction id, for example 3.1.7")
             ->required(app != forget)
