@@ -71,7 +71,9 @@ class ClientCall final : public Interceptor {
         if (!tid) return {};
         const auto peer = calls_.peers_.find(address);
         if (!peer)
-            return grpc::Status(grpc::StatusCode::UNAVAILABLE, "no node answers at " + address);
+            return grpc::Status(
+                grpc::StatusCode::UNAVAILABLE,
+                "no node answers at " + address + calls_.peers_.last_failure(address));
         const auto made = calls_.manager_->make_call(tid, peer->life, peer->can_coordinate);
         if (!made) return status_of(made.error());
         call_ = TaggedCall{*made, peer->session};

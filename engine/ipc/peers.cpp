@@ -97,6 +97,7 @@ std::string Peers::called(const std::shared_ptr<Session>& session, const v1::Pac
         callers_.erase(caller);
         if (is_taken(peer.life))
             return "another process has taken this node id during the handshake";
+        if (const auto unique = check_unique(peer); !unique) return unique.error().message;
         const Line& line = lines_[peer.life.node];
         const bool is_alike = line.session && line.session->is_relayed() == session->is_relayed();
         if (line.session && !is_alike && session->is_relayed()) return "a session already exists";
@@ -138,10 +139,25 @@ Result<Peer> Peers::check_hello(const Session& session, const v1::Packet& packet
         return manager_->admission().refuse(
             node::Refused::identity, Errc::permission,
             "the certificate does not belong to node " + text_of(life->node));
-    if (life->node == manager_->life().node)  // as where it has heard of another's "localhost"
-        return fail(Errc::invalid_argument, "this is node " + text_of(life->node) +
-                                                " itself, or another node with the same id");
-    return Peer{*life, hello.can_coordinate() && life->node.has_log(), hello.session()};
+    // Another node's "localhost" may lead back here.
+    if (*life == manager_->life() && hello.salt() == trust_.salt())
+        return fail(Errc::invalid_argument, "this is node " + text_of(life->node) + " itself");
+    const Peer peer{*life, hello.can_coordinate() && life->node.has_log(), hello.session(),
+                    hello.salt()};
+    return check_unique(peer).map([&] { return peer; });
+}
+
+// A restarted node may replace its session, but it always has a higher incarnation. If that one is
+// in fact a second node, the first is refused when it reconnects.
+Result<void> Peers::check_unique(const Peer& peer) {
+    const Line* line = line_to(peer.life.node);
+    const bool is_second = line != nullptr && line->peer.salt != peer.salt &&
+                           line->peer.life.incarnation >= peer.life.incarnation;
+    if (!is_second && peer.life.node != manager_->life().node) return {};
+    return manager_->admission().refuse(
+        node::Refused::identity, Errc::invalid_argument,
+        "two nodes have the same id " + text_of(peer.life.node) +
+            ": each needs its own id (NodeOptions::id, which defaults to 1) and a pool of that id");
 }
 
 void Peers::take(const std::shared_ptr<Session>& session, const Peer& peer,
@@ -403,6 +419,12 @@ std::optional<Peer> Peers::at(const std::string& address) const {
 std::optional<Peer> Peers::find(const std::string& address) const {
     std::lock_guard lock(mutex_);
     return at(address);
+}
+
+std::string Peers::last_failure(const std::string& address) const {
+    std::lock_guard lock(mutex_);
+    const auto way = ways_.find(address);
+    return way == ways_.end() || way->second.why.empty() ? "" : ": " + way->second.why;
 }
 
 Result<void> Peers::wait_for(const std::string& address, milliseconds time) const {

@@ -41,6 +41,7 @@ struct Peer {
     NodeLife life;
     bool can_coordinate = false;
     uint64_t session = 0;
+    uint64_t salt = 0;  // It is drawn by each process, and so tells two with one node id apart.
     friend bool operator==(const Peer&, const Peer&) = default;
 };
 
@@ -75,6 +76,8 @@ class Peers final : public Session::Hearer, public std::enable_shared_from_this<
     bool is_draining(NodeId node) const;
     // Nothing: nobody is there.
     std::optional<Peer> find(const std::string& address) const;
+    // Returns why the last session at this address failed, after ": ", or an empty text.
+    std::string last_failure(const std::string& address) const;
     // Waits until somebody is. Errors: timed_out, with what was heard from there last.
     Result<void> wait_for(const std::string& address, std::chrono::milliseconds time) const;
     // Does this while the session stands: the manager does not hear of its end before. False: it
@@ -138,6 +141,7 @@ class Peers final : public Session::Hearer, public std::enable_shared_from_this<
 
     std::string called(const std::shared_ptr<Session>& session, const v1::Packet& packet);
     bool is_taken(const NodeLife& life) const;
+    Result<void> check_unique(const Peer& peer);
     Result<Peer> check_hello(const Session& session, const v1::Packet& packet);
     void take(const std::shared_ptr<Session>& session, const Peer& peer,
               const std::string& address);
