@@ -3,11 +3,15 @@
 // Nothing here cleans up: the temporary file is a breadcrumb.
 //
 //   file_server NODE FOLDER ADDRESS [MIRROR ...]      its pool is FOLDER.pool
+//
+// With CINNABAR_METRICS=HOST:PORT in the environment, it serves Prometheus metrics there.
 #include <fcntl.h>
 #include <unistd.h>
 
 #include <cinnabar/grpc.hpp>
+#include <cinnabar/metrics.hpp>
 #include <cstdio>
+#include <cstdlib>
 #include <fstream>
 #include <mutex>
 
@@ -150,6 +154,10 @@ int main(int argc, char** argv) {
     auto node = GrpcNode::open(pool, options, with_security({.peers = files.mirrors}));
     if (!node) return std::puts(node.error().message.c_str()), 1;
     files.node = node->get();
+    const char* const scraped_at = std::getenv("CINNABAR_METRICS");
+    const auto metrics = scraped_at == nullptr ? std::unique_ptr<MetricsServer>()
+                                               : MetricsServer::open((*node)->node(), scraped_at);
+    if (!metrics) return std::puts(metrics.error().message.c_str()), 1;
     grpc::ServerBuilder builder;
     builder.RegisterService(&files);
     const auto port = (*node)->serve(builder, argv[3]);

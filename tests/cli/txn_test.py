@@ -1,7 +1,10 @@
 """cinnabar txn, at nodes that run and at the pools of dead ones."""
+import http.client
+import os
 import pathlib
 import socket
 import unittest
+import unittest.mock
 
 from nodes import NodesTest
 from program import CORRUPT, IO, LOCKED, OK, REFUSED, USAGE
@@ -75,6 +78,18 @@ class InDoubt(NodesTest):
         self.ok("txn", "forget", self.tid, *self.at(2))
         self.kill(restarted)
         self.assertEqual(self.listed("--pool", "files2.pool"), [])
+
+    def test_an_embedded_node_exports_what_is_in_doubt(self):
+        self.kill(self.servers[2])
+        with socket.create_server(("127.0.0.1", 0)) as free:
+            port = free.getsockname()[1]
+        with unittest.mock.patch.dict(os.environ, CINNABAR_METRICS=f"127.0.0.1:{port}"):
+            self.file_server(2)
+        connection = http.client.HTTPConnection("127.0.0.1", port)
+        self.addCleanup(connection.close)
+        connection.request("GET", "/metrics")
+        self.assertIn('\ncinnabar_transactions{state="in_doubt"} 1\n',
+                      connection.getresponse().read().decode())
 
     def test_a_decision_in_a_pool_is_carried_out_by_its_service_later(self):
         pool = "--pool", "files2.pool"

@@ -6,7 +6,7 @@ include(CMakePackageConfigHelpers)
 set(folder ${CMAKE_INSTALL_LIBDIR}/cmake/cinnabar)
 get_property(rooms GLOBAL PROPERTY CINNABAR_ROOMS)
 list(REMOVE_ITEM rooms cluster trials)    # of use to this project's own programs alone
-list(REMOVE_ITEM rooms ipc)               # below, for those who have gRPC
+list(REMOVE_ITEM rooms ipc metrics)       # below, for those who have their libraries
 list(TRANSFORM rooms PREPEND cinnabar_ OUTPUT_VARIABLE libraries)
 
 install(DIRECTORY ${cinnabar_SOURCE_DIR}/engine/include/cinnabar
@@ -69,6 +69,15 @@ if(TARGET cinnabar_ipc)
     cinnabar_pc(cinnabar-ipc DESCRIPTION "Calls that carry transactions, over gRPC"
                 REQUIRES cinnabar = ${PROJECT_VERSION} grpc++ protobuf openssl
                 LIBS -lcinnabar_ipc)
+endif()
+if(TARGET cinnabar_metrics)
+    install(FILES ${cinnabar_SOURCE_DIR}/engine/metrics/include/cinnabar/metrics.hpp
+            DESTINATION ${CMAKE_INSTALL_INCLUDEDIR}/cinnabar)
+    install(TARGETS cinnabar_metrics EXPORT cinnabar-metrics
+            ARCHIVE DESTINATION ${CMAKE_INSTALL_LIBDIR})
+    install(EXPORT cinnabar-metrics NAMESPACE cinnabar:: DESTINATION ${folder})
+    cinnabar_pc(cinnabar-metrics DESCRIPTION "A node's counters for Prometheus"
+                REQUIRES cinnabar = ${PROJECT_VERSION} prometheus-cpp-pull LIBS -lcinnabar_metrics)
 endif()
 if(TARGET cinnabar_crash_hooks)
     # What the compiler links by default is named, behind all that takes of it, since among that

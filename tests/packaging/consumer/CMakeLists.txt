@@ -3,13 +3,18 @@ cmake_minimum_required(VERSION 3.25)
 project(consumer LANGUAGES CXX)
 set(WANTED "" CACHE STRING "Version of cinnabar to ask for")
 
-find_package(cinnabar ${WANTED} REQUIRED OPTIONAL_COMPONENTS ipc)
+find_package(cinnabar ${WANTED} REQUIRED OPTIONAL_COMPONENTS ipc metrics)
 add_executable(consumer main.cpp)
 target_link_libraries(consumer PRIVATE cinnabar::cinnabar)
 
 if(TARGET cinnabar::ipc)
     add_executable(calls_consumer calls.cpp)
     target_link_libraries(calls_consumer PRIVATE cinnabar::ipc)
+endif()
+
+if(TARGET cinnabar::metrics)
+    add_executable(metrics_consumer metrics.cpp)
+    target_link_libraries(metrics_consumer PRIVATE cinnabar::metrics)
 endif()
 
 # A crash test, with libpmem's functions taken over.

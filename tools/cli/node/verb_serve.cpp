@@ -7,8 +7,8 @@
 #include <csignal>
 #include <memory>
 
+#include "cinnabar/metrics.hpp"
 #include "config.hpp"
-#include "metrics.hpp"
 #include "node_verbs.hpp"
 #include "output.hpp"
 #include "pool_options.hpp"
@@ -82,20 +82,19 @@ struct Serve {
         const auto opened = GrpcNode::open(config->pool, config->node, config->calls);
         if (!opened) return fail(opened.error());
         Node& node = (*opened)->node();
-        const auto count = [&node] {
-            NodeCounters counters = node.counters();
+        const auto add_handshakes = [](NodeCounters& counters) {
             counters.refused["handshake"] = failed_handshakes;
-            return counters;
         };
-        const auto metrics =
-            config->metrics.empty() ? Metrics{} : expose(config->metrics, *node.log(), count);
+        const auto metrics = config->metrics.empty()
+                                 ? std::unique_ptr<MetricsServer>()
+                                 : MetricsServer::open(node, config->metrics, add_handshakes);
         if (!metrics) return fail(metrics.error());
         grpc::ServerBuilder builder;
         const auto port = (*opened)->serve(builder, config->listen);
         if (!port) return fail(port.error());
         if (config->listen.ends_with(":0"))
             config->listen.replace(config->listen.size() - 1, 1, std::to_string(*port));
-        announce(node, config->listen, metrics->port);
+        announce(node, config->listen, *metrics ? (*metrics)->port() : 0);
         drain_when_told(node, signals, config->drain);
         return {};
     }

@@ -1,12 +1,13 @@
-#include "metrics.hpp"
+#include "cinnabar/metrics.hpp"
 
 #include <prometheus/collectable.h>
 #include <prometheus/exposer.h>
 #include <prometheus/metric_family.h>
+#include <prometheus/text_serializer.h>
 
 #include <utility>
 
-namespace cinnabar::tool {
+namespace cinnabar {
 
 namespace {
 
@@ -30,13 +31,14 @@ MetricFamily family(const std::string& name, const char* help, uint64_t count) {
 
 class Collector final : public prometheus::Collectable {
   public:
-    Collector(const Log& log, std::function<NodeCounters()> count)
-        : log_(log), count_(std::move(count)) {}
+    explicit Collector(Node& node, std::function<void(NodeCounters&)> amend = {})
+        : node_(node), amend_(std::move(amend)) {}
 
     std::vector<MetricFamily> Collect() const override {
-        const NodeCounters now = count_();
+        NodeCounters now = node_.counters();
+        if (amend_) amend_(now);
         const auto oldest_s = static_cast<uint64_t>(now.oldest_in_doubt / std::chrono::seconds(1));
-        return {
+        std::vector<MetricFamily> families = {
             family("transactions", "Transactions in progress, by state", "state", now.transactions),
             family("in_doubt_oldest_seconds", "Age of the oldest in-doubt transaction", oldest_s),
             family("outcomes_total", "Transactions completed at this node, by outcome", "outcome",
@@ -54,29 +56,41 @@ class Collector final : public prometheus::Collectable {
                    now.breadcrumbs_reclaimed),
             family("peers", "Nodes with an open session", now.peers),
             family("draining", "1 if the node is draining and accepts no new transactions",
-                   now.is_draining),
-            family("log_segments_free", "Free segments in the pool", log_.segments_free())};
+                   now.is_draining)};
+        if (const Log* log = node_.log())
+            families.push_back(
+                family("log_segments_free", "Free segments in the pool", log->segments_free()));
+        return families;
     }
 
   private:
-    const Log& log_;
-    const std::function<NodeCounters()> count_;
+    Node& node_;
+    const std::function<void(NodeCounters&)> amend_;
 };
 
 }  // namespace
 
-Result<Metrics> expose(const std::string& address, const Log& log,
-                       std::function<NodeCounters()> count) {
-    struct Server {
-        explicit Server(const std::string& at) : exposer(at) {}
-        std::shared_ptr<Collector> collector;
-        prometheus::Exposer exposer;
-    };
+std::string metrics_text(Node& node) {
+    return prometheus::TextSerializer().Serialize(Collector(node).Collect());
+}
+
+// The exposer is destroyed first, which waits for its scrapes.
+struct MetricsServer::Parts {
+    std::shared_ptr<Collector> collector;
+    std::unique_ptr<prometheus::Exposer> exposer;
+};
+
+MetricsServer::MetricsServer(std::unique_ptr<Parts> parts) : parts_(std::move(parts)) {}
+MetricsServer::~MetricsServer() = default;
+
+Result<std::unique_ptr<MetricsServer>> MetricsServer::open(
+    Node& node, const std::string& address, std::function<void(NodeCounters&)> amend) {
     try {
-        const auto server = std::make_shared<Server>(address);
-        server->collector = std::make_shared<Collector>(log, std::move(count));
-        server->exposer.RegisterCollectable(server->collector);
-        return Metrics{server->exposer.GetListeningPorts().at(0), server};
+        auto parts = std::make_unique<Parts>();
+        parts->collector = std::make_shared<Collector>(node, std::move(amend));
+        parts->exposer = std::make_unique<prometheus::Exposer>(address);
+        parts->exposer->RegisterCollectable(parts->collector);
+        return std::unique_ptr<MetricsServer>(new MetricsServer(std::move(parts)));
     } catch (const std::exception&) {
         return fail(Errc::io,
                     "cannot serve metrics at '" + address +
@@ -84,4 +98,8 @@ Result<Metrics> expose(const std::string& address, const Log& log,
     }
 }
 
-}  // namespace cinnabar::tool
+int MetricsServer::port() const {
+    return parts_->exposer->GetListeningPorts().at(0);
+}
+
+}  // namespace cinnabar

@@ -1,0 +1,8 @@
+# A node's counters for Prometheus. The library is built only where prometheus-cpp is installed.
+pkg_check_modules(PROMETHEUS QUIET IMPORTED_TARGET GLOBAL prometheus-cpp-pull)
+if(NOT TARGET PkgConfig::PROMETHEUS OR CMAKE_CROSSCOMPILING)
+    return()
+endif()
+cinnabar_room(metrics SOURCES metrics.cpp USES node LIBRARIES PkgConfig::PROMETHEUS)
+target_include_directories(cinnabar_metrics
+    PUBLIC $<BUILD_INTERFACE:${CMAKE_CURRENT_SOURCE_DIR}/include>)
