@@ -1,7 +1,6 @@
 #include "node/trail.hpp"
 
 #include <exception>
-#include <ranges>
 #include <set>
 #include <stdexcept>
 #include <utility>
@@ -108,7 +107,8 @@ Result<std::vector<Tid>> Trail::inherit() {
     std::set<std::string> names;
     std::vector<Crumb> newest_first;
     const auto notes = log_.metadata(kBreadcrumb);
-    for (const auto& [lsn, bytes] : notes | std::views::reverse) {
+    for (auto note = notes.rbegin(); note != notes.rend(); ++note) {
+        const auto& [lsn, bytes] = *note;
         const auto left = decode_lasting(bytes);
         if (!left) return fail(not_of_a_node(lsn, "is not a breadcrumb"));
         Crumb crumb = lasting(left->kind, left->reclaimer, left->name);
@@ -157,8 +157,8 @@ void Trail::end(const Tid& tid, ServiceClass when, Ending how) {
         }
     }
     std::string all;
-    for (Crumb& one : mine | std::views::reverse)
-        if (const std::string thrown = give_back(std::move(one), how); !thrown.empty())
+    for (auto one = mine.rbegin(); one != mine.rend(); ++one)
+        if (const std::string thrown = give_back(std::move(*one), how); !thrown.empty())
             all += (all.empty() ? "" : "; ") + thrown;
     if (!all.empty()) throw std::runtime_error(all);
 }
