@@ -181,20 +181,7 @@ void Machine::answer_unknown(const NodeLife& from, const Message& message, Effec
                 nothing.vote = Vote::abort, nothing.cause = {Reason::refused, here};
             out.send(from.node, Voted{m.tid, {nothing}}, {});
         },
-        [&](const Commit& m) {
-            if (m.coordinator.node != here) return out.refused(m.tid, Refusal::stranger);
-            if (committed_.contains(m.tid))
-                return out.send(from.node, Unanswered{m.tid, Answer::forgotten}, {});
-            if (const auto who = options_.who_knows(m.coordinator))
-                return out.send(from.node, Unanswered{m.tid, *who}, {});
-            const Ended aborted{m.tid, Outcome::aborted, {Reason::unknown, here}};
-            out.send(from.node, aborted, {});
-            if (from != m.tid.birth) return;        // an heir, or anybody
-            aborted_.add(m.tid);                    // a call of it may still come
-            for (const Report& report : m.reports)  // of whom the owner leaves it to this node
-                if (report.node != from && report.node.node != here)
-                    out.send(report.node.node, aborted, {});
-        },
+        [&](const Commit& m) { answer_unknown_commit(from, m, out); },
         // It was acknowledged before, or will be once the note of it is durable: not earlier now.
         [&](const Ended& m) {
             if (m.outcome != Outcome::committed) return cancel_calls(m.tid, from);
@@ -243,6 +230,25 @@ void Machine::answer_unknown(const NodeLife& from, const Message& message, Effec
         [](const auto&) {},
     };
     std::visit(answer, message);
+}
+
+// The owner has left it to this node to notify the nodes in its reports. Only the node at which the
+// transaction began is known to be its owner.
+void Machine::answer_unknown_commit(const NodeLife& from, const Commit& request, Effects& out) {
+    const NodeId here = options_.self.node;
+    const Tid& tid = request.tid;
+    if (request.coordinator.node != here) return out.refused(tid, Refusal::stranger);
+    if (committed_.contains(tid))
+        return out.send(from.node, Unanswered{tid, Answer::forgotten}, {});
+    if (const auto who = options_.who_knows(request.coordinator))
+        return out.send(from.node, Unanswered{tid, *who}, {});
+    const Ended aborted{tid, Outcome::aborted, {Reason::unknown, here}};
+    out.send(from.node, aborted, {});
+    if (from != tid.birth) return;
+    aborted_.add(tid);  // A call of the transaction may still arrive.
+    for (const Report& report : request.reports)
+        if (report.node != from && report.node.node != here)
+            out.send(report.node.node, aborted, {});
 }
 
 // A call that has timed out can be overtaken by the abort. It would otherwise begin a transaction

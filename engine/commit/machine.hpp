@@ -174,6 +174,7 @@ class Machine {
     void with_all(Effects& out, const A& act);
     Message reply_to(NodeId asker, const Inquiry& message) const;
     void answer_unknown(const NodeLife& from, const Message& message, Effects& out);
+    void answer_unknown_commit(const NodeLife& from, const Commit& request, Effects& out);
     bool has_lost(const NodeLife& life) const;
     void cancel_calls(const Tid& tid, const NodeLife& caller);
 

@@ -76,7 +76,7 @@ std::string metrics_text(Node& node) {
 
 // The exposer is destroyed first, which waits for its scrapes.
 struct MetricsServer::Parts {
-    std::shared_ptr<Collector> collector;
+    std::shared_ptr<prometheus::Collectable> collector;
     std::unique_ptr<prometheus::Exposer> exposer;
 };
 

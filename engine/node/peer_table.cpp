@@ -14,8 +14,8 @@ Result<void> PeerTable::connect(const NodeLife& peer) {
                     "node " + text_of(peer.node) + " has incarnation " +
                         std::to_string(peer.incarnation) + ", but was last seen with incarnation " +
                         std::to_string(known.incarnation) +
-                        ": either its pool was restored from a backup and must be opened as "
-                        "restored, or two nodes have the same id");
+                        ": if its pool was restored from a backup, open it as restored; otherwise "
+                        "two nodes have the same id");
     known.incarnation = peer.incarnation;
     known.is_connected = true;
     return {};

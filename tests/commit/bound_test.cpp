@@ -215,6 +215,9 @@ TEST_F(OperatorTest, WhoWasWrongIsToldOfTheDamage) {
     machine.step(Received{kThere, Ended{tid, Outcome::aborted, {}}}, ears);
     EXPECT_TRUE(ears.alarmed.starts_with("an operator decided against the coordinator"))
         << ears.alarmed;
+    EXPECT_TRUE(machine.transactions().at(tid).is_mismatch());
+    EXPECT_TRUE(std::get<Acknowledged>(ears.sent.back().second).is_mismatch);
+    machine.step(Forget{tid}, ears);
     EXPECT_TRUE(ears.is_forgotten);
     EXPECT_EQ(ears.told.size(), 1u);
 }
@@ -228,7 +231,7 @@ TEST_F(OperatorTest, IsAskedForAfterARestart) {
     EXPECT_TRUE(std::holds_alternative<Inquiry>(ears.sent.front().second));
     again.step(Received{kThere, Ended{tid, Outcome::aborted, {}}}, ears);
     EXPECT_TRUE(ears.alarmed.starts_with("an operator decided against the coordinator"));
-    EXPECT_TRUE(again.transactions().empty());
+    EXPECT_TRUE(again.transactions().at(tid).is_mismatch());
 }
 
 TEST_F(OperatorTest, WhoIsWrittenOffIsAskedNoMore) {
@@ -571,9 +574,11 @@ TEST_F(RegisterTest, HearsThatAllIsPaidWhenTheNoteOfItIsDurable) {
 // The services find after a restart what they were told.
 TEST_F(OperatorTest, HearsTheTruthOnce) {
     machine.step(Received{kThere, Ended{tid, Outcome::aborted, {}}}, ears);
-    const auto* note = std::get_if<Decided>(&ears.records.back());
+    const auto* note = std::get_if<Resolved>(&ears.records.back());
     ASSERT_NE(note, nullptr);
     EXPECT_EQ(note->outcome, Outcome::committed);
+    EXPECT_FALSE(note->voter);
+    ignores(Received{kThere, Ended{tid, Outcome::aborted, {}}});
 }
 
 // While the register is asked it alone decides.

@@ -93,7 +93,7 @@ TEST_P(Handshake, WhoCannotBeUnderstoodIsTold) {
     };
     EXPECT_TRUE(log_test::contains(refusal(hello(2)), "one side supports 2 to 2"));
     EXPECT_TRUE(log_test::contains(refusal(hello(1, 0)), "invalid node id"));
-    EXPECT_TRUE(log_test::contains(refusal(hello(1, 2)), "this is node 2 itself"));
+    EXPECT_TRUE(log_test::contains(refusal(hello(1, 2)), "two nodes have the same id 2"));
     EXPECT_TRUE(log_test::contains(refusal(ready()), "must begin with a hello"));
 }
 
