@@ -27,8 +27,9 @@ struct UndoEntry {
 };
 constexpr uint64_t kCopyOfBytes = 6;
 constexpr int kKindShift = 61;
-// The kinds that there are, in undo and redo logs: a bit each.
-constexpr uint64_t kKinds = 0b110'0111;
+// Kinds up to this one change a word, and take 16 bytes. Our redo logs hold no others.
+constexpr uint64_t kLastWordKind = 2;
+constexpr uint64_t kWordEntryBytes = 16;
 
 // Each lane holds two redo logs, whose content libpmemobj verifies, and an undo log. Before it does
 // it walks over the entries of a redo log, and for ever where one has a kind that there is not.
@@ -56,15 +57,21 @@ bool is_sound(const UndoEntry& entry, uint64_t catalogue_offset) {
            offset + entry.length <= catalogue_offset + sizeof(format::Catalogue);
 }
 
-bool is_sound(uint64_t redo_entry) {
-    return (kKinds >> (redo_entry >> kKindShift) & 1) != 0;
-}
-
 template <class T>
 T load(std::span<const std::byte> bytes, uint64_t offset) {
     T value;
     std::memcpy(&value, bytes.data() + offset, sizeof(value));
     return value;
+}
+
+// Returns the offset of the first entry on which libpmemobj's walk over a redo log would go wrong.
+std::optional<uint64_t> find_damaged_entry(std::span<const std::byte> entries) {
+    for (uint64_t at = 0; at < entries.size(); at += kWordEntryBytes) {
+        const auto kind_and_offset = load<uint64_t>(entries, at);
+        if (kind_and_offset == 0) break;
+        if (kind_and_offset >> kKindShift > kLastWordKind) return at;
+    }
+    return std::nullopt;
 }
 
 // The heap is a header and zones; a zone is a header, one header per chunk, and the chunks. A block
@@ -124,10 +131,11 @@ std::optional<ByteRange> find_damaged_log(std::span<const std::byte, kLanes * kL
         for (const LogPlace& place : kLogs)
             if (!is_sound(load<LogHeader>(lanes, lane + place.offset), place))
                 return ByteRange{kLanesOffset + lane + place.offset, sizeof(LogHeader)};
-        for (const LogPlace& redo : std::span(kLogs).first(2))
-            if (const uint64_t entry = lane + redo.offset + sizeof(LogHeader);
-                !is_sound(load<uint64_t>(lanes, entry)))
-                return ByteRange{kLanesOffset + entry, sizeof(uint64_t)};
+        for (const LogPlace& redo : std::span(kLogs).first(2)) {
+            const uint64_t entries = lane + redo.offset + sizeof(LogHeader);
+            if (const auto at = find_damaged_entry(lanes.subspan(entries, redo.capacity_bytes)))
+                return ByteRange{kLanesOffset + entries + *at, sizeof(uint64_t)};
+        }
         if (!is_sound(load<UndoEntry>(lanes, lane + kUndoEntryOffset), catalogue_offset))
             return ByteRange{kLanesOffset + lane + kUndoEntryOffset, sizeof(UndoEntry)};
     }

@@ -285,6 +285,17 @@ TEST_P(Damage, InTheFirstEntriesOfLibpmemobjsRedoLogs) {
     EXPECT_TRUE(Pool::open(path_, {}));
 }
 
+TEST_P(Damage, InALaterEntryOfARedoLog) {
+    const uint64_t entries = 8192 + 3072 * (1 + random_() % 1023) + 256 + 64;
+    write_at(path_, entries, uint64_t{1} << 22);
+    for (const uint64_t kind : {3, 4, 5, 6, 7}) {
+        write_at(path_, entries + 16, kind << 61 | uint64_t{1} << 22);
+        const Outcome outcome = in_child([&] { return try_open(path_); });
+        EXPECT_EQ(outcome.code, number(Errc::corrupt)) << outcome.message;
+        EXPECT_TRUE(contains(outcome.message, "bytes " + std::to_string(entries + 16) + " to"));
+    }
+}
+
 TEST_P(Damage, InTheFirstEntriesOfLibpmemobjsUndoLogs) {
     const uint64_t unused = 8192 + 3072 * (1 + random_() % 1023) + 1024;
     const uint64_t used = 8192 + 1024;
