@@ -69,7 +69,10 @@ set(cost_long 1000)
 
 # Tests of the code, which also run under sanitizers.
 set(folders base format medium pool log node ipc crashkit/sim bench property commit verify/commit
-    verify/log crashkit/crash bindings)
+    verify/log crashkit/crash bindings fuzz)
+if(CINNABAR_SANITIZE MATCHES fuzzer)
+    set(folders fuzz)
+endif()
 if(NOT CINNABAR_SANITIZE)
     # Tests of the house and of whole programs.
     list(APPEND folders model cli dax golden examples layering packaging tidy)

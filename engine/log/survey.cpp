@@ -619,6 +619,9 @@ void Surveyor::set_testimony(StreamSurvey& stream) {
         if (i != 0 && stream.segments[i] && !stream.segments[i - 1])
             stream.testified = std::max(stream.testified, (first + i) * span_);
     }
+    // A stream never had more segments than the pool, whatever a mark or a frame claims.
+    if (stream.testified / span_ - first > segments_.size())
+        stream.testified = (first + segments_.size()) * span_;
     const uint64_t last = (stream.testified + span_ - 1) / span_;  // ordinals up to it are needed
     if (last > first + stream.segments.size()) stream.segments.resize(last - first);
 }
