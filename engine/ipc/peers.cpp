@@ -150,14 +150,17 @@ Result<Peer> Peers::check_hello(const Session& session, const v1::Packet& packet
 // A restarted node may replace its session, but it always has a higher incarnation. If that one is
 // in fact a second node, the first is refused when it reconnects.
 Result<void> Peers::check_unique(const Peer& peer) {
-    const Line* line = line_to(peer.life.node);
-    const bool is_second = line != nullptr && line->peer.salt != peer.salt &&
-                           line->peer.life.incarnation >= peer.life.incarnation;
+    const auto line = lines_.find(peer.life.node);
+    const bool is_second =
+        line != lines_.end() && line->second.peer.salt != peer.salt &&
+        (line->second.session ? line->second.peer.life.incarnation >= peer.life.incarnation
+                              : line->second.peer.life == peer.life);
     if (!is_second && peer.life.node != manager_->life().node) return {};
     return manager_->admission().refuse(
         node::Refused::identity, Errc::invalid_argument,
         "two nodes have the same id " + text_of(peer.life.node) +
-            ": each needs its own id (NodeOptions::id, which defaults to 1) and a pool of that id");
+            ": each needs its own id (NodeOptions::id, which defaults to 1) and its own pool; a "
+            "recreated pool must be opened as restored");
 }
 
 void Peers::take(const std::shared_ptr<Session>& session, const Peer& peer,

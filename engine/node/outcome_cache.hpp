@@ -38,6 +38,8 @@ class OutcomeCache {
     // True if the record ends a transaction that began at another node.
     bool is_foreign_outcome(const commit::Record& record) const;
     // Takes such records in LSN order, and forgets those below the stream's low-water mark.
+    // Recovery also passes the participants' records, whose transactions are presumed to have
+    // aborted.
     void add_logged(const Tid& tid, Lsn lsn, Lsn low_water);
     // Takes every protocol record that recovery reads.
     void on_recovered(const commit::Record& record, Lsn lsn, Lsn low_water);

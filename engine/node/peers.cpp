@@ -54,7 +54,12 @@ Result<void> Manager::admit(const Call& call) {
     const bool is_new = table_.find(tid) == nullptr;
     if (is_new) {
         if (outcomes_.has_logged_outcome(tid))
-            return fail(error_of(tid, commit::Refusal::ending, table_));
+            return fail(Errc::ended,
+                        "transaction " + text_of(tid) + " has ended at node " +
+                            text_of(life().node) +
+                            "; if it has only just begun, two nodes have the same id " +
+                            text_of(tid.birth.node) +
+                            ", or its pool was recreated and not opened as restored");
         if (const auto rejection = admission_.check(client)) {
             lock.unlock();
             return admission_.refuse(rejection->why, rejection->code, rejection->message);

@@ -257,6 +257,12 @@ Result<RecoveredState> recover(const NodePool& pool, const commit::Options& opti
         } else if (record.service == pool.manager_id()) {
             if (auto done = analyse_manager_record(record, low_water, state); !done)
                 return fail(std::move(done.error()));
+        } else if (record.payload.size() >= kTidBytes) {
+            // An abort before the vote leaves records and no outcome. A later commit under the same
+            // Tid would be applied to them.
+            const Tid tid = decode_tid(record.payload);
+            if (tid.birth.node != options.self.node)
+                state.outcomes.add_logged(tid, record.lsn, low_water);
         }
     }
 }

@@ -47,6 +47,12 @@ TEST_P(DuplicateId, BothCallAThirdAndTheFirstKeepsItsSession) {
     EXPECT_TRUE(transaction.commit());
 }
 
+TEST_P(DuplicateId, OneRunsAfterTheOther) {
+    const Branch server(town_, {2}, {});
+    must(Branch(town_, {1}, {{2}}).node->wait_for(at(2), milliseconds(20'000)));
+    EXPECT_TRUE(is_told(*open_second({{2}}), at(2)));
+}
+
 TEST_P(DuplicateId, AThirdCallsBoth) {
     const Branch first(town_, {1}, {});
     const Branch client(town_, {2}, {{1}, {3}});

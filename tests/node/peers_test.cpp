@@ -324,6 +324,21 @@ TEST_P(Peers, NoCallBeginsAnewWhatHasItsOutcomeInTheLog) {
     }
 }
 
+// A second node with the caller's id would use the same Tid, and commit the first one's records.
+TEST_P(Peers, NoCallBeginsAnewWhatLeftRecordsWithoutAnOutcome) {
+    const auto path = make_pool(1);
+    const NodeLife there = Doubtful::kCoordinator;
+    {
+        Doubtful node(path, options());
+        node.serve(1, 1, EarlyVote::off,
+                   [&](const Tid& tid) { must(node.accounts.add(tid, 1, 5)); });
+    }
+    Doubtful node(path, options());
+    const auto admitted = node.manager->admit({{{there, 1}, there, node.manager->life(), 1, {}}});
+    ASSERT_EQ(code_of(admitted), Errc::ended);
+    EXPECT_TRUE(contains(admitted.error().message, "two nodes have the same id"));
+}
+
 // They cost the log nothing, however often the node restarts before a service writes a checkpoint.
 TEST_P(Peers, LivesWithTransactionsInDoubtCostNoSpace) {
     const auto path = make_pool(1);
