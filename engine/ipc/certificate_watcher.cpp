@@ -90,11 +90,19 @@ CertificateWatcher::~CertificateWatcher() {
 Result<void> CertificateWatcher::reload() {
     auto read = read_pem_files(files_, revocation_list_);
     if (!read) return fail(std::move(read.error()));
+    // Peers may trust another authority than this node does, so a start is not refused for that.
+    const std::string unsigned_text = "the certificate '" + files_.certificate +
+                                      "' does not verify against the CA in '" + files_.authority +
+                                      "'";
+    if (!read->is_signed_by_authority && was_signed_) return fail(Errc::permission, unsigned_text);
+    if (!read->is_signed_by_authority && !chain_and_key_.file.valid() && notify_)
+        notify_(unsigned_text + "; peers with that CA will refuse it");
     if (!chain_and_key_.file.valid())
         identity_ = read->identity;
     else if (!std::ranges::is_permutation(read->identity, identity_))
         return fail(Errc::permission, "the certificate '" + files_.certificate +
                                           "' has other URIs than before: restart to change them");
+    was_signed_ = read->is_signed_by_authority;
     revocations_->set(std::move(read->revoked));
     return authority_.replace(read->authority).and_then([&] {
         return chain_and_key_.replace(read->chain_and_key);

@@ -68,6 +68,7 @@ class CertificateWatcher {
     const std::shared_ptr<Revocations> revocations_ = std::make_shared<Revocations>();
     Certificates validated_;
     Identity identity_;
+    bool was_signed_ = false;  // The set in use verified against its authority.
     Copy authority_;
     Copy chain_and_key_;
     std::mutex mutex_;

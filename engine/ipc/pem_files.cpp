@@ -3,6 +3,7 @@
 #include <fcntl.h>
 #include <openssl/err.h>
 #include <openssl/pem.h>
+#include <openssl/ssl.h>
 #include <openssl/x509v3.h>
 
 #include <array>
@@ -86,6 +87,41 @@ Result<void> check_usable(const Certificates& files, const X509& own, const EVP_
     return fail(Errc::permission, name + "does not match the private key '" + files.key + "'");
 }
 
+// TLS refuses keys and signatures below the system's security level.
+Result<void> check_strength(const Certificates& files, const CertificateList& chain) {
+    const std::unique_ptr<SSL_CTX, decltype(&SSL_CTX_free)> tls(SSL_CTX_new(TLS_method()),
+                                                                SSL_CTX_free);
+    if (!tls) throw std::bad_alloc();
+    bool is_accepted = SSL_CTX_use_certificate(tls.get(), chain.front().get()) == 1;
+    for (size_t i = 1; is_accepted && i < chain.size(); ++i)
+        is_accepted = SSL_CTX_add1_chain_cert(tls.get(), chain[i].get()) == 1;
+    const char* const reason = ERR_reason_error_string(ERR_peek_last_error());
+    ERR_clear_error();
+    if (is_accepted) return {};
+    return fail(Errc::permission, "OpenSSL refuses the certificate '" + files.certificate + "' (" +
+                                      (reason != nullptr ? reason : "no reason given") +
+                                      "): issue a stronger one");
+}
+
+bool is_signed_by(const CertificateList& authority, const CertificateList& chain) {
+    const auto free_list = [](STACK_OF(X509) * list) { sk_X509_free(list); };
+    const std::unique_ptr<X509_STORE, decltype(&X509_STORE_free)> store(X509_STORE_new(),
+                                                                        X509_STORE_free);
+    const std::unique_ptr<STACK_OF(X509), decltype(free_list)> untrusted(sk_X509_new_null(),
+                                                                         free_list);
+    const std::unique_ptr<X509_STORE_CTX, decltype(&X509_STORE_CTX_free)> check(
+        X509_STORE_CTX_new(), X509_STORE_CTX_free);
+    if (!store || !untrusted || !check) throw std::bad_alloc();
+    for (const auto& trusted : authority) X509_STORE_add_cert(store.get(), trusted.get());
+    for (const auto& link : chain) sk_X509_push(untrusted.get(), link.get());
+    X509_STORE_set_flags(store.get(), X509_V_FLAG_PARTIAL_CHAIN);
+    const bool is_signed =
+        X509_STORE_CTX_init(check.get(), store.get(), chain.front().get(), untrusted.get()) == 1 &&
+        X509_verify_cert(check.get()) == 1;
+    ERR_clear_error();
+    return is_signed;
+}
+
 }  // namespace
 
 Identity identity_of(const X509& certificate) {
@@ -115,13 +151,14 @@ Result<PemFiles> read_pem_files(const Certificates& files, const std::string& re
     if (!key) return fail(key.error());
     if (auto usable = check_usable(files, *chain->front(), *key->front()); !usable)
         return fail(usable.error());
+    if (auto strong = check_strength(files, *chain); !strong) return fail(strong.error());
     const auto revoked = revocation_list.empty()
                              ? RevocationLists{}
                              : read_pem(revocation_list, "a certificate revocation list",
                                         PEM_read_bio_X509_CRL, X509_CRL_free);
     if (!revoked) return fail(revoked.error());
     return PemFiles{write_pem(*authority), write_pem(*chain, key->front().get()),
-                    identity_of(*chain->front()), *revoked};
+                    identity_of(*chain->front()), *revoked, is_signed_by(*authority, *chain)};
 }
 
 }  // namespace cinnabar::ipc

@@ -27,11 +27,12 @@ struct PemFiles {
     std::string chain_and_key;  // The same.
     Identity identity;
     RevocationLists revoked;
+    bool is_signed_by_authority = false;
 };
 
 // `revocation_list` may be empty. Every error names the file. Errors: not_found (it cannot be
 // read); invalid_argument (it is not wholly PEM of its kind, or is over 16 MiB); permission (the
-// certificate is not valid now, or does not match the key).
+// certificate is not valid now, is too weak for TLS, or does not match the key).
 Result<PemFiles> read_pem_files(const Certificates& files, const std::string& revocation_list);
 
 }  // namespace cinnabar::ipc

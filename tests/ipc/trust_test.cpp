@@ -105,6 +105,18 @@ TEST_P(Trust, AFileThatIsRewrittenInPlaceDoesNoHarm) {
     EXPECT_TRUE(server.has_noticed("valid again"));
 }
 
+TEST_P(Trust, ARenewalThatPeersOrTlsWouldRefuseIsNotUsed) {
+    make_authority("other");
+    const Certificates files = sign("server", "node/2");
+    Branch server(town_, {2}, {}, {.certificates = files});
+    sign("server", "node/2", "other");
+    EXPECT_TRUE(server.has_noticed("does not verify against the CA"));
+    run("req -x509 -newkey rsa:512 -nodes -subj /CN=weak -keyout server.key -out server.pem -CA "
+        "authority.pem -CAkey authority.key -addext subjectAltName=URI:cinnabar://node/2");
+    EXPECT_TRUE(server.has_noticed("OpenSSL refuses the certificate"));
+    EXPECT_TRUE(is_there(*client_with(sign("client", "client")), at(2), 20'000));
+}
+
 TEST_P(Trust, OnlyTheExpectedIdentityMayAnswer) {
     const Branch server(town_, {2}, {}, {.certificates = sign("server", "node/2")});
     const Certificates client = sign("client", "client");
