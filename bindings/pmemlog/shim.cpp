@@ -185,7 +185,14 @@ void* pmemlog_create(const char* path, size_t poolsize, mode_t mode) {
         given(path, "path");
         poolsize == 0 ? format_prepared(path) : create_new(path, poolsize, mode);
     });
-    return result == 0 ? pmemlog_open(path) : nullptr;
+    if (result != 0) return nullptr;
+    // A creator that has lost the race holds the lock for a moment, to see that it has.
+    constexpr int kAttempts = 500;
+    for (int attempt = 1;; ++attempt) {
+        void* const pool = pmemlog_open(path);
+        if (pool != nullptr || errno != EAGAIN || attempt == kAttempts) return pool;
+        ::usleep(2000);
+    }
 }
 
 int pmemlog_check(const char* path) {

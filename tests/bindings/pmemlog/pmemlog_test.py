@@ -121,10 +121,15 @@ def test_a_locked_file_is_not_formatted(real, ours):
 
 
 def test_one_of_several_creators_wins(ours):
+    def create(_):
+        while (answer := ours("pool", "create:0")) == ["EAGAIN"]:
+            pass
+        return answer
+
     prepare("pool")
     with concurrent.futures.ThreadPoolExecutor(4) as threads:
-        said = list(threads.map(lambda _: ours("pool", "create:0"), range(4)))
-    assert said.count(["0"]) <= 1
+        said = list(threads.map(create, range(4)))
+    assert said.count(["0"]) == 1
     assert ours("pool", "open nbyte") == ["0", str(CAPACITY)]
 
 
