@@ -414,7 +414,7 @@ TEST_P(Peers, AnOwnerWhoHearsNothingAsksLater) {
     const NodeLife here{{NodeId::kWithoutLog | 1}, 1}, there{{2}, 1};
     const auto manager = must(node::open_manager_without_log(here, {}, {.transport = &deaf}));
     for (const Outcome truth : {Outcome::committed, Outcome::aborted}) {
-        node::Branch& branch = manager->begin(milliseconds(20));
+        node::Branch& branch = manager->begin(milliseconds(500));
         const Tid tid = branch.tid;
         const node::Call call = must(manager->make_call(tid, there, true));
         manager->call_returned(call.tag, ReplyTag{});

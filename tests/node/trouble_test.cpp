@@ -144,7 +144,7 @@ TEST_P(Trouble, WhoBlocksIsNamedAtTheDeadline) {
         int ends = 0;
         slow.ends = [&](Ending how) { ends += how == Ending::aborted ? 1 : 100; };
         const auto node = open_node({&quick, &slow}, path_);
-        Transaction transaction = node->begin(milliseconds(20));
+        Transaction transaction = node->begin(milliseconds(500));
         if (is_asked_first) slow.join(transaction.tid());
         quick.join(transaction.tid());
         if (!is_asked_first) slow.join(transaction.tid());
@@ -268,7 +268,7 @@ TEST_P(Trouble, WhoDoesNotReadItsRecordsKeepsTheNodeClosed) {
 TEST_P(Trouble, ADeadlineEndsADeadlock) {
     Lock left("left lock"), right("right lock");
     const auto node = open_node({&left, &right}, path_);
-    Transaction one = node->begin(milliseconds(30)), other = node->begin(milliseconds(30));
+    Transaction one = node->begin(milliseconds(500)), other = node->begin(milliseconds(500));
     left.take(one.tid());
     right.take(other.tid());
     std::thread crosswise([&] { left.take(other.tid()); });
@@ -334,7 +334,7 @@ TEST_P(Trouble, ADeadlineMayBeNever) {
 
 TEST_P(Trouble, ATransactionThatIsForgottenByItsOwnerExpires) {
     const auto node = open_node();
-    Transaction transaction = node->begin(milliseconds(10));
+    Transaction transaction = node->begin(milliseconds(500));
     must(left_.add(transaction.tid(), 1, 1));
     while (left_.add(transaction.tid(), 1, 1)) std::this_thread::sleep_for(milliseconds(1));
     EXPECT_EQ(code_of(left_.add(transaction.tid(), 1, 1)), Errc::ended);

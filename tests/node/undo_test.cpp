@@ -153,7 +153,8 @@ TEST_P(Undo, WhatCameWhileItThoughtIsUndoneToo) {
     for (const bool still_works : {false, true}) {
         node_.reset();
         Refusing in_place("in place", cells_);
-        node_.emplace(path_, options(), std::vector<Service*>{&in_place});
+        // Each round needs its own pool, because a Tid that has left records cannot begin again.
+        node_.emplace(make_pool(still_works ? 2 : 1), options(), std::vector<Service*>{&in_place});
         cells_[kCell] = 1;
         std::optional<node::Call> second;
         std::optional<Work> work;
