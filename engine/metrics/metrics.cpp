@@ -5,6 +5,9 @@
 #include <prometheus/metric_family.h>
 #include <prometheus/text_serializer.h>
 
+#include <cstdint>
+#include <cstdlib>
+#include <sstream>
 #include <utility>
 
 namespace cinnabar {
@@ -68,6 +71,16 @@ class Collector final : public prometheus::Collectable {
     const std::function<void(NodeCounters&)> amend_;
 };
 
+// The HTTP server would take a port modulo 2^32. It also accepts a bare port, and a list.
+bool has_invalid_port(const std::string& address) {
+    std::istringstream entries(address);
+    for (std::string entry; std::getline(entries, entry, ',');) {
+        const long long port = std::strtoll(entry.c_str() + (entry.rfind(':') + 1), nullptr, 10);
+        if (port < 0 || port > UINT16_MAX) return true;
+    }
+    return false;
+}
+
 }  // namespace
 
 std::string metrics_text(Node& node) {
@@ -85,6 +98,9 @@ MetricsServer::~MetricsServer() = default;
 
 Result<std::unique_ptr<MetricsServer>> MetricsServer::open(
     Node& node, const std::string& address, std::function<void(NodeCounters&)> amend) {
+    if (has_invalid_port(address))
+        return fail(Errc::io,
+                    "cannot serve metrics at '" + address + "': the port must be 0 to 65535");
     try {
         auto parts = std::make_unique<Parts>();
         parts->collector = std::make_shared<Collector>(node, std::move(amend));

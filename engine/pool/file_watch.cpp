@@ -57,9 +57,13 @@ Result<void> FileWatch::check_path() const {
     if (::fstat(file_, &opened) != 0) return {};
     const bool exists = ::stat(absolute_path_.c_str(), &named) == 0;
     if (exists && (named.st_dev != opened.st_dev || named.st_ino != opened.st_ino))
-        return fail(Errc::replaced, quoted(path_) +
-                                        " was replaced while it was open, and the new file lacks "
-                                        "what was written since; close a pool before restoring it");
+        return fail(
+            Errc::replaced,
+            quoted(path_) +
+                " was replaced while it was open, and the new file lacks "
+                "what was written since; " +
+                (opened.st_nlink > 0 ? "the records are in the old file, under its other name"
+                                     : "close a pool before restoring it"));
     if (!exists && opened.st_nlink == 0)
         return fail(Errc::replaced, quoted(path_) +
                                         " was removed while it was open, so its records are lost "

@@ -40,6 +40,13 @@ class Serve(NodesTest):
         self.hears(9, "drained")
         self.assertEqual(self.files(2), {"ore": "late\n"})
 
+    def test_it_fails_at_the_end_if_its_pool_was_removed(self):
+        process = self.serve()
+        pathlib.Path("9.pool").unlink()
+        process.terminate()
+        self.assertEqual(process.wait(20), IO)
+        self.assertIn("was removed while it was open", self.said(9))
+
     def test_what_is_wrong_with_its_file_is_said_with_the_line(self):
         self.serve(CONFIG + METRICS)
         self.ok("create", "8.pool", "--size", "16M", "--segment-size", "64K")
@@ -60,6 +67,7 @@ class Serve(NodesTest):
                 (USAGE, "invalid port", other + 'peers = ["localhost:-1"]'),
                 (USAGE, "need certificates", other + 'peers = [{address="unix:a", expect="node"}]'),
                 (IO, "cannot serve metrics", other + 'metrics = "127.0.0.1:70090"'),
+                (IO, "0 to 65535", other + 'metrics = "127.0.0.1:4294994821"'),
                 (USAGE, "bad.toml:5:", CONFIG + "= ="),
                 (USAGE, "one of the two", CONFIG.replace("true", "false")),
                 (USAGE, "only on this machine", other.replace("unix:9", "0.0.0.0:0")),

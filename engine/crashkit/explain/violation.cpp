@@ -158,7 +158,11 @@ std::string details_of(const crash::Violation& violation) {
 }
 
 std::string text_of(const crash::Violation& violation) {
-    return "violation (" + std::string(name_of(violation.kind)) + "): " + violation.what + "\n" +
+    // A recovery's own lines must not pass for lines of the report.
+    std::string what;
+    for (const char letter : violation.what)
+        what += letter == '\n' ? "\n  | " : std::string(1, letter);
+    return "violation (" + std::string(name_of(violation.kind)) + "): " + what + "\n" +
            details_of(violation);
 }
 

@@ -39,7 +39,7 @@ class Recovery(CrashRun):
         os.remove(self.file)
         much = "seq 100000; false #"
         done = self.run_crash(VIOLATION, [LEDGER, "write", self.file, "right"], much, images=2)
-        self.assertIn("violation (wrong): 1\n2\n3\n", done.stdout)
+        self.assertIn("violation (wrong): 1\n  | 2\n  | 3\n", done.stdout)
 
     def test_refusing_is_right_until_something_is_acknowledged(self):
         done = self.ledger(VIOLATION, "right", "refuses", "--json", os.path.join(self.images, "j"))

@@ -183,8 +183,9 @@ std::string explanation_of(const Json& transaction, bool is_running) {
                ", is reachable and will send the outcome. Wait, or inspect the transaction there.";
     if (state != "in_doubt")
         return "This node is not prepared and is waiting for " + waited_for(transaction) +
-               ". No action is needed: the transaction ends by itself. To free its resources "
-               "sooner, 'resolve' it with 'abort' here or at its coordinator.";
+               ". No action is needed: the transaction ends by itself. To end it sooner, 'resolve' "
+               "it with 'abort': at its coordinator that frees all nodes, and elsewhere only that "
+               "node.";
     if (transaction.at("awaited").empty())
         return "This node is prepared, but the coordinator, " + coordinator +
                ", can no longer know the outcome. Query the other nodes with 'outcome', then "

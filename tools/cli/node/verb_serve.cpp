@@ -77,17 +77,21 @@ struct Serve {
         std::signal(SIGPIPE, SIG_IGN);  // who read its log is gone: others still need it
         gpr_set_log_function(hear_grpc);
         config->node.restored = restored;
-        config->node.on_alarm = [](const std::string& what) { journal().error("{}", inert(what)); };
+        std::atomic<uint64_t> alarms = 0;
+        config->node.on_alarm = [&](const std::string& what) {
+            ++alarms;
+            journal().error("{}", inert(what));
+        };
         config->node.on_notice = [](const std::string& what) { journal().info("{}", inert(what)); };
-        const auto opened = GrpcNode::open(config->pool, config->node, config->calls);
+        auto opened = GrpcNode::open(config->pool, config->node, config->calls);
         if (!opened) return fail(opened.error());
         Node& node = (*opened)->node();
         const auto add_handshakes = [](NodeCounters& counters) {
             counters.refused["handshake"] = failed_handshakes;
         };
-        const auto metrics = config->metrics.empty()
-                                 ? std::unique_ptr<MetricsServer>()
-                                 : MetricsServer::open(node, config->metrics, add_handshakes);
+        auto metrics = config->metrics.empty()
+                           ? std::unique_ptr<MetricsServer>()
+                           : MetricsServer::open(node, config->metrics, add_handshakes);
         if (!metrics) return fail(metrics.error());
         grpc::ServerBuilder builder;
         const auto port = (*opened)->serve(builder, config->listen);
@@ -96,7 +100,11 @@ struct Serve {
             config->listen.replace(config->listen.size() - 1, 1, std::to_string(*port));
         announce(node, config->listen, *metrics ? (*metrics)->port() : 0);
         drain_when_told(node, signals, config->drain);
-        return {};
+        metrics->reset();
+        const uint64_t before_close = alarms;
+        opened->reset();
+        if (alarms == before_close) return {};
+        return fail(Errc::io, "the node did not close cleanly: see the error above");
     }
 
     void announce(const Node& node, const std::string& address, int metrics_port) const {
