@@ -220,6 +220,7 @@ void Transaction::release_replies(bool is_released, const Step& step) {
 // --- The vote of this node ----------------------------------------------------------------------
 
 void Transaction::on_prepare(const NodeLife& from, const Prepare& message, const Step& step) {
+    if (outcome() == Outcome::committed && !is_resolved()) return;  // The request is a duplicate.
     if (is_decided()) {  // This node has given up, and is still notifying its services.
         const Cause why = cause() ? cause() : step.here(Reason::refused);
         const Report refusal{step.node.self, ++step.serial, Vote::abort, true, false, false, why};
