@@ -52,7 +52,7 @@ Marks read_marks(const pool::Space& space, std::vector<Damage>& damage) {
         if (!usable_row(space, service, pool::service_row_verifies(space, row), damage)) continue;
         const auto mark = format::read_register(
             space.id, format::register_key(format::RegisterRole::mark, row), catalogue.marks[row]);
-        if (!mark) {
+        if (!mark || mark->value % format::kLineBytes != 0) {
             damage.push_back(damage_at(space, "", "corrupt_register", std::nullopt,
                                        reinterpret_cast<const std::byte*>(&catalogue.marks[row]),
                                        sizeof(format::RegisterLine)));

@@ -143,7 +143,7 @@ class Surveyor {
 
 bool Surveyor::is_good(const StreamRow& row) const {
     return row.sum == format::row_sum(space_.id, row) && pool::in_use(row) &&
-           pool::check_name(pool::name_in(row)).has_value();
+           row.kept_from % kLineBytes == 0 && pool::check_name(pool::name_in(row)).has_value();
 }
 
 bool Surveyor::is_good(const ServiceRow& row, uint32_t index) const {
@@ -160,7 +160,7 @@ StreamSurvey* Surveyor::stream_of(uint32_t number) {
 std::optional<uint64_t> Surveyor::mark_of(uint32_t row) const {
     const auto mark = format::read_register(
         space_.id, format::register_key(format::RegisterRole::mark, row), catalogue_.marks[row]);
-    if (!mark) return std::nullopt;
+    if (!mark || mark->value % kLineBytes != 0) return std::nullopt;
     return mark->value;
 }
 

@@ -155,7 +155,7 @@ bool stream_row_verifies(const Space& space, uint32_t index) {
     const auto last = read_register(space.id, format::register_key(RegisterRole::last_stream),
                                     space.catalogue->last_stream);
     return row.sum == row_sum(space.id, row) && in_use(row) && name_verifies(row) &&
-           (!last || row.stream <= last->value);
+           row.kept_from % format::kLineBytes == 0 && (!last || row.stream <= last->value);
 }
 
 bool service_row_verifies(const Space& space, uint32_t index) {

@@ -241,6 +241,26 @@ TEST_P(SalvageTest, OfAServiceRowThatNamesNoStream) {
     EXPECT_TRUE(open_at(new_path_).services().empty());
 }
 
+// The checksums of these marks are right, but no release could have stored them.
+TEST_P(SalvageTest, OfAnImpossibleMark) {
+    fill();
+    must(open().add_service("a", "second"));
+    const format::PoolId id = must(pool::RawPool::open(path_, {})).space().id;
+    const uint32_t row = open().services().back().service.value - 1U;
+    for (const uint64_t mark : {uint64_t{100}, uint64_t{1} << 60}) {
+        const auto slot =
+            format::register_slot(id, format::register_key(format::RegisterRole::mark, row), mark);
+        const Bytes bytes = std::as_bytes(std::span(&slot, 1));
+        overwrite(path_, anatomy_->mark(row), {bytes.begin(), bytes.end()});
+        const auto saved = salvage_pool(path_, new_path_, {.pool_bytes = 8 << 20});
+        if (mark == 100)
+            EXPECT_TRUE(noted(must(saved), "low-water mark of service 'second' is corrupt"));
+        else
+            EXPECT_TRUE(saved || saved.error().code != Errc::no_memory);
+        std::filesystem::remove(new_path_);
+    }
+}
+
 TEST_P(SalvageTest, OfAMark) {
     fill();
     must(open().release(keeper_, written_["a"][60].lsn));
