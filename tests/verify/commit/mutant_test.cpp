@@ -22,7 +22,7 @@ TEST_P(Mutants, AreNoticed) {
     std::cout << report.failure.where << ": " << report.failure.what.substr(0, 200) << "\n";
 }
 
-std::vector<commit::Mutant> all_but_four() {
+std::vector<commit::Mutant> found_by_random_runs() {
     std::vector<commit::Mutant> mutants;
     for (size_t i = 1; i < commit::kMutantNames.size(); ++i)
         mutants.push_back(static_cast<commit::Mutant>(i));
@@ -30,12 +30,14 @@ std::vector<commit::Mutant> all_but_four() {
     std::erase(mutants, commit::Mutant::forgotten_means_aborted);
     std::erase(mutants, commit::Mutant::named_early);
     std::erase(mutants, commit::Mutant::vote_not_withdrawn);
+    std::erase(mutants, commit::Mutant::owner_not_told_first);
+    std::erase(mutants, commit::Mutant::late_call_admitted);
     return mutants;
 }
 std::string name_of(const testing::TestParamInfo<commit::Mutant>& mutant) {
     return std::string(commit::kMutantNames.at(static_cast<size_t>(mutant.param)));
 }
-INSTANTIATE_TEST_SUITE_P(Commit, Mutants, testing::ValuesIn(all_but_four()), name_of);
+INSTANTIATE_TEST_SUITE_P(Commit, Mutants, testing::ValuesIn(found_by_random_runs()), name_of);
 
 // As a rule the caller has noticed that the node was gone, and dooms the transaction: the
 // simulation takes tens of thousands of runs to find one where it has not. So the coordinator is
@@ -123,6 +125,39 @@ TEST(Mutant, ForgottenMeansAborted) {
         cluster.act("deadline 2");
         cluster.run();
         EXPECT_EQ(cluster.wrong().empty(), mutant == commit::Mutant::none) << cluster.wrong();
+    }
+}
+
+// Random runs need thousands of seeds for a crash between an unlogged commit and its delivery.
+TEST(Mutant, OwnerNotToldFirst) {
+    const commit::Work callee{2, Vote::read_only, EarlyVote::off, ServiceClass::standard};
+    const commit::Plan plan{.without_log = {1},
+                            .work = {.node = 1, .vote = Vote::none, .calls = {callee}}};
+    for (const auto mutant : {commit::Mutant::none, commit::Mutant::owner_not_told_first}) {
+        commit::switched_on = mutant;
+        commit::Cluster cluster(plan, {.crashes = 1, .losses = 1});
+        for (const char* words : {"call 1 from", "reply to call 1", "-> 2 commit"})
+            cluster.act("deliver " + std::to_string(cluster.find(words).value()));
+        cluster.act("lose " + std::to_string(cluster.find("-> 1 committed").value()));
+        cluster.act("crash 2 0");
+        cluster.act("restart 2");
+        cluster.run();
+        EXPECT_EQ(cluster.result(), Outcome::aborted);
+        EXPECT_EQ(cluster.wrong().empty(), mutant == commit::Mutant::none) << cluster.wrong();
+    }
+}
+
+// The same holds for an abort that overtakes a call.
+TEST(Mutant, LateCallAdmitted) {
+    using namespace commit;
+    const CallTag call{{kThere, 1}, kThere, kHere, 1, kThere};
+    for (const auto mutant : {Mutant::none, Mutant::late_call_admitted}) {
+        switched_on = mutant;
+        Ears ears;
+        Machine machine{Options{.self = kHere}};
+        machine.step(Received{kThere, Ended{call.tid, Outcome::aborted, {}}}, ears);
+        machine.step(CallArrived{call, kTable}, ears);
+        EXPECT_EQ(machine.transactions().empty(), mutant == Mutant::none);
     }
 }
 
