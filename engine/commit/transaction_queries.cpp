@@ -1,0 +1,76 @@
+// The questions that a transaction answers without changing: which node may send which message, and
+// what the node and the state machine need to know of it.
+#include <variant>
+#include <vector>
+
+#include "commit/transaction.hpp"
+
+namespace cinnabar::commit {
+
+// Until a coordinator is named here, any node that takes part may be the coordinator.
+bool Transaction::may_say(const NodeLife& from, bool is_insider, const Message& message,
+                          const Options& node) const {
+    const bool is_register = from.node == node.decision_register;
+    if (std::holds_alternative<Decide>(message)) return is_register;
+    if (is_decided() && !is_resolved()) return true;  // No message can change the outcome.
+    const bool is_decider =
+        is_register || from.node == coordinator().node || (!coordinator() && is_insider);
+    const bool is_owner = from == owner() || roles_.is_former_owner(from);
+    if (std::holds_alternative<Prepare>(message)) return is_decider;
+    if (std::holds_alternative<HandedOver>(message)) return is_decider || is_owner;
+    if (std::holds_alternative<Voted>(message))
+        return is_owner || calls_.reports().find(from.node) != nullptr ||
+               coordinator_.has_asked(from.node);
+    if (const auto* request = std::get_if<Commit>(&message))
+        return is_owner || node.who_knows(request->coordinator);
+    if (const auto* ended = std::get_if<Ended>(&message))
+        return is_decider ||
+               (ended->outcome == Outcome::aborted ? is_owner || calls_.is_caller(from)
+                                                   : cut_off_ && calls_.is_caller(from));
+    if (const auto* unanswered = std::get_if<Unanswered>(&message))
+        return unanswered->answer == Answer::dropped ? calls_.is_caller(from) : is_decider;
+    return true;  // Any node may inquire, or acknowledge for itself.
+}
+
+std::vector<Report> Transaction::known() const {
+    std::vector<Report> known;
+    if (calls_.incarnation()) participant_.sign(known.emplace_back(calls_.counts()));
+    for (const Report& report : calls_.reports())
+        if (report.node != calls_.incarnation()) known.push_back(report);
+    return known;
+}
+
+std::vector<NodeId> Transaction::asked() const {
+    std::vector<NodeId> nodes = coordinator_.awaited_votes();
+    std::erase(nodes, calls_.incarnation().node);
+    return nodes;
+}
+
+std::vector<NodeId> Transaction::awaited(NodeId decision_register) const {
+    std::vector<NodeId> nodes;
+    for (const Debt& ack : owed()) nodes.push_back(ack.node.node);
+    const bool inquires = is_resolved() || (!is_decided() && is_in_doubt());
+    if (!inquires || termination_.needs_operator()) return nodes;
+    if (!coordinator_.awaits_register() && !termination_.coordinator_cannot_know())
+        nodes.push_back(coordinator().node);
+    if (decision_register.value != 0 && (coordinator_.awaits_register() || is_prepared()))
+        nodes.push_back(decision_register);
+    return nodes;
+}
+
+bool Transaction::may_come_again(const Options& node) const {
+    return tid_.birth != node.self || calls_.has_callers() || !roles_.former_owners().empty() ||
+           node.has_register();
+}
+
+bool Transaction::is_namesake(const NodeLife& named, const Options& node) const {
+    return calls_.incarnation() == node.self &&
+           (coordinator() ? coordinator() : node.self) != named;
+}
+
+bool Transaction::has_logged_abort() const {
+    const bool is_logged = participant_.lsn().value != 0 || decision_.lsn.value != 0;
+    return outcome() == Outcome::aborted && ending_ == Ending::aborted && is_logged;
+}
+
+}  // namespace cinnabar::commit
