@@ -246,6 +246,7 @@ void run(FuzzedDataProvider& input) {
 }  // namespace
 }  // namespace cinnabar::fuzz
 
+// NOLINTNEXTLINE(readability-identifier-naming): libFuzzer prescribes the name.
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     FuzzedDataProvider input(data, size);
     cinnabar::fuzz::run(input);

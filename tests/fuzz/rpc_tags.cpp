@@ -38,6 +38,7 @@ void check_packet(std::string_view bytes) {
 }  // namespace
 }  // namespace cinnabar::fuzz
 
+// NOLINTNEXTLINE(readability-identifier-naming): libFuzzer prescribes the name.
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     namespace ipc = cinnabar::ipc;
     const std::string_view bytes(reinterpret_cast<const char*>(data), size);

@@ -27,7 +27,7 @@ T must(Result<T> result) {
 
 // Returns a path that does not exist, in the directory that tests/fuzz/run provides as TMPDIR.
 inline std::filesystem::path scratch(const std::string& name) {
-    const std::filesystem::path path = std::filesystem::temp_directory_path() / ("fuzz." + name);
+    std::filesystem::path path = std::filesystem::temp_directory_path() / ("fuzz." + name);
     std::filesystem::remove(path);
     return path;
 }
