@@ -152,8 +152,10 @@ TEST_P(Lock, ARawPoolExcludesEveryOtherOpen) {
 
 TEST_P(Lock, IsTakenBeforeTheFileIsProbed) {
     const Pool pool = open();
+    const auto signature = read_at<uint64_t>(path_, 0);
     write_at(path_, 0, uint64_t{0});
     EXPECT_TRUE(is_locked_by(::getpid(), try_open(path_)));
+    write_at(path_, 0, signature);  // An overwritten pool cannot be closed, and would leak.
 }
 
 TEST_P(Lock, RespectsAProgramThatHoldsOnlyTheFlock) {
