@@ -241,8 +241,8 @@ class Transaction {
     // Commits, or says why that cannot be. On success the services of this node have been told, and
     // what they voted `recoverable` for is durable. Called again, it says the same.
     // Errors: aborted; working (some service's Work stands: end it, and try again); undecided (the
-    // log has failed, or another node decides and was not heard until the deadline:
-    // Node::outcome says later what has become of it).
+    // log has failed, or the coordinator did not answer before the deadline: Node::outcome reports
+    // the outcome later; or the coordinator cannot know it: see engine/doc/LIMITS.md).
     Result<void> commit();
     // Undoes everything, unless it has ended.
     void abort();
@@ -351,14 +351,14 @@ class Node {
 
     // From here on calls of transactions that are new here are refused; begin() is the program's
     // own affair. Returns when none is left, so that closing the node leaves nobody waiting.
-    // Errors: timed_out (it goes on draining).
+    // It does not wait for a `mismatch`. Errors: timed_out (it goes on draining).
     Result<void> drain(std::chrono::milliseconds time);
 
     // Decides, for this node alone, a transaction that is in doubt; its services are told. If the
     // coordinator says otherwise later, both nodes raise an alarm, and this one lists a `mismatch`
     // until forget(). A transaction that has not voted here, or that this node coordinates, can be
-    // aborted. Durable at return, with the reason if the log has
-    // room. Errors: undecided (somebody can be reached who knows), ended (it is in no such state),
+    // aborted. Durable at return, with the reason if the log has room. Errors: undecided (a node
+    // that knows the outcome is reachable), ended (the transaction is in none of these states),
     // not_found, invalid_argument (no outcome; a reason of more than 1024 bytes), full, as
     // Stream::force.
     Result<void> resolve(const Tid& tid, Outcome outcome, const std::string& reason);
