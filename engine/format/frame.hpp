@@ -28,7 +28,7 @@ enum class FrameType : uint8_t {
     record = 1,   // a service's record
     link = 2,     // frame 0 of a segment: which stream, where, behind which segment
     pad = 3,      // fills the segment to its end
-    close = 4,    // records the durable LSN, after a clean close or a long sync
+    close = 4,    // records the durable LSN after a clean close
     carried = 5,  // a copy of an older record: CarriedPrefix, then the record's payload
     gap = 6,      // written by a salvage over a run of lines in which nothing verified
 };

@@ -119,6 +119,14 @@ struct MediumRow {
 };
 static_assert(sizeof(MediumRow) == kLineBytes);
 
+// The durable LSN of the stream in a row, where its frames may not record it. The line is never
+// needed: a slot that does not verify under the stream's number records nothing.
+struct DurableLine {
+    RegisterSlot recorded;
+    std::array<uint64_t, 6> zero = {};
+};
+static_assert(sizeof(DurableLine) == kLineBytes);
+
 inline constexpr uint32_t kStreamRows = 64;
 inline constexpr uint32_t kServiceRows = 64;
 
@@ -128,12 +136,19 @@ struct Catalogue {
     RegisterLine generation_ceiling;  //   512
     RegisterLine last_stream;         //   576: greatest stream number ever given
     MediumRow medium;                 //   640
-    std::array<uint8_t, kPageBytes - 704> zero0;
-    Superblock superblock_b;  //  4096
-    std::array<uint8_t, kPageBytes - 512> zero1;
-    std::array<StreamRow, kStreamRows> streams;     //  8192
-    std::array<ServiceRow, kServiceRows> services;  // 16384
-    std::array<RegisterLine, kServiceRows> marks;   // 24576: low-water mark of the service row
+    std::array<uint8_t, 2048 - 704> zero0;
+    std::array<DurableLine, kStreamRows / 2> durable_low;  //  2048
+    Superblock superblock_b;                               //  4096
+    std::array<uint8_t, 2048 - 512> zero1;
+    std::array<DurableLine, kStreamRows / 2> durable_high;  //  6144
+    std::array<StreamRow, kStreamRows> streams;             //  8192
+    std::array<ServiceRow, kServiceRows> services;          // 16384
+    std::array<RegisterLine, kServiceRows> marks;  // 24576: low-water mark of the service row
+
+    DurableLine& durable_line(size_t stream_row) {
+        return (stream_row < kStreamRows / 2 ? durable_low
+                                             : durable_high)[stream_row % (kStreamRows / 2)];
+    }
 };
 static_assert(offsetof(Catalogue, generation_ceiling) == 512);
 static_assert(offsetof(Catalogue, superblock_b) == 4096);

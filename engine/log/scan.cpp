@@ -149,6 +149,7 @@ struct Verifying {
 // From where on a stream is verified.
 Verifying start_verifying(const PoolScan& pool, const pool::Space& space, StreamScan stream) {
     const uint64_t span = format::frame_space(space.segment_bytes);
+    stream.testified = recorded_durable_lsn(space, stream.stream);
     for (const uint32_t segment : stream.kept)
         stream.testified = std::max(stream.testified, pool.segments[segment].testified);
     const uint64_t begin = stream.first_ordinal * span;
@@ -278,6 +279,14 @@ void read_ceiling(const pool::Space& space, PoolScan& pool) {
 }
 
 }  // namespace
+
+uint64_t recorded_durable_lsn(const pool::Space& space, uint32_t stream) {
+    const format::DurableLine* line = space.durable_line_of(stream);
+    if (line == nullptr) return 0;
+    const format::RegisterSlot slot = line->recorded;
+    const bool verifies = format::register_slot(space.id, stream, slot.value).sum == slot.sum;
+    return verifies && slot.value % kLineBytes == 0 ? slot.value : 0;
+}
 
 SegmentLife life_of(const pool::Space& space, uint32_t segment, uint64_t generation,
                     uint64_t base_lsn) {

@@ -18,6 +18,9 @@ namespace cinnabar::log {
 // Recovery verifies this much again rather than look for a later record of the durable LSN.
 inline constexpr uint64_t kReverifiedBytesMax = uint64_t{2} << 20;
 
+// The durable LSN that the catalogue records for a stream, or 0.
+uint64_t recorded_durable_lsn(const pool::Space& space, uint32_t stream);
+
 // One segment as its header and link frame say.
 struct SegmentReading {
     format::HeaderReading header;

@@ -283,7 +283,6 @@ class StreamCore final : public StreamCoreBase {
     Result<void> force_published(CounterStripes::Work& work);
     Result<void> sync_to(uint64_t end, CounterStripes::Work& work);
     Result<void> record_durable_lsn();
-    Result<void> force_close_frame(const Place& place);
     uint64_t flush_range(Site site, uint64_t from, uint64_t to);
     template <class Piece>
     void for_each_piece(uint64_t from, uint64_t to, Piece&& piece) const;
@@ -310,6 +309,7 @@ class StreamCore final : public StreamCoreBase {
     const uint64_t known_durable_;
     const uint64_t opened_at_;  // where this life began to append
     const Hooks hooks_;
+    format::DurableLine& durable_line_;
     const std::atomic<uint32_t>& alive_;
     const uint32_t life_;  // of the process; alive_ differs in a child after fork
 

@@ -25,6 +25,7 @@ StreamCore<W>::StreamCore(PoolMedium<W>& medium, SegmentPool<W>& segments, const
       known_durable_(start.known_durable),
       opened_at_(start.end),
       hooks_(std::move(hooks)),
+      durable_line_(*medium.space().durable_line_of(start.stream)),
       alive_(alive_word()),
       life_(begin_life()),
       frontiers_(many_, start.end),
@@ -279,28 +280,25 @@ Result<void> StreamCore<W>::write_close_frame() {
     // No room, and no segment for it alone; nor what is kept back, which may be promised again.
     if (line_of(word) + 1 > segment_lines_) return {};
     CNB_CHECK(advance_tail(word, 1), {"tail", word});
-    return force_close_frame({&live(ordinal_of(word)), lsn_of(word), 1});
-}
-
-// After a long sync. Without a later frame, the next open would verify all that it covered. If the
-// segment is full, the link of a new one serves; so does the frame of a writer that comes first.
-template <World W>
-Result<void> StreamCore<W>::record_durable_lsn() {
-    Place place;
-    if (try_take(1, place)) return force_close_frame(place);
-    (void)step_locked({.lines = 1}, place);
-    return {};
-}
-
-template <World W>
-Result<void> StreamCore<W>::force_close_frame(const Place& place) {
-    CounterStripes::Work work;
+    const Place place{&live(ordinal_of(word)), lsn_of(word), 1};
     Frame frame;
     frame.type = format::FrameType::close;
     frame.forced = true;
     store(place, frame, {}, Site::close_store, StoreKind::cached);
     if (finish_forced(place, true, work)) return {};
     return settle(place.end(), work);
+}
+
+// After a long sync. Otherwise the next open would verify all that it covered, unless a later frame
+// is written, for which a full pool has no room. The line is stored like a low-water mark.
+template <World W>
+Result<void> StreamCore<W>::record_durable_lsn() {
+    std::lock_guard lock(mutex_);
+    const format::RegisterSlot slot = format::register_slot(medium_.id(), stream_, durable());
+    raw_.store8(Site::mark_store, &durable_line_.recorded.value, slot.value);
+    raw_.store8(Site::mark_store, &durable_line_.recorded.sum, slot.sum);
+    return medium_.persist({Site::mark_flush, Site::mark_fence}, &durable_line_, sizeof slot,
+                           maintenance_);
 }
 
 }  // namespace cinnabar::log

@@ -609,7 +609,7 @@ void Surveyor::set_testimony(StreamSurvey& stream) {
         if (const auto& segment = stream.segments[i])
             testified[i] = scan_segment(life(*segment, first + i), kFramesOffset).testified;
     });
-    stream.testified = stream.mark;
+    stream.testified = std::max(stream.mark, recorded_durable_lsn(space_, stream.entry.stream));
     for (uint32_t row = 0; row < format::kServiceRows; ++row)
         if (found_.services[row].stream == stream.entry.stream)
             stream.testified = std::max(stream.testified, found_.marks[row]);

@@ -26,6 +26,13 @@ struct Space {
         return find_unreadable(static_cast<const std::byte*>(from), length);
     }
 
+    // Returns null if no row has the stream.
+    format::DurableLine* durable_line_of(uint32_t stream) const {
+        for (size_t row = 0; row < format::kStreamRows; ++row)
+            if (catalogue->streams[row].stream == stream) return &catalogue->durable_line(row);
+        return nullptr;
+    }
+
     uint64_t offset_of(const void* p) const {
         return static_cast<uint64_t>(static_cast<const std::byte*>(p) - base);
     }

@@ -170,6 +170,7 @@ class StreamRow:
     number: int
     name: str
     kept_from: int
+    recorded: int
 
 
 @dataclass
@@ -283,6 +284,7 @@ class Stream:
     name: str
     mark: int | None
     kept_from: int
+    recorded: int                               # §3.8
     kept: list = field(default_factory=list)    # segments, oldest first
     broken: bool = False
     begin: int = 0
@@ -363,7 +365,7 @@ class Pool:
                                                   MARK_KEY + row.row) for row in self.services}
         self.all_marks_known = (CORRUPT_ROW not in service_rows
                                 and None not in self.marks.values())
-        self.streams = [Stream(row.number, row.name, self._mark(row), row.kept_from)
+        self.streams = [Stream(row.number, row.name, self._mark(row), row.kept_from, row.recorded)
                         for row in self.stream_rows]
 
     def _register(self, at, key):
@@ -401,7 +403,10 @@ class Pool:
         last = self.last_stream
         if not right or name is None or stream == 0 or (last is not None and stream > last):
             return self._corrupt_row(at)
-        return StreamRow(stream, name, kept_from)
+        line = self.catalogue + (2048 if number < 32 else 6144) + LINE * (number % 32)   # §3.8
+        value, stated = struct.unpack_from("<QQ", self.data, line)
+        verifies = crc(self.pool_seed, u32(stream) + u64(value)) == stated and value % LINE == 0
+        return StreamRow(stream, name, kept_from, value if verifies else 0)
 
     def _service_row(self, number):
         """§3.5"""
@@ -585,7 +590,7 @@ class Pool:
     # Step 7 -------------------------------------------------------------------------- §7.2
 
     def _scan(self, stream):
-        testified = max((segment.link.testimony for segment in stream.kept), default=0)
+        testified = max([stream.recorded] + [segment.link.testimony for segment in stream.kept])
         if stream.kept and max(testified, stream.begin) + (2 << 20) < stream.kept[-1].base:
             last = stream.kept[-1]
             frames = (self._life_frame(last, line)

@@ -397,5 +397,19 @@ TEST_P(LongLazyRun, IsNotVerifiedAgainOnceItIsForced) {
     }
 }
 
+TEST_P(LongLazyRun, IsNotVerifiedAgainIfItFilledThePoolToItsLastLine) {
+    create(kMegabyte / 16, 16 * kMegabyte);
+    Log log = open();
+    Stream stream = must(log.add_stream("s", Writers::one));
+    const auto record = pattern(0, 8);
+    Lsn last;
+    while (const auto lsn = stream.append(record, lazy())) last = *lsn;
+    ASSERT_EQ(log.segments_free(), 0u);
+    must(stream.force(last));
+    const Log again = open_at(as_killed(log));
+    EXPECT_LT(again.report().streams[0].bytes_verified, kMegabyte);
+    EXPECT_EQ(again.report().streams[0].end.value, last.value + kLine);
+}
+
 }  // namespace
 }  // namespace cinnabar::log_test
