@@ -34,6 +34,11 @@ uint32_t superblock_sum(const Superblock& superblock) {
     return tail_sum(kSumSeed, superblock);
 }
 
+Superblock superblock_of(const Catalogue& catalogue) {
+    const Superblock a = catalogue.superblock_a;
+    return a.sum == superblock_sum(a) ? a : catalogue.superblock_b;
+}
+
 uint32_t row_sum(const PoolId& pool, const StreamRow& row) {
     return tail_sum(pool_seed(pool), row);
 }

@@ -17,6 +17,9 @@ uint32_t row_sum(const PoolId& pool, const StreamRow& row);
 uint32_t row_sum(const PoolId& pool, const ServiceRow& row);
 uint32_t row_sum(const PoolId& pool, const MediumRow& row);
 
+// Copy A if its checksum is right, and otherwise copy B.
+Superblock superblock_of(const Catalogue& catalogue);
+
 // --- registers ----------------------------------------------------------------------------------
 // Which register a slot belongs to is part of its sum: role * 2^16 + row.
 enum class RegisterRole : uint32_t { generation_ceiling = 1, last_stream = 2, mark = 3 };

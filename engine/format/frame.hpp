@@ -25,12 +25,14 @@
 namespace cinnabar::format {
 
 enum class FrameType : uint8_t {
+    piece = 0,    // a part of the payload of a large record
     record = 1,   // a service's record
     link = 2,     // frame 0 of a segment: which stream, where, behind which segment
     pad = 3,      // fills the segment to its end
     close = 4,    // records the durable LSN after a clean close
     carried = 5,  // a copy of an older record: CarriedPrefix, then the record's payload
     gap = 6,      // written by a salvage over a run of lines in which nothing verified
+    run = 7,      // begins frames that recovery accepts whole or not at all: RunPayload
 };
 
 inline constexpr uint32_t kLengthBits = 28;
@@ -104,6 +106,14 @@ struct CarriedPrefix {
     uint64_t previous_lsn = 0;  // origin of the same transaction's previous record; 0: none
 };
 static_assert(sizeof(CarriedPrefix) == 24);
+
+// The payload of a run frame. If the run is the carried copy of a large record, a CarriedPrefix
+// follows.
+struct RunPayload {
+    uint64_t end_lsn = 0;       // Where the run's last frame ends.
+    uint64_t record_bytes = 0;  // The length of the large record, or 0 for an atomic batch.
+};
+static_assert(sizeof(RunPayload) == 16);
 
 // The greatest frame: the copy of the greatest record.
 constexpr uint64_t frame_bytes_max(uint64_t segment_bytes) {

@@ -23,7 +23,10 @@ inline constexpr uint64_t kEndianMark = 0x0102030405060708;
 inline constexpr std::array<char, 8> kSuperblockMagic = {'C', 'I', 'N', 'N', 'A', 'B', 'A', 'R'};
 
 // Feature bits. A reader refuses a pool with an incompatible bit it does not know, by its name.
-inline constexpr uint64_t kKnownIncompatible = 0;
+// A bit is set when the feature is first used.
+inline constexpr uint64_t kRunsFeature = 1;        // The pool may hold run and piece frames.
+inline constexpr uint64_t kTruncationFeature = 2;  // A truncation may be in progress.
+inline constexpr uint64_t kKnownIncompatible = kRunsFeature | kTruncationFeature;
 
 using PoolId = std::array<uint8_t, 16>;
 
@@ -38,7 +41,8 @@ static_assert(sizeof(Extent) == 16);
 
 inline constexpr size_t kExtentsMax = 16;
 
-// Written once, at creation, in two copies; the first that verifies holds.
+// Stored in two copies; the first that verifies holds. A change is durable in copy A before it is
+// stored in copy B.
 struct Superblock {
     std::array<char, 8> magic = kSuperblockMagic;
     uint64_t endian_mark = kEndianMark;
@@ -119,13 +123,17 @@ struct MediumRow {
 };
 static_assert(sizeof(MediumRow) == kLineBytes);
 
-// The durable LSN of the stream in a row, where its frames may not record it. The line is never
-// needed: a slot that does not verify under the stream's number records nothing.
-struct DurableLine {
-    RegisterSlot recorded;
-    std::array<uint64_t, 6> zero = {};
+// What the frames of the stream in a row cannot say. A slot that does not verify under its key says
+// nothing.
+struct StreamLine {
+    RegisterSlot durable;  // A recorded durable LSN. The key is the stream's number.
+    // While this verifies, the frames from its value up to `durable` are being discarded. The key
+    // is the complement of the stream's number.
+    RegisterSlot truncating;
+    uint64_t truncations = 0;  // Changes when a truncation begins and when it ends.
+    std::array<uint64_t, 3> zero = {};
 };
-static_assert(sizeof(DurableLine) == kLineBytes);
+static_assert(sizeof(StreamLine) == kLineBytes);
 
 inline constexpr uint32_t kStreamRows = 64;
 inline constexpr uint32_t kServiceRows = 64;
@@ -137,17 +145,17 @@ struct Catalogue {
     RegisterLine last_stream;         //   576: greatest stream number ever given
     MediumRow medium;                 //   640
     std::array<uint8_t, 2048 - 704> zero0;
-    std::array<DurableLine, kStreamRows / 2> durable_low;  //  2048
-    Superblock superblock_b;                               //  4096
+    std::array<StreamLine, kStreamRows / 2> lines_low;  //  2048
+    Superblock superblock_b;                            //  4096
     std::array<uint8_t, 2048 - 512> zero1;
-    std::array<DurableLine, kStreamRows / 2> durable_high;  //  6144
-    std::array<StreamRow, kStreamRows> streams;             //  8192
-    std::array<ServiceRow, kServiceRows> services;          // 16384
-    std::array<RegisterLine, kServiceRows> marks;  // 24576: low-water mark of the service row
+    std::array<StreamLine, kStreamRows / 2> lines_high;  //  6144
+    std::array<StreamRow, kStreamRows> streams;          //  8192
+    std::array<ServiceRow, kServiceRows> services;       // 16384
+    std::array<RegisterLine, kServiceRows> marks;        // 24576: low-water mark of the service row
 
-    DurableLine& durable_line(size_t stream_row) {
-        return (stream_row < kStreamRows / 2 ? durable_low
-                                             : durable_high)[stream_row % (kStreamRows / 2)];
+    StreamLine& stream_line(size_t stream_row) {
+        return (stream_row < kStreamRows / 2 ? lines_low
+                                             : lines_high)[stream_row % (kStreamRows / 2)];
     }
 };
 static_assert(offsetof(Catalogue, generation_ceiling) == 512);

@@ -90,7 +90,12 @@ uint64_t frame_bytes(const SegmentLife& life, uint64_t offset, const FrameHeader
         case FrameType::link: possible = first && payload == sizeof(LinkPayload); break;
         case FrameType::pad: possible = payload == room - kHeaderBytes; break;
         case FrameType::close: possible = !first && payload == 0; break;
+        case FrameType::piece:
         case FrameType::record: possible = !first && payload != 0 && payload <= payload_max; break;
+        case FrameType::run:
+            possible = !first && (payload == sizeof(RunPayload) ||
+                                  payload == sizeof(RunPayload) + sizeof(CarriedPrefix));
+            break;
         case FrameType::carried:
             possible = !first && payload > sizeof(CarriedPrefix) &&
                        payload - sizeof(CarriedPrefix) <= payload_max;
@@ -166,6 +171,9 @@ Seen look(const SegmentLife& life, uint64_t offset, bool below_testimony) {
     CNB_CHECK(offset >= kFramesOffset && offset + kLineBytes <= life.segment_bytes &&
                   offset % kLineBytes == 0,
               {"offset", offset});
+    if (const uint64_t lsn = life.lsn_at(offset);
+        life.discarded.contains(lsn) && offset != kFramesOffset)
+        return {Verdict::valid, discarded_line(life.generation, lsn), kLineBytes};
     Observation now;
     now.below_testimony = below_testimony;
     Seen seen;
@@ -173,6 +181,21 @@ Seen look(const SegmentLife& life, uint64_t offset, bool below_testimony) {
     if (now.readable) observe(life, offset, seen, now);
     seen.verdict = judge(now);
     return seen;
+}
+
+RunPayload read_run(const SegmentLife& life, uint64_t offset) {
+    RunPayload run;
+    std::memcpy(&run, life.base + offset + kHeaderBytes, sizeof run);
+    return run;
+}
+
+FrameHeader discarded_line(uint64_t generation, uint64_t lsn) {
+    FrameHeader header;
+    header.generation = static_cast<uint32_t>(generation);
+    header.length_and_flags = length_and_flags(FrameType::close, true, 0);
+    header.distance_lines = 0;
+    header.lsn = lsn;
+    return header;
 }
 
 ValidRun skip_valid_records(const SegmentLife& life, uint64_t offset) {

@@ -76,6 +76,14 @@ constexpr bool possible(const Observation& seen) {
 bool matches(const VerdictRow& row, const Observation& seen);
 Verdict judge(const Observation& seen);
 
+// The LSNs from `begin` up to, but not including, `end`.
+struct LsnRange {
+    uint64_t begin = 0;
+    uint64_t end = 0;
+
+    bool contains(uint64_t lsn) const { return begin <= lsn && lsn < end; }
+};
+
 // One life of a segment, for reading. Generation and seed as its header says.
 struct SegmentLife {
     const std::byte* base = nullptr;
@@ -86,6 +94,8 @@ struct SegmentLife {
     PoolId pool = {};
     uint32_t seed = 0;                   // frame_seed(pool, segment, generation)
     std::vector<Bytes> unreadable = {};  // what is known to end in an error of the medium
+    // An unfinished truncation is overwriting these lines. Each counts as a close frame already.
+    LsnRange discarded = {};
 
     bool readable(const std::byte* from, uint64_t length) const {
         for (const Bytes& part : unreadable)
@@ -106,6 +116,12 @@ struct Seen {
 };
 
 Seen look(const SegmentLife& life, uint64_t offset, bool below_testimony);
+
+// Of a valid run frame.
+RunPayload read_run(const SegmentLife& life, uint64_t offset);
+
+// The header of the close frame that takes the place of a discarded line.
+FrameHeader discarded_line(uint64_t generation, uint64_t lsn);
 
 // A run of valid frames.
 struct ValidRun {

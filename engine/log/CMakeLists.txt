@@ -1,5 +1,7 @@
 cinnabar_room(log
-    SOURCES check_pool.cpp copy.cpp copy_index.cpp copy_pool.cpp holder.cpp log.cpp log_core.cpp
-            parallel.cpp reader_core.cpp reserved_space.cpp scan.cpp survey.cpp
+    SOURCES check_pool.cpp copy.cpp copy_index.cpp copy_pool.cpp frame_source.cpp holder.cpp
+            log.cpp log_core.cpp
+            parallel.cpp reader_core.cpp record_writer.cpp reserved_space.cpp scan.cpp
+            stream_core_base.cpp survey.cpp
     USES pool
     LIBRARIES Threads::Threads)

@@ -55,6 +55,12 @@ Result<std::vector<Lsn>> CopyIndex::carry_forward(const std::shared_ptr<StreamCo
     return places;
 }
 
+void CopyIndex::forget() {
+    std::lock_guard lock(mutex_);
+    newest_.clear();
+    read_to_ = 0;
+}
+
 // Knows every copy below the published frontier. Releases may overtake the reading: then it begins
 // again at the new mark.
 Result<void> CopyIndex::catch_up(const std::shared_ptr<StreamCoreBase>& stream) {

@@ -29,6 +29,9 @@ class CopyIndex {
                                            std::span<const Lsn> records,
                                            std::optional<Lsn> release_to = {});
 
+    // A truncation may have discarded copies. The next call reads the log again.
+    void forget();
+
   private:
     Result<void> catch_up(const std::shared_ptr<StreamCoreBase>& stream);
     Result<void> read_on(const std::shared_ptr<StreamCoreBase>& stream, uint64_t low_water);

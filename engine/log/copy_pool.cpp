@@ -29,6 +29,7 @@ class FreshPool {
     const pool::Space& space() const { return space_; }
     uint32_t segments_used() const { return used_; }
     uint64_t greatest_generation() const { return generation_; }
+    bool has_runs() const { return has_runs_; }
 
     SegmentLife take_segment(uint64_t base_lsn) {
         CNB_CHECK(used_ < space_.segments.size(), {"segments", space_.segments.size()});
@@ -45,6 +46,7 @@ class FreshPool {
         header.generation = static_cast<uint32_t>(life.generation);
         header.checksum = 0;
         header.distance_lines = 0;
+        has_runs_ |= header.type() == FrameType::run || header.type() == FrameType::piece;
         std::byte* to = space_.segments[life.segment] + life.offset_of(header.lsn);
         medium_.store_frame(Site::none, to, std::bit_cast<FrameWords>(header), parts, life.seed,
                             StoreKind::cached);
@@ -68,6 +70,7 @@ class FreshPool {
     medium::PmemMedium medium_{Domain::page};  // stores only
     uint32_t used_ = 0;
     uint64_t generation_ = 0;
+    bool has_runs_ = false;
 };
 
 // Which frame of a record survived: what a carried copy says of the frame it was copied from must
@@ -194,7 +197,8 @@ class StreamCopier {
 
     // Returns the bytes it takes.
     Result<uint64_t> copy_frame(const OldSegment& from, const SegmentLife& to, uint64_t lsn) {
-        const SegmentLife life = life_of(old_, from.segment, from.generation, to.base_lsn);
+        SegmentLife life = life_of(old_, from.segment, from.generation, to.base_lsn);
+        life.discarded = stream_.discarded;
         const uint64_t offset = life.offset_of(lsn);
         const format::Seen seen = format::look(life, offset, true);
         if (seen.verdict != format::Verdict::valid)
@@ -202,8 +206,12 @@ class StreamCopier {
         const std::byte* payload = life.base + offset + format::kHeaderBytes;
         const uint64_t bytes = seen.header.payload_bytes();
         switch (seen.header.type()) {
-            case FrameType::record: copy_record(to, seen.header, {payload, bytes}); break;
-            case FrameType::carried: copy_carried(to, seen.header, {payload, bytes}); break;
+            case FrameType::record: ++report_.records; [[fallthrough]];
+            case FrameType::piece: copy_payload(to, seen.header, {payload, bytes}); break;
+            case FrameType::carried: copy_carried(to, seen.header, {payload, bytes}, 0); break;
+            case FrameType::run:
+                copy_run(to, seen.header, {payload, bytes}, format::read_run(life, offset));
+                break;
             case FrameType::gap:
                 report_gap(lsn, lsn + seen.frame_bytes,
                            {old_.offset_of(life.base + offset), seen.frame_bytes});
@@ -213,20 +221,27 @@ class StreamCopier {
         return seen.frame_bytes;
     }
 
-    void copy_record(const SegmentLife& to, const FrameHeader& header, Bytes payload) {
-        ++report_.records;
+    void copy_payload(const SegmentLife& to, const FrameHeader& header, Bytes payload) {
         report_.payload_bytes += payload.size();
         fresh_.store_frame(to, header, {&payload, 1});
     }
 
-    void copy_carried(const SegmentLife& to, const FrameHeader& header, Bytes payload) {
+    void copy_run(const SegmentLife& to, const FrameHeader& header, Bytes payload,
+                  const format::RunPayload& run) {
+        if (payload.size() > sizeof run) return copy_carried(to, header, payload, sizeof run);
+        report_.records += run.record_bytes != 0 ? 1 : 0;
+        fresh_.store_frame(to, header, {&payload, 1});
+    }
+
+    void copy_carried(const SegmentLife& to, const FrameHeader& header, Bytes payload,
+                      size_t prefix_at) {
         format::CarriedPrefix prefix;
-        std::memcpy(&prefix, payload.data(), sizeof prefix);
+        std::memcpy(&prefix, payload.data() + prefix_at, sizeof prefix);
         survivors_.rewrite(prefix, header.lsn);
-        const Bytes parts[] = {std::as_bytes(std::span(&prefix, 1)),
-                               payload.subspan(sizeof prefix)};
+        const Bytes parts[] = {payload.first(prefix_at), std::as_bytes(std::span(&prefix, 1)),
+                               payload.subspan(prefix_at + sizeof prefix)};
         ++report_.records;
-        report_.payload_bytes += parts[1].size();
+        report_.payload_bytes += parts[2].size();
         fresh_.store_frame(to, header, parts);
     }
 
@@ -261,6 +276,20 @@ void store_tables(const PoolSurvey& survey, FreshPool& fresh) {
                          fresh.greatest_generation());
 }
 
+// A copied frame records its own LSN as durable, which may be within a run. Recovery must not begin
+// there, so the end of each stream is recorded too.
+void admit_runs(const PoolSurvey& survey, FreshPool& fresh) {
+    format::Catalogue& to = *fresh.space().catalogue;
+    format::Superblock superblock = to.superblock_a;
+    superblock.incompatible_features |= format::kRunsFeature;
+    superblock.sum = format::superblock_sum(superblock);
+    fresh.store(&to.superblock_a, superblock);
+    fresh.store(&to.superblock_b, superblock);
+    for (const StreamSurvey& stream : survey.streams)
+        fresh.store(&to.stream_line(stream.row).durable,
+                    format::register_slot(fresh.space().id, stream.entry.stream, stream.end));
+}
+
 std::vector<uint64_t> marks_of(const PoolSurvey& survey, const StreamSurvey& stream) {
     std::vector<uint64_t> marks = {stream.mark};
     for (uint32_t i = 0; i < format::kServiceRows; ++i)
@@ -279,6 +308,7 @@ Result<void> copy_pool_into(const pool::Space& old, const PoolSurvey& survey,
         report.streams.push_back(std::move(*copied));
     }
     store_tables(survey, fresh);
+    if (fresh.has_runs()) admit_runs(survey, fresh);
     report.segments_used = fresh.segments_used();
     return {};
 }

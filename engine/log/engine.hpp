@@ -13,6 +13,7 @@
 #include <utility>
 #include <vector>
 
+#include "format/node_names.hpp"
 #include "log/check_pool.hpp"
 #include "log/holder.hpp"
 #include "log/recover.hpp"
@@ -86,7 +87,8 @@ class Engine final : public EngineBase {
     // the error is io. Errors: corrupt (not when read_only), io.
     static Result<std::unique_ptr<Engine>> open(const pool::Space& space, M& medium,
                                                 EngineOptions options, OpenReport& report) {
-        const PoolScan scan = scan_pool(space, options.parallel_for);
+        const PoolScan scan =
+            scan_pool(space, options.parallel_for, M::mutant(Mutant::torn_run_accepted));
         report.damage = scan.damage;
         report.notes.insert(report.notes.end(), scan.notes.begin(), scan.notes.end());
         for (const StreamScan& stream : scan.streams)
@@ -195,7 +197,8 @@ class Engine final : public EngineBase {
         for (const auto& [name, core] : streams_) streams.push_back(core->pin_all());
         pool::Space space = medium_.space();
         space.find_unreadable = options_.find_unreadable;
-        std::vector<Damage> damage = check_tables(space);
+        std::vector<Damage> damage;
+        medium_.hold_superblocks([&] { damage = check_tables(space); });
         segments_.stand_still([&] { check_headers(space, streams, damage); });
         for (const CheckedStream& stream : streams) check_frames(space, stream, damage);
         for (const CheckedStream& stream : streams) streams_.at(stream.name)->unpin_all(stream);
@@ -334,6 +337,7 @@ class Engine final : public EngineBase {
                     if (options_.on_low_space) notify_low_space(core.name());
                 },
                 [this](uint32_t stream, ServiceId service) { return owns(stream, service); },
+                [this](const StreamCore<W>& core) { return is_of_node(core.name()); },
                 options_.prepare_pages};
     }
 
@@ -368,6 +372,16 @@ class Engine final : public EngineBase {
         if (service.value < 1 || service.value > format::kServiceRows) return false;
         std::lock_guard lock(mutex_);
         return medium_.space().catalogue->services[row_of(service)].stream == stream;
+    }
+
+    bool is_of_node(const std::string& stream) const {
+        std::lock_guard lock(mutex_);
+        const auto found = streams_.find(std::string(format::kNodeStream));
+        if (found == streams_.end() || !format::is_node_stream(stream)) return false;
+        return std::ranges::any_of(medium_.space().catalogue->services, [&](const auto& row) {
+            return row.stream == found->second->stream() &&
+                   std::string_view(row.name.data()).starts_with(format::kManagerRowPrefix);
+        });
     }
 
     uint64_t mark_of(uint32_t row) const {

@@ -104,6 +104,9 @@ class Frontiers {
         announce();
     }
 
+    // Something else that waiters look at has changed, by a seq_cst store.
+    void wake() { wake_waiters(); }
+
     // Nothing more will become durable: sleepers look again, announcements fail.
     void give_up(const Error& error) {
         waiters_.fetch_sub(announcer_.fail_all(error), std::memory_order_seq_cst);

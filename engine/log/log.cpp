@@ -39,6 +39,31 @@ Reader::~Reader() = default;
 Result<std::optional<Record>> Reader::next() {
     return core_->next();
 }
+Result<std::optional<Record>> Reader::next(std::chrono::nanoseconds timeout) {
+    auto record = core_->next();
+    if (!record || *record) return record;
+    return core_->wait(timeout).and_then([this](bool has_record) {
+        return has_record ? core_->next() : Result<std::optional<Record>>();
+    });
+}
+Result<bool> Reader::wait(std::chrono::nanoseconds timeout) {
+    return core_->wait(timeout);
+}
+Result<std::optional<Record>> Reader::next_in_pieces() {
+    return core_->next(ReaderCore::Payload::in_pieces);
+}
+Result<Bytes> Reader::next_piece() {
+    return core_->next_piece();
+}
+Result<size_t> Reader::next_many(std::span<Record> records) {
+    return core_->next_many(records);
+}
+Result<std::optional<Record>> Reader::previous() {
+    return core_->previous();
+}
+Result<Record> Reader::at(Lsn lsn) {
+    return core_->record_at(lsn);
+}
 Lsn Reader::position() const {
     return Lsn{core_->position()};
 }
@@ -66,6 +91,10 @@ Result<Lsn> Stream::append(std::span<const Bytes> pieces, const AppendOptions& o
 Result<Lsn> Stream::append_batch(std::span<const Bytes> records, const BatchOptions& options,
                                  std::span<Lsn> lsns) {
     return core_->append_batch(records, options, lsns);
+}
+
+Result<void> Stream::truncate_after(Lsn lsn) {
+    return StreamCoreBase::truncate_after(core_, lsn);
 }
 
 Result<Reservation> Stream::reserve(uint64_t record_bytes, uint32_t records) {

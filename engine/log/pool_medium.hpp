@@ -35,7 +35,10 @@ class PoolMedium {
     using M = typename W::Medium;
 
     PoolMedium(const pool::Space& space, M& medium)
-        : space_(space), medium_(medium), group_(medium, [this] { notify_watchers(); }) {}
+        : space_(space),
+          medium_(medium),
+          group_(medium, [this] { notify_watchers(); }),
+          features_(format::superblock_of(*space.catalogue).incompatible_features) {}
 
     const pool::Space& space() const { return space_; }
     const format::PoolId& id() const { return space_.id; }
@@ -109,7 +112,53 @@ class PoolMedium {
         return persist(sites, &line, sizeof line, maintenance);
     }
 
+    // Sets an incompatible feature bit, durably, unless it is set already.
+    Result<void> use_feature(uint64_t feature) {
+        if ((features_.load(std::memory_order_acquire) & feature) != 0) return {};
+        if (M::mutant(Mutant::feature_not_set)) return {};
+        return change_superblock(
+            [&](format::Superblock& to) { to.incompatible_features |= feature; });
+    }
+
+    // Changes one copy after the other, so that one of them always verifies.
+    Result<void> change_superblock(const std::function<void(format::Superblock&)>& change) {
+        std::lock_guard lock(superblock_mutex_);
+        format::Catalogue& catalogue = *space_.catalogue;
+        format::Superblock next = format::superblock_of(catalogue);
+        change(next);
+        next.sum = format::superblock_sum(next);
+        for (format::Superblock* copy : {&catalogue.superblock_a, &catalogue.superblock_b})
+            if (*copy != next)
+                if (auto done = store_superblock(*copy, next); !done) return done;
+        features_.store(next.incompatible_features, std::memory_order_release);
+        return {};
+    }
+
+    // A killed process may have left a change in the caches, or in one copy only.
+    Result<void> accept_superblocks(Maintenance& maintenance) {
+        format::Catalogue& catalogue = *space_.catalogue;
+        if (features_.load() == 0 && catalogue.superblock_a == catalogue.superblock_b) return {};
+        for (format::Superblock* copy : {&catalogue.superblock_a, &catalogue.superblock_b})
+            if (auto done = accept(copy, sizeof *copy, maintenance); !done) return done;
+        return change_superblock([](format::Superblock&) {});
+    }
+
+    // Runs `look` while the superblocks do not change.
+    template <class Look>
+    void hold_superblocks(Look&& look) const {
+        std::lock_guard lock(superblock_mutex_);
+        look();
+    }
+
   private:
+    Result<void> store_superblock(format::Superblock& copy, const format::Superblock& next) {
+        medium_.copy(Site::superblock_store, reinterpret_cast<std::byte*>(&copy),
+                     reinterpret_cast<const std::byte*>(&next), sizeof next);
+        Maintenance uncounted;
+        return persist({Site::superblock_flush, Site::superblock_fence}, &copy, sizeof copy,
+                       uncounted);
+    }
+
     void notify_watchers() {
         std::lock_guard lock(watchers_mutex_);
         for (const auto& [who, told] : watchers_) told();
@@ -130,6 +179,8 @@ class PoolMedium {
     const pool::Space& space_;
     M& medium_;
     GroupCommit<W> group_;
+    std::atomic<uint64_t> features_;  // The incompatible features that are durably set.
+    mutable typename W::Mutex superblock_mutex_;
     typename W::Mutex watchers_mutex_;
     std::map<const void*, std::function<void()>> watchers_;
 };

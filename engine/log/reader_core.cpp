@@ -1,33 +1,20 @@
 #include "log/reader_core.hpp"
 
+#include <algorithm>
 #include <cstring>
+#include <new>
 #include <string>
 
 namespace cinnabar {
 
-namespace {
-
 using format::FrameType;
-using format::Verdict;
-
-// Takes the prefix off a carried copy.
-format::CarriedPrefix unwrap(Record& record) {
-    format::CarriedPrefix prefix;
-    std::memcpy(&prefix, record.payload.data(), sizeof prefix);
-    record.payload = record.payload.subspan(sizeof prefix);
-    record.origin = Lsn{prefix.origin_lsn};
-    if (prefix.previous_lsn != 0) record.previous = Lsn{prefix.previous_lsn};
-    return prefix;
-}
-
-}  // namespace
 
 ReaderCore::ReaderCore(std::shared_ptr<StreamCoreBase> stream, uint64_t position, Frontier frontier)
-    : stream_(std::move(stream)), start_(position), position_(position), frontier_(frontier) {}
-
-ReaderCore::~ReaderCore() {
-    if (pinned_) stream_->unpin(pinned_->ordinal);
-}
+    : stream_(std::move(stream)),
+      frames_(*stream_),
+      frontier_(frontier),
+      start_(position),
+      position_(position) {}
 
 Result<std::unique_ptr<ReaderCore>> ReaderCore::open(std::shared_ptr<StreamCoreBase> stream,
                                                      std::optional<Lsn> from, Frontier frontier) {
@@ -46,38 +33,286 @@ Result<std::unique_ptr<ReaderCore>> ReaderCore::open_once(std::shared_ptr<Stream
     const uint64_t start = from ? from->value : low_water;
     auto reader = std::make_unique<ReaderCore>(std::move(stream), start, frontier);
     if (start < low_water) return fail(reader->below_low_water(start));
-    if (!from && start > reader->limit())  // only of a damaged pool, which is open read-only
+    const bool has_frame = reader->is_readable(start);
+    const uint64_t limit = reader->limit_;
+    if (!from && start > limit)  // only of a damaged pool, which is open read-only
         return fail(Error{Errc::corrupt,
                           "the log of stream '" + reader->stream_->name() + "' ends at LSN " +
-                              std::to_string(reader->limit()) + ", below its low-water mark " +
+                              std::to_string(limit) + ", below its low-water mark " +
                               std::to_string(start) + ": the records in between are missing",
-                          Lsn{reader->limit()}, std::nullopt});
-    if (start > reader->limit()) return fail(reader->above_frontier(start));
-    if (start < reader->limit())
-        if (auto aligned = reader->align(start, from.has_value()); !aligned)
-            return fail(std::move(aligned.error()));
+                          Lsn{limit}, std::nullopt});
+    if (start > limit) return fail(reader->above_frontier(start));
+    if (!has_frame) return reader;
+    const auto first = reader->frame_from(start);
+    if (!first) return fail(first.error());
+    if (from && *first != start) return fail(reader->no_record(start));
+    reader->position_ = *first;
     return reader;
 }
 
-uint64_t ReaderCore::limit() const {
-    return frontier_ == Frontier::durable ? stream_->durable() : stream_->published();
+// Whether `lsn` is below the frontier.
+bool ReaderCore::is_readable(uint64_t lsn) {
+    if (lsn >= limit_)
+        limit_ = frontier_ == Frontier::durable ? stream_->durable() : stream_->published();
+    return lsn < limit_;
 }
 
-// Walks to the first frame at or behind `from`, from the start of its segment or from where the
-// reader stands before it in the same one.
-Result<void> ReaderCore::align(uint64_t from, bool exact) {
-    const uint64_t stood_on = pinned_ ? pinned_->life.base_lsn : UINT64_MAX;
-    if (auto stood = stand_on(from); !stood) return stood;
-    uint64_t at = pinned_->life.base_lsn;
-    if (at == stood_on && position_ >= at && position_ <= from) at = position_;
-    while (at < from) {
-        auto seen = look_at(at);
-        if (!seen) return fail(std::move(seen.error()));
+// Ends the delivery of a large record.
+Result<void> ReaderCore::begin_call() {
+    pieces_ = {};
+    assembled_.reset();
+    return stream_->usable();
+}
+
+// The first frame at or after `lsn`, which is readable. A frame states its LSN and its generation
+// under its checksum, so one that verifies there needs no walk from the start of the segment.
+Result<uint64_t> ReaderCore::frame_from(uint64_t lsn) {
+    if (auto moved = frames_.move_to(lsn); !moved) return fail(std::move(moved.error()));
+    uint64_t at = frames_.life().base_lsn;
+    if (lsn % format::kLineBytes == 0 && frames_.frame_at(lsn)) return lsn;
+    while (at < lsn) {
+        const auto seen = frames_.frame_at(at);
+        if (!seen) return fail(seen.error());
         at += seen->frame_bytes;
     }
-    position_ = at;
-    if (exact && at != from) return fail(no_record(from));
+    return at;
+}
+
+Result<void> ReaderCore::read_entry(uint64_t lsn, Entry& entry) {
+    const auto seen = frames_.frame_at(lsn);
+    if (!seen) return fail(seen.error());
+    const format::FrameHeader& header = seen->header;
+    const FrameType type = header.type();
+    Record& record = entry.record;
+    record = {};
+    record.lsn = record.origin = Lsn{lsn};
+    entry.copy.reset();
+    entry.end = lsn + seen->frame_bytes;
+    entry.kind = type == FrameType::gap ? Entry::Kind::gap : Entry::Kind::nothing;
+    if (type != FrameType::record && type != FrameType::carried && type != FrameType::run)
+        return {};
+
+    Bytes payload(frames_.payload_at(lsn), header.payload_bytes());
+    format::RunPayload run;
+    if (type == FrameType::run) {
+        std::memcpy(&run, payload.data(), sizeof run);
+        if (run.record_bytes == 0) return {};  // The records of a batch are ordinary ones.
+        if (run.end_lsn <= entry.end || run.end_lsn % format::kLineBytes != 0 ||
+            run.end_lsn - entry.end < run.record_bytes || !is_readable(run.end_lsn - 1))
+            return fail(incomplete_record(lsn));
+        entry.end = run.end_lsn;
+        payload = payload.subspan(sizeof run);
+    }
+    entry.kind = Entry::Kind::record;
+    if (header.back_lines != 0)
+        record.previous = Lsn{lsn - uint64_t{header.back_lines} * format::kLineBytes};
+    if (type != FrameType::record && !payload.empty()) {
+        format::CarriedPrefix& copy = entry.copy.emplace();
+        std::memcpy(&copy, payload.data(), sizeof copy);
+        payload = payload.subspan(sizeof copy);
+        record.origin = Lsn{copy.origin_lsn};
+        if (copy.previous_lsn != 0) record.previous = Lsn{copy.previous_lsn};
+    }
+    record.durability = header.forced() ? Durability::forced : Durability::lazy;
+    record.service = ServiceId{header.service};
+    record.kind = header.kind;
+    record.known_durable = lsn < stream_->known_durable();
+    record.payload = payload;
+    record.payload_bytes = payload.size() + run.record_bytes;
     return {};
+}
+
+// The frame that a copy names stands behind `start`: it, or one that it names, is delivered.
+bool ReaderCore::is_duplicate(const Entry& entry, uint64_t start) const {
+    return entry.copy && entry.copy->copied_lsn != 0 && entry.copy->copied_lsn >= start;
+}
+
+// Moves the position to the next record or gap below `below` and the frontier, if there is one.
+Result<bool> ReaderCore::find_entry(uint64_t below, Entry& entry) {
+    for (; position_ < below && is_readable(position_); position_ = entry.end) {
+        if (auto read = read_entry(position_, entry); !read) return fail(std::move(read.error()));
+        if (entry.kind != Entry::Kind::nothing && !is_duplicate(entry, start_)) return true;
+    }
+    return false;
+}
+
+// Moves the position past the entry, unless there is an error other than a gap.
+Result<Record> ReaderCore::deliver(const Entry& entry, Payload payload) {
+    const uint64_t lsn = entry.record.lsn.value;
+    const uint64_t before = std::exchange(position_, entry.end);
+    if (entry.kind == Entry::Kind::gap) return fail(gap_at(lsn, entry.end - lsn));
+    if (!entry.is_large()) return entry.record;
+    pieces_ = {lsn, lsn + (entry.copy ? 2 : 1) * format::kLineBytes, entry.record.payload_bytes};
+    auto bytes = payload == Payload::whole ? assemble(entry.record.payload_bytes) : read_piece();
+    if (!bytes) {
+        if (bytes.error().code != Errc::gap) position_ = before;
+        pieces_ = {};
+        return fail(std::move(bytes.error()));
+    }
+    Record record = entry.record;
+    record.payload = *bytes;
+    return record;
+}
+
+// The position is the end of the record.
+Result<Bytes> ReaderCore::read_piece() {
+    while (pieces_.bytes_left != 0) {
+        const uint64_t lsn = pieces_.next;
+        if (lsn >= position_) return fail(incomplete_record(pieces_.record));
+        const auto seen = frames_.frame_at(lsn);
+        if (!seen) return fail(seen.error());
+        const FrameType type = seen->header.type();
+        const uint64_t bytes = seen->header.payload_bytes();
+        if (type == FrameType::gap) {
+            position_ = lsn + seen->frame_bytes;
+            return fail(gap_at(lsn, seen->frame_bytes));
+        }
+        const bool is_piece = type == FrameType::piece && bytes <= pieces_.bytes_left;
+        if (!is_piece && type != FrameType::link && type != FrameType::pad)
+            return fail(incomplete_record(pieces_.record));
+        pieces_.next += seen->frame_bytes;
+        if (!is_piece) continue;
+        pieces_.bytes_left -= bytes;
+        return Bytes(frames_.payload_at(lsn), bytes);
+    }
+    return Bytes{};
+}
+
+Result<Bytes> ReaderCore::assemble(uint64_t size) {
+    assembled_.reset(new (std::nothrow) std::byte[size]);
+    if (!assembled_)
+        return fail(Errc::no_memory, "no memory for the record of " + std::to_string(size) +
+                                         " bytes at LSN " + std::to_string(pieces_.record) +
+                                         " of stream '" + stream_->name() + "': read it in pieces");
+    for (uint64_t at = 0; at < size;) {
+        auto piece = read_piece();
+        if (!piece) return piece;
+        std::memcpy(&assembled_[at], piece->data(), piece->size());
+        at += piece->size();
+    }
+    return Bytes(assembled_.get(), size);
+}
+
+Result<std::optional<Record>> ReaderCore::next(Payload payload) {
+    if (auto ok = begin_call(); !ok) return fail(std::move(ok.error()));
+    Entry entry;
+    const auto found = find_entry(UINT64_MAX, entry);
+    if (!found) return fail(found.error());
+    if (!*found) return std::optional<Record>();
+    if (entry.kind == Entry::Kind::record && !entry.is_large()) [[likely]] {
+        position_ = entry.end;
+        return entry.record;
+    }
+    return deliver(entry, payload);
+}
+
+Result<Bytes> ReaderCore::next_piece() {
+    return stream_->usable().and_then([this] { return read_piece(); });
+}
+
+// The payloads must stay valid together, so all records come from one segment. An error after the
+// first record is left for the next call.
+Result<size_t> ReaderCore::next_many(std::span<Record> records) {
+    if (records.empty())
+        return fail(Errc::invalid_argument, "there is no room for a record: pass at least one");
+    const auto first = next();
+    if (!first) return fail(first.error());
+    if (!*first) return 0;
+    records[0] = **first;
+    size_t count = 1;
+    const uint64_t segment_end = frames_.life().end_lsn();
+    for (Entry entry; count < records.size(); position_ = entry.end) {
+        if (!find_entry(segment_end, entry).value_or(false) || entry.kind == Entry::Kind::gap ||
+            entry.is_large())
+            break;
+        records[count++] = entry.record;
+    }
+    return count;
+}
+
+Result<bool> ReaderCore::wait(std::chrono::nanoseconds timeout) {
+    const auto start = std::chrono::steady_clock::now();
+    for (Entry entry;;) {
+        if (auto ok = begin_call(); !ok) return fail(std::move(ok.error()));
+        if (auto found = find_entry(UINT64_MAX, entry); !found || *found) return found;
+        const std::chrono::nanoseconds waited = std::chrono::steady_clock::now() - start;
+        if (waited >= timeout) return false;
+        stream_->wait_above(position_, frontier_, timeout - waited);
+    }
+}
+
+// Frames have no link to the one before, so a segment is walked once from its start.
+Result<void> ReaderCore::index_segment_below(uint64_t end) {
+    if (auto moved = frames_.move_to(end - 1); !moved) return moved;
+    const uint64_t begin = frames_.life().base_lsn;
+    indexed_ = {};
+    index_.clear();
+    Entry entry;
+    for (uint64_t at = begin; at < end; at = entry.end) {
+        if (auto read = read_entry(at, entry); !read) return read;
+        if (entry.kind != Entry::Kind::nothing) index_.push_back(at);
+    }
+    indexed_ = {begin, end};
+    return {};
+}
+
+Result<std::optional<Record>> ReaderCore::previous() {
+    if (auto ok = begin_call(); !ok) return fail(std::move(ok.error()));
+    start_ = stream_->low_water();
+    Entry entry;
+    for (uint64_t end = position_; end > start_;) {
+        if (!indexed_.contains(end - 1))
+            if (auto done = index_segment_below(end); !done) return fail(std::move(done.error()));
+        const auto after = std::ranges::lower_bound(index_, end);
+        end = after == index_.begin() ? indexed_.begin : *std::prev(after);
+        if (after == index_.begin() || end < start_) continue;
+        if (auto read = read_entry(end, entry); !read) return fail(std::move(read.error()));
+        if (entry.kind == Entry::Kind::nothing || is_duplicate(entry, start_)) continue;
+        auto record = deliver(entry, Payload::whole);
+        if (record || record.error().code == Errc::gap) position_ = end;
+        return record;
+    }
+    return std::optional<Record>();
+}
+
+Result<Record> ReaderCore::record_at(Lsn lsn) {
+    if (auto ok = begin_call(); !ok) return fail(std::move(ok.error()));
+    if (lsn.value < stream_->low_water()) return fail(below_low_water(lsn.value));
+    if (!is_readable(lsn.value)) return fail(above_frontier(lsn.value));
+    const auto first = frame_from(lsn.value);
+    if (!first) return fail(first.error());
+    if (*first != lsn.value) return fail(no_record(lsn.value));
+    Entry entry;
+    if (auto read = read_entry(lsn.value, entry); !read) return fail(std::move(read.error()));
+    if (entry.kind != Entry::Kind::record) return fail(no_record(lsn.value));
+    start_ = lsn.value;
+    return deliver(entry, Payload::whole);
+}
+
+Result<std::optional<Record>> ReaderCore::next_copy() {
+    for (Entry entry; is_readable(position_);) {
+        if (auto read = read_entry(position_, entry); !read) return fail(std::move(read.error()));
+        position_ = entry.end;
+        if (entry.copy) return entry.record;
+    }
+    return std::optional<Record>();
+}
+
+Result<std::optional<uint64_t>> ReaderCore::first_record_from(uint64_t lsn) {
+    if (lsn < stream_->low_water()) return fail(below_low_water(lsn - 1));
+    if (!is_readable(lsn)) return std::optional<uint64_t>();
+    const auto first = frame_from(lsn);
+    if (!first) return fail(first.error());
+    for (uint64_t at = *first; is_readable(at);) {
+        const auto seen = frames_.frame_at(at);
+        if (!seen) return fail(seen.error());
+        const FrameType type = seen->header.type();
+        if (type == FrameType::record || type == FrameType::carried || type == FrameType::run ||
+            type == FrameType::gap)
+            return at;
+        at += seen->frame_bytes;
+    }
+    return std::optional<uint64_t>();
 }
 
 Error ReaderCore::below_low_water(uint64_t lsn) const {
@@ -91,7 +326,7 @@ Error ReaderCore::below_low_water(uint64_t lsn) const {
 Error ReaderCore::above_frontier(uint64_t lsn) const {
     return {Errc::never_appended,
             "LSN " + std::to_string(lsn) + " of stream '" + stream_->name() +
-                "' is beyond the readable end " + std::to_string(limit()) +
+                "' is beyond the readable end " + std::to_string(limit_) +
                 "; read from there, or from a record's LSN",
             Lsn{lsn}, std::nullopt};
 }
@@ -103,112 +338,19 @@ Error ReaderCore::no_record(uint64_t lsn) const {
             Lsn{lsn}, std::nullopt};
 }
 
-Result<void> ReaderCore::stand_on(uint64_t lsn) {
-    if (pinned_ && lsn >= pinned_->life.base_lsn && lsn < pinned_->life.end_lsn()) return {};
-    // The next one first: as long as the reader stands on this one, nothing behind it is released.
-    auto pinned = stream_->pin(lsn);
-    if (!pinned) return fail(std::move(pinned.error()));
-    if (pinned_) stream_->unpin(pinned_->ordinal);
-    pinned_ = *pinned;
-    return {};
-}
-
-// The frame at `lsn`, below the frontier: anything but a valid one is damage.
-Result<format::Seen> ReaderCore::look_at(uint64_t lsn) {
-    const format::SegmentLife& life = pinned_->life;
-    const uint64_t offset = life.offset_of(lsn);
-    const format::Seen seen = format::look(life, offset, true);
-    if (seen.verdict == Verdict::valid) return seen;
-    Error error{Errc::corrupt, "", Lsn{lsn},
-                ByteRange{stream_->offset_in_pool(life.base + offset), format::kLineBytes}};
-    error.message = std::string(format::name_of(seen.verdict)) + " in stream '" + stream_->name() +
-                    "' at LSN " + std::to_string(lsn) + ", pool file byte " +
-                    std::to_string(error.range->offset_bytes) +
-                    "; reading can resume at a later record, and a check lists all corruption";
-    return fail(std::move(error));
-}
-
-// Steps over the frame at the position; nothing at the frontier.
-Result<std::optional<format::Seen>> ReaderCore::next_frame() {
-    if (position_ >= limit()) return std::optional<format::Seen>();
-    if (auto stood = stand_on(position_); !stood) return fail(std::move(stood.error()));
-    auto seen = look_at(position_);
-    if (!seen) return fail(std::move(seen.error()));
-    position_ += seen->frame_bytes;
-    return std::optional<format::Seen>(*seen);
-}
-
-Record ReaderCore::record_of(const format::Seen& seen) const {
-    const format::SegmentLife& life = pinned_->life;
-    const std::byte* frame = life.base + life.offset_of(seen.header.lsn);
-    Record record;
-    record.lsn = Lsn{seen.header.lsn};
-    record.origin = record.lsn;
-    record.durability = seen.header.forced() ? Durability::forced : Durability::lazy;
-    record.service = ServiceId{seen.header.service};
-    record.kind = seen.header.kind;
-    if (seen.header.back_lines != 0)
-        record.previous =
-            Lsn{seen.header.lsn - uint64_t{seen.header.back_lines} * format::kLineBytes};
-    record.known_durable = seen.header.lsn < stream_->known_durable();
-    record.payload = Bytes(frame + format::kHeaderBytes, seen.header.payload_bytes());
-    return record;
-}
-
-Result<std::optional<Record>> ReaderCore::next() {
-    if (auto ok = stream_->usable(); !ok) return fail(std::move(ok.error()));
-    for (;;) {
-        const auto seen = next_frame();
-        if (!seen) return fail(seen.error());
-        if (!*seen) return std::optional<Record>();
-        const FrameType type = (*seen)->header.type();
-        if (type == FrameType::gap) return fail(gap_at((*seen)->header.lsn, (*seen)->frame_bytes));
-        if (type != FrameType::record && type != FrameType::carried) continue;
-        Record record = record_of(**seen);
-        if (type == FrameType::carried && delivered_before(unwrap(record))) continue;
-        return std::optional<Record>(record);
-    }
-}
-
-Result<std::optional<Record>> ReaderCore::next_copy() {
-    for (;;) {
-        const auto seen = next_frame();
-        if (!seen) return fail(seen.error());
-        if (!*seen) return std::optional<Record>();
-        if ((*seen)->header.type() != FrameType::carried) continue;
-        Record record = record_of(**seen);
-        unwrap(record);
-        return std::optional<Record>(record);
-    }
-}
-
-Result<Record> ReaderCore::record_at(Lsn lsn) {
-    if (auto ok = stream_->usable(); !ok) return fail(std::move(ok.error()));
-    if (lsn.value < stream_->low_water()) return fail(below_low_water(lsn.value));
-    if (lsn.value >= limit()) return fail(above_frontier(lsn.value));
-    if (auto aligned = align(lsn.value, true); !aligned) return fail(std::move(aligned.error()));
-    const auto seen = look_at(position_);
-    if (!seen) return fail(seen.error());
-    Record record = record_of(*seen);
-    if (seen->header.type() == FrameType::carried)
-        unwrap(record);
-    else if (seen->header.type() != FrameType::record)
-        return fail(no_record(lsn.value));
-    return record;
-}
-
-// The frame that a copy names stands behind `start_`: it, or one that it names, was delivered.
-bool ReaderCore::delivered_before(const format::CarriedPrefix& copy) const {
-    return copy.copied_lsn != 0 && copy.copied_lsn >= start_;
+Error ReaderCore::incomplete_record(uint64_t lsn) const {
+    return {Errc::corrupt,
+            "the large record at LSN " + std::to_string(lsn) + " of stream '" + stream_->name() +
+                "' lacks some of its pieces; reading can resume at a later record, and a check "
+                "lists all corruption",
+            Lsn{lsn}, std::nullopt};
 }
 
 Error ReaderCore::gap_at(uint64_t lsn, uint64_t bytes) const {
-    const format::SegmentLife& life = pinned_->life;
-    const uint64_t at = stream_->offset_in_pool(life.base + life.offset_of(lsn));
     return {Errc::gap,
             "a gap of " + std::to_string(bytes) + " bytes in stream '" + stream_->name() +
                 "' at LSN " + std::to_string(lsn) + ": salvage could not recover these records",
-            Lsn{lsn}, ByteRange{at, bytes}};
+            Lsn{lsn}, ByteRange{frames_.file_offset_of(lsn), bytes}};
 }
 
 }  // namespace cinnabar

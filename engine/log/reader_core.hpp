@@ -1,53 +1,93 @@
-// Walking a stream's frames in LSN order, verifying each, on pinned segments.
+// Turns the frames of a stream into records, forwards, backwards or by LSN.
 #pragma once
 
+#include <chrono>
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <span>
+#include <vector>
 
+#include "log/frame_source.hpp"
 #include "log/stream_core_base.hpp"
 
 namespace cinnabar {
 
 class ReaderCore {
   public:
+    // How a large record is delivered.
+    enum class Payload : uint8_t { whole, in_pieces };
+
     // `from`: where a frame starts. Errors: below_low_water, never_appended, invalid_argument.
     static Result<std::unique_ptr<ReaderCore>> open(std::shared_ptr<StreamCoreBase> stream,
                                                     std::optional<Lsn> from, Frontier frontier);
     ReaderCore(std::shared_ptr<StreamCoreBase> stream, uint64_t position, Frontier frontier);
-    ReaderCore(const ReaderCore&) = delete;
-    ReaderCore& operator=(const ReaderCore&) = delete;
-    ~ReaderCore();
 
-    Result<std::optional<Record>> next();
-    // The next carried copy, whatever was delivered before.
-    Result<std::optional<Record>> next_copy();
+    // These implement Reader.
+    Result<std::optional<Record>> next(Payload payload = Payload::whole);
+    Result<Bytes> next_piece();
+    Result<size_t> next_many(std::span<Record> records);
+    Result<std::optional<Record>> previous();
+    Result<bool> wait(std::chrono::nanoseconds timeout);
     // The record, or the copy of one, that stands at `lsn`. Errors: below_low_water,
     // never_appended, invalid_argument, corrupt.
     Result<Record> record_at(Lsn lsn);
     uint64_t position() const { return position_; }
 
+    // The next carried copy, whatever was delivered before. A large one has no payload.
+    Result<std::optional<Record>> next_copy();
+    // The first frame at or after `lsn` that begins a record, a batch or a gap, if there is one.
+    Result<std::optional<uint64_t>> first_record_from(uint64_t lsn);
+
   private:
+    // What a frame begins.
+    struct Entry {
+        enum class Kind : uint8_t { nothing, record, gap };
+        Kind kind = Kind::nothing;
+        uint64_t end = 0;  // It is after the last piece of a large record.
+        Record record;     // Of a large record, it has no payload.
+        std::optional<format::CarriedPrefix> copy;
+
+        bool is_large() const { return record.payload.size() != record.payload_bytes; }
+    };
+
     static Result<std::unique_ptr<ReaderCore>> open_once(std::shared_ptr<StreamCoreBase> stream,
                                                          std::optional<Lsn> from,
                                                          Frontier frontier);
-    uint64_t limit() const;
-    Result<void> stand_on(uint64_t lsn);
-    Result<void> align(uint64_t from, bool exact);
-    Result<format::Seen> look_at(uint64_t lsn);
-    Result<std::optional<format::Seen>> next_frame();
-    Record record_of(const format::Seen& seen) const;
-    bool delivered_before(const format::CarriedPrefix& copy) const;
+    bool is_readable(uint64_t lsn);
+    Result<void> begin_call();
+    Result<uint64_t> frame_from(uint64_t lsn);
+    Result<void> read_entry(uint64_t lsn, Entry& entry);
+    Result<bool> find_entry(uint64_t below, Entry& entry);
+    Result<Record> deliver(const Entry& entry, Payload payload);
+    Result<Bytes> read_piece();
+    Result<Bytes> assemble(uint64_t size);
+    Result<void> index_segment_below(uint64_t end);
+    bool is_duplicate(const Entry& entry, uint64_t start) const;
     Error below_low_water(uint64_t lsn) const;
     Error above_frontier(uint64_t lsn) const;
     Error no_record(uint64_t lsn) const;
+    Error incomplete_record(uint64_t lsn) const;
     Error gap_at(uint64_t lsn, uint64_t bytes) const;
 
     const std::shared_ptr<StreamCoreBase> stream_;
-    const uint64_t start_;  // the LSN that reading began at
-    uint64_t position_;
+    log::FrameSource frames_;
     const Frontier frontier_;
-    std::optional<StreamCoreBase::Pinned> pinned_;
+    uint64_t start_;  // the LSN that reading began at
+    uint64_t position_;
+    uint64_t limit_ = 0;  // The frontier when it was last asked for.
+
+    // The large record that is being delivered.
+    struct Pieces {
+        uint64_t record = 0;
+        uint64_t next = 0;
+        uint64_t bytes_left = 0;
+    } pieces_;
+    std::unique_ptr<std::byte[]> assembled_;
+
+    // For previous(): the frames of `indexed_` that begin an entry, in order.
+    format::LsnRange indexed_;
+    std::vector<uint64_t> index_;
 };
 
 }  // namespace cinnabar

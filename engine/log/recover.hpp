@@ -13,6 +13,7 @@
 #include "log/scan.hpp"
 #include "log/segment_pool.hpp"
 #include "log/stream_core.hpp"
+#include "log/truncation.hpp"
 
 namespace cinnabar::log {
 
@@ -26,6 +27,7 @@ class Recovery {
 
     // Before any stream is applied.
     Result<void> accept_what_streams_stand_on() {
+        if (auto done = medium_.accept_superblocks(maintenance_); !done) return done;
         if (auto done = accept_registers(); !done) return done;
         if (auto done = accept_renewed_headers(); !done) return done;
         return medium_.testimony_counts() ? Result<void>{} : accept_kept_headers();
@@ -33,6 +35,7 @@ class Recovery {
 
     Result<void> apply(const StreamScan& stream, StreamReport& report) {
         if (auto done = accept_stream(stream, report); !done) return done;
+        if (auto done = finish_truncation(stream); !done) return done;
         if (auto done = erase_tail(stream, report); !done) return done;
         if (M::mutant(Mutant::dead_segments_kept)) return {};
         const size_t count = stream.dead.size();
@@ -100,6 +103,21 @@ class Recovery {
             report.bytes_flushed += to - from;
         }
         return {};
+    }
+
+    Result<void> finish_truncation(const StreamScan& stream) {
+        const pool::Space& space = medium_.space();
+        const format::LsnRange range = unfinished_truncation(space, stream.stream);
+        if (range.end == 0 || M::mutant(Mutant::truncation_not_finished)) return {};
+        if (auto done = accept(space.line_of(stream.stream), format::kLineBytes); !done)
+            return done;
+        Truncation<W> truncation(medium_, stream.stream, range, maintenance_);
+        for (const uint32_t segment : stream.kept) {
+            const SegmentReading& reading = scan_.segments[segment];
+            const auto life = life_of(space, segment, reading.header.generation, reading.base_lsn);
+            if (auto done = truncation.overwrite(life); !done) return done;
+        }
+        return truncation.finish();
     }
 
     Result<void> accept(void* at, size_t length) {

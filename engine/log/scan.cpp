@@ -194,8 +194,23 @@ void verify(const PoolScan& pool, const pool::Space& space, const ParallelFor& p
     });
 }
 
+// The durable LSN moves over a run at once. So a run that reaches beyond the recovered end is
+// either torn, and is discarded whole, or it was durable, and has lost a frame.
+void cut_before_torn_run(const std::vector<SegmentScan>& scans, StreamScan& stream) {
+    for (const SegmentScan& scan : scans) {
+        if (!scan.run.contains(stream.cut)) continue;
+        if (stream.testified > scan.run.begin) {
+            stream.testified = std::max(stream.testified, scan.run.end);
+        } else {
+            stream.cut = scan.run.begin;
+            stream.end_verdict = Verdict::torn;
+        }
+        return;
+    }
+}
+
 // Finds the cut.
-StreamScan finish_verifying(const pool::Space& space, Verifying verifying) {
+StreamScan finish_verifying(const pool::Space& space, Verifying verifying, bool keeps_torn_runs) {
     const uint64_t span = format::frame_space(space.segment_bytes);
     StreamScan stream = std::move(verifying.stream);
     const std::vector<SegmentScan>& scans = verifying.scans;
@@ -204,15 +219,16 @@ StreamScan finish_verifying(const pool::Space& space, Verifying verifying) {
         stream.testified = std::max(stream.testified, scan.testified);
     const uint64_t begin = stream.first_ordinal * span;
     stream.cut = begin + stream.kept.size() * span;
-    size_t keep = stream.kept.size();
     for (size_t i = 0; i < scans.size(); ++i) {
         stream.frames += scans[i].frames;
         if (scans[i].verdict == Verdict::valid) continue;
         stream.end_verdict = scans[i].verdict;
         stream.cut = begin + (verifying.first + i) * span + scans[i].end_offset - kFramesOffset;
-        keep = verifying.first + i + 1;
         break;
     }
+    stream.first_invalid = stream.cut;
+    if (!keeps_torn_runs) cut_before_torn_run(scans, stream);
+    const size_t keep = std::min<size_t>(stream.kept.size(), (stream.cut - begin) / span + 1);
     stream.dead.assign(stream.kept.rbegin(), stream.kept.rend() - static_cast<ptrdiff_t>(keep));
     stream.kept.resize(keep);
     return stream;
@@ -223,16 +239,19 @@ void judge_end(const PoolScan& pool, const pool::Space& space, const StreamScan&
                std::vector<Damage>& damage) {
     const uint64_t span = format::frame_space(space.segment_bytes);
     const uint64_t end = (stream.first_ordinal + stream.kept.size()) * span;
-    if (stream.cut < end) {
-        const uint32_t segment = stream.kept.back();
+    const uint64_t lsn = stream.first_invalid;
+    if (lsn < end + stream.dead.size() * span) {
+        const uint32_t segment =
+            lsn < end ? stream.kept.back()
+                      : stream.dead.rbegin()[static_cast<ptrdiff_t>((lsn - end) / span)];
         const SegmentReading& reading = pool.segments[segment];
         SegmentLife life = life_of(space, segment, reading.header.generation, reading.base_lsn);
         life.unreadable = space.unreadable_in(life.base, life.segment_bytes);
-        const uint64_t offset = life.offset_of(stream.cut);
-        const Verdict verdict = format::look(life, offset, stream.cut < stream.testified).verdict;
+        const uint64_t offset = life.offset_of(lsn);
+        const Verdict verdict = format::look(life, offset, lsn < stream.testified).verdict;
         if (format::is_corrupt(verdict)) {
             const uint64_t next = next_valid(life, offset + kLineBytes);
-            damage.push_back(damage_at(space, stream.name, format::name_of(verdict), stream.cut,
+            damage.push_back(damage_at(space, stream.name, format::name_of(verdict), lsn,
                                        life.base + offset, next - offset));
             return;
         }
@@ -264,6 +283,12 @@ void read_segments(const pool::Space& space, const ParallelFor& parallel_for, Po
     }
 }
 
+// Returns 0 if the slot does not verify.
+uint64_t lsn_in(format::RegisterSlot slot, const format::PoolId& pool, uint32_t key) {
+    const bool verifies = format::register_slot(pool, key, slot.value).sum == slot.sum;
+    return verifies && slot.value % kLineBytes == 0 ? slot.value : 0;
+}
+
 void read_ceiling(const pool::Space& space, PoolScan& pool) {
     const auto ceiling = format::read_register(
         space.id, format::register_key(format::RegisterRole::generation_ceiling),
@@ -281,11 +306,14 @@ void read_ceiling(const pool::Space& space, PoolScan& pool) {
 }  // namespace
 
 uint64_t recorded_durable_lsn(const pool::Space& space, uint32_t stream) {
-    const format::DurableLine* line = space.durable_line_of(stream);
-    if (line == nullptr) return 0;
-    const format::RegisterSlot slot = line->recorded;
-    const bool verifies = format::register_slot(space.id, stream, slot.value).sum == slot.sum;
-    return verifies && slot.value % kLineBytes == 0 ? slot.value : 0;
+    const format::StreamLine* line = space.line_of(stream);
+    return line == nullptr ? 0 : lsn_in(line->durable, space.id, stream);
+}
+
+format::LsnRange unfinished_truncation(const pool::Space& space, uint32_t stream) {
+    const format::StreamLine* line = space.line_of(stream);
+    const uint64_t begin = line == nullptr ? 0 : lsn_in(line->truncating, space.id, ~stream);
+    return {begin, begin == 0 ? 0 : recorded_durable_lsn(space, stream)};
 }
 
 SegmentLife life_of(const pool::Space& space, uint32_t segment, uint64_t generation,
@@ -398,6 +426,7 @@ SegmentScan scan_segment(const SegmentLife& life, uint64_t offset) {
             break;
         }
         scan.testified = std::max(scan.testified, format::testimony(seen.header));
+        scan.run.see(life, seen);
         ++scan.frames;
         offset += seen.frame_bytes;
     }
@@ -441,7 +470,8 @@ std::string words_of(const Damage& damage) {
            std::to_string(range.offset_bytes + range.length_bytes);
 }
 
-PoolScan scan_pool(const pool::Space& space, const ParallelFor& parallel_for) {
+PoolScan scan_pool(const pool::Space& space, const ParallelFor& parallel_for,
+                   bool keeps_torn_runs) {
     PoolScan pool;
     read_segments(space, parallel_for, pool);
     read_ceiling(space, pool);
@@ -456,7 +486,7 @@ PoolScan scan_pool(const pool::Space& space, const ParallelFor& parallel_for) {
 
     std::vector<bool> needed(space.segments.size(), false);
     for (Verifying& verifying : streams) {
-        StreamScan stream = finish_verifying(space, std::move(verifying));
+        StreamScan stream = finish_verifying(space, std::move(verifying), keeps_torn_runs);
         judge_end(pool, space, stream, pool.damage);
         for (const uint32_t segment : stream.kept) needed[segment] = true;
         for (const uint32_t segment : stream.dead) needed[segment] = true;

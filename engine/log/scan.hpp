@@ -21,6 +21,19 @@ inline constexpr uint64_t kReverifiedBytesMax = uint64_t{2} << 20;
 // The durable LSN that the catalogue records for a stream, or 0.
 uint64_t recorded_durable_lsn(const pool::Space& space, uint32_t stream);
 
+// What a truncation that has not finished discards of a stream. The range is empty as a rule.
+format::LsnRange unfinished_truncation(const pool::Space& space, uint32_t stream);
+
+// Follows the runs of frames that are given in LSN order, and knows the outermost one.
+struct LastRun : format::LsnRange {
+    void see(const format::SegmentLife& life, const format::Seen& seen) {
+        const uint64_t lsn = seen.header.lsn;
+        if (seen.header.type() != format::FrameType::run || contains(lsn)) return;
+        begin = lsn;
+        end = format::read_run(life, life.offset_of(lsn)).end_lsn;
+    }
+};
+
 // One segment as its header and link frame say.
 struct SegmentReading {
     format::HeaderReading header;
@@ -57,6 +70,7 @@ struct SegmentScan {
     format::Verdict verdict = format::Verdict::valid;  // there; valid: the end was reached
     uint64_t testified = 0;  // greatest testimony of any frame that verifies, behind the end too
     uint64_t frames = 0;     // up to the end
+    LastRun run;             // up to the end
 };
 
 SegmentScan scan_segment(const format::SegmentLife& life, uint64_t offset);
@@ -80,6 +94,7 @@ struct StreamScan {
     uint64_t first_ordinal = 0;  // of kept.front(): its base LSN in frame spaces
     uint64_t testified = 0;      // everything below was durable when a frame said so
     uint64_t verified_from = 0;
+    uint64_t first_invalid = 0;  // The cut is before it if it is within a torn run.
     uint64_t cut = 0;
     format::Verdict end_verdict = format::Verdict::valid;
     uint64_t frames = 0;
@@ -98,6 +113,8 @@ struct PoolScan {
 // "VERDICT in WHAT at LSN N, pool file bytes M to N"; a missing segment lies at no bytes.
 std::string words_of(const Damage& damage);
 
-PoolScan scan_pool(const pool::Space& space, const ParallelFor& parallel_for);
+// Only a mutant keeps a torn run.
+PoolScan scan_pool(const pool::Space& space, const ParallelFor& parallel_for,
+                   bool keeps_torn_runs = false);
 
 }  // namespace cinnabar::log

@@ -16,6 +16,7 @@
 #include <bit>
 #include <cstdint>
 #include <cstring>
+#include <deque>
 #include <functional>
 #include <mutex>
 #include <set>
@@ -35,6 +36,7 @@
 #include "log/scan.hpp"
 #include "log/segment_pool.hpp"
 #include "log/stream_core_base.hpp"
+#include "log/truncation.hpp"
 
 namespace cinnabar::log {
 
@@ -71,6 +73,8 @@ class StreamCore final : public StreamCoreBase {
         std::function<void(const StreamCore&)> refused;
         // Is this a service of the stream?
         std::function<bool(uint32_t stream, ServiceId service)> owns;
+        // Does the stream belong to a transaction manager?
+        std::function<bool(const StreamCore&)> is_of_node;
         // See EngineOptions. May be empty.
         std::function<void(const std::byte*, size_t)> prepare_pages;
     };
@@ -89,6 +93,13 @@ class StreamCore final : public StreamCoreBase {
                        const AppendOptions& options) override;
     Result<Lsn> append_batch(std::span<const Bytes> records, const BatchOptions& options,
                              std::span<Lsn> lsns) override;
+    Result<void> begin_record(const AppendOptions& options) override;
+    Result<void> continue_record(Bytes bytes) override;
+    Result<Lsn> finish_record() override;
+    void abandon_record() override;
+    Result<void> discard_from(uint64_t lsn) override;
+    Result<void> check_truncation() const override;
+    Result<void> writable() override;
     Result<Lsn> append_copy(const Record& record) override;
     Result<void> force_copies(Lsn last) override {
         return M::mutant(Mutant::copies_not_forced) ? Result<void>{} : force(last);
@@ -110,9 +121,7 @@ class StreamCore final : public StreamCoreBase {
     uint64_t known_durable() const override { return known_durable_; }
     uint64_t record_bytes_max() const override { return record_bytes_max_; }
     Counters counters() const override;
-    uint64_t offset_in_pool(const std::byte* p) const override {
-        return medium_.space().offset_of(p);
-    }
+    void wait_above(uint64_t lsn, Frontier frontier, std::chrono::nanoseconds timeout) override;
     Result<Pinned> pin(uint64_t lsn) override;
     void unpin(uint64_t ordinal) override;
 
@@ -177,7 +186,7 @@ class StreamCore final : public StreamCoreBase {
         uint64_t bytes() const { return lines * format::kLineBytes; }
     };
 
-    enum class Step : uint8_t { again, crossed, taken, refused };
+    enum class Step : uint8_t { again, crossed, taken, refused, blocked };
 
     // A place in the stream that one thread owns.
     struct Place {
@@ -204,10 +213,32 @@ class StreamCore final : public StreamCoreBase {
         std::span<const Bytes> records;
         const BatchOptions& options;
         std::span<Lsn> lsns;
-        size_t written = 0;  // The number of records that have been stored.
-        Lsn last = {};       // The LSN of the last of these.
+        bool has_run_frame = false;  // The batch is atomic, and has more than one record.
+        Lsn last = {};               // The LSN of the last record that has been stored.
 
         bool forced() const { return options.durability == Durability::forced; }
+    };
+
+    // Counts the new segments that frames need.
+    struct Fit {
+        uint64_t room = 0;  // The lines that are left in the present segment.
+        uint64_t segments = 0;
+    };
+
+    // Frames that one thread writes after the tail, while the stream's other writers wait. The tail
+    // and the frontiers move over all of them at once, or not at all.
+    struct Run {
+        uint64_t tail = 0;       // The tail word to restore if the run is abandoned.
+        uint64_t kept_room = 0;  // What kept_back_room() returns meanwhile.
+        uint64_t begin = 0;
+        uint64_t end = 0;
+        std::deque<Live> segments;  // The first is the stream's last one, and the others are new.
+        uint32_t promised = 0;      // Further segments that the run may take.
+        bool crossed = false;
+        CounterStripes::Work work;
+        // These describe a record that is written in several calls.
+        Place head;
+        Frame frame;
     };
 
     static constexpr uint64_t pack(uint32_t ordinal, uint32_t line) {
@@ -237,14 +268,13 @@ class StreamCore final : public StreamCoreBase {
     Live& live(uint64_t ordinal) { return live_[ordinal & live_mask_]; }
     const Live& live(uint64_t ordinal) const { return live_[ordinal & live_mask_]; }
 
-    Result<void> writable();
     static void touch(std::span<const Bytes> pieces);
     static Result<uint32_t> back_to(Lsn previous, uint64_t lsn);
     bool is_alive() const { return alive_.load(std::memory_order_relaxed) == life_; }
     bool is_writable() const;
     Result<void> admissible(uint64_t size);
     Result<void> admissible(const Batch& batch);
-    Error too_large(uint64_t size) const;
+    static Error too_large(uint64_t size);
     Result<Draw> draw_for(uint64_t lines, const AppendOptions& options) const;
     bool try_take(uint64_t lines, Place& place);
     Result<Taken> take(const Draw& draw, std::optional<Lsn> previous);
@@ -256,7 +286,7 @@ class StreamCore final : public StreamCoreBase {
     uint32_t segments_for(uint64_t reserved, uint64_t room) const;
     uint64_t kept_back_room() const;
     Result<void> open_next(const PreparedSegment& segment, uint64_t word, uint64_t kept_back);
-    Result<void> attach(const Place& pad, const Place& link, const format::LinkPayload& payload);
+    Result<void> attach(const Live* predecessor, const Place& pad, const Live& next);
     format::SegmentLife life_of_live(const Live& segment) const;
     Live new_life(const PreparedSegment& segment, uint64_t base_lsn) const;
 
@@ -273,10 +303,34 @@ class StreamCore final : public StreamCoreBase {
                       const AppendOptions& options, uint32_t back_lines);
     Result<Lsn> finish_append(uint64_t lsn, uint64_t end, Durability durability);
     bool finish_lazy(const Place& place);
-    bool write_run(const Place& place, size_t count, Batch& batch);
+    bool write_batch(const Place& place, Batch& batch);
     Result<Lsn> append_across_segments(Batch& batch);
-    uint32_t segments_to_hold(std::span<const Bytes> records, uint64_t room) const;
-    Result<void> write_into_promised(Batch& batch);
+    Result<void> write_batch_in_run(Batch& batch);
+    Result<Frame> frame_of_large(const AppendOptions& options) const;
+    Result<Lsn> append_large(std::span<const Bytes> parts, const Frame& frame,
+                             std::optional<Lsn> previous, Bytes prefix = {});
+    Result<Lsn> write_large(std::span<const Bytes> parts, Frame frame, Bytes prefix);
+    Result<void> write_pieces(std::span<const Bytes> parts, uint64_t size);
+    void store_run_frame(const Place& head, uint64_t end, Frame frame, Bytes prefix, Site site,
+                         StoreKind kind);
+    Result<void> link_back(Frame& frame, std::optional<Lsn> previous);
+    uint64_t piece_bytes(uint64_t left, uint64_t room) const;
+    void fit_frame(Fit& fit, uint64_t lines) const;
+    void fit_large(Fit& fit, uint64_t head_lines, uint64_t size) const;
+    Result<void> await_run();
+    Result<void> begin_run(uint64_t first_lines, const std::function<void(Fit&)>& frames);
+    Result<bool> try_begin_run(uint64_t first_lines, const std::function<void(Fit&)>& frames,
+                               uint64_t& segments);
+    Result<Place> place_in_run(uint64_t lines);
+    Result<void> cross_in_run();
+    uint64_t room_in_run() const {
+        return (run_.segments.back().base_lsn + span_ - run_.end) / format::kLineBytes;
+    }
+    Result<void> commit_run(bool forced);
+    Error abandon_run(Error error);
+    Result<void> erase_run();
+    void end_run(uint64_t tail);
+    Result<void> overwrite_suffix(format::LsnRange range);
     Result<void> catch_up(uint64_t end, bool forced);
     bool finish_forced(const Place& place, bool cached, CounterStripes::Work& work);
     Result<void> settle(uint64_t end, CounterStripes::Work& work);
@@ -309,7 +363,7 @@ class StreamCore final : public StreamCoreBase {
     const uint64_t known_durable_;
     const uint64_t opened_at_;  // where this life began to append
     const Hooks hooks_;
-    format::DurableLine& durable_line_;
+    format::StreamLine& line_;
     const std::atomic<uint32_t>& alive_;
     const uint32_t life_;  // of the process; alive_ differs in a child after fork
 
@@ -331,6 +385,9 @@ class StreamCore final : public StreamCoreBase {
     std::set<uint16_t> checkpointed_;  // services that used kept-back space since any was released
     Maintenance maintenance_;
     std::atomic<uint64_t> mark_;
+    // The thread that used the open run last, or null. It is set and cleared under mutex_.
+    std::atomic<const void*> run_owner_{nullptr};
+    Run run_;
 };
 
 }  // namespace cinnabar::log
@@ -338,4 +395,6 @@ class StreamCore final : public StreamCoreBase {
 #include "log/stream_core_admission.hpp"
 #include "log/stream_core_append.hpp"
 #include "log/stream_core_batch.hpp"
+#include "log/stream_core_large.hpp"
+#include "log/stream_core_run.hpp"
 #include "log/stream_core_segments.hpp"

@@ -31,6 +31,7 @@ uint32_t StreamCore<W>::segments_for(uint64_t reserved, uint64_t room) const {
 // Bytes left in the present segment, if nobody takes them without the mutex.
 template <World W>
 uint64_t StreamCore<W>::kept_back_room() const {
+    if (run_owner_.load(std::memory_order_relaxed) != nullptr) return run_.kept_room;
     const uint64_t word = tail_.load(std::memory_order_acquire);
     return is_kept_back(word) ? lines_left(word) * format::kLineBytes : 0;
 }
@@ -82,6 +83,8 @@ Result<typename StreamCore<W>::Taken> StreamCore<W>::take(const Draw& draw,
         auto stepped = step_locked(draw, place);
         if (!stepped) return fail(std::move(stepped.error()));
         step = *stepped;
+        if (step == Step::blocked)
+            if (auto over = await_run(); !over) return fail(std::move(over.error()));
         if (step == Step::refused) return fail(full(segments_.why_none(), draw.copy));
         // Who carries forward knows that space is low, and may be in that very call.
         if (step == Step::crossed && !draw.copy) hooks_.crossed(*this);
@@ -97,6 +100,7 @@ Result<typename StreamCore<W>::Taken> StreamCore<W>::take(const Draw& draw,
 template <World W>
 Result<typename StreamCore<W>::Step> StreamCore<W>::step_locked(const Draw& draw, Place& place) {
     std::lock_guard lock(mutex_);
+    if (run_owner_.load(std::memory_order_relaxed) != nullptr) return Step::blocked;
     const uint64_t word = tail_.load(std::memory_order_acquire);
     if (line_in(word) + draw.lines > segment_lines_) return cross(word, draw);
     if (!is_kept_back(word)) return Step::again;  // another thread crossed meanwhile
@@ -190,7 +194,11 @@ Result<uint64_t> StreamCore<W>::promise(uint64_t record_bytes, uint32_t records,
     if (record_bytes == 0 || records == 0)
         return fail(Errc::invalid_argument,
                     "a reservation needs at least one record of at least one byte");
-    if (record_bytes > record_bytes_max_) return fail(too_large(record_bytes));
+    if (record_bytes > record_bytes_max_)
+        return fail(Errc::record_too_large,
+                    "a reservation for a record of " + std::to_string(record_bytes) +
+                        " bytes; the limit is " + std::to_string(record_bytes_max_) +
+                        " (a quarter segment): split it, or create the pool with larger segments");
     const uint64_t bytes = format::padded_bytes(record_bytes) * records;
     uint32_t more = 0;
     {

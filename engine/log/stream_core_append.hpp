@@ -52,16 +52,15 @@ Result<void> StreamCore<W>::admissible(uint64_t size) {
     if (auto ok = writable(); !ok) return ok;
     if (size == 0)
         return fail(Errc::invalid_argument, "an empty record: a record holds 1 byte or more");
-    if (size <= record_bytes_max_) return {};
+    if (size <= kLargeRecordBytesMax) return {};
     return fail(too_large(size));
 }
 
 template <World W>
-Error StreamCore<W>::too_large(uint64_t size) const {
+Error StreamCore<W>::too_large(uint64_t size) {
     return {Errc::record_too_large,
             "a record of " + std::to_string(size) + " bytes; the limit is " +
-                std::to_string(record_bytes_max_) +
-                " (a quarter segment): split it, or create the pool with larger segments",
+                std::to_string(kLargeRecordBytesMax) + ": split it",
             std::nullopt, std::nullopt};
 }
 
@@ -111,6 +110,11 @@ template <World W>
                                                            uint64_t size,
                                                            const AppendOptions& options) {
     if (auto ok = admissible(size); !ok) return fail(std::move(ok.error()));
+    if (size > record_bytes_max_)
+        return frame_of_large(options).and_then([&](Frame frame) {
+            frame.payload_bytes = size;
+            return append_large(pieces, frame, options.previous);
+        });
     touch(pieces);
     const auto draw = draw_for(format::padded_bytes(size) / format::kLineBytes, options);
     if (!draw) return fail(std::move(draw.error()));
@@ -144,6 +148,10 @@ Result<Lsn> StreamCore<W>::append_copy(const Record& record) {
     frame.forced = record.durability == Durability::forced;
     frame.service = record.service.value;
     frame.kind = record.kind;
+    if (record.payload.size() > record_bytes_max_) {
+        frame.payload_bytes = record.payload.size();
+        return append_large({&record.payload, 1}, frame, {}, std::as_bytes(std::span(&prefix, 1)));
+    }
     Draw draw;
     draw.lines = format::padded_bytes(frame.payload_bytes) / format::kLineBytes;
     draw.copy = true;
@@ -445,6 +453,15 @@ Result<void> StreamCore<W>::wait_durable(Lsn lsn, std::optional<std::chrono::nan
                         "' is not durable yet: no thread forced it before the timeout");
     if (durable() > lsn.value) return {};
     return usable();
+}
+
+template <World W>
+void StreamCore<W>::wait_above(uint64_t lsn, Frontier frontier, std::chrono::nanoseconds timeout) {
+    const auto over = [&] {
+        return (frontier == Frontier::durable ? durable() : published()) > lsn ||
+               medium_.failed() || closed_.load(std::memory_order_acquire);
+    };
+    frontiers_.wait(over, timeout);
 }
 
 template <World W>

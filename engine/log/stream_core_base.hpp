@@ -20,6 +20,7 @@ class StreamCoreBase {
     struct Pinned {
         uint64_t ordinal = 0;
         format::SegmentLife life;
+        uint64_t file_offset = 0;
     };
 
     StreamCoreBase(std::string name, Writers writers) : name_(std::move(name)), writers_(writers) {}
@@ -37,6 +38,16 @@ class StreamCoreBase {
                                const AppendOptions& options) = 0;
     virtual Result<Lsn> append_batch(std::span<const Bytes> records, const BatchOptions& options,
                                      std::span<Lsn> lsns) = 0;
+    // A large record of unknown length, which keeps other writers waiting from begin_record() on.
+    // An error of the next two calls abandons it.
+    virtual Result<void> begin_record(const AppendOptions& options) = 0;
+    virtual Result<void> continue_record(Bytes bytes) = 0;
+    virtual Result<Lsn> finish_record() = 0;
+    virtual void abandon_record() = 0;
+    // See Stream::truncate_after.
+    static Result<void> truncate_after(const std::shared_ptr<StreamCoreBase>& stream, Lsn lsn);
+    // Errors: those of an append that is refused whatever its record.
+    virtual Result<void> writable() = 0;
     // Appends a lazy copy of a record of this stream; its payload stays pinned meanwhile.
     virtual Result<Lsn> append_copy(const Record& record) = 0;
     // Makes copies durable, up to the one at `last`.
@@ -58,13 +69,18 @@ class StreamCoreBase {
     virtual uint64_t known_durable() const = 0;  // read-only: below it frames need no flush
     virtual uint64_t record_bytes_max() const = 0;
     virtual Counters counters() const = 0;
-    virtual uint64_t offset_in_pool(const std::byte* p) const = 0;
+    // Waits until the frontier is above `lsn`, the stream is no longer usable, or the time is over.
+    virtual void wait_above(uint64_t lsn, Frontier frontier, std::chrono::nanoseconds timeout) = 0;
 
     // The segment that holds `lsn`. Errors: below_low_water, forked, failed.
     virtual Result<Pinned> pin(uint64_t lsn) = 0;
     virtual void unpin(uint64_t ordinal) = 0;
 
   protected:
+    // Discards all frames from the one at `lsn` on.
+    virtual Result<void> discard_from(uint64_t lsn) = 0;
+    // Errors: invalid_argument (the stream belongs to a node).
+    virtual Result<void> check_truncation() const = 0;
     // The bytes promised.
     virtual Result<uint64_t> promise(uint64_t record_bytes, uint32_t records, bool again) = 0;
     static ReservedSpace* space_of(const Reservation& reservation) {

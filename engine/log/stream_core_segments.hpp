@@ -25,7 +25,7 @@ StreamCore<W>::StreamCore(PoolMedium<W>& medium, SegmentPool<W>& segments, const
       known_durable_(start.known_durable),
       opened_at_(start.end),
       hooks_(std::move(hooks)),
-      durable_line_(*medium.space().durable_line_of(start.stream)),
+      line_(*medium.space().line_of(start.stream)),
       alive_(alive_word()),
       life_(begin_life()),
       frontiers_(many_, start.end),
@@ -76,14 +76,8 @@ Result<void> StreamCore<W>::open_next(const PreparedSegment& segment, uint64_t w
     if (line_in(word) < segment_lines_)
         pad = {&predecessor, lsn_of(word), segment_lines_ - line_in(word)};
     const Place link{&next, next.base_lsn, 1};
-    format::LinkPayload payload;
-    payload.stream = stream_;
-    payload.predecessor_end_lsn = next.base_lsn;
-    if (next_ordinal_ > first_ordinal_) {
-        payload.predecessor_segment = predecessor.segment;
-        payload.predecessor_generation = predecessor.generation;
-    }
-    if (auto attached = attach(pad, link, payload); !attached) return attached;
+    const bool is_first = next_ordinal_ == first_ordinal_;
+    if (auto done = attach(is_first ? nullptr : &predecessor, pad, next); !done) return done;
 
     put_live(next);
     ++next_ordinal_;
@@ -115,8 +109,15 @@ void StreamCore<W>::put_live(const Live& segment) {
 // Writes the pad that ends one segment and the link frame that begins the next, and makes both
 // durable before any other frame of the new segment is stored.
 template <World W>
-Result<void> StreamCore<W>::attach(const Place& pad, const Place& link,
-                                   const format::LinkPayload& payload) {
+Result<void> StreamCore<W>::attach(const Live* predecessor, const Place& pad, const Live& next) {
+    const Place link{&next, next.base_lsn, 1};
+    format::LinkPayload payload;
+    payload.stream = stream_;
+    payload.predecessor_end_lsn = next.base_lsn;
+    if (predecessor != nullptr) {
+        payload.predecessor_segment = predecessor->segment;
+        payload.predecessor_generation = predecessor->generation;
+    }
     Frame frame;
     frame.forced = true;
     if (pad.live != nullptr) {
@@ -191,7 +192,8 @@ Result<StreamCoreBase::Pinned> StreamCore<W>::pin(uint64_t lsn) {
                      Lsn{lsn}, std::nullopt});
     CNB_CHECK(ordinal < next_ordinal_, {"lsn", lsn});
     ++live(ordinal).pins;
-    Pinned pinned{ordinal, life_of_live(live(ordinal))};
+    Pinned pinned{ordinal, life_of_live(live(ordinal)),
+                  medium_.space().offset_of(live(ordinal).base)};
     pinned.life.unreadable =
         medium_.space().unreadable_in(pinned.life.base, pinned.life.segment_bytes);
     return pinned;
@@ -295,10 +297,9 @@ template <World W>
 Result<void> StreamCore<W>::record_durable_lsn() {
     std::lock_guard lock(mutex_);
     const format::RegisterSlot slot = format::register_slot(medium_.id(), stream_, durable());
-    raw_.store8(Site::mark_store, &durable_line_.recorded.value, slot.value);
-    raw_.store8(Site::mark_store, &durable_line_.recorded.sum, slot.sum);
-    return medium_.persist({Site::mark_flush, Site::mark_fence}, &durable_line_, sizeof slot,
-                           maintenance_);
+    raw_.store8(Site::mark_store, &line_.durable.value, slot.value);
+    raw_.store8(Site::mark_store, &line_.durable.sum, slot.sum);
+    return medium_.persist({Site::mark_flush, Site::mark_fence}, &line_, sizeof slot, maintenance_);
 }
 
 }  // namespace cinnabar::log

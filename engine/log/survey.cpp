@@ -118,9 +118,14 @@ class Surveyor {
     struct SegmentPlan {
         std::vector<Hole> holes;
         std::optional<uint64_t> end;  // where the log ends in it
+        LastRun run;
     };
-    SegmentPlan plan_segment(const OldSegment& segment, uint64_t ordinal, uint64_t testified) const;
+    SegmentPlan plan_segment(const StreamSurvey& stream, size_t index) const;
     SegmentPlan plan_missing(uint64_t ordinal, uint64_t testified) const;
+
+    size_t ordinals_below(const StreamSurvey& stream, uint64_t lsn) const {
+        return (lsn + span_ - 1) / span_ - stream.first_ordinal;
+    }
 
     void note(std::string sentence) { found_.notes.push_back(std::move(sentence)); }
 
@@ -628,9 +633,10 @@ void Surveyor::set_testimony(StreamSurvey& stream) {
 
 // Below the testimony what does not verify is a hole, up to the next line that does. At or above it
 // the first position that is not valid ends the log. The link frame is made anew in any case.
-Surveyor::SegmentPlan Surveyor::plan_segment(const OldSegment& segment, uint64_t ordinal,
-                                             uint64_t testified) const {
-    const SegmentLife life = this->life(segment, ordinal);
+Surveyor::SegmentPlan Surveyor::plan_segment(const StreamSurvey& stream, size_t index) const {
+    SegmentLife life = this->life(*stream.segments[index], stream.first_ordinal + index);
+    life.discarded = stream.discarded;
+    const uint64_t testified = stream.testified;
     const uint64_t room_end = std::min(std::max(testified, life.base_lsn), life.end_lsn());
     SegmentPlan plan;
     uint64_t offset = kFramesOffset + kLineBytes;
@@ -638,6 +644,7 @@ Surveyor::SegmentPlan Surveyor::plan_segment(const OldSegment& segment, uint64_t
         const uint64_t lsn = life.lsn_at(offset);
         const format::Seen seen = format::look(life, offset, lsn < testified);
         if (seen.verdict == Verdict::valid) {
+            plan.run.see(life, seen);
             offset += seen.frame_bytes;
             continue;
         }
@@ -671,21 +678,32 @@ Surveyor::SegmentPlan Surveyor::plan_missing(uint64_t ordinal, uint64_t testifie
 }
 
 void Surveyor::find_end(StreamSurvey& stream) {
+    stream.discarded = unfinished_truncation(space_, stream.entry.stream);
     std::vector<SegmentPlan> plans(stream.segments.size());
     parallel_for_(plans.size(), [&](size_t i) {
-        const uint64_t ordinal = stream.first_ordinal + i;
-        plans[i] = stream.segments[i] ? plan_segment(*stream.segments[i], ordinal, stream.testified)
-                                      : plan_missing(ordinal, stream.testified);
+        plans[i] = stream.segments[i] ? plan_segment(stream, i)
+                                      : plan_missing(stream.first_ordinal + i, stream.testified);
     });
     stream.end = (stream.first_ordinal + plans.size()) * span_;
-    for (size_t i = 0; i < plans.size(); ++i) {
-        for (Hole& hole : plans[i].holes) stream.holes.push_back(std::move(hole));
-        if (!plans[i].end) continue;
-        stream.end = *plans[i].end;
-        const bool empty = stream.end == (stream.first_ordinal + i) * span_;
-        stream.segments.resize(empty ? i : i + 1);
-        return;
+    for (SegmentPlan& plan : plans) {
+        for (Hole& hole : plan.holes) stream.holes.push_back(std::move(hole));
+        if (!plan.end) continue;
+        stream.end = *plan.end;
+        break;
     }
+    const auto torn = std::ranges::find_if(
+        plans, [&](const SegmentPlan& plan) { return plan.run.contains(stream.end); });
+    if (torn != plans.end() && stream.testified <= torn->run.begin) {
+        stream.end = torn->run.begin;
+    } else if (torn != plans.end() &&
+               torn->run.end / span_ - stream.first_ordinal <= segments_.size()) {
+        // The run was durable, so what it lacks is a hole.
+        stream.testified = torn->run.end;
+        stream.holes.clear();
+        stream.segments.resize(std::max(plans.size(), ordinals_below(stream, stream.testified)));
+        return find_end(stream);
+    }
+    stream.segments.resize(ordinals_below(stream, stream.end));
 }
 
 }  // namespace

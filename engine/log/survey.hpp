@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "cinnabar/result.hpp"
-#include "format/layout.hpp"
+#include "format/verdict.hpp"
 #include "pool/space.hpp"
 #include "seam/world.hpp"
 
@@ -40,6 +40,7 @@ struct StreamSurvey {
     uint64_t testified = 0;
     uint64_t end = 0;  // here the log ends
     std::vector<Hole> holes;
+    format::LsnRange discarded;  // by a truncation that has not finished
 };
 
 struct PoolSurvey {

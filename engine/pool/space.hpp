@@ -27,9 +27,9 @@ struct Space {
     }
 
     // Returns null if no row has the stream.
-    format::DurableLine* durable_line_of(uint32_t stream) const {
+    format::StreamLine* line_of(uint32_t stream) const {
         for (size_t row = 0; row < format::kStreamRows; ++row)
-            if (catalogue->streams[row].stream == stream) return &catalogue->durable_line(row);
+            if (catalogue->streams[row].stream == stream) return &catalogue->stream_line(row);
         return nullptr;
     }
 

@@ -30,6 +30,12 @@ namespace cinnabar {
     X(batch_published_early) /* after its first frame is stored */                     \
     X(failure_forgotten)     /* a failed msync leaves the pool usable */               \
     X(failure_flagged_late)  /* once others may ask again */                           \
+    /* runs and truncation */                                                          \
+    X(torn_run_accepted)                                                               \
+    X(batch_without_run)                                                               \
+    X(abandoned_segments_kept) /* with their generation */                             \
+    X(feature_not_set)                                                                 \
+    X(truncation_not_finished) /* by recovery */                                       \
     /* group commit */                                                                 \
     X(running_sync_joined)                                                             \
     X(sync_of_leader_alone)    /* the followers' bytes are left out */                 \

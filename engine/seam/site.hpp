@@ -41,6 +41,21 @@ namespace cinnabar {
     X(mark_store)                                                                      \
     X(mark_flush)                                                                      \
     X(mark_fence)                                                                      \
+    /* runs, truncation and feature bits */                                            \
+    X(run_store) /* a frame of a run that spans segments */                            \
+    X(run_fence)                                                                       \
+    X(abandon_store)                                                                   \
+    X(abandon_flush)                                                                   \
+    X(abandon_fence)                                                                   \
+    X(intent_store) /* in a stream's line of the catalogue */                          \
+    X(intent_flush)                                                                    \
+    X(intent_fence)                                                                    \
+    X(discard_store)                                                                   \
+    X(discard_flush)                                                                   \
+    X(discard_fence)                                                                   \
+    X(superblock_store)                                                                \
+    X(superblock_flush)                                                                \
+    X(superblock_fence)                                                                \
     /* recovery */                                                                     \
     X(accept_store) /* page domain: accepted bytes stored again, for msync to write */ \
     X(accept_flush)                                                                    \

@@ -15,7 +15,12 @@
 // Ownership. A Stream and a Reader keep the log's insides alive; after Log::close they fail with
 // `failed`. Bytes handed to append are copied before it returns. Bytes of a Record stay valid as
 // long as its Reader stands on that record or a later one of the same segment, and never longer
-// than the Reader or the open log.
+// than the Reader or the open log. Those of a large record are valid until the Reader's next call.
+//
+// Large records. A record of more than Stream::record_bytes_max() is stored as several frames, and
+// a crash leaves all of it or nothing. The stream's other writers wait while it is written. It
+// cannot use a reservation or the restart reserve. The first large record, atomic batch or
+// truncation sets a feature bit in the pool, after which release 0.1.0 refuses to open it.
 //
 // Group commit. In the page domain one msync serves all threads that wait for a force, in every
 // stream of the pool. If it fails, each of them gets `io`. pthread_cancel does not interrupt it.
@@ -45,6 +50,9 @@
 #include "cinnabar/types.hpp"
 
 namespace cinnabar {
+
+// The longest record. The free space of the pool limits it too.
+inline constexpr uint64_t kLargeRecordBytesMax = uint64_t{128} << 30;
 
 struct CreateOptions {
     uint64_t pool_bytes = uint64_t{64} << 20;    // size of the file
@@ -111,6 +119,7 @@ struct BatchOptions {
     Durability durability = Durability::forced;
     ServiceId service = {};  // 0: none. Kept with the records; not looked up
     uint16_t kind = 0;       // the service's own
+    bool atomic = false;     // A crash leaves all records or none. That takes 64 more bytes.
 };
 
 // A record is known by its origin, the LSN that append returned for it. Carried forward, it stands
@@ -124,6 +133,7 @@ struct Record {
     std::optional<Lsn> previous;  // origin of the same transaction's previous record
     bool known_durable = true;    // false: seen by a read-only open that could not flush it
     Bytes payload;
+    uint64_t payload_bytes = 0;  // Exceeds payload.size() only after Reader::next_in_pieces.
 };
 
 // Damage: bytes that must verify and do not.
@@ -179,6 +189,7 @@ struct Counters {
 
 class StreamCoreBase;
 class ReaderCore;
+class RecordWriterCore;
 class LogCore;
 struct ReservedSpace;
 
@@ -213,8 +224,37 @@ class Reader {
     // its copies that were carried forward, the first that the reader meets is delivered.
     // Errors: corrupt (lsn and range say where; a further call says the same), gap (records stood
     // here that a salvage could not save; lsn and range say where; a further call goes on behind
-    // it), below_low_water (the position was released before the reader stood on it).
+    // it), below_low_water (the position was released before the reader stood on it), no_memory
+    // (for a large record).
     Result<std::optional<Record>> next();
+
+    // The same, but waits for a record. Returns nothing when the time is over.
+    Result<std::optional<Record>> next(std::chrono::nanoseconds timeout);
+    // Waits until the next call has a record or a gap to deliver. Returns false when the time is
+    // over. Errors: as next().
+    Result<bool> wait(std::chrono::nanoseconds timeout);
+
+    // As next(), in constant memory: the payload of a large record is only its first piece.
+    // next_piece() returns the others in order, and then no bytes. Each is valid until the next
+    // call. Any other call skips the remaining pieces. Errors: as next(). After an error of
+    // next_piece(), discard the pieces that were delivered.
+    Result<std::optional<Record>> next_in_pieces();
+    Result<Bytes> next_piece();
+
+    // Fills `records` with the next records, and returns their number. That is 0 only at the
+    // frontier, but a call stops early at the end of a segment and before a large record or an
+    // error. Errors: as next(); invalid_argument (`records` is empty).
+    Result<size_t> next_many(std::span<Record> records);
+
+    // The last record before the position, or nothing at the low-water mark. The position moves to
+    // that record, so next() would return it again. Start at Stream::durable() to read a stream
+    // backwards. Errors: as next().
+    Result<std::optional<Record>> previous();
+
+    // The record that is stored at `lsn`, in constant time. The position moves past it.
+    // Errors: below_low_water, never_appended (it is beyond the frontier), invalid_argument (no
+    // record starts there, or it was truncated), corrupt, gap.
+    Result<Record> at(Lsn lsn);
 
     // The LSN that the next call starts from.
     Lsn position() const;
@@ -223,6 +263,29 @@ class Reader {
     friend class Stream;
     explicit Reader(std::unique_ptr<ReaderCore> core);
     std::unique_ptr<ReaderCore> core_;
+};
+
+// Appends one record in pieces, in constant memory. The record exists only once finish() has
+// succeeded: an error, a crash or the destructor abandons it and frees its space. Once more than
+// 1 MiB or Stream::record_bytes_max() has been written, the stream's other writers wait for the end
+// of the record, and appends of the same thread are refused with invalid_argument. One thread at a
+// time. Keeps the log's insides alive.
+class RecordWriter {
+  public:
+    RecordWriter(RecordWriter&&) noexcept;
+    RecordWriter& operator=(RecordWriter&&) noexcept;
+    ~RecordWriter();
+
+    // Errors: as Stream::append; ended (the record was finished or abandoned).
+    Result<void> write(Bytes bytes);
+    // Returns the record's LSN. Durability is as for Stream::append, and errors are as for write().
+    Result<Lsn> finish();
+    void abandon();
+
+  private:
+    friend class Stream;
+    explicit RecordWriter(std::unique_ptr<RecordWriterCore> core);
+    std::unique_ptr<RecordWriterCore> core_;
 };
 
 // How far a reader goes.
@@ -242,28 +305,42 @@ class Stream {
     // survive.
     // Errors: invalid_argument (an empty record; `previous` not below this record or more than
     // 2^31 lines back; a reservation of another stream or with too little left; a checkpoint of no
-    // service), record_too_large (over record_bytes_max()), full (who holds the space is named, and
-    // what makes room; not with a reservation; also at the end of a stream's LSNs, after 2^32 - 2
-    // segments), read_only, wrong_thread, failed.
+    // service), record_too_large (over kLargeRecordBytesMax), full (who holds the space is named,
+    // and what makes room; not with a reservation; also at the end of a stream's LSNs, after 2^32 -
+    // 2 segments), read_only, wrong_thread, failed.
     Result<Lsn> append(Bytes record, const AppendOptions& options = {});
     // The same with the record gathered from several pieces.
     Result<Lsn> append(std::span<const Bytes> pieces, const AppendOptions& options = {});
+
+    // The same for a record whose length is not known, or that is not in memory.
+    // Errors: invalid_argument (a reservation), read_only, wrong_thread, failed.
+    Result<RecordWriter> begin_record(const AppendOptions& options = {});
 
     // Appends each element of `records` as a record of its own, in order and with no record of
     // another thread between them, and returns the LSN of the last. `lsns` is empty, or has one
     // element for each record and receives their LSNs. Threads and durability are as for append.
     // A forced batch costs one fence, or one sync on a disk. A batch may be as large as the free
     // space; one of more than a quarter segment may span segments, costs a fence for each of them,
-    // and makes the stream's other writers wait. A batch is not atomic: a crash before the call
-    // returns may leave any prefix of it. On error nothing was appended, but for `failed` and `io`.
+    // and makes the stream's other writers wait. Unless BatchOptions::atomic is set, a crash before
+    // the batch is durable may leave any prefix of it. On error nothing was appended, but for
+    // `failed` and `io`.
     // Errors: invalid_argument (an empty batch, an empty record, the size of `lsns`),
     // record_too_large (the message has the index), full, read_only, wrong_thread, failed.
     Result<Lsn> append_batch(std::span<const Bytes> records, const BatchOptions& options = {},
                              std::span<Lsn> lsns = {});
 
+    // Discards every record whose LSN is greater than `lsn`, also from the middle of a batch.
+    // Durable at return, with all records that remain; a crash discards all of them or none. Their
+    // LSNs are not used again, and their space is free once the low-water mark has passed it. It
+    // needs no free space, and takes about as long as writing the records did.
+    // Errors: below_low_water (released records would be discarded), never_appended, pinned (a
+    // Reader of this Log is in a segment that would change), invalid_argument (the stream belongs
+    // to a Node), corrupt, read_only, wrong_thread, failed.
+    Result<void> truncate_after(Lsn lsn);
+
     // Promises space for `records` records of up to `record_bytes` each. Any thread.
     // Errors: invalid_argument (a size or number of 0; the stream was created without
-    // Reserve::yes), record_too_large, full, read_only.
+    // Reserve::yes), record_too_large (over record_bytes_max()), full, read_only.
     Result<Reservation> reserve(uint64_t record_bytes, uint32_t records = 1);
     // The same for what an earlier life of the log had promised. It cannot fail with `full` if no
     // more is asked for than was promised then, and nothing was appended before in this life.
@@ -316,6 +393,7 @@ class Stream {
     Lsn appended() const;
     Lsn low_water() const;  // the oldest LSN that may still be read
 
+    // The longest record that is one frame: about a quarter segment. Longer ones are large records.
     uint64_t record_bytes_max() const;
     Counters counters() const;
 

@@ -30,7 +30,7 @@ enum class Errc : int32_t {
     unsupported_version = 12,  // a newer format, or an unknown incompatible feature
     corrupt = 13,              // bytes that must verify do not; lsn and range say which
     full = 14,                 // no log space; the message names who holds it
-    record_too_large = 15,     // longer than a quarter segment
+    record_too_large = 15,     // longer than the limit that the message states
     read_only = 16,            // the log was opened read-only
     never_appended = 17,       // the LSN is not below the appended frontier
     below_low_water = 18,      // the LSN was released
