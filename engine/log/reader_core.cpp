@@ -285,7 +285,7 @@ Result<Record> ReaderCore::record_at(Lsn lsn) {
     Entry entry;
     if (auto read = read_entry(lsn.value, entry); !read) return fail(std::move(read.error()));
     if (entry.kind != Entry::Kind::record) return fail(no_record(lsn.value));
-    start_ = lsn.value;
+    if (lsn.value < start_ || lsn.value > position_) start_ = lsn.value;
     return deliver(entry, Payload::whole);
 }
 

@@ -51,6 +51,7 @@ Manager::Manager(const NodeOptions& options, Setup setup)
       admission_(setup.life.node, options_.limits.transactions, mutex_, executor_, reporter_),
       participants_(options_, mutex_, executor_, reporter_, table_, log_, admission_),
       participant_log_(mutex_, table_, log_, participants_),
+      checkpoints_(mutex_, table_, log_, participants_),
       stepper_({table_, log_, outcomes_, acks_, timers_, admission_, participants_, stats_,
                 executor_, std::move(setup.surroundings.on_handed_over)}) {}
 

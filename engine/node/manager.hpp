@@ -28,6 +28,7 @@
 #include "node/ack_queue.hpp"
 #include "node/actions.hpp"
 #include "node/admission.hpp"
+#include "node/checkpoints.hpp"
 #include "node/gate.hpp"
 #include "node/node_log.hpp"
 #include "node/node_stats.hpp"
@@ -171,6 +172,7 @@ class Manager {
     AckQueue& acks() { return acks_; }
     Participants& participants() { return participants_; }
     ParticipantLog& participant_log() { return participant_log_; }
+    Checkpoints& checkpoints() { return checkpoints_; }
 
   private:
     // The caller must not hold the mutex.
@@ -209,6 +211,7 @@ class Manager {
     Admission admission_;
     Participants participants_;
     ParticipantLog participant_log_;
+    Checkpoints checkpoints_;
     Stepper stepper_;
 };
 

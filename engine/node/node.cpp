@@ -54,7 +54,7 @@ Service::Service(std::string name, ServiceClass role, Keeps keeps)
     : name_(std::move(name)), role_(role), keeps_(keeps) {}
 
 Result<void> Service::recover(Replay& replay) {
-    if (!replay.checkpoint()) {
+    if (!replay.checkpoint_bytes()) {
         const auto first = replay.next();
         if (!first) return fail(first.error());
         if (!*first) return {};
@@ -84,7 +84,13 @@ Result<void> Service::read_back(const Tid& tid,
 }
 Result<void> Service::checkpoint(Bytes state, std::span<const Tid> open) {
     if (auto done = check_node(); !done) return done;
-    return manager_->participant_log().checkpoint(id_, state, open);
+    return manager_->checkpoints().write(id_, state, open);
+}
+Result<CheckpointWriter> Service::begin_checkpoint(std::span<const Tid> open) {
+    if (auto done = check_node(); !done) return fail(std::move(done.error()));
+    auto begun = manager_->checkpoints().begin(id_, open);
+    if (!begun) return fail(std::move(begun.error()));
+    return CheckpointWriter(std::move(*begun));
 }
 
 // --- Question -----------------------------------------------------------------------------------

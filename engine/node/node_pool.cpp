@@ -128,7 +128,8 @@ Result<ServiceId> NodePool::ensure_participant(const std::string& name) {
 namespace cinnabar {
 
 bool is_of_node(const Log& log, std::string_view stream) {
-    return stream == node::kStream && std::ranges::any_of(log.services(), node::is_manager_row);
+    return format::is_node_stream(stream) &&
+           std::ranges::any_of(log.services(), node::is_manager_row);
 }
 
 }  // namespace cinnabar

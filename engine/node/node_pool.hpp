@@ -16,11 +16,11 @@
 
 #include "cinnabar/log.hpp"
 #include "cinnabar/tid.hpp"
+#include "format/node_names.hpp"
 
 namespace cinnabar::node {
 
-// The name of the manager's row is this prefix and the node id, as in "node 1".
-inline constexpr std::string_view kManagerRowPrefix = "node ";
+using format::kManagerRowPrefix;
 
 // Returns the node that the pool belongs to, if any.
 std::optional<NodeId> node_of(const Log& log);

@@ -133,6 +133,7 @@ Result<void> Manager::remove_service(const std::string& name) {
     // make that participant part of the old transactions.
     if (auto done = log_.make_durable(); !done) return done;
     if (auto done = log_.pool().log().remove_service(*id); !done) return done;
+    if (auto done = StateStream(log_.pool().log(), *id).remove(); !done) return done;
     reporter_.notice("an operator has removed service '" + name + "'");
     return log_.release();
 }

@@ -1,5 +1,5 @@
-// The participants' access to the log: they append records, read them back to undo a transaction,
-// and write checkpoints. Nothing here steps the state machine.
+// The participants' access to the log: they append records, and read them back to undo a
+// transaction. Nothing here steps the state machine.
 //
 // Has no state of its own: a transaction's records are listed in its branch. The caller must not
 // hold the node's mutex. Every method but append() takes it.
@@ -8,7 +8,6 @@
 #include <cstdint>
 #include <functional>
 #include <mutex>
-#include <span>
 
 #include "cinnabar/node.hpp"
 #include "node/node_log.hpp"
@@ -23,17 +22,14 @@ class ParticipantLog {
                    const Participants& participants)
         : mutex_(mutex), table_(table), log_(log), participants_(participants) {}
 
-    // These implement Work::append, Question::append, Service::read_back and Service::checkpoint.
+    // These implement Work::append, Question::append and Service::read_back.
     Result<Lsn> append(const Tid& tid, ServiceId service, Bytes record, uint16_t kind);
     Result<Lsn> append_before_vote(const Tid& tid, ServiceId service, uint32_t request,
                                    Bytes record, uint16_t kind);
     Result<void> read_back(const Tid& tid, ServiceId service,
                            const std::function<void(const Written&)>& visit);
-    Result<void> checkpoint(ServiceId service, Bytes state, std::span<const Tid> open);
 
   private:
-    Result<void> write_checkpoint(ServiceId service, Bytes state, std::span<const Tid> open);
-
     std::mutex& mutex_;
     TransactionTable& table_;
     NodeLog& log_;

@@ -335,4 +335,18 @@ std::optional<Checkpoint> decode_checkpoint(Bytes bytes) {
     return checkpoint;
 }
 
+std::vector<std::byte> encode(const StateId& id) {
+    ByteWriter out(kStateIdBytes);
+    out.number(id.point.value, 8);
+    out.number(id.incarnation, 4);
+    out.number(id.low_water.value, 8);
+    return out.take();
+}
+
+std::optional<StateId> decode_state_id(Bytes bytes) {
+    if (bytes.size() < kStateIdBytes) return {};
+    ByteReader in(bytes);
+    return StateId{{in.number(8)}, static_cast<uint32_t>(in.number(4)), {in.number(8)}};
+}
+
 }  // namespace cinnabar::node

@@ -10,11 +10,12 @@
 #include "cinnabar/result.hpp"
 #include "cinnabar/tid.hpp"
 #include "commit/protocol.hpp"
+#include "format/node_names.hpp"
 
 namespace cinnabar::node {
 
 // In which all records of a node stand.
-inline constexpr std::string_view kStream = "transactions";
+inline constexpr std::string_view kStream = format::kNodeStream;
 
 // The frame's `kind`. Of the manager's own records:
 inline constexpr uint16_t kPrepared = 1;
@@ -29,7 +30,11 @@ inline constexpr uint16_t kDropped = 9;
 inline constexpr uint16_t kReason = 10;
 // Of a service's records: its own, below this; or a checkpoint.
 inline constexpr uint16_t kKindsEnd = 0xFF00;
+inline constexpr uint16_t kLargeCheckpoint = 0xFFFE;  // Its state is in another stream.
 inline constexpr uint16_t kCheckpoint = 0xFFFF;
+constexpr bool is_checkpoint(uint16_t kind) {
+    return kind == kCheckpoint || kind == kLargeCheckpoint;
+}
 
 // A Tid: node (48 bits), incarnation (32), sequence (48). Every record of a service begins with
 // one.
@@ -103,5 +108,17 @@ struct Checkpoint {
 };
 std::vector<std::byte> encode(const Checkpoint& checkpoint);
 std::optional<Checkpoint> decode_checkpoint(Bytes bytes);
+
+// A large checkpoint has this in place of its state, and the record with the state begins with it.
+struct StateId {
+    Lsn point;  // The end of the node's stream when the checkpoint began.
+    uint32_t incarnation = 0;
+    Lsn low_water;  // The participant's low-water mark at that time.
+    friend bool operator==(const StateId&, const StateId&) = default;
+};
+inline constexpr size_t kStateIdBytes = 20;
+std::vector<std::byte> encode(const StateId& id);
+// Reads the beginning of `bytes`.
+std::optional<StateId> decode_state_id(Bytes bytes);
 
 }  // namespace cinnabar::node

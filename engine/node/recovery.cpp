@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "node/last_checkpoint.hpp"
 #include "node/records.hpp"
 
 namespace cinnabar::node {
@@ -18,24 +19,21 @@ class Replaying {
 
     // Nothing below `mark` is the service's; but copies stand for what was below. `note` is called
     // with each record of a transaction that is still undecided.
-    Replaying(const Stream& stream, ServiceId service, Lsn mark, OutcomeOf outcome_of, Note note)
-        : needed_from(mark),
+    Replaying(const Stream& stream, ServiceId service, Lsn mark, LastCheckpoint last,
+              OutcomeOf outcome_of, Note note)
+        : checkpoint(std::move(last)),
+          needed_from(mark),
           stream_(stream),
           service_(service),
           rest_from_(mark),
           outcome_of_(std::move(outcome_of)),
           note_(std::move(note)) {}
 
-    Result<void> begin(std::optional<Lsn> checkpoint) {
-        if (!checkpoint) return read_from({});
-        if (auto done = read_from(*checkpoint); !done) return done;
-        const auto record = reader_->next();
-        if (!record) return fail(record.error());
-        const auto found = decode_checkpoint((*record)->payload);
-        if (!found) return fail(not_of_a_node((*record)->lsn, "is not a checkpoint"));
-        state.emplace(found->state.begin(), found->state.end());
-        named_ = found->open;
-        rest_from_ = found->rest_from.value == 0 ? *checkpoint : found->rest_from;
+    Result<void> begin() {
+        const std::optional<Checkpoint>& header = checkpoint.header();
+        if (!header) return read_from({});
+        named_ = header->open;
+        rest_from_ = header->rest_from;
         needed_from = rest_from_;
         if (named_.empty()) return read_from(rest_from_);
         phase_ = Phase::search;
@@ -62,7 +60,7 @@ class Replaying {
                 return std::optional<Written>{};
             }
             const Record& found = **record;
-            if (found.service != service_ || found.kind == kCheckpoint) continue;
+            if (found.service != service_ || is_checkpoint(found.kind)) continue;
             if (is_rest && found.lsn < rest_from_) continue;
             if (found.payload.size() < kTidBytes)
                 return fail(not_of_a_node(found.lsn, "has no transaction id"));
@@ -78,7 +76,7 @@ class Replaying {
         }
     }
 
-    std::optional<std::vector<std::byte>> state;
+    LastCheckpoint checkpoint;
     Lsn needed_from;  // once all records were read: the service needs nothing below
     bool is_through = false;
 
@@ -201,21 +199,23 @@ Result<void> replay_participant(ServiceId service, const History& history,
                                 const Participants& participants, TransactionTable& table,
                                 NodeLog& log) {
     const Lsn low_water = log.pool().low_water_of(service);
+    const auto records = history.checkpoints.find(service.value);
+    auto last = LastCheckpoint::find(
+        log.pool(), service,
+        records == history.checkpoints.end() ? std::span<const Lsn>() : records->second);
+    if (!last) return fail(std::move(last.error()));
     Replaying replaying(
-        log.pool().stream(), service, low_water,
+        log.pool().stream(), service, low_water, std::move(*last),
         [&](const Tid& tid) { return outcome_for_replay(tid, service, history, table); },
         [&](const Written& undecided) {
             Participation& part = table.branch(undecided.tid).participation_of(service);
             part.records.push_back(undecided.lsn);
             part.relocation_bytes += copy_bytes(undecided.payload.size() + kTidBytes);
         });
-    // A checkpoint below the low-water mark may be of a removed participant that had the same id.
-    std::optional<Lsn> checkpoint;
-    if (const auto found = history.checkpoints.find(service.value);
-        found != history.checkpoints.end() && found->second >= low_water)
-        checkpoint = found->second;
-    if (auto done = replaying.begin(checkpoint); !done) return done;
-    if (auto done = participants.recover(service, replaying); !done) return done;
+    if (auto done = replaying.begin(); !done) return done;
+    const auto recovered = participants.recover(service, replaying);
+    if (const auto& read = replaying.checkpoint.status(); !read) return read;
+    if (!recovered) return recovered;
 
     // The participant may have stopped early. Service::read_back must still find all its records.
     const bool has_read_all = replaying.is_through;
@@ -223,7 +223,10 @@ Result<void> replay_participant(ServiceId service, const History& history,
         if (const auto next = replaying.next(); !next && next.error().code != Errc::gap)
             return fail(next.error());
     // The node may have crashed between a checkpoint and the release that follows it.
-    return has_read_all ? log.release_participant(service, replaying.needed_from) : Result<void>{};
+    if (!has_read_all || replaying.checkpoint.is_followed_by_unfinished()) return {};
+    return log.release_participant(service, replaying.needed_from).and_then([&] {
+        return StateStream(log.pool().log(), service).release(replaying.checkpoint.large_state());
+    });
 }
 
 }  // namespace
@@ -235,7 +238,11 @@ Result<RecoveredState> recover(const NodePool& pool, const commit::Options& opti
     auto reader = pool.stream().read();
     if (!reader) return fail(std::move(reader.error()));
     for (;;) {
-        auto next = reader->next();
+        auto next = reader->next_in_pieces();
+        // Of a participant's record the Tid is enough.
+        if (next && *next && (*next)->service == pool.manager_id() &&
+            (*next)->payload.size() != (*next)->payload_bytes)
+            next = reader->at((*next)->lsn);
         if (!next && next.error().code == Errc::gap) {
             if (pool.restored() != 0) {
                 reporter.alarm(next.error().message + ": outcome and prepare records may be lost");
@@ -252,8 +259,10 @@ Result<RecoveredState> recover(const NodePool& pool, const commit::Options& opti
             return state;
         }
         const Record& record = **next;
-        if (record.kind == kCheckpoint) {
-            state.history.checkpoints[record.service.value] = record.lsn;
+        if (is_checkpoint(record.kind)) {
+            std::vector<Lsn>& records = state.history.checkpoints[record.service.value];
+            if (record.kind == kCheckpoint) records.clear();
+            records.push_back(record.lsn);
         } else if (record.service == pool.manager_id()) {
             if (auto done = analyse_manager_record(record, low_water, state); !done)
                 return fail(std::move(done.error()));
@@ -294,7 +303,13 @@ Result<void> recover_resources(Participants& participants, TransactionTable& tab
 namespace cinnabar {
 
 const std::optional<std::vector<std::byte>>& Replay::checkpoint() const {
-    return replaying_.state;
+    return replaying_.checkpoint.whole_state();
+}
+std::optional<uint64_t> Replay::checkpoint_bytes() const {
+    return replaying_.checkpoint.state_bytes();
+}
+Result<Bytes> Replay::next_checkpoint_piece() {
+    return replaying_.checkpoint.next_piece();
 }
 Result<std::optional<Written>> Replay::next() {
     return replaying_.next();

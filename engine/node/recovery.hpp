@@ -6,6 +6,7 @@
 #include <map>
 #include <string>
 #include <unordered_map>
+#include <vector>
 
 #include "commit/machine.hpp"
 #include "node/node_log.hpp"
@@ -20,7 +21,8 @@ namespace cinnabar::node {
 // What the replay pass needs from the analysis pass.
 struct History {
     std::unordered_map<Tid, Outcome> outcomes;  // Every outcome that is in the log.
-    std::map<uint16_t, Lsn> checkpoints;        // The last checkpoint of each service id.
+    // The checkpoint records of each service id, from the last one that holds its state on.
+    std::map<uint16_t, std::vector<Lsn>> checkpoints;
 };
 
 struct RecoveredState {

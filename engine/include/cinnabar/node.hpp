@@ -45,6 +45,7 @@ namespace cinnabar {
 namespace node {
 class Gate;
 class Manager;
+class OpenCheckpoint;
 class Replaying;
 struct Branch;
 }  // namespace node
@@ -93,8 +94,14 @@ struct Written {
 // What a service finds of its earlier life.
 class Replay {
   public:
-    // The state that it gave to its last checkpoint; nothing: there is none.
+    // The state that it gave to its last checkpoint; nothing: there is none. If the state cannot be
+    // read, this is nothing too, and Node::open fails.
     const std::optional<std::vector<std::byte>>& checkpoint() const;
+    // The same state in constant memory: its length, and then its bytes in pieces, which need not
+    // be those that were written. A piece is valid until the next call, and is empty after the
+    // last. Errors: corrupt, gap.
+    std::optional<uint64_t> checkpoint_bytes() const;
+    Result<Bytes> next_checkpoint_piece();
     // The next record that is not in that state: those of a transaction in the order in which they
     // were written, and before those of others that have waited for its end. Also of transactions
     // that have aborted, and that the service may have undone long ago. Nothing: that was the last.
@@ -140,6 +147,30 @@ class Question {
     ServiceId service_;
     uint32_t number_;
     bool early_;
+};
+
+// A checkpoint whose point is fixed and whose state is being written, while transactions go on. The
+// previous checkpoint stays in force until finish() has succeeded. An error, a crash or the
+// destructor abandons the new one, and frees the space of its state. One thread at a time, and it
+// ends before the node.
+class CheckpointWriter {
+  public:
+    CheckpointWriter(CheckpointWriter&&) noexcept;
+    CheckpointWriter& operator=(CheckpointWriter&&) noexcept;
+    ~CheckpointWriter();
+
+    // Adds bytes to the state, in constant memory. Errors: as Stream::append, Log::add_stream and
+    // Log::add_service; ended (the checkpoint was finished or abandoned).
+    Result<void> write(Bytes state);
+    // The checkpoint is durable at return, and the log before its point is released.
+    // Errors: as write() and Log::release.
+    Result<void> finish();
+    void abandon();
+
+  private:
+    friend class Service;
+    explicit CheckpointWriter(std::unique_ptr<node::OpenCheckpoint> open);
+    std::unique_ptr<node::OpenCheckpoint> open_;
 };
 
 enum class Keeps : uint8_t {
@@ -191,10 +222,15 @@ class Service {
     // that it has worked for and not ended, each from before its first Work ends. Neither may
     // change from their making until this returns: hold the one lock under which Works add to
     // `open` and end() applies. What transactions under way have written is copied to the end of
-    // the log, if there is room. Errors: as Stream::append (record_too_large: a state is one
-    // record) and Log::release; invalid_argument (the service keeps no records; a transaction in
-    // `open` has ended); failed (the service is in no node).
+    // the log, if there is room. A state of more than a quarter segment needs free space beside the
+    // previous one, and a stream and a service of its own in the pool's tables; it cannot use the
+    // restart reserve. Errors: as CheckpointWriter::finish; invalid_argument (the service keeps no
+    // records; a transaction in `open` has ended); working (another checkpoint of the service is in
+    // progress); failed (the service is in no node).
     Result<void> checkpoint(Bytes state, std::span<const Tid> open);
+    // The same without stopping the service. Hold its lock only for this call, and take a snapshot
+    // of the state under it. Then write the snapshot to the result. Errors: as checkpoint().
+    Result<CheckpointWriter> begin_checkpoint(std::span<const Tid> open);
 
   private:
     friend class node::Manager;
