@@ -39,6 +39,7 @@ std::string_view name_of(Errc code) {
         case Errc::no_resource: return "no_resource";
         case Errc::replaced: return "replaced";
         case Errc::unsafe_shutdown: return "unsafe_shutdown";
+        case Errc::discarded: return "discarded";
         case Errc::no_memory: return "no_memory";
     }
     return "unknown";

@@ -130,8 +130,12 @@ struct StreamLine {
     // While this verifies, the frames from its value up to `durable` are being discarded. The key
     // is the complement of the stream's number.
     RegisterSlot truncating;
-    uint64_t truncations = 0;  // Changes when a truncation begins and when it ends.
-    std::array<uint64_t, 3> zero = {};
+    // The rest is for readers in other processes. It is never flushed, and the writer never relies
+    // on it.
+    uint64_t truncations = 0;    // Changes when a truncation begins and when it ends.
+    uint64_t announced = 0;      // The stream is durable below this LSN.
+    uint64_t announced_for = 0;  // The number of the stream that `announced` is about.
+    uint64_t next_ordinal = 0;   // The stream has linked all segments below this ordinal.
 };
 static_assert(sizeof(StreamLine) == kLineBytes);
 

@@ -85,25 +85,20 @@ void check_headers(const pool::Space& space, const std::vector<CheckedStream>& s
     }
 }
 
-void check_frames(const pool::Space& space, const CheckedStream& stream,
-                  std::vector<Damage>& damage) {
-    for (format::SegmentLife life : stream.segments) {
-        life.unreadable = space.unreadable_in(life.base, life.segment_bytes);
-        uint64_t offset = format::kFramesOffset;
-        while (offset < life.segment_bytes && life.lsn_at(offset) < stream.end) {
-            const format::Seen seen = format::look(life, offset, true);
-            if (seen.verdict == Verdict::valid) {
-                if (seen.header.type() == format::FrameType::gap)
-                    report(space, damage, stream.name, "gap", Lsn{life.lsn_at(offset)},
-                           life.base + offset, seen.frame_bytes);
-                offset += seen.frame_bytes;
-                continue;
-            }
-            const uint64_t next = next_valid(life, offset + format::kLineBytes);
-            report(space, damage, stream.name, name_of(seen.verdict), Lsn{life.lsn_at(offset)},
-                   life.base + offset, next - offset);
-            offset = next;
-        }
+void check_frames(const format::SegmentLife& life, uint64_t file_offset,
+                  const CheckedStream& stream, std::vector<Damage>& damage) {
+    uint64_t offset = format::kFramesOffset;
+    while (offset < life.segment_bytes && life.lsn_at(offset) < stream.end) {
+        const format::Seen seen = format::look(life, offset, true);
+        const bool is_valid = seen.verdict == Verdict::valid;
+        const uint64_t next =
+            is_valid ? offset + seen.frame_bytes : next_valid(life, offset + format::kLineBytes);
+        if (!is_valid || seen.header.type() == format::FrameType::gap)
+            damage.push_back({stream.name,
+                              std::string(is_valid ? "gap" : name_of(seen.verdict)),
+                              Lsn{life.lsn_at(offset)},
+                              {file_offset + offset, next - offset}});
+        offset = next;
     }
 }
 

@@ -25,8 +25,8 @@ std::vector<Damage> check_tables(const pool::Space& space);
 void check_headers(const pool::Space& space, const std::vector<CheckedStream>& streams,
                    std::vector<Damage>& damage);
 
-// The frames of a stream. Its segments must stay its own meanwhile.
-void check_frames(const pool::Space& space, const CheckedStream& stream,
-                  std::vector<Damage>& damage);
+// The frames of one segment of the stream, which is at `file_offset`.
+void check_frames(const format::SegmentLife& life, uint64_t file_offset,
+                  const CheckedStream& stream, std::vector<Damage>& damage);
 
 }  // namespace cinnabar::log

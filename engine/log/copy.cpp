@@ -2,15 +2,18 @@
 #include "cinnabar/copy.hpp"
 
 #include <algorithm>
+#include <thread>
 
 #include "base/crc32c_path.hpp"
 #include "base/refused_resource.hpp"
 #include "log/copy_pool.hpp"
 #include "log/parallel.hpp"
+#include "log/read_only_engine.hpp"
 #include "log/scan.hpp"
 #include "log/survey.hpp"
 #include "pool/pmemobj_header.hpp"
 #include "pool/pool.hpp"
+#include "pool/pool_view.hpp"
 #include "pool/raw_pool.hpp"
 #include "pool/tables.hpp"
 
@@ -18,45 +21,33 @@ namespace cinnabar {
 
 namespace {
 
-Error damage_error(const Damage& damage) {
-    return {
-        Errc::corrupt,
-        log::words_of(damage) + "; nothing was copied. Salvage the pool to save its intact records",
-        damage.lsn, damage.range};
-}
-
-// Everything that an open for writing would refuse.
-Result<void> check_sound(const pool::Space& space, const std::string& name,
-                         std::vector<std::string>& notes) {
-    if (auto sound = pool::check_tables(space, space.id, name); !sound) return sound;
-    log::PoolScan scan = log::scan_pool(space, log::parallel_for);
-    notes.insert(notes.end(), scan.notes.begin(), scan.notes.end());
-    if (scan.damage.empty()) return {};
-    return fail(damage_error(scan.damage.front()));
-}
-
 // What the open does not verify: frames below the testimony of the links.
 Result<void> check_frames(const log::PoolSurvey& survey) {
     for (const log::StreamSurvey& stream : survey.streams) {
         if (stream.holes.empty()) continue;
         const log::Hole& hole = stream.holes.front();
-        return fail(
-            damage_error({pool::name_in(stream.entry), hole.verdict, Lsn{hole.begin}, hole.range}));
+        return fail(log::nothing_copied(
+            {pool::name_in(stream.entry), hole.verdict, Lsn{hole.begin}, hole.range}));
     }
     return {};
+}
+
+pool::CreateOptions sizes_for(const pool::Space& old, const log::PoolSurvey& survey,
+                              uint64_t old_file_bytes, const CopyOptions& options) {
+    pool::CreateOptions create;
+    create.segment_bytes = old.segment_bytes;
+    create.segments_min = std::max(survey.segments_needed(), pool::kSegmentsMin);
+    create.pool_bytes = options.pool_bytes != 0
+                            ? options.pool_bytes
+                            : std::max(old_file_bytes, pool::pool_bytes_min(old.segment_bytes,
+                                                                            create.segments_min));
+    return create;
 }
 
 Result<CopyReport> make_copy(const pool::Space& old, const log::PoolSurvey& survey,
                              uint64_t old_file_bytes, const std::filesystem::path& to,
                              const CopyOptions& options, CopyReport report) {
-    const uint32_t needed = std::max(survey.segments_needed(), pool::kSegmentsMin);
-    pool::CreateOptions create;
-    create.segment_bytes = old.segment_bytes;
-    create.segments_min = needed;
-    create.pool_bytes =
-        options.pool_bytes != 0
-            ? options.pool_bytes
-            : std::max(old_file_bytes, pool::pool_bytes_min(old.segment_bytes, needed));
+    const pool::CreateOptions create = sizes_for(old, survey, old_file_bytes, options);
     report.pool_bytes = create.pool_bytes / format::kPageBytes * format::kPageBytes;
     report.notes.insert(report.notes.end(), survey.notes.begin(), survey.notes.end());
     auto made = pool::Pool::create(to, create, [&](const pool::Space& fresh) {
@@ -66,30 +57,79 @@ Result<CopyReport> make_copy(const pool::Space& old, const log::PoolSurvey& surv
     return report;
 }
 
+// Repeats what fails because the writer was in its way. Corruption may be a change that is half
+// done.
+template <class Attempt>
+auto beside_writer(Attempt&& attempt) {
+    constexpr int kAttempts = 20;
+    constexpr std::chrono::milliseconds kPause{5};
+    for (int tried = 1, corrupt = 0;; ++tried) {
+        auto done = attempt();
+        if (done) return done;
+        const Errc code = done.error().code;
+        if (code == Errc::below_low_water && tried == kAttempts)
+            done.error().message +=
+                "; the writer releases the log faster than it can be copied: hold it with a "
+                "service, and try again";
+        if (tried == kAttempts ||
+            (code != Errc::below_low_water && (code != Errc::corrupt || ++corrupt > 2)))
+            return done;
+        std::this_thread::sleep_for(kPause);
+    }
+}
+
+// Creating the new file takes long, so the old pool is surveyed again after that.
+Result<CopyReport> copy_beside_writer(pool::PoolView& old, const log::ReadOnlyEngine& engine,
+                                      const std::filesystem::path& to, const CopyOptions& options) {
+    return beside_writer([&]() -> Result<CopyReport> {
+        const auto first = engine.survey();
+        if (!first) return fail(first.error());
+        const pool::CreateOptions create =
+            sizes_for(*old.space(), *first, old.file_bytes(), options);
+        CopyReport report;
+        const auto made = pool::Pool::create(to, create, [&](const pool::Space& fresh) {
+            report = {.notes = old.notes(),
+                      .pool_bytes = create.pool_bytes / format::kPageBytes * format::kPageBytes};
+            return engine.survey().and_then([&](const log::PoolSurvey& later) {
+                const bool fits = later.segments_needed() <= fresh.segments.size();
+                return log::copy_pool_into(*old.space(), fits ? later : *first, fresh, report);
+            });
+        });
+        return made.map([&] { return report; });
+    });
+}
+
 Result<CopyReport> copy_sound(const std::filesystem::path& from, const std::filesystem::path& to,
                               const CopyOptions& options) {
     if (auto ok = check_crc32c_path(); !ok) return fail(std::move(ok.error()));
-    pool::OpenOptions open;
-    open.read_only = true;
-    open.lock_timeout = options.lock_timeout;
-    auto old = pool::Pool::open(from, open);
-    if (!old) return fail(std::move(old.error()));
-    CopyReport report;
-    report.notes = old->notes();
-    if (auto sound = check_sound(old->space(), pool::quoted(from), report.notes); !sound)
-        return fail(std::move(sound.error()));
-    const log::PoolSurvey survey =
-        log::survey_pool(old->space(), log::Condition::sound, log::parallel_for);
-    if (auto sound = check_frames(survey); !sound) return fail(std::move(sound.error()));
-    return make_copy(old->space(), survey, old->file_bytes(), to, options, std::move(report));
+    const auto opened = pool::PoolView::open(from, {.lock_timeout = options.lock_timeout});
+    if (!opened) return fail(opened.error());
+    pool::PoolView& old = **opened;
+    OpenReport scanned;
+    const log::ReadOnlyEngine engine([&] { return old.space(); }, [&] { return old.has_writer(); },
+                                     old.medium().domain, log::parallel_for, scanned);
+    if (old.has_writer()) return copy_beside_writer(old, engine, to, options);
+
+    const auto space = old.space();
+    auto sound = pool::check_tables(*space, space->id, pool::quoted(from));
+    if (sound && !scanned.clean()) sound = fail(log::nothing_copied(scanned.damage.front()));
+    log::PoolSurvey survey;
+    if (sound) survey = log::survey_pool(*space, log::Condition::sound, log::parallel_for);
+    if (sound) sound = check_frames(survey);
+    CopyReport report{.notes = old.notes()};
+    report.notes.insert(report.notes.end(), scanned.notes.begin(), scanned.notes.end());
+    if (old.has_writer()) return copy_beside_writer(old, engine, to, options);
+    auto copied = sound.and_then([&] {
+        return make_copy(*space, survey, old.file_bytes(), to, options, std::move(report));
+    });
+    return !copied && old.has_writer() ? copy_beside_writer(old, engine, to, options) : copied;
 }
 
 // Only libpmemobj knows the device's count. The answer is no if it cannot open the pool.
 bool had_unsafe_shutdown(const std::filesystem::path& path, const CopyOptions& options) {
     if (!pool::was_left_open(path)) return false;
-    const auto opened =
-        pool::Pool::open(path, {.read_only = true, .lock_timeout = options.lock_timeout});
-    return opened && opened->had_unsafe_shutdown();
+    const auto opened = pool::PoolView::open(path, {.lock_timeout = options.lock_timeout});
+    return opened && (*opened)->had_unsafe_shutdown();
 }
 
 Result<CopyReport> copy_corrupt(const std::filesystem::path& from, const std::filesystem::path& to,

@@ -5,6 +5,7 @@
 #include <cstring>
 #include <map>
 
+#include "base/shared_word.hpp"
 #include "format/verdict.hpp"
 #include "log/scan.hpp"
 #include "medium/pmem_medium.hpp"
@@ -50,6 +51,11 @@ class FreshPool {
         std::byte* to = space_.segments[life.segment] + life.offset_of(header.lsn);
         medium_.store_frame(Site::none, to, std::bit_cast<FrameWords>(header), parts, life.seed,
                             StoreKind::cached);
+    }
+
+    void erase() {
+        for (; used_ > 0; --used_)
+            medium_.zero(Site::none, space_.segments[used_ - 1], space_.segment_bytes);
     }
 
     template <class T>
@@ -121,17 +127,35 @@ class StreamCopier {
     }
 
     Result<StreamCopy> run() {
-        for (size_t i = 0; i < stream_.segments.size(); ++i)
-            if (auto done = copy_segment(i); !done) return fail(std::move(done.error()));
+        for (size_t i = 0; i < stream_.segments.size(); ++i) {
+            const auto done = copy_segment(i);
+            if (has_changed(i))
+                return fail({Errc::below_low_water,
+                             "the writer of stream '" + report_.name +
+                                 "' reused or truncated a segment before it was copied",
+                             Lsn{(stream_.first_ordinal + i) * span_}, std::nullopt});
+            if (!done) return fail(done.error());
+        }
         return std::move(report_);
     }
 
   private:
+    // A writer in another process may have changed the frames between their check and their copy.
+    bool has_changed(size_t i) const {
+        const auto& from = stream_.segments[i];
+        return (from && !is_current(life_of(old_, from->segment, from->generation, 0))) ||
+               load_shared(old_.catalogue->stream_line(stream_.row).truncations) !=
+                   stream_.truncations;
+    }
+
     Result<void> copy_segment(size_t i) {
         const uint64_t base_lsn = (stream_.first_ordinal + i) * span_;
         const SegmentLife to = fresh_.take_segment(base_lsn);
         store_link(to);
         previous_ = to;
+        if (stream_.segments[i])
+            unreadable_ =
+                old_.unreadable_in(old_.segments[stream_.segments[i]->segment], old_.segment_bytes);
         const uint64_t end = std::min(stream_.end, to.end_lsn());
         for (uint64_t lsn = base_lsn + kLineBytes; lsn < end;) {
             if (next_hole_ < stream_.holes.size() && stream_.holes[next_hole_].begin == lsn) {
@@ -199,10 +223,14 @@ class StreamCopier {
     Result<uint64_t> copy_frame(const OldSegment& from, const SegmentLife& to, uint64_t lsn) {
         SegmentLife life = life_of(old_, from.segment, from.generation, to.base_lsn);
         life.discarded = stream_.discarded;
+        life.unreadable = unreadable_;
         const uint64_t offset = life.offset_of(lsn);
         const format::Seen seen = format::look(life, offset, true);
         if (seen.verdict != format::Verdict::valid)
-            return fail(Errc::io, "the pool changed while it was being copied; try again");
+            return fail(nothing_copied({report_.name,
+                                        std::string(name_of(seen.verdict)),
+                                        Lsn{lsn},
+                                        {old_.offset_of(life.base + offset), kLineBytes}}));
         const std::byte* payload = life.base + offset + format::kHeaderBytes;
         const uint64_t bytes = seen.header.payload_bytes();
         switch (seen.header.type()) {
@@ -253,6 +281,7 @@ class StreamCopier {
     StreamCopy report_;
     Survivors survivors_;
     std::optional<SegmentLife> previous_;
+    std::vector<Bytes> unreadable_;  // Of the segment that is being copied.
     size_t next_hole_ = 0;
 };
 
@@ -299,12 +328,21 @@ std::vector<uint64_t> marks_of(const PoolSurvey& survey, const StreamSurvey& str
 
 }  // namespace
 
+Error nothing_copied(const Damage& damage) {
+    return {Errc::corrupt,
+            words_of(damage) + "; nothing was copied. Salvage the pool to save its intact records",
+            damage.lsn, damage.range};
+}
+
 Result<void> copy_pool_into(const pool::Space& old, const PoolSurvey& survey,
                             const pool::Space& fresh_space, CopyReport& report) {
     FreshPool fresh(fresh_space);
     for (const StreamSurvey& stream : survey.streams) {
         auto copied = StreamCopier(old, stream, marks_of(survey, stream), fresh).run();
-        if (!copied) return fail(std::move(copied.error()));
+        if (!copied) {
+            fresh.erase();
+            return fail(std::move(copied.error()));
+        }
         report.streams.push_back(std::move(*copied));
     }
     store_tables(survey, fresh);

@@ -15,6 +15,7 @@
 
 #include "format/node_names.hpp"
 #include "log/check_pool.hpp"
+#include "log/engine_base.hpp"
 #include "log/holder.hpp"
 #include "log/recover.hpp"
 #include "log/scan.hpp"
@@ -24,8 +25,8 @@
 namespace cinnabar::log {
 
 struct EngineOptions {
-    bool read_only = false;
     bool forced_cached = false;
+    bool has_outside_readers = false;  // Other processes may be reading the pool.
     uint32_t spares_max = 0;
     uint32_t low_space_segments = 0;
     std::function<void(const LowSpace&)> on_low_space;  // may be empty
@@ -39,62 +40,19 @@ struct EngineOptions {
     std::function<Result<void>()> check_file;
 };
 
-// A stream's row in the catalogue.
-struct StreamEntry {
-    uint32_t stream = 0;
-    std::string name;
-    Writers writers = Writers::one;
-    Reserve reserve = Reserve::no;
-};
-
-class EngineBase {
-  public:
-    virtual ~EngineBase() = default;
-
-    virtual std::shared_ptr<StreamCoreBase> stream(const std::string& name) = 0;
-    // The tables belong to the pool; the engine keeps the streams in step with them. `change` makes
-    // the change in the catalogue and runs under the engine's lock.
-    using Change = std::function<Result<void>()>;
-    using AddRow = std::function<Result<ServiceId>(uint64_t mark)>;
-    using AddStreamRow = std::function<Result<uint32_t>()>;
-    // `add` gives the stream its number. Errors: full (segments for its reserve), what `add`
-    // returns.
-    virtual Result<void> add_stream(StreamEntry entry, const AddStreamRow& add) = 0;
-    // Errors: pinned (somebody holds the stream), what `change` returns.
-    virtual Result<void> remove_stream(const std::string& name, const Change& change) = 0;
-    virtual Result<ServiceId> add_service(uint32_t stream, HoldFrom from, const AddRow& add) = 0;
-    virtual Result<void> remove_service(uint32_t stream, ServiceId service,
-                                        const Change& change) = 0;
-
-    // Raises a service's mark. Errors: invalid_argument, read_only, failed, io.
-    virtual Result<void> release(ServiceId service, Lsn to) = 0;
-    virtual Lsn mark(ServiceId service) const = 0;
-
-    // Errors: failed (a write-back failed; the pool takes no change until it is opened again).
-    virtual Result<void> healthy() const = 0;
-    virtual uint32_t segments_free() const = 0;
-    virtual uint32_t segments_kept_back() const = 0;
-    virtual std::vector<Damage> check() const = 0;
-    virtual Result<void> close() = 0;
-};
-
 template <World W>
 class Engine final : public EngineBase {
   public:
     using M = typename W::Medium;
 
     // Recovers. The space and the medium outlive the engine. On error nothing was written, unless
-    // the error is io. Errors: corrupt (not when read_only), io.
+    // the error is io. Errors: corrupt, io.
     static Result<std::unique_ptr<Engine>> open(const pool::Space& space, M& medium,
                                                 EngineOptions options, OpenReport& report) {
         const PoolScan scan =
             scan_pool(space, options.parallel_for, M::mutant(Mutant::torn_run_accepted));
-        report.damage = scan.damage;
-        report.notes.insert(report.notes.end(), scan.notes.begin(), scan.notes.end());
-        for (const StreamScan& stream : scan.streams)
-            report.streams.push_back(report_of(stream, space));
-        if (!scan.damage.empty() && !options.read_only)
-            return fail(damage_error(scan.damage.front()));
+        report_scan(scan, space, report);
+        if (!scan.damage.empty()) return fail(damage_error(scan.damage.front()));
         auto engine = std::unique_ptr<Engine>(new Engine(space, medium, std::move(options)));
         if (auto done = engine->recover(scan, report); !done) return fail(std::move(done.error()));
         return engine;
@@ -188,6 +146,9 @@ class Engine final : public EngineBase {
         return {};
     }
 
+    uint32_t segments_total() const override {
+        return static_cast<uint32_t>(medium_.space().segments.size());
+    }
     uint32_t segments_free() const override { return segments_.free_count(); }
     uint32_t segments_kept_back() const override { return segments_.kept_back_count(); }
 
@@ -200,7 +161,11 @@ class Engine final : public EngineBase {
         std::vector<Damage> damage;
         medium_.hold_superblocks([&] { damage = check_tables(space); });
         segments_.stand_still([&] { check_headers(space, streams, damage); });
-        for (const CheckedStream& stream : streams) check_frames(space, stream, damage);
+        for (const CheckedStream& stream : streams)
+            for (format::SegmentLife life : stream.segments) {
+                life.unreadable = space.unreadable_in(life.base, life.segment_bytes);
+                check_frames(life, space.offset_of(life.base), stream, damage);
+            }
         for (const CheckedStream& stream : streams) streams_.at(stream.name)->unpin_all(stream);
         return damage;
     }
@@ -223,42 +188,23 @@ class Engine final : public EngineBase {
     Engine(const pool::Space& space, M& medium, EngineOptions options)
         : options_(std::move(options)),
           medium_(space, medium),
-          segments_(medium_, {options_.read_only ? 0 : options_.spares_max, options_.prefault,
-                              options_.prepare_pages, options_.check_file}) {}
-
-    static StreamReport report_of(const StreamScan& stream, const pool::Space& space) {
-        const uint64_t span = format::frame_space(space.segment_bytes);
-        StreamReport report;
-        report.name = stream.name;
-        report.segments = static_cast<uint32_t>(stream.kept.size());
-        report.begin = Lsn{stream.first_ordinal * span};
-        report.low_water = Lsn{stream.mark};
-        report.testified = Lsn{stream.testified};
-        report.end = Lsn{stream.cut};
-        report.end_verdict = stream.end_verdict == format::Verdict::valid
-                                 ? std::string("end of segment")
-                                 : std::string(format::name_of(stream.end_verdict));
-        report.frames_verified = stream.frames;
-        report.bytes_verified = stream.cut - std::min(stream.cut, stream.verified_from);
-        return report;
-    }
+          segments_(medium_, {options_.spares_max, options_.prefault, options_.prepare_pages,
+                              options_.check_file}) {}
 
     Result<void> recover(const PoolScan& scan, OpenReport& report) {
         const bool heeded = !M::mutant(Mutant::ceiling_not_heeded);
         segments_.adopt(std::max(scan.greatest_generation, heeded ? scan.ceiling : 0), scan.ceiling,
                         scan.free);
         Recovery<W> recovery(medium_, segments_, scan);
-        if (!options_.read_only)
-            if (auto done = recovery.accept_what_streams_stand_on(); !done) return done;
+        if (auto done = recovery.accept_what_streams_stand_on(); !done) return done;
         for (size_t i = 0; i < scan.streams.size(); ++i) {
             const StreamScan& stream = scan.streams[i];
             const bool left_out = M::mutant(Mutant::first_stream_recovered) && i > 0;
-            if (!options_.read_only && !left_out)
+            if (!left_out)
                 if (auto done = recovery.apply(stream, report.streams[i]); !done) return done;
             adopt(start_of(scan, stream));
         }
         keep_back();
-        if (options_.read_only) return {};
         report_low_space(report);
         prepare_pages();
         return fill_spares();
@@ -300,9 +246,6 @@ class Engine final : public EngineBase {
         start.mark = stream.mark;
         start.first_ordinal = stream.first_ordinal;
         start.end = stream.cut;
-        if (options_.read_only)
-            start.known_durable =
-                medium_.testimony_counts() ? std::min(stream.testified, stream.cut) : 0;
         for (const uint32_t segment : stream.kept)
             start.segments.push_back({segment, scan.segments[segment].header.generation});
         return start;
@@ -310,8 +253,8 @@ class Engine final : public EngineBase {
 
     void adopt(const StreamStart& start) {
         streams_[start.name] = std::make_shared<StreamCore<W>>(
-            medium_, segments_, start, StreamMode{options_.read_only, options_.forced_cached},
-            hooks());
+            medium_, segments_, start,
+            StreamMode{options_.forced_cached, options_.has_outside_readers}, hooks());
     }
 
     uint32_t streams_with_reserve() const {
@@ -384,28 +327,12 @@ class Engine final : public EngineBase {
         });
     }
 
-    uint64_t mark_of(uint32_t row) const {
-        const auto value = format::read_register(
-            medium_.id(), format::register_key(format::RegisterRole::mark, row),
-            medium_.space().catalogue->marks[row]);
-        return value ? value->value : 0;
-    }
-
+    uint64_t mark_of(uint32_t row) const { return log::mark_of(medium_.space(), row); }
     uint64_t lowest_mark(uint32_t stream) const {
-        std::optional<uint64_t> lowest;
-        for (uint32_t row = 0; row < format::kServiceRows; ++row)
-            if (medium_.space().catalogue->services[row].stream == stream)
-                lowest = std::min(lowest.value_or(mark_of(row)), mark_of(row));
-        if (lowest) return *lowest;
-        for (const format::StreamRow& row : medium_.space().catalogue->streams)
-            if (row.stream == stream) return row.kept_from;
-        return 0;
+        return log::lowest_mark(medium_.space(), stream);
     }
 
     Result<void> raise_mark(StreamCore<W>& core, uint32_t row, Lsn to) {
-        if (options_.read_only)
-            return fail(Errc::read_only,
-                        "release: the log was opened read-only; open it for writing");
         const uint64_t present = mark_of(row);
         const uint64_t limit =
             M::mutant(Mutant::mark_above_durable) ? core.published() : core.durable();

@@ -1,7 +1,12 @@
 #include "log/frame_source.hpp"
 
+#include <atomic>
+#include <cstring>
+#include <new>
 #include <string>
 #include <utility>
+
+#include "log/scan.hpp"
 
 namespace cinnabar::log {
 
@@ -10,16 +15,54 @@ Result<void> FrameSource::move_to(uint64_t lsn) {
     // The old segment is unpinned last, because it keeps all later ones from being released.
     auto pinned = stream_.pin(lsn);
     if (!pinned) return fail(std::move(pinned.error()));
+    if (pinned->truncations != nullptr) {
+        if (!copy_) copy_.reset(new (std::nothrow) std::byte[pinned->life.segment_bytes]);
+        if (!copy_)
+            return fail(Errc::no_memory,
+                        "no memory for a copy of a segment of stream '" + stream_.name() + "'");
+        life_of_copy_ = pinned->life;
+        life_of_copy_.base = copy_.get();
+        life_of_copy_.unreadable.clear();
+        if (truncations_ == nullptr) noticed_truncations_ = pinned->truncations_then;
+        truncations_ = pinned->truncations;
+    }
     unpin();
     pinned_ = std::move(*pinned);
     return {};
 }
 
 Result<format::Seen> FrameSource::frame_at(uint64_t lsn) {
-    if (auto moved = move_to(lsn); !moved) return fail(std::move(moved.error()));
-    const format::Seen seen = format::look(life(), life().offset_of(lsn), true);
-    if (seen.verdict == format::Verdict::valid) return seen;
-    return fail(corrupt_at(lsn, seen.verdict));
+    for (;; unpin()) {
+        if (auto moved = move_to(lsn); !moved) return fail(std::move(moved.error()));
+        const uint64_t offset = life().offset_of(lsn);
+        const bool is_held = pinned_->truncations == nullptr;
+        const format::Seen seen =
+            is_held ? format::look(life(), offset, true) : look_at_copy(offset);
+        std::atomic_thread_fence(std::memory_order_acquire);
+        if (!is_held && load_shared(*pinned_->truncations) != pinned_->truncations_then) continue;
+        if (seen.verdict == format::Verdict::valid) return seen;
+        if (is_held || is_current(life())) return fail(corrupt_at(lsn, seen.verdict));
+    }
+}
+
+format::Seen FrameSource::look_at_copy(uint64_t offset) {
+    const format::SegmentLife& source = life();
+    const std::byte* const frame = source.base + offset;
+    if (!source.discarded.contains(source.lsn_at(offset)) || offset == format::kFramesOffset) {
+        if (!source.readable(frame, format::kLineBytes)) return format::look(source, offset, true);
+        const format::FrameHeader header = format::read_frame_header(frame);
+        const uint64_t bytes =
+            format::summed_bytes(header.type(), format::padded_bytes(header.payload_bytes()));
+        // Other bytes could overwrite the copies of frames that the reader still holds.
+        if (header.generation != static_cast<uint32_t>(source.generation) ||
+            header.lsn != source.lsn_at(offset) || bytes > source.segment_bytes - offset ||
+            !source.readable(frame, bytes)) {
+            const format::Seen seen = format::look(source, offset, true);
+            return seen.verdict == format::Verdict::valid ? look_at_copy(offset) : seen;
+        }
+        std::memcpy(&copy_[offset], frame, bytes);
+    }
+    return format::look(life_of_copy_, offset, true);
 }
 
 void FrameSource::unpin() {

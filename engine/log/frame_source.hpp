@@ -1,9 +1,15 @@
 // Gives a reader verified frames, and keeps the segment of the last one pinned.
+//
+// A read-only pool cannot pin: a writer in another process may reuse or truncate the segment at any
+// time. There a frame is copied first, and the copy is verified and delivered.
 #pragma once
 
 #include <cstdint>
+#include <memory>
 #include <optional>
+#include <utility>
 
+#include "base/shared_word.hpp"
 #include "log/stream_core_base.hpp"
 
 namespace cinnabar::log {
@@ -24,18 +30,34 @@ class FrameSource {
     // These describe the pinned segment. The bytes of a frame stay valid until it is left.
     const format::SegmentLife& life() const { return pinned_->life; }
     const std::byte* payload_at(uint64_t lsn) const {
-        return life().base + life().offset_of(lsn) + format::kHeaderBytes;
+        const std::byte* base = pinned_->truncations != nullptr ? copy_.get() : life().base;
+        return base + life().offset_of(lsn) + format::kHeaderBytes;
     }
     uint64_t file_offset_of(uint64_t lsn) const {
         return pinned_->file_offset + life().offset_of(lsn);
     }
 
+    // Whether another process has truncated the stream since notice_truncation() was last called.
+    bool has_unnoticed_truncation() const {
+        return truncations_ != nullptr && load_shared(*truncations_) != noticed_truncations_;
+    }
+    bool notice_truncation() {
+        if (!has_unnoticed_truncation()) return false;
+        noticed_truncations_ = load_shared(*truncations_);
+        return true;
+    }
+
   private:
+    format::Seen look_at_copy(uint64_t offset);
     void unpin();
     Error corrupt_at(uint64_t lsn, format::Verdict verdict) const;
 
     StreamCoreBase& stream_;
     std::optional<StreamCoreBase::Pinned> pinned_;
+    std::unique_ptr<std::byte[]> copy_;  // As long as a segment. Only frames that are read fill it.
+    format::SegmentLife life_of_copy_;
+    const uint64_t* truncations_ = nullptr;
+    uint64_t noticed_truncations_ = 0;
 };
 
 }  // namespace cinnabar::log

@@ -11,6 +11,9 @@
 // The frame at the frontier needs no slot: nobody but its owner can step over it. Both sides use
 // seq_cst, so either the owner sees the frontier arrive or the predecessor sees the slot (trap L8).
 //
+// Readers in other processes learn of each raise through a word in the pool's file. They step over
+// solid frames by themselves, so a forced append stores nothing for them.
+//
 // One writer: plain stores. A waiter makes the writer's core pass a fence before it sleeps
 // (membarrier); where that is missing, the writer publishes with a locked instruction.
 #pragma once
@@ -25,6 +28,7 @@
 #include <vector>
 
 #include "base/check.hpp"
+#include "base/shared_word.hpp"
 #include "format/layout.hpp"
 #include "log/announcer.hpp"
 #include "seam/world.hpp"
@@ -80,7 +84,19 @@ class Frontiers {
                                                                std::memory_order_relaxed)) {
             }
         }
+        share(to);
         wake_waiters();
+    }
+
+    // From now on each raise is stored in `word` too.
+    void share_with(uint64_t& word) {
+        shared_ = &word;
+        store_shared(word, durable());
+    }
+
+    // Tells readers in other processes that everything below `to` is durable.
+    void share(uint64_t to) {
+        if (shared_ != nullptr) many_ ? raise_shared(*shared_, to) : store_shared(*shared_, to);
     }
 
     // Returns true once `reached()` holds, false when the time is over. About two forces of
@@ -245,6 +261,7 @@ class Frontiers {
 
     const bool many_;
     const bool locked_;
+    uint64_t* shared_ = nullptr;
     // One line, for many writers pass it from core to core: who takes space looks at both frontiers
     // too, and who moves one moves the other.
     alignas(128) std::atomic<uint64_t> tail_{0};

@@ -14,17 +14,11 @@ namespace cinnabar {
 
 namespace {
 
-bool same_place(const Damage& a, const Damage& b) {
-    return a.stream == b.stream && a.verdict == b.verdict && a.lsn == b.lsn && a.range == b.range;
-}
-
 // What the open found and what the check found, each once.
 std::vector<Damage> all_damage(const OpenReport& report, std::vector<Damage> found) {
     std::vector<Damage> all = report.damage;
     for (Damage& damage : found)
-        if (std::none_of(all.begin(), all.end(),
-                         [&](const Damage& known) { return same_place(known, damage); }))
-            all.push_back(std::move(damage));
+        if (std::ranges::find(all, damage) == all.end()) all.push_back(std::move(damage));
     return all;
 }
 
@@ -197,10 +191,10 @@ const OpenReport& Log::report() const {
     return core_->report();
 }
 const MediumInfo& Log::medium() const {
-    return core_->pool().medium();
+    return core_->medium();
 }
 uint64_t Log::segment_bytes() const {
-    return core_->pool().space().segment_bytes;
+    return core_->segment_bytes();
 }
 uint32_t Log::segments_free() const {
     return core_->usable() ? core_->engine().segments_free() : 0;
@@ -211,11 +205,11 @@ uint32_t Log::segments_kept_back() const {
 }
 
 uint64_t Log::pool_bytes() const {
-    return core_->pool().file_bytes();
+    return core_->file_bytes();
 }
 
 uint32_t Log::segments_total() const {
-    return static_cast<uint32_t>(core_->pool().space().segments.size());
+    return core_->engine().segments_total();
 }
 
 Result<Stream> Log::add_stream(std::string_view name, Writers writers, Reserve reserve) {
@@ -255,7 +249,7 @@ Result<Stream> Log::stream(std::string_view name) {
 std::vector<StreamInfo> Log::streams() const {
     std::vector<StreamInfo> streams;
     if (!core_->usable()) return streams;
-    for (const pool::StreamInfo& info : core_->pool().streams())
+    for (const pool::StreamInfo& info : core_->streams())
         streams.push_back({info.name, info.shared ? Writers::many : Writers::one,
                            info.reserve ? Reserve::yes : Reserve::no});
     return streams;
@@ -291,10 +285,10 @@ Result<void> Log::skip_lives(ServiceId service, uint32_t last) {
 std::vector<ServiceInfo> Log::services() const {
     std::vector<ServiceInfo> services;
     if (!core_->usable()) return services;
-    for (const pool::ServiceInfo& info : core_->pool().services()) {
+    for (const pool::ServiceInfo& info : core_->services()) {
         ServiceInfo service{info.service, info.name, "", core_->engine().mark(info.service),
                             info.restored};
-        for (const pool::StreamInfo& stream : core_->pool().streams())
+        for (const pool::StreamInfo& stream : core_->streams())
             if (stream.stream == info.stream) service.stream = stream.name;
         services.push_back(std::move(service));
     }
@@ -309,7 +303,7 @@ Result<void> Log::release(ServiceId service, Lsn to) {
 
 Result<std::vector<Damage>> Log::check() const {
     if (auto ok = core_->usable(); !ok) return fail(std::move(ok.error()));
-    if (auto ok = core_->pool().check_path(); !ok) return fail(std::move(ok.error()));
+    if (auto ok = core_->check_path(); !ok) return fail(std::move(ok.error()));
     return catch_refusal("check the log", [&]() -> Result<std::vector<Damage>> {
         return all_damage(report(), core_->engine().check());
     });

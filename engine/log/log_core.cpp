@@ -7,6 +7,7 @@
 #include "base/system_page.hpp"
 #include "log/parallel.hpp"
 #include "log/pmem_world.hpp"
+#include "log/read_only_engine.hpp"
 #include "medium/page_cache.hpp"
 
 namespace cinnabar {
@@ -33,26 +34,36 @@ bool is_on_disk(const pool::Pool& pool) {
            medium.file_system != "ramfs";
 }
 
+void delete_core(LogCore* core) {
+    if (core->is_own())
+        delete core;
+    else
+        core->leave();
+}
+
+uint64_t nanoseconds_since(std::chrono::steady_clock::time_point begin) {
+    return static_cast<uint64_t>(
+        std::chrono::nanoseconds(std::chrono::steady_clock::now() - begin).count());
+}
+
 template <class W>
 class LogCoreOn final : public LogCore {
   public:
     template <class... Args>
-    LogCoreOn(pool::Pool pool, bool read_only, Args&&... of_medium)
-        : LogCore(std::move(pool), read_only), medium_(std::forward<Args>(of_medium)...) {}
+    explicit LogCoreOn(pool::Pool pool, Args&&... of_medium)
+        : LogCore(std::move(pool)), medium_(std::forward<Args>(of_medium)...) {}
 
     Result<void> recover(log::EngineOptions options) {
-        const bool read_only = options.read_only;
-        options.check_file = [this] { return pool_.check_content(); };
+        options.check_file = [this] { return pool_->check_content(); };
         const auto begin = std::chrono::steady_clock::now();
         report_.notes = notes_of_fall_backs();
-        report_.notes.insert(report_.notes.end(), pool_.notes().begin(), pool_.notes().end());
-        report_.unsafe_shutdown = pool_.had_unsafe_shutdown();
-        auto engine = log::Engine<W>::open(pool_.space(), medium_, std::move(options), report_);
-        report_.recovery_ns = static_cast<uint64_t>(
-            std::chrono::nanoseconds(std::chrono::steady_clock::now() - begin).count());
+        report_.notes.insert(report_.notes.end(), pool_->notes().begin(), pool_->notes().end());
+        report_.unsafe_shutdown = pool_->had_unsafe_shutdown();
+        auto engine = log::Engine<W>::open(pool_->space(), medium_, std::move(options), report_);
+        report_.recovery_ns = nanoseconds_since(begin);
         if (!engine) return fail(std::move(engine.error()));
-        if (!read_only)
-            if (auto kept = pool_.keep_medium(); !kept) return kept;
+        if (auto kept = pool_->keep_medium(); !kept) return kept;
+        pool_->admit_readers();
         return start(std::unique_ptr<log::EngineBase>(std::move(*engine)));
     }
 
@@ -64,7 +75,7 @@ template <class W, class... Args>
 Result<std::shared_ptr<LogCore>> open_on(pool::Pool pool, const OpenOptions& options,
                                          Args&&... of_medium) {
     log::EngineOptions engine;
-    engine.read_only = options.read_only;
+    engine.has_outside_readers = true;
     engine.forced_cached = options.forced_cached;
     engine.spares_max = options.spare_segments;
     engine.low_space_segments = options.low_space_segments;
@@ -80,13 +91,7 @@ Result<std::shared_ptr<LogCore>> open_on(pool::Pool pool, const OpenOptions& opt
     engine.find_unreadable = pool::find_unreadable;
     engine.parallel_for = log::parallel_for;
     std::shared_ptr<LogCoreOn<W>> core(
-        new LogCoreOn<W>(std::move(pool), options.read_only, std::forward<Args>(of_medium)...),
-        [](LogCoreOn<W>* ends) {
-            if (ends->is_own())
-                delete ends;
-            else
-                ends->leave();
-        });
+        new LogCoreOn<W>(std::move(pool), std::forward<Args>(of_medium)...), delete_core);
     if (auto recovered = core->recover(std::move(engine)); !recovered)
         return fail(std::move(recovered.error()));
     return core;
@@ -97,17 +102,38 @@ Result<std::shared_ptr<LogCore>> open_on(pool::Pool pool, const OpenOptions& opt
 Result<std::shared_ptr<LogCore>> LogCore::open(const std::filesystem::path& path,
                                                const OpenOptions& options) {
     pool::OpenOptions pool_options;
-    pool_options.read_only = options.read_only;
     pool_options.emulate = options.emulate;
     pool_options.modelled = options.modelled;
     pool_options.lock_timeout = options.lock_timeout;
     pool_options.accept_unsafe_shutdown = options.accept_unsafe_shutdown;
+    if (options.read_only)
+        return pool::PoolView::open(path, pool_options)
+            .map([](std::shared_ptr<pool::PoolView> view) {
+                return std::shared_ptr<LogCore>(new LogCore(std::move(view)), delete_core);
+            });
     auto pool = pool::Pool::open(path, pool_options);
     if (!pool) return fail(std::move(pool.error()));
     const Domain domain = pool->medium().domain;
     if (options.modelled.any())
         return open_on<log::ModelledWorld>(std::move(*pool), options, options.modelled, domain);
     return open_on<log::PmemWorld>(std::move(*pool), options, domain);
+}
+
+LogCore::LogCore(std::shared_ptr<pool::PoolView> view)
+    : view_(std::move(view)), segment_bytes_(view_->space()->segment_bytes) {
+    const auto begin = std::chrono::steady_clock::now();
+    report_.notes = view_->notes();
+    report_.unsafe_shutdown = view_->had_unsafe_shutdown();
+    engine_ = std::make_unique<log::ReadOnlyEngine>(
+        [this] { return view_->space(); }, [this] { return view_->has_writer(); },
+        view_->medium().domain, log::parallel_for, report_);
+    report_.recovery_ns = nanoseconds_since(begin);
+}
+
+Result<void> LogCore::unmap() {
+    if (pool_) return pool_->close();
+    view_->close();
+    return {};
 }
 
 Result<void> LogCore::start(Result<std::unique_ptr<log::EngineBase>> engine) {
@@ -127,13 +153,12 @@ Result<void> LogCore::usable() const {
 
 Result<void> LogCore::writable() const {
     if (auto ok = usable(); !ok) return ok;
-    if (read_only_)
-        return fail(Errc::read_only, "the log was opened read-only; open it for writing");
-    return engine_->healthy().and_then([this] { return pool_.check_content(); });
+    if (!pool_) return fail(Errc::read_only, "the log was opened read-only; open it for writing");
+    return engine_->healthy().and_then([this] { return pool_->check_content(); });
 }
 
 Result<pool::StreamInfo> LogCore::find_stream(std::string_view name) const {
-    for (const pool::StreamInfo& stream : pool_.streams())
+    for (const pool::StreamInfo& stream : streams())
         if (stream.name == name) return stream;
     return fail(Errc::not_found,
                 "no stream named '" + std::string(name) +
@@ -141,7 +166,7 @@ Result<pool::StreamInfo> LogCore::find_stream(std::string_view name) const {
 }
 
 Result<pool::ServiceInfo> LogCore::find_service(ServiceId service) const {
-    for (const pool::ServiceInfo& info : pool_.services())
+    for (const pool::ServiceInfo& info : services())
         if (info.service == service) return info;
     return fail(Errc::not_found,
                 "no service with number " + std::to_string(service.value) +
@@ -149,7 +174,7 @@ Result<pool::ServiceInfo> LogCore::find_service(ServiceId service) const {
 }
 
 void LogCore::leave() {
-    (void)pool_.close();
+    (void)LogCore::unmap();
 }
 
 Result<void> LogCore::close() {

@@ -3,6 +3,7 @@
 
 #include <filesystem>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -10,6 +11,7 @@
 #include "cinnabar/log.hpp"
 #include "log/engine.hpp"
 #include "pool/pool.hpp"
+#include "pool/pool_view.hpp"
 
 namespace cinnabar {
 
@@ -23,8 +25,18 @@ class LogCore {
     static Log as_log(std::shared_ptr<LogCore> core) { return Log(std::move(core)); }
 
     const OpenReport& report() const { return report_; }
-    pool::Pool& pool() { return pool_; }
-    const pool::Pool& pool() const { return pool_; }
+    // Only after writable() has succeeded.
+    pool::Pool& pool() { return *pool_; }
+    const MediumInfo& medium() const { return pool_ ? pool_->medium() : view_->medium(); }
+    uint64_t segment_bytes() const { return segment_bytes_; }
+    uint64_t file_bytes() const { return pool_ ? pool_->file_bytes() : view_->file_bytes(); }
+    std::vector<pool::StreamInfo> streams() const {
+        return pool_ ? pool_->streams() : pool::streams_in(*view_->space());
+    }
+    std::vector<pool::ServiceInfo> services() const {
+        return pool_ ? pool_->services() : pool::services_in(*view_->space());
+    }
+    Result<void> check_path() const { return pool_ ? pool_->check_path() : Result<void>{}; }
     log::EngineBase& engine() { return *engine_; }
     const log::EngineBase& engine() const { return *engine_; }
 
@@ -42,16 +54,20 @@ class LogCore {
     Result<void> close();
 
   protected:
-    LogCore(pool::Pool pool, bool read_only) : pool_(std::move(pool)), read_only_(read_only) {}
+    explicit LogCore(pool::Pool pool)
+        : pool_(std::move(pool)), segment_bytes_(pool_->space().segment_bytes) {}
     Result<void> start(Result<std::unique_ptr<log::EngineBase>> engine);
     // At the end of close().
-    virtual Result<void> unmap() { return pool_.close(); }
+    virtual Result<void> unmap();
 
-    pool::Pool pool_;
+    std::optional<pool::Pool> pool_;  // A read-only log has a view instead.
     OpenReport report_;
 
   private:
-    const bool read_only_;
+    explicit LogCore(std::shared_ptr<pool::PoolView> view);
+
+    const std::shared_ptr<pool::PoolView> view_;
+    const uint64_t segment_bytes_;
     const uint32_t life_ = begin_life();
     bool closed_ = false;
     std::unique_ptr<log::EngineBase> engine_;

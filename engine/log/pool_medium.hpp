@@ -12,6 +12,7 @@
 #include "base/check.hpp"
 #include "format/codec.hpp"
 #include "log/group_commit.hpp"
+#include "log/scan.hpp"
 #include "pool/space.hpp"
 #include "seam/world.hpp"
 
@@ -76,14 +77,9 @@ class PoolMedium {
         return {};
     }
 
-    // What testimony calls durable was so by the rules of the medium that it was written on. One
-    // that asked for less than the present one (caches that survive, or emulation of such) says
-    // nothing here.
     bool testimony_counts() const {
-        const format::MediumRow& last = space_.catalogue->medium;
-        if (M::mutant(Mutant::weak_testimony_believed)) return true;
-        return format::all_zero(reinterpret_cast<const std::byte*>(&last), sizeof last) ||
-               last.domain >= static_cast<uint32_t>(domain());
+        return M::mutant(Mutant::weak_testimony_believed) ||
+               log::testimony_counts(space_, domain());
     }
 
     // Makes durable what an earlier life may have left in caches alone: it was read, and will be

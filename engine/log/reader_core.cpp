@@ -136,11 +136,25 @@ Result<bool> ReaderCore::find_entry(uint64_t below, Entry& entry) {
     return false;
 }
 
+// The same up to the frontier. It reports a truncation of what was delivered, once.
+Result<bool> ReaderCore::find_next(Entry& entry) {
+    for (;;) {
+        auto found = find_entry(UINT64_MAX, entry);
+        if (!frames_.notice_truncation()) [[likely]]
+            return found;
+        if (!delivered_) continue;
+        const auto seen = frames_.frame_at(*delivered_);
+        if (seen && seen->header.type() == FrameType::close)
+            return fail(discarded(*std::exchange(delivered_, {})));
+    }
+}
+
 // Moves the position past the entry, unless there is an error other than a gap.
 Result<Record> ReaderCore::deliver(const Entry& entry, Payload payload) {
     const uint64_t lsn = entry.record.lsn.value;
     const uint64_t before = std::exchange(position_, entry.end);
     if (entry.kind == Entry::Kind::gap) return fail(gap_at(lsn, entry.end - lsn));
+    delivered_ = lsn;
     if (!entry.is_large()) return entry.record;
     pieces_ = {lsn, lsn + (entry.copy ? 2 : 1) * format::kLineBytes, entry.record.payload_bytes};
     auto bytes = payload == Payload::whole ? assemble(entry.record.payload_bytes) : read_piece();
@@ -166,6 +180,10 @@ Result<Bytes> ReaderCore::read_piece() {
         if (type == FrameType::gap) {
             position_ = lsn + seen->frame_bytes;
             return fail(gap_at(lsn, seen->frame_bytes));
+        }
+        if (type == FrameType::close) {
+            delivered_.reset();
+            return fail(discarded(pieces_.record));
         }
         const bool is_piece = type == FrameType::piece && bytes <= pieces_.bytes_left;
         if (!is_piece && type != FrameType::link && type != FrameType::pad)
@@ -196,11 +214,12 @@ Result<Bytes> ReaderCore::assemble(uint64_t size) {
 Result<std::optional<Record>> ReaderCore::next(Payload payload) {
     if (auto ok = begin_call(); !ok) return fail(std::move(ok.error()));
     Entry entry;
-    const auto found = find_entry(UINT64_MAX, entry);
+    const auto found = find_next(entry);
     if (!found) return fail(found.error());
     if (!*found) return std::optional<Record>();
     if (entry.kind == Entry::Kind::record && !entry.is_large()) [[likely]] {
         position_ = entry.end;
+        delivered_ = entry.record.lsn.value;
         return entry.record;
     }
     return deliver(entry, payload);
@@ -225,7 +244,9 @@ Result<size_t> ReaderCore::next_many(std::span<Record> records) {
         if (!find_entry(segment_end, entry).value_or(false) || entry.kind == Entry::Kind::gap ||
             entry.is_large())
             break;
+        if (frames_.has_unnoticed_truncation()) break;
         records[count++] = entry.record;
+        delivered_ = entry.record.lsn.value;
     }
     return count;
 }
@@ -234,7 +255,7 @@ Result<bool> ReaderCore::wait(std::chrono::nanoseconds timeout) {
     const auto start = std::chrono::steady_clock::now();
     for (Entry entry;;) {
         if (auto ok = begin_call(); !ok) return fail(std::move(ok.error()));
-        if (auto found = find_entry(UINT64_MAX, entry); !found || *found) return found;
+        if (auto found = find_next(entry); !found || *found) return found;
         const std::chrono::nanoseconds waited = std::chrono::steady_clock::now() - start;
         if (waited >= timeout) return false;
         stream_->wait_above(position_, frontier_, timeout - waited);
@@ -343,6 +364,14 @@ Error ReaderCore::incomplete_record(uint64_t lsn) const {
             "the large record at LSN " + std::to_string(lsn) + " of stream '" + stream_->name() +
                 "' lacks some of its pieces; reading can resume at a later record, and a check "
                 "lists all corruption",
+            Lsn{lsn}, std::nullopt};
+}
+
+Error ReaderCore::discarded(uint64_t lsn) const {
+    return {Errc::discarded,
+            "stream '" + stream_->name() + "' was truncated: the record at LSN " +
+                std::to_string(lsn) +
+                " is gone, and earlier ones may be; read backwards to find the last that remains",
             Lsn{lsn}, std::nullopt};
 }
 

@@ -59,6 +59,7 @@ class ReaderCore {
     Result<uint64_t> frame_from(uint64_t lsn);
     Result<void> read_entry(uint64_t lsn, Entry& entry);
     Result<bool> find_entry(uint64_t below, Entry& entry);
+    Result<bool> find_next(Entry& entry);
     Result<Record> deliver(const Entry& entry, Payload payload);
     Result<Bytes> read_piece();
     Result<Bytes> assemble(uint64_t size);
@@ -68,6 +69,7 @@ class ReaderCore {
     Error above_frontier(uint64_t lsn) const;
     Error no_record(uint64_t lsn) const;
     Error incomplete_record(uint64_t lsn) const;
+    Error discarded(uint64_t lsn) const;
     Error gap_at(uint64_t lsn, uint64_t bytes) const;
 
     const std::shared_ptr<StreamCoreBase> stream_;
@@ -75,7 +77,8 @@ class ReaderCore {
     const Frontier frontier_;
     uint64_t start_;  // the LSN that reading began at
     uint64_t position_;
-    uint64_t limit_ = 0;  // The frontier when it was last asked for.
+    uint64_t limit_ = 0;                 // The frontier when it was last asked for.
+    std::optional<uint64_t> delivered_;  // The last record.
 
     // The large record that is being delivered.
     struct Pieces {

@@ -1,6 +1,7 @@
 #include "log/scan.hpp"
 
 #include <algorithm>
+#include <atomic>
 #include <cstring>
 #include <map>
 #include <utility>
@@ -283,6 +284,23 @@ void read_segments(const pool::Space& space, const ParallelFor& parallel_for, Po
     }
 }
 
+StreamReport report_of(const StreamScan& stream, const pool::Space& space) {
+    const uint64_t span = format::frame_space(space.segment_bytes);
+    StreamReport report;
+    report.name = stream.name;
+    report.segments = static_cast<uint32_t>(stream.kept.size());
+    report.begin = Lsn{stream.first_ordinal * span};
+    report.low_water = Lsn{stream.mark};
+    report.testified = Lsn{stream.testified};
+    report.end = Lsn{stream.cut};
+    report.end_verdict = stream.end_verdict == format::Verdict::valid
+                             ? std::string("end of segment")
+                             : std::string(format::name_of(stream.end_verdict));
+    report.frames_verified = stream.frames;
+    report.bytes_verified = stream.cut - std::min(stream.cut, stream.verified_from);
+    return report;
+}
+
 // Returns 0 if the slot does not verify.
 uint64_t lsn_in(format::RegisterSlot slot, const format::PoolId& pool, uint32_t key) {
     const bool verifies = format::register_slot(pool, key, slot.value).sum == slot.sum;
@@ -345,6 +363,14 @@ std::optional<uint64_t> base_of_a_frame(const pool::Space& space, SegmentLife li
 }
 
 }  // namespace
+
+bool is_current(const SegmentLife& life) {
+    std::atomic_thread_fence(std::memory_order_acquire);
+    if (!life.readable(life.base, kFramesOffset)) return true;
+    const format::HeaderReading header =
+        format::read_segment_header(life.pool, life.segment, life.base);
+    return header.generation <= life.generation;
+}
 
 uint64_t generation_at(const pool::Space& space, uint32_t segment, uint64_t offset,
                        uint64_t ceiling) {
@@ -468,6 +494,37 @@ std::string words_of(const Damage& damage) {
     if (range.length_bytes == 0) return words;
     return words + ", pool file bytes " + std::to_string(range.offset_bytes) + " to " +
            std::to_string(range.offset_bytes + range.length_bytes);
+}
+
+void report_scan(const PoolScan& scan, const pool::Space& space, OpenReport& report) {
+    report.damage = scan.damage;
+    report.notes.insert(report.notes.end(), scan.notes.begin(), scan.notes.end());
+    for (const StreamScan& stream : scan.streams)
+        report.streams.push_back(report_of(stream, space));
+}
+
+bool testimony_counts(const pool::Space& space, Domain domain) {
+    const format::MediumRow& last = space.catalogue->medium;
+    return format::all_zero(reinterpret_cast<const std::byte*>(&last), sizeof last) ||
+           last.domain >= static_cast<uint32_t>(domain);
+}
+
+uint64_t mark_of(const pool::Space& space, uint32_t service_row) {
+    const format::RegisterLine line = space.catalogue->marks[service_row];
+    const auto value = format::read_register(
+        space.id, format::register_key(format::RegisterRole::mark, service_row), line);
+    return value ? value->value : 0;
+}
+
+uint64_t lowest_mark(const pool::Space& space, uint32_t stream) {
+    std::optional<uint64_t> lowest;
+    for (uint32_t row = 0; row < format::kServiceRows; ++row)
+        if (space.catalogue->services[row].stream == stream)
+            lowest = std::min(lowest.value_or(UINT64_MAX), mark_of(space, row));
+    if (lowest) return *lowest;
+    for (const format::StreamRow& row : space.catalogue->streams)
+        if (row.stream == stream) return row.kept_from;
+    return 0;
 }
 
 PoolScan scan_pool(const pool::Space& space, const ParallelFor& parallel_for,

@@ -58,6 +58,9 @@ SegmentReading read_segment_as(const pool::Space& space, uint32_t segment,
 format::SegmentLife life_of(const pool::Space& space, uint32_t segment, uint64_t generation,
                             uint64_t base_lsn);
 
+// Whether the segment still has this generation. A writer changes that before any of its frames.
+bool is_current(const format::SegmentLife& life);
+
 // The generation under which the line at an offset verifies, in a segment whose header is lost; 0
 // if it does not. A line states the low half; the high half is that of the ceiling, or the one
 // before.
@@ -112,6 +115,17 @@ struct PoolScan {
 
 // "VERDICT in WHAT at LSN N, pool file bytes M to N"; a missing segment lies at no bytes.
 std::string words_of(const Damage& damage);
+
+void report_scan(const PoolScan& scan, const pool::Space& space, OpenReport& report);
+
+// A recorded durable LSN was true by the rules of the medium that it was written on. It says
+// nothing if that medium asked for less than the present one (caches that survive, or emulation of
+// such).
+bool testimony_counts(const pool::Space& space, Domain domain);
+
+// The low-water mark of a service, or 0 if it does not verify; and that of a stream.
+uint64_t mark_of(const pool::Space& space, uint32_t service_row);
+uint64_t lowest_mark(const pool::Space& space, uint32_t stream);
 
 // Only a mutant keeps a torn run.
 PoolScan scan_pool(const pool::Space& space, const ParallelFor& parallel_for,

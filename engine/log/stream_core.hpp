@@ -50,12 +50,11 @@ struct StreamStart {
     uint64_t first_ordinal = 0;
     std::vector<PreparedSegment> segments;  // oldest first
     uint64_t end = 0;                       // the cut
-    uint64_t known_durable = UINT64_MAX;
 };
 
 struct StreamMode {
-    bool read_only = false;
     bool forced_cached = false;
+    bool has_outside_readers = false;  // Other processes may be reading the pool.
 };
 
 template <World W>
@@ -118,7 +117,7 @@ class StreamCore final : public StreamCoreBase {
     uint64_t appended() const override { return lsn_of(tail_.load(std::memory_order_acquire)); }
     uint64_t low_water() const override { return mark_.load(std::memory_order_acquire); }
     uint64_t oldest_end() const override;
-    uint64_t known_durable() const override { return known_durable_; }
+    uint64_t known_durable() const override { return UINT64_MAX; }
     uint64_t record_bytes_max() const override { return record_bytes_max_; }
     Counters counters() const override;
     void wait_above(uint64_t lsn, Frontier frontier, std::chrono::nanoseconds timeout) override;
@@ -360,7 +359,6 @@ class StreamCore final : public StreamCoreBase {
     const uint64_t frame_bytes_max_;
     const uint64_t span_;  // LSNs per segment
     const uint32_t segment_lines_;
-    const uint64_t known_durable_;
     const uint64_t opened_at_;  // where this life began to append
     const Hooks hooks_;
     format::StreamLine& line_;

@@ -185,8 +185,6 @@ Error StreamCore<W>::full(const std::string& why, bool is_copy) const {
 template <World W>
 Result<uint64_t> StreamCore<W>::promise(uint64_t record_bytes, uint32_t records, bool again) {
     if (auto ok = usable(); !ok) return fail(std::move(ok.error()));
-    if (mode_.read_only)
-        return fail(Errc::read_only, "stream '" + name() + "': the log was opened read-only");
     if (!reserve_)
         return fail(Errc::invalid_argument, "stream '" + name() +
                                                 "' has no restart reserve: create it with "

@@ -27,9 +27,6 @@ template <World W>
 Result<void> StreamCore<W>::writable() {
     if (auto ok = usable(); !ok) [[unlikely]]
         return ok;
-    if (mode_.read_only) [[unlikely]]
-        return fail(Errc::read_only,
-                    "stream '" + name() + "': the log was opened read-only; open it for writing");
     if (many_) return {};
     const void* writer = writer_.load(std::memory_order_relaxed);
     if (writer == thread_token()) [[likely]]
@@ -44,7 +41,7 @@ Result<void> StreamCore<W>::writable() {
 template <World W>
 [[gnu::always_inline]] inline bool StreamCore<W>::is_writable() const {
     return is_alive() && !closed_.load(std::memory_order_acquire) && !medium_.failed() &&
-           !mode_.read_only && (many_ || writer_.load(std::memory_order_relaxed) == thread_token());
+           (many_ || writer_.load(std::memory_order_relaxed) == thread_token());
 }
 
 template <World W>

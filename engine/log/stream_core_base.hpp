@@ -21,6 +21,10 @@ class StreamCoreBase {
         uint64_t ordinal = 0;
         format::SegmentLife life;
         uint64_t file_offset = 0;
+        // Set if nothing holds the segment, because its writer may be in another process. It is the
+        // stream's count of truncations, which was `truncations_then`.
+        const uint64_t* truncations = nullptr;
+        uint64_t truncations_then = 0;
     };
 
     StreamCoreBase(std::string name, Writers writers) : name_(std::move(name)), writers_(writers) {}

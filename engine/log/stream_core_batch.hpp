@@ -42,6 +42,8 @@ Result<Lsn> StreamCore<W>::append_batch(std::span<const Bytes> records, const Ba
     if (!write_batch(place, batch)) [[unlikely]]
         if (auto caught_up = catch_up(place.end(), batch.forced()); !caught_up)
             return fail(std::move(caught_up.error()));
+    // A reader in another process does not step over a run by itself.
+    if (batch.has_run_frame && batch.forced()) frontiers_.share(place.end());
     return batch.last;
 }
 

@@ -147,15 +147,13 @@ Result<void> StreamCore<W>::commit_run(bool forced) {
     }
     {
         std::lock_guard lock(mutex_);
-        for (size_t i = 1; i < run_.segments.size(); ++i) {
-            put_live(run_.segments[i]);
-            ++next_ordinal_;
-        }
+        for (size_t i = 1; i < run_.segments.size(); ++i) put_live(run_.segments[i]);
         const uint64_t offset = format::kFramesOffset + end - run_.segments.back().base_lsn;
         end_run(pack(static_cast<uint32_t>(next_ordinal_ - 1),
                      static_cast<uint32_t>(offset / format::kLineBytes)));
     }
     frontiers_.publish(begin, (end - begin) / format::kLineBytes, !page_domain_);
+    if (!page_domain_) frontiers_.share(end);
     Result<void> done;
     if (page_domain_ && forced) done = settle(end, work);
     if (!page_domain_ && end - begin > kReverifiedBytesMax) done = record_durable_lsn();

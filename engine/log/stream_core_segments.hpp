@@ -22,7 +22,6 @@ StreamCore<W>::StreamCore(PoolMedium<W>& medium, SegmentPool<W>& segments, const
       frame_bytes_max_(format::frame_bytes_max(medium.space().segment_bytes)),
       span_(format::frame_space(medium.space().segment_bytes)),
       segment_lines_(static_cast<uint32_t>(medium.space().segment_bytes / format::kLineBytes)),
-      known_durable_(start.known_durable),
       opened_at_(start.end),
       hooks_(std::move(hooks)),
       line_(*medium.space().line_of(start.stream)),
@@ -48,6 +47,12 @@ StreamCore<W>::StreamCore(PoolMedium<W>& medium, SegmentPool<W>& segments, const
     const uint32_t line =
         static_cast<uint32_t>((in_last + format::kFramesOffset) / format::kLineBytes);
     tail_ = pack(last, none ? kClosedLine : reserve_ ? line | kKeptBack : line);
+    if (mode_.has_outside_readers) {
+        store_shared(line_.announced_for, 0);
+        frontiers_.share_with(line_.announced);
+        store_shared(line_.next_ordinal, next_ordinal_);
+        store_shared(line_.announced_for, stream_);
+    }
     medium_.watch_failure(this, [this] { frontiers_.give_up(PoolMedium<W>::failure()); });
 }
 
@@ -80,7 +85,6 @@ Result<void> StreamCore<W>::open_next(const PreparedSegment& segment, uint64_t w
     if (auto done = attach(is_first ? nullptr : &predecessor, pad, next); !done) return done;
 
     put_live(next);
-    ++next_ordinal_;
     constexpr uint32_t first_line = format::kFramesOffset / format::kLineBytes;
     const uint32_t behind_link = first_line + (M::mutant(Mutant::link_place_given_away) ? 0 : 1);
     tail_.store(pack(static_cast<uint32_t>(next_ordinal_ - 1), behind_link) | kept_back,
@@ -104,6 +108,8 @@ void StreamCore<W>::put_live(const Live& segment) {
     place.segment = segment.segment;
     place.seed = segment.seed;
     place.pins = segment.pins;
+    ++next_ordinal_;
+    if (mode_.has_outside_readers) store_shared(line_.next_ordinal, next_ordinal_);
 }
 
 // Writes the pad that ends one segment and the link frame that begins the next, and makes both
@@ -275,7 +281,7 @@ void StreamCore<W>::give_back_released() {
 
 template <World W>
 Result<void> StreamCore<W>::write_close_frame() {
-    if (mode_.read_only || medium_.failed() || appended() == opened_at_) return {};
+    if (medium_.failed() || appended() == opened_at_) return {};
     CounterStripes::Work work;
     if (auto forced = settle(published(), work); !forced) return forced;
     const uint64_t word = tail_.load(std::memory_order_acquire);

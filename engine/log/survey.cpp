@@ -678,6 +678,7 @@ Surveyor::SegmentPlan Surveyor::plan_missing(uint64_t ordinal, uint64_t testifie
 }
 
 void Surveyor::find_end(StreamSurvey& stream) {
+    stream.truncations = space_.catalogue->stream_line(stream.row).truncations;
     stream.discarded = unfinished_truncation(space_, stream.entry.stream);
     std::vector<SegmentPlan> plans(stream.segments.size());
     parallel_for_(plans.size(), [&](size_t i) {

@@ -41,6 +41,7 @@ struct StreamSurvey {
     uint64_t end = 0;  // here the log ends
     std::vector<Hole> holes;
     format::LsnRange discarded;  // by a truncation that has not finished
+    uint64_t truncations = 0;    // the count in the stream's line
 };
 
 struct PoolSurvey {

@@ -13,6 +13,9 @@
 
 namespace cinnabar::pool {
 
+// libpmemobj raises the word at this offset of the file whenever it opens the pool for writing.
+inline constexpr uint64_t kRunIdOffset = 6152;
+
 // The logs of pending changes lie in "lanes" between libpmemobj's header and its heap.
 inline constexpr uint64_t kLanesOffset = 8192;  // in the file
 inline constexpr uint64_t kLanes = 1024;

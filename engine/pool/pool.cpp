@@ -1,5 +1,6 @@
 #include "pool/pool.hpp"
 
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <cerrno>
@@ -9,7 +10,6 @@
 #include <thread>
 
 #include "base/check.hpp"
-#include "base/crc32c.hpp"
 #include "base/fork_guard.hpp"
 #include "base/system_page.hpp"
 #include "format/codec.hpp"
@@ -35,19 +35,11 @@ using format::RegisterRole;
 using format::ServiceRow;
 using format::StreamRow;
 
-Error not_writable(const std::filesystem::path& path) {
-    return {Errc::permission,
-            "cannot open " + quoted(path) +
-                " read-only: libpmemobj needs write permission even to read a pool; copy the file "
-                "to a writable location and read the copy",
-            std::nullopt, std::nullopt};
-}
-
 // A file that cannot be opened for writing may be no pool at all, which is the more useful error.
-Error explain_lock_failure(Error error, const std::filesystem::path& path, bool read_only) {
+Error explain_lock_failure(Error error, const std::filesystem::path& path) {
     if (error.code == Errc::locked) return error;
     if (auto probed = probe(path); !probed) return std::move(probed.error());
-    return error.code == Errc::permission && read_only ? not_writable(path) : error;
+    return error;
 }
 
 }  // namespace
@@ -75,9 +67,7 @@ struct Pool::Impl {
                                 std::chrono::steady_clock::time_point deadline);
     Result<void> close();
     void lay_out(const Probed& probed);
-    void find_medium(const Probed& probed, const OpenOptions& options);
     Result<void> keep_medium();
-    Result<void> try_reads();
     void replace_damaged_copy(const Probed& probed);
     Result<void> writable() const;
     Catalogue& catalogue() const { return *space.catalogue; }
@@ -121,37 +111,6 @@ void Pool::Impl::lay_out(const Probed& probed) {
     if (pool.had_unsafe_shutdown()) notes.push_back(name + " " + kUnsafeShutdown);
     file_bytes = probed.file_bytes;
     space = space_of(superblock, pool.base(), probed.catalogue_offset);
-}
-
-void Pool::Impl::find_medium(const Probed& probed, const OpenOptions& options) {
-    medium.domain = probed.domain;
-    if (medium.domain == Domain::page && options.emulate != Emulate::no) {
-        medium.emulated = true;
-        medium.domain = options.emulate == Emulate::byte ? Domain::byte : Domain::cache_line;
-    }
-    medium.modelled = options.modelled;
-    medium.file_system = probed.file_system;
-    medium.checksum_path = name_of(crc32c_path());
-    switch (medium.domain) {
-        case Domain::byte: medium.flush = "none"; break;
-        case Domain::cache_line: medium.flush = medium::flush_instruction(); break;
-        case Domain::page: medium.flush = "msync"; break;
-    }
-}
-
-// Reading is tried before it is done: where nothing is written, bytes that cannot be read are
-// damage like any other. An open for writing asks for its catalogue alone, since asking takes time.
-Result<void> Pool::Impl::try_reads() {
-    if (read_only) space.find_unreadable = find_unreadable;
-    const auto lost =
-        find_unreadable(reinterpret_cast<const std::byte*>(space.catalogue), sizeof(Catalogue));
-    if (lost.empty()) return {};
-    const uint64_t at = space.offset_of(lost.front().data());
-    const uint64_t length = lost.front().size();
-    return fail({Errc::corrupt,
-                 name + " is corrupt: its catalogue cannot be read (bytes " + std::to_string(at) +
-                     " to " + std::to_string(at + length) + "); restore it from a backup",
-                 std::nullopt, ByteRange{at, length}});
 }
 
 // From here on both copies verify.
@@ -248,8 +207,8 @@ Pool::~Pool() = default;
 // After an error nothing is locked or mapped.
 Result<Probed> Pool::Impl::lock_and_map(const OpenOptions& options,
                                         std::chrono::steady_clock::time_point deadline) {
-    auto acquired = PoolLock::acquire(path, PoolLock::Access::write, deadline);
-    if (!acquired) return fail(explain_lock_failure(std::move(acquired.error()), path, read_only));
+    auto acquired = PoolLock::acquire(path, PoolLock::Access::write, deadline, !read_only);
+    if (!acquired) return fail(explain_lock_failure(std::move(acquired.error()), path));
     auto probed = probe(path, (*acquired)->descriptor());
     if (!probed) return probed;
     const auto secure_blocks = read_only ? check_space_to_read : allocate_blocks;
@@ -285,7 +244,8 @@ Result<Pool> Pool::open(const std::filesystem::path& path, const OpenOptions& op
     impl->watch.emplace(path, impl->file_lock->descriptor(), probed->file_bytes);
     impl->lay_out(*probed);
     impl->mapping.know(path, impl->space.base, whole_pages_of(impl->file_bytes));
-    if (auto done = impl->try_reads(); !done) return fail(done.error());
+    if (auto done = check_catalogue_readable(impl->space, impl->name); !done)
+        return fail(done.error());
     const Catalogue& catalogue = impl->catalogue();
     if (!impl->file_lock->is_at(path) ||
         (impl->superblock != catalogue.superblock_a && impl->superblock != catalogue.superblock_b))
@@ -303,7 +263,7 @@ Result<Pool> Pool::open(const std::filesystem::path& path, const OpenOptions& op
         if (auto done = check_tables(impl->space, impl->superblock.pool_id, impl->name); !done)
             return fail(done.error());
     }
-    impl->find_medium(*probed, options);
+    impl->medium = medium_of(*probed, options.emulate, options.modelled);
     return Pool(std::move(impl));
 }
 
@@ -311,6 +271,10 @@ Result<void> Pool::keep_medium() {
     const std::lock_guard lock(impl_->tables);
     if (auto done = impl_->writable(); !done) return done;
     return impl_->keep_medium();
+}
+
+void Pool::admit_readers() {
+    impl_->file_lock->admit_readers();
 }
 
 Result<void> Pool::close() {
@@ -335,6 +299,11 @@ uint64_t Pool::file_bytes() const {
 int Pool::descriptor() const {
     return impl_->file_lock && !impl_->file_lock->is_mandatory() ? impl_->file_lock->descriptor()
                                                                  : -1;
+}
+bool Pool::is_file(int descriptor) const {
+    struct stat own = {}, other = {};
+    return ::fstat(impl_->file_lock->descriptor(), &own) == 0 && ::fstat(descriptor, &other) == 0 &&
+           own.st_dev == other.st_dev && own.st_ino == other.st_ino;
 }
 const std::vector<std::string>& Pool::notes() const {
     return impl_->notes;
@@ -480,25 +449,12 @@ Result<void> Pool::skip_lives(ServiceId service, uint32_t last) {
 
 std::vector<StreamInfo> Pool::streams() const {
     const std::lock_guard lock(impl_->tables);
-    std::vector<StreamInfo> found;
-    for (uint32_t i = 0; i < format::kStreamRows; ++i) {
-        const StreamRow& row = impl_->catalogue().streams[i];
-        if (in_use(row) && stream_row_verifies(impl_->space, i))
-            found.push_back({row.stream, name_in(row), (row.flags & format::kStreamShared) != 0,
-                             (row.flags & format::kStreamReserve) != 0});
-    }
-    return found;
+    return streams_in(impl_->space);
 }
 
 std::vector<ServiceInfo> Pool::services() const {
     const std::lock_guard lock(impl_->tables);
-    std::vector<ServiceInfo> found;
-    for (uint32_t i = 0; i < format::kServiceRows; ++i) {
-        const ServiceRow& row = impl_->catalogue().services[i];
-        if (in_use(row) && service_row_verifies(impl_->space, i))
-            found.push_back({ServiceId{row.service}, row.stream, name_in(row), row.restored});
-    }
-    return found;
+    return services_in(impl_->space);
 }
 
 }  // namespace cinnabar::pool

@@ -2,10 +2,10 @@
 // libpmemobj pool whose root holds one catalogue and few large extents (format/layout.hpp); this
 // room is the only one that knows so. Everything here is cold: nothing is called per record.
 //
-// A Pool may be used by several threads; its table calls take a lock of their own. A pool file is
-// open in one process at a time, read-only opens included. In a child after fork, a Pool may only
-// be destroyed, which unmaps the file, keeps its addresses reserved, and writes nothing. The child
-// does not hold the lock (pool_lock.hpp).
+// A Pool may be used by several threads; its table calls take a lock of their own. A file is open
+// as one Pool at a time, even read-only; a PoolView reads it beside that one. In a child after
+// fork, a Pool may only be destroyed, which unmaps the file, keeps its addresses reserved, and
+// writes nothing. The child does not hold the lock (pool_lock.hpp).
 #pragma once
 
 #include <chrono>
@@ -63,6 +63,10 @@ struct ServiceInfo {
     uint32_t restored = 0;  // skip_lives
 };
 
+// The rows that are in use and verify.
+std::vector<StreamInfo> streams_in(const Space& space);
+std::vector<ServiceInfo> services_in(const Space& space);
+
 // The smallest and the greatest pool_bytes that create() takes.
 uint64_t pool_bytes_min(uint64_t segment_bytes, uint32_t segments = kSegmentsMin);
 inline constexpr uint64_t kPoolBytesMax = uint64_t{255} << 30;
@@ -104,6 +108,9 @@ class Pool {
     // IO through the mapping only.
     int descriptor() const;
 
+    // Whether the descriptor refers to the pool's file.
+    bool is_file(int descriptor) const;
+
     // What open found and survived, a sentence each.
     const std::vector<std::string>& notes() const;
     // An open for writing fails with unsafe_shutdown instead, unless the options accept it.
@@ -116,6 +123,9 @@ class Pool {
     // The pool remembers what its medium is now, for whoever opens it later. Not done by open: a
     // pool whose log turns out to be damaged is left as it was. read_only, io.
     Result<void> keep_medium();
+
+    // Call it once the log is recovered. Until then a PoolView waits.
+    void admit_readers();
 
     // Table changes are durable at return, and whole or not at all after a crash. Each may return
     // read_only, and io where the change could not be made.
@@ -161,5 +171,8 @@ void prefault(std::byte* begin, size_t length);
 // The pages of a mapped range, whole pages and in order, that cannot be read: reading one would
 // end in SIGBUS. None where the kernel cannot say (before Linux 5.14). Makes the others present.
 std::vector<Bytes> find_unreadable(const std::byte* begin, uint64_t length);
+
+// Errors: corrupt. `pool_name` is quoted.
+Result<void> check_catalogue_readable(const Space& space, const std::string& pool_name);
 
 }  // namespace cinnabar::pool

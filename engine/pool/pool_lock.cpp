@@ -33,13 +33,18 @@ bool is_same_file(const struct stat& a, const struct stat& b) {
     return a.st_dev == b.st_dev && a.st_ino == b.st_ino;
 }
 
+struct flock one_byte(off_t byte, short type) {
+    struct flock range = {};
+    range.l_type = type;
+    range.l_whence = SEEK_SET;
+    range.l_start = byte;
+    range.l_len = 1;
+    return range;
+}
+
 // Returns 0 or the error number.
 int set_writer_byte(const Descriptor& file, short type) {
-    struct flock byte = {};
-    byte.l_type = type;
-    byte.l_whence = SEEK_SET;
-    byte.l_start = kWriterLockByte;
-    byte.l_len = 1;
+    struct flock byte = one_byte(kWriterLockByte, type);
     return TEMP_FAILURE_RETRY(::fcntl(file.get(), F_OFD_SETLK, &byte)) == 0 ? 0 : errno;
 }
 
@@ -64,6 +69,17 @@ int lock_both_parts(const Descriptor& file, PoolLock::Access access, const FileS
 
 }  // namespace
 
+bool is_byte_locked(int file, off_t byte, short type) {
+    struct flock range = one_byte(byte, type);
+    return file_system_of(file).flock == Flock::separate &&
+           ::fcntl(file, F_OFD_GETLK, &range) == 0 && range.l_type != F_UNLCK;
+}
+
+void lock_byte(int file, off_t byte, short type) {
+    struct flock range = one_byte(byte, type);
+    if (file_system_of(file).flock == Flock::separate) ::fcntl(file, F_OFD_SETLK, &range);
+}
+
 PoolLock::PoolLock()
     : run_(begin_life()), process_(::getpid()), cleanup_([this] { drop_in_child(); }) {}
 
@@ -72,6 +88,7 @@ PoolLock::PoolLock()
 PoolLock::~PoolLock() {
     const ForkBarrier barrier;
     if (lock_.valid() && alive_word().load() == run_ && ::getpid() == process_) {
+        lock_byte(lock_.get(), kReadyLockByte, F_UNLCK);
         set_flock(lock_, LOCK_UN);
         set_writer_byte(lock_, F_UNLCK);
     }
@@ -80,16 +97,19 @@ PoolLock::~PoolLock() {
     file_ = Descriptor(-1);
 }
 
-Result<std::unique_ptr<PoolLock>> PoolLock::acquire(
-    const std::filesystem::path& path, Access access,
-    std::chrono::steady_clock::time_point deadline) {
+Result<std::unique_ptr<PoolLock>> PoolLock::acquire(const std::filesystem::path& path,
+                                                    Access access,
+                                                    std::chrono::steady_clock::time_point deadline,
+                                                    bool is_patient) {
+    const auto patience = std::max(deadline, deadline_after(kOpeningPatience));
     for (;;) {
         std::unique_ptr<PoolLock> lock(new PoolLock);
         auto locked = lock->try_lock(path, access);
         if (locked) return lock;
+        const auto until = is_patient && lock->met_inspector_ ? patience : deadline;
         lock.reset();
         if (locked.error().code != Errc::locked) return fail(std::move(locked.error()));
-        if (std::chrono::steady_clock::now() >= deadline) return fail(locked_error(path));
+        if (std::chrono::steady_clock::now() >= until) return fail(locked_error(path));
         std::this_thread::sleep_for(kLockPoll);
     }
 }
@@ -105,8 +125,12 @@ Result<void> PoolLock::try_lock(const std::filesystem::path& path, Access access
     lock_ = open_pool_file(path, access);
     if (!lock_.valid()) return fail(system_error(errno, "open " + name));
     const FileSystem place = file_system_of(lock_.get());
+    met_inspector_ = is_byte_locked(lock_.get(), kInspectorLockByte, F_WRLCK);
     const int number = lock_both_parts(lock_, access, place);
-    if (number == EAGAIN || number == EACCES) return fail(Errc::locked, name);
+    if (number == EAGAIN || number == EACCES) {
+        met_inspector_ |= is_byte_locked(lock_.get(), kInspectorLockByte, F_WRLCK);
+        return fail(Errc::locked, name);
+    }
     if (number != 0) return fail(system_error(number, "lock " + name));
 
     // A descriptor that was opened before the lock could refer to a stale lower layer.
@@ -123,6 +147,10 @@ bool PoolLock::is_at(const std::filesystem::path& path) const {
     return ::stat(path.c_str(), &named) == 0 && ::fstat(lock_.get(), &locked) == 0 &&
            ::fstat(file_.get(), &opened) == 0 && is_same_file(named, locked) &&
            is_same_file(named, opened);
+}
+
+void PoolLock::admit_readers() {
+    lock_byte(lock_.get(), kReadyLockByte, F_WRLCK);
 }
 
 void PoolLock::hand_over_flock() {

@@ -19,19 +19,34 @@
 namespace cinnabar::pool {
 
 // The offset of the locked byte. It is after the end of every pool, so that the lock obstructs no
-// IO where locks are mandatory. The bytes after it are reserved for readers.
+// IO where locks are mandatory.
 inline constexpr off_t kWriterLockByte = off_t{1} << 62;
+// A writer also locks this byte once it has recovered the log.
+inline constexpr off_t kReadyLockByte = kWriterLockByte + 1;
+// A reader locks this byte for the moment in which it holds the pool's lock.
+inline constexpr off_t kInspectorLockByte = kWriterLockByte + 2;
+
+// How long an open waits for another one that is in progress, whatever its own timeout.
+inline constexpr std::chrono::seconds kOpeningPatience{10};
+
+// Whether another open file description has locked the byte in a way that excludes `type`. It is
+// false on a file system that has no such locks.
+bool is_byte_locked(int file, off_t byte, short type);
+// Sets or releases a lock, if the file system has such locks.
+void lock_byte(int file, off_t byte, short type);
 
 class PoolLock {
   public:
     // How the file is opened. The lock is exclusive in both cases.
     enum class Access { read, write };
 
-    // Tries until `deadline`, and at least once.
+    // Tries until `deadline`, and at least once. If it is patient, it also waits for readers that
+    // are inspecting the pool.
     // Errors: locked (naming the holder), not_found, permission, not_a_pool (no regular file), io.
-    static Result<std::unique_ptr<PoolLock>> acquire(
-        const std::filesystem::path& path, Access access,
-        std::chrono::steady_clock::time_point deadline);
+    static Result<std::unique_ptr<PoolLock>> acquire(const std::filesystem::path& path,
+                                                     Access access,
+                                                     std::chrono::steady_clock::time_point deadline,
+                                                     bool is_patient = true);
 
     PoolLock(const PoolLock&) = delete;
     PoolLock& operator=(const PoolLock&) = delete;
@@ -46,6 +61,9 @@ class PoolLock {
 
     // Whether `path` still names the locked file.
     bool is_at(const std::filesystem::path& path) const;
+
+    // Lets readers in other processes open the pool.
+    void admit_readers();
 
     // Releases the flock for libpmemobj, which is about to open the file.
     void hand_over_flock();
@@ -68,6 +86,7 @@ class PoolLock {
     Descriptor lock_{-1};
     Descriptor file_{-1};
     bool mandatory_ = false;
+    bool met_inspector_ = false;
     void* mapping_ = nullptr;
     size_t mapping_bytes_ = 0;
     ForkCleanup cleanup_;

@@ -16,6 +16,7 @@
 #include <tuple>
 #include <vector>
 
+#include "base/crc32c.hpp"
 #include "format/codec.hpp"
 #include "medium/domain.hpp"
 #include "pool/find_catalogue.hpp"
@@ -404,6 +405,24 @@ Result<void> Prober::check_geometry() {
 
 Result<Probed> probe(const std::filesystem::path& path, int descriptor) {
     return Prober(path, descriptor).run();
+}
+
+MediumInfo medium_of(const Probed& probed, Emulate emulate, const ModelledLatency& modelled) {
+    MediumInfo medium;
+    medium.domain = probed.domain;
+    if (medium.domain == Domain::page && emulate != Emulate::no) {
+        medium.emulated = true;
+        medium.domain = emulate == Emulate::byte ? Domain::byte : Domain::cache_line;
+    }
+    medium.modelled = modelled;
+    medium.file_system = probed.file_system;
+    medium.checksum_path = name_of(crc32c_path());
+    switch (medium.domain) {
+        case Domain::byte: medium.flush = "none"; break;
+        case Domain::cache_line: medium.flush = medium::flush_instruction(); break;
+        case Domain::page: medium.flush = "msync"; break;
+    }
+    return medium;
 }
 
 }  // namespace cinnabar::pool

@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "cinnabar/medium.hpp"
 #include "cinnabar/result.hpp"
 #include "format/layout.hpp"
 #include "pool/system.hpp"
@@ -27,5 +28,8 @@ struct Probed {
 
 // Reads through `descriptor` if one is given, and opens `path` otherwise.
 Result<Probed> probe(const std::filesystem::path& path, int descriptor = -1);
+
+// The medium that the log will use for the file.
+MediumInfo medium_of(const Probed& probed, Emulate emulate, const ModelledLatency& modelled);
 
 }  // namespace cinnabar::pool

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "format/codec.hpp"
+#include "pool/pool.hpp"
 
 namespace cinnabar::pool {
 
@@ -169,6 +170,28 @@ bool service_row_verifies(const Space& space, uint32_t index) {
 bool medium_row_verifies(const Space& space) {
     const MediumRow& row = space.catalogue->medium;
     return all_zero(row) || row.sum == row_sum(space.id, row);
+}
+
+// Each row is copied first, because another process may be changing it.
+std::vector<StreamInfo> streams_in(const Space& space) {
+    std::vector<StreamInfo> found;
+    for (uint32_t i = 0; i < format::kStreamRows; ++i) {
+        const StreamRow row = space.catalogue->streams[i];
+        if (in_use(row) && stream_row_verifies(space, i) && row == space.catalogue->streams[i])
+            found.push_back({row.stream, name_in(row), (row.flags & format::kStreamShared) != 0,
+                             (row.flags & format::kStreamReserve) != 0});
+    }
+    return found;
+}
+
+std::vector<ServiceInfo> services_in(const Space& space) {
+    std::vector<ServiceInfo> found;
+    for (uint32_t i = 0; i < format::kServiceRows; ++i) {
+        const ServiceRow row = space.catalogue->services[i];
+        if (in_use(row) && service_row_verifies(space, i) && row == space.catalogue->services[i])
+            found.push_back({ServiceId{row.service}, row.stream, name_in(row), row.restored});
+    }
+    return found;
 }
 
 Result<void> check_tables(const Space& space, const format::PoolId& id,

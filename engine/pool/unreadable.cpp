@@ -54,4 +54,17 @@ std::vector<Bytes> find_unreadable(const std::byte* begin, uint64_t length) {
     return found;
 }
 
+Result<void> check_catalogue_readable(const Space& space, const std::string& pool_name) {
+    const auto lost = find_unreadable(reinterpret_cast<const std::byte*>(space.catalogue),
+                                      sizeof(format::Catalogue));
+    if (lost.empty()) return {};
+    const uint64_t at = space.offset_of(lost.front().data());
+    const uint64_t length = lost.front().size();
+    return fail({Errc::corrupt,
+                 pool_name + " is corrupt: its catalogue cannot be read (bytes " +
+                     std::to_string(at) + " to " + std::to_string(at + length) +
+                     "); restore it from a backup",
+                 std::nullopt, ByteRange{at, length}});
+}
+
 }  // namespace cinnabar::pool

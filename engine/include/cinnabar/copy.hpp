@@ -6,7 +6,7 @@
 // mark on. What is new: the pool's id, its number of segments, generations, links and sums. So an
 // LSN that somebody keeps elsewhere means the same record in both pools.
 //
-// The old file is opened for reading alone, locked meanwhile, and left byte for byte as it was. The
+// The old file is only read, and only a salvage locks it. The
 // new one is made under another name in the same directory, made durable and then renamed: `to`
 // names a whole pool or nothing, and an existing file is never replaced. A pool that a kill left is
 // copied up to where recovery would cut it.
@@ -50,9 +50,10 @@ struct StreamCopy {
 };
 
 struct CopyReport {
-    std::vector<StreamCopy> streams;
-    std::vector<std::string> notes;  // what was survived, reconstructed or lost, a sentence each
-    uint64_t pool_bytes = 0;         // of the new file
+    std::vector<StreamCopy> streams = {};
+    std::vector<std::string> notes =
+        {};                   // what was survived, reconstructed or lost, a sentence each
+    uint64_t pool_bytes = 0;  // of the new file
     uint32_t segments_used = 0;
     // So many bytes the old file ended too early: what stood there is lost, and nobody can tell
     // what it was. (A stream whose newest segments were there ends before them, without a gap.)
@@ -64,10 +65,12 @@ struct CopyReport {
     }
 };
 
-// Copies a sound pool, into more segments or fewer.
-// Errors: those of Log::open (corrupt, with LSN and range, wherever something does not verify: the
-// pool is one for salvage_pool), and those of Log::create, where invalid_argument also says how
-// many segments the copy needs.
+// Copies a sound pool, into more segments or fewer. If a writer has the pool open, this is an
+// online backup: it has every record that was durable when the call began, and the low-water marks
+// of one moment during the call. It does not hold the writer up, and starts again if that overtakes
+// it. Errors: those of Log::open (corrupt, with LSN and range, wherever something does not verify:
+// the pool is one for salvage_pool), and those of Log::create, where invalid_argument also says how
+// many segments the copy needs; below_low_water (it was overtaken 20 times).
 Result<CopyReport> copy_pool(const std::filesystem::path& from, const std::filesystem::path& to,
                              const CopyOptions& options = {});
 

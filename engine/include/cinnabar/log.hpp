@@ -8,9 +8,9 @@
 // for). In a child process after fork every call on the parent's log fails with `forked`; the child
 // may open logs of its own.
 //
-// Locking. A pool is open in one place at a time, on overlayfs too. A child of fork() does not keep
-// the lock. A copy of the file can be open beside the original. FORMAT.md, section 12, has the
-// details.
+// Locking. A pool is open for writing in one place at a time, on overlayfs too. A child of fork()
+// does not keep the lock. A copy of the file can be open beside the original. Any number of
+// read-only opens, in any process, work beside the writer. FORMAT.md, section 12, has the details.
 //
 // Ownership. A Stream and a Reader keep the log's insides alive; after Log::close they fail with
 // `failed`. Bytes handed to append are copied before it returns. Bytes of a Record stay valid as
@@ -69,6 +69,8 @@ struct LowSpace {
 struct OpenOptions {
     // Nothing is written to the file, damage does not refuse the open (the report has it), and the
     // verified part can be read. Records that could not be made durable are marked in Record.
+    // It needs only read permission, and does not keep a writer out. While there is one, the
+    // streams follow it: their frontiers are its durable frontier, and their readers hold no space.
     bool read_only = false;
     Emulate emulate = Emulate::no;
     ModelledLatency modelled;
@@ -142,17 +144,20 @@ struct Damage {
     std::string verdict;  // "corrupt_sum", ...: FORMAT.md lists them
     std::optional<Lsn> lsn;
     ByteRange range;
+
+    friend bool operator==(const Damage&, const Damage&) = default;
 };
 
 // What recovery found in one stream, and did.
 struct StreamReport {
     std::string name;
     uint32_t segments = 0;
-    Lsn begin;                     // of the oldest segment kept
-    Lsn low_water;                 // nothing below it is needed
-    Lsn testified;                 // greatest durable frontier that any frame states
-    Lsn end;                       // recovery's cut: the log ends here
-    std::string end_verdict;       // why: "unwritten", "stale", "torn", or "end of segment"
+    Lsn begin;      // of the oldest segment kept
+    Lsn low_water;  // nothing below it is needed
+    Lsn testified;  // greatest durable frontier that any frame states
+    Lsn end;        // recovery's cut: the log ends here
+    std::string
+        end_verdict;  // why: "unwritten", "stale", "torn", "end of segment", "durable frontier"
     uint64_t frames_verified = 0;  // from the testified frontier on, link frames and pads too
     uint64_t bytes_verified = 0;
     uint64_t bytes_flushed = 0;     // made durable before anything was delivered
@@ -171,6 +176,8 @@ struct OpenReport {
     // missing, even if the report is clean. A note says so too.
     bool unsafe_shutdown = false;
     std::optional<LowSpace> low_space;  // Set if a writable pool is low on space already.
+    // A read-only open found a writer. It has then verified nothing: use Log::check.
+    bool has_writer = false;
     bool clean() const { return damage.empty(); }
 };
 
@@ -213,7 +220,9 @@ class Reservation {
 };
 
 // Reads the records of a stream in LSN order, up to the frontier it was opened with at the time of
-// each call. Pins the segment it stands on; never blocks a writer. One thread at a time.
+// each call. It never blocks a writer. In a log that is open for writing it pins the segment it
+// stands on. In a read-only log it copies each record instead, and the writer may overtake it. One
+// thread at a time.
 class Reader {
   public:
     Reader(Reader&&) noexcept;
@@ -225,7 +234,8 @@ class Reader {
     // Errors: corrupt (lsn and range say where; a further call says the same), gap (records stood
     // here that a salvage could not save; lsn and range say where; a further call goes on behind
     // it), below_low_water (the position was released before the reader stood on it), no_memory
-    // (for a large record).
+    // (for a large record), discarded (the writer of a read-only log has truncated the record that
+    // was delivered last; a further call goes on with the records that were appended after that).
     Result<std::optional<Record>> next();
 
     // The same, but waits for a record. Returns nothing when the time is over.

@@ -49,6 +49,7 @@ enum class Errc : int32_t {
     no_resource = 31,          // the system refused a thread or a file descriptor
     replaced = 32,             // the pool's file was removed, replaced or overwritten while open
     unsafe_shutdown = 33,      // the device may have lost durable data while the pool was open
+    discarded = 34,            // a truncation discarded records that this reader had delivered
     no_memory = 103,           // the system refused memory or address space
 };
 

@@ -38,8 +38,8 @@ log::EngineOptions engine_options() {
 class SimCore final : public LogCore {
   public:
     SimCore(pool::Pool pool, size_t segments, std::span<const std::byte> left)
-        : LogCore(std::move(pool), false),
-          space_(first_segments(pool_.space(), segments)),
+        : LogCore(std::move(pool)),
+          space_(first_segments(pool_->space(), segments)),
           medium_(restored(span_of(space_), left), Domain::cache_line) {
         auto engine = log::Engine<sim::SimWorld>::open(space_, medium_, engine_options(), report_);
         CNB_CHECK(engine.has_value());
@@ -48,7 +48,7 @@ class SimCore final : public LogCore {
 
     sim::CrashMedium& medium() { return medium_; }
     // Once it is closed: for the next life. Opening a pool takes longer than a simulated life.
-    pool::Pool take_pool() { return std::move(pool_); }
+    pool::Pool take_pool() { return std::move(*pool_); }
 
   private:
     Result<void> unmap() override { return {}; }

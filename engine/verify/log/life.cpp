@@ -79,9 +79,8 @@ void Life::go_back_to(std::span<const std::byte> image) {
     medium_.go_back_to(image);
 }
 
-Result<void> Life::open(bool read_only) {
+Result<void> Life::open() {
     log::EngineOptions options;
-    options.read_only = read_only;
     options.spares_max = options_.spares;
     options.forced_cached = options_.forced_cached;
     options.parallel_for = sim::run_serially;

@@ -128,7 +128,7 @@ class Life {
     Engine<SimWorld>& engine() const { return *engine_; }
     const sim::Trace& trace() const { return trace_; }
 
-    Result<void> open(bool read_only = false);
+    Result<void> open();
 
     // Appends the next record of a stream and keeps the history. What `options` do not say of kind,
     // service and previous record is made up, another one for each.

@@ -27,6 +27,7 @@ ExitCode exit_code_of(Errc code) {
         case Errc::already_exists:
         case Errc::full:
         case Errc::record_too_large:
+        case Errc::discarded:
         case Errc::read_only:
         case Errc::wrong_thread:
         case Errc::forked:

@@ -1,0 +1,188 @@
+#include "pool/pool_view.hpp"
+
+#include <fcntl.h>
+#include <sys/mman.h>
+#include <sys/stat.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <cstring>
+#include <thread>
+
+#include "base/shared_word.hpp"
+#include "base/system_page.hpp"
+#include "format/codec.hpp"
+#include "pool/blocks.hpp"
+#include "pool/pmemobj_bytes.hpp"
+#include "pool/pool_lock.hpp"
+#include "pool/probe.hpp"
+#include "pool/superblock.hpp"
+
+namespace cinnabar::pool {
+
+namespace {
+
+// The kernel's readahead would leave large folios in the page cache, which make a writer's forces
+// longer (medium/page_cache.hpp). So the mapping has none, and a range is requested before its use.
+std::vector<Bytes> read_ahead_and_probe(const std::byte* from, uint64_t length) {
+    constexpr uint64_t kRequestBytes = uint64_t{128} << 10;
+    const uint64_t into_page = reinterpret_cast<uintptr_t>(from) % system_page_bytes();
+    auto* const page = const_cast<std::byte*>(from - into_page);
+    if (length > system_page_bytes())
+        for (uint64_t at = 0; at < into_page + length; at += kRequestBytes)
+            ::madvise(page + at, std::min(kRequestBytes, into_page + length - at), MADV_WILLNEED);
+    return find_unreadable(from, length);
+}
+
+}  // namespace
+
+Result<std::shared_ptr<PoolView>> PoolView::open(const std::filesystem::path& path,
+                                                 const OpenOptions& options) {
+    const std::shared_ptr<PoolView> view(new PoolView(path));
+    if (auto opened = view->open_file(); !opened) return fail(std::move(opened.error()));
+    const int file = view->file_.get();
+    const auto is_being_opened = [file] {
+        return is_byte_locked(file, kWriterLockByte, F_RDLCK) ||
+               is_byte_locked(file, kInspectorLockByte, F_WRLCK);
+    };
+    const auto deadline = deadline_after(options.lock_timeout);
+    const auto patience = std::max(deadline, deadline_after(kOpeningPatience));
+    for (;;) {
+        const bool was_being_opened = is_being_opened();
+        auto opened = view->try_open(options);
+        if (opened) break;
+        const auto until = was_being_opened || is_being_opened() ? patience : deadline;
+        if (opened.error().code != Errc::locked || std::chrono::steady_clock::now() >= until)
+            return fail(std::move(opened.error()));
+        std::this_thread::sleep_for(kLockPoll);
+    }
+    return check_catalogue_readable(*view->space_, quoted(path)).map([&] { return view; });
+}
+
+Result<void> PoolView::open_file() {
+    struct stat status = {};
+    if (::stat(path_.c_str(), &status) == 0 && S_ISREG(status.st_mode)) {
+        const Descriptor file(::open(path_.c_str(), O_RDONLY | O_CLOEXEC | O_NOCTTY));
+        // The program may have closed its standard input, and must not read the pool instead.
+        if (file.valid())
+            file_ = Descriptor(::fcntl(file.get(), F_DUPFD_CLOEXEC, STDERR_FILENO + 1));
+        if (file_.valid()) return {};
+        const int number = errno;
+        return fail(system_error(number, "open " + quoted(path_)));
+    }
+    return probe(path_).and_then([&](const Probed&) -> Result<void> {
+        return fail(Errc::io, quoted(path_) + " was replaced while it was being opened; try again");
+    });
+}
+
+Result<void> PoolView::try_open(const OpenOptions& options) {
+    had_writer_ = is_byte_locked(file_.get(), kReadyLockByte, F_RDLCK);
+    if (had_writer_) {
+        // The writer may be in the middle of a change that the probe takes for corruption.
+        constexpr int kAttempts = 5;
+        for (int attempt = 1;; ++attempt) {
+            auto mapped = probe_and_map(options);
+            if (mapped || attempt == kAttempts) return mapped;
+            std::this_thread::sleep_for(kLockPoll);
+        }
+    }
+    const ForkBarrier barrier;
+    lock_byte(file_.get(), kInspectorLockByte, F_RDLCK);
+    auto opened = inspect(options);
+    if (!opened && opened.error().code == Errc::permission)
+        opened =
+            PoolLock::acquire(path_, PoolLock::Access::read, {}, false).and_then([&](const auto&) {
+                return probe_and_map(options);
+            });
+    lock_byte(file_.get(), kInspectorLockByte, F_UNLCK);
+    return opened;
+}
+
+Result<void> PoolView::inspect(const OpenOptions& options) {
+    const auto pool = Pool::open(
+        path_, {.read_only = true, .emulate = options.emulate, .modelled = options.modelled});
+    if (!pool) return fail(pool.error());
+    if (!pool->is_file(file_.get()))
+        return fail(Errc::io, quoted(path_) + " was replaced while it was being opened; try again");
+    medium_ = pool->medium();
+    notes_ = pool->notes();
+    had_unsafe_shutdown_ = pool->had_unsafe_shutdown();
+    const format::Catalogue* const rolled_back = pool->space().catalogue;
+    catalogue_offset_ = pool->space().offset_of(rolled_back);
+    if (auto done = map(pool->superblock(), pool->file_bytes(), false); !done) return done;
+    if (std::memcmp(space_->catalogue, rolled_back, sizeof *rolled_back) == 0) return {};
+    if (auto done = map(pool->superblock(), pool->file_bytes(), true); !done) return done;
+    *space_->catalogue = *rolled_back;
+    return {};
+}
+
+Result<void> PoolView::probe_and_map(const OpenOptions& options) {
+    const auto probed = probe(path_, file_.get());
+    if (!probed) return fail(probed.error());
+    if (auto done = check_space_to_read(file_.get(), probed->file_bytes, quoted(path_)); !done)
+        return done;
+    medium_ = medium_of(*probed, options.emulate, options.modelled);
+    notes_ = probed->notes;
+    catalogue_offset_ = probed->catalogue_offset;
+    return map(probed->superblock, probed->file_bytes, false);
+}
+
+Result<void> PoolView::map(const format::Superblock& superblock, uint64_t file_bytes,
+                           bool is_private) {
+    if (mappings_.empty() || is_private != is_private_ || mappings_.back()->bytes() < file_bytes) {
+        auto mapping =
+            FileMapping::map(path_, file_.get(), is_private ? PROT_READ | PROT_WRITE : PROT_READ,
+                             is_private ? MAP_PRIVATE | MAP_NORESERVE : MAP_SHARED, file_bytes,
+                             mappings_.empty() ? 0 : 2 * file_bytes);
+        if (!mapping) return fail(std::move(mapping.error()));
+        ::madvise((*mapping)->base(), (*mapping)->bytes(), MADV_RANDOM);
+        mappings_.push_back(std::move(*mapping));
+    }
+    if (head_ == nullptr) {
+        head_ = mappings_.front()->base();
+        first_run_id_ = run_id();
+    }
+    Space space = space_of(superblock, mappings_.back()->base(), catalogue_offset_);
+    space.find_unreadable = read_ahead_and_probe;
+    space_ = std::make_shared<const Space>(std::move(space));
+    is_private_ = is_private;
+    superblock_ = superblock;
+    file_bytes_ = file_bytes;
+    return {};
+}
+
+// If the grown file cannot be mapped, the old space remains, and its new segments are missing.
+std::shared_ptr<const Space> PoolView::space() {
+    const std::lock_guard lock(mutex_);
+    if (mappings_.empty() || !has_writer()) return space_;
+    const auto& catalogue = *reinterpret_cast<const format::Catalogue*>(head_ + catalogue_offset_);
+    if (!is_private_ && catalogue.superblock_a == superblock_) return space_;
+    const format::Superblock now = format::superblock_of(catalogue);
+    const auto end = end_of_segments(now, catalogue_offset_);
+    struct stat status = {};
+    if (is_intact(now) && now.pool_id == superblock_.pool_id && end &&
+        ::fstat(file_.get(), &status) == 0 && *end <= static_cast<uint64_t>(status.st_size) &&
+        (is_private_ || now != superblock_))
+        (void)map(now, static_cast<uint64_t>(status.st_size), false);
+    return space_;
+}
+
+uint64_t PoolView::run_id() const {
+    return load_shared(*reinterpret_cast<const uint64_t*>(head_ + kRunIdOffset));
+}
+
+bool PoolView::has_writer() const {
+    return had_writer_ || run_id() != first_run_id_;
+}
+
+uint64_t PoolView::file_bytes() const {
+    const std::lock_guard lock(mutex_);
+    return file_bytes_;
+}
+
+void PoolView::close() {
+    mappings_.clear();
+    file_ = Descriptor(-1);
+}
+
+}  // namespace cinnabar::pool

@@ -1,0 +1,69 @@
+// A pool file that is mapped for reading, beside a writer or without one.
+//
+// It holds no lock, so a writer may open the pool at any time, and every byte may change while it
+// is read. If there is no writer, the open locks the pool for a moment, to let libpmemobj verify
+// its metadata and roll back an interrupted change of a table row. That needs write permission, and
+// is left out without it. Any thread may use a view.
+#pragma once
+
+#include <cstdint>
+#include <filesystem>
+#include <memory>
+#include <mutex>
+#include <string>
+#include <vector>
+
+#include "pool/file_mapping.hpp"
+#include "pool/pool.hpp"
+#include "pool/system.hpp"
+
+namespace cinnabar::pool {
+
+class PoolView {
+  public:
+    // Errors: as a read-only Pool::open. It is `locked` only by a program that does not admit
+    // readers: release 0.1.0, a salvage, or a writer on a network file system.
+    static Result<std::shared_ptr<PoolView>> open(const std::filesystem::path& path,
+                                                  const OpenOptions& options);
+
+    // The segments that the pool has now. The memory stays mapped until close().
+    std::shared_ptr<const Space> space();
+    // Whether a writer had the pool open when the view was opened, or has opened it since.
+    bool has_writer() const;
+
+    const MediumInfo& medium() const { return medium_; }
+    uint64_t file_bytes() const;
+    const std::vector<std::string>& notes() const { return notes_; }
+    bool had_unsafe_shutdown() const { return had_unsafe_shutdown_; }
+
+    // Afterwards space() returns the last space, whose memory is gone.
+    void close();
+
+  private:
+    explicit PoolView(std::filesystem::path path) : path_(std::move(path)) {}
+    Result<void> open_file();
+    Result<void> try_open(const OpenOptions& options);
+    Result<void> inspect(const OpenOptions& options);
+    Result<void> probe_and_map(const OpenOptions& options);
+    Result<void> map(const format::Superblock& superblock, uint64_t file_bytes, bool is_private);
+    uint64_t run_id() const;
+
+    const std::filesystem::path path_;
+    Descriptor file_{-1};
+    MediumInfo medium_;
+    std::vector<std::string> notes_;
+    bool had_unsafe_shutdown_ = false;
+    bool had_writer_ = false;
+    uint64_t first_run_id_ = 0;
+    const std::byte* head_ = nullptr;  // The start of the first mapping.
+    uint64_t catalogue_offset_ = 0;
+
+    mutable std::mutex mutex_;
+    std::vector<std::unique_ptr<FileMapping>> mappings_;
+    bool is_private_ = false;  // The last mapping has rows that were rolled back.
+    format::Superblock superblock_;
+    uint64_t file_bytes_ = 0;
+    std::shared_ptr<const Space> space_;
+};
+
+}  // namespace cinnabar::pool
