@@ -26,7 +26,10 @@ inline constexpr std::array<char, 8> kSuperblockMagic = {'C', 'I', 'N', 'N', 'A'
 // A bit is set when the feature is first used.
 inline constexpr uint64_t kRunsFeature = 1;        // The pool may hold run and piece frames.
 inline constexpr uint64_t kTruncationFeature = 2;  // A truncation may be in progress.
-inline constexpr uint64_t kKnownIncompatible = kRunsFeature | kTruncationFeature;
+inline constexpr uint64_t kGrownFeature = 4;       // The file may be longer than libpmemobj's heap.
+inline constexpr uint64_t kKnownIncompatible = kRunsFeature | kTruncationFeature | kGrownFeature;
+// A reader may ignore the compatible bits.
+inline constexpr uint64_t kMaxSizeFeature = 1;  // The superblock has a max_pool_bytes.
 
 using PoolId = std::array<uint8_t, 16>;
 
@@ -57,7 +60,8 @@ struct Superblock {
     uint32_t extent_count = 0;
     uint32_t zero0 = 0;
     std::array<Extent, kExtentsMax> extents = {};
-    std::array<uint8_t, 172> zero1 = {};
+    uint64_t max_pool_bytes = 0;  // The pool grows by itself up to this size.
+    std::array<uint8_t, 164> zero1 = {};
     uint32_t sum = 0;  // CRC32C, seed 0xFFFFFFFF, of all bytes before it
     friend bool operator==(const Superblock&, const Superblock&) = default;
 };

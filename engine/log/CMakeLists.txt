@@ -2,6 +2,7 @@ cinnabar_room(log
     SOURCES check_pool.cpp copy.cpp copy_index.cpp copy_pool.cpp frame_source.cpp holder.cpp
             log.cpp log_core.cpp
             parallel.cpp reader_core.cpp record_writer.cpp reserved_space.cpp scan.cpp
-            stream_core_base.cpp survey.cpp read_only_engine.cpp read_only_stream.cpp
+            stream_core_base.cpp survey.cpp
+            grower.cpp read_only_engine.cpp read_only_stream.cpp
     USES pool
     LIBRARIES Threads::Threads)

@@ -41,6 +41,9 @@ pool::CreateOptions sizes_for(const pool::Space& old, const log::PoolSurvey& sur
                             ? options.pool_bytes
                             : std::max(old_file_bytes, pool::pool_bytes_min(old.segment_bytes,
                                                                             create.segments_min));
+    if (const uint64_t most = format::superblock_of(*old.catalogue).max_pool_bytes;
+        most >= create.pool_bytes && most <= pool::kPoolBytesMax)
+        create.max_pool_bytes = most;
     return create;
 }
 

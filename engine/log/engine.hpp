@@ -16,6 +16,7 @@
 #include "format/node_names.hpp"
 #include "log/check_pool.hpp"
 #include "log/engine_base.hpp"
+#include "log/grower.hpp"
 #include "log/holder.hpp"
 #include "log/recover.hpp"
 #include "log/scan.hpp"
@@ -38,10 +39,11 @@ struct EngineOptions {
     ParallelFor parallel_for;
     // Fails if another program has overwritten the pool's file. Empty where there is no file.
     std::function<Result<void>()> check_file;
+    Grower* grower = nullptr;  // Null if the pool does not grow by itself.
 };
 
 template <World W>
-class Engine final : public EngineBase {
+class Engine final : public EngineBase, public Grower::Target {
   public:
     using M = typename W::Medium;
 
@@ -73,11 +75,13 @@ class Engine final : public EngineBase {
         const bool reserve = entry.reserve == Reserve::yes;
         // Beside what is kept back, the stream stands in one segment and crosses into the next.
         const uint32_t base = kept_back_for(streams_with_reserve() + 1);
-        if (reserve && !segments_.keep_back(base, base + 2))
-            return fail(Errc::full, "a restart reserve for stream '" + entry.name + "' needs " +
-                                        std::to_string(base + 2) + " free segments, but " +
-                                        std::to_string(segments_.free_count()) +
-                                        " are free: release space, or create a larger pool");
+        for (uint32_t total = segments_.total(); reserve && !segments_.keep_back(base, base + 2);
+             total = segments_.total())
+            if (!grow(total, 1))
+                return fail(Errc::full, "a restart reserve for stream '" + entry.name + "' needs " +
+                                            std::to_string(base + 2) + " free segments, but " +
+                                            std::to_string(segments_.free_count()) +
+                                            " are free: release space, or create a larger pool");
         auto number = add();
         if (!number) {
             keep_back();
@@ -146,9 +150,8 @@ class Engine final : public EngineBase {
         return {};
     }
 
-    uint32_t segments_total() const override {
-        return static_cast<uint32_t>(medium_.space().segments.size());
-    }
+    uint32_t segments_total() const override { return segments_.total(); }
+    uint32_t segments_open() const override { return segments_.open_count(); }
     uint32_t segments_free() const override { return segments_.free_count(); }
     uint32_t segments_kept_back() const override { return segments_.kept_back_count(); }
 
@@ -156,7 +159,7 @@ class Engine final : public EngineBase {
         std::lock_guard lock(mutex_);
         std::vector<CheckedStream> streams;
         for (const auto& [name, core] : streams_) streams.push_back(core->pin_all());
-        pool::Space space = medium_.space();
+        pool::Space space = *medium_.present_space();
         space.find_unreadable = options_.find_unreadable;
         std::vector<Damage> damage;
         medium_.hold_superblocks([&] { damage = check_tables(space); });
@@ -180,6 +183,12 @@ class Engine final : public EngineBase {
             core->close();
         }
         return done;
+    }
+
+    std::shared_ptr<const pool::Space> space() const override { return medium_.present_space(); }
+    Result<void> prepare_growth() override { return medium_.use_feature(format::kGrownFeature); }
+    Result<void> add_segments(const pool::Grown& grown) override {
+        return medium_.adopt(grown).map([&] { segments_.add(grown.space->segments); });
     }
 
     PoolMedium<W>& medium() { return medium_; }
@@ -275,17 +284,23 @@ class Engine final : public EngineBase {
         return {[this](const StreamCore<W>& core) { return holder_for(core.name()); },
                 [this](const StreamCore<W>& core) {
                     if (options_.on_low_space && is_low()) notify_low_space(core.name());
+                    if (options_.grower != nullptr) options_.grower->look_ahead();
                 },
                 [this](const StreamCore<W>& core) {
                     if (options_.on_low_space) notify_low_space(core.name());
                 },
+                [this](uint32_t total, uint64_t needed) { return grow(total, needed); },
                 [this](uint32_t stream, ServiceId service) { return owns(stream, service); },
                 [this](const StreamCore<W>& core) { return is_of_node(core.name()); },
                 options_.prepare_pages};
     }
 
+    bool grow(uint32_t total, uint64_t needed) const {
+        return options_.grower != nullptr && options_.grower->make_room(total, needed);
+    }
+
     bool is_low() const {
-        const auto total = static_cast<uint32_t>(medium_.space().segments.size());
+        const uint32_t total = segments_.total();
         const uint32_t stated = options_.low_space_segments;
         return segments_.open_count() < (stated != 0 ? stated : std::max(total / 4, 2U));
     }
@@ -371,8 +386,8 @@ class Engine final : public EngineBase {
             holdings.push_back(core->holding());
             holdings.back().service = lowest_service(core->stream());
         }
-        const auto total = static_cast<uint32_t>(medium_.space().segments.size());
-        return holder_words(holdings, asking, total);
+        const std::string words = holder_words(holdings, asking, segments_.total());
+        return options_.grower != nullptr ? words + options_.grower->why_not() : words;
     }
 
     // The name of the service with the stream's lowest mark; empty where there is none.

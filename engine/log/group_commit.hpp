@@ -29,10 +29,10 @@
 
 namespace cinnabar::log {
 
-// The smallest range of the mapping that contains all ranges added to it.
+// The smallest range of the pool's file that contains all ranges added to it.
 struct SyncRange {
-    const std::byte* begin = nullptr;
-    const std::byte* end = nullptr;
+    uint64_t begin = 0;
+    uint64_t end = 0;
 
     bool empty() const { return begin == end; }
     void add(const SyncRange& other) {
@@ -68,8 +68,13 @@ class GroupCommit {
     };
 
     // `on_failure` is called once, by the leader whose sync failed, outside of this object's lock.
-    GroupCommit(M& medium, std::function<void()> on_failure)
-        : medium_(medium), on_failure_(std::move(on_failure)) {}
+    GroupCommit(M& medium, const std::byte* mapping, std::function<void()> on_failure)
+        : medium_(medium), mapping_(mapping), on_failure_(std::move(on_failure)) {}
+
+    // The file has grown. A sync through this mapping also writes what was stored through others.
+    void use_mapping(const std::byte* mapping) {
+        mapping_.store(mapping, std::memory_order_release);
+    }
 
     bool failed() const { return failed_round_.load(std::memory_order_acquire) != kNoRound; }
 
@@ -162,7 +167,8 @@ class GroupCommit {
             end_round(round);
             return fail(pool_failed_error());
         }
-        auto synced = medium_.sync(site, range.begin, static_cast<size_t>(range.end - range.begin));
+        auto synced = medium_.sync(site, mapping_.load(std::memory_order_acquire) + range.begin,
+                                   range.end - range.begin);
         if (synced || M::mutant(Mutant::failure_forgotten)) {
             end_round(round);
             return synced;
@@ -207,6 +213,7 @@ class GroupCommit {
     }
 
     M& medium_;
+    std::atomic<const std::byte*> mapping_;
     const std::function<void()> on_failure_;
     std::atomic<uint64_t> failed_round_{kNoRound};
     Error error_ = {};  // Written once, before failed_round_.

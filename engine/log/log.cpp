@@ -176,7 +176,9 @@ Log::~Log() {
 Result<void> Log::create(const std::filesystem::path& path, const CreateOptions& options) {
     if (auto ok = check_crc32c_path(); !ok) return ok;
     return catch_refusal("create the pool", [&] {
-        return pool::Pool::create(path, {options.pool_bytes, options.segment_bytes});
+        return pool::Pool::create(path, {.pool_bytes = options.pool_bytes,
+                                         .segment_bytes = options.segment_bytes,
+                                         .max_pool_bytes = options.max_pool_bytes});
     });
 }
 
@@ -206,6 +208,14 @@ uint32_t Log::segments_kept_back() const {
 
 uint64_t Log::pool_bytes() const {
     return core_->file_bytes();
+}
+
+uint64_t Log::max_pool_bytes() const {
+    return core_->max_pool_bytes();
+}
+
+Result<void> Log::grow(uint64_t pool_bytes) {
+    return core_->writable().and_then([&] { return core_->grow(pool_bytes); });
 }
 
 uint32_t Log::segments_total() const {

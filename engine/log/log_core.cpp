@@ -54,6 +54,20 @@ class LogCoreOn final : public LogCore {
         : LogCore(std::move(pool)), medium_(std::forward<Args>(of_medium)...) {}
 
     Result<void> recover(log::EngineOptions options) {
+        std::function<void(const pool::Grown&)> on_mapped;
+        if (is_on_disk(*pool_)) {
+            const auto cache = std::make_shared<medium::PageCache>(
+                pool_->descriptor(),
+                std::span(pool_->space().base, whole_pages_of(pool_->file_bytes())));
+            options.prepare_pages = std::bind_front(&medium::PageCache::prepare, cache);
+            on_mapped = [cache](const pool::Grown& grown) {
+                cache->grow({grown.space->base, grown.file_bytes});
+            };
+        } else {
+            options.prefault = pool::prefault;
+        }
+        grower_.emplace(*pool_, std::move(on_mapped));
+        if (max_pool_bytes() != 0) options.grower = &*grower_;
         options.check_file = [this] { return pool_->check_content(); };
         const auto begin = std::chrono::steady_clock::now();
         report_.notes = notes_of_fall_backs();
@@ -63,6 +77,7 @@ class LogCoreOn final : public LogCore {
         report_.recovery_ns = nanoseconds_since(begin);
         if (!engine) return fail(std::move(engine.error()));
         if (auto kept = pool_->keep_medium(); !kept) return kept;
+        grower_->start(**engine);
         pool_->admit_readers();
         return start(std::unique_ptr<log::EngineBase>(std::move(*engine)));
     }
@@ -80,14 +95,6 @@ Result<std::shared_ptr<LogCore>> open_on(pool::Pool pool, const OpenOptions& opt
     engine.spares_max = options.spare_segments;
     engine.low_space_segments = options.low_space_segments;
     engine.on_low_space = options.on_low_space;
-    if (is_on_disk(pool))
-        engine.prepare_pages =
-            std::bind_front(&medium::PageCache::prepare,
-                            std::make_shared<medium::PageCache>(
-                                pool.descriptor(),
-                                std::span(pool.space().base, whole_pages_of(pool.file_bytes()))));
-    else
-        engine.prefault = pool::prefault;
     engine.find_unreadable = pool::find_unreadable;
     engine.parallel_for = log::parallel_for;
     std::shared_ptr<LogCoreOn<W>> core(
@@ -120,7 +127,9 @@ Result<std::shared_ptr<LogCore>> LogCore::open(const std::filesystem::path& path
 }
 
 LogCore::LogCore(std::shared_ptr<pool::PoolView> view)
-    : view_(std::move(view)), segment_bytes_(view_->space()->segment_bytes) {
+    : view_(std::move(view)),
+      segment_bytes_(view_->space()->segment_bytes),
+      max_pool_bytes_(format::superblock_of(*view_->space()->catalogue).max_pool_bytes) {
     const auto begin = std::chrono::steady_clock::now();
     report_.notes = view_->notes();
     report_.unsafe_shutdown = view_->had_unsafe_shutdown();
@@ -181,6 +190,7 @@ Result<void> LogCore::close() {
     if (closed_) return {};
     if (!is_own()) return usable();
     closed_ = true;
+    if (grower_) grower_->stop();
     auto done = engine_->close();
     auto unmapped = unmap();
     return done ? unmapped : done;

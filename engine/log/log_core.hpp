@@ -36,6 +36,8 @@ class LogCore {
     std::vector<pool::ServiceInfo> services() const {
         return pool_ ? pool_->services() : pool::services_in(*view_->space());
     }
+    uint64_t max_pool_bytes() const { return max_pool_bytes_; }
+    Result<void> grow(uint64_t pool_bytes) { return grower_->grow_to(pool_bytes); }
     Result<void> check_path() const { return pool_ ? pool_->check_path() : Result<void>{}; }
     log::EngineBase& engine() { return *engine_; }
     const log::EngineBase& engine() const { return *engine_; }
@@ -55,19 +57,23 @@ class LogCore {
 
   protected:
     explicit LogCore(pool::Pool pool)
-        : pool_(std::move(pool)), segment_bytes_(pool_->space().segment_bytes) {}
+        : pool_(std::move(pool)),
+          segment_bytes_(pool_->space().segment_bytes),
+          max_pool_bytes_(pool_->superblock().max_pool_bytes) {}
     Result<void> start(Result<std::unique_ptr<log::EngineBase>> engine);
     // At the end of close().
     virtual Result<void> unmap();
 
     std::optional<pool::Pool> pool_;  // A read-only log has a view instead.
     OpenReport report_;
+    std::optional<log::Grower> grower_;  // Its thread ends in close().
 
   private:
     explicit LogCore(std::shared_ptr<pool::PoolView> view);
 
     const std::shared_ptr<pool::PoolView> view_;
     const uint64_t segment_bytes_;
+    const uint64_t max_pool_bytes_;
     const uint32_t life_ = begin_life();
     bool closed_ = false;
     std::unique_ptr<log::EngineBase> engine_;

@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <memory>
 #include <mutex>
 #include <utility>
 
@@ -13,7 +14,7 @@
 #include "format/codec.hpp"
 #include "log/group_commit.hpp"
 #include "log/scan.hpp"
-#include "pool/space.hpp"
+#include "pool/pool.hpp"
 #include "seam/world.hpp"
 
 namespace cinnabar::log {
@@ -38,10 +39,37 @@ class PoolMedium {
     PoolMedium(const pool::Space& space, M& medium)
         : space_(space),
           medium_(medium),
-          group_(medium, [this] { notify_watchers(); }),
+          group_(medium, space.base, [this] { notify_watchers(); }),
           features_(format::superblock_of(*space.catalogue).incompatible_features) {}
 
+    // The space as it was opened. Only its segments and its mapping change when the pool grows.
     const pool::Space& space() const { return space_; }
+    std::shared_ptr<const pool::Space> present_space() const {
+        const std::lock_guard lock(grown_mutex_);
+        return grown_ ? grown_
+                      : std::shared_ptr<const pool::Space>(std::shared_ptr<void>(), &space_);
+    }
+    uint64_t offset_of(const std::byte* p) const { return present_space()->offset_of(p); }
+    SyncRange range_of(const std::byte* from, size_t length) const {
+        const uint64_t offset = offset_of(from);
+        return {offset, offset + length};
+    }
+
+    // Makes the new segments part of the pool, durably. The syncs of the superblock still go
+    // through the old mapping, which reports the write-back errors from before the new one was
+    // made.
+    Result<void> adopt(const pool::Grown& grown) {
+        auto changed = change_superblock([&](format::Superblock& to) {
+            to.extents = grown.superblock.extents;
+            to.extent_count = grown.superblock.extent_count;
+        });
+        if (!changed) return changed;
+        group_.use_mapping(grown.space->base);
+        const std::lock_guard lock(grown_mutex_);
+        grown_ = grown.space;
+        return {};
+    }
+
     const format::PoolId& id() const { return space_.id; }
     M& raw() { return medium_; }
     Domain domain() const { return medium_.domain(); }
@@ -52,7 +80,7 @@ class PoolMedium {
     // Every sync of the page domain goes through the group.
     GroupCommit<W>& group() { return group_; }
     Result<void> sync(Site site, const std::byte* from, size_t length) {
-        return group_.finish(site, group_.join({from, from + length}));
+        return group_.finish(site, group_.join(range_of(from, length)));
     }
 
     // `told` is called once the pool has failed, by the thread that noticed.
@@ -177,6 +205,8 @@ class PoolMedium {
     GroupCommit<W> group_;
     std::atomic<uint64_t> features_;  // The incompatible features that are durably set.
     mutable typename W::Mutex superblock_mutex_;
+    mutable std::mutex grown_mutex_;  // Nothing waits while it is held.
+    std::shared_ptr<const pool::Space> grown_;
     typename W::Mutex watchers_mutex_;
     std::map<const void*, std::function<void()>> watchers_;
 };

@@ -13,6 +13,7 @@
 #pragma once
 
 #include <algorithm>
+#include <atomic>
 #include <cstdint>
 #include <deque>
 #include <functional>
@@ -63,6 +64,8 @@ class SegmentPool {
     SegmentPool(PoolMedium<W>& medium, Options options)
         : medium_(medium),
           options_(std::move(options)),
+          bases_(medium.space().segments),
+          total_(static_cast<uint32_t>(bases_.size())),
           touched_(medium.space().segments.size(), false),
           headers_durable_(medium.space().segments.size(), false) {}
 
@@ -72,6 +75,19 @@ class SegmentPool {
         ceiling_ = ceiling;
         free_.assign(free.begin(), free.end());
     }
+
+    // The pool has grown. `all` has the old segments first.
+    void add(const std::vector<std::byte*>& all) {
+        std::lock_guard lock(mutex_);
+        for (auto segment = static_cast<uint32_t>(bases_.size()); segment < all.size(); ++segment)
+            free_.push_back(segment);
+        bases_ = all;
+        touched_.resize(all.size());
+        headers_durable_.resize(all.size());
+        total_.store(static_cast<uint32_t>(all.size()), std::memory_order_release);
+    }
+
+    uint32_t total() const { return total_.load(std::memory_order_acquire); }
 
     // Recovery has accepted them.
     void note_headers_durable(uint32_t segment) { headers_durable_[segment] = true; }
@@ -123,7 +139,7 @@ class SegmentPool {
         while (spares_.size() < options_.spares_max && !free_.empty()) {
             const uint32_t segment = free_.front();
             if (options_.prefault && !touched_[segment])
-                options_.prefault(medium_.space().segments[segment], medium_.space().segment_bytes);
+                options_.prefault(bases_[segment], medium_.space().segment_bytes);
             prepare_pages_of(segment);
             auto generation = prepare(segment, maintenance);
             if (!generation) return fail(generation.error());
@@ -197,7 +213,7 @@ class SegmentPool {
 
     void prepare_pages_of(uint32_t segment) const {
         if (!options_.prepare_pages || medium_.failed()) return;
-        options_.prepare_pages(medium_.space().segments[segment],
+        options_.prepare_pages(bases_[segment],
                                std::min(medium_.space().segment_bytes, kPagesAheadBytes));
     }
 
@@ -237,7 +253,7 @@ class SegmentPool {
                                            {Site::header_b_flush, Site::header_b_fence}};
         const format::SegmentHeader header =
             format::segment_header(medium_.id(), segment, generation);
-        std::byte* const base = medium_.space().segments[segment];
+        std::byte* const base = bases_[segment];
         const format::HeaderReading present =
             format::read_segment_header(medium_.id(), segment, base);
         const size_t first =
@@ -266,6 +282,8 @@ class SegmentPool {
     PoolMedium<W>& medium_;
     const Options options_;
     mutable typename W::Mutex mutex_;
+    std::vector<std::byte*> bases_;  // by segment
+    std::atomic<uint32_t> total_;
     std::deque<uint32_t> free_;
     std::deque<PreparedSegment> spares_;
     uint32_t base_ = 0;

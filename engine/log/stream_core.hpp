@@ -70,6 +70,9 @@ class StreamCore final : public StreamCoreBase {
         std::function<void(const StreamCore&)> crossed;
         // The stream refused an append or a reservation for lack of space.
         std::function<void(const StreamCore&)> refused;
+        // The pool had `total` segments, and `needed` more were refused. Returns true if it has
+        // grown since, or grows now.
+        std::function<bool(uint32_t total, uint64_t needed)> grow;
         // Is this a service of the stream?
         std::function<bool(uint32_t stream, ServiceId service)> owns;
         // Does the stream belong to a transaction manager?
@@ -164,6 +167,13 @@ class StreamCore final : public StreamCoreBase {
         uint32_t segment = 0;
         uint32_t seed = 0;
         uint32_t pins = 0;  // under mutex_
+    };
+
+    // The live segments, by ordinal. A full ring is replaced by a larger one, and is kept, because
+    // appends look into it without a lock.
+    struct Ring {
+        uint64_t mask = 0;
+        std::vector<Live> entries;
     };
 
     struct Frame {
@@ -264,8 +274,11 @@ class StreamCore final : public StreamCoreBase {
                format::kFramesOffset;
     }
 
-    Live& live(uint64_t ordinal) { return live_[ordinal & live_mask_]; }
-    const Live& live(uint64_t ordinal) const { return live_[ordinal & live_mask_]; }
+    Live& live(uint64_t ordinal) const {
+        Ring* const ring = ring_.load(std::memory_order_acquire);
+        return ring->entries[ordinal & ring->mask];
+    }
+    void make_ring(uint64_t segments);
 
     static void touch(std::span<const Bytes> pieces);
     static Result<uint32_t> back_to(Lsn previous, uint64_t lsn);
@@ -369,14 +382,14 @@ class StreamCore final : public StreamCoreBase {
     std::atomic<bool> closed_{false};
     Frontiers<W> frontiers_;
     std::atomic<uint64_t>& tail_;  // stands beside the frontiers
-    std::vector<Live> live_;
-    const uint64_t live_mask_ = live_.size() - 1;
+    std::atomic<Ring*> ring_{nullptr};
     CounterStripes counters_{many_};
     typename GroupCommit<W>::Request newest_sync_;
     std::atomic<uint64_t> pages_prepared_to_{0};
 
     mutable typename W::Mutex mutex_;  // crossing, reservations, pins, marks
-    uint64_t first_ordinal_ = 0;       // live segments are [first, next)
+    std::deque<Ring> rings_;
+    uint64_t first_ordinal_ = 0;  // live segments are [first, next)
     uint64_t next_ordinal_ = 0;
     uint64_t reserved_bytes_ = 0;      // of all reservations
     uint32_t promised_ = 0;            // segments_for them, as segments_ knows it

@@ -80,12 +80,14 @@ Result<typename StreamCore<W>::Taken> StreamCore<W>::take(const Draw& draw,
             step = Step::taken;
             continue;
         }
+        const uint32_t total = segments_.total();
         auto stepped = step_locked(draw, place);
         if (!stepped) return fail(std::move(stepped.error()));
         step = *stepped;
         if (step == Step::blocked)
             if (auto over = await_run(); !over) return fail(std::move(over.error()));
-        if (step == Step::refused) return fail(full(segments_.why_none(), draw.copy));
+        if (step == Step::refused && !hooks_.grow(total, 1))
+            return fail(full(segments_.why_none(), draw.copy));
         // Who carries forward knows that space is low, and may be in that very call.
         if (step == Step::crossed && !draw.copy) hooks_.crossed(*this);
     }
@@ -199,7 +201,9 @@ Result<uint64_t> StreamCore<W>::promise(uint64_t record_bytes, uint32_t records,
                         " (a quarter segment): split it, or create the pool with larger segments");
     const uint64_t bytes = format::padded_bytes(record_bytes) * records;
     uint32_t more = 0;
-    {
+    uint32_t total = 0;
+    do {
+        total = segments_.total();
         std::lock_guard lock(mutex_);
         const uint32_t after = segments_for(reserved_bytes_ + bytes, kept_back_room());
         more = after - promised_;
@@ -208,7 +212,7 @@ Result<uint64_t> StreamCore<W>::promise(uint64_t record_bytes, uint32_t records,
             reserved_bytes_ += bytes;
             return bytes;
         }
-    }
+    } while (hooks_.grow(total, more));
     return fail(full("a reservation of " + std::to_string(bytes) + " bytes needs " +
                      std::to_string(more) + " more segments, but " + segments_.why_none()));
 }

@@ -347,7 +347,7 @@ Result<void> StreamCore<W>::sync_to(uint64_t end, CounterStripes::Work& work) {
     uint64_t to = frontiers_.published();
     SyncRange range;
     for_each_piece(from, to, [&](const std::byte* bytes, uint64_t length) {
-        range.add({bytes, bytes + length});
+        range.add(medium_.range_of(bytes, length));
     });
     if (!range.empty()) {
         GroupCommit<W>& group = medium_.group();
@@ -410,7 +410,7 @@ void StreamCore<W>::for_each_piece(uint64_t from, uint64_t to, Piece&& piece) co
 // the order reverse to that of put_live.
 template <World W>
 const std::byte* StreamCore<W>::base_if_live(uint64_t base_lsn) const {
-    Live& segment = const_cast<Live&>(live(base_lsn / span_));
+    Live& segment = live(base_lsn / span_);
     std::byte* const base = std::atomic_ref(segment.base).load(std::memory_order_acquire);
     return std::atomic_ref(segment.base_lsn).load(std::memory_order_relaxed) == base_lsn ? base
                                                                                          : nullptr;

@@ -45,10 +45,12 @@ Result<void> StreamCore<W>::begin_run(uint64_t first_lines,
     for (;;) {
         if (auto over = await_run(); !over) return over;
         uint64_t segments = 0;
+        const uint32_t total = segments_.total();
         const auto begun = try_begin_run(first_lines, frames, segments);
         if (begun && *begun) return {};
         if (begun) continue;
         if (begun.error().code != Errc::full) return fail(begun.error());
+        if (hooks_.grow(total, segments)) continue;
         return fail(
             full(segments == 0
                      ? segments_.why_none()
@@ -103,8 +105,12 @@ Result<bool> StreamCore<W>::try_begin_run(uint64_t first_lines,
 // After an error the caller must abandon the run.
 template <World W>
 Result<typename StreamCore<W>::Place> StreamCore<W>::place_in_run(uint64_t lines) {
-    if (lines > room_in_run())
-        if (auto crossed = cross_in_run(); !crossed) return fail(std::move(crossed.error()));
+    while (lines > room_in_run()) {
+        const uint32_t total = segments_.total();
+        auto crossed = cross_in_run();
+        if (!crossed && (crossed.error().code != Errc::full || !hooks_.grow(total, 1)))
+            return fail(std::move(crossed.error()));
+    }
     const Place place{&run_.segments.back(), run_.end, lines};
     run_.end = place.end();
     run_.work.bytes += lines * format::kLineBytes;

@@ -29,10 +29,10 @@ StreamCore<W>::StreamCore(PoolMedium<W>& medium, SegmentPool<W>& segments, const
       life_(begin_life()),
       frontiers_(many_, start.end),
       tail_(frontiers_.tail()),
-      live_(std::bit_ceil(medium.space().segments.size() + 1)),
       first_ordinal_(start.first_ordinal),
       next_ordinal_(start.first_ordinal + start.segments.size()),
       mark_(start.mark) {
+    make_ring(start.segments.size());
     for (uint64_t i = 0; i < start.segments.size(); ++i) {
         const uint64_t ordinal = first_ordinal_ + i;
         live(ordinal) = new_life(start.segments[i], ordinal * span_);
@@ -60,7 +60,7 @@ template <World W>
 typename StreamCore<W>::Live StreamCore<W>::new_life(const PreparedSegment& segment,
                                                      uint64_t base_lsn) const {
     Live life;
-    life.base = medium_.space().segments[segment.segment];
+    life.base = medium_.present_space()->segments[segment.segment];
     life.generation = segment.generation;
     life.base_lsn = base_lsn;
     life.segment = segment.segment;
@@ -97,10 +97,24 @@ Result<void> StreamCore<W>::open_next(const PreparedSegment& segment, uint64_t w
     return {};
 }
 
+// Makes room for one more than so many segments.
+template <World W>
+void StreamCore<W>::make_ring(uint64_t segments) {
+    constexpr uint64_t kEntriesMin = 8;
+    const uint64_t size = std::bit_ceil(std::max(segments + 1, kEntriesMin));
+    Ring& ring = rings_.emplace_back(Ring{size - 1, std::vector<Live>(size)});
+    if (rings_.size() > 1)
+        for (uint64_t ordinal = first_ordinal_; ordinal < next_ordinal_; ++ordinal)
+            ring.entries[ordinal & ring.mask] = live(ordinal);
+    ring_.store(&ring, std::memory_order_release);
+}
+
 // Gives the next ordinal's place to this segment. A forcer may be looking for the one that stood
 // there (base_if_live), which is released: it must not take the new base for the old one's.
 template <World W>
 void StreamCore<W>::put_live(const Live& segment) {
+    if (next_ordinal_ - first_ordinal_ > rings_.back().mask)
+        make_ring(next_ordinal_ - first_ordinal_);
     Live& place = live(next_ordinal_);
     std::atomic_ref(place.base_lsn).store(segment.base_lsn, std::memory_order_relaxed);
     std::atomic_ref(place.base).store(segment.base, std::memory_order_release);
@@ -198,8 +212,7 @@ Result<StreamCoreBase::Pinned> StreamCore<W>::pin(uint64_t lsn) {
                      Lsn{lsn}, std::nullopt});
     CNB_CHECK(ordinal < next_ordinal_, {"lsn", lsn});
     ++live(ordinal).pins;
-    Pinned pinned{ordinal, life_of_live(live(ordinal)),
-                  medium_.space().offset_of(live(ordinal).base)};
+    Pinned pinned{ordinal, life_of_live(live(ordinal)), medium_.offset_of(live(ordinal).base)};
     pinned.life.unreadable =
         medium_.space().unreadable_in(pinned.life.base, pinned.life.segment_bytes);
     return pinned;

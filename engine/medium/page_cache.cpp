@@ -9,6 +9,7 @@
 
 #include <algorithm>
 #include <array>
+#include <functional>
 #include <utility>
 
 #include "base/system_page.hpp"
@@ -31,14 +32,27 @@ constexpr uint32_t kExtentsAsked = 32;
 
 }  // namespace
 
-PageCache::PageCache(int file, std::span<std::byte> mapping)
-    : file_(file),
-      mapping_(mapping),
-      prepared_at_((mapping.size() + kCacheChunkBytes - 1) / kCacheChunkBytes) {}
+PageCache::PageCache(int file, std::span<std::byte> mapping) : file_(file) {
+    grow(mapping);
+}
+
+void PageCache::grow(std::span<std::byte> mapping) {
+    const std::lock_guard lock(mutex_);
+    std::erase_if(mappings_, [&](const auto& known) { return known.data() == mapping.data(); });
+    mappings_.insert(mappings_.begin(), mapping);
+    if (!prepared_at_.empty()) prepared_at_.back().reset();  // It may have become longer.
+    prepared_at_.resize((mapping.size() + kCacheChunkBytes - 1) / kCacheChunkBytes);
+}
 
 void PageCache::prepare(const std::byte* from, size_t length) {
-    const auto begin = static_cast<uint64_t>(from - mapping_.data());
     const std::lock_guard lock(mutex_);
+    const auto holder = std::ranges::find_if(mappings_, [from](const auto& mapping) {
+        return std::less_equal<>()(mapping.data(), from) &&
+               std::less<>()(from, mapping.data() + mapping.size());
+    });
+    if (holder == mappings_.end()) return;
+    mapping_ = *holder;
+    const auto begin = static_cast<uint64_t>(from - mapping_.data());
     // Dirty folios cannot be dropped, and a file that was just copied has many.
     if (!std::exchange(synced_, true)) ::fdatasync(file_);
     for (uint64_t chunk = begin / kCacheChunkBytes; chunk * kCacheChunkBytes < begin + length;

@@ -26,6 +26,9 @@ class PageCache {
     // errors. Both must be valid during each call of prepare().
     PageCache(int file, std::span<std::byte> mapping);
 
+    // The file has grown, and this mapping covers it now. The earlier ones remain valid.
+    void grow(std::span<std::byte> mapping);
+
     // Prepares every chunk that the range of the mapping touches. This is only an optimisation: it
     // changes no byte, whatever other threads store meanwhile, and it ignores failures. It must not
     // be called before recovery has made durable what it accepts, because a page whose write-back
@@ -39,8 +42,9 @@ class PageCache {
     bool dirty_unwritten_blocks(uint64_t offset, uint64_t length);
 
     const int file_;
-    const std::span<std::byte> mapping_;
     std::mutex mutex_;
+    std::vector<std::span<std::byte>> mappings_;                 // The newest is the first.
+    std::span<std::byte> mapping_;                               // The one that is being prepared.
     std::vector<std::optional<Clock::time_point>> prepared_at_;  // By chunk.
     bool synced_ = false;
 };

@@ -17,6 +17,7 @@
 #include "format/codec.hpp"
 #include "pool/find_catalogue.hpp"
 #include "pool/fork_cleanup.hpp"
+#include "pool/growth.hpp"
 #include "pool/pmemobj_bytes.hpp"
 #include "pool/pool.hpp"
 #include "pool/pool_mapping.hpp"
@@ -33,7 +34,6 @@ using format::kExtentsMax;
 using format::kPageBytes;
 
 constexpr mode_t kMode = 0600;
-constexpr uint64_t kHugePageBytes = uint64_t{2} << 20;
 
 // What libpmemobj 1.12 does with a file: it allocates whole chunks, at most one zone of them at a
 // time, and its own data, our root and the catalogue come before the first free chunk.
@@ -45,11 +45,6 @@ enum TypeNumber : uint64_t { kCatalogueType = 1, kExtentType = 2 };
 
 constexpr uint64_t round_up(uint64_t value, uint64_t unit) {
     return (value + unit - 1) / unit * unit;
-}
-
-// Where extents start, in the file: segments lie on huge pages if they are as large.
-constexpr uint64_t extent_alignment(uint64_t segment_bytes) {
-    return std::clamp<uint64_t>(segment_bytes, kPageBytes, kHugePageBytes);
 }
 
 // The temporary file; removed unless it was renamed.
@@ -122,6 +117,12 @@ Result<void> check_options(const CreateOptions& options) {
         return fail(Errc::invalid_argument, "a pool of " + size_text(options.pool_bytes) +
                                                 " is too large; the maximum is " +
                                                 size_text(kPoolBytesMax));
+    if (options.max_pool_bytes != 0 &&
+        (options.max_pool_bytes < options.pool_bytes || options.max_pool_bytes > kPoolBytesMax))
+        return fail(Errc::invalid_argument,
+                    "a maximum size of " + size_text(options.max_pool_bytes) +
+                        " is invalid; choose one from the pool's size, " +
+                        size_text(options.pool_bytes) + ", to " + size_text(kPoolBytesMax));
     return {};
 }
 
@@ -217,6 +218,8 @@ Result<void> make(const std::filesystem::path& path, const CreateOptions& option
                       kCatalogueType, nullptr, nullptr) != 0)
         throw_allocation_error();
     block.segment_bytes = options.segment_bytes;
+    block.max_pool_bytes = options.max_pool_bytes;
+    block.compatible_features = options.max_pool_bytes != 0 ? format::kMaxSizeFeature : 0;
     block.stream_rows = format::kStreamRows;
     block.service_rows = format::kServiceRows;
     block.extents = allocate_extents(*pool, root, options);

@@ -3,6 +3,9 @@
 #include <sys/mman.h>
 #include <sys/stat.h>
 
+#include <algorithm>
+
+#include "pool/pmemobj_bytes.hpp"
 #include "pool/system.hpp"
 
 namespace cinnabar::pool {
@@ -14,7 +17,7 @@ constexpr char kCanaryMark = '!';  // No pool begins with it.
 }  // namespace
 
 FileWatch::FileWatch(const std::filesystem::path& path, int file, uint64_t file_bytes)
-    : path_(path), file_(file), file_bytes_(file_bytes), head_(read_head()) {
+    : path_(path), file_(file), bytes_min_(file_bytes), bytes_max_(file_bytes), head_(read_head()) {
     std::error_code ignored;
     absolute_path_ = std::filesystem::absolute(path, ignored);
     // Where the head cannot be read, locks are mandatory, and this mapping would prolong one.
@@ -33,15 +36,18 @@ std::optional<FileWatch::Head> FileWatch::read_head() const {
     Head head;
     if (::pread(file_, head.data(), head.size(), 0) != static_cast<ssize_t>(head.size()))
         return std::nullopt;
+    std::fill_n(&head[kHeapBytesOffset], sizeof(uint64_t), std::byte{0});  // Growth changes it.
     return head;
 }
 
 Result<void> FileWatch::check_content() const {
+    const uint64_t bytes_min = bytes_min_;  // A growth may end during this call.
     struct stat status = {};
     if (::fstat(file_, &status) != 0) return {};
     const std::optional<Head> head = read_head();
     // The canary is read last: after the end of the file, that would raise SIGBUS.
-    const bool is_intact = static_cast<uint64_t>(status.st_size) == file_bytes_ &&
+    const bool is_intact = static_cast<uint64_t>(status.st_size) >= bytes_min &&
+                           static_cast<uint64_t>(status.st_size) <= bytes_max_ &&
                            (!head || !head_ || *head == *head_) &&
                            (canary_ == nullptr || *canary_ == kCanaryMark);
     if (is_intact) return {};

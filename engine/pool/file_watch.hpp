@@ -3,6 +3,7 @@
 #pragma once
 
 #include <array>
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <filesystem>
@@ -19,6 +20,12 @@ class FileWatch {
     FileWatch(const FileWatch&) = delete;
     FileWatch& operator=(const FileWatch&) = delete;
     ~FileWatch();
+
+    // The pool itself is changing the size of the file.
+    void expect_size(uint64_t at_least, uint64_t at_most) {
+        bytes_min_ = at_least;
+        bytes_max_ = at_most;
+    }
 
     // Fails if the file was truncated, even if it has its old size again, or if it holds another
     // pool or another run of this one. Errors: replaced.
@@ -37,7 +44,8 @@ class FileWatch {
     const std::filesystem::path path_;
     std::filesystem::path absolute_path_;
     const int file_;
-    const uint64_t file_bytes_;
+    std::atomic<uint64_t> bytes_min_;
+    std::atomic<uint64_t> bytes_max_;
     const std::optional<Head> head_;
     // A private, changed copy of the file's first page. Truncation discards even such a page.
     volatile char* canary_ = nullptr;

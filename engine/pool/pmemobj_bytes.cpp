@@ -1,7 +1,10 @@
 #include "pool/pmemobj_bytes.hpp"
 
+#include <unistd.h>
+
 #include <algorithm>
 #include <array>
+#include <cerrno>
 #include <cstring>
 
 #include "format/layout.hpp"
@@ -95,12 +98,29 @@ constexpr uint64_t kHeapHeaderBytes = 1024;
 constexpr uint64_t kZoneHeadersBytes = sizeof(ZoneHeader) + kChunksPerZone * sizeof(ChunkHeader);
 constexpr uint64_t kZoneBytes = kZoneHeadersBytes + kChunksPerZone * kChunkBytes;
 
+constexpr uint64_t kHeapOffset = kLanesOffset + kLanes * kLaneBytes;
+constexpr uint64_t kFirstZoneOffset = kHeapOffset + kHeapHeaderBytes;
+constexpr uint16_t kUsedChunk = 3;
+
+// `bytes` count from the start of the zone to the end of the heap.
+uint32_t chunks_in(uint64_t bytes) {
+    return static_cast<uint32_t>(
+        std::min(kChunksPerZone, (bytes - kZoneHeadersBytes) / kChunkBytes));
+}
+
+template <class T>
+bool write_durably(int file, uint64_t offset, const T& value) {
+    return ::pwrite(file, &value, sizeof value, static_cast<off_t>(offset)) == sizeof value &&
+           ::fdatasync(file) == 0;
+}
+
 Result<std::optional<ByteRange>> find_damaged_chunk_in(const ReadAt& read, uint64_t zone_offset,
-                                                       uint64_t zone_bytes) {
+                                                       uint64_t zone_bytes, bool has_grown) {
     ZoneHeader zone;
     if (auto done = read(zone_offset, &zone, sizeof(zone)); !done) return fail(done.error());
     if (zone.magic == 0) return std::nullopt;
-    if (zone.chunks != std::min(kChunksPerZone, (zone_bytes - kZoneHeadersBytes) / kChunkBytes))
+    if (zone.chunks != chunks_in(zone_bytes) &&
+        !(has_grown && zone.chunks - 1U < chunks_in(zone_bytes)))
         return ByteRange{zone_offset, sizeof(zone)};
     for (uint64_t at = 0; at < zone.chunks;) {
         const uint64_t offset = zone_offset + sizeof(zone) + at * sizeof(ChunkHeader);
@@ -116,13 +136,45 @@ Result<std::optional<ByteRange>> find_damaged_chunk_in(const ReadAt& read, uint6
 }  // namespace
 
 Result<std::optional<ByteRange>> find_damaged_chunk(const ReadAt& read, uint64_t heap_offset,
-                                                    uint64_t heap_bytes) {
+                                                    uint64_t heap_bytes, bool has_grown) {
     const uint64_t end = heap_offset + heap_bytes;
     for (uint64_t zone = heap_offset + kHeapHeaderBytes; zone + kZoneHeadersBytes < end;
          zone += kZoneBytes)
-        if (auto found = find_damaged_chunk_in(read, zone, end - zone); !found || *found)
+        if (auto found = find_damaged_chunk_in(read, zone, end - zone, has_grown); !found || *found)
             return found;
     return std::nullopt;
+}
+
+std::vector<ByteRange> data_of_zones(uint64_t file_bytes) {
+    std::vector<ByteRange> ranges;
+    for (uint64_t zone = kFirstZoneOffset; zone + kZoneHeadersBytes < file_bytes;
+         zone += kZoneBytes)
+        ranges.push_back({zone + kZoneHeadersBytes,
+                          std::min(file_bytes - zone, kZoneBytes) - kZoneHeadersBytes});
+    return ranges;
+}
+
+uint64_t without_empty_zone(uint64_t file_bytes) {
+    const uint64_t in_zone = (file_bytes - kFirstZoneOffset) % kZoneBytes;
+    return in_zone < kZoneHeadersBytes + kChunkBytes ? file_bytes - in_zone : file_bytes;
+}
+
+// After a crash before the zone's header is written, libpmemobj adds the chunks itself, as free
+// ones. That is harmless, because nothing is ever allocated in a pool after its creation.
+int extend_heap(int file, uint64_t file_bytes) {
+    errno = EIO;  // A short read or write sets none.
+    if (!write_durably(file, kHeapBytesOffset, file_bytes - kHeapOffset)) return errno;
+    for (uint64_t at = kFirstZoneOffset; at + kZoneHeadersBytes < file_bytes; at += kZoneBytes) {
+        ZoneHeader zone;
+        if (::pread(file, &zone, sizeof zone, static_cast<off_t>(at)) != sizeof zone) return errno;
+        const uint32_t chunks = chunks_in(file_bytes - at);
+        if (zone.magic == 0 || zone.chunks >= chunks) continue;
+        const ChunkHeader added{kUsedChunk, 0, chunks - zone.chunks};
+        if (!write_durably(file, at + sizeof zone + zone.chunks * sizeof added, added) ||
+            !write_durably(file, at + offsetof(ZoneHeader, chunks), chunks))
+            return errno;
+    }
+    return 0;
 }
 
 std::optional<ByteRange> find_damaged_log(std::span<const std::byte, kLanes * kLaneBytes> lanes,

@@ -8,6 +8,7 @@
 #include <functional>
 #include <optional>
 #include <span>
+#include <vector>
 
 #include "cinnabar/result.hpp"
 
@@ -15,6 +16,7 @@ namespace cinnabar::pool {
 
 // libpmemobj raises the word at this offset of the file whenever it opens the pool for writing.
 inline constexpr uint64_t kRunIdOffset = 6152;
+inline constexpr uint64_t kHeapBytesOffset = 6176;
 
 // The logs of pending changes lie in "lanes" between libpmemobj's header and its heap.
 inline constexpr uint64_t kLanesOffset = 8192;  // in the file
@@ -32,8 +34,20 @@ std::optional<ByteRange> find_damaged_log(std::span<const std::byte, kLanes * kL
 // Reads bytes of the file.
 using ReadAt = std::function<Result<void>(uint64_t offset, void* to, size_t length)>;
 
-// The first word of the heap's chain of chunks that cannot be.
+// The first word of the heap's chain of chunks that cannot be. If a growth was interrupted, a zone
+// may be shorter than the heap allows.
 Result<std::optional<ByteRange>> find_damaged_chunk(const ReadAt& read, uint64_t heap_offset,
-                                                    uint64_t heap_bytes);
+                                                    uint64_t heap_bytes, bool has_grown);
+
+// The parts of a file of this size that libpmemobj's zones have for data, in order.
+std::vector<ByteRange> data_of_zones(uint64_t file_bytes);
+// The greatest size up to `file_bytes` that leaves no zone without a chunk.
+uint64_t without_empty_zone(uint64_t file_bytes);
+
+// libpmemobj cannot grow a pool of one file. This makes its heap end at `file_bytes`, where the
+// file ends, and marks the new chunks of the last zone in use as allocated. Further zones stay
+// unused. It is durable at return, and libpmemobj may have the pool open. Returns 0 or the error
+// number.
+int extend_heap(int file, uint64_t file_bytes);
 
 }  // namespace cinnabar::pool

@@ -18,6 +18,7 @@
 #include "pool/bus_error.hpp"
 #include "pool/file_watch.hpp"
 #include "pool/fork_cleanup.hpp"
+#include "pool/growth.hpp"
 #include "pool/pool_lock.hpp"
 #include "pool/pool_mapping.hpp"
 #include "pool/probe.hpp"
@@ -52,7 +53,7 @@ struct Pool::Impl {
     std::filesystem::path path;
     std::string name;  // quoted
     bool read_only = false;
-    uint64_t file_bytes = 0;
+    std::atomic<uint64_t> file_bytes = 0;
     Space space;
     MediumInfo medium;
     format::Superblock superblock;
@@ -60,6 +61,7 @@ struct Pool::Impl {
     mutable std::mutex tables;
     KnownMapping mapping;
     std::optional<FileWatch> watch;
+    std::optional<Growth> growth;
 
     ~Impl();
     bool is_owner() const;
@@ -100,6 +102,7 @@ Result<void> Pool::Impl::close() {
     const Result<void> content = is_watched ? watch->check_content() : Result<void>{};
     const Result<void> place = is_watched && !read_only ? watch->check_path() : Result<void>{};
     watch.reset();
+    growth.reset();
     if (is_owner() && content) return pool.close(path).and_then([&] { return place; });
     pool.abandon();
     return content;
@@ -211,6 +214,9 @@ Result<Probed> Pool::Impl::lock_and_map(const OpenOptions& options,
     if (!acquired) return fail(explain_lock_failure(std::move(acquired.error()), path));
     auto probed = probe(path, (*acquired)->descriptor());
     if (!probed) return probed;
+    if (probed->is_longer && !read_only &&
+        ::ftruncate((*acquired)->descriptor(), static_cast<off_t>(probed->file_bytes)) != 0)
+        return fail(system_error(errno, "take back the interrupted growth of " + name));
     const auto secure_blocks = read_only ? check_space_to_read : allocate_blocks;
     if (auto done = secure_blocks((*acquired)->descriptor(), probed->file_bytes, name); !done)
         return fail(std::move(done.error()));
@@ -242,6 +248,8 @@ Result<Pool> Pool::open(const std::filesystem::path& path, const OpenOptions& op
     if (!probed) return fail(probed.error());
 
     impl->watch.emplace(path, impl->file_lock->descriptor(), probed->file_bytes);
+    if (probed->is_longer && options.read_only)
+        impl->watch->expect_size(probed->file_bytes, UINT64_MAX);
     impl->lay_out(*probed);
     impl->mapping.know(path, impl->space.base, whole_pages_of(impl->file_bytes));
     if (auto done = check_catalogue_readable(impl->space, impl->name); !done)
@@ -264,13 +272,29 @@ Result<Pool> Pool::open(const std::filesystem::path& path, const OpenOptions& op
             return fail(done.error());
     }
     impl->medium = medium_of(*probed, options.emulate, options.modelled);
-    return Pool(std::move(impl));
+    Pool pool(std::move(impl));
+    pool.impl_->growth.emplace(path, pool.descriptor(), probed->domain,
+                               Bytes(pool.space().base, probed->file_bytes));
+    return pool;
 }
 
 Result<void> Pool::keep_medium() {
     const std::lock_guard lock(impl_->tables);
     if (auto done = impl_->writable(); !done) return done;
     return impl_->keep_medium();
+}
+
+Result<uint64_t> Pool::check_growth(uint64_t pool_bytes) const {
+    return impl_->growth->check(file_bytes(), pool_bytes);
+}
+
+Result<Grown> Pool::grow(const Space& present, uint64_t bytes) {
+    impl_->watch->expect_size(file_bytes(), bytes);
+    if (auto done = impl_->growth->lengthen(file_bytes(), bytes); !done)
+        return fail(std::move(done.error()));
+    impl_->file_bytes = bytes;
+    impl_->watch->expect_size(bytes, bytes);
+    return impl_->growth->add_segments(present, bytes);
 }
 
 void Pool::admit_readers() {

@@ -31,6 +31,14 @@ struct CreateOptions {
     uint64_t pool_bytes = 0;               // of the whole file; rounded down to a page
     uint64_t segment_bytes = 0;            // a power of two
     uint32_t segments_min = kSegmentsMin;  // fewer are an error
+    uint64_t max_pool_bytes = 0;           // 0: the pool does not grow by itself
+};
+
+// A pool whose file has become longer.
+struct Grown {
+    std::shared_ptr<const Space> space;  // It has the old segments, and the new ones after them.
+    format::Superblock superblock;       // Only its extents are new.
+    uint64_t file_bytes = 0;
 };
 
 // Puts content into a pool that has no name yet, by ordinary stores to its catalogue and to its
@@ -97,7 +105,7 @@ class Pool {
     ~Pool();  // as close()
 
     // These hold until the pool is closed; nothing but close() may be called afterwards.
-    const Space& space() const;
+    const Space& space() const;  // as it was opened
     const MediumInfo& medium() const;
     const format::PoolId& id() const;
     const format::Superblock& superblock() const;
@@ -123,6 +131,13 @@ class Pool {
     // The pool remembers what its medium is now, for whoever opens it later. Not done by open: a
     // pool whose log turns out to be damaged is left as it was. read_only, io.
     Result<void> keep_medium();
+
+    // The size that a growth to `pool_bytes` comes to. Errors: invalid_argument, disk_full.
+    Result<uint64_t> check_growth(uint64_t pool_bytes) const;
+    // Makes the file as long as check_growth has said. The caller sets kGrownFeature before, and
+    // stores the new extents afterwards. `present` is space(), or the result of the last growth.
+    // One thread at a time. Errors: disk_full, io, no_memory, no_resource.
+    Result<Grown> grow(const Space& present, uint64_t file_bytes);
 
     // Call it once the log is recovered. Until then a PoolView waits.
     void admit_readers();

@@ -71,7 +71,8 @@ struct PmemobjDescriptor {
 };
 static_assert(offsetof(PmemobjDescriptor, heap_offset) == 1040);
 static_assert(offsetof(PmemobjDescriptor, root_offset) == 2048);
-static_assert(offsetof(PmemobjDescriptor, heap_bytes) == 2080);
+static_assert(kDescriptorOffset + offsetof(PmemobjDescriptor, heap_bytes) == kHeapBytesOffset);
+static_assert(kDescriptorOffset + offsetof(PmemobjDescriptor, run_id) == kRunIdOffset);
 
 struct ObjectId {
     uint64_t pool;
@@ -277,16 +278,22 @@ tl::unexpected<Error> Prober::refuse_cut(const std::string& says) {
                                        (search() ? ", or run cinnabar salvage" : ""));
 }
 
-// libpmemobj keeps no sum of the heap's size, and dies of a wrong one.
+// libpmemobj keeps no sum of the heap's size, and dies of a wrong one. A growth that was
+// interrupted has made only the file longer.
 Result<void> Prober::check_heap(const PmemobjDescriptor& descriptor) {
     const uint64_t file_bytes = found_.file_bytes;
     const uint64_t end = descriptor.heap_offset + descriptor.heap_bytes;
     if (descriptor.heap_offset > end || end > file_bytes)
         return refuse_cut("its header says " + std::to_string(end));
-    if (end != file_bytes / format::kPageBytes * format::kPageBytes)
-        return corrupt(kDescriptorOffset + offsetof(PmemobjDescriptor, heap_bytes), 8,
+    if (end == file_bytes / format::kPageBytes * format::kPageBytes) return {};
+    const auto found = search();
+    if (!found || (found->superblock.incompatible_features & format::kGrownFeature) == 0 ||
+        end % format::kPageBytes != 0 || end < end_of_segments(found->superblock, 0))
+        return corrupt(kHeapBytesOffset, 8,
                        "its header says " + std::to_string(end) + " bytes, but it has " +
                            std::to_string(file_bytes));
+    found_.file_bytes = end;
+    found_.is_longer = true;
     return {};
 }
 
@@ -345,7 +352,15 @@ Result<void> Prober::locate_catalogue() {
         (catalogue.offset + format::kPageBytes - 1) / format::kPageBytes * format::kPageBytes;
     if (auto done = check_lanes(descriptor); !done) return done;
     const auto read_at = [this](auto... arguments) { return read(arguments...); };
-    const auto damaged = find_damaged_chunk(read_at, heap_offset_, descriptor.heap_bytes);
+    const auto catalogue_bytes = std::make_unique<format::Catalogue>();
+    if (auto done =
+            read(found_.catalogue_offset, catalogue_bytes.get(), kCopyBOffset + sizeof(Superblock));
+        !done)
+        return done;
+    const bool has_grown = (format::superblock_of(*catalogue_bytes).incompatible_features &
+                            format::kGrownFeature) != 0;
+    const auto damaged =
+        find_damaged_chunk(read_at, heap_offset_, descriptor.heap_bytes, has_grown);
     if (!damaged) return fail(damaged.error());
     if (*damaged)
         return corrupt((*damaged)->offset_bytes, (*damaged)->length_bytes, "libpmemobj's heap");

@@ -19,6 +19,7 @@ struct Probed {
     format::Superblock superblock;
     uint64_t catalogue_offset = 0;  // in the file
     uint64_t file_bytes = 0;
+    bool is_longer = false;  // The file is longer than that, because a growth was interrupted.
     std::string file_system;
     Domain domain = Domain::page;  // of a shared mapping
     bool copy_a_damaged = false;   // then copy B verified, and the reverse

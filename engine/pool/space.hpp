@@ -20,6 +20,8 @@ struct Space {
     std::vector<std::byte*> segments;  // by ordinal, over all extents
     // Finds the pages of a range that cannot be read. Empty where nobody asks before he reads.
     std::function<std::vector<Bytes>(const std::byte* from, uint64_t length)> find_unreadable;
+    // A pool that has grown is mapped again, at `base`. What it had before stays in these mappings.
+    std::vector<Bytes> earlier_mappings = {};
 
     std::vector<Bytes> unreadable_in(const void* from, uint64_t length) const {
         if (!find_unreadable) return {};
@@ -34,7 +36,12 @@ struct Space {
     }
 
     uint64_t offset_of(const void* p) const {
-        return static_cast<uint64_t>(static_cast<const std::byte*>(p) - base);
+        const auto distance = [p](const std::byte* from) -> uint64_t {
+            return reinterpret_cast<uintptr_t>(p) - reinterpret_cast<uintptr_t>(from);
+        };
+        for (const Bytes& mapping : earlier_mappings)
+            if (distance(mapping.data()) < mapping.size()) return distance(mapping.data());
+        return distance(base);
     }
 };
 

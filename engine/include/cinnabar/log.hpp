@@ -4,9 +4,9 @@
 // created with one writer is appended to and forced by one thread, the first that does so (another
 // one is refused, wrong_thread; one that was started when that one had ended may be taken for it).
 // close(), moving and destruction need that no other call is running. The library starts no thread
-// but those of its parallel recovery, and installs no signal handler (bus_error.hpp has one to ask
-// for). In a child process after fork every call on the parent's log fails with `forked`; the child
-// may open logs of its own.
+// but those of its parallel recovery and one while a pool grows ahead of need, and installs no
+// signal handler (bus_error.hpp has one to ask for). In a child process after fork every call on
+// the parent's log fails with `forked`; the child may open logs of its own.
 //
 // Locking. A pool is open for writing in one place at a time, on overlayfs too. A child of fork()
 // does not keep the lock. A copy of the file can be open beside the original. Any number of
@@ -19,8 +19,8 @@
 //
 // Large records. A record of more than Stream::record_bytes_max() is stored as several frames, and
 // a crash leaves all of it or nothing. The stream's other writers wait while it is written. It
-// cannot use a reservation or the restart reserve. The first large record, atomic batch or
-// truncation sets a feature bit in the pool, after which release 0.1.0 refuses to open it.
+// cannot use a reservation or the restart reserve. The first large record, atomic batch, truncation
+// or growth sets a feature bit in the pool, after which release 0.1.0 refuses to open it.
 //
 // Group commit. In the page domain one msync serves all threads that wait for a force, in every
 // stream of the pool. If it fails, each of them gets `io`. pthread_cancel does not interrupt it.
@@ -57,6 +57,10 @@ inline constexpr uint64_t kLargeRecordBytesMax = uint64_t{128} << 30;
 struct CreateOptions {
     uint64_t pool_bytes = uint64_t{64} << 20;    // size of the file
     uint64_t segment_bytes = uint64_t{1} << 20;  // power of two, 2 KiB to 1 GiB
+    // Whoever has the pool open for writing grows it up to this size, at most 255 GiB: by a quarter
+    // (8 to 256 MiB) when less than a fifth is free, and at once when an append needs more. 0: the
+    // pool keeps its size.
+    uint64_t max_pool_bytes = 0;
 };
 
 // The pool runs out of segments.
@@ -459,11 +463,19 @@ class Log {
 
     const OpenReport& report() const;
     const MediumInfo& medium() const;
-    uint64_t pool_bytes() const;  // size of the file
+    uint64_t pool_bytes() const;      // size of the file
+    uint64_t max_pool_bytes() const;  // as in CreateOptions
     uint64_t segment_bytes() const;
     uint32_t segments_free() const;       // 0 after close and in a forked child
     uint32_t segments_kept_back() const;  // of the free ones: see Reserve
     uint32_t segments_total() const;
+
+    // Makes the file this long, rounded down to a page, and adds the segments that fit. It may
+    // exceed max_pool_bytes(). Appends go on meanwhile. Durable at return; after an error or a
+    // crash the pool has all its records, and the old segments or the new ones. Errors:
+    // invalid_argument (below the present size, or above 255 GiB), disk_full, read_only, no_memory,
+    // no_resource, io.
+    Result<void> grow(uint64_t pool_bytes);
 
     // Streams. Adding and removing is durable at return. (These rows are libpmemobj's transactions:
     // where the system cannot write one back, it ends the process.)
