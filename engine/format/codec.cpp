@@ -51,6 +51,10 @@ uint32_t row_sum(const PoolId& pool, const MediumRow& row) {
     return tail_sum(pool_seed(pool), row);
 }
 
+uint32_t row_sum(const PoolId& pool, const ArchiveRow& row) {
+    return tail_sum(pool_seed(pool), row);
+}
+
 RegisterSlot register_slot(const PoolId& pool, uint32_t key, uint64_t value) {
     uint32_t sum = crc32c(pool_seed(pool), &key, sizeof key);
     sum = crc32c(sum, &value, sizeof value);

@@ -16,6 +16,7 @@ uint32_t superblock_sum(const Superblock& superblock);
 uint32_t row_sum(const PoolId& pool, const StreamRow& row);
 uint32_t row_sum(const PoolId& pool, const ServiceRow& row);
 uint32_t row_sum(const PoolId& pool, const MediumRow& row);
+uint32_t row_sum(const PoolId& pool, const ArchiveRow& row);
 
 // Copy A if its checksum is right, and otherwise copy B.
 Superblock superblock_of(const Catalogue& catalogue);

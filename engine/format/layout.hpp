@@ -27,7 +27,9 @@ inline constexpr std::array<char, 8> kSuperblockMagic = {'C', 'I', 'N', 'N', 'A'
 inline constexpr uint64_t kRunsFeature = 1;        // The pool may hold run and piece frames.
 inline constexpr uint64_t kTruncationFeature = 2;  // A truncation may be in progress.
 inline constexpr uint64_t kGrownFeature = 4;       // The file may be longer than libpmemobj's heap.
-inline constexpr uint64_t kKnownIncompatible = kRunsFeature | kTruncationFeature | kGrownFeature;
+inline constexpr uint64_t kArchiveFeature = 8;     // Segments must be archived before their reuse.
+inline constexpr uint64_t kKnownIncompatible =
+    kRunsFeature | kTruncationFeature | kGrownFeature | kArchiveFeature;
 // A reader may ignore the compatible bits.
 inline constexpr uint64_t kMaxSizeFeature = 1;  // The superblock has a max_pool_bytes.
 
@@ -61,7 +63,8 @@ struct Superblock {
     uint32_t zero0 = 0;
     std::array<Extent, kExtentsMax> extents = {};
     uint64_t max_pool_bytes = 0;  // The pool grows by itself up to this size.
-    std::array<uint8_t, 164> zero1 = {};
+    PoolId copied_from = {};      // Of a pool that a copy or a salvage made.
+    std::array<uint8_t, 148> zero1 = {};
     uint32_t sum = 0;  // CRC32C, seed 0xFFFFFFFF, of all bytes before it
     friend bool operator==(const Superblock&, const Superblock&) = default;
 };
@@ -143,6 +146,16 @@ struct StreamLine {
 };
 static_assert(sizeof(StreamLine) == kLineBytes);
 
+// The archive's folder, in two copies that change as the superblocks do. It means something only
+// under kArchiveFeature.
+struct ArchiveRow {
+    std::array<char, 1020> folder = {};  // An absolute path and zeros; only zeros for no archive.
+    uint32_t sum = 0;
+
+    friend bool operator==(const ArchiveRow&, const ArchiveRow&) = default;
+};
+static_assert(sizeof(ArchiveRow) == 1024);
+
 inline constexpr uint32_t kStreamRows = 64;
 inline constexpr uint32_t kServiceRows = 64;
 
@@ -152,10 +165,12 @@ struct Catalogue {
     RegisterLine generation_ceiling;  //   512
     RegisterLine last_stream;         //   576: greatest stream number ever given
     MediumRow medium;                 //   640
-    std::array<uint8_t, 2048 - 704> zero0;
+    std::array<uint8_t, 1024 - 704> zero0;
+    ArchiveRow archive_a;                               //  1024
     std::array<StreamLine, kStreamRows / 2> lines_low;  //  2048
     Superblock superblock_b;                            //  4096
-    std::array<uint8_t, 2048 - 512> zero1;
+    std::array<uint8_t, 1024 - 512> zero1;
+    ArchiveRow archive_b;                                //  5120
     std::array<StreamLine, kStreamRows / 2> lines_high;  //  6144
     std::array<StreamRow, kStreamRows> streams;          //  8192
     std::array<ServiceRow, kServiceRows> services;       // 16384

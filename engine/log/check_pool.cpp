@@ -38,6 +38,9 @@ void check_rows(const pool::Space& space, std::vector<Damage>& damage) {
         report(space, damage, "", "corrupt_row", std::nullopt, &row, sizeof row);
     };
     if (!pool::medium_row_verifies(space)) corrupt(catalogue.medium);
+    if ((format::superblock_of(catalogue).incompatible_features & format::kArchiveFeature) != 0)
+        for (const format::ArchiveRow* row : {&catalogue.archive_a, &catalogue.archive_b})
+            if (row->sum != format::row_sum(space.id, *row)) corrupt(*row);
     for (uint32_t row = 0; row < format::kStreamRows; ++row)
         if (!pool::stream_row_verifies(space, row)) corrupt(catalogue.streams[row]);
     for (uint32_t row = 0; row < format::kServiceRows; ++row)

@@ -9,6 +9,7 @@
 #include "log/copy_pool.hpp"
 #include "log/parallel.hpp"
 #include "log/read_only_engine.hpp"
+#include "log/restore.hpp"
 #include "log/scan.hpp"
 #include "log/survey.hpp"
 #include "pool/pmemobj_header.hpp"
@@ -102,6 +103,19 @@ Result<CopyReport> copy_beside_writer(pool::PoolView& old, const log::ReadOnlyEn
     });
 }
 
+// Refuses everything that an open for writing would refuse, and any frame that does not verify.
+Result<log::PoolSurvey> survey_sound(pool::PoolView& old, const OpenReport& scanned,
+                                     const std::filesystem::path& path) {
+    const auto space = old.space();
+    if (auto sound = pool::check_tables(*space, space->id, pool::quoted(path)); !sound)
+        return fail(std::move(sound.error()));
+    if (!scanned.clean()) return fail(log::nothing_copied(scanned.damage.front()));
+    log::PoolSurvey survey = log::survey_pool(*space, log::Condition::sound, log::parallel_for);
+    survey.notes.insert(survey.notes.begin(), scanned.notes.begin(), scanned.notes.end());
+    survey.notes.insert(survey.notes.begin(), old.notes().begin(), old.notes().end());
+    return check_frames(survey).map([&] { return std::move(survey); });
+}
+
 Result<CopyReport> copy_sound(const std::filesystem::path& from, const std::filesystem::path& to,
                               const CopyOptions& options) {
     if (auto ok = check_crc32c_path(); !ok) return fail(std::move(ok.error()));
@@ -113,19 +127,40 @@ Result<CopyReport> copy_sound(const std::filesystem::path& from, const std::file
                                      old.medium().domain, log::parallel_for, scanned);
     if (old.has_writer()) return copy_beside_writer(old, engine, to, options);
 
-    const auto space = old.space();
-    auto sound = pool::check_tables(*space, space->id, pool::quoted(from));
-    if (sound && !scanned.clean()) sound = fail(log::nothing_copied(scanned.damage.front()));
-    log::PoolSurvey survey;
-    if (sound) survey = log::survey_pool(*space, log::Condition::sound, log::parallel_for);
-    if (sound) sound = check_frames(survey);
-    CopyReport report{.notes = old.notes()};
-    report.notes.insert(report.notes.end(), scanned.notes.begin(), scanned.notes.end());
+    const auto survey = survey_sound(old, scanned, from);
     if (old.has_writer()) return copy_beside_writer(old, engine, to, options);
-    auto copied = sound.and_then([&] {
-        return make_copy(*space, survey, old.file_bytes(), to, options, std::move(report));
+    auto copied = survey.and_then([&](const log::PoolSurvey& found) {
+        return make_copy(*old.space(), found, old.file_bytes(), to, options, {});
     });
     return !copied && old.has_writer() ? copy_beside_writer(old, engine, to, options) : copied;
+}
+
+Result<CopyReport> restore(const std::filesystem::path& backup,
+                           const std::filesystem::path& archive, const std::filesystem::path& to,
+                           const RestoreOptions& options) {
+    if (auto ok = check_crc32c_path(); !ok) return fail(std::move(ok.error()));
+    const auto opened = pool::PoolView::open(backup, {.lock_timeout = options.lock_timeout});
+    if (!opened) return fail(opened.error());
+    pool::PoolView& old = **opened;
+    const auto in_use =
+        fail(Errc::locked,
+             pool::quoted(backup) + " is open for writing: copy it, and restore from the copy");
+    if (old.has_writer()) return in_use;
+    OpenReport scanned;
+    log::report_scan(log::scan_pool(*old.space(), log::parallel_for), *old.space(), scanned);
+    auto survey = survey_sound(old, scanned, backup);
+    if (old.has_writer()) return in_use;
+    if (!survey) return fail(std::move(survey.error()));
+    if (auto done = log::continue_from_archive(*old.space(), archive, options, *survey); !done)
+        return fail(std::move(done.error()));
+    // The records may be many more than the backup's pool had room for. It needs room to work, too.
+    const uint64_t segment_bytes = old.space()->segment_bytes;
+    const uint32_t needed = survey->segments_needed();
+    const uint64_t roomy =
+        pool::pool_bytes_min(segment_bytes, needed + needed / 3 + pool::kSegmentsMin);
+    return make_copy(*old.space(), *survey,
+                     std::max(old.file_bytes(), std::min(roomy, pool::kPoolBytesMax)), to,
+                     {options.pool_bytes}, {});
 }
 
 // Only libpmemobj knows the device's count. The answer is no if it cannot open the pool.
@@ -155,6 +190,12 @@ Result<CopyReport> copy_corrupt(const std::filesystem::path& from, const std::fi
 Result<CopyReport> copy_pool(const std::filesystem::path& from, const std::filesystem::path& to,
                              const CopyOptions& options) {
     return catch_refusal("copy the pool", [&] { return copy_sound(from, to, options); });
+}
+
+Result<CopyReport> restore_pool(const std::filesystem::path& backup,
+                                const std::filesystem::path& archive,
+                                const std::filesystem::path& to, const RestoreOptions& options) {
+    return catch_refusal("restore the pool", [&] { return restore(backup, archive, to, options); });
 }
 
 Result<CopyReport> salvage_pool(const std::filesystem::path& from, const std::filesystem::path& to,

@@ -39,7 +39,7 @@ Result<std::vector<Lsn>> CopyIndex::carry_forward(const std::shared_ptr<StreamCo
     if (auto done = catch_up(stream); !done) return fail(std::move(done.error()));
     ReaderCore reader(stream, stream->low_water(), Frontier::published);
     for (const Lsn lsn : records) {
-        auto record = reader.record_at(lsn);
+        auto record = reader.record_at(lsn, ReaderCore::Reach::pool);
         if (!record) return fail(std::move(record.error()));
         uint64_t& place = newest_.emplace(record->origin.value, lsn.value).first->second;
         if (!release_to || place < release_to->value) {

@@ -112,9 +112,10 @@ class Survivors {
 
 class StreamCopier {
   public:
-    StreamCopier(const pool::Space& old, const StreamSurvey& stream, std::vector<uint64_t> marks,
-                 FreshPool& fresh)
+    StreamCopier(const pool::Space& old, const PoolSurvey& survey, const StreamSurvey& stream,
+                 std::vector<uint64_t> marks, FreshPool& fresh)
         : old_(old),
+          survey_(survey),
           stream_(stream),
           marks_(std::move(marks)),
           fresh_(fresh),
@@ -143,6 +144,7 @@ class StreamCopier {
     // A writer in another process may have changed the frames between their check and their copy.
     bool has_changed(size_t i) const {
         const auto& from = stream_.segments[i];
+        if (from && from->segment == format::kNoSegment) return false;
         return (from && !is_current(life_of(old_, from->segment, from->generation, 0))) ||
                load_shared(old_.catalogue->stream_line(stream_.row).truncations) !=
                    stream_.truncations;
@@ -153,9 +155,10 @@ class StreamCopier {
         const SegmentLife to = fresh_.take_segment(base_lsn);
         store_link(to);
         previous_ = to;
-        if (stream_.segments[i])
-            unreadable_ =
-                old_.unreadable_in(old_.segments[stream_.segments[i]->segment], old_.segment_bytes);
+        // A missing segment is one hole.
+        const auto from =
+            stream_.segments[i] ? open_source(old_, survey_, stream_, i) : SourceSegment();
+        if (!from) return fail(from.error());
         const uint64_t end = std::min(stream_.end, to.end_lsn());
         for (uint64_t lsn = base_lsn + kLineBytes; lsn < end;) {
             if (next_hole_ < stream_.holes.size() && stream_.holes[next_hole_].begin == lsn) {
@@ -164,7 +167,7 @@ class StreamCopier {
                 lsn = hole.end;
                 continue;
             }
-            auto copied = copy_frame(*stream_.segments[i], to, lsn);
+            auto copied = copy_frame(*from, to, lsn);
             if (!copied) return fail(std::move(copied.error()));
             lsn += *copied;
         }
@@ -220,17 +223,12 @@ class StreamCopier {
     }
 
     // Returns the bytes it takes.
-    Result<uint64_t> copy_frame(const OldSegment& from, const SegmentLife& to, uint64_t lsn) {
-        SegmentLife life = life_of(old_, from.segment, from.generation, to.base_lsn);
-        life.discarded = stream_.discarded;
-        life.unreadable = unreadable_;
+    Result<uint64_t> copy_frame(const SourceSegment& from, const SegmentLife& to, uint64_t lsn) {
+        const SegmentLife& life = from.life;
         const uint64_t offset = life.offset_of(lsn);
-        const format::Seen seen = format::look(life, offset, true);
-        if (seen.verdict != format::Verdict::valid)
-            return fail(nothing_copied({report_.name,
-                                        std::string(name_of(seen.verdict)),
-                                        Lsn{lsn},
-                                        {old_.offset_of(life.base + offset), kLineBytes}}));
+        const auto found = from.frame_at(stream_, lsn);
+        if (!found) return fail(found.error());
+        const format::Seen& seen = *found;
         const std::byte* payload = life.base + offset + format::kHeaderBytes;
         const uint64_t bytes = seen.header.payload_bytes();
         switch (seen.header.type()) {
@@ -242,7 +240,7 @@ class StreamCopier {
                 break;
             case FrameType::gap:
                 report_gap(lsn, lsn + seen.frame_bytes,
-                           {old_.offset_of(life.base + offset), seen.frame_bytes});
+                           {from.file_offset + offset, seen.frame_bytes});
                 [[fallthrough]];
             default: fresh_.store_frame(to, seen.header, {});
         }
@@ -274,6 +272,7 @@ class StreamCopier {
     }
 
     const pool::Space& old_;
+    const PoolSurvey& survey_;
     const StreamSurvey& stream_;
     std::vector<uint64_t> marks_;
     FreshPool& fresh_;
@@ -281,7 +280,6 @@ class StreamCopier {
     StreamCopy report_;
     Survivors survivors_;
     std::optional<SegmentLife> previous_;
-    std::vector<Bytes> unreadable_;  // Of the segment that is being copied.
     size_t next_hole_ = 0;
 };
 
@@ -305,15 +303,20 @@ void store_tables(const PoolSurvey& survey, FreshPool& fresh) {
                          fresh.greatest_generation());
 }
 
-// A copied frame records its own LSN as durable, which may be within a run. Recovery must not begin
-// there, so the end of each stream is recorded too.
-void admit_runs(const PoolSurvey& survey, FreshPool& fresh) {
+void store_superblocks(const pool::Space& old, FreshPool& fresh) {
     format::Catalogue& to = *fresh.space().catalogue;
     format::Superblock superblock = to.superblock_a;
-    superblock.incompatible_features |= format::kRunsFeature;
+    superblock.copied_from = old.id;
+    if (fresh.has_runs()) superblock.incompatible_features |= format::kRunsFeature;
     superblock.sum = format::superblock_sum(superblock);
     fresh.store(&to.superblock_a, superblock);
     fresh.store(&to.superblock_b, superblock);
+}
+
+// A copied frame records its own LSN as durable, which may be within a run. Recovery must not begin
+// there, so the end of each stream is recorded too.
+void record_ends(const PoolSurvey& survey, FreshPool& fresh) {
+    format::Catalogue& to = *fresh.space().catalogue;
     for (const StreamSurvey& stream : survey.streams)
         fresh.store(&to.stream_line(stream.row).durable,
                     format::register_slot(fresh.space().id, stream.entry.stream, stream.end));
@@ -328,17 +331,11 @@ std::vector<uint64_t> marks_of(const PoolSurvey& survey, const StreamSurvey& str
 
 }  // namespace
 
-Error nothing_copied(const Damage& damage) {
-    return {Errc::corrupt,
-            words_of(damage) + "; nothing was copied. Salvage the pool to save its intact records",
-            damage.lsn, damage.range};
-}
-
 Result<void> copy_pool_into(const pool::Space& old, const PoolSurvey& survey,
                             const pool::Space& fresh_space, CopyReport& report) {
     FreshPool fresh(fresh_space);
     for (const StreamSurvey& stream : survey.streams) {
-        auto copied = StreamCopier(old, stream, marks_of(survey, stream), fresh).run();
+        auto copied = StreamCopier(old, survey, stream, marks_of(survey, stream), fresh).run();
         if (!copied) {
             fresh.erase();
             return fail(std::move(copied.error()));
@@ -346,7 +343,11 @@ Result<void> copy_pool_into(const pool::Space& old, const PoolSurvey& survey,
         report.streams.push_back(std::move(*copied));
     }
     store_tables(survey, fresh);
-    if (fresh.has_runs()) admit_runs(survey, fresh);
+    store_superblocks(old, fresh);
+    if (fresh.has_runs()) record_ends(survey, fresh);
+    if (const auto archive = Archive::of_pool(old); !archive || *archive)
+        report.notes.emplace_back(
+            "the new pool has no archive; if it replaces the old one, give it an empty one");
     report.segments_used = fresh.segments_used();
     return {};
 }

@@ -4,7 +4,6 @@
 #include <cstdint>
 
 #include "cinnabar/copy.hpp"
-#include "cinnabar/log.hpp"
 #include "log/survey.hpp"
 #include "pool/space.hpp"
 
@@ -15,8 +14,5 @@ namespace cinnabar::log {
 // Fills the report's streams and segments_used. Errors: io (the old pool changed meanwhile).
 Result<void> copy_pool_into(const pool::Space& old, const PoolSurvey& survey,
                             const pool::Space& fresh, CopyReport& report);
-
-// The error for a pool that needs a salvage.
-Error nothing_copied(const Damage& damage);
 
 }  // namespace cinnabar::log

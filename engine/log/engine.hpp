@@ -39,6 +39,8 @@ struct EngineOptions {
     ParallelFor parallel_for;
     // Fails if another program has overwritten the pool's file. Empty where there is no file.
     std::function<Result<void>()> check_file;
+    // Ends the error of a full pool with what else holds its space. May be empty.
+    std::function<std::string()> why_full;
     Grower* grower = nullptr;  // Null if the pool does not grow by itself.
 };
 
@@ -138,6 +140,10 @@ class Engine final : public EngineBase, public Grower::Target {
         for (auto& [name, core] : streams_)
             if (core->stream() == stream) return raise_mark(*core, row, to);
         return fail(Errc::not_found, "the service's stream has been removed");
+    }
+
+    Result<void> change_archive(const format::ArchiveRow& row) override {
+        return medium_.change_archive(row);
     }
 
     Lsn mark(ServiceId service) const override {
@@ -387,7 +393,7 @@ class Engine final : public EngineBase, public Grower::Target {
             holdings.back().service = lowest_service(core->stream());
         }
         const std::string words = holder_words(holdings, asking, segments_.total());
-        return options_.grower != nullptr ? words + options_.grower->why_not() : words;
+        return options_.why_full ? words + options_.why_full() : words;
     }
 
     // The name of the service with the stream's lowest mark; empty where there is none.

@@ -6,14 +6,16 @@
 #include <string>
 #include <utility>
 
+#include "log/archive.hpp"
 #include "log/scan.hpp"
+#include "pool/system.hpp"
 
 namespace cinnabar::log {
 
 Result<void> FrameSource::move_to(uint64_t lsn) {
     if (pinned_ && lsn >= life().base_lsn && lsn < life().end_lsn()) return {};
     // The old segment is unpinned last, because it keeps all later ones from being released.
-    auto pinned = stream_.pin(lsn);
+    auto pinned = stream_.pin_or_fetch(lsn);
     if (!pinned) return fail(std::move(pinned.error()));
     if (pinned->truncations != nullptr) {
         if (!copy_) copy_.reset(new (std::nothrow) std::byte[pinned->life.segment_bytes]);
@@ -66,12 +68,19 @@ format::Seen FrameSource::look_at_copy(uint64_t offset) {
 }
 
 void FrameSource::unpin() {
-    if (pinned_) stream_.unpin(pinned_->ordinal);
+    if (pinned_ && !pinned_->archived) stream_.unpin(pinned_->ordinal);
     pinned_.reset();
 }
 
 Error FrameSource::corrupt_at(uint64_t lsn, format::Verdict verdict) const {
     const uint64_t offset = file_offset_of(lsn);
+    if (pinned_->archived)
+        return {Errc::corrupt,
+                std::string(format::name_of(verdict)) + " in the archive of stream '" +
+                    stream_.name() + "' at LSN " + std::to_string(lsn) + ", byte " +
+                    std::to_string(offset) + " of " + pool::quoted(pinned_->archived->path) +
+                    "; reading can resume at a later record",
+                Lsn{lsn}, std::nullopt};
     return {Errc::corrupt,
             std::string(format::name_of(verdict)) + " in stream '" + stream_.name() + "' at LSN " +
                 std::to_string(lsn) + ", pool file byte " + std::to_string(offset) +

@@ -22,7 +22,7 @@ class FrameSource {
     FrameSource& operator=(const FrameSource&) = delete;
     ~FrameSource() { unpin(); }
 
-    // Pins the segment that holds `lsn`. Errors: as StreamCoreBase::pin.
+    // Pins the segment that holds `lsn`. Errors: as StreamCoreBase::pin_or_fetch.
     Result<void> move_to(uint64_t lsn);
     // The frame at `lsn`, which is below the frontier. Errors: corrupt; as move_to.
     Result<format::Seen> frame_at(uint64_t lsn);

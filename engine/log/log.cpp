@@ -144,6 +144,9 @@ Lsn Stream::appended() const {
 Lsn Stream::low_water() const {
     return Lsn{core_->low_water()};
 }
+Result<Lsn> Stream::oldest() const {
+    return core_->oldest().map([](uint64_t lsn) { return Lsn{lsn}; });
+}
 uint64_t Stream::record_bytes_max() const {
     return core_->record_bytes_max();
 }
@@ -232,11 +235,7 @@ Result<Stream> Log::add_stream(std::string_view name, Writers writers, Reserve r
 }
 
 Result<void> Log::remove_stream(std::string_view name) {
-    if (auto ok = core_->writable(); !ok) return ok;
-    auto info = core_->find_stream(name);
-    if (!info) return fail(std::move(info.error()));
-    return core_->engine().remove_stream(info->name,
-                                         [&] { return core_->pool().remove_stream(info->stream); });
+    return core_->remove_stream(name);
 }
 
 Result<Stream> Log::stream(std::string_view name) {
@@ -266,20 +265,11 @@ std::vector<StreamInfo> Log::streams() const {
 }
 
 Result<ServiceId> Log::add_service(std::string_view stream, std::string_view name, HoldFrom from) {
-    if (auto ok = core_->writable(); !ok) return fail(std::move(ok.error()));
-    auto info = core_->find_stream(stream);
-    if (!info) return fail(std::move(info.error()));
-    return core_->engine().add_service(info->stream, from, [&](uint64_t mark) {
-        return core_->pool().add_service(info->stream, name, mark);
-    });
+    return core_->add_service(stream, name, from);
 }
 
 Result<void> Log::remove_service(ServiceId service) {
-    if (auto ok = core_->writable(); !ok) return ok;
-    auto info = core_->find_service(service);
-    if (!info) return fail(std::move(info.error()));
-    return core_->engine().remove_service(info->stream, service,
-                                          [&] { return core_->pool().remove_service(service); });
+    return core_->remove_service(service);
 }
 
 Result<uint32_t> Log::new_life(ServiceId service) {
@@ -306,9 +296,15 @@ std::vector<ServiceInfo> Log::services() const {
 }
 
 Result<void> Log::release(ServiceId service, Lsn to) {
-    if (auto ok = core_->writable(); !ok) return ok;
-    if (auto info = core_->find_service(service); !info) return fail(std::move(info.error()));
-    return core_->engine().release(service, to);
+    return core_->release(service, to);
+}
+
+Result<void> Log::set_archive(const std::filesystem::path& folder) {
+    return core_->set_archive(folder);
+}
+
+std::filesystem::path Log::archive() const {
+    return core_->archive();
 }
 
 Result<std::vector<Damage>> Log::check() const {

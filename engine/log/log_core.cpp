@@ -5,6 +5,7 @@
 #include <type_traits>
 
 #include "base/system_page.hpp"
+#include "log/engine.hpp"
 #include "log/parallel.hpp"
 #include "log/pmem_world.hpp"
 #include "log/read_only_engine.hpp"
@@ -68,6 +69,9 @@ class LogCoreOn final : public LogCore {
         }
         grower_.emplace(*pool_, std::move(on_mapped));
         if (max_pool_bytes() != 0) options.grower = &*grower_;
+        options.why_full = [this] {
+            return archiver_.why_held() + (max_pool_bytes() != 0 ? grower_->why_not() : "");
+        };
         options.check_file = [this] { return pool_->check_content(); };
         const auto begin = std::chrono::steady_clock::now();
         report_.notes = notes_of_fall_backs();

@@ -9,7 +9,9 @@
 
 #include "base/fork_guard.hpp"
 #include "cinnabar/log.hpp"
-#include "log/engine.hpp"
+#include "log/archiver.hpp"
+#include "log/engine_base.hpp"
+#include "log/grower.hpp"
 #include "pool/pool.hpp"
 #include "pool/pool_view.hpp"
 
@@ -53,6 +55,15 @@ class LogCore {
 
     Result<pool::StreamInfo> find_stream(std::string_view name) const;
     Result<pool::ServiceInfo> find_service(ServiceId service) const;
+
+    // These implement the calls of Log that may let the pool reuse segments.
+    Result<void> release(ServiceId service, Lsn to);
+    Result<ServiceId> add_service(std::string_view stream, std::string_view name, HoldFrom from);
+    Result<void> remove_service(ServiceId service);
+    Result<void> remove_stream(std::string_view name);
+    Result<void> set_archive(const std::filesystem::path& folder);
+    std::filesystem::path archive() const;
+
     Result<void> close();
 
   protected:
@@ -66,10 +77,14 @@ class LogCore {
 
     std::optional<pool::Pool> pool_;  // A read-only log has a view instead.
     OpenReport report_;
+    log::Archiver archiver_;
     std::optional<log::Grower> grower_;  // Its thread ends in close().
 
   private:
     explicit LogCore(std::shared_ptr<pool::PoolView> view);
+    std::optional<uint64_t> lowest_mark_without(const pool::ServiceInfo& service) const;
+    Result<void> archive_then(uint32_t stream, std::optional<uint64_t> mark,
+                              const std::function<Result<void>()>& change);
 
     const std::shared_ptr<pool::PoolView> view_;
     const uint64_t segment_bytes_;

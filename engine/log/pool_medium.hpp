@@ -153,9 +153,20 @@ class PoolMedium {
         next.sum = format::superblock_sum(next);
         for (format::Superblock* copy : {&catalogue.superblock_a, &catalogue.superblock_b})
             if (*copy != next)
-                if (auto done = store_superblock(*copy, next); !done) return done;
+                if (auto done = store_copy(*copy, next); !done) return done;
         features_.store(next.incompatible_features, std::memory_order_release);
         return {};
+    }
+
+    // The same for the archive's name.
+    Result<void> change_archive(format::ArchiveRow next) {
+        next.sum = format::row_sum(id(), next);
+        for (format::ArchiveRow* copy :
+             {&space_.catalogue->archive_a, &space_.catalogue->archive_b}) {
+            std::lock_guard lock(superblock_mutex_);
+            if (auto done = store_copy(*copy, next); !done) return done;
+        }
+        return use_feature(format::kArchiveFeature);
     }
 
     // A killed process may have left a change in the caches, or in one copy only.
@@ -175,7 +186,8 @@ class PoolMedium {
     }
 
   private:
-    Result<void> store_superblock(format::Superblock& copy, const format::Superblock& next) {
+    template <class Copy>
+    Result<void> store_copy(Copy& copy, const Copy& next) {
         medium_.copy(Site::superblock_store, reinterpret_cast<std::byte*>(&copy),
                      reinterpret_cast<const std::byte*>(&next), sizeof next);
         Maintenance uncounted;

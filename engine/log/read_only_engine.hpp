@@ -43,6 +43,7 @@ class ReadOnlyEngine final : public EngineBase {
     Result<ServiceId> add_service(uint32_t, HoldFrom, const AddRow&) override { return refuse(); }
     Result<void> remove_service(uint32_t, ServiceId, const Change&) override { return refuse(); }
     Result<void> release(ServiceId, Lsn) override { return refuse(); }
+    Result<void> change_archive(const format::ArchiveRow&) override { return refuse(); }
 
   private:
     static tl::unexpected<Error> refuse() {

@@ -43,7 +43,8 @@ class ReadOnlyStream final : public StreamCoreBase {
     // For a pool that had none when it was scanned.
     ReadOnlyStream(const ReadOnlyPool& pool, const PoolScan& scan, const StreamScan& stream);
 
-    uint32_t stream() const { return stream_; }
+    uint32_t stream() const override { return stream_; }
+    std::shared_ptr<const pool::Space> space() const override { return pool_.space(); }
     // The ordinals of the segments from the one with `mark` up to the one with `end`.
     format::LsnRange ordinals(uint64_t mark, uint64_t end) const;
 

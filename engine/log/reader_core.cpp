@@ -32,7 +32,8 @@ Result<std::unique_ptr<ReaderCore>> ReaderCore::open_once(std::shared_ptr<Stream
     const uint64_t low_water = stream->low_water();
     const uint64_t start = from ? from->value : low_water;
     auto reader = std::make_unique<ReaderCore>(std::move(stream), start, frontier);
-    if (start < low_water) return fail(reader->below_low_water(start));
+    if (start < low_water && !reader->stream_->has_archive())
+        return fail(reader->below_low_water(start));
     const bool has_frame = reader->is_readable(start);
     const uint64_t limit = reader->limit_;
     if (!from && start > limit)  // only of a damaged pool, which is open read-only
@@ -279,7 +280,13 @@ Result<void> ReaderCore::index_segment_below(uint64_t end) {
 
 Result<std::optional<Record>> ReaderCore::previous() {
     if (auto ok = begin_call(); !ok) return fail(std::move(ok.error()));
-    start_ = stream_->low_water();
+    // Asking for the oldest LSN of an archive lists its folder, so it is done once.
+    if (!oldest_ || position_ <= *oldest_) {
+        const auto oldest = stream_->oldest();
+        if (!oldest) return fail(oldest.error());
+        oldest_ = *oldest;
+    }
+    start_ = *oldest_;
     Entry entry;
     for (uint64_t end = position_; end > start_;) {
         if (!indexed_.contains(end - 1))
@@ -296,9 +303,10 @@ Result<std::optional<Record>> ReaderCore::previous() {
     return std::optional<Record>();
 }
 
-Result<Record> ReaderCore::record_at(Lsn lsn) {
+Result<Record> ReaderCore::record_at(Lsn lsn, Reach reach) {
     if (auto ok = begin_call(); !ok) return fail(std::move(ok.error()));
-    if (lsn.value < stream_->low_water()) return fail(below_low_water(lsn.value));
+    if (lsn.value < stream_->low_water() && (reach == Reach::pool || !stream_->has_archive()))
+        return fail(below_low_water(lsn.value));
     if (!is_readable(lsn.value)) return fail(above_frontier(lsn.value));
     const auto first = frame_from(lsn.value);
     if (!first) return fail(first.error());

@@ -17,6 +17,8 @@ class ReaderCore {
   public:
     // How a large record is delivered.
     enum class Payload : uint8_t { whole, in_pieces };
+    // Whether a record may be below the low-water mark.
+    enum class Reach : uint8_t { pool, archive };
 
     // `from`: where a frame starts. Errors: below_low_water, never_appended, invalid_argument.
     static Result<std::unique_ptr<ReaderCore>> open(std::shared_ptr<StreamCoreBase> stream,
@@ -31,7 +33,7 @@ class ReaderCore {
     Result<bool> wait(std::chrono::nanoseconds timeout);
     // The record, or the copy of one, that stands at `lsn`. Errors: below_low_water,
     // never_appended, invalid_argument, corrupt.
-    Result<Record> record_at(Lsn lsn);
+    Result<Record> record_at(Lsn lsn, Reach reach = Reach::archive);
     uint64_t position() const { return position_; }
 
     // The next carried copy, whatever was delivered before. A large one has no payload.
@@ -89,6 +91,7 @@ class ReaderCore {
     std::unique_ptr<std::byte[]> assembled_;
 
     // For previous(): the frames of `indexed_` that begin an entry, in order.
+    std::optional<uint64_t> oldest_;
     format::LsnRange indexed_;
     std::vector<uint64_t> index_;
 };

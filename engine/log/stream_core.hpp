@@ -87,7 +87,8 @@ class StreamCore final : public StreamCoreBase {
         if (is_alive()) medium_.unwatch_failure(this);
     }
 
-    uint32_t stream() const { return stream_; }
+    uint32_t stream() const override { return stream_; }
+    std::shared_ptr<const pool::Space> space() const override { return medium_.present_space(); }
     bool has_reserve() const { return reserve_; }
 
     Result<void> usable() const override;

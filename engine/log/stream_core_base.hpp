@@ -4,6 +4,7 @@
 #include <chrono>
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <optional>
 #include <span>
 #include <string>
@@ -11,8 +12,13 @@
 #include "cinnabar/log.hpp"
 #include "format/verdict.hpp"
 #include "log/copy_index.hpp"
+#include "pool/space.hpp"
 
 namespace cinnabar {
+
+namespace log {
+struct ArchivedSegment;
+}
 
 class StreamCoreBase {
   public:
@@ -25,6 +31,8 @@ class StreamCoreBase {
         // stream's count of truncations, which was `truncations_then`.
         const uint64_t* truncations = nullptr;
         uint64_t truncations_then = 0;
+        std::shared_ptr<const log::ArchivedSegment> archived =
+            {};  // Then there is nothing to unpin.
     };
 
     StreamCoreBase(std::string name, Writers writers) : name_(std::move(name)), writers_(writers) {}
@@ -35,6 +43,16 @@ class StreamCoreBase {
     const std::string& name() const { return name_; }
     Writers writers() const { return writers_; }
     log::CopyIndex& copies() { return copies_; }
+
+    virtual uint32_t stream() const = 0;  // Its number.
+    // Only while the stream is usable.
+    virtual std::shared_ptr<const pool::Space> space() const = 0;
+    // See Stream::oldest.
+    Result<uint64_t> oldest() const;
+    bool has_archive() const;
+    // The segment that holds `lsn`, from the archive if the pool has released it. Errors: as pin;
+    // corrupt (the archive lacks it); those of the system.
+    Result<Pinned> pin_or_fetch(uint64_t lsn);
 
     // Errors that any call may return: forked, failed.
     virtual Result<void> usable() const = 0;

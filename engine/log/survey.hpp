@@ -10,8 +10,9 @@
 #include <string>
 #include <vector>
 
-#include "cinnabar/result.hpp"
+#include "cinnabar/log.hpp"
 #include "format/verdict.hpp"
+#include "log/archive.hpp"
 #include "pool/space.hpp"
 #include "seam/world.hpp"
 
@@ -19,7 +20,7 @@ namespace cinnabar::log {
 
 // A life of a segment of the old pool.
 struct OldSegment {
-    uint32_t segment = 0;
+    uint32_t segment = 0;  // kNoSegment: it is in PoolSurvey::archive
     uint64_t generation = 0;
 };
 
@@ -49,10 +50,27 @@ struct PoolSurvey {
     std::array<format::ServiceRow, format::kServiceRows> services = {};  // sums likewise
     std::array<uint64_t, format::kServiceRows> marks = {};
     uint64_t last_stream = 0;
+    std::optional<Archive> archive;  // of a restore
     std::vector<std::string> notes;  // on what was reconstructed, or lost
 
     uint32_t segments_needed() const;
 };
+
+// A segment of a stream that is open for reading, from the old pool or from the archive.
+struct SourceSegment {
+    format::SegmentLife life;
+    uint64_t file_offset = 0;
+    std::shared_ptr<const ArchivedSegment> archived = {};
+
+    // The frame at `lsn`. Errors: corrupt.
+    Result<format::Seen> frame_at(const StreamSurvey& stream, uint64_t lsn) const;
+};
+// `index` is in StreamSurvey::segments, and the segment is not missing. Errors: as Archive::open.
+Result<SourceSegment> open_source(const pool::Space& old, const PoolSurvey& survey,
+                                  const StreamSurvey& stream, size_t index);
+
+// The error for a pool that needs a salvage.
+Error nothing_copied(const Damage& damage);
 
 // How much of a pool is looked at: in a sound one lost headers are not searched for.
 enum class Condition : uint8_t { sound, damaged };

@@ -199,7 +199,12 @@ Result<void> NodeLog::advance_low_water(bool only_if_due) {
     }
     // The records that superseded the released ones must survive a crash.
     if (auto done = make_durable(); !done) return done;
-    return pool_->log().release(pool_->manager_id(), to);
+    auto released = pool_->log().release(pool_->manager_id(), to);
+    if (released) return {};
+    // The archive may take the segments at the next attempt.
+    std::lock_guard lock(mutex_);
+    low_water_ = pool_->low_water_of(pool_->manager_id());
+    return released;
 }
 
 Result<void> NodeLog::release_participant(ServiceId service, Lsn to) {

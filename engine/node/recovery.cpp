@@ -224,9 +224,11 @@ Result<void> replay_participant(ServiceId service, const History& history,
             return fail(next.error());
     // The node may have crashed between a checkpoint and the release that follows it.
     if (!has_read_all || replaying.checkpoint.is_followed_by_unfinished()) return {};
-    return log.release_participant(service, replaying.needed_from).and_then([&] {
+    // A full archive must not keep the node from opening. A failed pool fails its first append.
+    (void)log.release_participant(service, replaying.needed_from).and_then([&] {
         return StateStream(log.pool().log(), service).release(replaying.checkpoint.large_state());
     });
+    return {};
 }
 
 }  // namespace

@@ -471,6 +471,11 @@ Result<void> Pool::skip_lives(ServiceId service, uint32_t last) {
     return impl_->change(impl_->catalogue().services[*index], row);
 }
 
+void Pool::hold_tables(const std::function<void()>& look) const {
+    const std::lock_guard lock(impl_->tables);
+    look();
+}
+
 std::vector<StreamInfo> Pool::streams() const {
     const std::lock_guard lock(impl_->tables);
     return streams_in(impl_->space);

@@ -166,6 +166,8 @@ class Pool {
     // `restored`. not_found, invalid_argument (not above the lives that were begun).
     Result<void> skip_lives(ServiceId service, uint32_t last);
 
+    // Runs `look` while no row changes.
+    void hold_tables(const std::function<void()>& look) const;
     std::vector<StreamInfo> streams() const;
     std::vector<ServiceInfo> services() const;
 

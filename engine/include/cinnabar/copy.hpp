@@ -17,6 +17,7 @@
 #include <chrono>
 #include <cstdint>
 #include <filesystem>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -73,6 +74,29 @@ struct CopyReport {
 // many segments the copy needs; below_low_water (it was overtaken 20 times).
 Result<CopyReport> copy_pool(const std::filesystem::path& from, const std::filesystem::path& to,
                              const CopyOptions& options = {});
+
+struct RestoreOptions {
+    // The last LSN to restore of `stream`, which may be left empty if the pool has only one. The
+    // other streams are restored as far as they were archived. An atomic batch is never cut.
+    std::optional<Lsn> until = {};
+    std::string stream = {};
+    // Begin with the oldest archived segment, and lower all low-water marks to it.
+    bool with_released = false;
+    uint64_t pool_bytes = 0;  // 0: as the backup, or enough to leave a quarter free
+    std::chrono::milliseconds lock_timeout{0};
+};
+
+// Makes a pool of a backup and of the segments that were archived since (Log::set_archive). The
+// backup is the pool's own file or a direct copy_pool of it. The new pool has the backup's
+// low-water marks, and no archive. The backup and the archive are only read. Errors: those of
+// copy_pool; corrupt (a segment that is needed is missing or corrupt); invalid_argument (the
+// archive of another pool; `stream` is needed); not_found (the archive; `stream`); never_appended
+// (`until` is beyond what was archived); below_low_water (it is below a mark of the backup); locked
+// (the backup is open for writing).
+Result<CopyReport> restore_pool(const std::filesystem::path& backup,
+                                const std::filesystem::path& archive,
+                                const std::filesystem::path& to,
+                                const RestoreOptions& options = {});
 
 // Saves every record that verifies, on both sides of damage; what does not verify becomes a gap.
 // What may be of one stream or another becomes a stream of its own, "segment-N", at its LSNs, and a

@@ -260,7 +260,7 @@ class Reader {
     // error. Errors: as next(); invalid_argument (`records` is empty).
     Result<size_t> next_many(std::span<Record> records);
 
-    // The last record before the position, or nothing at the low-water mark. The position moves to
+    // The last record before the position, or nothing at Stream::oldest(). The position moves to
     // that record, so next() would return it again. Start at Stream::durable() to read a stream
     // backwards. Errors: as next().
     Result<std::optional<Record>> previous();
@@ -405,15 +405,19 @@ class Stream {
     Lsn durable() const;
     Lsn published() const;
     Lsn appended() const;
-    Lsn low_water() const;  // the oldest LSN that may still be read
+    Lsn low_water() const;  // no service needs a record below it
+    // The oldest LSN that can be read: the low-water mark, or the start of the archive, whose
+    // folder is listed for that. Errors: as Log::set_archive.
+    Result<Lsn> oldest() const;
 
     // The longest record that is one frame: about a quarter segment. Longer ones are large records.
     uint64_t record_bytes_max() const;
     Counters counters() const;
 
     // A reader from `from` on, or from the low-water mark. `from` is the LSN of a record, or a
-    // frontier. Errors: below_low_water, never_appended; corrupt (the log of a damaged pool ends
-    // below its low-water mark).
+    // frontier. Below the low-water mark it reads the archive, if there is one. Errors:
+    // below_low_water, never_appended; corrupt (the log of a damaged pool ends below its low-water
+    // mark).
     Result<Reader> read(std::optional<Lsn> from = {}, Frontier frontier = Frontier::durable) const;
 
   private:
@@ -514,8 +518,21 @@ class Log {
     // return; segments that nobody needs any more are free at once, oldest first, but not while a
     // reader stands on one or on one before it. A checkpoint that stands in for what is
     // released must be durable before, which is so when `to` is not above its LSN.
-    // Errors: not_found, invalid_argument (below the present mark, or above durable), read_only.
+    // Errors: not_found, invalid_argument (below the present mark, or above durable), read_only;
+    // those of the archive.
     Result<void> release(ServiceId service, Lsn to);
+
+    // From now on a segment is copied to this folder, durably, before the pool may reuse it. The
+    // call that frees the segment does that: release, remove_service, remove_stream, or the first
+    // add_service. If the copy fails, that call changes nothing and returns disk_full, permission,
+    // io, not_found (the folder is gone), invalid_argument, or already_exists (the archive has
+    // other records at those LSNs). Appends do not wait for it. The library deletes no archived
+    // segment. The folder is created if it is missing, and its absolute path is stored in the pool.
+    // An empty path ends archiving. Durable at return. It sets a feature bit, as a large record
+    // does. Errors: invalid_argument (the archive of another pool; a path of more than 1019 bytes),
+    // not_found, permission, disk_full, read_only, io.
+    Result<void> set_archive(const std::filesystem::path& folder);
+    std::filesystem::path archive() const;  // empty: there is none
 
     // Reads and verifies every record of every stream, every header, row and mark. A page that
     // the kernel knows to be unreadable is reported like any other damage (Linux 5.14). Poison in

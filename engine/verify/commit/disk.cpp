@@ -5,6 +5,7 @@
 
 #include "base/check.hpp"
 #include "crashkit/sim/sim_world.hpp"
+#include "log/engine.hpp"
 #include "log/log_core.hpp"
 
 namespace cinnabar::cluster {

@@ -164,7 +164,7 @@ TEST(HookedLog, TheRestOfALifeStoresNothingRawEither) {
     EXPECT_TRUE(setup.life.engine().check().empty());
     ASSERT_TRUE(setup.life.engine().close());
     setup.life.kill();
-    ASSERT_TRUE(setup.life.open(true));
+    ASSERT_TRUE(setup.life.open());
     EXPECT_TRUE(setup.life.read("s"));
     EXPECT_TRUE(recorder.stores.empty());
 }

@@ -10,6 +10,7 @@
 #include <set>
 
 #include "log/copy_pool.hpp"
+#include "log/read_only_engine.hpp"
 #include "log/survey.hpp"
 #include "verify/log/harness.hpp"
 #include "verify/log/one_stream.hpp"
@@ -533,9 +534,11 @@ TEST(Trap, L20_AReadOnlyOpenMarksWhatItCouldNotMakeDurable) {
     for (int i = 0; i < 3; ++i) setup.append(80, Durability::lazy);
     setup.life.kill();
     const std::vector<std::byte> before(setup.pool.bytes().begin(), setup.pool.bytes().end());
-    ASSERT_TRUE(setup.life.open(true));
-    auto reader =
-        ReaderCore::open(setup.life.engine().stream("s"), std::nullopt, Frontier::durable);
+    OpenReport report;
+    log::ReadOnlyEngine engine(
+        [&] { return std::make_shared<const pool::Space>(setup.pool.space()); },
+        [] { return false; }, Domain::cache_line, sim::run_serially, report);
+    auto reader = ReaderCore::open(engine.stream("s"), std::nullopt, Frontier::durable);
     ASSERT_TRUE(reader);
     std::vector<bool> known;
     for (;;) {
@@ -547,7 +550,8 @@ TEST(Trap, L20_AReadOnlyOpenMarksWhatItCouldNotMakeDurable) {
     ASSERT_EQ(known.size(), 6u);
     EXPECT_TRUE(known[0]);
     for (size_t i = 3; i < 6; ++i) EXPECT_FALSE(known[i]) << i;
-    auto refused = setup.life.append(setup.history, "s", 10, Durability::forced);
+    const Bytes record = before;
+    auto refused = engine.stream("s")->append({&record, 1}, record.size(), {});
     ASSERT_FALSE(refused);
     EXPECT_EQ(refused.error().code, Errc::read_only);
     EXPECT_TRUE(std::equal(before.begin(), before.end(), setup.pool.bytes().begin()));

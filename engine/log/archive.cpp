@@ -1,0 +1,292 @@
+#include "log/archive.hpp"
+
+#include <fcntl.h>
+#include <sys/mman.h>
+#include <sys/stat.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <charconv>
+#include <cstring>
+#include <system_error>
+
+#include "base/crc32c.hpp"
+#include "pool/pool.hpp"
+#include "pool/system.hpp"
+
+namespace cinnabar::log {
+
+namespace {
+
+namespace fs = std::filesystem;
+using pool::Descriptor;
+
+constexpr const char* kOwnerFile = "pool-id";
+constexpr const char* kTablesFile = "tables";
+constexpr const char* kUnfinishedFile = "unfinished";
+constexpr std::string_view kSegmentSuffix = ".segment";
+constexpr size_t kLsnDigits = 20;
+
+struct SegmentFileHeader {
+    std::array<char, 8> magic = {'C', 'N', 'B', 'A', 'R', 'C', 'H', '1'};
+    format::PoolId pool = {};
+    uint64_t segment_bytes = 0;
+    uint64_t generation = 0;
+    uint64_t base_lsn = 0;
+    uint64_t end_lsn = 0;
+    uint32_t stream = 0;
+    uint32_t segment = 0;
+    std::array<uint8_t, 60> zero = {};
+    uint32_t sum = 0;
+
+    uint32_t checksum() const { return crc32c(format::kSumSeed, this, sizeof *this - sizeof sum); }
+};
+static_assert(sizeof(SegmentFileHeader) == 128);
+
+template <class T>
+Bytes bytes_of_value(const T& value) {
+    return std::as_bytes(std::span(&value, 1));
+}
+
+std::string id_text(const format::PoolId& id) {
+    constexpr std::string_view kDigits = "0123456789abcdef";
+    std::string text;
+    for (const uint8_t byte : id) text += {kDigits[byte >> 4], kDigits[byte & 15]};
+    return text + '\n';
+}
+
+tl::unexpected<Error> archive_error(const char* doing, const fs::path& path) {
+    const int number = errno;
+    return fail(pool::system_error(
+        number, std::string(doing) + " " + pool::quoted(path) + " of the archive"));
+}
+
+// Opening a FIFO that has taken the file's name must not block.
+Descriptor open_for_reading(const fs::path& path) {
+    return Descriptor(::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
+}
+
+Result<void> read_start(const fs::path& path, std::span<std::byte> to) {
+    const Descriptor file = open_for_reading(path);
+    const ssize_t got = file.valid() ? ::pread(file.get(), to.data(), to.size(), 0) : -1;
+    if (got < 0) return archive_error("read", path);
+    if (static_cast<size_t>(got) == to.size()) return {};
+    return fail(Errc::corrupt,
+                pool::quoted(path) + " of the archive is too short; restore it from a backup");
+}
+
+Result<void> sync_folder(const fs::path& folder) {
+    const Descriptor file(::open(folder.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+    if (!file.valid() || (::fsync(file.get()) != 0 && errno != EINVAL))
+        return archive_error("sync the folder", folder);
+    return {};
+}
+
+// A segment may be archived, stay in the pool because of a crash, and be truncated then.
+bool differs_by_truncation_only(const format::SegmentLife& archived,
+                                const format::SegmentLife& life) {
+    if (archived.generation != life.generation || archived.segment_bytes != life.segment_bytes)
+        return false;
+    for (uint64_t at = format::kFramesOffset; at < life.segment_bytes; at += format::kLineBytes) {
+        if (std::memcmp(archived.base + at, life.base + at, format::kLineBytes) == 0) continue;
+        format::FrameHeader line = format::read_frame_header(life.base + at);
+        line.checksum = 0;
+        if (line != format::discarded_line(life.generation, life.lsn_at(at))) return false;
+    }
+    return true;
+}
+
+}  // namespace
+
+Result<std::optional<Archive>> Archive::of_pool(const pool::Space& space) {
+    const format::Catalogue& catalogue = *space.catalogue;
+    if ((format::superblock_of(catalogue).incompatible_features & format::kArchiveFeature) == 0)
+        return std::optional<Archive>();
+    for (const format::ArchiveRow* stored : {&catalogue.archive_a, &catalogue.archive_b}) {
+        const format::ArchiveRow row = *stored;
+        if (row.sum != format::row_sum(space.id, row) || row.folder.back() != 0) continue;
+        return row.folder[0] == 0 ? std::optional<Archive>() : Archive(row.folder.data(), space.id);
+    }
+    return fail({Errc::corrupt,
+                 "both copies of the archive's name in the pool are corrupt; set the archive again",
+                 std::nullopt,
+                 ByteRange{space.offset_of(&catalogue.archive_a), sizeof(format::ArchiveRow)}});
+}
+
+Result<Archive> Archive::in_folder(const fs::path& folder) {
+    format::PoolId id = {};
+    std::string text(id_text(id).size(), ' ');
+    auto done = read_start(folder / kOwnerFile, std::as_writable_bytes(std::span(text)));
+    if (!done && done.error().code == Errc::not_found)
+        return fail(Errc::not_found, pool::quoted(folder) + " is not an archive: it has no file '" +
+                                         kOwnerFile +
+                                         "'; check the path, and that its file system is mounted");
+    if (!done) return fail(std::move(done.error()));
+    for (size_t i = 0; i < id.size(); ++i)
+        std::from_chars(&text[2 * i], &text[2 * i + 2], id[i], 16);
+    if (id_text(id) != text)
+        return fail(Errc::corrupt, pool::quoted(folder / kOwnerFile) +
+                                       " does not hold the id of a pool; restore it from a backup");
+    return Archive(folder, id);
+}
+
+Result<void> Archive::check_owner() const {
+    return in_folder(folder_).and_then([this](const Archive& found) -> Result<void> {
+        if (found.pool_ == pool_) return {};
+        return fail(
+            Errc::invalid_argument,
+            pool::quoted(folder_) + " is the archive of another pool; choose another folder");
+    });
+}
+
+Result<void> Archive::claim() const {
+    constexpr mode_t kMode = 0700;
+    if (::mkdir(folder_.c_str(), kMode) != 0 && errno != EEXIST)
+        return archive_error("create the folder", folder_);
+    if (auto owned = check_owner(); owned || owned.error().code != Errc::not_found) return owned;
+    const std::string id = id_text(pool_);
+    return write_file(folder_ / kOwnerFile, {std::as_bytes(std::span(id))}).and_then([this] {
+        return sync_folder(folder_ / "..");
+    });
+}
+
+fs::path Archive::path_of(uint32_t stream, uint64_t base_lsn) const {
+    const std::string lsn = std::to_string(base_lsn);
+    return folder_ / (std::to_string(stream) + "-" + std::string(kLsnDigits - lsn.size(), '0') +
+                      lsn + std::string(kSegmentSuffix));
+}
+
+// The file gets its name once it is durable.
+Result<void> Archive::write_file(const fs::path& path, std::initializer_list<Bytes> parts) const {
+    constexpr mode_t kMode = 0600;
+    const fs::path unfinished = folder_ / kUnfinishedFile;
+    ::unlink(unfinished.c_str());
+    const Descriptor file(
+        ::open(unfinished.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, kMode));
+    if (!file.valid()) return archive_error("create", path);
+    const auto give_up = [&] {
+        auto error = archive_error("write", path);
+        ::unlink(unfinished.c_str());
+        return error;
+    };
+    for (Bytes part : parts)
+        while (!part.empty()) {
+            const ssize_t written =
+                TEMP_FAILURE_RETRY(::write(file.get(), part.data(), part.size()));
+            if (written < 0) return give_up();
+            part = part.subspan(static_cast<size_t>(written));
+        }
+    if (::fsync(file.get()) != 0 || ::rename(unfinished.c_str(), path.c_str()) != 0)
+        return give_up();
+    return sync_folder(folder_);
+}
+
+Result<void> Archive::store(uint32_t stream, const format::SegmentLife& life,
+                            uint64_t end_lsn) const {
+    const fs::path path = path_of(stream, life.base_lsn);
+    if (const auto old = open(stream, life.base_lsn);
+        old && !differs_by_truncation_only((*old)->life, life))
+        return fail(
+            Errc::already_exists,
+            pool::quoted(path) +
+                " holds other records than the pool has at these LSNs, so a copy of the pool "
+                "file has used this archive; give this pool another one");
+    SegmentFileHeader header{.pool = pool_,
+                             .segment_bytes = life.segment_bytes,
+                             .generation = life.generation,
+                             .base_lsn = life.base_lsn,
+                             .end_lsn = end_lsn,
+                             .stream = stream,
+                             .segment = life.segment};
+    header.sum = header.checksum();
+    return write_file(path, {bytes_of_value(header), Bytes(life.base, life.segment_bytes)});
+}
+
+Result<void> Archive::store_tables(const ArchivedTables& tables) const {
+    const auto old = read_tables();
+    if (old && *old && (*old)->streams == tables.streams && (*old)->services == tables.services)
+        return {};
+    return write_file(folder_ / kTablesFile, {bytes_of_value(tables)});
+}
+
+Result<std::optional<ArchivedTables>> Archive::read_tables() const {
+    ArchivedTables tables;
+    const fs::path path = folder_ / kTablesFile;
+    const auto done = read_start(path, std::as_writable_bytes(std::span(&tables, 1)));
+    if (!done && done.error().code == Errc::not_found) return std::optional<ArchivedTables>();
+    if (!done) return fail(done.error());
+    const auto verifies = [this](const auto& row) {
+        return row.stream == 0 || row.sum == format::row_sum(pool_, row);
+    };
+    if (std::ranges::all_of(tables.streams, verifies) &&
+        std::ranges::all_of(tables.services, verifies))
+        return tables;
+    return fail(Errc::corrupt, pool::quoted(path) +
+                                   " of the archive is corrupt; remove it to restore only the "
+                                   "streams and services of the backup");
+}
+
+Result<std::vector<uint64_t>> Archive::list(uint32_t stream) const {
+    const std::string prefix = std::to_string(stream) + "-";
+    std::vector<uint64_t> lsns;
+    std::error_code error;
+    for (fs::directory_iterator entry(folder_, error), end; !error && entry != end;
+         entry.increment(error)) {
+        const std::string name = entry->path().filename();
+        uint64_t lsn = 0;
+        if (name.starts_with(prefix))
+            std::from_chars(name.data() + prefix.size(), name.data() + name.size(), lsn);
+        if (name == path_of(stream, lsn).filename()) lsns.push_back(lsn);
+    }
+    if (error)
+        return fail(pool::system_error(error.value(), "list the archive " + pool::quoted(folder_)));
+    std::ranges::sort(lsns);
+    return lsns;
+}
+
+Result<std::shared_ptr<const ArchivedSegment>> Archive::open(uint32_t stream,
+                                                             uint64_t base_lsn) const {
+    auto segment = std::make_shared<ArchivedSegment>();
+    const fs::path& path = segment->path = path_of(stream, base_lsn);
+    const Descriptor file = open_for_reading(path);
+    struct stat status = {};
+    SegmentFileHeader header;
+    if (!file.valid() || ::fstat(file.get(), &status) != 0 ||
+        ::pread(file.get(), &header, sizeof header, 0) < 0)
+        return archive_error("read", path);
+    const uint64_t bytes = sizeof header + header.segment_bytes;
+    if (header.sum != header.checksum() || header.pool != pool_ || header.stream != stream ||
+        header.base_lsn != base_lsn || header.segment_bytes < format::kSegmentBytesMin ||
+        header.segment_bytes > format::kSegmentBytesMax ||
+        header.end_lsn - base_lsn > format::frame_space(header.segment_bytes) ||
+        static_cast<uint64_t>(status.st_size) != bytes)
+        return fail({Errc::corrupt,
+                     pool::quoted(path) + " of the archive is corrupt, truncated, or a segment of "
+                                          "another pool; restore it from a backup",
+                     Lsn{base_lsn}, std::nullopt});
+    auto mapping = pool::FileMapping::map(path, file.get(), PROT_READ, MAP_SHARED, bytes, bytes);
+    if (!mapping) return fail(std::move(mapping.error()));
+    segment->mapping = std::move(*mapping);
+    segment->file_offset = sizeof header;
+    segment->end_lsn = header.end_lsn;
+    const std::byte* const base = segment->mapping->base() + sizeof header;
+    segment->life = {base,
+                     header.segment_bytes,
+                     header.segment,
+                     header.generation,
+                     base_lsn,
+                     pool_,
+                     format::frame_seed(pool_, header.segment, header.generation),
+                     pool::find_unreadable(base, header.segment_bytes)};
+    return segment;
+}
+
+Error Archive::missing(const std::string& stream_name, uint32_t stream, uint64_t base_lsn) const {
+    return {Errc::corrupt,
+            "missing_segment in the archive of stream '" + stream_name + "' at LSN " +
+                std::to_string(base_lsn) + ": there is no file " +
+                pool::quoted(path_of(stream, base_lsn)) + "; restore it from a backup",
+            Lsn{base_lsn}, std::nullopt};
+}
+
+}  // namespace cinnabar::log

@@ -1,0 +1,79 @@
+// A folder with copies of a pool's released segments. FORMAT.md, section 15, specifies its files.
+//
+// An object is only the folder's name and the pool's id. Any thread and process may read, but only
+// the pool's writer stores, from one thread at a time.
+#pragma once
+
+#include <cstdint>
+#include <filesystem>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "cinnabar/result.hpp"
+#include "format/verdict.hpp"
+#include "pool/file_mapping.hpp"
+#include "pool/space.hpp"
+
+namespace cinnabar::log {
+
+// A segment's file, mapped for reading.
+struct ArchivedSegment {
+    std::filesystem::path path;
+    std::unique_ptr<pool::FileMapping> mapping;
+    format::SegmentLife life;
+    uint64_t file_offset = 0;
+    uint64_t end_lsn = 0;  // It is the segment's end, except for the last one of a removed stream.
+};
+
+// The pool's tables when a segment was last archived.
+struct ArchivedTables {
+    std::array<format::StreamRow, format::kStreamRows> streams;
+    std::array<format::ServiceRow, format::kServiceRows> services;
+};
+
+class Archive {
+  public:
+    Archive(std::filesystem::path folder, const format::PoolId& pool)
+        : folder_(std::move(folder)), pool_(pool) {}
+
+    // The archive that a pool names, if any. Errors: corrupt (neither copy of the row verifies).
+    static Result<std::optional<Archive>> of_pool(const pool::Space& space);
+    // The archive in a folder, of whichever pool. Errors: not_found, corrupt, permission, io.
+    static Result<Archive> in_folder(const std::filesystem::path& folder);
+
+    const std::filesystem::path& folder() const { return folder_; }
+    const format::PoolId& pool() const { return pool_; }
+
+    // Creates the folder if it is missing, and marks it as the pool's.
+    // Errors: invalid_argument (it is the archive of another pool), and those of the system.
+    Result<void> claim() const;
+    // Errors: not_found (the folder is gone, or not mounted), invalid_argument (as for claim).
+    Result<void> check_owner() const;
+
+    // These are durable at return. Errors: already_exists (the archive holds other records at these
+    // LSNs), and those of the system.
+    Result<void> store(uint32_t stream, const format::SegmentLife& life, uint64_t end_lsn) const;
+    Result<void> store_tables(const ArchivedTables& tables) const;
+
+    // The base LSNs of a stream's segments, in order.
+    Result<std::vector<uint64_t>> list(uint32_t stream) const;
+    // Errors: not_found (the file), corrupt (its header or size), and those of the system.
+    Result<std::shared_ptr<const ArchivedSegment>> open(uint32_t stream, uint64_t base_lsn) const;
+    // Returns nothing if no segment has been archived.
+    Result<std::optional<ArchivedTables>> read_tables() const;
+
+    // The error for a segment that should be there.
+    Error missing(const std::string& stream_name, uint32_t stream, uint64_t base_lsn) const;
+
+  private:
+    std::filesystem::path path_of(uint32_t stream, uint64_t base_lsn) const;
+    Result<void> write_file(const std::filesystem::path& path,
+                            std::initializer_list<Bytes> parts) const;
+
+    std::filesystem::path folder_;
+    format::PoolId pool_;
+};
+
+}  // namespace cinnabar::log

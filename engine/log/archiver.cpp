@@ -1,0 +1,89 @@
+#include "log/archiver.hpp"
+
+#include <algorithm>
+#include <utility>
+#include <vector>
+
+#include "pool/system.hpp"
+
+namespace cinnabar::log {
+
+namespace {
+
+// The segments stay pinned until the change is made, so that no truncation comes in between.
+class ArchivePins {
+  public:
+    explicit ArchivePins(StreamCoreBase& stream) : stream_(stream) {}
+    ArchivePins(const ArchivePins&) = delete;
+    ArchivePins& operator=(const ArchivePins&) = delete;
+    ~ArchivePins() {
+        for (const uint64_t ordinal : ordinals_) stream_.unpin(ordinal);
+    }
+
+    Result<void> copy(const Archive& archive, format::LsnRange range, uint64_t span) {
+        for (uint64_t lsn = range.begin; lsn < range.end; lsn += span) {
+            const auto pinned = stream_.pin(lsn);
+            if (!pinned) return fail(pinned.error());
+            ordinals_.push_back(pinned->ordinal);
+            if (auto done =
+                    archive.store(stream_.stream(), pinned->life, std::min(range.end, lsn + span));
+                !done)
+                return done;
+        }
+        return {};
+    }
+
+  private:
+    StreamCoreBase& stream_;
+    std::vector<uint64_t> ordinals_;
+};
+
+}  // namespace
+
+Result<void> Archiver::archive_then(std::shared_ptr<StreamCoreBase> stream,
+                                    std::optional<uint64_t> mark,
+                                    const std::function<ArchivedTables()>& tables,
+                                    const std::function<Result<void>()>& change) {
+    const auto space = stream->space();
+    const uint64_t span = format::frame_space(space->segment_bytes);
+    const uint64_t begin = stream->low_water() / span * span;
+    const uint64_t end = mark ? *mark / span * span : stream->published();
+    const auto archive = begin < end ? Archive::of_pool(*space) : std::optional<Archive>();
+    if (!archive) return fail(archive.error());
+    std::optional<ArchivePins> pins(*stream);
+    Result<void> done;
+    if (*archive) {
+        const std::string name = pool::quoted((*archive)->folder());
+        note("; released segments are still being copied to the archive " + name);
+        done = (*archive)
+                   ->check_owner()
+                   .and_then([&] { return (*archive)->store_tables(tables()); })
+                   .and_then([&] {
+                       return pins->copy(**archive, {begin, end}, span);
+                   });
+        note(done ? "" : "; the archive holds space back: " + done.error().message);
+    }
+    if (!done) {
+        done.error().message =
+            "nothing was released, because the archive lacks a segment of stream '" +
+            stream->name() + "': " + done.error().message;
+        return done;
+    }
+    if (!mark) {  // A stream that is held cannot be removed.
+        pins.reset();
+        stream.reset();
+    }
+    return change();
+}
+
+void Archiver::note(std::string state) {
+    const std::lock_guard lock(state_mutex_);
+    state_ = std::move(state);
+}
+
+std::string Archiver::why_held() const {
+    const std::lock_guard lock(state_mutex_);
+    return state_;
+}
+
+}  // namespace cinnabar::log

@@ -1,0 +1,39 @@
+// Copies segments to the pool's archive before a change lets the pool reuse them.
+//
+// The copy comes first and the change second, so no crash loses a segment, and recovery knows
+// nothing of the archive. A failed copy refuses the change. Appends go on meanwhile.
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <mutex>
+#include <string>
+
+#include "log/archive.hpp"
+#include "log/stream_core_base.hpp"
+
+namespace cinnabar::log {
+
+class Archiver {
+  public:
+    // Excludes other changes of low-water marks, and of the archive's name.
+    std::unique_lock<std::mutex> lock() { return std::unique_lock(changes_); }
+
+    // The caller holds lock(). If the stream's pool has an archive, copies the segments that a
+    // low-water mark at `mark` frees, or all segments if there is no mark. Then calls `change`.
+    Result<void> archive_then(std::shared_ptr<StreamCoreBase> stream, std::optional<uint64_t> mark,
+                              const std::function<ArchivedTables()>& tables,
+                              const std::function<Result<void>()>& change);
+
+    // The end of the error of a full pool. It is empty if the archive holds no space back.
+    std::string why_held() const;
+
+  private:
+    void note(std::string state);
+
+    std::mutex changes_;
+    mutable std::mutex state_mutex_;
+    std::string state_;
+};
+
+}  // namespace cinnabar::log

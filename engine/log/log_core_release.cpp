@@ -1,0 +1,125 @@
+// LogCore: the changes that let a pool reuse segments, and the archive that gets them first.
+#include <algorithm>
+#include <system_error>
+
+#include "log/log_core.hpp"
+#include "pool/system.hpp"
+
+namespace cinnabar {
+
+// The caller holds the archiver's lock.
+Result<void> LogCore::archive_then(uint32_t stream, std::optional<uint64_t> mark,
+                                   const std::function<Result<void>()>& change) {
+    const std::vector<pool::StreamInfo> rows = streams();
+    const auto row = std::ranges::find(rows, stream, &pool::StreamInfo::stream);
+    auto core = row == rows.end() ? nullptr : engine_->stream(row->name);
+    // The change itself refuses a mark that is too high.
+    if (!core || mark > core->durable()) return change();
+    const auto tables = [this] {
+        log::ArchivedTables copy;
+        pool_->hold_tables([&] {
+            copy = {pool_->space().catalogue->streams, pool_->space().catalogue->services};
+        });
+        return copy;
+    };
+    return archiver_.archive_then(std::move(core), mark, tables, change);
+}
+
+std::optional<uint64_t> LogCore::lowest_mark_without(const pool::ServiceInfo& service) const {
+    std::optional<uint64_t> lowest;
+    for (const pool::ServiceInfo& other : services())
+        if (other.stream == service.stream && other.service != service.service)
+            lowest = std::min(lowest.value_or(UINT64_MAX), engine_->mark(other.service).value);
+    return lowest;
+}
+
+Result<void> LogCore::release(ServiceId service, Lsn to) {
+    if (auto ok = writable(); !ok) return ok;
+    const auto lock = archiver_.lock();
+    const auto info = find_service(service);
+    if (!info) return fail(info.error());
+    const uint64_t mark = std::min(to.value, lowest_mark_without(*info).value_or(UINT64_MAX));
+    return archive_then(info->stream, mark, [&] { return engine_->release(service, to); });
+}
+
+// The first service of a stream sets its low-water mark.
+Result<ServiceId> LogCore::add_service(std::string_view stream, std::string_view name,
+                                       HoldFrom from) {
+    if (auto ok = writable(); !ok) return fail(std::move(ok.error()));
+    const auto lock = archiver_.lock();
+    const auto info = find_stream(stream);
+    if (!info) return fail(info.error());
+    const bool raises_mark =
+        from == HoldFrom::durable && !lowest_mark_without({{}, info->stream, ""});
+    const uint64_t archived = raises_mark ? engine_->stream(info->name)->durable() : UINT64_MAX;
+    ServiceId added;
+    const auto add_row = [&](uint64_t mark) {
+        return pool_->add_service(info->stream, name, std::min(mark, archived));
+    };
+    const auto done = archive_then(info->stream, archived, [&] {
+        return engine_->add_service(info->stream, from, add_row).map([&](ServiceId id) {
+            added = id;
+        });
+    });
+    return done.map([&] { return added; });
+}
+
+Result<void> LogCore::remove_service(ServiceId service) {
+    if (auto ok = writable(); !ok) return ok;
+    const auto lock = archiver_.lock();
+    const auto info = find_service(service);
+    if (!info) return fail(info.error());
+    return archive_then(
+        info->stream, lowest_mark_without(*info).value_or(engine_->mark(service).value), [&] {
+            return engine_->remove_service(info->stream, service,
+                                           [&] { return pool_->remove_service(service); });
+        });
+}
+
+Result<void> LogCore::remove_stream(std::string_view name) {
+    if (auto ok = writable(); !ok) return ok;
+    const auto lock = archiver_.lock();
+    const auto info = find_stream(name);
+    if (!info) return fail(info.error());
+    const auto remove = [&] {
+        return engine_->remove_stream(info->name,
+                                      [&] { return pool_->remove_stream(info->stream); });
+    };
+    // A stream with services or handles is refused, and its last segment is not final.
+    constexpr long kHeldByEngineAndCaller = 2;
+    if (lowest_mark_without({{}, info->stream, ""}) ||
+        engine_->stream(info->name).use_count() > kHeldByEngineAndCaller)
+        return remove();
+    return archive_then(info->stream, std::nullopt, remove);
+}
+
+Result<void> LogCore::set_archive(const std::filesystem::path& folder) {
+    if (auto ok = writable(); !ok) return ok;
+    const auto lock = archiver_.lock();
+    format::ArchiveRow row;
+    if (folder.empty()) {
+        const auto present = log::Archive::of_pool(pool_->space());
+        return present && !*present ? Result<void>{} : engine_->change_archive(row);
+    }
+    std::error_code error;
+    const std::string absolute = std::filesystem::absolute(folder, error);
+    if (error)
+        return fail(pool::system_error(error.value(), "find the archive " + pool::quoted(folder)));
+    if (absolute.size() >= row.folder.size() || absolute.find('\0') != std::string::npos)
+        return fail(Errc::invalid_argument, "the absolute path of an archive has at most " +
+                                                std::to_string(row.folder.size() - 1) +
+                                                " bytes, none of them zero; choose another folder");
+    std::ranges::copy(absolute, row.folder.begin());
+    return log::Archive(absolute, pool_->id()).claim().and_then([&] {
+        return engine_->change_archive(row);
+    });
+}
+
+std::filesystem::path LogCore::archive() const {
+    if (!usable()) return {};
+    const auto found =
+        pool_ ? log::Archive::of_pool(pool_->space()) : log::Archive::of_pool(*view_->space());
+    return found && *found ? (*found)->folder() : std::filesystem::path();
+}
+
+}  // namespace cinnabar

@@ -1,0 +1,192 @@
+#include "log/restore.hpp"
+
+#include <algorithm>
+
+#include "log/scan.hpp"
+#include "pool/system.hpp"
+#include "pool/tables.hpp"
+
+namespace cinnabar::log {
+
+namespace {
+
+constexpr OldSegment kInArchive{format::kNoSegment, 0};
+
+class Restorer {
+  public:
+    Restorer(const pool::Space& backup, const Archive& archive, const RestoreOptions& options,
+             PoolSurvey& survey)
+        : backup_(backup),
+          archive_(archive),
+          options_(options),
+          survey_(survey),
+          span_(format::frame_space(backup.segment_bytes)) {}
+
+    Result<void> run() {
+        const auto tables = archive_.read_tables();
+        if (!tables) return fail(tables.error());
+        if (*tables) add_later_rows(**tables);
+        bool has_target = !options_.until;
+        for (StreamSurvey& stream : survey_.streams) {
+            const bool is_target =
+                options_.until && (pool::name_in(stream.entry) == options_.stream ||
+                                   (options_.stream.empty() && survey_.streams.size() == 1));
+            has_target |= is_target;
+            if (auto done = restore(stream, is_target ? options_.until : std::nullopt); !done)
+                return done;
+        }
+        if (has_target) return {};
+        if (options_.stream.empty())
+            return fail(Errc::invalid_argument, "an LSN belongs to one stream, and the pool has " +
+                                                    std::to_string(survey_.streams.size()) +
+                                                    ": name the stream");
+        return fail(Errc::not_found, "neither the backup nor the archive has a stream named '" +
+                                         options_.stream + "'");
+    }
+
+  private:
+    StreamSurvey* stream_of(uint32_t number) {
+        const auto found = std::ranges::find_if(
+            survey_.streams, [&](const auto& one) { return one.entry.stream == number; });
+        return found == survey_.streams.end() ? nullptr : &*found;
+    }
+
+    // Streams and services that were added after the backup. They never displace one that it has.
+    void add_later_rows(const ArchivedTables& tables) {
+        const uint64_t last_of_backup = survey_.last_stream;
+        for (uint32_t row = 0; row < format::kStreamRows; ++row) {
+            const format::StreamRow& entry = tables.streams[row];
+            if (entry.stream <= last_of_backup) continue;
+            survey_.last_stream = std::max<uint64_t>(survey_.last_stream, entry.stream);
+            if (std::ranges::any_of(survey_.streams, [&](const auto& one) {
+                    return one.row == row || one.entry.name == entry.name;
+                })) {
+                survey_.notes.push_back("stream '" + pool::name_in(entry) +
+                                        "' is not restored: it replaced a stream of the backup");
+                continue;
+            }
+            StreamSurvey& stream = survey_.streams.emplace_back();
+            stream.row = row;
+            stream.entry = entry;
+            stream.entry.kept_from = 0;
+            stream.truncations = backup_.catalogue->stream_line(row).truncations;
+        }
+        for (uint32_t row = 0; row < format::kServiceRows; ++row) {
+            const format::ServiceRow& later = tables.services[row];
+            format::ServiceRow& service = survey_.services[row];
+            const StreamSurvey* stream = stream_of(later.stream);
+            if (service.stream == later.stream && service.name == later.name) {
+                service.lives = std::max(service.lives, later.lives);
+            } else if (stream != nullptr && service.stream == 0 &&
+                       !pool::find_named(survey_.services, pool::name_in(later))) {
+                service = later;
+                survey_.marks[row] = stream->mark;
+            }
+        }
+    }
+
+    Result<void> restore(StreamSurvey& stream, std::optional<Lsn> until) {
+        const auto lsns = archive_.list(stream.entry.stream);
+        if (!lsns) return fail(lsns.error());
+        if (!lsns->empty()) extend(stream, *lsns);
+        if (!lsns->empty() && options_.with_released) lower_marks(stream, lsns->front() / span_);
+        const auto end = find_end(stream, until);
+        if (!end) return fail(end.error());
+        const std::string name = "stream '" + pool::name_in(stream.entry) + "'";
+        if (until && until->value >= stream.end)
+            return fail({Errc::never_appended,
+                         "the backup and the archive have " + name + " only below LSN " +
+                             std::to_string(stream.end) +
+                             "; later records are archived when they are released",
+                         until, std::nullopt});
+        uint64_t highest_mark = stream.mark;
+        for (uint32_t row = 0; row < format::kServiceRows; ++row)
+            if (survey_.services[row].stream == stream.entry.stream)
+                highest_mark = std::max(highest_mark, survey_.marks[row]);
+        if (*end < highest_mark)
+            return fail({Errc::below_low_water,
+                         "the backup has a low-water mark of " + name + " at LSN " +
+                             std::to_string(highest_mark) +
+                             ": restore from an older backup, or with the released records",
+                         until, std::nullopt});
+        stream.end = *end;
+        stream.segments.resize((*end + span_ - 1) / span_ - stream.first_ordinal);
+        return {};
+    }
+
+    // An archive that reaches the backup's last segment is newer than the backup. Its segments are
+    // preferred, because a truncation may have changed them.
+    void extend(StreamSurvey& stream, const std::vector<uint64_t>& lsns) const {
+        const uint64_t first = stream.first_ordinal;
+        const uint64_t next = lsns.back() / span_ + 1;
+        if (next < first + stream.segments.size() || next <= first) return;
+        const size_t complete = stream.end / span_ - first;
+        // A hole ends the search before the list can outgrow the files that exist.
+        stream.segments.resize(
+            std::min<uint64_t>(next - first, stream.segments.size() + lsns.size() + 1));
+        for (size_t i = 0; i < stream.segments.size(); ++i)
+            if (i >= complete || std::ranges::binary_search(lsns, (first + i) * span_))
+                stream.segments[i] = kInArchive;
+        stream.end = next * span_;
+    }
+
+    void lower_marks(StreamSurvey& stream, uint64_t ordinal) {
+        ordinal = std::min(ordinal, stream.first_ordinal);
+        stream.segments.insert(stream.segments.begin(), stream.first_ordinal - ordinal, kInArchive);
+        stream.first_ordinal = ordinal;
+        stream.mark = stream.entry.kept_from = ordinal * span_;
+        for (uint32_t row = 0; row < format::kServiceRows; ++row)
+            if (survey_.services[row].stream == stream.entry.stream)
+                survey_.marks[row] = stream.mark;
+    }
+
+    // Verifies the frames up to the first record after `until`. A run is never cut.
+    Result<uint64_t> find_end(StreamSurvey& stream, std::optional<Lsn> until) const {
+        LastRun run;
+        uint64_t lsn = stream.first_ordinal * span_;
+        for (size_t i = 0; i < stream.segments.size() && lsn < stream.end; ++i) {
+            const auto is_enough = [&] {
+                return until && lsn > until->value && !run.contains(lsn);
+            };
+            if (is_enough()) return lsn;
+            const auto source = open_source(backup_, survey_, stream, i);
+            if (!source) return fail(source.error());
+            if (source->archived && source->archived->end_lsn < source->life.end_lsn())
+                stream.end = source->archived->end_lsn;
+            while (lsn < std::min(stream.end, source->life.end_lsn())) {
+                if (is_enough()) return lsn;
+                const auto seen = source->frame_at(stream, lsn);
+                if (!seen) return fail(seen.error());
+                const format::FrameType type = seen->header.type();
+                const bool is_of_batch =
+                    type == format::FrameType::record || type == format::FrameType::run;
+                if (until && lsn > until->value && is_of_batch) return run.begin;
+                run.see(source->life, *seen);
+                lsn += seen->frame_bytes;
+            }
+        }
+        return run.contains(lsn) ? run.begin : lsn;
+    }
+
+    const pool::Space& backup_;
+    const Archive& archive_;
+    const RestoreOptions& options_;
+    PoolSurvey& survey_;
+    const uint64_t span_;
+};
+
+}  // namespace
+
+Result<void> continue_from_archive(const pool::Space& backup, const std::filesystem::path& folder,
+                                   const RestoreOptions& options, PoolSurvey& survey) {
+    auto archive = Archive::in_folder(folder);
+    if (!archive) return fail(std::move(archive.error()));
+    if (archive->pool() != backup.id &&
+        archive->pool() != format::superblock_of(*backup.catalogue).copied_from)
+        return fail(Errc::invalid_argument, pool::quoted(folder) +
+                                                " is the archive of another pool: the backup is "
+                                                "neither that pool nor a direct copy of it");
+    return Restorer(backup, survey.archive.emplace(std::move(*archive)), options, survey).run();
+}
+
+}  // namespace cinnabar::log
