@@ -4,6 +4,7 @@
 #include <bit>
 #include <cstring>
 #include <map>
+#include <set>
 
 #include "base/shared_word.hpp"
 #include "format/verdict.hpp"
@@ -97,9 +98,16 @@ class Survivors {
         last_[copy.origin_lsn] = lsn;
     }
 
+    // The large record at `lsn`, which was seen last, has a gap. `copy` is its prefix, if it has
+    // one.
+    void lose(uint64_t lsn, const std::optional<format::CarriedPrefix>& copy) {
+        lost_.insert(lsn);
+        if (copy) last_[copy->origin_lsn] = copy->copied_lsn;
+    }
+
   private:
     bool survived(uint64_t lsn) const {
-        if (lsn < begin_) return false;
+        if (lsn < begin_ || lost_.contains(lsn)) return false;
         return std::none_of(gaps_.begin(), gaps_.end(), [&](const Gap& gap) {
             return gap.begin.value <= lsn && lsn < gap.end.value;
         });
@@ -108,6 +116,7 @@ class Survivors {
     const uint64_t begin_;
     const std::vector<Gap>& gaps_;
     std::map<uint64_t, uint64_t> last_;  // copies, by origin
+    std::set<uint64_t> lost_;
 };
 
 class StreamCopier {
@@ -195,7 +204,8 @@ class StreamCopier {
         fresh_.store_frame(to, header, parts);
     }
 
-    // A mark leads to a position where reading can begin, also within a gap.
+    // A mark leads to a position where reading can begin, also within a gap. So does the end
+    // of a large record.
     void fill(const SegmentLife& to, const Hole& hole) {
         const uint64_t greatest = format::gap_bytes_max(old_.segment_bytes);
         for (uint64_t lsn = hole.begin; lsn < hole.end;) {
@@ -203,6 +213,7 @@ class StreamCopier {
             if (const auto mark = std::upper_bound(marks_.begin(), marks_.end(), lsn);
                 mark != marks_.end())
                 next = std::min(next, *mark);
+            if (large_.contains(lsn)) next = std::min(next, large_.end);
             store(to, lsn, FrameType::gap, next - lsn - format::kHeaderBytes, {});
             lsn = next;
         }
@@ -210,6 +221,7 @@ class StreamCopier {
     }
 
     void report_gap(uint64_t begin, uint64_t end, ByteRange range) {
+        if (large_.contains(begin)) survivors_.lose(large_.begin, large_copy_);
         if (!report_.gaps.empty()) {
             Gap& last = report_.gaps.back();
             if (last.end.value == begin && range.length_bytes != 0 &&
@@ -254,13 +266,20 @@ class StreamCopier {
 
     void copy_run(const SegmentLife& to, const FrameHeader& header, Bytes payload,
                   const format::RunPayload& run) {
-        if (payload.size() > sizeof run) return copy_carried(to, header, payload, sizeof run);
+        if (run.record_bytes != 0) {
+            large_ = {header.lsn, run.end_lsn / kLineBytes * kLineBytes};
+            large_copy_.reset();
+        }
+        if (payload.size() > sizeof run) {
+            large_copy_ = copy_carried(to, header, payload, sizeof run);
+            return;
+        }
         report_.records += run.record_bytes != 0 ? 1 : 0;
         fresh_.store_frame(to, header, {&payload, 1});
     }
 
-    void copy_carried(const SegmentLife& to, const FrameHeader& header, Bytes payload,
-                      size_t prefix_at) {
+    format::CarriedPrefix copy_carried(const SegmentLife& to, const FrameHeader& header,
+                                       Bytes payload, size_t prefix_at) {
         format::CarriedPrefix prefix;
         std::memcpy(&prefix, payload.data() + prefix_at, sizeof prefix);
         survivors_.rewrite(prefix, header.lsn);
@@ -269,6 +288,7 @@ class StreamCopier {
         ++report_.records;
         report_.payload_bytes += parts[2].size();
         fresh_.store_frame(to, header, parts);
+        return prefix;
     }
 
     const pool::Space& old_;
@@ -281,6 +301,8 @@ class StreamCopier {
     Survivors survivors_;
     std::optional<SegmentLife> previous_;
     size_t next_hole_ = 0;
+    format::LsnRange large_;  // The last large record.
+    std::optional<format::CarriedPrefix> large_copy_;
 };
 
 // Rows keep their places: a service's number is that of its row.

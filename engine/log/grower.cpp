@@ -49,7 +49,10 @@ Result<void> Grower::grow_locked(uint64_t pool_bytes) {
         if (!bytes) return fail(bytes.error());
         const auto space = target_->space();
         const uint64_t segments = segments_of(pool::with_extents_for(pool_.superblock(), *bytes));
-        if (*bytes == pool_.file_bytes() && segments <= space->segments.size()) return {};
+        const bool has_grown = (format::superblock_of(*space->catalogue).incompatible_features &
+                                format::kGrownFeature) != 0;
+        if (*bytes == pool_.file_bytes() && (!has_grown || segments <= space->segments.size()))
+            return {};
         if (auto prepared = target_->prepare_growth(); !prepared) return prepared;
         const auto grown = pool_.grow(*space, *bytes);
         if (!grown) return fail(grown.error());

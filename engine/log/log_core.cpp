@@ -144,15 +144,13 @@ LogCore::LogCore(std::shared_ptr<pool::PoolView> view)
 }
 
 Result<void> LogCore::unmap() {
-    if (pool_) return pool_->close();
-    view_->close();
-    return {};
+    return pool_ ? pool_->close() : view_->close();
 }
 
 Result<void> LogCore::start(Result<std::unique_ptr<log::EngineBase>> engine) {
     if (!engine) return fail(std::move(engine.error()));
     engine_ = std::move(*engine);
-    return {};
+    return recover_archive_row();
 }
 
 Result<void> LogCore::usable() const {

@@ -82,6 +82,7 @@ class LogCore {
 
   private:
     explicit LogCore(std::shared_ptr<pool::PoolView> view);
+    Result<void> recover_archive_row();
     std::optional<uint64_t> lowest_mark_without(const pool::ServiceInfo& service) const;
     Result<void> archive_then(uint32_t stream, std::optional<uint64_t> mark,
                               const std::function<Result<void>()>& change);

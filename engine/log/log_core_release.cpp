@@ -115,6 +115,21 @@ Result<void> LogCore::set_archive(const std::filesystem::path& folder) {
     });
 }
 
+// A crash or bit rot may have left the two copies of the archive's name different.
+Result<void> LogCore::recover_archive_row() {
+    const format::Catalogue& catalogue = *pool_->space().catalogue;
+    const auto archive = log::Archive::of_pool(pool_->space());
+    if (!archive) report_.notes.push_back("no space can be released: " + archive.error().message);
+    if (!archive || catalogue.archive_a == catalogue.archive_b ||
+        (catalogue.superblock_a.incompatible_features & format::kArchiveFeature) == 0)
+        return {};
+    report_.notes.emplace_back(
+        "one of the two copies of the archive's name was corrupt or outdated, and was rewritten");
+    format::ArchiveRow row;
+    if (*archive) std::ranges::copy((*archive)->folder().native(), row.folder.begin());
+    return engine_->change_archive(row);
+}
+
 std::filesystem::path LogCore::archive() const {
     if (!usable()) return {};
     const auto found =

@@ -133,6 +133,8 @@ Result<bool> ReaderCore::find_entry(uint64_t below, Entry& entry) {
     for (; position_ < below && is_readable(position_); position_ = entry.end) {
         if (auto read = read_entry(position_, entry); !read) return fail(std::move(read.error()));
         if (entry.kind != Entry::Kind::nothing && !is_duplicate(entry, start_)) return true;
+        // The pieces of a copy that is skipped are still verified.
+        if (entry.is_large()) entry.end = position_ + 2 * format::kLineBytes;
     }
     return false;
 }

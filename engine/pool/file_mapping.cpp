@@ -5,7 +5,6 @@
 #include <algorithm>
 #include <cerrno>
 
-#include "base/system_page.hpp"
 #include "pool/system.hpp"
 
 namespace cinnabar::pool {
@@ -15,10 +14,10 @@ Result<std::unique_ptr<FileMapping>> FileMapping::map(const std::filesystem::pat
                                                       uint64_t file_bytes, uint64_t wanted_bytes) {
     std::unique_ptr<FileMapping> mapping(new FileMapping);
     for (const uint64_t bytes : {std::max(wanted_bytes, file_bytes), file_bytes}) {
-        void* const base = ::mmap(nullptr, whole_pages_of(bytes), protection, flags, file, 0);
+        void* const base = ::mmap(nullptr, bytes, protection, flags, file, 0);
         if (base == MAP_FAILED) continue;
         mapping->base_ = static_cast<std::byte*>(base);
-        mapping->bytes_ = whole_pages_of(bytes);
+        mapping->bytes_ = bytes;
         mapping->known_.know(path, base, mapping->bytes_);
         return mapping;
     }

@@ -180,9 +180,15 @@ uint64_t PoolView::file_bytes() const {
     return file_bytes_;
 }
 
-void PoolView::close() {
+Result<void> PoolView::close() {
+    struct stat status = {};
+    const bool has_shrunk = ::fstat(file_.get(), &status) == 0 &&
+                            static_cast<uint64_t>(status.st_size) < end_of_segments(superblock_, 0);
     mappings_.clear();
     file_ = Descriptor(-1);
+    if (!has_shrunk) return {};
+    return fail(Errc::replaced,
+                quoted(path_) + " was truncated while it was open; run cinnabar check");
 }
 
 }  // namespace cinnabar::pool

@@ -36,8 +36,8 @@ class PoolView {
     const std::vector<std::string>& notes() const { return notes_; }
     bool had_unsafe_shutdown() const { return had_unsafe_shutdown_; }
 
-    // Afterwards space() returns the last space, whose memory is gone.
-    void close();
+    // Afterwards space() returns the last space, whose memory is gone. Errors: replaced.
+    Result<void> close();
 
   private:
     explicit PoolView(std::filesystem::path path) : path_(std::move(path)) {}
