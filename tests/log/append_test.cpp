@@ -54,9 +54,10 @@ TEST_P(Append, RefusesTheEmptyAndTheTooLarge) {
     EXPECT_EQ(code_of(stream.append(std::span<const Bytes>{})), Errc::invalid_argument);
     const Bytes empty_pieces[2] = {};
     EXPECT_EQ(code_of(stream.append(empty_pieces)), Errc::invalid_argument);
-    const auto large = stream.append(pattern(1, most + 1));
+    const auto large = stream.append(too_large());
     EXPECT_EQ(code_of(large), Errc::record_too_large);
-    EXPECT_TRUE(contains(large.error().message, std::to_string(most))) << large.error().message;
+    EXPECT_TRUE(contains(large.error().message, std::to_string(kLargeRecordBytesMax)))
+        << large.error().message;
     EXPECT_EQ(stream.appended(), before);
     EXPECT_EQ(stream.counters().records, 0u);
     must(stream.append(pattern(1, most)));

@@ -93,7 +93,8 @@ TEST_P(Batch, ThatIsMalformedAppendsNothing) {
     std::vector<Lsn> too_few(1);
     EXPECT_EQ(code_of(stream.append_batch(Records({10, 10}).views, {}, too_few)),
               Errc::invalid_argument);
-    const auto large = stream.append_batch(Records({10, 10, stream.record_bytes_max() + 1}).views);
+    const auto small = pattern(0, 10);
+    const auto large = stream.append_batch(std::vector<Bytes>{small, small, too_large()});
     ASSERT_EQ(code_of(large), Errc::record_too_large);
     EXPECT_TRUE(contains(large.error().message, "index 2")) << large.error().message;
     EXPECT_EQ(stream.appended(), Lsn{0});

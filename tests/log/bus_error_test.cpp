@@ -172,11 +172,16 @@ class UnreadableTest : public LogTest {
     // SIGBUS when it is touched. It comes back at the end.
     class TakenPage {
       public:
-        TakenPage(const std::filesystem::path& pool, const Stream& stream, uint64_t record, Lsn lsn)
+        TakenPage(const std::filesystem::path& pool, uint64_t record)
             : pool_(pool), offset_(offset_in_file(pool, pattern(record, 200)) & ~uint64_t{4095}) {
-            Reader reader = must(stream.read(lsn));
-            const auto address = reinterpret_cast<uintptr_t>(must(reader.next())->payload.data());
-            page_ = reinterpret_cast<void*>(address & ~uintptr_t{4095});
+            std::ifstream maps("/proc/self/maps");
+            for (std::string line; std::getline(maps, line);) {
+                uintptr_t begin = 0, end = 0, at = 0;
+                if (line.ends_with(pool.string()) &&
+                    std::sscanf(line.c_str(), "%lx-%lx %*s %lx", &begin, &end, &at) == 3 &&
+                    offset_ - at < end - begin)
+                    page_ = reinterpret_cast<void*>(begin + (offset_ - at));
+            }
             const auto empty = pool.parent_path() / "empty";
             { const std::ofstream made(empty); }
             map(empty, 0);
@@ -204,9 +209,8 @@ TEST_P(UnreadableTest, CheckNamesThePageAndGoesOn) {
     create(65536);
     Log log = open();
     const auto lsns = fill(log);
-    const Stream stream = must(log.stream("s"));
     for (const uint64_t record : {kLost, kLost + 50}) {
-        const TakenPage taken(path_, stream, record, lsns[record]);
+        const TakenPage taken(path_, record);
         const auto damage = must(log.check());
         ASSERT_EQ(damage.size(), 1u);
         EXPECT_EQ(damage[0].verdict, "corrupt_unreadable");
@@ -225,8 +229,8 @@ TEST_P(UnreadableTest, CheckNamesThePageAndGoesOn) {
 TEST_P(UnreadableTest, CheckOfHeadersAndLinks) {
     create(4096);  // a segment is a page
     Log log = open();
-    const auto lsns = fill(log);
-    const TakenPage taken(path_, must(log.stream("s")), kLost, lsns[kLost]);
+    fill(log);
+    const TakenPage taken(path_, kLost);
     const auto damage = must(log.check());
     ASSERT_GE(damage.size(), 2u);
     for (const Damage& one : damage) EXPECT_EQ(one.verdict, "corrupt_unreadable");
@@ -238,14 +242,13 @@ TEST_P(UnreadableTest, CheckOfHeadersAndLinks) {
 
 TEST_P(UnreadableTest, AReadOnlyOpenReadsUpToIt) {
     create(65536);
-    std::vector<Lsn> lsns;
     {
         Log log = open();
-        lsns = fill(log);
+        fill(log);
     }
     Log log = open(read_only());
     const Stream stream = must(log.stream("s"));
-    const TakenPage taken(path_, stream, kLost, lsns[kLost]);
+    const TakenPage taken(path_, kLost);
     Reader reader = must(stream.read());
     uint64_t read = 0;
     for (;; ++read) {

@@ -217,15 +217,12 @@ TEST_P(CopyTest, NeverReplacesAFileNorLeavesOneBehind) {
     EXPECT_EQ(file_bytes(new_path_).size(), 4u);
 }
 
-TEST_P(CopyTest, RefusesAPoolThatIsOpen) {
+TEST_P(CopyTest, OnlyASalvageRefusesAPoolThatIsOpen) {
     fill();
     Log log = open();
-    for (const auto work : {&copy_pool, &salvage_pool}) {
-        const auto copied = work(path_, new_path_, {});
-        ASSERT_EQ(code_of(copied), Errc::locked);
-        EXPECT_TRUE(contains(copied.error().message, "this process")) << copied.error().message;
-    }
-    must(log.close());
+    const auto saved = salvage_pool(path_, new_path_);
+    ASSERT_EQ(code_of(saved), Errc::locked);
+    EXPECT_TRUE(contains(saved.error().message, "this process")) << saved.error().message;
     must(copy_pool(path_, new_path_));
 }
 
@@ -233,6 +230,7 @@ TEST_P(CopyTest, LocksTheOldFileMeanwhile) {
     fill();
     auto held = must(pool::RawPool::open(path_, milliseconds(0)));
     EXPECT_EQ(code_of(Log::open(path_, options())), Errc::locked);
+    EXPECT_EQ(code_of(Log::open(path_, read_only())), Errc::locked);
     EXPECT_EQ(code_of(salvage_pool(path_, new_path_)), Errc::locked);
 }
 

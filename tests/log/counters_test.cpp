@@ -106,7 +106,7 @@ TEST_P(CountersTest, OfAFailedCallAreUnchanged) {
     must(stream.append(pattern(0, 8)));
     const Counters before = stream.counters();
     (void)stream.append(Bytes{});
-    (void)stream.append(pattern(0, 1000));
+    (void)stream.append(too_large());
     (void)stream.force(Lsn{1 << 20});
     (void)stream.wait_durable(Lsn{64});
     const Counters after = stream.counters();

@@ -38,7 +38,6 @@ TEST_P(PoolFile, ACopyIsReadBesideTheOriginal) {
     append_to(original);
     EXPECT_EQ(records_in(copy), 1u);
     EXPECT_TRUE(must(copy.check()).empty());
-    EXPECT_EQ(code_of(Log::open(path, options())), Errc::locked);
     must(copy.close());
     EXPECT_TRUE(file_bytes(path) == before);
 }

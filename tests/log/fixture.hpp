@@ -72,6 +72,12 @@ inline AppendOptions lazy() {
     return {.durability = Durability::lazy};
 }
 
+// It is one byte beyond the limit of a record. Its bytes do not exist.
+inline Bytes too_large() {
+    static constexpr std::byte kFirst{};
+    return {&kFirst, kLargeRecordBytesMax + 1};
+}
+
 struct Medium {
     const char* name;
     const char* folder;
@@ -94,6 +100,22 @@ inline std::vector<Read> read_all(const Stream& stream, std::optional<Lsn> from 
     while (auto record = must(reader.next()))
         records.push_back({record->lsn, copy_of(record->payload)});
     return records;
+}
+
+inline std::vector<Lsn> lsns_in(const std::vector<Read>& records) {
+    std::vector<Lsn> lsns;
+    for (const Read& record : records) lsns.push_back(record.lsn);
+    return lsns;
+}
+
+// Appends the patterns `first` to `first + count - 1`, and forces them.
+inline std::vector<Lsn> append_patterns(Stream& stream, uint64_t first, uint64_t count,
+                                        size_t length) {
+    std::vector<Lsn> lsns;
+    for (uint64_t i = first; i < first + count; ++i)
+        lsns.push_back(must(stream.append(pattern(i, length), lazy())));
+    must(stream.force(lsns.back()));
+    return lsns;
 }
 
 inline std::vector<std::byte> file_bytes(const std::filesystem::path& path) {
@@ -121,6 +143,15 @@ inline uint64_t offset_in_file(const std::filesystem::path& path,
     const auto found = std::search(bytes.begin(), bytes.end(), wanted.begin(), wanted.end());
     if (found == bytes.end()) throw std::runtime_error("the bytes are not in the file");
     return static_cast<uint64_t>(found - bytes.begin());
+}
+
+// The incompatible feature bits in the first superblock.
+inline uint64_t features_of(const std::filesystem::path& path) {
+    const uint64_t superblock =
+        offset_in_file(path, copy_of(std::as_bytes(std::span("CINNABAR", 8))));
+    uint64_t bits = 0;
+    std::memcpy(&bits, &file_bytes(path)[superblock + 24], sizeof bits);
+    return bits;
 }
 
 class LogTest : public ::testing::TestWithParam<Medium> {

@@ -153,9 +153,14 @@ TEST_P(Refusal, APlaceThatCannotBeMapped) {
 TEST_P(Refusal, APoolThatIsOpenNamesItsProcess) {
     create();
     const Log log = open();
-    expect_refused(Errc::locked, std::to_string(::getpid()));
-    expect_in_child(
-        [&] { expect_refused(Errc::locked, "process " + std::to_string(::getppid())); });
+    const auto expect_holder = [&](const std::string& holder) {
+        const auto opened = Log::open(path_, options());
+        ASSERT_EQ(code_of(opened), Errc::locked);
+        EXPECT_TRUE(contains(opened.error().message, path_.string())) << opened.error().message;
+        EXPECT_TRUE(contains(opened.error().message, holder)) << opened.error().message;
+    };
+    expect_holder(std::to_string(::getpid()));
+    expect_in_child([&] { expect_holder("process " + std::to_string(::getppid())); });
 }
 
 // --- what a stream refuses ----------------------------------------------------------------------
@@ -177,9 +182,8 @@ TEST_P(Refusal, EverySentenceOfAStreamSaysWhatToDo) {
         first = must(stream.append(pattern(1, 10)));
         last = must(stream.append(pattern(2, 10)));
         expect_says(stream.append(Bytes{}), Errc::invalid_argument, "an empty record", "1 byte");
-        const auto large = pattern(3, stream.record_bytes_max() + 1);
-        expect_says(stream.append(large), Errc::record_too_large,
-                    std::to_string(stream.record_bytes_max()).c_str(), "split it");
+        expect_says(stream.append(too_large()), Errc::record_too_large,
+                    std::to_string(kLargeRecordBytesMax).c_str(), "split it");
         const Lsn never = stream.appended();
         const auto ignore = [](const Result<Lsn>&) {};
         expect_says(stream.force(never), Errc::never_appended, "ends at", "append returned");

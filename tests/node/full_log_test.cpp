@@ -82,7 +82,7 @@ TEST_P(FullLog, CheckpointsThatFailLeaveRoom) {
     fill(*node, left_);
     for (int i = 0; i < 20; ++i)
         EXPECT_EQ(code_of(left_.write_checkpoint_of(std::vector<std::byte>(20'000))),
-                  Errc::record_too_large);
+                  Errc::full);
     must(left_.write_checkpoint());
     must(old.commit());
     Accounts again("left");

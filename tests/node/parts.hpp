@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "log/fixture.hpp"
+#include "node/checkpoints.hpp"
 #include "node/participant_log.hpp"
 #include "node/records.hpp"
 #include "node/stepper.hpp"
@@ -109,6 +110,7 @@ struct Parts {
     Admission admission{kSelf.node, 2, mutex, executor, reporter};
     Participants participants{options, mutex, executor, reporter, table, log, admission};
     ParticipantLog participant_log{mutex, table, log, participants};
+    Checkpoints checkpoints{mutex, table, log, participants};
     Stepper stepper{
         {table, log, outcomes, acks, timers, admission, participants, stats, executor, nullptr}};
 };

@@ -94,9 +94,8 @@ TEST_P(RecoveryTest, ACheckpointReplacesAllRecordsButThoseOfOpenTransactions) {
     const Lsn origin = must(writer.participant_log.append(open, id, bytes, 0));
     part.end_enlistment({&origin, 1}, copy_bytes(bytes.size()));
     must(writer.participant_log.append(covered, id, bytes, 0));
-    EXPECT_EQ(code_of(writer.participant_log.checkpoint(id, bytes, {&covered, 1})),
-              Errc::invalid_argument);
-    must(writer.participant_log.checkpoint(id, bytes, {&open, 1}));
+    EXPECT_EQ(code_of(writer.checkpoints.write(id, bytes, {&covered, 1})), Errc::invalid_argument);
+    must(writer.checkpoints.write(id, bytes, {&open, 1}));
     EXPECT_GT(writer.log.pool().low_water_of(id), origin);
 
     analyse_and_replay(reopen({&after}));

@@ -10,6 +10,7 @@
 #include <thread>
 
 #include "fixture.hpp"
+#include "pool/pool_view.hpp"
 
 namespace cinnabar::pool {
 namespace {
@@ -142,14 +143,14 @@ TEST_P(Open, WithoutPermission) {
     EXPECT_TRUE(contains(refused.message, path_.string())) << refused.message;
 }
 
-TEST_P(Open, AFileThatMayOnlyBeReadSaysWhyReadOnlyDoesNotHelp) {
+TEST_P(Open, AFileThatMayOnlyBeReadOpensAsAView) {
     make();
     ::chmod(path_.c_str(), 0444);
     const Outcome writing = as_nobody([&] { return try_open(path_); });
     EXPECT_EQ(writing.code, number(Errc::permission)) << writing.message;
-    const Outcome reading = as_nobody([&] { return try_open(path_, {.read_only = true}); });
-    EXPECT_EQ(reading.code, number(Errc::permission)) << reading.message;
-    EXPECT_TRUE(contains(reading.message, "copy the file")) << reading.message;
+    const Outcome reading =
+        as_nobody([&] { return PoolView::open(path_, {}).map([](const auto&) {}); });
+    EXPECT_EQ(reading.code, 0) << reading.message;
 }
 
 // --- format -------------------------------------------------------------------------------------
