@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <cstdlib>
+#include <cstring>
 #include <span>
 #include <string_view>
 
@@ -41,11 +42,11 @@ inline void check_flags(uint32_t flags, uint32_t highest) {
     if (flags >= 2 * highest) refuse_argument("flags", "has an unknown bit set");
 }
 
-static_assert(sizeof(cnb_create_options) == 24 && sizeof(cnb_open_options) == 56 &&
+static_assert(sizeof(cnb_create_options) == 32 && sizeof(cnb_open_options) == 56 &&
                   sizeof(cnb_append_options) == 32 && sizeof(cnb_stream_state) == 104 &&
                   sizeof(cnb_record) == 56 && sizeof(cnb_written) == 64 &&
-                  sizeof(cnb_participant_options) == 56 && sizeof(cnb_node_options) == 64 &&
-                  sizeof(cnb_crash_test) == 88,
+                  sizeof(cnb_participant_options) == 64 && sizeof(cnb_node_options) == 64 &&
+                  sizeof(cnb_crash_test) == 88 && sizeof(cnb_restore_options) == 40,
               "old programs state these sizes: take them still, and touch nothing behind");
 
 template <class T>
@@ -73,6 +74,17 @@ inline const T& options_of(const T* stated) {
     return *stated;
 }
 
+// The same for a struct that has grown from `old_size`. The fields that a caller lacks are 0.
+template <class T>
+T grown_options_of(const T* stated, size_t old_size) {
+    size_t size = 0;
+    if (stated != nullptr) std::memcpy(&size, stated, sizeof size);
+    if (size != old_size) return options_of(stated);
+    T options = {};
+    std::memcpy(&options, stated, old_size);
+    return options;
+}
+
 // 0 leaves the default.
 template <class T, class Stated>
 void take(T& option, Stated stated) {
@@ -82,6 +94,12 @@ void take(T& option, Stated stated) {
 template <class T>
 void give(T* to, const std::type_identity_t<T>& value) {
     if (to != nullptr) *to = value;
+}
+
+// An empty piece is the end.
+inline int32_t give_piece(cnb_bytes* to, Bytes piece) {
+    give(to, {piece.data(), piece.size()});
+    return piece.empty() ? CNB_END : CNB_OK;
 }
 
 inline void give_copy(char** to, std::string_view text) {

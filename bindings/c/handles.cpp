@@ -106,13 +106,15 @@ void check_may_close(const Slot& head, const std::vector<Slot*>& family) {
     }
 }
 
+void pause_unlocked(std::unique_lock<std::mutex>& lock) {
+    lock.unlock();
+    std::this_thread::sleep_for(std::chrono::microseconds(200));
+    lock.lock();
+}
+
 // Of one that this thread has marked. It asks again and again, so that calls need wake nobody.
 Result<void> destroy(Slot& slot, bool is_cut_short, std::unique_lock<std::mutex>& lock) {
-    while ((slot.word & kPins) != 0 || !slot.children.empty()) {
-        lock.unlock();
-        std::this_thread::sleep_for(std::chrono::microseconds(200));
-        lock.lock();
-    }
+    while ((slot.word & kPins) != 0 || !slot.children.empty()) pause_unlocked(lock);
     lock.unlock();
     const bool is_own = (slot.word & kInherited) == 0;
     if (is_own && is_cut_short) slot.object->cut_short();
@@ -122,6 +124,23 @@ Result<void> destroy(Slot& slot, bool is_cut_short, std::unique_lock<std::mutex>
     if (slot.parent != nullptr) slot.parent->children.erase(slot.serial);
     slot.next_free = std::exchange(table.free, &slot);
     return closed;
+}
+
+// Destroys the marked objects that block calls, and takes them off the list. A call on one of them
+// may be waiting for another, so each is destroyed as soon as it has no pin.
+void destroy_blockers(std::vector<Slot*>& marked, const Slot* head,
+                      std::unique_lock<std::mutex>& lock) {
+    const auto blocks = [](const Slot* slot) { return slot->kind->blocks_calls; };
+    while (std::ranges::any_of(marked, blocks)) {
+        const auto idle = std::ranges::find_if(
+            marked, [&](const Slot* slot) { return blocks(slot) && (slot->word & kPins) == 0; });
+        if (idle == marked.end()) {
+            pause_unlocked(lock);
+            continue;
+        }
+        (void)destroy(**idle, *idle != head, lock);
+        marked.erase(idle);
+    }
 }
 
 }  // namespace
@@ -177,6 +196,7 @@ void close_handle(const void* handle) {
     marked.reserve(family.size());
     for (Slot* slot : family)  // others are being closed by another thread
         if ((slot->word.fetch_or(kClosed) & kClosed) == 0) marked.push_back(slot);
+    destroy_blockers(marked, head, lock);
     Result<void> last;
     for (Slot* slot : marked) last = destroy(*slot, slot != head, lock);
     must(std::move(last));

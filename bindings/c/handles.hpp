@@ -3,7 +3,8 @@
 //
 // A handle is the number of a slot, and the slot's generation: slots are never freed, so a stale
 // handle is found out. A call *pins* the slot. Closing marks a slot and all that were made from it,
-// and then destroys each, newest first, when its last pin is gone.
+// and then destroys each, newest first, when its last pin is gone. Objects that other calls may be
+// waiting for are destroyed before the rest.
 #pragma once
 
 #include <atomic>
@@ -23,6 +24,8 @@ struct Kind {
     Threads threads = Threads::any;
     bool lends = false;        // bytes of what it was made from, which stays open therefore
     bool has_threads = false;  // and waits for them when it closes
+    bool blocks_calls =
+        false;  // Calls on other handles may wait until it ends. It has no children.
 };
 
 class Object {

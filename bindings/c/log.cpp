@@ -40,10 +40,12 @@ int32_t cnb_close(void* handle) {
 
 int32_t cnb_log_create(const char* path, const cnb_create_options* options) {
     return guarded([&] {
-        const cnb_create_options& stated = options_of(options);
+        const cnb_create_options stated =
+            grown_options_of(options, offsetof(cnb_create_options, max_pool_bytes));
         CreateOptions create;
         take(create.pool_bytes, stated.pool_bytes);
         take(create.segment_bytes, stated.segment_bytes);
+        create.max_pool_bytes = stated.max_pool_bytes;
         must(Log::create(given(path, "path"), create));
     });
 }
@@ -79,6 +81,34 @@ int32_t cnb_log_salvage(const char* from, const char* to, uint64_t pool_bytes, c
     return guarded([&] {
         give_copy(json,
                   json_of(must(salvage_pool(given(from, "from"), given(to, "to"), {pool_bytes}))));
+    });
+}
+
+int32_t cnb_log_grow(cnb_log* log, uint64_t pool_bytes) {
+    return guarded([&] { must(Pin<HeldLog>(log)->value.grow(pool_bytes)); });
+}
+
+int32_t cnb_log_set_archive(cnb_log* log, const char* folder) {
+    return guarded(
+        [&] { must(Pin<HeldLog>(log)->value.set_archive(folder != nullptr ? folder : "")); });
+}
+
+int32_t cnb_log_get_archive(cnb_log* log, char** folder) {
+    return guarded([&] { give_copy(folder, Pin<HeldLog>(log)->value.archive().native()); });
+}
+
+int32_t cnb_log_restore(const char* backup, const char* archive, const char* to,
+                        const cnb_restore_options* options, char** json) {
+    return guarded([&] {
+        const cnb_restore_options& stated = options_of(options);
+        RestoreOptions restore{.with_released = stated.with_released != 0,
+                               .pool_bytes = stated.pool_bytes};
+        if (stated.until != 0 && stated.until != CNB_NO_LSN) restore.until = Lsn{stated.until};
+        take(restore.stream, stated.stream);
+        take(restore.lock_timeout, stated.lock_timeout_ms);
+        const CopyReport report = must(restore_pool(
+            given(backup, "backup"), given(archive, "archive"), given(to, "to"), restore));
+        give_copy(json, json_of(report));
     });
 }
 

@@ -18,8 +18,10 @@ struct HeldWork final : Object {
 
 constexpr Kind kReplay{"replay", Threads::its_own};
 constexpr Kind kQuestion{"question"};
+constexpr Kind kCheckpointWriter{"checkpoint writer", Threads::one_at_a_time};
 using HeldReplay = Held<Replay*, kReplay>;
 using HeldQuestion = Held<Question, kQuestion>;
+using HeldCheckpointWriter = Held<CheckpointWriter, kCheckpointWriter>;
 
 static_assert(CNB_VOTE_READ_ONLY == int(Vote::read_only) && CNB_VOTE_ABORT == int(Vote::abort) &&
               CNB_ENDING_LOST == int(Ending::lost) && CNB_ABORTED == int(Outcome::aborted));
@@ -51,6 +53,12 @@ cnb_written written_for_c(const Written& written, size_t size) {
             .outcome = static_cast<uint32_t>(written.outcome)};
 }
 
+std::vector<Tid> open_tids(const cnb_tid* open, size_t count) {
+    std::vector<Tid> tids;
+    for (const cnb_tid& tid : list_of(open, count, "open")) tids.push_back(tid_from(tid));
+    return tids;
+}
+
 cnb_node* node_of(const Participant& participant) {
     if (cnb_node* const node = participant.node) return node;
     refuse(CNB_E_FAILED,
@@ -79,16 +87,26 @@ Participant::Participant(const cnb_participant_options& options)
               options.keeps_records != 0 ? Keeps::records : Keeps::nothing),
       callbacks_(options) {
     given(options.end, "end");
+    if (options.recover != nullptr && options.recover_in_pieces != nullptr)
+        refuse_argument("recover", "must be NULL if 'recover_in_pieces' is set");
 }
 
 Result<void> Participant::recover(Replay& replay) {
-    if (callbacks_.recover == nullptr) return Service::recover(replay);
-    const auto& state = replay.checkpoint();
-    const cnb_bytes bytes = state ? cnb_bytes{state->data(), state->size()} : cnb_bytes{};
+    const bool is_in_pieces = callbacks_.recover_in_pieces != nullptr;
+    if (!is_in_pieces && callbacks_.recover == nullptr) return Service::recover(replay);
+    std::optional<cnb_bytes> whole;
+    if (!is_in_pieces && replay.checkpoint_bytes()) {
+        const auto& state = replay.checkpoint();
+        // The callback must not take an unreadable checkpoint for none. This call has the error.
+        if (!state) return replay.next_checkpoint_piece().map([](Bytes) {});
+        whole = {state->data(), state->size()};
+    }
     const Lent<HeldReplay, cnb_replay> lent(&replay);
     const InCallback inside(InCallback::a_node);
     const int32_t result =
-        callbacks_.recover(callbacks_.context, state ? &bytes : nullptr, lent.get());
+        is_in_pieces
+            ? callbacks_.recover_in_pieces(callbacks_.context, lent.get())
+            : callbacks_.recover(callbacks_.context, whole ? &*whole : nullptr, lent.get());
     if (result >= 0) return {};
     return fail(Errc::failed, "participant '" + name() + "' failed to recover: " +
                                   std::to_string(result) + " (" + cnb_error_name(result) + ")");
@@ -118,8 +136,9 @@ int32_t cnb_participant_open(const cnb_participant_options* options,
                              cnb_participant** participant) {
     return guarded([&] {
         cnb_participant*& place = place_for(participant);
-        make_handle<HeldParticipant>(place, nullptr,
-                                     std::make_shared<Participant>(options_of(options)));
+        const cnb_participant_options stated =
+            grown_options_of(options, offsetof(cnb_participant_options, recover_in_pieces));
+        make_handle<HeldParticipant>(place, nullptr, std::make_shared<Participant>(stated));
     });
 }
 
@@ -137,10 +156,30 @@ int32_t cnb_participant_checkpoint(cnb_participant* participant, const void* sta
     return guarded([&] {
         const Pin<HeldParticipant> held(participant);
         const Pin<HeldNode> node(node_of(*held->value));
-        std::vector<Tid> tids;
-        for (const cnb_tid& tid : list_of(open, open_count, "open")) tids.push_back(tid_from(tid));
-        must(held->value->checkpoint(bytes_of(state, length), tids));
+        must(held->value->checkpoint(bytes_of(state, length), open_tids(open, open_count)));
     });
+}
+
+int32_t cnb_participant_begin_checkpoint(cnb_participant* participant, const cnb_tid* open,
+                                         size_t open_count, cnb_checkpoint_writer** writer) {
+    return guarded([&] {
+        cnb_checkpoint_writer*& place = place_for(writer);
+        const Pin<HeldParticipant> held(participant);
+        const Pin<HeldNode> node(node_of(*held->value));
+        make_handle<HeldCheckpointWriter>(
+            place, held->value->node,
+            must(held->value->begin_checkpoint(open_tids(open, open_count))));
+    });
+}
+
+int32_t cnb_checkpoint_writer_write(cnb_checkpoint_writer* writer, const void* data,
+                                    size_t length) {
+    return guarded(
+        [&] { must(Pin<HeldCheckpointWriter>(writer)->value.write(bytes_of(data, length))); });
+}
+
+int32_t cnb_checkpoint_writer_finish(cnb_checkpoint_writer* writer) {
+    return guarded([&] { must(Pin<HeldCheckpointWriter>(writer)->value.finish()); });
 }
 
 int32_t cnb_participant_read_back(cnb_participant* participant,
@@ -181,6 +220,20 @@ int32_t cnb_replay_next(cnb_replay* replay, cnb_written* written) {
         const std::optional<Written> next = must(Pin<HeldReplay>(replay)->value->next());
         if (next && written != nullptr) *written = written_for_c(*next, written->size);
         return next ? CNB_OK : CNB_END;
+    });
+}
+
+int32_t cnb_replay_checkpoint_bytes(cnb_replay* replay, uint64_t* bytes) {
+    return guarded([&] {
+        const std::optional<uint64_t> length = Pin<HeldReplay>(replay)->value->checkpoint_bytes();
+        give(bytes, length.value_or(0));
+        return length ? CNB_OK : CNB_END;
+    });
+}
+
+int32_t cnb_replay_next_checkpoint_piece(cnb_replay* replay, cnb_bytes* piece) {
+    return guarded([&] {
+        return give_piece(piece, must(Pin<HeldReplay>(replay)->value->next_checkpoint_piece()));
     });
 }
 

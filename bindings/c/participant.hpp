@@ -17,6 +17,7 @@ ServiceClass role_from(uint32_t role);
 class Participant final : public Service {
   public:
     explicit Participant(const cnb_participant_options& options);
+    using Service::begin_checkpoint;
     using Service::checkpoint;
     using Service::enter;
     using Service::read_back;

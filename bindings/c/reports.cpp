@@ -36,7 +36,7 @@ CNB_FIELDS(MediumInfo, domain, emulated, modelled, flush, file_system, checksum_
 CNB_FIELDS(ServiceInfo, service, name, stream, low_water, restored)
 CNB_FIELDS(StreamReport, name, segments, begin, low_water, testified, end, end_verdict,
            frames_verified, bytes_verified, bytes_flushed, lines_erased, segments_renewed)
-CNB_FIELDS(OpenReport, streams, damage, notes, recovery_ns)
+CNB_FIELDS(OpenReport, streams, damage, notes, recovery_ns, has_writer)
 CNB_FIELDS(Gap, begin, end, range)
 CNB_FIELDS(StreamCopy, name, begin, end, records, payload_bytes, gaps)
 CNB_FIELDS(CopyReport, streams, notes, pool_bytes, segments_used, bytes_missing)
@@ -48,6 +48,8 @@ static std::string dumped(const nlohmann::json& json) {
 
 std::string c::json_of(const Log& log) {
     return dumped({{"pool_bytes", log.pool_bytes()},
+                   {"max_pool_bytes", log.max_pool_bytes()},
+                   {"archive", log.archive().native()},
                    {"segment_bytes", log.segment_bytes()},
                    {"segments_total", log.segments_total()},
                    {"segments_free", log.segments_free()},

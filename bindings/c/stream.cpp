@@ -1,4 +1,4 @@
-// Streams, their reservations and their readers.
+// Streams, their reservations, record writers and readers.
 #include <fcntl.h>
 
 #include <memory_resource>
@@ -12,13 +12,59 @@ namespace {
 
 constexpr Kind kStream{"stream"};
 constexpr Kind kReservation{"reservation", Threads::one_at_a_time};
-constexpr Kind kReader{.name = "reader", .threads = Threads::one_at_a_time, .lends = true};
+constexpr Kind kRecordWriter{
+    .name = "record writer", .threads = Threads::one_at_a_time, .blocks_calls = true};
 using HeldStream = Held<Stream, kStream>;
 using HeldReservation = Held<Reservation, kReservation>;
-using HeldReader = Held<Reader, kReader>;
+using HeldRecordWriter = Held<RecordWriter, kRecordWriter>;
+
+struct HeldReader final : Object {
+    static constexpr Kind kKind{.name = "reader", .threads = Threads::one_at_a_time, .lends = true};
+    explicit HeldReader(Reader reader) : value(std::move(reader)) {}
+    Reader value;
+    std::vector<Record> many;  // cnb_reader_next_many reuses it.
+};
 
 // So long a close waits for who waits.
 constexpr std::chrono::nanoseconds kWaitAtOnce = std::chrono::milliseconds(50);
+
+// Calls `wait` with short timeouts until its result is true or the time is over. Each call pins the
+// handle anew, so a close ends the wait.
+template <class Wait>
+auto wait_in_steps(int64_t timeout_ns, const Wait& wait) {
+    using Clock = std::chrono::steady_clock;
+    const std::chrono::nanoseconds timeout(timeout_ns < 0 ? INT64_MAX : timeout_ns);
+    const Clock::time_point start = Clock::now();
+    for (std::chrono::nanoseconds left = timeout;;) {
+        auto result = wait(std::min(left, kWaitAtOnce));
+        if (result) return result;
+        left = timeout - (Clock::now() - start);
+        if (left.count() <= 0) return result;
+    }
+}
+
+cnb_record record_for_c(const Record& record, size_t size) {
+    return {.size = size,
+            .payload = {record.payload.data(), record.payload.size()},
+            .lsn = record.lsn.value,
+            .origin = record.origin.value,
+            .previous = record.previous.value_or(Lsn{}).value,
+            .service = record.service.value,
+            .kind = record.kind,
+            .forced = record.durability == Durability::forced,
+            .known_durable = record.known_durable};
+}
+
+// Delivers the record that `read()` returns, if there is one.
+template <class Read>
+int32_t reading(cnb_record* record, const Read& read) {
+    return guarded([&] {
+        check_size(record);
+        const std::optional<Record> found = read();
+        if (found && record != nullptr) *record = record_for_c(*found, record->size);
+        return found ? CNB_OK : CNB_END;
+    });
+}
 
 std::optional<Lsn> lsn_or_none(uint64_t lsn) {
     return lsn == CNB_NO_LSN ? std::nullopt : std::optional(Lsn{lsn});
@@ -54,13 +100,16 @@ int32_t appending(cnb_stream* stream, const cnb_append_options* options, const A
 }
 
 BatchOptions batch_options_of(const cnb_append_options& stated) {
-    check_flags(stated.flags, CNB_APPEND_LAZY);
+    check_flags(stated.flags, CNB_APPEND_ATOMIC);
+    if ((stated.flags & CNB_APPEND_CHECKPOINT) != 0)
+        refuse_argument("flags", "must not have CNB_APPEND_CHECKPOINT for a batch");
     if (stated.previous != 0) refuse_argument("previous", "must be 0 for a batch");
     if (stated.reservation != nullptr) refuse_argument("reservation", "must be NULL for a batch");
     const bool is_lazy = (stated.flags & CNB_APPEND_LAZY) != 0;
     return {.durability = is_lazy ? Durability::lazy : Durability::forced,
             .service = {stated.service},
-            .kind = stated.kind};
+            .kind = stated.kind,
+            .atomic = (stated.flags & CNB_APPEND_ATOMIC) != 0};
 }
 
 }  // namespace
@@ -135,6 +184,27 @@ int32_t cnb_stream_append_batch(cnb_stream* stream, const cnb_bytes* records, si
         std::ranges::transform(placed, lsns, &Lsn::value);
         give(last_lsn, last.value);
     });
+}
+
+int32_t cnb_stream_begin_record(cnb_stream* stream, const cnb_append_options* options,
+                                cnb_record_writer** writer) {
+    if (const int32_t result = guarded([&] { place_for(writer); }); result != CNB_OK) return result;
+    return appending(stream, options, [&](Stream& to, const AppendOptions& how) {
+        make_handle<HeldRecordWriter>(*writer, stream, must(to.begin_record(how)));
+    });
+}
+
+int32_t cnb_record_writer_write(cnb_record_writer* writer, const void* data, size_t length) {
+    return guarded(
+        [&] { must(Pin<HeldRecordWriter>(writer)->value.write(bytes_of(data, length))); });
+}
+
+int32_t cnb_record_writer_finish(cnb_record_writer* writer, uint64_t* lsn) {
+    return guarded([&] { give(lsn, must(Pin<HeldRecordWriter>(writer)->value.finish()).value); });
+}
+
+int32_t cnb_stream_truncate_after(cnb_stream* stream, uint64_t lsn) {
+    return guarded([&] { must(Pin<HeldStream>(stream)->value.truncate_after({lsn})); });
 }
 
 int32_t cnb_stream_force(cnb_stream* stream, uint64_t lsn) {
@@ -215,6 +285,10 @@ int32_t cnb_stream_get_state(cnb_stream* stream, cnb_stream_state* state) {
     });
 }
 
+int32_t cnb_stream_oldest(cnb_stream* stream, uint64_t* lsn) {
+    return guarded([&] { give(lsn, must(Pin<HeldStream>(stream)->value.oldest()).value); });
+}
+
 int32_t cnb_reader_open(cnb_stream* stream, uint64_t from, uint32_t up_to, cnb_reader** reader) {
     return guarded([&] {
         cnb_reader*& place = place_for(reader);
@@ -225,21 +299,66 @@ int32_t cnb_reader_open(cnb_stream* stream, uint64_t from, uint32_t up_to, cnb_r
 }
 
 int32_t cnb_reader_next(cnb_reader* reader, cnb_record* record) {
-    return guarded([&] {
-        check_size(record);
-        const std::optional<Record> next = must(Pin<HeldReader>(reader)->value.next());
-        if (next && record != nullptr)
-            *record = {.size = record->size,
-                       .payload = {next->payload.data(), next->payload.size()},
-                       .lsn = next->lsn.value,
-                       .origin = next->origin.value,
-                       .previous = next->previous.value_or(Lsn{}).value,
-                       .service = next->service.value,
-                       .kind = next->kind,
-                       .forced = next->durability == Durability::forced,
-                       .known_durable = next->known_durable};
-        return next ? CNB_OK : CNB_END;
+    return reading(record, [&] { return must(Pin<HeldReader>(reader)->value.next()); });
+}
+
+int32_t cnb_reader_next_within(cnb_reader* reader, int64_t timeout_ns, cnb_record* record) {
+    return reading(record, [&] {
+        return wait_in_steps(timeout_ns, [&](std::chrono::nanoseconds step) {
+            return must(Pin<HeldReader>(reader)->value.next(step));
+        });
     });
+}
+
+int32_t cnb_reader_wait(cnb_reader* reader, int64_t timeout_ns) {
+    return guarded([&] {
+        const bool has_next = wait_in_steps(timeout_ns, [&](std::chrono::nanoseconds step) {
+            return must(Pin<HeldReader>(reader)->value.wait(step));
+        });
+        return has_next ? CNB_OK : CNB_END;
+    });
+}
+
+int32_t cnb_reader_next_in_pieces(cnb_reader* reader, cnb_record* record, uint64_t* payload_bytes) {
+    return reading(record, [&] {
+        std::optional<Record> next = must(Pin<HeldReader>(reader)->value.next_in_pieces());
+        if (next) give(payload_bytes, next->payload_bytes);
+        return next;
+    });
+}
+
+int32_t cnb_reader_next_piece(cnb_reader* reader, cnb_bytes* piece) {
+    return guarded(
+        [&] { return give_piece(piece, must(Pin<HeldReader>(reader)->value.next_piece())); });
+}
+
+int32_t cnb_reader_next_many(cnb_reader* reader, cnb_record* records, size_t capacity,
+                             size_t* count) {
+    constexpr size_t kRecordsMax = 4096;  // It bounds the memory that the reader keeps.
+    give(count, 0);
+    return guarded([&] {
+        const Pin<HeldReader> held(reader);
+        if (capacity == 0) refuse_argument("capacity", "is 0");
+        check_size(given(records, "records"));
+        const size_t size = records->size;  // The elements of a later version are longer.
+        if (size % alignof(cnb_record) != 0) refuse_argument("size", "is not that of an element");
+        const size_t wanted = std::min(capacity, kRecordsMax);
+        if (held->many.size() < wanted) held->many.resize(wanted);
+        const size_t found = must(held->value.next_many({held->many.data(), wanted}));
+        auto* const first = reinterpret_cast<char*>(records);
+        for (size_t i = 0; i < found; ++i)
+            *reinterpret_cast<cnb_record*>(first + i * size) = record_for_c(held->many[i], size);
+        give(count, found);
+        return found != 0 ? CNB_OK : CNB_END;
+    });
+}
+
+int32_t cnb_reader_previous(cnb_reader* reader, cnb_record* record) {
+    return reading(record, [&] { return must(Pin<HeldReader>(reader)->value.previous()); });
+}
+
+int32_t cnb_reader_at(cnb_reader* reader, uint64_t lsn, cnb_record* record) {
+    return reading(record, [&] { return must(Pin<HeldReader>(reader)->value.at({lsn})); });
 }
 
 int32_t cnb_reader_position(cnb_reader* reader, uint64_t* lsn) {

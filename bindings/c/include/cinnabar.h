@@ -38,7 +38,7 @@ extern "C" {
 
 // --- versions, errors, handles ------------------------------------------------------------------
 
-#define CNB_ABI_VERSION 3
+#define CNB_ABI_VERSION 4
 // Of the library that runs: it has all that a header of this version or an earlier one names.
 uint32_t cnb_abi_version(void);
 const char* cnb_version(void);  // "0.1.0"
@@ -80,6 +80,7 @@ enum {
     CNB_E_NO_RESOURCE = -310031,  // This and the next two exist since ABI version 3.
     CNB_E_REPLACED = -310032,
     CNB_E_UNSAFE_SHUTDOWN = -310033,
+    CNB_E_DISCARDED = -310034,  // Since ABI version 4.
     CNB_E_CLOSED = -310101,
     CNB_E_BUSY = -310102,
     CNB_E_NO_MEMORY = -310103,
@@ -95,7 +96,8 @@ const char* cnb_error_message(void);
 void cnb_error_position(uint64_t* lsn, uint64_t* offset_bytes, uint64_t* length_bytes);
 
 // Calls of other threads are refused from here on, and those that run are waited for: a commit
-// until its deadline at most. Other transactions that have not ended abort. NULL: nothing is done.
+// until its deadline at most. Other transactions that have not ended abort, and unfinished records
+// and checkpoints are abandoned. NULL: nothing is done.
 // Errors, with which nothing was closed: CNB_E_PINNED (a reader of it is open, whose bytes would
 // go); CNB_E_BUSY (within a callback: of a handle that some call uses; of a node, if the callback
 // is a node's). Those of Log::close: it is closed all the same.
@@ -112,8 +114,9 @@ typedef struct cnb_log cnb_log;
 
 typedef struct cnb_create_options {
     size_t size;
-    uint64_t pool_bytes;     // 64 MiB
-    uint64_t segment_bytes;  // 1 MiB
+    uint64_t pool_bytes;      // 64 MiB
+    uint64_t segment_bytes;   // 1 MiB
+    uint64_t max_pool_bytes;  // The pool grows by itself up to this size. Since ABI version 4.
 } cnb_create_options;
 
 enum { CNB_EMULATE_NO, CNB_EMULATE_CACHE_LINE, CNB_EMULATE_BYTE };
@@ -137,13 +140,32 @@ typedef struct cnb_open_options {
 int32_t cnb_log_create(const char* path, const cnb_create_options* options);
 // Log::open: it has recovered at return.
 int32_t cnb_log_open(const char* path, const cnb_open_options* options, cnb_log** log);
-// The sizes, "medium", "streams", "services", and the "report" of its recovery.
+// The sizes, "medium", "streams", "services", "archive", and the "report" of its recovery.
 int32_t cnb_log_info(cnb_log* log, char** json);
 // Log::check. Damage is no error: it is counted, and listed.
 int32_t cnb_log_check(cnb_log* log, size_t* damaged, char** json);
 // copy_pool and salvage_pool, with their report. `pool_bytes` 0: as the old one.
 int32_t cnb_log_copy(const char* from, const char* to, uint64_t pool_bytes, char** json);
 int32_t cnb_log_salvage(const char* from, const char* to, uint64_t pool_bytes, char** json);
+
+// Log::grow: durable at return. This and the next three functions exist since ABI version 4.
+int32_t cnb_log_grow(cnb_log* log, uint64_t pool_bytes);
+// Log::set_archive: durable at return. NULL or "" ends archiving.
+int32_t cnb_log_set_archive(cnb_log* log, const char* folder);
+// Log::archive. The folder is "" if there is none.
+int32_t cnb_log_get_archive(cnb_log* log, char** folder);
+
+typedef struct cnb_restore_options {
+    size_t size;
+    uint64_t until;      // The last LSN to restore of `stream`. 0 or CNB_NO_LSN: all.
+    const char* stream;  // It may be NULL if the pool has only one.
+    uint64_t pool_bytes;
+    uint32_t with_released;
+    uint32_t lock_timeout_ms;
+} cnb_restore_options;
+// restore_pool, with its report.
+int32_t cnb_log_restore(const char* backup, const char* archive, const char* to,
+                        const cnb_restore_options* options, char** json);
 
 // Services hold a stream from their low-water marks on. All four are durable at return.
 enum { CNB_HOLD_FROM_LOW_WATER, CNB_HOLD_FROM_DURABLE };
@@ -180,6 +202,7 @@ int32_t cnb_log_remove_stream(cnb_log* log, const char* name);
 enum {
     CNB_APPEND_LAZY = 1,        // else it is durable at return, with all before it
     CNB_APPEND_CHECKPOINT = 2,  // with which `service` will release space
+    CNB_APPEND_ATOMIC = 4,      // A crash leaves all of a batch or none. Since ABI version 4.
 };
 typedef struct cnb_append_options {
     size_t size;
@@ -204,11 +227,26 @@ int32_t cnb_stream_append_many(cnb_stream* stream, const void* data, size_t leng
                                size_t* appended, uint64_t* last_lsn);
 // Stream::append_batch: each of `records` becomes a record, and one force serves them all. Unlike
 // cnb_stream_append_many, it takes records of any sizes, and a refused batch appends nothing. Of
-// the options it takes CNB_APPEND_LAZY, `service` and `kind`; the others must be 0. `lsns` is NULL
-// or has `count` elements. The results are written only on success. Since ABI version 2.
+// the options it takes CNB_APPEND_LAZY, CNB_APPEND_ATOMIC, `service` and `kind`; the others must be
+// 0. `lsns` is NULL or has `count` elements. The results are written only on success. Since ABI
+// version 2.
 int32_t cnb_stream_append_batch(cnb_stream* stream, const cnb_bytes* records, size_t count,
                                 const cnb_append_options* options, uint64_t* lsns,
                                 uint64_t* last_lsn);
+
+// Appends one record in pieces. One thread at a time. Closing it, its stream or its log abandons an
+// unfinished record. The stream's other writers may have to wait until the record ends, and so does
+// a cnb_close() of a handle that they are using. Since ABI version 4.
+typedef struct cnb_record_writer cnb_record_writer;
+// Stream::begin_record. Close the writer, also after it has finished.
+int32_t cnb_stream_begin_record(cnb_stream* stream, const cnb_append_options* options,
+                                cnb_record_writer** writer);
+// RecordWriter::write, finish
+int32_t cnb_record_writer_write(cnb_record_writer* writer, const void* data, size_t length);
+int32_t cnb_record_writer_finish(cnb_record_writer* writer, uint64_t* lsn);
+
+// Stream::truncate_after: durable at return. Since ABI version 4.
+int32_t cnb_stream_truncate_after(cnb_stream* stream, uint64_t lsn);
 // Stream::force
 int32_t cnb_stream_force(cnb_stream* stream, uint64_t lsn);
 // Stream::wait_durable; a negative time is for ever. It ends when the stream is closed.
@@ -234,6 +272,8 @@ typedef struct cnb_stream_state {
     uint64_t records, forces, payload_bytes, fences, lines, bytes;  // Counters, since open
 } cnb_stream_state;
 int32_t cnb_stream_get_state(cnb_stream* stream, cnb_stream_state* state);
+// Stream::oldest. Since ABI version 4.
+int32_t cnb_stream_oldest(cnb_stream* stream, uint64_t* lsn);
 
 // --- reading ------------------------------------------------------------------------------------
 
@@ -242,7 +282,7 @@ typedef struct cnb_reader cnb_reader;
 
 typedef struct cnb_record {
     size_t size;
-    cnb_bytes payload;  // in the pool itself, until the reader's next call or its close
+    cnb_bytes payload;  // It is valid until the reader's next call or its close.
     uint64_t lsn, origin;
     uint64_t previous;  // 0: none
     uint16_t service, kind;
@@ -255,6 +295,26 @@ int32_t cnb_reader_open(cnb_stream* stream, uint64_t from, uint32_t up_to, cnb_r
 // Reader::next. CNB_END: no more for now.
 int32_t cnb_reader_next(cnb_reader* reader, cnb_record* record);
 int32_t cnb_reader_position(cnb_reader* reader, uint64_t* lsn);
+
+// The remaining calls of a reader exist since ABI version 4.
+
+// Reader::next with a timeout, and Reader::wait. A negative time is for ever. CNB_END: the time is
+// over. Both return CNB_E_CLOSED within 50 ms when another thread closes the reader.
+int32_t cnb_reader_next_within(cnb_reader* reader, int64_t timeout_ns, cnb_record* record);
+int32_t cnb_reader_wait(cnb_reader* reader, int64_t timeout_ns);
+// Reader::next_in_pieces. The record's payload is its first piece, and `payload_bytes` receives the
+// length of all pieces. CNB_END: no more for now.
+int32_t cnb_reader_next_in_pieces(cnb_reader* reader, cnb_record* record, uint64_t* payload_bytes);
+// Reader::next_piece. CNB_END: the record has no further piece.
+int32_t cnb_reader_next_piece(cnb_reader* reader, cnb_bytes* piece);
+// Reader::next_many, into an array of `capacity` records. Only the first needs its `size` set. The
+// call may deliver fewer records than are there. CNB_END, with a count of 0: no more for now.
+int32_t cnb_reader_next_many(cnb_reader* reader, cnb_record* records, size_t capacity,
+                             size_t* count);
+// Reader::previous. CNB_END: there is no older record.
+int32_t cnb_reader_previous(cnb_reader* reader, cnb_record* record);
+// Reader::at
+int32_t cnb_reader_at(cnb_reader* reader, uint64_t lsn, cnb_record* record);
 
 // --- participants (Service of cinnabar/node.hpp) ------------------------------------------------
 
@@ -302,6 +362,9 @@ typedef struct cnb_participant_options {
     // Service::end, with CNB_ENDING_*; required.
     void (*end)(void* context, cnb_tid tid, uint32_t how);
     void* context;
+    // An alternative to `recover`, which must then be NULL. The checkpoint is not loaded: read it
+    // with cnb_replay_next_checkpoint_piece. Since ABI version 4.
+    int32_t (*recover_in_pieces)(void* context, cnb_replay* replay);
 } cnb_participant_options;
 
 int32_t cnb_participant_open(const cnb_participant_options* options, cnb_participant** participant);
@@ -310,6 +373,17 @@ int32_t cnb_participant_enter(cnb_participant* participant, cnb_tid tid, cnb_wor
 // Service::checkpoint: durable at return.
 int32_t cnb_participant_checkpoint(cnb_participant* participant, const void* state, size_t length,
                                    const cnb_tid* open, size_t open_count);
+
+// Writes a checkpoint in pieces while transactions go on. One thread at a time. Closing it or its
+// node abandons an unfinished checkpoint. Since ABI version 4.
+typedef struct cnb_checkpoint_writer cnb_checkpoint_writer;
+// Service::begin_checkpoint. Close the writer, also after it has finished.
+int32_t cnb_participant_begin_checkpoint(cnb_participant* participant, const cnb_tid* open,
+                                         size_t open_count, cnb_checkpoint_writer** writer);
+// CheckpointWriter::write, and finish: durable at return.
+int32_t cnb_checkpoint_writer_write(cnb_checkpoint_writer* writer, const void* data, size_t length);
+int32_t cnb_checkpoint_writer_finish(cnb_checkpoint_writer* writer);
+
 // Service::read_back, within its `end` alone, of that transaction.
 int32_t cnb_participant_read_back(cnb_participant* participant,
                                   void (*look)(void* context, const cnb_written* written),
@@ -321,6 +395,11 @@ int32_t cnb_work_force(cnb_work* work);
 int32_t cnb_work_doom(cnb_work* work);
 // Replay::next. CNB_END: that was all.
 int32_t cnb_replay_next(cnb_replay* replay, cnb_written* written);
+// Replay::checkpoint_bytes. CNB_END: there is no checkpoint. Since ABI version 4, as is the next.
+int32_t cnb_replay_checkpoint_bytes(cnb_replay* replay, uint64_t* bytes);
+// Replay::next_checkpoint_piece. A piece is valid until the replay's next call. CNB_END: the
+// checkpoint has no further piece.
+int32_t cnb_replay_next_checkpoint_piece(cnb_replay* replay, cnb_bytes* piece);
 // Question::append, answer
 int32_t cnb_question_append(cnb_question* question, const void* data, size_t length, uint16_t kind,
                             uint64_t* lsn);

@@ -5,17 +5,19 @@ cinnabar_log.crash tests recoveries, and cinnabar_log.bench measures. What each 
 the C++ header of its name. Times are seconds, sizes are bytes, and an LSN is an int.
 """
 from . import _native
-from .errors import (Aborted, AlreadyExists, Closed, Corrupt, Error, Full, Gap, InvalidArgument,
-                     Locked, NotFound, TimedOut, Undecided)
-from .log import Log, Options, copy, create, salvage
+from .errors import (Aborted, AlreadyExists, BelowLowWater, Closed, Corrupt, Discarded, Error, Full,
+                     Gap, InvalidArgument, Locked, NotFound, TimedOut, Undecided)
+from .log import Log, Options, copy, create, restore, salvage
 from .node import Node, Transaction
-from .participant import Outcome, Participant, Question, Tid, Vote, Work, Written
-from .stream import Reader, Record, Reservation, State, Stream
+from .participant import (CheckpointReader, CheckpointWriter, Outcome, Participant, Question, Tid,
+                          Vote, Work, Written)
+from .stream import Pieces, Reader, Record, RecordWriter, Reservation, State, Stream
 
 __version__ = _native.version()
 __all__ = [
-    "Aborted", "AlreadyExists", "Closed", "Corrupt", "Error", "Full", "Gap", "InvalidArgument",
-    "Locked", "Log", "Node", "NotFound", "Options", "Outcome", "Participant", "Question", "Reader",
-    "Record", "Reservation", "State", "Stream", "Tid", "TimedOut", "Transaction", "Undecided",
-    "Vote", "Work", "Written", "copy", "create", "salvage",
+    "Aborted", "AlreadyExists", "BelowLowWater", "CheckpointReader", "CheckpointWriter", "Closed",
+    "Corrupt", "Discarded", "Error", "Full", "Gap", "InvalidArgument", "Locked", "Log", "Node",
+    "NotFound", "Options", "Outcome", "Participant", "Pieces", "Question", "Reader", "Record",
+    "RecordWriter", "Reservation", "State", "Stream", "Tid", "TimedOut", "Transaction", "Undecided",
+    "Vote", "Work", "Written", "copy", "create", "restore", "salvage",
 ]

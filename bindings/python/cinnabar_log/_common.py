@@ -1,4 +1,5 @@
 """What the modules share: owning a handle, and arguments as C wants them."""
+import abc
 import array
 import math
 import mmap
@@ -30,6 +31,32 @@ class Closing:
 
     def __exit__(self, *_: object) -> None:
         self.close()
+
+
+class Writer(Closing, abc.ABC):
+    """As `with` it finishes at the end, and abandons for an exception. Closing or dropping it
+    abandons too, and so does an Error of write(). One thread at a time."""
+
+    _has_ended = False
+
+    @abc.abstractmethod
+    def finish(self) -> object:
+        """Makes the written bytes take effect, and closes the writer."""
+
+    def abandon(self) -> None:
+        """Frees the space of what was written. After finish() it does nothing."""
+        self.close()
+
+    def close(self) -> None:
+        super().close()
+        self._has_ended = True
+
+    def __exit__(self, raised: object = None, *_: object) -> None:
+        try:
+            if not raised and not self._has_ended:
+                self.finish()
+        finally:
+            self.close()
 
 
 def choice(name: str, value: object, choices: Sequence[object]) -> int:

@@ -45,6 +45,17 @@ class Gap(Error):
     code = "gap"
 
 
+class BelowLowWater(Error):
+    """The position was released. A reader of a read-only log has been overtaken by the writer."""
+    code = "below_low_water"
+
+
+class Discarded(Error):
+    """The writer has truncated records that this reader had delivered. Reading goes on with the
+    records that were appended after the truncation."""
+    code = "discarded"
+
+
 class Full(Error):
     """The log has no space, until some is released."""
     code = "full"

@@ -1,4 +1,4 @@
-"""Pools: making, opening, checking and copying them, and who holds their space."""
+"""Pools: making, opening, growing, checking and copying them, and who holds their space."""
 import dataclasses
 import json
 import os
@@ -12,17 +12,18 @@ from .stream import Stream, close_with_readers
 
 
 def create(path: Path, *, pool_bytes: int = 64 << 20, segment_bytes: int = 1 << 20,
-           exist_ok: bool = False) -> None:
-    """Makes a pool file, durably. A record takes a quarter of a segment at most."""
+           max_pool_bytes: int = 0, exist_ok: bool = False) -> None:
+    """Makes a pool file, durably. With `max_pool_bytes` it grows by itself up to that size."""
     try:
-        _native.log_create(os.fsencode(path), pool_bytes, segment_bytes)
+        _native.log_create(os.fsencode(path), pool_bytes, segment_bytes, max_pool_bytes)
     except AlreadyExists:
         if not exist_ok:
             raise
 
 
 def copy(old: Path, new: Path, *, pool_bytes: int = 0) -> dict[str, Any]:
-    """Copies a sound pool that nobody has open, with the same LSNs. Size 0: as the old one."""
+    """Copies a sound pool, with the same LSNs. Size 0: as the old one. Beside a writer this is an
+    online backup, with every record that was durable when the call began."""
     return dict(json.loads(_native.log_copy(os.fsencode(old), os.fsencode(new), pool_bytes, False)))
 
 
@@ -31,10 +32,23 @@ def salvage(old: Path, new: Path, *, pool_bytes: int = 0) -> dict[str, Any]:
     return dict(json.loads(_native.log_copy(os.fsencode(old), os.fsencode(new), pool_bytes, True)))
 
 
+def restore(backup: Path, archive: Path, new: Path, *, until: int | None = None, stream: str = "",
+            with_released: bool = False, pool_bytes: int = 0,
+            lock_timeout: float = 0) -> dict[str, Any]:
+    """Makes a pool of a backup and of the segments that were archived since. `until` is the last
+    LSN to restore of `stream`, which may be left out if the pool has only one. `with_released`
+    begins with the oldest archived segment instead of the backup's low-water marks."""
+    last = 0 if until is None else until or 1  # In C, 0 means all. No record starts at 0 or 1.
+    return dict(json.loads(_native.log_restore(
+        os.fsencode(backup), os.fsencode(archive), os.fsencode(new), last, stream, pool_bytes,
+        with_released, milliseconds(lock_timeout))))
+
+
 @dataclasses.dataclass(frozen=True, kw_only=True)
 class Options:
     """How a pool is opened: OpenOptions of cinnabar/log.hpp."""
 
+    #: Takes no lock, and follows a writer that has the pool open.
     read_only: bool = False
     #: Treats a file as persistent memory. Nothing survives a power failure then.
     emulate: Literal[None, "cache_line", "byte"] = None
@@ -64,7 +78,8 @@ class Log(Closing):
         self.medium: dict[str, Any] = self.info()["medium"]
 
     def close(self) -> None:
-        """Also its streams and readers. While a view of a record is out: Error, "pinned"."""
+        """Also its streams, readers and record writers. While a view of a record is out: Error,
+        "pinned"."""
         close_with_readers(self._handle)
 
     def info(self) -> dict[str, Any]:
@@ -74,6 +89,25 @@ class Log(Closing):
     def check(self) -> list[dict[str, Any]]:
         """Verifies every byte that can be, and lists the damage."""
         return list(json.loads(_native.log_check(self._handle)))
+
+    def grow(self, pool_bytes: int) -> None:
+        """Makes the file this long, durably, while appends go on. It may exceed max_pool_bytes."""
+        _native.log_grow(self._handle, pool_bytes)
+
+    @property
+    def max_pool_bytes(self) -> int:
+        """The size up to which the pool grows by itself, or 0."""
+        return int(self.info()["max_pool_bytes"])
+
+    def set_archive(self, folder: Path | None) -> None:
+        """From now on each segment is copied to this folder before the pool reuses it. If the copy
+        fails, release() raises and changes nothing. None ends archiving. Durable at return."""
+        _native.log_set_archive(self._handle, b"" if folder is None else os.fsencode(folder))
+
+    @property
+    def archive(self) -> str | None:
+        """The absolute path of the archive, if there is one."""
+        return os.fsdecode(_native.log_get_archive(self._handle)) or None
 
     def stream(self, name: str, *, create: bool = False, writers: Literal["one", "many"] = "many",
                reserve: bool = False) -> Stream:

@@ -10,7 +10,8 @@ from . import _native
 from ._common import Closing, Path, choice, milliseconds
 from .errors import Aborted, Closed, Error, InvalidArgument
 from .log import Options
-from .participant import Outcome, Participant, Question, Role, Tid, Vote, written_of
+from .participant import (CheckpointReader, Outcome, Participant, Question, Role, Tid, Vote,
+                          written_of)
 
 _logger = logging.getLogger("cinnabar_log")
 _FAILED = -1
@@ -74,11 +75,13 @@ class _Callbacks:
         self.has_recovered = False
         self.raised: BaseException | None = None  # by that
 
-    def recover(self, checkpoint: bytes | None, replay: _native.Handle) -> int:
+    def recover(self, replay: _native.Handle) -> int:
         self.has_recovered = True
         records = map(written_of, iter(lambda: _native.replay_next(replay), None))
         try:
-            self.participant.recover(checkpoint, records)
+            size = _native.replay_checkpoint_bytes(replay)
+            checkpoint = None if size is None else CheckpointReader(replay, size)
+            self.participant.recover_in_pieces(checkpoint, records)
         except BaseException as raised:
             self.raised = raised
             return _FAILED

@@ -1,11 +1,12 @@
 """Whoever takes part in transactions: Service of cinnabar/node.hpp."""
 import abc
 import enum
+import io
 from collections.abc import Iterable, Iterator
 from typing import Any, Literal, NamedTuple
 
 from . import _native
-from ._common import Buffer, Closing
+from ._common import Buffer, Closing, Writer
 from .errors import Error
 
 Role = Literal["two_phase", "stateless", "immediate", "standard", "delayed"]
@@ -85,6 +86,57 @@ class Question:
         _native.question_answer(self._handle, vote.value)
 
 
+class CheckpointWriter(Writer):
+    """Of Participant.begin_checkpoint. The previous checkpoint stays in force until this one is
+    finished. Closing the node abandons it."""
+
+    def write(self, data: Buffer) -> int:
+        """Adds bytes to the state and returns their number, as a file does."""
+        return _native.checkpoint_writer_write(self._handle, data)
+
+    def finish(self) -> None:
+        """Makes the checkpoint durable, releases the log before it, and closes the writer."""
+        _native.checkpoint_writer_finish(self._handle)
+        self.close()
+
+
+class _RawCheckpoint(io.RawIOBase):
+    def __init__(self, replay: _native.Handle) -> None:
+        self._replay, self._rest = replay, memoryview(b"")
+
+    def readable(self) -> bool:
+        return True
+
+    def _next_piece(self) -> bytes:
+        return _native.replay_next_checkpoint_piece(self._replay)
+
+    def readinto(self, buffer: Any) -> int:
+        rest = self._rest or memoryview(self._next_piece())
+        count = min(len(buffer), len(rest))
+        buffer[:count], self._rest = rest[:count], rest[count:]
+        return count
+
+    def readall(self) -> bytes:
+        whole = io.BytesIO()  # Unlike a join, it does not hold the state twice.
+        whole.write(self._rest)
+        self._rest = memoryview(b"")
+        whole.writelines(iter(self._next_piece, b""))
+        return whole.getvalue()
+
+
+class CheckpointReader(io.BufferedReader):
+    """The state of a checkpoint, as a binary file that is read once from its start. Only
+    Participant.recover_in_pieces may read it, in its own thread."""
+
+    def __init__(self, replay: _native.Handle, size: int) -> None:
+        super().__init__(_RawCheckpoint(replay), 64 << 10)
+        self.size = size  #: of the whole state
+
+    def pieces(self) -> Iterator[bytes]:
+        """The remaining bytes, in pieces that need not be those that were written."""
+        return iter(lambda: self.read1(256 << 10), b"")
+
+
 class Participant(abc.ABC):
     """It serves one node, once. It is called in any thread, for several transactions at once."""
 
@@ -99,6 +151,12 @@ class Participant(abc.ABC):
         transactions that have aborted. What it raises, Node() raises."""
         if checkpoint is not None or any(records):
             raise NotImplementedError(f"'{self.name}' has records in the log but no recover()")
+
+    def recover_in_pieces(self, checkpoint: CheckpointReader | None,
+                          records: Iterator[Written]) -> None:
+        """Override this instead of recover() to read the checkpoint in constant memory. By default
+        it loads the whole state and calls recover()."""
+        self.recover(None if checkpoint is None else checkpoint.read(), records)
 
     def vote(self, question: Question) -> Vote:
         """What it raises aborts the transaction, and is the cause of the owner's Aborted."""
@@ -122,10 +180,20 @@ class Participant(abc.ABC):
     def checkpoint(self, state: Buffer, under_way: Iterable[Tid]) -> None:
         """Writes down what all committed transactions have left, durably, and releases the log.
         `under_way` are those that it has worked for and not ended. Neither may change meanwhile."""
+        self.__check_state()
+        _native.participant_checkpoint(self.__handle(), state, list(under_way))
+
+    def begin_checkpoint(self, under_way: Iterable[Tid]) -> CheckpointWriter:
+        """The same while transactions go on. Hold the participant's lock only for this call and for
+        taking a snapshot of the state. Then write the snapshot to the result."""
+        self.__check_state()
+        return CheckpointWriter(
+            _native.participant_begin_checkpoint(self.__handle(), list(under_way)))
+
+    def __check_state(self) -> None:
         if self._cinnabar_missed_an_end:
             raise Error(f"end() of '{self.name}' raised, so its state may be missing a commit: "
                         "reopen the node")
-        _native.participant_checkpoint(self.__handle(), state, list(under_way))
 
     def __handle(self) -> _native.Handle:
         if self._cinnabar_handle is None:

@@ -6,12 +6,15 @@ import sys
 import threading
 import time
 import weakref
-from collections.abc import Iterable
-from typing import NamedTuple, Self
+from collections.abc import Iterable, Iterator
+from typing import Any, NamedTuple, Self
 
 from . import _native
-from ._common import Buffer, Closing
-from .errors import Closed, Error, NotFound, TimedOut
+from ._common import Buffer, Closing, Writer
+from .errors import Closed, Error, InvalidArgument, NotFound, TimedOut
+
+_WAIT_STEP = 0.05  # Signals and closes are noticed between waits of this many seconds.
+_MANY_MAX = 4096   # The C library delivers no more records in one call.
 
 
 class Record(NamedTuple):
@@ -50,10 +53,28 @@ class Reservation(Closing):
         return _native.reservation_bytes_left(self._handle)
 
 
+class RecordWriter(Writer):
+    """Of Stream.begin_record. The record exists only once it is finished. Until then the stream's
+    other writers may have to wait, and appends of the same thread may raise InvalidArgument."""
+
+    lsn: int | None = None  #: of the record, once it is finished
+
+    def write(self, data: Buffer) -> int:
+        """Adds bytes to the record and returns their number, as a file does."""
+        return _native.record_writer_write(self._handle, data)
+
+    def finish(self) -> int:
+        """Appends the record, closes the writer, and returns the LSN."""
+        self.lsn = _native.record_writer_finish(self._handle)
+        self.close()
+        return self.lsn
+
+
 class Stream(Closing):
     """Of Log.stream. Records go from their buffers straight to the pool; of one that another thread
     changes meanwhile some mixture is stored. Appending and forcing keep the GIL on persistent
-    memory, and give it up in the page domain; all else that may take long gives it up."""
+    memory, and give it up in the page domain, for more than 1 MiB, and while a RecordWriter is
+    open; all else that may take long gives it up."""
 
     def __init__(self, handle: _native.Handle, name: str, log: _native.Handle,
                  may_block: bool) -> None:
@@ -74,6 +95,12 @@ class Stream(Closing):
             return _native.stream_gather(self._handle, self._may_block, (record, *more), options)
         return _native.stream_append(self._handle, self._may_block, record, options)
 
+    def begin_record(self, *, force: bool = True, service: int = 0, kind: int = 0,
+                     previous: int | None = None, checkpoint: bool = False) -> RecordWriter:
+        """Appends one record of any length in pieces, in constant memory."""
+        options = ((not force) + (2 if checkpoint else 0), service, kind, previous or 0, None)
+        return RecordWriter(_native.stream_begin_record(self._handle, options))
+
     def append_many(self, records: Buffer, record_bytes: int, *, force: bool = True,
                     service: int = 0, kind: int = 0) -> int | None:
         """A buffer of records of one size, with one force; returns the LSN of the last. They are no
@@ -82,12 +109,18 @@ class Stream(Closing):
                                           (int(not force), service, kind, 0, None))
 
     def append_batch(self, records: Iterable[Buffer], *, force: bool = True, service: int = 0,
-                     kind: int = 0) -> list[int]:
+                     kind: int = 0, atomic: bool = False) -> list[int]:
         """Appends records of any sizes, with one force and no other thread's record between them,
         and returns their LSNs. A batch that is empty, has an empty or too large record, or does
-        not fit raises an Error and appends nothing. A crash during the call may leave a prefix."""
-        return _native.stream_append_batch(self._handle, self._may_block, records,
-                                           (int(not force), service, kind, 0, None))
+        not fit raises an Error and appends nothing. A crash during the call may leave a prefix,
+        unless the batch is `atomic`."""
+        options = ((not force) + (4 if atomic else 0), service, kind, 0, None)
+        return _native.stream_append_batch(self._handle, self._may_block, records, options)
+
+    def truncate_after(self, lsn: int) -> None:
+        """Discards every record with a greater LSN, durably. Those LSNs are not used again. While a
+        reader or a view of this log is in a segment that would change: Error, "pinned"."""
+        _native.stream_truncate_after(self._handle, lsn)
 
     def force(self, lsn: int) -> None:
         """Makes that record durable, and all before it."""
@@ -124,6 +157,10 @@ class Stream(Closing):
     def state(self) -> State:
         return State(*_native.stream_state(self._handle))
 
+    def oldest(self) -> int:
+        """The oldest LSN that can be read: the low-water mark, or the start of the archive."""
+        return _native.stream_oldest(self._handle)
+
     def read(self, start: int | None = None, *, published: bool = False,
              copy: bool = True) -> "Reader":
         """The durable records from that LSN on, or from the low-water mark; with `published`, lazy
@@ -136,9 +173,27 @@ class Stream(Closing):
     def __iter__(self) -> "Reader":
         return self.read()
 
+    def follow(self, start: int | None = None, *, timeout: float = math.inf,
+               published: bool = False) -> Iterator[Record]:
+        """Reader.follow of a new reader."""
+        return self.read(start, published=published).follow(timeout)
+
+    def backwards(self, before: int | None = None) -> Iterator[Record]:
+        """The records before that LSN, or all durable ones, newest first."""
+        return self.read(self.state.durable if before is None else before).backwards()
+
+    def __reversed__(self) -> Iterator[Record]:
+        return self.backwards()
+
+    def at(self, lsn: int, *, published: bool = False) -> Record:
+        """A copy of the record at that LSN. Reader.at is faster for many of them."""
+        with self.read(lsn, published=published) as reader:
+            return reader.at(lsn)
+
     def view(self, lsn: int) -> Record:
         """Its payload is a memoryview of the pool itself. Until that is released or dropped, its
-        space is not used again, and the log cannot be closed."""
+        space is not used again, and the log cannot be closed. A large record, and any record of a
+        read-only log, is a view of a copy."""
         fields = _native.stream_view(self._handle, lsn)
         if fields is not None and fields[0] == lsn:
             return Record(*fields)
@@ -148,12 +203,14 @@ class Stream(Closing):
 
 class Reader(Closing):
     """An iterator that goes on when more has been appended, as a file does; and behind a Gap. It
-    keeps the space on which it stands."""
+    keeps the space on which it stands, unless the log is read-only."""
 
     def __init__(self, handle: _native.Handle, stream: Stream, copy: bool) -> None:
         super().__init__(handle)
         self._stream, self._copy = stream, copy
         self._lock = threading.RLock()  # until a payload is copied
+        self._is_closing = False
+        self._in_pieces: object = None  # identifies the Pieces that may continue
         _readers[handle] = weakref.ref(self)
         weakref.finalize(self, _close_dropped, handle).atexit = False
 
@@ -162,10 +219,98 @@ class Reader(Closing):
 
     def __next__(self) -> Record:
         with self._lock:
+            self._in_pieces = None
             fields = _native.reader_next(self._handle, self._copy)
         if fields is None:
             raise StopIteration
         return Record(*fields) if self._copy else self._stream.view(fields[0])
+
+    def _record(self, fields: tuple[Any, ...]) -> Record:
+        return Record(*fields) if self._copy else self._stream.view(fields[0])
+
+    def wait(self, timeout: float = math.inf) -> bool:
+        """Waits until there is a record or a gap to read. Returns False when the time is over.
+        Ctrl-C interrupts it. It raises Closed when another thread closes the reader or its log."""
+        if math.isnan(timeout):
+            raise InvalidArgument(f"{timeout} is not a valid duration")
+        until = time.monotonic() + timeout
+        while not self._is_closing:
+            left = max(0, until - time.monotonic())
+            with self._lock:
+                self._in_pieces = None
+                if _native.reader_wait(self._handle, int(min(left, _WAIT_STEP) * 1e9)):
+                    return True
+            if left <= _WAIT_STEP:
+                return False
+            time.sleep(0.0001)  # The lock is not fair, and another thread may want it.
+        raise Closed("the reader is closed")
+
+    def next(self, timeout: float = math.inf) -> Record | None:
+        """Waits for the next record, as wait() does. Returns None when the time is over."""
+        until = time.monotonic() + timeout
+        while (record := next(self, None)) is None:
+            if not self.wait(until - time.monotonic()):
+                break
+        return record
+
+    def follow(self, timeout: float = math.inf) -> Iterator[Record]:
+        """The remaining records, and new ones as they arrive. It ends when none has arrived for
+        `timeout` seconds, and can be continued after Gap or Discarded."""
+        return iter(lambda: self.next(timeout), None)
+
+    def next_many(self, count: int = 256) -> list[Record]:
+        """Up to `count` records in one call. The list may be short although more records exist,
+        and is empty only at the end."""
+        if count < 1:
+            raise InvalidArgument(f"count must be at least 1, not {count}")
+        with self._lock:
+            self._in_pieces = None
+            many = _native.reader_next_many(self._handle, min(count, _MANY_MAX), self._copy)
+        return [self._record(fields) for fields in many]
+
+    def previous(self) -> Record | None:
+        """The last record before the position, or None at Stream.oldest(). The position moves to
+        that record, so next() would return it again."""
+        with self._lock:
+            self._in_pieces = None
+            fields = _native.reader_previous(self._handle, self._copy)
+        return None if fields is None else self._record(fields)
+
+    def backwards(self) -> Iterator[Record]:
+        """The records before the position, newest first."""
+        return iter(self.previous, None)
+
+    def at(self, lsn: int) -> Record:
+        """The record at that LSN, in constant time. The position moves past it."""
+        with self._lock:
+            self._in_pieces = None
+            fields = _native.reader_at(self._handle, lsn, self._copy)
+        return self._record(fields)
+
+    def next_in_pieces(self) -> "tuple[Record, Pieces] | None":
+        """The next record in constant memory, or None at the end. The record's payload is empty,
+        and the Pieces deliver its bytes."""
+        with self._lock:
+            self._in_pieces = token = object()
+            found = _native.reader_next_in_pieces(self._handle)
+        if found is None:
+            return None
+        fields, size = found
+        return Record(*fields)._replace(payload=b""), Pieces(self, token, fields[1], size)
+
+    def in_pieces(self) -> "Iterator[tuple[Record, Pieces]]":
+        """The remaining records, each as next_in_pieces() returns it."""
+        return iter(self.next_in_pieces, None)
+
+    def _next_piece(self, token: object) -> bytes:
+        with self._lock:
+            if self._in_pieces is not token:
+                raise InvalidArgument("the reader has left this record: read all of its pieces "
+                                      "before the reader's next call")
+            self._in_pieces = None  # After an exception a piece may be missing.
+            piece = _native.reader_next_piece(self._handle)
+            self._in_pieces = token
+            return piece
 
     @property
     def position(self) -> int:
@@ -175,8 +320,31 @@ class Reader(Closing):
 
     def close(self) -> None:
         if not sys.is_finalizing():  # a daemon thread may have the lock for ever
+            self._is_closing = True
             with self._lock:
                 super().close()
+
+
+class Pieces:
+    """An iterator over the bytes of one record. It raises InvalidArgument if its reader has read
+    something else meanwhile. After any exception, discard the pieces that it has delivered."""
+
+    def __init__(self, reader: Reader, token: object, first: bytes, size: int) -> None:
+        self.size = size  #: of the whole record
+        self._reader: Reader | None = reader
+        self._token, self._first, self._left = token, first, size
+
+    def __iter__(self) -> Self:
+        return self
+
+    def __next__(self) -> bytes:
+        if self._reader is None:
+            raise StopIteration
+        piece, self._first = self._first or self._reader._next_piece(self._token), b""
+        self._left -= len(piece)
+        if self._left == 0:
+            self._reader = None  # A reader that is kept alive holds space and prevents truncation.
+        return piece
 
 
 _readers: dict[_native.Handle, "weakref.ref[Reader]"] = {}

@@ -2,6 +2,7 @@
 
 #include <unistd.h>
 
+#include <algorithm>
 #include <cstring>
 
 namespace cinnabar::python {
@@ -90,10 +91,24 @@ py::bytes bytes_of(cnb_bytes bytes) {
     return {static_cast<const char*>(bytes.data), bytes.length};
 }
 
+py::bytes copy_of(cnb_bytes bytes) {
+    PyObject* const copy = PyBytes_FromStringAndSize(nullptr, static_cast<ssize_t>(bytes.length));
+    if (copy == nullptr) throw py::error_already_set();
+    char* const to = PyBytes_AsString(copy);
+    const auto* const from = static_cast<const char*>(bytes.data);
+    const auto fill = [&] { return std::copy_n(from, bytes.length, to), CNB_OK; };
+    if (bytes.length > kBytesWithGil)
+        without_gil(fill);
+    else
+        fill();
+    return py::reinterpret_steal<py::bytes>(copy);
+}
+
 PYBIND11_MODULE(_native, module) {
     py::class_<Handle>(module, "Handle").def("close", &Handle::close);
     module.def("version", cnb_version);
-    for (const auto add : {add_log, add_stream, add_reader, add_participant, add_node, add_crash})
+    for (const auto add : {add_log, add_storage, add_stream, add_record_writer, add_reader,
+                           add_participant, add_checkpoint, add_node, add_crash})
         add(module);
 }
 

@@ -15,11 +15,17 @@ namespace cinnabar::python {
 namespace py = pybind11;
 
 void add_log(py::module_& module);
+void add_storage(py::module_& module);
 void add_stream(py::module_& module);
+void add_record_writer(py::module_& module);
 void add_reader(py::module_& module);
 void add_participant(py::module_& module);
+void add_checkpoint(py::module_& module);
 void add_node(py::module_& module);
 void add_crash(py::module_& module);
+
+// A call that copies more than this releases the GIL.
+inline constexpr size_t kBytesWithGil = size_t{1} << 20;
 
 // Raises what is an error; and first what a callback of this thread has left.
 int32_t check(int32_t result);
@@ -27,15 +33,19 @@ int32_t check(int32_t result);
 // An interpreter that ends unwinds the threads that want the GIL, which the library cannot bear.
 [[noreturn]] void sleep_for_ever();
 
-template <class Call>
-int32_t without_gil(const Call& call) {
-    PyThreadState* const state = PyEval_SaveThread();
-    const int32_t result = call();
+inline void take_gil_back(PyThreadState* state) {
     try {
         PyEval_RestoreThread(state);
     } catch (...) {
         sleep_for_ever();
     }
+}
+
+template <class Call>
+int32_t without_gil(const Call& call) {
+    PyThreadState* const state = PyEval_SaveThread();
+    const int32_t result = call();
+    take_gil_back(state);
     return result;
 }
 
@@ -113,12 +123,22 @@ class Buffer {
     Py_buffer view_ = {};
 };
 
+// Writes a buffer to a record writer or a checkpoint writer, and returns its length.
+template <auto kWrite>
+size_t write_to(const Handle& writer, py::handle data) {
+    const Buffer bytes(data);
+    blocking(kWrite, writer, bytes.data(), bytes.size());
+    return bytes.size();
+}
+
 // Raises where C would read less.
 const char* c_text(const std::string& text);
 py::str str_of(const char* text);
 // Frees it.
 py::str take_text(char* text);
 py::bytes bytes_of(cnb_bytes bytes);
+// The same for bytes that no other thread can invalidate. It releases the GIL for a long copy.
+py::bytes copy_of(cnb_bytes bytes);
 // Of the tuple that the package makes, which outlives them.
 cnb_open_options open_options_of(const py::tuple& options);
 

@@ -1,4 +1,4 @@
-// Pools, streams and readers.
+// Pools, streams, record writers and readers.
 #include <list>
 
 #include "border.hpp"
@@ -9,7 +9,8 @@ namespace {
 
 using Name = const std::string&;
 
-// A record in the pool itself, with a reader that stands on it and that nobody else has.
+// A record in the pool itself or in the reader, with a reader that stands on it and that nobody
+// else has.
 struct View {
     py::object reader;
     cnb_bytes payload;
@@ -27,17 +28,45 @@ cnb_append_options append_options_of(py::handle stated) try {
         "service and kind must be integers from 0 to 65535, and previous must be an LSN");
 }
 
+// The GIL guards this count. An append may wait for an open record writer, whose thread needs the
+// GIL to end its record, so no append keeps the GIL while there is one.
+size_t record_writers = 0;
+
+// It is set during a call that began with the GIL. If the call releases the GIL after all, it
+// stores the thread's state there.
+thread_local PyThreadState** released_state = nullptr;
+
+// Another thread may begin a record while the callback runs, so the append goes on without the GIL.
+void on_low_space(void* context, const char* stream, uint32_t free, const char* holder) {
+    PyThreadState** const state = std::exchange(released_state, nullptr);
+    called_back([&] {
+        return call_python(object_at(context), str_of(stream), free, str_of(holder)), CNB_OK;
+    });
+    if (state != nullptr && *state == nullptr) *state = PyEval_SaveThread();
+    released_state = state;
+}
+
+template <class Call>
+int32_t with_gil(const Call& call) {
+    PyThreadState* state = nullptr;
+    released_state = &state;
+    const int32_t result = call();
+    released_state = nullptr;
+    if (state != nullptr) take_gil_back(state);
+    return result;
+}
+
 // To get the GIL back from another thread takes 50,000 forces on persistent memory.
 template <class Call>
 void blocking_if(bool may_block, const Call& call) {
-    check(may_block ? without_gil(call) : call());
+    check(may_block || record_writers != 0 ? without_gil(call) : with_gil(call));
 }
 
 uint64_t append(const Handle& stream, bool may_block, py::handle record, py::handle options) {
     const Buffer bytes(record);
     const cnb_append_options how = append_options_of(options);
     uint64_t lsn = 0;
-    blocking_if(may_block,
+    blocking_if(may_block || bytes.size() > kBytesWithGil,
                 [&] { return cnb_stream_append(stream, bytes.data(), bytes.size(), &how, &lsn); });
     return lsn;
 }
@@ -48,11 +77,13 @@ struct Buffers {
         for (const py::handle object : objects) {
             const Buffer& bytes = held.emplace_back(object);
             all.push_back({bytes.data(), bytes.size()});
+            total_bytes += bytes.size();
         }
     }
 
     std::list<Buffer> held;
     std::vector<cnb_bytes> all;
+    size_t total_bytes = 0;
 };
 
 uint64_t gather(const Handle& stream, bool may_block, const py::iterable& pieces,
@@ -60,7 +91,7 @@ uint64_t gather(const Handle& stream, bool may_block, const py::iterable& pieces
     const Buffers buffers(pieces);
     const cnb_append_options how = append_options_of(options);
     uint64_t lsn = 0;
-    blocking_if(may_block, [&] {
+    blocking_if(may_block || buffers.total_bytes > kBytesWithGil, [&] {
         return cnb_stream_gather(stream, buffers.all.data(), buffers.all.size(), &how, &lsn);
     });
     return lsn;
@@ -68,13 +99,10 @@ uint64_t gather(const Handle& stream, bool may_block, const py::iterable& pieces
 
 std::vector<uint64_t> append_batch(const Handle& stream, bool may_block,
                                    const py::iterable& records, py::handle options) {
-    constexpr size_t kBytesWithGil = size_t{1} << 20;
     const Buffers buffers(records);
     const cnb_append_options how = append_options_of(options);
-    size_t bytes = 0;
-    for (const cnb_bytes& record : buffers.all) bytes += record.length;
     std::vector<uint64_t> lsns(buffers.all.size());
-    blocking_if(may_block || bytes > kBytesWithGil, [&] {
+    blocking_if(may_block || buffers.total_bytes > kBytesWithGil, [&] {
         return cnb_stream_append_batch(stream, buffers.all.data(), lsns.size(), &how, lsns.data(),
                                        nullptr);
     });
@@ -97,6 +125,16 @@ std::optional<uint64_t> append_many(const Handle& stream, py::handle records, si
     return count == 0 ? std::nullopt : std::optional(last);
 }
 
+py::object begin_record(const Handle& stream, py::handle options) {
+    const cnb_append_options how = append_options_of(options);
+    const py::capsule counted(&record_writers, [](void*) { --record_writers; });
+    ++record_writers;
+    const py::tuple needs = py::make_tuple(stream.self(), counted);
+    cnb_record_writer* writer = nullptr;
+    blocking(cnb_stream_begin_record, stream, &how, &writer);
+    return Handle::make(writer, needs);
+}
+
 py::object open_reader(const Handle& stream, std::optional<uint64_t> from, bool published) {
     cnb_reader* reader = nullptr;
     const uint32_t up_to = published ? CNB_UP_TO_PUBLISHED : CNB_UP_TO_DURABLE;
@@ -104,28 +142,40 @@ py::object open_reader(const Handle& stream, std::optional<uint64_t> from, bool 
     return Handle::make(reader, stream.self());
 }
 
-// Its fields as the package's Record has them. None: there is none.
-template <class Payload>
-py::object next_record(const Handle& reader, const Payload& payload_of) {
+cnb_record empty_record() {
     cnb_record record = {};
     record.size = sizeof record;
-    if (blocking(cnb_reader_next, reader, &record) == CNB_END) return py::none();
-    const py::object payload = payload_of(record.payload);
+    return record;
+}
+
+// Its fields as the package's Record has them.
+py::object record_fields(const cnb_record& record, const py::object& payload) {
     return py::make_tuple(record.lsn, payload, record.origin, record.service, record.kind,
                           record.previous == 0 ? std::nullopt : std::optional(record.previous),
                           record.forced != 0, record.known_durable != 0);
+}
+
+py::object copied_fields(const cnb_record& record, bool with_payload) {
+    return record_fields(record, copy_of(with_payload ? record.payload : cnb_bytes{}));
+}
+
+// All payloads are copied first. Making a tuple may start the garbage collector, and a finalizer
+// may close the reader.
+py::list next_records(const Handle& reader, size_t capacity, bool with_payload) {
+    std::vector<cnb_record> records(capacity, empty_record());
+    size_t count = 0;
+    blocking(cnb_reader_next_many, reader, records.data(), capacity, &count);
+    std::vector<py::bytes> payloads(count);
+    for (size_t i = 0; with_payload && i < count; ++i) payloads[i] = copy_of(records[i].payload);
+    py::list all;
+    for (size_t i = 0; i < count; ++i) all.append(record_fields(records[i], payloads[i]));
+    return all;
 }
 
 }  // namespace
 
 cnb_open_options open_options_of(const py::tuple& options) try {
     const auto number = [&](size_t at) { return options[at].cast<uint32_t>(); };
-    const auto on_low_space = [](void* context, const char* stream, uint32_t free,
-                                 const char* holder) {
-        called_back([&] {
-            return call_python(object_at(context), str_of(stream), free, str_of(holder)), CNB_OK;
-        });
-    };
     return {.size = sizeof(cnb_open_options),
             .read_only = number(0),
             .emulate = number(1),
@@ -135,15 +185,16 @@ cnb_open_options open_options_of(const py::tuple& options) try {
             .spare_segments = number(5),
             .forced_cached = number(6),
             .low_space_segments = number(7),
-            .on_low_space = options[8].is_none() ? nullptr : +on_low_space,
+            .on_low_space = options[8].is_none() ? nullptr : on_low_space,
             .context = options[8].ptr()};
 } catch (const py::cast_error&) {
     throw py::value_error("numeric Options must be integers from 0 to 2**32 - 1");
 }
 
 void add_log(py::module_& module) {
-    module.def("log_create", [](Name path, uint64_t pool_bytes, uint64_t segment_bytes) {
-        const cnb_create_options options{sizeof options, pool_bytes, segment_bytes};
+    module.def("log_create", [](Name path, uint64_t pool_bytes, uint64_t segment_bytes,
+                                uint64_t max_pool_bytes) {
+        const cnb_create_options options{sizeof options, pool_bytes, segment_bytes, max_pool_bytes};
         blocking(cnb_log_create, c_text(path), &options);
     });
     module.def("log_open", [](Name path, const py::tuple& stated) {
@@ -194,6 +245,33 @@ void add_log(py::module_& module) {
     });
 }
 
+void add_storage(py::module_& module) {
+    module.def("log_grow", [](const Handle& log, uint64_t pool_bytes) {
+        blocking(cnb_log_grow, log, pool_bytes);
+    });
+    module.def("log_set_archive", [](const Handle& log, Name folder) {
+        blocking(cnb_log_set_archive, log, c_text(folder));
+    });
+    module.def("log_get_archive", [](const Handle& log) {
+        char* folder = nullptr;
+        blocking(cnb_log_get_archive, log, &folder);
+        return py::bytes(std::unique_ptr<char, void (*)(void*)>(folder, std::free).get());
+    });
+    module.def(
+        "log_restore", [](Name backup, Name archive, Name to, uint64_t until, Name stream,
+                          uint64_t pool_bytes, bool with_released, uint32_t lock_timeout_ms) {
+            const cnb_restore_options options{.size = sizeof options,
+                                              .until = until,
+                                              .stream = c_text(stream),
+                                              .pool_bytes = pool_bytes,
+                                              .with_released = with_released,
+                                              .lock_timeout_ms = lock_timeout_ms};
+            char* json = nullptr;
+            blocking(cnb_log_restore, c_text(backup), c_text(archive), c_text(to), &options, &json);
+            return take_text(json);
+        });
+}
+
 void add_stream(py::module_& module) {
     module.def("stream_open", [](const Handle& log, Name name, uint32_t flags) {
         cnb_stream* stream = nullptr;
@@ -235,6 +313,14 @@ void add_stream(py::module_& module) {
         blocking(cnb_stream_locate, stream, origin, &lsn);
         return lsn;
     });
+    module.def("stream_truncate_after", [](const Handle& stream, uint64_t lsn) {
+        blocking(cnb_stream_truncate_after, stream, lsn);
+    });
+    module.def("stream_oldest", [](const Handle& stream) {
+        uint64_t lsn = 0;
+        blocking(cnb_stream_oldest, stream, &lsn);
+        return lsn;
+    });
     module.def("stream_state", [](const Handle& stream) {
         cnb_stream_state s = {};
         s.size = sizeof s;
@@ -242,6 +328,16 @@ void add_stream(py::module_& module) {
         return py::make_tuple(s.low_water, s.oldest_end, s.durable, s.published, s.appended,
                               s.record_bytes_max, s.records, s.forces, s.payload_bytes, s.fences,
                               s.lines, s.bytes);
+    });
+}
+
+void add_record_writer(py::module_& module) {
+    module.def("stream_begin_record", begin_record);
+    module.def("record_writer_write", write_to<cnb_record_writer_write>);
+    module.def("record_writer_finish", [](const Handle& writer) {
+        uint64_t lsn = 0;
+        blocking(cnb_record_writer_finish, writer, &lsn);
+        return lsn;
     });
 }
 
@@ -253,19 +349,49 @@ void add_reader(py::module_& module) {
     module.def("reader_open", open_reader);
     // No other thread closes it meanwhile, or reads on.
     module.def("reader_next", [](const Handle& reader, bool with_payload) {
-        return next_record(
-            reader, [&](cnb_bytes bytes) { return bytes_of(with_payload ? bytes : cnb_bytes{}); });
+        cnb_record record = empty_record();
+        const int32_t result = with_payload
+                                   ? blocking(cnb_reader_next, reader, &record)
+                                   : blocking(cnb_reader_next_in_pieces, reader, &record, nullptr);
+        return result == CNB_END ? py::none() : copied_fields(record, with_payload);
+    });
+    module.def("reader_wait", [](const Handle& reader, int64_t timeout_ns) {
+        return blocking(cnb_reader_wait, reader, timeout_ns) == CNB_OK;
+    });
+    module.def("reader_next_in_pieces", [](const Handle& reader) -> py::object {
+        cnb_record record = empty_record();
+        uint64_t bytes = 0;
+        if (blocking(cnb_reader_next_in_pieces, reader, &record, &bytes) == CNB_END)
+            return py::none();
+        return py::make_tuple(copied_fields(record, true), bytes);
+    });
+    module.def("reader_next_piece", [](const Handle& reader) {
+        cnb_bytes piece = {};
+        blocking(cnb_reader_next_piece, reader, &piece);
+        return copy_of(piece);
+    });
+    module.def("reader_next_many", next_records);
+    module.def("reader_previous", [](const Handle& reader, bool with_payload) {
+        cnb_record record = empty_record();
+        const int32_t result = blocking(cnb_reader_previous, reader, &record);
+        return result == CNB_END ? py::none() : copied_fields(record, with_payload);
+    });
+    module.def("reader_at", [](const Handle& reader, uint64_t lsn, bool with_payload) {
+        cnb_record record = empty_record();
+        blocking(cnb_reader_at, reader, lsn, &record);
+        return copied_fields(record, with_payload);
     });
     module.def("reader_position", [](const Handle& reader) {
         uint64_t lsn = 0;
         check(cnb_reader_position(reader, &lsn));
         return lsn;
     });
-    module.def("stream_view", [](const Handle& stream, uint64_t lsn) {
+    module.def("stream_view", [](const Handle& stream, uint64_t lsn) -> py::object {
         const py::object reader = open_reader(stream, lsn, true);
-        return next_record(reader.cast<const Handle&>(), [&](cnb_bytes bytes) {
-            return py::memoryview(py::cast(View{reader, bytes}));
-        });
+        cnb_record record = empty_record();
+        if (blocking(cnb_reader_next, reader.cast<const Handle&>(), &record) == CNB_END)
+            return py::none();
+        return record_fields(record, py::memoryview(py::cast(View{reader, record.payload})));
     });
 }
 

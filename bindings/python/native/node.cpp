@@ -1,4 +1,6 @@
 // Nodes, transactions and participants. All of them may wait for a thread that is in a callback.
+#include <algorithm>
+
 #include "border.hpp"
 
 namespace cinnabar::python {
@@ -10,19 +12,22 @@ using Tid = std::tuple<uint64_t, uint64_t, uint64_t>;
 cnb_tid c_tid(const Tid& tid) {
     return std::make_from_tuple<cnb_tid>(tid);
 }
+std::vector<cnb_tid> c_tids(const std::vector<Tid>& tids) {
+    std::vector<cnb_tid> all(tids.size());
+    std::ranges::transform(tids, all.begin(), c_tid);
+    return all;
+}
 Tid tid_of(const cnb_tid& tid) {
     return {tid.node, tid.incarnation, tid.sequence};
 }
 py::object fields_of(const cnb_written& one) {
-    const py::bytes payload = bytes_of(one.payload);
+    const py::bytes payload = copy_of(one.payload);
     return py::make_tuple(one.lsn, payload, tid_of(one.tid), one.kind, one.outcome);
 }
 
-int32_t recover(void* context, const cnb_bytes* checkpoint, cnb_replay* replay) {
+int32_t recover(void* context, cnb_replay* replay) {
     return called_back([&] {
-        const py::object state =
-            checkpoint != nullptr ? py::object(bytes_of(*checkpoint)) : py::none();
-        return call_python(object_at(context).attr("recover"), state, Handle::make(replay))
+        return call_python(object_at(context).attr("recover"), Handle::make(replay))
             .cast<int32_t>();
     });
 }
@@ -81,8 +86,15 @@ py::object open_node(const std::optional<std::string>& path, uint64_t id, bool r
 void add_participant(py::module_& module) {
     module.def("participant_open", [](const std::string& name, uint32_t role, bool keeps_records,
                                       const py::object& callbacks) {
-        const cnb_participant_options options{sizeof options, c_text(name), role, keeps_records,
-                                              recover,        vote,         end,  callbacks.ptr()};
+        const cnb_participant_options options{.size = sizeof options,
+                                              .name = c_text(name),
+                                              .role = role,
+                                              .keeps_records = keeps_records,
+                                              .recover = nullptr,
+                                              .vote = vote,
+                                              .end = end,
+                                              .context = callbacks.ptr(),
+                                              .recover_in_pieces = recover};
         cnb_participant* participant = nullptr;
         check(cnb_participant_open(&options, &participant));
         return Handle::make(participant, callbacks);
@@ -95,8 +107,7 @@ void add_participant(py::module_& module) {
     module.def("participant_checkpoint",
                [](const Handle& participant, py::handle state, const std::vector<Tid>& open) {
                    const Buffer bytes(state);
-                   std::vector<cnb_tid> tids;
-                   for (const Tid& tid : open) tids.push_back(c_tid(tid));
+                   const std::vector<cnb_tid> tids = c_tids(open);
                    blocking(cnb_participant_checkpoint, participant, bytes.data(), bytes.size(),
                             tids.data(), tids.size());
                });
@@ -121,6 +132,29 @@ void add_participant(py::module_& module) {
     module.def("question_append", append_to<cnb_question_append>);
     module.def("question_answer", [](const Handle& question, int32_t given) {
         blocking(cnb_question_answer, question, given);
+    });
+}
+
+void add_checkpoint(py::module_& module) {
+    module.def("participant_begin_checkpoint", [](const Handle& participant,
+                                                  const std::vector<Tid>& open) {
+        const std::vector<cnb_tid> tids = c_tids(open);
+        cnb_checkpoint_writer* writer = nullptr;
+        blocking(cnb_participant_begin_checkpoint, participant, tids.data(), tids.size(), &writer);
+        return Handle::make(writer);
+    });
+    module.def("checkpoint_writer_write", write_to<cnb_checkpoint_writer_write>);
+    module.def("checkpoint_writer_finish",
+               [](const Handle& writer) { blocking(cnb_checkpoint_writer_finish, writer); });
+    module.def("replay_checkpoint_bytes", [](const Handle& replay) {
+        uint64_t bytes = 0;
+        const int32_t result = check(cnb_replay_checkpoint_bytes(replay, &bytes));
+        return result == CNB_END ? std::nullopt : std::optional(bytes);
+    });
+    module.def("replay_next_checkpoint_piece", [](const Handle& replay) {
+        cnb_bytes piece = {};
+        blocking(cnb_replay_next_checkpoint_piece, replay, &piece);
+        return copy_of(piece);
     });
 }
 

@@ -31,7 +31,7 @@ static inline int says(char* report, const char* what) {
 }
 
 static inline void make_pool(const char* path) {
-    const cnb_create_options small = {sizeof small, 12 << 20, 64 << 10};
+    const cnb_create_options small = {sizeof small, 12 << 20, 64 << 10, 0};
     OK(cnb_log_create(path, &small));
 }
 

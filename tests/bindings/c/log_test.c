@@ -80,14 +80,14 @@ static void a_batch_comes_back(void) {
 }
 
 static void a_refused_batch_appends_nothing(void) {
-    static char much[64 << 10];
+    static char much[12 << 20];
     static cnb_bytes many[2000];
     cnb_log* log;
     cnb_stream* stream = open_stream("refused", CNB_STREAM_RESERVE, &log);
     const uint64_t end = state_of(stream).appended;
     uint64_t lsns[2] = {1, 1}, last = 1;
     cnb_bytes two[] = {{"ok", 2}, {much, sizeof much}};
-    FAILS(RECORD_TOO_LARGE, cnb_stream_append_batch(stream, two, 2, NULL, lsns, &last));
+    FAILS(FULL, cnb_stream_append_batch(stream, two, 2, NULL, lsns, &last));
     two[1].length = 0;
     FAILS(INVALID_ARGUMENT, cnb_stream_append_batch(stream, two, 2, NULL, lsns, &last));
     two[1] = (cnb_bytes){NULL, 1};
@@ -165,6 +165,118 @@ static void damage_has_a_position(void) {
     OK(cnb_close(log));
 }
 
+static void a_large_record_comes_back_in_pieces(void) {
+    static char data[1000000];
+    for (size_t i = 0; i < sizeof data; ++i) data[i] = (char)(i % 251);
+    cnb_log* log;
+    cnb_stream* stream = open_stream("large", 0, &log);
+    const cnb_append_options tagged = {.size = sizeof tagged, .kind = 9};
+    cnb_record_writer* writer;
+    uint64_t lsn, bytes;
+    OK(cnb_stream_begin_record(stream, NULL, &writer));
+    OK(cnb_record_writer_write(writer, data, sizeof data));
+    OK(cnb_close(writer));  // This abandons the record.
+    OK(cnb_stream_begin_record(stream, &tagged, &writer));
+    for (size_t at = 0; at < sizeof data; at += 1000)
+        OK(cnb_record_writer_write(writer, data + at, 1000));
+    OK(cnb_record_writer_finish(writer, &lsn));
+    FAILS(ENDED, cnb_record_writer_finish(writer, NULL));
+
+    cnb_reader* reader;
+    cnb_record record = {.size = sizeof record};
+    OK(cnb_reader_open(stream, CNB_NO_LSN, CNB_UP_TO_DURABLE, &reader));
+    OK(cnb_reader_next_in_pieces(reader, &record, &bytes));
+    EXPECT(record.lsn == lsn && record.kind == 9 && bytes == sizeof data &&
+           record.payload.length < bytes);
+    size_t at = 0;
+    int32_t result = CNB_OK;
+    for (cnb_bytes piece = record.payload; result == CNB_OK;
+         result = cnb_reader_next_piece(reader, &piece)) {
+        EXPECT(memcmp(piece.data, data + at, piece.length) == 0);
+        at += piece.length;
+    }
+    EXPECT(result == CNB_END && at == sizeof data);
+    OK(cnb_reader_at(reader, lsn, &record));
+    EXPECT(record.payload.length == sizeof data && memcmp(record.payload.data, data, at) == 0);
+    OK(cnb_close(reader));
+    OK(cnb_close(log));
+}
+
+static void a_live_reader_sees_a_batch_and_its_truncation(void) {
+    cnb_log *log, *live;
+    cnb_stream *stream = open_stream("live", 0, &log), *followed;
+    cnb_reader* reader;
+    char* json;
+    const cnb_open_options read_only = {.size = sizeof read_only, .read_only = 1};
+    OK(cnb_log_open("live", &read_only, &live));
+    OK(cnb_log_info(live, &json));
+    EXPECT(says(json, "\"has_writer\":true"));
+    OK(cnb_stream_open(live, "ore", 0, &followed));
+    OK(cnb_reader_open(followed, CNB_NO_LSN, CNB_UP_TO_DURABLE, &reader));
+    EXPECT(cnb_reader_wait(reader, 0) == CNB_END);
+    EXPECT(cnb_reader_next_within(reader, 60000000, NULL) == CNB_END);
+
+    const cnb_append_options atomic = {.size = sizeof atomic, .flags = CNB_APPEND_ATOMIC};
+    uint64_t lsns[3];
+    OK(cnb_stream_append_batch(stream, (cnb_bytes[]){{"a", 1}, {"b", 1}, {"c", 1}}, 3, &atomic,
+                               lsns, NULL));
+    EXPECT(lsns[0] == 128);  // The frame that makes the batch atomic comes first.
+    struct {
+        cnb_record known;
+        uint64_t later;
+    } many[4] = {{.known.size = sizeof *many, .later = 7}};
+    size_t count;
+    OK(cnb_reader_wait(reader, -1));
+    FAILS(INVALID_ARGUMENT, cnb_reader_next_many(reader, &many->known, 0, &count));
+    OK(cnb_reader_next_many(reader, &many->known, 4, &count));
+    EXPECT(count == 3 && many[0].later == 7 && equals(many[2].known.payload, "c"));
+
+    cnb_record record = {.size = sizeof record};
+    OK(cnb_stream_truncate_after(stream, lsns[0]));
+    OK(cnb_stream_append(stream, "d", 1, NULL, NULL));
+    FAILS(DISCARDED, cnb_reader_next_within(reader, -1, &record));
+    OK(cnb_reader_next_within(reader, -1, &record));
+    for (int i = 0; i < 2; ++i) {
+        OK(cnb_reader_previous(reader, &record));
+        EXPECT(equals(record.payload, i == 0 ? "d" : "a"));
+    }
+    EXPECT(cnb_reader_previous(reader, &record) == CNB_END);
+    OK(cnb_close(reader));
+    OK(cnb_close(live));
+    OK(cnb_close(log));
+}
+
+static void a_pool_grows_and_is_restored(void) {
+    static char much[1 << 20];
+    const cnb_create_options growing = {sizeof growing, 12 << 20, 64 << 10, 32 << 20};
+    OK(cnb_log_create("growing", &growing));
+    cnb_log* log;
+    cnb_stream* stream = open_stream("growing", 0, &log);
+    uint16_t service;
+    uint64_t lsns[13], oldest;
+    char* text;
+    OK(cnb_log_add_service(log, "ore", "mine", CNB_HOLD_FROM_LOW_WATER, &service));
+    OK(cnb_log_set_archive(log, "archive"));
+    OK(cnb_log_get_archive(log, &text));
+    EXPECT(says(text, "/archive"));
+    OK(cnb_log_copy("growing", "backup", 0, NULL));
+    for (int i = 0; i < 13; ++i) OK(cnb_stream_append(stream, much, sizeof much, NULL, &lsns[i]));
+    FAILS(INVALID_ARGUMENT, cnb_log_grow(log, 12 << 20));
+    OK(cnb_log_grow(log, 40 << 20));
+    OK(cnb_log_info(log, &text));
+    EXPECT(says(text, "\"pool_bytes\":41943040"));
+    OK(cnb_log_release(log, service, lsns[4]));
+    OK(cnb_stream_oldest(stream, &oldest));
+    EXPECT(oldest <= lsns[0]);
+    const cnb_restore_options two = {.size = sizeof two, .until = lsns[1]};
+    OK(cnb_log_restore("backup", "archive", "restored", &two, &text));
+    EXPECT(says(text, "\"records\":2"));
+    OK(cnb_log_set_archive(log, NULL));
+    OK(cnb_stream_oldest(stream, &oldest));
+    EXPECT(oldest == lsns[4]);
+    OK(cnb_close(log));
+}
+
 int main(void) {
     EXPECT(cnb_abi_version() == CNB_ABI_VERSION && CNB_NO_LSN == UINT64_MAX);
     records_come_back();
@@ -172,4 +284,7 @@ int main(void) {
     a_refused_batch_appends_nothing();
     a_full_log_is_released();
     damage_has_a_position();
+    a_large_record_comes_back_in_pieces();
+    a_live_reader_sees_a_batch_and_its_truncation();
+    a_pool_grows_and_is_restored();
 }

@@ -98,6 +98,55 @@ static void threads(void) {
     }
 }
 
+static char large[100000];
+
+static void* read_until_closed(void* reader) {
+    FAILS(CLOSED, cnb_reader_next_within(reader, -1, NULL));
+    return NULL;
+}
+static void* write_until_closed(void* writer) {
+    const int32_t result = cnb_record_writer_write(writer, large, sizeof large);
+    EXPECT(result == CNB_OK || result == CNB_E_CLOSED);
+    return NULL;
+}
+
+// The calls wait for a record that is never finished, on handles that are newer than its writer.
+static void closing_ends_calls_that_wait(void) {
+    pthread_t others[3];
+    cnb_log* log;
+    cnb_stream *stream = open_stream("waits", CNB_STREAM_MANY_WRITERS, &log), *newer;
+    cnb_record_writer *first, *second;
+    cnb_reader* reader;
+    OK(cnb_stream_begin_record(stream, NULL, &first));
+    OK(cnb_record_writer_write(first, large, sizeof large));
+    OK(cnb_stream_open(log, "ore", 0, &newer));
+    OK(cnb_stream_begin_record(newer, NULL, &second));
+    OK(cnb_reader_open(stream, CNB_NO_LSN, CNB_UP_TO_DURABLE, &reader));
+    pthread_create(&others[0], NULL, read_until_closed, reader);
+    pthread_create(&others[1], NULL, write_until_closed, second);
+    pthread_create(&others[2], NULL, append_until_closed, newer);
+    usleep(70000);
+    alarm(60);
+    OK(cnb_close(reader));
+    OK(cnb_close(log));
+    for (int i = 0; i < 3; ++i) pthread_join(others[i], NULL);
+    alarm(0);
+    FAILS(CLOSED, cnb_record_writer_finish(first, NULL));
+}
+
+static void options_of_an_older_size(void) {
+    cnb_create_options options = {24, 12 << 20, 64 << 10, 32 << 20};
+    cnb_log* log;
+    char* json;
+    OK(cnb_log_create("older", &options));
+    open_stream("older", 0, &log);
+    OK(cnb_log_info(log, &json));
+    EXPECT(says(json, "\"max_pool_bytes\":0,"));
+    OK(cnb_close(log));
+    options.size = 28;
+    FAILS(INVALID_ARGUMENT, cnb_log_create("between", &options));
+}
+
 static int low_space_calls;
 static void close_when_low(void* log, const char* stream, uint32_t left, const char* holder) {
     EXPECT(strcmp(stream, "ore") == 0 && left < 1000 && *holder != 0);
@@ -149,6 +198,8 @@ int main(void) {
     handles();
     arguments();
     threads();
+    closing_ends_calls_that_wait();
+    options_of_an_older_size();
     closing_within_a_call();
     a_forked_child();
 }

@@ -26,6 +26,23 @@ static int32_t recover(void* context, const cnb_bytes* checkpoint, cnb_replay* r
         if (written.outcome == CNB_COMMITTED) add_to(&till.sum, &written);
     return result;
 }
+static char state[1000000];
+static int32_t recover_in_pieces(void* bytes_read, cnb_replay* replay) {
+    uint64_t bytes, *at = bytes_read;
+    cnb_bytes piece;
+    int32_t result = cnb_replay_checkpoint_bytes(replay, &bytes);
+    if (result != CNB_OK) return result;
+    for (*at = 0; (result = cnb_replay_next_checkpoint_piece(replay, &piece)) == CNB_OK;
+         *at += piece.length)
+        EXPECT(piece.length < bytes && memcmp(piece.data, state + *at, piece.length) == 0);
+    EXPECT(*at == bytes);
+    return result;
+}
+static int32_t recover_whole(void* bytes_read, const cnb_bytes* checkpoint, cnb_replay* replay) {
+    EXPECT(replay != NULL && memcmp(checkpoint->data, state, checkpoint->length) == 0);
+    *(uint64_t*)bytes_read = checkpoint->length;
+    return CNB_OK;
+}
 static int32_t vote(void* context, cnb_tid tid, cnb_question* question) {
     EXPECT(context == &till && tid.node == 3);
     FAILS(BUSY, cnb_close(till.node));
@@ -48,8 +65,9 @@ static void note_ending(void* heard, uint32_t how) {
 static void restart(void) {
     OK(cnb_close(till.node));
     OK(cnb_close(till.self));
-    const cnb_participant_options own = {sizeof own, "till", CNB_TWO_PHASE, 1,
-                                         recover,    vote,   end,           &till};
+    // With the size of ABI version 3, the last field must be ignored.
+    const cnb_participant_options own = {56,  "till", CNB_TWO_PHASE,    1, recover, vote,
+                                         end, &till,  recover_in_pieces};
     OK(cnb_participant_open(&own, &till.self));
     const cnb_node_options options = {.size = sizeof options,
                                       .id = 3,
@@ -89,6 +107,39 @@ static void* answer_later(void* transaction) {
     return NULL;
 }
 
+static void a_checkpoint_comes_back_in_pieces_or_whole(void) {
+    for (size_t i = 0; i < sizeof state; ++i) state[i] = (char)(i % 251);
+    uint64_t bytes_read;
+    cnb_participant* store;
+    cnb_node* node;
+    cnb_checkpoint_writer* writer;
+    cnb_participant_options own = {sizeof own, "store",       CNB_TWO_PHASE,
+                                   1,          recover_whole, NULL,
+                                   end,        &bytes_read,   recover_in_pieces};
+    const cnb_node_options options = {
+        .size = sizeof options, .participants = &store, .participant_count = 1};
+    FAILS(INVALID_ARGUMENT, cnb_participant_open(&own, &store));
+    make_pool("large");
+    for (int run = 0; run < 3; ++run) {
+        bytes_read = 0;
+        own.recover = run == 2 ? recover_whole : NULL;
+        own.recover_in_pieces = run == 2 ? NULL : recover_in_pieces;
+        OK(cnb_participant_open(&own, &store));
+        OK(cnb_node_open("large", &options, &node));
+        EXPECT(bytes_read == (run == 0 ? 0 : sizeof state));
+        OK(cnb_participant_begin_checkpoint(store, NULL, 0, &writer));
+        FAILS(WORKING, cnb_participant_checkpoint(store, "", 0, NULL, 0));
+        OK(cnb_checkpoint_writer_write(writer, state, 300000));
+        if (run == 0) {
+            OK(cnb_checkpoint_writer_write(writer, state + 300000, sizeof state - 300000));
+            OK(cnb_checkpoint_writer_finish(writer));
+        }
+        OK(cnb_close(store));
+        OK(cnb_close(node));
+        FAILS(CLOSED, cnb_checkpoint_writer_finish(writer));
+    }
+}
+
 int main(void) {
     uint32_t outcome, forces, heard = 0;
     const char* reason;
@@ -124,4 +175,5 @@ int main(void) {
     FAILS(CLOSED, cnb_transaction_commit(transaction));
     OK(cnb_close(till.node));
     FAILS(CLOSED, cnb_participant_enter(till.self, tid, &work));
+    a_checkpoint_comes_back_in_pieces_or_whole();
 }

@@ -5,6 +5,13 @@ import subprocess
 
 import pytest
 
+ADDED_IN_4 = """
+    checkpoint_writer_finish checkpoint_writer_write log_get_archive log_grow log_restore
+    log_set_archive participant_begin_checkpoint reader_at reader_next_in_pieces reader_next_many
+    reader_next_piece reader_next_within reader_previous reader_wait record_writer_finish
+    record_writer_write replay_checkpoint_bytes replay_next_checkpoint_piece stream_begin_record
+    stream_oldest stream_truncate_after""".split()
+
 
 @pytest.fixture
 def header(source):
@@ -20,8 +27,8 @@ def test_the_library_shows_what_the_header_names_and_no_more(header, source, lib
     named = sorted(re.findall(r"\b(cnb_\w+)\(", header))
     assert sorted(re.findall(r"cnb_\w+", (source / "bindings/c/cinnabar.map").read_text())) == named
     shown = subprocess.check_output(["nm", "-Dj", "--defined-only", library._name], text=True)
-    added = {"cnb_stream_append_batch": 2}
-    assert set(shown.split()) == {"CINNABAR_1", "CINNABAR_2",
+    added = {"cnb_stream_append_batch": 2} | {f"cnb_{name}": 4 for name in ADDED_IN_4}
+    assert set(shown.split()) == {"CINNABAR_1", "CINNABAR_2", "CINNABAR_4",
                                   *(f"{name}@@CINNABAR_{added.get(name, 1)}" for name in named)}
 
 
@@ -44,4 +51,5 @@ def test_each_function_refuses_what_is_no_handle(header, library, handle, said):
         others = [ctypes.create_string_buffer(8) if re.search(r"\*\*|char\*", one) else None
                   for one in parameters.split(",")[1:] if "cnb_tid tid" not in one]
         assert library[name](ctypes.c_void_p(handle), *others, *[None] * 9) < 0, name
-        assert library.cnb_error_message() == b"the %s %s" % (kind.encode(), said), name
+        noun = kind.replace("_", " ").encode()
+        assert library.cnb_error_message() == b"the %s %s" % (noun, said), name

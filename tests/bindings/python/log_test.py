@@ -2,9 +2,11 @@
 import array
 import concurrent.futures
 import contextlib
+import faulthandler
 import gc
 import os
 import pickle
+import signal
 import sys
 import threading
 import time
@@ -26,6 +28,14 @@ def log(pool):
 @pytest.fixture
 def stream(log):
     return log.stream("ore", create=True, reserve=True)
+
+
+@pytest.fixture
+def watchdog():
+    """Ends the process after a deadlock, also one that holds the GIL."""
+    faulthandler.dump_traceback_later(60, exit=True, file=sys.__stderr__)
+    yield
+    faulthandler.cancel_dump_traceback_later()
 
 
 def code_of(call, *arguments):
@@ -73,7 +83,7 @@ def test_a_refused_batch_appends_nothing(stream):
     before = stream.state
     held = bytearray(b"ok")
     for code, records in [("invalid_argument", []), ("invalid_argument", [held, b""]),
-                          ("record_too_large", [held, bytes(before.record_bytes_max + 1)]),
+                          ("full", [held, bytes(12 << 20)]),
                           ("full", [bytes(4096)] * 10000)]:
         assert code_of(stream.append_batch, records) == code
     for records in [held, "text"], b"one record", 7:
@@ -247,3 +257,131 @@ def test_a_forked_child(log, stream):
     assert os.wait()[1] == 0
     stream.append(b"after")
     assert [record.payload for record in reader] == [b"before", b"after"]
+
+
+def test_a_large_record_comes_back_whole_and_in_pieces(stream):
+    data = os.urandom(1_200_000)
+    with stream.begin_record(kind=4) as writer:
+        assert [writer.write(data[:7]), writer.write(data[7:])] == [7, len(data) - 7]
+    small = stream.append(b"small")
+    assert stream.at(writer.lsn).payload == next(stream.read(copy=False)).payload == data
+    assert [(one.lsn, one.kind, pieces.size, b"".join(pieces))
+            for one, pieces in stream.read().in_pieces()] == [(writer.lsn, 4, len(data), data),
+                                                              (small, 0, 5, b"small")]
+    reader = stream.read()
+    _, pieces = reader.next_in_pieces()
+    first = next(pieces)
+    reader.at(small)
+    assert code_of(next, pieces) == "invalid_argument"
+    reader.close()
+    assert first == data[:len(first)] != data
+
+
+def test_an_unfinished_record_leaves_nothing(pool, log, stream):
+    with pytest.raises(KeyError), stream.begin_record() as writer:
+        writer.write(bytes(100_000))
+        raise KeyError
+    with stream.begin_record() as writer:
+        writer.write(bytes(100_000))
+        writer.abandon()
+    with pytest.raises(cnb.Error, match="earlier write"), stream.begin_record() as writer:
+        pytest.raises(cnb.Full, writer.write, bytes(12 << 20))
+    stream.begin_record().write(bytes(100_000))
+    with stream.begin_record() as writer:
+        writer.write(b"kept")
+        assert writer.finish() == writer.lsn
+    with pytest.raises(cnb.Closed), stream.begin_record() as writer:
+        writer.write(bytes(100_000))
+        log.close()
+    assert [one.payload for one in cnb.Log(pool).stream("ore")] == [b"kept"]
+
+
+def test_an_append_that_waits_for_a_record_writer_releases_the_gil(stream, watchdog):
+    with concurrent.futures.ThreadPoolExecutor() as threads:
+        with stream.begin_record() as writer:
+            writer.write(bytes(100_000))
+            appending = threads.submit(stream.append, b"after")
+            time.sleep(0.05)
+        assert appending.result() > writer.lsn
+
+
+def test_a_record_writer_may_begin_during_a_low_space_callback(pool, watchdog):
+    is_low, has_begun = threading.Event(), threading.Event()
+    options = cnb.Options(emulate="cache_line", low_space_segments=1000,
+                          on_low_space=lambda *_: (is_low.set(), has_begun.wait()))
+
+    def append_until_low():
+        while not is_low.is_set():
+            stream.append(bytes(8000))
+
+    with cnb.Log(pool, options) as log, concurrent.futures.ThreadPoolExecutor() as threads:
+        stream = log.stream("ore", create=True)
+        appending = threads.submit(append_until_low)
+        is_low.wait()
+        with stream.begin_record() as writer:
+            writer.write(bytes(20_000))
+            has_begun.set()
+            time.sleep(0.05)
+        appending.result()
+
+
+def test_reading_by_lsn_backwards_and_many(stream):
+    assert list(reversed(stream)) == []
+    lsns = stream.append_batch([b"%d" % n * 999 for n in range(100)], atomic=True)
+    records = list(stream)
+    assert lsns[0] == 128  # The frame that makes the batch atomic comes first.
+    assert list(reversed(stream)) == records[::-1]
+    assert list(stream.backwards(lsns[2])) == [records[1], records[0]]
+    for copy in True, False:
+        with stream.read(copy=copy) as reader:
+            assert sum(iter(lambda: reader.next_many(30), []), []) == records
+            assert reader.at(lsns[7]) == reader.previous() == reader.next() == records[7]
+            assert code_of(reader.next_many, 0) == "invalid_argument"
+            assert code_of(stream.truncate_after, lsns[0]) == "pinned"
+    stream.truncate_after(lsns[0])
+    assert list(stream) == records[:1] and code_of(stream.at, lsns[1]) == "invalid_argument"
+
+
+def test_a_read_only_log_follows_its_writer(pool, stream):
+    with cnb.Log(pool, cnb.Options(read_only=True)) as live:
+        assert live.info()["report"]["has_writer"]
+        assert list(live.stream("ore").follow(timeout=0.06)) == []
+        records = live.stream("ore").follow(timeout=60)
+        threading.Timer(0.07, stream.append_batch, [[b"a", b"b"]]).start()
+        first, second = next(records), next(records)
+        stream.truncate_after(first.lsn)
+        stream.append(b"c")
+        pytest.raises(cnb.Discarded, next, records)
+        assert (second.payload, next(records).payload) == (b"b", b"c")
+
+
+def test_a_blocking_read_ends_with_ctrl_c_or_a_close(log, stream, watchdog):
+    signal.signal(signal.SIGINT, signal.default_int_handler)
+    reader = stream.read()
+    with pytest.raises(KeyboardInterrupt):
+        threading.Timer(0.07, os.kill, [os.getpid(), signal.SIGINT]).start()
+        reader.next()
+    for one, waiting in (reader, reader.follow()), (log, stream.follow()):
+        (closing := threading.Timer(0.07, one.close)).start()
+        assert code_of(next, waiting) == "closed"
+        closing.join()
+
+
+def test_growth_archive_and_restore():
+    cnb.create("pool", pool_bytes=12 << 20, segment_bytes=64 << 10, max_pool_bytes=32 << 20)
+    with cnb.Log("pool", FAST) as log:
+        stream = log.stream("ore", create=True)
+        service = log.add_service("ore", "mine")
+        log.set_archive(b"archive\xff")
+        assert (log.archive, log.max_pool_bytes) == (os.path.abspath("archive\udcff"), 32 << 20)
+        cnb.copy("pool", "backup")
+        lsns = [stream.append(bytes(1 << 20)) for _ in range(13)]
+        log.grow(40 << 20)
+        assert log.info()["pool_bytes"] == os.path.getsize("pool") == 40 << 20
+        log.release(service, lsns[4])
+        assert [one.lsn for one in stream.read(stream.oldest())] == lsns
+        cnb.restore("backup", log.archive, "restored", until=lsns[1], stream="ore")
+        log.set_archive(None)
+        assert log.archive is None
+        pytest.raises(cnb.BelowLowWater, stream.at, lsns[0])
+    assert [one.lsn for one in cnb.Log("restored").stream("ore")] == lsns[:2]

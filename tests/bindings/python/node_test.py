@@ -1,11 +1,13 @@
 """Transactions, and participants written in Python."""
 import concurrent.futures
 import pathlib
+import pickle
 import queue
 import signal
 import subprocess
 import sys
 import threading
+import tracemalloc
 
 import pytest
 
@@ -108,6 +110,7 @@ def test_ctrl_c_within_an_end_is_raised_and_loses_nothing(node, till):
         till.pay(transaction, 1)
     assert transaction.outcome is Outcome.COMMITTED
     pytest.raises(cnb.Error, till.checkpoint, b"", [])
+    pytest.raises(cnb.Error, till.begin_checkpoint, [])
     node.close()
     assert recovered() == [1]
 
@@ -175,6 +178,51 @@ def test_a_participant_serves_one_node_once(node, till):
     pytest.raises(cnb.Locked, cnb.Node, "pool", [other := Till()])
     node.close()
     cnb.Node("pool", [other]).close()
+
+
+def test_transactions_go_on_during_a_checkpoint(node, till):
+    state = bytes(range(256)) * 400
+    with till.begin_checkpoint([]) as writer:
+        writer.write(state[:50_000])
+        with node.begin() as transaction:
+            till.pay(transaction, 1)
+        writer.write(state[50_000:])
+    with pytest.raises(KeyError), till.begin_checkpoint([]) as writer:
+        writer.write(bytes(50_000))
+        raise KeyError
+    with pytest.raises(cnb.Closed), till.begin_checkpoint([]) as writer:
+        writer.write(bytes(50_000))
+        node.close()
+    assert recovered() == [*state, 1]
+
+
+def test_a_checkpoint_is_read_in_constant_memory(node, till):
+    with till.begin_checkpoint([]) as writer:
+        pickle.dump({"zeros": 2_000_000}, writer)
+        writer.write(bytes(2_000_000))
+    node.close()
+    found = []
+    till = Till()
+    till.recover_in_pieces = lambda checkpoint, _: found.extend([
+        pickle.load(checkpoint), sum(piece.count(0) for piece in checkpoint.pieces()), checkpoint])
+    tracemalloc.start()
+    try:
+        cnb.Node("pool", [till]).close()
+        assert tracemalloc.get_traced_memory()[1] < 1_000_000
+    finally:
+        tracemalloc.stop()
+    header, zeros, checkpoint = found
+    assert header["zeros"] == zeros == checkpoint.size - len(pickle.dumps(header))
+    pytest.raises(cnb.Closed, checkpoint.read)
+
+
+def test_an_empty_checkpoint_is_not_none(node, till):
+    till.begin_checkpoint([]).finish()
+    node.close()
+    till = Till()
+    till.recover = lambda checkpoint, _: till.paid.append(checkpoint)
+    cnb.Node("pool", [till]).close()
+    assert till.paid == [b""]
 
 
 def test_the_interpreter_ends_in_the_middle_of_everything(pool):
