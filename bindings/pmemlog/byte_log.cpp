@@ -130,6 +130,10 @@ std::string ByteLog::name_of_stream(uint64_t number) const {
 Result<ByteLog> ByteLog::open(const std::filesystem::path& path, bool read_only) {
     auto log = open_log(path, read_only);
     if (!log) return fail(log.error());
+    // libpmemlog refuses to check an open pool, and a writer may replace the stream at any time.
+    if (log->report().has_writer)
+        return fail(Errc::locked,
+                    "'" + path.string() + "' is open for writing; wait until it is closed");
     if (!log->report().clean())
         return fail(Errc::corrupt, "'" + path.string() + "' is corrupt: run 'cinnabar check'");
     ByteLog bytes(std::move(*log));

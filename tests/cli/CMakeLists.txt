@@ -42,8 +42,8 @@ if(TARGET cinnabar_program)
     target_link_libraries(failing_msync PRIVATE cinnabar_flags)
     add_library(blind_to_holes MODULE blind_to_holes.cpp)
     target_link_libraries(blind_to_holes PRIVATE cinnabar_flags)
-    foreach(name bad_input bench bench_page byte_class crash damage gaps round_trip salvage
-                 sentences simulate system user_text verbs)
+    foreach(name archive bad_input bench bench_page byte_class crash damage gaps large_records
+                 live_pool round_trip salvage sentences simulate system user_text verbs)
         add_test(NAME integration.${name}
                  COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/${name}_test.py)
         set(programs "CINNABAR_PROGRAM=$<TARGET_FILE:cinnabar_program>"

@@ -111,17 +111,14 @@ class BadInput(ProgramTest):
         self.assertEqual(os.listdir(self.folder), ["pool"])
 
     def test_a_file_that_may_only_be_read(self):
-        """What of a read-only open the command line can meet: the system's own refusal."""
         self.create()
         self.append(b"a\n")
         os.chmod(self.folder, 0o755)
         os.chmod(self.pool, 0o444)
-        for words, advice in ((["append", "--stream", "s"], b"check the permissions"),
-                              (["dump", "--stream", "s"], b"copy the file to a writable location")):
-            done = self.unprivileged(*words, self.pool)
-            self.assertEqual((done.returncode, done.stdout), (IO, b""), done.stderr)
-            self.assertIn(self.pool.encode(), done.stderr)
-            self.assertIn(advice, done.stderr)
+        done = self.unprivileged("append", "--stream", "s", self.pool)
+        self.assertEqual((done.returncode, done.stdout), (IO, b""), done.stderr)
+        self.assertIn(self.pool.encode(), done.stderr)
+        self.assertIn(b"check the permissions", done.stderr)
         os.chmod(self.pool, 0o600)
         self.assertEqual(self.dump(), b"a\n")
 
@@ -249,12 +246,13 @@ class BadInput(ProgramTest):
     def test_open_in_another_process(self):
         self.create()
         process = self.holder()
-        for words in (["append", "--stream", "s"], ["info"], ["check"]):
+        for words in (["append", "--stream", "s"], ["grow", "--size", "32M"],
+                      ["archive", "--none"]):
             done = self.expect(LOCKED, *words, self.pool, stdin=b"a\n")
             command = os.path.basename(PROGRAM)[:15]    # as much of it as the system keeps
             self.assertIn(f"process {process.pid} ({command})".encode(), done.stderr)
         begin = time.monotonic()
-        self.expect(LOCKED, "info", self.pool, "--lock-timeout", 300)
+        self.expect(LOCKED, "append", self.pool, "--stream", "s", "--lock-timeout", 300)
         self.assertGreaterEqual(time.monotonic() - begin, 0.3)
         waiting = subprocess.Popen([PROGRAM, "append", self.pool, "--stream", "s",
                                     "--lock-timeout", str(TIMEOUT_S * 1000)],
@@ -269,7 +267,7 @@ class BadInput(ProgramTest):
 
     def test_record_over_the_limit(self):
         self.create()
-        line = b"x" * (64 << 10) + b"\n"
+        line = b"x" * (16 << 20) + b"\n"
         for words, data in (([], b"before\n" + line + b"after\n"),
                             (["--length-prefixed"], length_prefixed([b"before\n", line])),
                             (["--length-prefixed"], length_prefixed([b"before\n"]) +
@@ -279,18 +277,6 @@ class BadInput(ProgramTest):
                                    stdin=data)
                 self.assertIn(b"record 2 of standard input", done.stderr)
         self.assertEqual(self.dump(), b"before\n" * 3)
-
-    def test_the_longest_record(self):
-        self.create()
-        low, high = 1, 64 << 10
-        while low + 1 < high:
-            middle = (low + high) // 2
-            done = self.run_program("append", self.pool, "--stream", "s", "--length-prefixed",
-                                    stdin=length_prefixed([b"x" * middle]))
-            self.assertIn(done.returncode, (OK, REFUSED))
-            low, high = (middle, high) if done.returncode == OK else (low, middle)
-        self.assertTrue((15 << 10) < low < (16 << 10), low)
-        self.assertIn(b"x" * low, self.dump())
 
     def test_an_empty_record(self):
         self.create()

@@ -8,7 +8,7 @@
 namespace cinnabar::tool {
 namespace {
 
-constexpr int kErrcLast = static_cast<int>(Errc::unsafe_shutdown);
+constexpr int kErrcLast = static_cast<int>(Errc::discarded);
 
 TEST(ExitCode, OfEveryErrorCode) {
     const std::map<Errc, int> expected = {
@@ -44,6 +44,7 @@ TEST(ExitCode, OfEveryErrorCode) {
         {Errc::no_resource, 2},
         {Errc::replaced, 2},
         {Errc::unsafe_shutdown, 7},
+        {Errc::discarded, 7},
         {Errc::gap, 4},
     };
     EXPECT_EQ(expected.size(), static_cast<size_t>(kErrcLast));

@@ -128,9 +128,9 @@ class Sentences(ProgramTest):
     def test_an_append_that_fails_writes_one_document(self):
         self.create()
         append = ["append", self.pool, "--stream", "s", "--json"]
-        out = self.document(REFUSED, *append, stdin=b"a\n" + b"x" * 70_000)
+        out = self.document(REFUSED, *append, stdin=b"a\n" + b"x" * (16 << 20))
         self.assertEqual((out["records"], out["payload_bytes"]), (1, 2))
-        self.assertEqual(out["error"]["code"], "record_too_large")
+        self.assertEqual(out["error"]["code"], "full")
         out = self.document(IO, *append, self.folder)
         self.assertEqual((out["records"], out["error"]["code"]), (0, "io"))
 
@@ -211,10 +211,9 @@ class Sentences(ProgramTest):
                                                        "a power of two from 2 KiB to 1 GiB")):
             self.assertRegex(self.said(USAGE, "create", self.pool, *words), part)
         self.create()
-        for words, data in (([], b"x" * (16 << 10)),
-                            (["--length-prefixed"], (16 << 10).to_bytes(4, "little"))):
-            self.assertRegex(self.said(REFUSED, "append", self.pool, "--stream", "s", *words,
-                                       stdin=data), r"(?<!\d)\d+ (B|KiB)\b(?!.* bytes)")
+        self.assertIn("a length prefix of 1 GiB; the pool is limited to 16 MiB",
+                      self.said(REFUSED, "append", self.pool, "--stream", "s", "--length-prefixed",
+                                stdin=(1 << 30).to_bytes(4, "little")))
 
     def test_one_is_not_many(self):
         self.create()
@@ -339,7 +338,7 @@ class Sentences(ProgramTest):
         process.stdin.write(b"a\n")
         process.stdin.flush()
         process.stdout.readline()
-        for words in (["info"], ["copy", self.pool + ".new"], ["salvage", self.pool + ".new"]):
+        for words in (["grow", "--size", "32M"], ["salvage", self.pool + ".new"]):
             self.assertIn("--lock-timeout MS", self.said(LOCKED, words[0], self.pool, *words[1:]))
 
     def test_help_and_version_must_be_written_too(self):

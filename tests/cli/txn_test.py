@@ -94,6 +94,8 @@ class InDoubt(NodesTest):
     def test_a_decision_in_a_pool_is_carried_out_by_its_service_later(self):
         pool = "--pool", "files2.pool"
         self.refused(LOCKED, "use --node to query", "txn", "list", *pool)
+        self.refused(LOCKED, f"process {self.servers[2].pid}", "txn", "list", *pool,
+                     "--lock-timeout", "50")
         self.kill(self.servers[2])
         self.assertIn("holds temporary_file", self.text("show", *pool))
         self.refused(REFUSED, "resolve it first", "txn", "forget", "--service", "files", *pool)

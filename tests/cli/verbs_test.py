@@ -80,7 +80,7 @@ class Verbs(ProgramTest):
         self.assertIn(b"--service accounts --to", full.stderr, "it is no node's yet")
         self.ok("service", "add", self.pool, "node 1", "--stream", "transactions")
         full = self.run_program("append", self.pool, "--stream", "s", "--force", "end", stdin=much)
-        self.assertIn(b"to free space: cinnabar copy", full.stderr)
+        self.assertIn(b"to add space: cinnabar grow", full.stderr)
 
     def test_a_stream_with_a_restart_reserve(self):
         self.create()

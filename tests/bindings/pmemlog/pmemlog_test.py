@@ -35,6 +35,7 @@ def cinnabar(*words):
 
 @pytest.mark.parametrize("words", [
     f"open check create:0 create:4096 {CREATE} second close {CREATE} check version:1:1 version:2:0",
+    f"{CREATE} append:9 check close check",
     "create:3000001 nbyte tell walk walk:7 append:0 appendv:3:4 walk walk:2 walk:2:1 walk:99",
     f"{CREATE} append:{CAPACITY + 1} append:{CAPACITY} append:0 append:1 close open walk",
     f"{CREATE} fill:1 close open walk:4096 rewind walk close open fill:8161 walk",

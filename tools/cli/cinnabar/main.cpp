@@ -28,9 +28,9 @@ int run(int argc, char** argv) {
     program.set_version_flag("--version", "cinnabar " CINNABAR_TOOL_VERSION);
     program.require_subcommand(1);
     Chosen chosen;
-    for (const auto add :
-         {add_create, add_info, add_stream, add_service, add_append, add_dump, add_check,
-          add_release, add_copy, add_salvage, add_import, add_accept_shutdown})
+    for (const auto add : {add_create, add_info, add_stream, add_service, add_append, add_dump,
+                           add_check, add_release, add_truncate, add_grow, add_archive, add_copy,
+                           add_restore, add_salvage, add_import, add_accept_shutdown})
         add(program, chosen);
 #if CINNABAR_TOOL_BENCH
     add_bench(program, chosen);

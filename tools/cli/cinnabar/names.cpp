@@ -91,9 +91,8 @@ Result<void> check_not_of_node(const Log& log, const std::string& stream) {
 
 std::string how_to_make_room(Log& log, const std::string& pool, const std::string& stream) {
     const auto oldest = oldest_to_free(log, stream);
-    if (!oldest)
-        return "to free space: cinnabar copy " + pool +
-               " NEW --size SIZE; nothing else here can be released";
+    const std::string grow = "to add space: cinnabar grow " + pool + " --size SIZE";
+    if (!oldest) return grow + "; nothing here can be released";
     std::string text = "to free space: ";
     std::string needing;
     const auto release = [&](const std::string& service) {
@@ -113,7 +112,7 @@ std::string how_to_make_room(Log& log, const std::string& pool, const std::strin
             (oldest->services.size() > 1 ? " need" : " needs") + " nothing before it";
     if (log.streams().size() > 1)
         text += "; to see what the other streams hold: cinnabar info " + pool;
-    return text;
+    return text + "; " + grow;
 }
 
 }  // namespace cinnabar::tool

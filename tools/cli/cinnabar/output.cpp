@@ -1,5 +1,8 @@
 #include "output.hpp"
 
+#include <poll.h>
+#include <unistd.h>
+
 #include <cerrno>
 #include <cstdio>
 #include <cstring>
@@ -79,7 +82,17 @@ const char* writers_text(Writers writers) {
     return writers == Writers::one ? "one" : "many";
 }
 
+Json json_or_null(const std::string& path) {
+    return path.empty() ? Json() : Json(path);
+}
+
+// Names of files need not be UTF-8: what is not is replaced, never thrown about.
+std::string line_of(const Json& json) {
+    return json.dump(-1, ' ', false, Json::error_handler_t::replace);
+}
+
 void put(std::string_view bytes) {
+    if (has_output_failed()) return;
     if (std::fwrite(bytes.data(), 1, bytes.size(), stdout) != bytes.size()) note_failure();
 }
 
@@ -88,9 +101,8 @@ void put_line(std::string_view text) {
     put("\n");
 }
 
-// Names of files need not be UTF-8: what is not is replaced, never thrown about.
 void put_json(const Json& json) {
-    put(json.dump(-1, ' ', false, Json::error_handler_t::replace));
+    put(line_of(json));
     put("\n");
 }
 
@@ -99,6 +111,15 @@ Result<void> flush_output() {
     if (output_failure == 0) return {};
     return fail(Errc::io,
                 std::string("cannot write to standard output: ") + std::strerror(output_failure));
+}
+
+bool has_output_failed() {
+    return output_failure != 0;
+}
+
+bool is_output_closed() {
+    pollfd output{STDOUT_FILENO, 0, 0};
+    return ::poll(&output, 1, 0) == 1 && (output.revents & (POLLERR | POLLHUP)) != 0;
 }
 
 void say(std::string_view text) {
@@ -122,6 +143,16 @@ ExitCode end_with(const Error& error, bool json, Json out) {
 ExitCode end_with(ExitCode code, bool) {
     if (auto done = flush_output(); !done) return end_with(done.error(), false);
     return code;
+}
+
+ExitCode close_with(Log& log, bool json, const Json& out, const std::string& sentence) {
+    const std::string text = labelled(log, sentence);
+    if (auto closed = log.close(); !closed) return end_with(closed.error(), json);
+    if (json)
+        put_json(out);
+    else
+        say(text);
+    return end_with(ExitCode::ok, json);
 }
 
 std::string count_text(uint64_t count, const std::string& what) {

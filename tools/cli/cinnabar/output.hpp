@@ -28,12 +28,21 @@ std::string text_of(const Damage& damage);
 std::string text_of(const Error& error);
 const char* writers_text(Writers writers);
 
+// A path, or null if it is empty.
+Json json_or_null(const std::string& path);
+// The document on one line, without a newline.
+std::string line_of(const Json& json);
+
 // Writes to stdout, buffered. A verb ends with finish_output, which says whether all arrived.
 void put(std::string_view bytes);
 void put_line(std::string_view text);
 void put_json(const Json& json);  // one line
 // Errors: io (the reader is gone, the disk is full).
 Result<void> flush_output();
+// Whether a write has failed. Later ones are dropped, so that the output has no hole.
+bool has_output_failed();
+// Whether stdout is a pipe or a socket that its reader has closed.
+bool is_output_closed();
 
 // One line on stderr.
 void say(std::string_view text);
@@ -43,6 +52,8 @@ void say(std::string_view text);
 ExitCode end_with(const Error& error, bool json, Json out = document());
 // The end of a verb that did its work: `code` unless stdout failed.
 ExitCode end_with(ExitCode code, bool json);
+// The end of a verb that changed a log: closes it, and then writes the document or the sentence.
+ExitCode close_with(Log& log, bool json, const Json& out, const std::string& sentence);
 
 // "1 record", "2 records".
 std::string count_text(uint64_t count, const std::string& what);

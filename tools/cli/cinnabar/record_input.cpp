@@ -3,11 +3,10 @@
 #include <fcntl.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <cstring>
 #include <utility>
-
-#include "output.hpp"
 
 namespace cinnabar::tool {
 
@@ -51,58 +50,68 @@ Result<RecordInput> RecordInput::open(const std::string& path, Framing framing,
     return RecordInput(descriptor, name, framing, record_bytes_max);
 }
 
-Result<std::optional<Bytes>> RecordInput::next() {
+Result<std::optional<Piece>> RecordInput::next() {
     record_offset_ = offset_;
     ++number_;
-    return framing_ == Framing::lines ? next_line() : next_prefixed();
+    if (held() == 0) {
+        auto more = fill();
+        if (!more) return fail(std::move(more.error()));
+        // An empty input is an empty record, which the log refuses.
+        if (!*more && (framing_ != Framing::whole || number_ > 1)) return std::optional<Piece>();
+    }
+    if (framing_ == Framing::length_prefixed)
+        if (auto done = read_prefix(); !done) return fail(std::move(done.error()));
+    return next_piece();
 }
 
-Result<std::optional<Bytes>> RecordInput::next_line() {
-    size_t seen = 0;
-    for (;;) {
-        const auto* newline = static_cast<const std::byte*>(
-            std::memchr(&buffer_[begin_] + seen, '\n', held() - seen));
-        const size_t length =
-            newline ? static_cast<size_t>(newline - &buffer_[begin_]) + 1 : held();
-        if (length > record_bytes_max_)
-            return refuse(Errc::record_too_large, "exceeds the record size limit of " +
-                                                      size_text(record_bytes_max_) +
-                                                      "; create a pool with larger segments");
-        if (newline) return give(0, length);
+Result<Piece> RecordInput::next_piece() {
+    return framing_ == Framing::length_prefixed ? next_counted() : next_delimited();
+}
+
+Result<Piece> RecordInput::next_delimited() {
+    for (size_t seen = 0;;) {
+        const std::byte* const first = &buffer_[begin_];
+        if (framing_ == Framing::lines)
+            if (const void* newline = std::memchr(first + seen, '\n', held() - seen))
+                return Piece{
+                    take(static_cast<size_t>(static_cast<const std::byte*>(newline) - first) + 1)};
         seen = held();
+        if (seen > record_bytes_max_) return Piece{take(seen), false};
         auto more = fill();
         if (!more) return fail(std::move(more.error()));
-        if (!*more) return held() == 0 ? std::optional<Bytes>() : give(0, held());
+        if (!*more) return Piece{take(seen)};
     }
 }
 
-Result<std::optional<Bytes>> RecordInput::next_prefixed() {
-    size_t wanted = kPrefixBytes;
-    for (;;) {
-        if (held() >= kPrefixBytes) {
-            size_t length = 0;
-            for (size_t i = 0; i < kPrefixBytes; ++i)
-                length |= std::to_integer<size_t>(buffer_[begin_ + i]) << (8 * i);
-            if (length > record_bytes_max_)
-                return refuse(Errc::record_too_large,
-                              "has a length prefix of " + size_text(length) +
-                                  "; the record size limit of this pool is " +
-                                  size_text(record_bytes_max_));
-            wanted = kPrefixBytes + length;
-            if (held() >= wanted) return give(kPrefixBytes, length);
-        }
+Result<Piece> RecordInput::next_counted() {
+    while (held() < bytes_left_ && held() <= record_bytes_max_) {
         auto more = fill();
         if (!more) return fail(std::move(more.error()));
-        if (*more) continue;
-        if (held() == 0) return std::optional<Bytes>();
-        return refuse(
-            Errc::invalid_argument,
-            "is truncated: the input ends after " + std::to_string(held()) + " of its " +
-                (held() < kPrefixBytes ? "4 length bytes" : std::to_string(wanted) + " bytes"));
+        if (!*more)
+            return truncated(std::to_string(offset_ - record_offset_ + bytes_left_) + " bytes");
     }
+    const size_t length = std::min<uint64_t>(held(), bytes_left_);
+    bytes_left_ -= length;
+    return Piece{take(length), bytes_left_ == 0};
+}
+
+Result<void> RecordInput::read_prefix() {
+    while (held() < kPrefixBytes) {
+        auto more = fill();
+        if (!more) return fail(std::move(more.error()));
+        if (!*more) return truncated("4 length bytes");
+    }
+    const Bytes prefix = take(kPrefixBytes);
+    bytes_left_ = 0;
+    for (size_t i = 0; i < kPrefixBytes; ++i)
+        bytes_left_ |= std::to_integer<uint64_t>(prefix[i]) << (8 * i);
+    if (bytes_left_ <= length_max_) return {};
+    return refuse(Errc::record_too_large, "has a length prefix of " + size_text(bytes_left_) +
+                                              "; the pool is limited to " + size_text(length_max_));
 }
 
 Result<bool> RecordInput::fill() {
+    if (has_ended_) return false;  // A terminal would deliver more.
     if (begin_ != 0) {
         std::memmove(buffer_.data(), &buffer_[begin_], held());
         end_ -= begin_;
@@ -115,15 +124,22 @@ Result<bool> RecordInput::fill() {
         if (n < 0 && errno == EINTR) continue;
         if (n < 0) return fail(Errc::io, "cannot read " + name_ + ": " + std::strerror(errno));
         end_ += static_cast<size_t>(n);
+        has_ended_ = n == 0;
         return n > 0;
     }
 }
 
-Bytes RecordInput::give(size_t skip, size_t length) {
-    const Bytes record(&buffer_[begin_] + skip, length);
-    begin_ += skip + length;
-    offset_ += skip + length;
-    return record;
+Bytes RecordInput::take(size_t length) {
+    const Bytes bytes(&buffer_[begin_], length);
+    begin_ += length;
+    offset_ += length;
+    return bytes;
+}
+
+tl::unexpected<Error> RecordInput::truncated(const std::string& whole) const {
+    return refuse(Errc::invalid_argument, "is truncated: the input ends after " +
+                                              std::to_string(offset_ - record_offset_ + held()) +
+                                              " of its " + whole);
 }
 
 tl::unexpected<Error> RecordInput::refuse(Errc code, const std::string& what) const {

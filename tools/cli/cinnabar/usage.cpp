@@ -43,6 +43,11 @@ std::string upper(std::string text) {
     return text;
 }
 
+// An option as it is typed, or a positional argument in capitals.
+std::string name_of(const std::string& word) {
+    return word.starts_with('-') ? word : upper(word);
+}
+
 // What stands before and behind `middle`; nothing where it does not stand in the text, or in what
 // our own checks quote of the user's.
 using Halves = std::optional<std::pair<std::string, std::string>>;
@@ -57,15 +62,15 @@ Halves split(const std::string& text, const std::string& middle) {
 std::string words_of(const CLI::ParseError& error) {
     std::string text = error.what();
     if (const auto halves = split(text, " is required"))
-        return (halves->first.starts_with('-') ? halves->first : upper(halves->first)) +
-               " is missing";
+        return name_of(halves->first) + " is missing";
     if (const auto halves = split(text, " not expected: "))
         return "unexpected argument: " + halves->second;
     if (const auto halves = split(text, " = "); halves && text.starts_with("Could not convert: "))
         return halves->first.substr(halves->first.rfind(' ') + 1) + ": '" + halves->second +
                "' is not a valid value";
     if (const auto halves = split(text, " excludes "))
-        return halves->first + " and " + halves->second + " cannot be used together";
+        return name_of(halves->first) + " and " + name_of(halves->second) +
+               " cannot be used together";
     if (const auto halves = split(text, ": At Most 1 required"))
         return halves->first + " is given more than once";
     if (const auto halves = split(text, ": 1 required "))

@@ -45,16 +45,17 @@ Result<uint64_t> parse_size(const std::string& text) {
     return number << *shift;
 }
 
-void add_size_option(CLI::App& app, const std::string& name, uint64_t& bytes,
-                     const std::string& help) {
-    app.add_option_function<std::string>(
-           name,
-           [name, &bytes](const std::string& text) {
-               auto size = parse_size(text);
-               if (!size) throw CLI::ValidationError(name, size.error().message);
-               bytes = *size;
-           },
-           help)
+CLI::Option* add_size_option(CLI::App& app, const std::string& name, uint64_t& bytes,
+                             const std::string& help) {
+    return app
+        .add_option_function<std::string>(
+            name,
+            [name, &bytes](const std::string& text) {
+                auto size = parse_size(text);
+                if (!size) throw CLI::ValidationError(name, size.error().message);
+                bytes = *size;
+            },
+            help)
         ->type_name("SIZE");
 }
 
@@ -93,7 +94,7 @@ void add_lock_timeout_option(CLI::App& app, uint32_t& timeout_ms) {
                if (!number) throw CLI::ValidationError(kName, number.error().message);
                timeout_ms = static_cast<uint32_t>(*number);
            },
-           "How long to wait if another process has the pool open")
+           "How long to wait if another process has locked the pool")
         ->type_name("MS");
 }
 

@@ -14,8 +14,8 @@ namespace cinnabar::tool {
 
 // "65536", "64K", "64 KiB", "64kb", "1G", "2T": powers of two. Errors: invalid_argument.
 Result<uint64_t> parse_size(const std::string& text);
-void add_size_option(CLI::App& app, const std::string& name, uint64_t& bytes,
-                     const std::string& help);
+CLI::Option* add_size_option(CLI::App& app, const std::string& name, uint64_t& bytes,
+                             const std::string& help);
 
 // A decimal number from 0 on. Errors: invalid_argument; `what` names what is wanted ("an LSN").
 Result<uint64_t> parse_number(const std::string& text, const std::string& what, uint64_t max);

@@ -45,6 +45,7 @@ ExitCode tell(const PoolOptions& options, const Log& log, const std::vector<Dama
     const OpenReport& report = log.report();
     Json out = document(log);
     out["pool"] = options.path;
+    out["has_writer"] = report.has_writer;
     out["gaps"] = 0;
     out["streams"] = out["damage"] = Json::array();
     out["notes"] = report.notes;
@@ -82,7 +83,8 @@ ExitCode check(const PoolOptions& options) {
 
 void add_check(CLI::App& program, Chosen& chosen) {
     auto* app = program.add_subcommand(
-        "check", "Verify every record, segment header, table row and low-water mark");
+        "check",
+        "Verify every record, segment header, table row and low-water mark; works beside a writer");
     auto options = std::make_shared<PoolOptions>();
     add_pool_options(*app, *options);
     run_when_chosen(*app, chosen, [options] { return check(*options); });

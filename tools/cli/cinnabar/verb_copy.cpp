@@ -1,10 +1,11 @@
-// cinnabar copy OLD NEW, cinnabar salvage OLD NEW: a pool into a new pool file.
+// cinnabar copy OLD NEW, salvage OLD NEW, restore BACKUP ARCHIVE NEW: a pool into a new pool file.
 #include "cinnabar/copy.hpp"
 
 #include <algorithm>
 #include <memory>
 
 #include "gaps.hpp"
+#include "option_checks.hpp"
 #include "output.hpp"
 #include "pool_options.hpp"
 
@@ -16,6 +17,7 @@ struct CopyVerb {
     decltype(&copy_pool) work = nullptr;
     const char* done = "";  // "copied"
     std::string from;
+    std::string archive;  // Only a restore has one.
     std::string to;
     uint64_t pool_bytes = 0;
     uint32_t lock_timeout_ms = 0;
@@ -39,6 +41,7 @@ size_t gaps_in(const CopyReport& report) {
 Json json_of(const CopyVerb& verb, const CopyReport& report) {
     Json out = document();
     out["from"] = verb.from;
+    if (!verb.archive.empty()) out["from_archive"] = verb.archive;
     out["pool"] = verb.to;
     out["pool_bytes"] = report.pool_bytes;
     out["segments_used"] = report.segments_used;
@@ -82,10 +85,7 @@ void put_table(const CopyReport& report, const std::string& from) {
     }
 }
 
-ExitCode run(const CopyVerb& verb) {
-    auto report = verb.work(verb.from, verb.to,
-                            {.pool_bytes = verb.pool_bytes,
-                             .lock_timeout = std::chrono::milliseconds(verb.lock_timeout_ms)});
+ExitCode tell(const CopyVerb& verb, Result<CopyReport> report) {
     if (!report) return end_with(with_lock_timeout(std::move(report.error())), verb.json);
     if (verb.json)
         put_json(json_of(verb, *report));
@@ -97,6 +97,37 @@ ExitCode run(const CopyVerb& verb) {
     const bool lost = report->gaps() || report->bytes_missing != 0;
     return end_with(lost ? ExitCode::salvaged_with_gaps : ExitCode::ok, verb.json);
 }
+
+ExitCode run(const CopyVerb& verb) {
+    return tell(verb, verb.work(verb.from, verb.to,
+                                {.pool_bytes = verb.pool_bytes,
+                                 .lock_timeout = std::chrono::milliseconds(verb.lock_timeout_ms)}));
+}
+
+struct RestoreVerb {
+    static constexpr const char* kNoArchive = "the new pool has no archive";
+
+    CopyVerb copy;
+    std::optional<uint64_t> until;
+    std::string stream;
+    bool with_released = false;
+
+    ExitCode run() const {
+        auto report =
+            restore_pool(copy.from, copy.archive, copy.to,
+                         {.until = until ? std::optional(Lsn{*until}) : std::nullopt,
+                          .stream = stream,
+                          .with_released = with_released,
+                          .pool_bytes = copy.pool_bytes,
+                          .lock_timeout = std::chrono::milliseconds(copy.lock_timeout_ms)});
+        // The library says so only if the backup has an archive, which a copy has not.
+        const auto is_said = [](const std::string& note) { return note.starts_with(kNoArchive); };
+        if (report && std::ranges::none_of(report->notes, is_said))
+            report->notes.push_back(kNoArchive + ("; to set one: cinnabar archive " + copy.to) +
+                                    " NEW_FOLDER");
+        return tell(copy, std::move(report));
+    }
+};
 
 void add(CLI::App& program, Chosen& chosen, CopyVerb words, const char* name, const char* help) {
     auto* app = program.add_subcommand(name, help);
@@ -119,7 +150,43 @@ void add_copy(CLI::App& program, Chosen& chosen) {
     CopyVerb words;
     words.work = copy_pool;
     words.done = "copied";
-    add(program, chosen, words, "copy", "Copy an intact pool into a larger or smaller one");
+    add(program, chosen, words, "copy",
+        "Copy an intact pool, also into a larger or smaller one; beside a writer this is an online "
+        "backup");
+}
+
+void add_restore(CLI::App& program, Chosen& chosen) {
+    auto* app = program.add_subcommand(
+        "restore", "Build a pool from a backup and the segments that were archived since");
+    auto verb = std::make_shared<RestoreVerb>();
+    CopyVerb& copy = verb->copy;
+    copy.done = "restored";
+    app->add_option("backup", copy.from,
+                    "The pool's own file, or a direct copy of it; it is not modified")
+        ->required()
+        ->type_name("BACKUP");
+    app->add_option("archive", copy.archive, "The pool's archive folder; it is not modified")
+        ->required()
+        ->check(not_empty())
+        ->type_name("ARCHIVE");
+    app->add_option("new", copy.to, "The new pool file; it must not exist")
+        ->required()
+        ->type_name("NEW");
+    CLI::Option* until = add_lsn_option(
+        *app, "--until", verb->until,
+        "LSN of the last record to restore; an atomic batch is never cut [all that was archived]");
+    app->add_option("--stream", verb->stream,
+                    "The stream that --until refers to, if the pool has several")
+        ->check(not_empty())
+        ->type_name("NAME")
+        ->needs(until);
+    app->add_flag("--with-released", verb->with_released,
+                  "Start with the oldest archived segment, and lower all low-water marks to it");
+    add_size_option(*app, "--size", copy.pool_bytes,
+                    "Size of the new file [as the backup, or enough to leave a quarter free]");
+    add_lock_timeout_option(*app, copy.lock_timeout_ms);
+    add_json_option(*app, copy.json);
+    run_when_chosen(*app, chosen, [verb] { return verb->run(); });
 }
 
 void add_salvage(CLI::App& program, Chosen& chosen) {

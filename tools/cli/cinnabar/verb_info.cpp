@@ -36,6 +36,9 @@ Json json_of(const PoolOptions& options, const Log& log) {
     Json out = document(log);
     out["pool"] = options.path;
     out["pool_bytes"] = log.pool_bytes();
+    out["max_pool_bytes"] = log.max_pool_bytes() == 0 ? Json() : Json(log.max_pool_bytes());
+    out["archive"] = json_or_null(log.archive());
+    out["has_writer"] = log.report().has_writer;
     out["segment_bytes"] = log.segment_bytes();
     out["segments_total"] = log.segments_total();
     out["segments_free"] = log.segments_free();
@@ -65,7 +68,12 @@ Json json_of(const PoolOptions& options, const Log& log) {
 }
 
 void put_text(const PoolOptions& options, const Log& log) {
-    put_line("pool      " + options.path + ", " + size_text(log.pool_bytes()));
+    put_line("pool      " + options.path + ", " + size_text(log.pool_bytes()) +
+             (log.max_pool_bytes() == 0 ? "" : ", max size " + size_text(log.max_pool_bytes())));
+    if (log.report().has_writer)
+        put_line("writer    another process has the pool open for writing");
+    if (const std::string archive = log.archive(); !archive.empty())
+        put_line("archive   " + archive + "; to read it: cinnabar dump --archived");
     put_line("medium    " + log.medium().sentence() + ", checksum by " +
              log.medium().checksum_path);
     put_line("segments  " + std::to_string(log.segments_total()) + " of " +
@@ -86,9 +94,12 @@ void put_text(const PoolOptions& options, const Log& log) {
         put_line("service   " + service.name + " of stream " + service.stream +
                  ", low-water mark at LSN " + std::to_string(service.low_water.value));
     const OpenReport& report = log.report();
-    put_line("recovery  " + std::to_string(report.recovery_ns / 1000) + " us, " +
-             (report.clean() ? std::string("no corruption")
-                             : count_text(report.damage.size(), "corrupt range")));
+    if (report.has_writer)
+        put_line("recovery  not run beside a writer; to verify the pool: cinnabar check");
+    else
+        put_line("recovery  " + std::to_string(report.recovery_ns / 1000) + " us, " +
+                 (report.clean() ? std::string("no corruption")
+                                 : count_text(report.damage.size(), "corrupt range")));
     for (const Damage& damage : report.damage) put_line("corrupt   " + text_of(damage));
     for (const std::string& note : report.notes) put_line("note      " + note);
 }
@@ -106,10 +117,10 @@ ExitCode info(const PoolOptions& options) {
 }  // namespace
 
 void add_info(CLI::App& program, Chosen& chosen) {
-    auto* app = program.add_subcommand(
-        "info",
-        "Show a pool's medium, streams and services; to find gaps and corruption in records that "
-        "recovery does not read, use cinnabar check");
+    auto* app = program.add_subcommand("info",
+                                       "Show a pool's size, medium, archive, streams and services; "
+                                       "to find gaps and corruption in records that "
+                                       "recovery does not read, use cinnabar check");
     auto options = std::make_shared<PoolOptions>();
     add_pool_options(*app, *options);
     run_when_chosen(*app, chosen, [options] { return info(*options); });

@@ -60,7 +60,10 @@ ExitCode add(const StreamVerb& verb) {
         const ExitCode code = end_with(added.error(), verb.pool.json);
         if (added.error().code == Errc::full)
             say("to free a slot: cinnabar stream remove " + verb.pool.path +
-                " NAME, which deletes all its records");
+                " NAME, which deletes all its records" +
+                (verb.reserve
+                     ? "; to add segments: cinnabar grow " + verb.pool.path + " --size SIZE"
+                     : ""));
         return code;
     }
     return finish(verb, *log, "added");

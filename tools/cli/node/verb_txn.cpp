@@ -6,6 +6,7 @@
 #include "node/opening.hpp"
 #include "node_verbs.hpp"
 #include "option_checks.hpp"
+#include "pool/pool_lock.hpp"
 #include "pool_options.hpp"
 #include "txn_text.hpp"
 
@@ -53,9 +54,21 @@ struct Target {
                                order, std::chrono::seconds(timeout_s));
     }
 
+    // The state of a running node is in its memory, so its pool is refused even for a query.
+    Result<Log> open_stopped(bool read_only) const {
+        const auto until =
+            std::chrono::steady_clock::now() + std::chrono::milliseconds(pool.lock_timeout_ms);
+        for (;; std::this_thread::sleep_for(std::chrono::milliseconds(10))) {
+            auto log = pool.open(read_only);
+            if (!log || !log->report().has_writer) return log;
+            if (std::chrono::steady_clock::now() >= until)
+                return fail(with_lock_timeout(cinnabar::pool::locked_error(pool.path)));
+        }
+    }
+
     // To decide, the node lives a short life without services: they find the outcome in the log.
     Result<std::string> ask_pool(const ipc::Order& order, Json& out) const {
-        auto log = pool.open(order.only_looks());
+        auto log = open_stopped(order.only_looks());
         if (!log && log.error().code == Errc::locked)
             log.error().message += "; use --node to query a running node";
         if (!log) return fail(log.error());

@@ -1,0 +1,48 @@
+// Writes records to the standard output in pieces, so that their size costs no memory.
+#pragma once
+
+#include <array>
+#include <string>
+
+#include "cinnabar/log.hpp"
+#include "output.hpp"
+
+namespace cinnabar::tool {
+
+// Encodes bytes that arrive in pieces of any length.
+class Base64 {
+  public:
+    void put(Bytes bytes);
+    void finish();
+
+  private:
+    void encode_group();
+
+    std::array<uint8_t, 3> group_ = {};
+    size_t group_bytes_ = 0;
+    std::string text_;
+};
+
+class RecordOutput {
+  public:
+    enum class Format { plain, length_prefixed, json };
+
+    RecordOutput(const Log& log, const std::string& stream, Format format);
+
+    // Errors: record_too_large (its length does not fit the prefix).
+    Result<void> check_fits(const Record& record) const;
+
+    // Writes the record. `rest` delivers the pieces that its payload lacks. After an error of
+    // `rest` the output ends within the record; a JSON document then has "incomplete": true.
+    Result<void> put(const Record& record, Reader& rest);
+
+  private:
+    void put_head(const Record& record) const;
+    void put_payload(Bytes bytes);
+
+    Json head_;  // The keys that all documents share.
+    Format format_;
+    Base64 base64_;
+};
+
+}  // namespace cinnabar::tool
