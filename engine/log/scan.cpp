@@ -265,8 +265,18 @@ void judge_end(const PoolScan& pool, const pool::Space& space, const StreamScan&
 
 void read_segments(const pool::Space& space, const ParallelFor& parallel_for, PoolScan& pool) {
     pool.segments.resize(space.segments.size());
-    parallel_for(space.segments.size(), [&](size_t i) {
-        pool.segments[i] = read_segment(space, static_cast<uint32_t>(i));
+    // The kernel maps 64 KiB around each header that is read. These pages are given up again, so
+    // that the resident memory does not grow with the pool.
+    constexpr uint64_t kGroupBytes = uint64_t{4} << 20;
+    const size_t group = std::max<size_t>(kGroupBytes / space.segment_bytes, 16);
+    parallel_for((space.segments.size() + group - 1) / group, [&](size_t n) {
+        const size_t end = std::min((n + 1) * group, space.segments.size());
+        for (size_t i = n * group; i < end; ++i)
+            pool.segments[i] = read_segment(space, static_cast<uint32_t>(i));
+        const auto [low, high] =
+            std::ranges::minmax(std::span(space.segments).subspan(n * group, end - n * group));
+        if (space.unmap_pages != nullptr)
+            space.unmap_pages(low, static_cast<uint64_t>(high - low) + space.segment_bytes);
     });
     for (uint32_t i = 0; i < pool.segments.size(); ++i) {
         const SegmentReading& reading = pool.segments[i];

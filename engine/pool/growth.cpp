@@ -11,6 +11,7 @@
 
 #include "base/system_page.hpp"
 #include "format/codec.hpp"
+#include "pool/fork_cleanup.hpp"
 #include "pool/pmemobj_bytes.hpp"
 #include "pool/superblock.hpp"
 
@@ -112,6 +113,7 @@ Result<void> Growth::map(uint64_t file_bytes, uint64_t max_bytes) {
     auto mapping = FileMapping::map(path_, file.get(), PROT_READ | PROT_WRITE, flags, file_bytes,
                                     max_bytes >= file_bytes ? max_bytes : 2 * file_bytes);
     if (!mapping) return fail(std::move(mapping.error()));
+    const ForkBarrier barrier;  // A child unmaps them.
     mappings_.push_back(std::move(*mapping));
     earlier_.push_back(last_);
     last_ = {mappings_.back()->base(), mappings_.back()->bytes()};

@@ -114,6 +114,7 @@ void Pool::Impl::lay_out(const Probed& probed) {
     if (pool.had_unsafe_shutdown()) notes.push_back(name + " " + kUnsafeShutdown);
     file_bytes = probed.file_bytes;
     space = space_of(superblock, pool.base(), probed.catalogue_offset);
+    if (!read_only) space.unmap_pages = unmap_pages;
 }
 
 // From here on both copies verify.

@@ -144,6 +144,7 @@ Result<void> PoolView::map(const format::Superblock& superblock, uint64_t file_b
     }
     Space space = space_of(superblock, mappings_.back()->base(), catalogue_offset_);
     space.find_unreadable = read_ahead_and_probe;
+    if (!is_private) space.unmap_pages = unmap_pages;
     space_ = std::make_shared<const Space>(std::move(space));
     is_private_ = is_private;
     superblock_ = superblock;

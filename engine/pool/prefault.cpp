@@ -1,4 +1,4 @@
-// Touching pages before anybody waits for them.
+// Touching pages before anybody waits for them, and giving them up.
 #include <sys/mman.h>
 
 #include <atomic>
@@ -20,6 +20,11 @@ void prefault(std::byte* begin, size_t length) {
     // first touch costs 20 us a page. Adding nothing cannot undo what another thread stores there.
     for (uintptr_t page = first; page < end; page += format::kPageBytes)
         std::atomic_ref(*reinterpret_cast<uint64_t*>(page)).fetch_add(0, std::memory_order_relaxed);
+}
+
+void unmap_pages(const std::byte* begin, uint64_t length) {
+    const uint64_t into_page = reinterpret_cast<uintptr_t>(begin) % system_page_bytes();
+    ::madvise(const_cast<std::byte*>(begin - into_page), into_page + length, MADV_DONTNEED);
 }
 
 }  // namespace cinnabar::pool

@@ -20,6 +20,8 @@ struct Space {
     std::vector<std::byte*> segments;  // by ordinal, over all extents
     // Finds the pages of a range that cannot be read. Empty where nobody asks before he reads.
     std::function<std::vector<Bytes>(const std::byte* from, uint64_t length)> find_unreadable;
+    // Takes the pages of a range out of this process, and changes no byte. May be null.
+    void (*unmap_pages)(const std::byte* from, uint64_t length) = nullptr;
     // A pool that has grown is mapped again, at `base`. What it had before stays in these mappings.
     std::vector<Bytes> earlier_mappings = {};
 
