@@ -336,7 +336,8 @@ void store_superblocks(const pool::Space& old, FreshPool& fresh) {
 }
 
 // A copied frame records its own LSN as durable, which may be within a run. Recovery must not begin
-// there, so the end of each stream is recorded too.
+// there, so the end of each stream is recorded too. So it is where no close frame can follow the
+// last record.
 void record_ends(const PoolSurvey& survey, FreshPool& fresh) {
     format::Catalogue& to = *fresh.space().catalogue;
     for (const StreamSurvey& stream : survey.streams)
@@ -366,7 +367,7 @@ Result<void> copy_pool_into(const pool::Space& old, const PoolSurvey& survey,
     }
     store_tables(survey, fresh);
     store_superblocks(old, fresh);
-    if (fresh.has_runs()) record_ends(survey, fresh);
+    if (fresh.has_runs() || survey.has_writer || survey.archive) record_ends(survey, fresh);
     if (const auto archive = Archive::of_pool(old); !archive || *archive)
         report.notes.emplace_back(
             "the new pool has no archive; if it replaces the old one, give it an empty one");

@@ -14,7 +14,7 @@ std::string holder_words(const std::vector<Holding>& holdings, const std::string
         std::max_element(holdings.begin(), holdings.end(),
                          [&](const Holding& a, const Holding& b) { return rank(a) < rank(b); });
     if (most == holdings.end() || most->segments <= 1)
-        return "no stream holds more than its active segment; copy the pool into a larger one";
+        return "no stream holds more than its active segment; grow the pool";
     const std::string held = "stream '" + most->stream + "' holds " +
                              std::to_string(most->segments) + " of " +
                              std::to_string(segments_total) + " segments: ";

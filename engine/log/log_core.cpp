@@ -135,7 +135,8 @@ LogCore::LogCore(std::shared_ptr<pool::PoolView> view)
       segment_bytes_(view_->space()->segment_bytes),
       max_pool_bytes_(format::superblock_of(*view_->space()->catalogue).max_pool_bytes) {
     const auto begin = std::chrono::steady_clock::now();
-    report_.notes = view_->notes();
+    report_.notes = notes_of_fall_backs();
+    report_.notes.insert(report_.notes.end(), view_->notes().begin(), view_->notes().end());
     report_.unsafe_shutdown = view_->had_unsafe_shutdown();
     engine_ = std::make_unique<log::ReadOnlyEngine>(
         [this] { return view_->space(); }, [this] { return view_->has_writer(); },

@@ -169,6 +169,7 @@ Result<PoolSurvey> ReadOnlyEngine::survey() const {
         return fail(std::move(sound.error()));
 
     PoolSurvey survey;
+    survey.has_writer = true;
     survey.services = catalogue->services;
     for (uint32_t row = 0; row < format::kServiceRows; ++row)
         survey.marks[row] = mark_of(tables, row);

@@ -282,13 +282,11 @@ Result<void> ReaderCore::index_segment_below(uint64_t end) {
 
 Result<std::optional<Record>> ReaderCore::previous() {
     if (auto ok = begin_call(); !ok) return fail(std::move(ok.error()));
-    // Asking for the oldest LSN of an archive lists its folder, so it is done once.
-    if (!oldest_ || position_ <= *oldest_) {
-        const auto oldest = stream_->oldest();
-        if (!oldest) return fail(oldest.error());
-        oldest_ = *oldest;
-    }
-    start_ = *oldest_;
+    // Asking for the oldest LSN of an archive lists its folder, so that is done once. If it fails,
+    // the records of the pool can still be read.
+    Result<uint64_t> oldest = oldest_ && position_ > *oldest_ ? *oldest_ : stream_->oldest();
+    if (oldest) oldest_ = *oldest;
+    start_ = oldest ? *oldest : stream_->low_water();
     Entry entry;
     for (uint64_t end = position_; end > start_;) {
         if (!indexed_.contains(end - 1))
@@ -302,7 +300,7 @@ Result<std::optional<Record>> ReaderCore::previous() {
         if (record || record.error().code == Errc::gap) position_ = end;
         return record;
     }
-    return std::optional<Record>();
+    return oldest.map([](uint64_t) { return std::optional<Record>(); });
 }
 
 Result<Record> ReaderCore::record_at(Lsn lsn, Reach reach) {
@@ -330,7 +328,6 @@ Result<std::optional<Record>> ReaderCore::next_copy() {
 }
 
 Result<std::optional<uint64_t>> ReaderCore::first_record_from(uint64_t lsn) {
-    if (lsn < stream_->low_water()) return fail(below_low_water(lsn - 1));
     if (!is_readable(lsn)) return std::optional<uint64_t>();
     const auto first = frame_from(lsn);
     if (!first) return fail(first.error());

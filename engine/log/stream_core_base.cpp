@@ -56,6 +56,13 @@ Result<void> StreamCoreBase::truncate_after(const std::shared_ptr<StreamCoreBase
     const uint64_t end = stream->appended();
     if (lsn.value >= end && lsn.value != 0) return stream->force(lsn);  // This is never_appended.
     if (end == 0) return {};
+    if (const uint64_t mark = stream->low_water(); lsn.value + 1 < mark)
+        return fail({Errc::below_low_water,
+                     "stream '" + stream->name() + "' cannot be truncated after LSN " +
+                         std::to_string(lsn.value) + ", because the records below LSN " +
+                         std::to_string(mark) + " were released; LSN " + std::to_string(mark - 1) +
+                         " discards all others",
+                     lsn, std::nullopt});
     if (auto forced = stream->force(Lsn{end - 1}); !forced) return forced;
     const auto first = ReaderCore(stream, end, Frontier::durable).first_record_from(lsn.value + 1);
     if (!first) return fail(first.error());

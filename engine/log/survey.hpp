@@ -50,6 +50,7 @@ struct PoolSurvey {
     std::array<format::ServiceRow, format::kServiceRows> services = {};  // sums likewise
     std::array<uint64_t, format::kServiceRows> marks = {};
     uint64_t last_stream = 0;
+    bool has_writer = false;
     std::optional<Archive> archive;  // of a restore
     std::vector<std::string> notes;  // on what was reconstructed, or lost
 

@@ -96,7 +96,7 @@ TEST_P(Holder, APoolThatIsTooSmallForItsStreams) {
     }
     ASSERT_TRUE(full);
     EXPECT_EQ(full->code, Errc::full);
-    EXPECT_TRUE(contains(full->message, "copy the pool into a larger one")) << full->message;
+    EXPECT_TRUE(contains(full->message, "grow the pool")) << full->message;
 }
 
 // The callback that warns may do what makes room, also carry records forward, so many here that
