@@ -43,6 +43,11 @@ if(CINNABAR_BUILD_BENCH AND EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/micro/CMakeLists.
 endif()
 if(CINNABAR_BUILD_BENCH)
     add_subdirectory(disk)
+    add_executable(cinnabar_service_bench service/main.cpp service/large.cpp service/beside.cpp
+                   force/statistics.cpp)
+    target_include_directories(cinnabar_service_bench PRIVATE ${CMAKE_CURRENT_SOURCE_DIR})
+    target_link_libraries(cinnabar_service_bench PRIVATE cinnabar_flags cinnabar::node
+                          Threads::Threads)
 endif()
 if(CINNABAR_BUILD_BENCH AND TARGET cinnabar_python)
     add_library(cinnabar_bench_loops MODULE bindings/loops.cpp)

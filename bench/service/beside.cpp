@@ -1,0 +1,186 @@
+// Appends beside a reader in another process and beside growth, and the cost of an open.
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <array>
+#include <cstring>
+#include <fstream>
+#include <thread>
+#include <vector>
+
+#include "force/statistics.hpp"
+#include "service/cases.hpp"
+
+namespace cinnabar::service_bench {
+
+namespace {
+
+using namespace std::chrono_literals;
+using SmallRecord = std::array<std::byte, 256>;
+
+// Runs `body` in a process of its own, which can send numbers back.
+class Child {
+  public:
+    using Send = std::function<void(double)>;
+
+    explicit Child(const std::function<void(const Send&)>& body) {
+        if (::pipe(pipe_.data()) != 0 || (process_ = ::fork()) < 0)
+            throw std::runtime_error("cannot start a process");
+        if (process_ != 0) {
+            ::close(pipe_[1]);
+            return;
+        }
+        try {
+            body([this](double value) {
+                if (::write(pipe_[1], &value, sizeof value) < 0) ::_exit(1);
+            });
+        } catch (const std::exception&) {
+            ::_exit(1);
+        }
+        ::_exit(0);
+    }
+    Child(const Child&) = delete;
+    Child& operator=(const Child&) = delete;
+    ~Child() {
+        ::close(pipe_[0]);
+        ::waitpid(process_, nullptr, 0);
+    }
+
+    double receive() {
+        double value = 0;
+        if (::read(pipe_[0], &value, sizeof value) != sizeof value)
+            throw std::runtime_error("a child process failed or was overtaken");
+        return value;
+    }
+
+  private:
+    std::array<int, 2> pipe_ = {};
+    pid_t process_ = 0;
+};
+
+// Each record begins with the time at which it was appended, and a short one ends the round. Sends
+// 0 when it is ready, and the median delay in microseconds at the end.
+void follow(const std::filesystem::path& path, OpenOptions options, const Child::Send& send) {
+    options.read_only = true;
+    Log log = need(Log::open(path, options));
+    const Stream stream = need(log.stream("s"));
+    Reader reader = need(stream.read(stream.durable()));
+    send(0);
+    std::vector<double> delays;
+    for (;;) {
+        const Bytes payload = need(reader.next(10s)).value().payload;
+        if (payload.size() < sizeof(SmallRecord)) break;
+        Clock::time_point sent;
+        std::memcpy(&sent, payload.data(), sizeof sent);
+        if (sent != Clock::time_point()) delays.push_back(seconds_since(sent) * 1e6);
+    }
+    send(bench::quartiles(delays).median);
+}
+
+// Forces 256-byte records for a while, and returns thousands of records a second. It keeps the last
+// 96 MiB.
+double force_for(std::chrono::duration<double> time, Log& log, Stream& stream, ServiceId service) {
+    constexpr uint64_t kRetainedBytes = 96 * kMiB;
+    const SmallRecord record = {};
+    const auto start = Clock::now();
+    uint64_t count = 0;
+    while (Clock::now() - start < time) {
+        for (int i = 0; i < 64; ++i, ++count) need(stream.append(record));
+        if (const uint64_t end = stream.durable().value;
+            end > stream.low_water().value + kRetainedBytes + 4 * kMiB)
+            need(log.release(service, Lsn{end - kRetainedBytes}));
+    }
+    return static_cast<double>(count) / 1e3 / seconds_since(start);
+}
+
+double resident_mebibytes() {
+    std::ifstream status("/proc/self/status");
+    for (std::string line; std::getline(status, line);)
+        if (line.starts_with("VmRSS:")) return std::stod(line.substr(6)) / 1024;
+    return 0;
+}
+
+}  // namespace
+
+void tailing(const Place& place) {
+    const auto path = place.create("tailed", {.pool_bytes = 128 * kMiB});
+    Log log = need(Log::open(path, place.options));
+    Stream stream = need(log.add_stream("s", Writers::one));
+    const ServiceId service = need(log.add_service("s", "bench"));
+    const auto alone = [&] { return force_for(400ms, log, stream, service); };
+    alone();
+    const auto with_reader = [&](const std::function<double()>& write, double& delay) {
+        Child reader([&](const Child::Send& send) { follow(path, place.options, send); });
+        reader.receive();
+        const double result = write();
+        need(stream.append(std::array<std::byte, 1>{}));
+        delay = reader.receive();
+        return result;
+    };
+    double delay = 0;
+    compare(
+        place, "forced appends beside a reader, against alone", "k/s",
+        [&] { return with_reader(alone, delay); }, alone);
+    with_reader(
+        [&] {
+            for (int i = 0; i < 500; ++i) {
+                std::this_thread::sleep_for(1ms + 7us * i);
+                SmallRecord record = {};
+                const auto now = Clock::now();
+                std::memcpy(record.data(), &now, sizeof now);
+                need(stream.append(record));
+            }
+            return 0;
+        },
+        delay);
+    report(place, "from the start of a force to that reader, p50", "us", delay);
+}
+
+void growing(const Place& place) {
+    const bool is_disk = place.options.emulate == Emulate::no;
+    const std::vector<std::byte> record(is_disk ? 16 << 10 : 256);
+    const uint64_t total = is_disk ? 64 * kMiB : 512 * kMiB;
+    const auto rate_from = [&](const CreateOptions& sizes) {
+        Log log = need(Log::open(place.create("filled", sizes), place.options));
+        Stream stream = need(log.add_stream("s", Writers::one));
+        const auto start = Clock::now();
+        uint64_t count = 0;
+        for (; stream.appended().value < total; ++count) need(stream.append(record));
+        return static_cast<double>(count) / 1e3 / seconds_since(start);
+    };
+    compare(
+        place, "forced appends while the pool grows, against a fixed pool", "k/s",
+        [&] { return rate_from({.pool_bytes = total / 4, .max_pool_bytes = 2 * total}); },
+        [&] { return rate_from({.pool_bytes = 2 * total}); });
+}
+
+void opening(const Place& place) {
+    const std::vector<std::byte> record(4000);
+    const auto filled = [&](const std::string& name, uint64_t bytes) {
+        auto path = place.create(name, {.pool_bytes = bytes + bytes / 4});
+        Log log = need(Log::open(path, place.options));
+        Stream stream = need(log.add_stream("s", Writers::one));
+        while (stream.appended().value < bytes)
+            need(stream.append(record, {.durability = Durability::lazy}));
+        return path;
+    };
+    const auto small = filled("small", 100 * kMiB);
+    const auto large = filled("large", 1000 * kMiB);
+    const auto cost = [&](const std::filesystem::path& path, bool is_memory) {
+        return Child([&](const Child::Send& send) {
+                   const auto start = Clock::now();
+                   const Log log = need(Log::open(path, place.options));
+                   send(is_memory ? resident_mebibytes() : seconds_since(start) * 1e3);
+               })
+            .receive();
+    };
+    for (const bool is_memory : {false, true})
+        compare(
+            place,
+            std::string("open with 1000 MiB, against 100 MiB: ") +
+                (is_memory ? "resident" : "time"),
+            is_memory ? "MiB" : "ms", [&] { return cost(large, is_memory); },
+            [&] { return cost(small, is_memory); });
+}
+
+}  // namespace cinnabar::service_bench
