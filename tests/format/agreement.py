@@ -6,10 +6,15 @@ import select
 import subprocess
 
 import reader
+from archive import Archive
+from catalogue import CORRUPT, TRUNCATED, UNSUPPORTED, Refused
+from delivery import Loss
 
 TIMEOUT_S = 30
 # The engine knows more reasons to refuse a file than a reader who looks at the bytes of the log.
-SAME_REFUSAL = {reader.CORRUPT, reader.TRUNCATED, reader.UNSUPPORTED}
+SAME_REFUSAL = {CORRUPT, TRUNCATED, UNSUPPORTED}
+# The golden pools of v1 were described before these existed.
+POOL_FACTS = "archive", "max_pool_bytes", "segments_total"
 
 
 class Helper:
@@ -35,8 +40,8 @@ class Helper:
         self.process.stdout.close()
 
 
-def engine_says(teller, path):
-    said = json.loads(teller.ask("tell " + path))
+def engine_says(teller, path, with_archive=False):
+    said = json.loads(teller.ask(f"{'history' if with_archive else 'tell'} {path}"))
     if "error" in said:
         return {"refused": said["error"]["code"], "message": said["error"]["message"]}
     for stream in said["streams"]:
@@ -48,24 +53,27 @@ def engine_says(teller, path):
     return said
 
 
-def reader_says(data):
+def reader_says(data, with_archive=False):
     try:
         pool = reader.Pool(data)
-    except reader.Refused as refused:
+    except Refused as refused:
         return None, {"refused": refused.code, "message": str(refused)}
+    source = Archive(pool) if with_archive and pool.archive else pool
     streams = []
     for stream in pool.streams:
-        streams.append({**reader.stream_json(stream), **_delivery(pool, stream)})
+        streams.append({**reader.stream_json(stream), **_delivery(source, stream)})
     names = {stream.number: stream.name for stream in pool.streams}
     services = [[one.service, one.name, names.get(one.stream, ""), pool.marks[one.service] or 0]
                 for one in pool.services]
-    return pool, {"streams": streams, "services": services, "damage": _damage(pool.check())}
+    return pool, {"streams": streams, "services": services, "damage": _damage(pool.check()),
+                  "archive": pool.archive, "max_pool_bytes": pool.superblock.max_pool_bytes,
+                  "segments_total": sum(count for _, count in pool.superblock.extents)}
 
 
-def _delivery(pool, stream):
+def _delivery(source, stream):
     records, losses = [], []
-    for one in pool.deliver(stream):
-        if isinstance(one, reader.Loss):
+    for one in source.deliver(stream):
+        if isinstance(one, Loss):
             code = "gap" if one.verdict == "gap" else "corrupt"
             where = list(one.range) if one.range else None
             losses.append([code, one.lsn, where, one.verdict])
@@ -84,7 +92,8 @@ def differences(engine, read):
     """Sentences; none: they agree."""
     if "refused" in engine or "refused" in read:
         return _refusals(engine, read)
-    found = []
+    found = [f"{key}: engine {engine[key]}, reader {read[key]}" for key in POOL_FACTS
+             if key in read and engine[key] != read[key]]
     if engine["damage"] != read["damage"]:
         found.append(f"damage: engine {_only(engine['damage'], read['damage'])}, "
                      f"reader {_only(read['damage'], engine['damage'])}")
@@ -100,9 +109,9 @@ def differences(engine, read):
                   if key not in ("records", "losses") and ours[key] != value]
         if ours["records"] != theirs["records"]:
             found.append(f"stream {ours['name']}, records: engine {len(ours['records'])} "
-                         f"{_only(ours['records'], theirs['records'])[:3]}, reader "
+                         f"{_some_only(ours, theirs)}, reader "
                          f"{len(theirs['records'])} "
-                         f"{_only(theirs['records'], ours['records'])[:3]}")
+                         f"{_some_only(theirs, ours)}")
         if not _same_losses(ours["losses"], theirs["losses"]):
             found.append(f"stream {ours['name']}, losses: engine {ours['losses']}, reader "
                          f"{theirs['losses']}")
@@ -126,6 +135,12 @@ def _same_losses(ours, theirs):
 def _only(these, those):
     those = [str(one) for one in those]
     return [one for one in these if str(one) not in those]
+
+
+def _some_only(stream, other):
+    """A few records that only this reading has, with the start of their payloads."""
+    only = _only(stream["records"], other["records"])[:3]
+    return [[*one[:7], str(one[7])[:32], *one[8:]] for one in only]
 
 
 def file_bytes(path):

@@ -1,8 +1,10 @@
 """Damages pools on purpose, in every class of byte that FORMAT.md section 9 names."""
 from dataclasses import dataclass
 
-import reader
-from reader import FRAMES_AT, LINE
+from catalogue import (ARCHIVE_ROW_BYTES, ARCHIVE_ROWS_AT, CATALOGUE_BYTES, CEILING_AT, COPY_B,
+                       LAST_STREAM_AT, LINE, MARKS_AT, MEDIUM_AT, PAGE, ROW_BYTES, ROWS,
+                       SERVICE_ROWS_AT, STREAM_ROWS_AT, SUPERBLOCK_BYTES)
+from segments import CLOSE, COPIES_AT, FRAMES_AT, PAD, PIECE, RUN
 
 
 @dataclass
@@ -23,32 +25,40 @@ class Injury:
 
 
 def superblocks(pool):
-    return [(pool.catalogue + copy, reader.SUPERBLOCK_BYTES) for copy in (0, reader.COPY_B)]
+    return [(pool.catalogue + copy, SUPERBLOCK_BYTES) for copy in (0, COPY_B)]
 
 
 def registers(pool):
     at = pool.catalogue
-    marks = [(at + reader.MARKS_AT + LINE * service.row, 32) for service in pool.services]
-    return [(at + reader.CEILING_AT, 32), (at + reader.LAST_STREAM_AT, 32), *marks]
+    marks = [(at + MARKS_AT + LINE * service.row, 32) for service in pool.services]
+    return [(at + CEILING_AT, 32), (at + LAST_STREAM_AT, 32), *marks]
 
 
 def _rows(pool, table):
     at = pool.catalogue + table
-    rows = [(at + reader.ROW_BYTES * row, reader.ROW_BYTES) for row in range(reader.ROWS)]
+    rows = [(at + ROW_BYTES * row, ROW_BYTES) for row in range(ROWS)]
     used = [run for run in rows if any(pool.data[run[0]:sum(run)])]
     return used, [run for run in rows if run not in used]
 
 
 def rows_in_use(pool):
-    return _rows(pool, reader.STREAM_ROWS_AT)[0] + _rows(pool, reader.SERVICE_ROWS_AT)[0]
+    return _rows(pool, STREAM_ROWS_AT)[0] + _rows(pool, SERVICE_ROWS_AT)[0]
 
 
 def free_rows(pool):
-    return _rows(pool, reader.STREAM_ROWS_AT)[1] + _rows(pool, reader.SERVICE_ROWS_AT)[1]
+    return _rows(pool, STREAM_ROWS_AT)[1] + _rows(pool, SERVICE_ROWS_AT)[1]
 
 
 def medium_row(pool):
-    return [(pool.catalogue + reader.MEDIUM_AT, LINE)]
+    return [(pool.catalogue + MEDIUM_AT, LINE)]
+
+
+def stream_lines(pool):
+    return [(row.line_at, 32) for row in pool.stream_rows if row.durable]
+
+
+def archive_rows(pool):
+    return [(pool.catalogue + copy, ARCHIVE_ROW_BYTES) for copy in ARCHIVE_ROWS_AT if pool.archive]
 
 
 def _kept(pool):
@@ -56,7 +66,7 @@ def _kept(pool):
 
 
 def headers_kept(pool):
-    return [(segment.at + copy, LINE) for _, segment in _kept(pool) for copy in reader.COPIES_AT]
+    return [(segment.at + copy, LINE) for _, segment in _kept(pool) for copy in COPIES_AT]
 
 
 def heads(pool):
@@ -67,7 +77,7 @@ def heads(pool):
 def headers_not_kept(pool):
     kept = {segment.number for _, segment in _kept(pool)}
     return [(segment.at + copy, LINE) for segment in pool.segments
-            if segment.number not in kept for copy in reader.COPIES_AT]
+            if segment.number not in kept for copy in COPIES_AT]
 
 
 def headers_never_prepared(pool):
@@ -75,7 +85,7 @@ def headers_never_prepared(pool):
     runs, number = [], 0
     for at, count in pool.superblock.extents:
         runs += [(at + i * pool.segment_bytes + copy, LINE) for i in range(count)
-                 if number + i not in known for copy in reader.COPIES_AT][:200]
+                 if number + i not in known for copy in COPIES_AT][:200]
         number += count
     return runs
 
@@ -88,7 +98,7 @@ def _frames(pool, wanted):
     """The frames of all streams, up to their cuts, that are wanted."""
     runs = []
     for stream, segment in _kept(pool):
-        for offset, _, frame in pool.walk(segment, FRAMES_AT, below=False):
+        for offset, _, frame in segment.walk(FRAMES_AT, below=False):
             lsn = segment.base + offset - FRAMES_AT
             if frame and lsn < stream.cut and wanted(stream, frame):
                 runs.append((frame.at, frame.bytes))
@@ -118,7 +128,19 @@ def frames_beyond_testimony(pool):
 
 
 def pads(pool):
-    return _frames(pool, lambda stream, frame: frame.type == reader.PAD)
+    return _frames(pool, lambda stream, frame: frame.type == PAD)
+
+
+def run_frames(pool):
+    return _frames(pool, lambda stream, frame: frame.type == RUN)
+
+
+def pieces(pool):
+    return _frames(pool, lambda stream, frame: frame.type == PIECE)
+
+
+def close_frames(pool):
+    return _frames(pool, lambda stream, frame: frame.type == CLOSE)
 
 
 def behind_the_cut(pool):
@@ -139,7 +161,7 @@ def frames_not_kept(pool):
 
 def free(pool):
     at = pool.catalogue
-    runs = [(at + 704, 3392), (at + 4608, 3584), (at + reader.CEILING_AT + 32, 32)]
+    runs = [(at + 704, 320), (at + 4608, 512), (at + CEILING_AT + 32, 32)]
     for segment in pool.segments:
         runs += [(segment.at + 64, 192), (segment.at + 320, 192)]
     return runs
@@ -152,15 +174,17 @@ def _end_of_segments(pool):
 def libpmemobj(pool):
     end = _end_of_segments(pool)
     first = min(at for at, _ in pool.superblock.extents)
-    behind = pool.catalogue + reader.CATALOGUE_BYTES
-    return [(0, pool.catalogue), (behind, first - behind), (end, len(pool.data) - end)]
+    behind = pool.catalogue + CATALOGUE_BYTES
+    runs = [(0, pool.catalogue), (behind, first - behind), (end, len(pool.data) - end)]
+    return [run for run in runs if run[1]]      # The segments of a grown pool may end the file.
 
 
 PLACES = {
     superblocks: 3, registers: 6, rows_in_use: 6, free_rows: 2, medium_row: 2, headers_kept: 8,
     heads: 6, headers_not_kept: 4, headers_never_prepared: 2, links: 8, frames_below_testimony: 16,
     frame_heads: 16, frames_of_a_segment: 6, frames_beyond_testimony: 8, pads: 4,
-    behind_the_cut: 5, frames_not_kept: 4, free: 3, libpmemobj: 1,
+    behind_the_cut: 5, frames_not_kept: 4, free: 3, libpmemobj: 1, stream_lines: 4,
+    archive_rows: 4, run_frames: 16, pieces: 16, close_frames: 4,
 }
 
 
@@ -212,7 +236,7 @@ def _put_back(pool, old, random, runs):
     if not changed:
         return _zero(pool, old, random, runs)
     at, length = random.choice(changed)
-    size = random.choice((0, 0, LINE, reader.PAGE, pool.segment_bytes))
+    size = random.choice((0, 0, LINE, PAGE, pool.segment_bytes))
     if size:
         at, length = at // size * size, size
     return [(at, old[at:at + length])]

@@ -7,11 +7,10 @@ Every pool is opened by the engine and read by reader.py; damage, streams, recor
 be the same. A part goes through the command line too, exit codes included. Pools come in families:
 a base is made by a program that is killed or not, then injured copies of it. A difference names its
 base; --seed and --only make that family again (a kill does not fall at the same instant twice: the
-pool is kept beside it).
+pool is kept beside it). Most families use runs, truncation, growth or an archive.
 """
 import argparse
 import collections
-import functools
 import json
 import multiprocessing
 import os
@@ -25,15 +24,13 @@ import agreement
 import craft
 import damage
 import reader
+from catalogue import Refused
 
 MAKER = os.environ["CINNABAR_POOL_MAKER"]
 TELLER = os.environ["CINNABAR_POOL_TELLER"]
 PROGRAM = os.environ["CINNABAR_PROGRAM"]
 FAMILY = 5              # a base and its injured copies
-
-
-# Pools of a family differ in few bytes: most of what is summed was summed before.
-reader.crc = functools.lru_cache(1 << 15)(reader.crc)
+FEATURES = {"runs": 0.8, "truncate": 0.5, "grow": 0.25, "archive": 0.4}    # and their odds
 
 
 def gap_runs(damage, stream):
@@ -63,6 +60,7 @@ class Family:
         self.path = os.path.join(folder, f"base-{number}")
         self.counts = collections.Counter()
         self.problems = []
+        self.features = []
 
     def run(self, size):
         ended = self._make()
@@ -71,7 +69,10 @@ class Family:
         pool = self._compare(data, "sound", None, changing)
         if changing:    # or an injured row may be put back over the injury
             pool = self._put_back_by_libpmemobj()
-        if self.number % 8 == 0:
+        if "archive" in self.features:
+            self._compare(agreement.file_bytes(self.path), "with its archive", None,
+                          with_archive=True)
+        if self.number % 8 in (0, 3):
             self._compare_command_line(data)
         old = None
         if os.path.exists(self.path + ".old"):
@@ -79,24 +80,18 @@ class Family:
                 old = file.read()
         if self.number % 4 == 1:
             size -= 1
-            pool = self._craft(pool)
+            pool = self._craft(craft.some(pool, self.random), "gaps and carried copies")
+        if self.number % 4 == 3:
+            size -= 1
+            pool = self._craft(craft.some_truncation(pool, self.random), "an unfinished truncation")
         for _ in range(size - 1):
             self._compare_injured(pool, damage.injure(pool, old, self.random))
 
-    def _craft(self, pool):
-        """Gaps and carried copies, which this pool then holds for good."""
-        self._patch(craft.some(pool, self.random))
-        self.counts["with gaps and carried copies by hand"] += 1
-        return self._compare(agreement.file_bytes(self.path), "crafted", None)
-
-    def _patch(self, patches):
-        """Gives back what stood there."""
-        undo = []
-        with open(self.path, "r+b", buffering=0) as file:
-            for at, data in patches:
-                undo.insert(0, (at, os.pread(file.fileno(), len(data), at)))
-                os.pwrite(file.fileno(), data, at)
-        return undo
+    def _craft(self, patches, what):
+        """The pool keeps these patches."""
+        craft.apply(self.path, patches)
+        self.counts["crafted: " + what] += 1
+        return self._compare(agreement.file_bytes(self.path), what, None)
 
     def _make(self):
         self.tables = self.random.randrange(12) == 0
@@ -105,16 +100,22 @@ class Family:
                    for _ in range(self.random.choice((1, 2, 2, 3)))]
         segment_bytes = self.random.choice((2048, 2048, 4096, 8192, 16384))
         domain = self.random.choice(("page", "cache_line", "cache_line", "byte"))
+        if self.number % 4 >= 2 or self.number % 8 == 5:
+            self.features = [name for name, odds in FEATURES.items() if self.random.random() < odds]
+            segment_bytes = min(segment_bytes, 4096)    # Large records must not fill the pool.
+        recycle |= "archive" in self.features
+        self.counts.update("feature: " + name for name in self.features)
+        words = endings + ["+" + name for name in self.features]
         said = self.maker.ask(f"{self.path} {self.random.getrandbits(60)} {segment_bytes} {domain} "
-                              f"{recycle} {int(self.tables)} {' '.join(endings)}")
+                              f"{recycle} {int(self.tables)} {' '.join(words)}")
         if said not in ("closed", "killed"):
             raise RuntimeError(f"the maker said {said}")
         self.counts[said + (", recycled" if recycle else "")] += 1
         return said
 
-    def _compare(self, data, what, injury, changing=False):
-        engine = agreement.engine_says(self.teller, self.path)
-        pool, read = agreement.reader_says(data)
+    def _compare(self, data, what, injury, changing=False, with_archive=False):
+        engine = agreement.engine_says(self.teller, self.path, with_archive)
+        pool, read = agreement.reader_says(data, with_archive)
         found = agreement.differences(engine, read)
         if found and changing:
             self.counts["not compared before it was opened once: rows in a change"] += 1
@@ -154,7 +155,7 @@ class Family:
 
     def _compare_injured(self, pool, injury):
         """The injury is undone behind it."""
-        undo = self._patch(injury.patches)
+        undo = craft.apply(self.path, injury.patches)
         size = os.path.getsize(self.path)
         if injury.shorten_to is not None:
             undo.append((injury.shorten_to, pool.data[injury.shorten_to:]))
@@ -162,10 +163,29 @@ class Family:
         self.counts[f"injured: {injury.place}"] += 1
         data = agreement.file_bytes(self.path)
         self._compare(data, str(injury), injury)
+        if injury.place in ("run_frames", "pieces"):
+            self._compare_salvaged(injury)
         if injury.place != "libpmemobj" and self.random.randrange(16) == 0:
             self._compare_command_line(data)
         os.truncate(self.path, size)
-        self._patch(undo)
+        craft.apply(self.path, undo)
+
+    def _compare_salvaged(self, injury):
+        """A salvage leaves gaps, but no corruption."""
+        salvaged = self.path + ".salvaged"
+        done = program("salvage", self.path, salvaged)
+        if done.returncode not in (reader.EXIT_OK, reader.EXIT_GAPS):
+            self._keep(f"salvage of {injury}", [done.stderr.decode()])
+            return
+        _, read = agreement.reader_says(agreement.file_bytes(salvaged))
+        found = agreement.differences(agreement.engine_says(self.teller, salvaged), read)
+        found += [f"check: {one}" for one in read["damage"] if one[1] != "gap"]
+        found += [f"delivery: {one}" for stream in read["streams"] for one in stream["losses"]
+                  if one[0] != "gap"]
+        self.counts["salvaged"] += 1
+        if found:
+            self._keep(f"salvage of {injury}", found)
+        os.remove(salvaged)
 
     # The program itself --------------------------------------------------------------------
 
@@ -173,7 +193,7 @@ class Family:
         """check and dump, their exit codes included."""
         try:
             pool = reader.Pool(data)
-        except reader.Refused as refused:
+        except Refused as refused:
             self._expect("check's exit code", program("check", self.path).returncode,
                          reader.exit_code(refused))
             return
@@ -236,6 +256,8 @@ def run_families(words):
         for name in (family.path, family.path + ".old"):
             if os.path.exists(name):
                 os.remove(name)
+        if not family.problems:
+            shutil.rmtree(family.path + ".archive", ignore_errors=True)
     return counts, problems
 
 

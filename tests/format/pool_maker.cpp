@@ -3,11 +3,13 @@
 // Reads jobs from the standard input, one a line, and answers each with a line on the standard
 // output once the pool's last life is over: "closed", "killed", or "failed: why".
 //
-//   PATH SEED SEGMENT_BYTES DOMAIN RECYCLE TABLES ENDING...
+//   PATH SEED SEGMENT_BYTES DOMAIN RECYCLE TABLES ENDING... [+FEATURE...]
 // DOMAIN: page, cache_line or byte. RECYCLE: 1 lets the marks follow. TABLES: 1 goes on adding and
 // removing services to the end. ENDING: of each life of the pool, close or kill. Every life is a
 // child process; a thread of it counts records and sends SIGKILL in the midst of the appends.
 // What stood in the pool before its last life is kept beside it, in PATH.old.
+// FEATURE: runs (large records and atomic batches), truncate, grow, or archive (in PATH.archive).
+// A feature that is off draws no random number, so adding one does not change the other pools.
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -21,6 +23,7 @@
 #include <filesystem>
 #include <iostream>
 #include <random>
+#include <set>
 #include <sstream>
 #include <string>
 #include <thread>
@@ -39,6 +42,9 @@ struct Job {
     bool recycle = false;
     bool tables = false;
     std::vector<std::string> endings;
+    std::set<std::string> features;
+
+    bool uses(const std::string& feature) const { return features.contains(feature); }
 };
 
 using Random = std::mt19937_64;
@@ -111,13 +117,73 @@ class Appender {
         options.kind = static_cast<uint16_t>(below(random_, 5));
         if (!recent_.empty() && below(random_, 4) == 0)
             options.previous = recent_[below(random_, recent_.size())];
-        const std::string payload = payload_of(random_, stream_.record_bytes_max(), stream_.name());
-        const Lsn lsn = need(stream_.append(std::as_bytes(std::span(payload)), options));
+        const bool run = job_.uses("runs") && below(random_, 12) == 0;
+        const Lsn lsn = run ? append_run(options) : append_record(small_payload(), options);
         recent_.push_back(lsn);
         if (recent_.size() > 60) recent_.pop_front();
         if (below(random_, 50) == 0) need(stream_.force(lsn));
         if (below(random_, 60) == 0) carry();
         if (job_.recycle && below(random_, 20) == 0) release();
+        if (job_.uses("truncate") && below(random_, 30) == 0) truncate();
+    }
+
+    std::string small_payload() {
+        return payload_of(random_, stream_.record_bytes_max(), stream_.name());
+    }
+
+    // Half of the large records fit in a segment, and the others span up to three.
+    std::string large_payload() {
+        const uint64_t frame = stream_.record_bytes_max();
+        const uint64_t bytes = frame + 1 + below(random_, frame * (below(random_, 2) == 0 ? 1 : 8));
+        std::string text;
+        while (text.size() < bytes) text += std::to_string(random_());
+        return text.substr(0, bytes);
+    }
+
+    Lsn append_record(const std::string& payload, const AppendOptions& options) {
+        return need(stream_.append(std::as_bytes(std::span(payload)), options));
+    }
+
+    Lsn append_run(const AppendOptions& options) {
+        const uint64_t choice = below(random_, 5);
+        if (choice == 0) return append_record(large_payload(), options);
+        if (choice > 2) return append_atomic_batch(options);
+        if (choice == 1) write_in_pieces(options).abandon();
+        return need(write_in_pieces(options).finish());
+    }
+
+    RecordWriter write_in_pieces(const AppendOptions& options) {
+        RecordWriter writer = need(stream_.begin_record(options));
+        const std::string payload = large_payload();
+        for (Bytes rest = std::as_bytes(std::span(payload)); !rest.empty();) {
+            const uint64_t bytes = 1 + below(random_, rest.size());
+            need(writer.write(rest.first(bytes)));
+            rest = rest.subspan(bytes);
+        }
+        return writer;
+    }
+
+    // Returns the LSN of any of the records, so that truncations and marks fall within batches.
+    Lsn append_atomic_batch(const AppendOptions& options) {
+        std::vector<std::string> payloads(1 + below(random_, 8));
+        std::vector<Bytes> records;
+        for (std::string& payload : payloads) {
+            payload = below(random_, 12) == 0 ? large_payload() : small_payload();
+            records.push_back(std::as_bytes(std::span(payload)));
+        }
+        std::vector<Lsn> lsns(records.size());
+        need(stream_.append_batch(records,
+                                  {options.durability, options.service, options.kind, true}, lsns));
+        return lsns[below(random_, lsns.size())];
+    }
+
+    // Another thread may have released the records, or may be reading them to relocate them.
+    void truncate() {
+        recent_.resize(recent_.size() - below(random_, std::min<uint64_t>(recent_.size(), 12)));
+        const auto done = stream_.truncate_after(recent_.back());
+        if (!done && done.error().code != Errc::below_low_water &&
+            done.error().code != Errc::pinned)
+            die(done.error().message);
     }
 
     // Some of the last records, unless another thread has released one meanwhile.
@@ -126,7 +192,10 @@ class Appender {
         for (const Lsn lsn : recent_)
             if (below(random_, 20) == 0) records.push_back(lsn);
         const auto copies = stream_.carry_forward(records);
-        if (!copies && copies.error().code != Errc::below_low_water) die(copies.error().message);
+        if (copies || copies.error().code == Errc::below_low_water) return;
+        const bool truncated =
+            job_.uses("truncate") && copies.error().code == Errc::invalid_argument;
+        if (!truncated) die(copies.error().message);
     }
 
     // Of some services. Another thread may have raised a mark further by now: that is refused, and
@@ -197,6 +266,7 @@ void live(const Job& job, size_t life) {
     if (life == 0) need(Log::create(job.path, {uint64_t{8} << 20, job.segment_bytes}));
     Log log = need(Log::open(job.path, options));
     if (life == 0) populate(log, random);
+    if (life == 0 && job.uses("archive")) need(log.set_archive(job.path + ".archive"));
     remove_left_over(log);
 
     const bool kill = job.endings[life] == "kill";
@@ -210,6 +280,7 @@ void live(const Job& job, size_t life) {
     std::vector<std::thread> threads;
     for (Appender& appender : appenders)
         threads.emplace_back([&appender, count] { appender.run(count); });
+    if (job.uses("grow")) need(log.grow(log.pool_bytes() + (1 + below(random, 400)) * 4096));
     if (job.tables) change_tables(log, log.streams().front().name, count, kill);
     for (std::thread& thread : threads) thread.join();
     if (job.recycle && below(random, 4) == 0) release_all(log);
@@ -254,7 +325,12 @@ int main() {
         Job job;
         words >> job.path >> job.seed >> job.segment_bytes >> job.domain >> job.recycle >>
             job.tables;
-        for (std::string ending; words >> ending;) job.endings.push_back(ending);
+        for (std::string word; words >> word;) {
+            if (word.starts_with('+'))
+                job.features.insert(word.substr(1));
+            else
+                job.endings.push_back(word);
+        }
         cinnabar::format_test::run(job);
     }
 }

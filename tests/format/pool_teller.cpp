@@ -2,6 +2,7 @@
 // answered by one line of JSON:
 //   tell PATH      opens it read-only, checks it and reads every stream: what the command line's
 //                  check and dump say of the pool, and what an independent reader must say too
+//   history PATH   the same, but reads each stream from its oldest archived segment
 //   append PATH    opens it for writing, appends one record to each stream, and closes it
 #include <cstdio>
 #include <iostream>
@@ -51,9 +52,10 @@ Json json_of(const Record& record) {
 }
 
 // Everything a reader gives out. Behind a gap it goes on, behind damage it does not.
-Json records_of(const Stream& stream) {
+Json records_of(const Stream& stream, bool with_archive) {
     Json out{{"records", Json::array()}, {"losses", Json::array()}};
-    auto reader = stream.read();
+    const auto read_from = [&](Lsn oldest) { return stream.read(oldest); };
+    auto reader = with_archive ? stream.oldest().and_then(read_from) : stream.read();
     if (!reader) {
         out["losses"].push_back(json_of(reader.error()));
         return out;
@@ -81,19 +83,22 @@ Json json_of(const StreamReport& stream) {
             {"end_verdict", stream.end_verdict}};
 }
 
-Json tell(const std::string& path) {
+Json tell(const std::string& path, bool with_archive) {
     OpenOptions options;
     options.read_only = true;
     options.emulate = Emulate::byte;  // then what the frames testify counts, whoever wrote them
     auto log = Log::open(path, options);
     if (!log) return {{"error", json_of(log.error())}};
     Json out{{"streams", Json::array()},
+             {"archive", log->archive().string()},
+             {"max_pool_bytes", log->max_pool_bytes()},
+             {"segments_total", log->segments_total()},
              {"open_damage", json_of(log->report().damage)},
              {"notes", log->report().notes}};
     for (const StreamReport& report : log->report().streams) {
         Json stream = json_of(report);
         if (auto opened = log->stream(report.name))
-            stream.update(records_of(*opened));
+            stream.update(records_of(*opened, with_archive));
         else
             stream["losses"] = Json::array({json_of(opened.error())});
         out["streams"].push_back(std::move(stream));
@@ -127,7 +132,7 @@ Result<Json> append(const std::string& path) {
 Json answer(const std::string& request) {
     const size_t space = request.find(' ');
     const std::string verb = request.substr(0, space), path = request.substr(space + 1);
-    if (verb == "tell") return tell(path);
+    if (verb == "tell" || verb == "history") return tell(path, verb == "history");
     auto done = append(path);
     return done ? *done : Json{{"error", json_of(done.error())}};
 }

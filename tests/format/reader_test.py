@@ -11,6 +11,11 @@ import unittest
 import agreement
 import craft
 import reader
+from catalogue import (COPY_B, CORRUPT, LAST_STREAM_AT, LAST_STREAM_KEY, LINE, MARKS_AT, MARK_KEY,
+                       MEDIUM_AT, ROW_BYTES, SERVICE_ROWS_AT, STREAM_ROWS_AT, TRUNCATED,
+                       UNSUPPORTED, read_register, u32, u64)
+from crc32c import crc
+from segments import SEGMENT_MAGIC
 
 # FORMAT.md, section 2.2.
 POOL_ID = bytes(range(16))
@@ -34,28 +39,28 @@ PAD = bytes.fromhex("""
 
 class Vectors(unittest.TestCase):
     def test_sum(self):
-        self.assertEqual(reader.crc(0xFFFFFFFF, b"123456789"), 0x1CF96D7C)
+        self.assertEqual(crc(0xFFFFFFFF, b"123456789"), 0x1CF96D7C)
         for cut in range(10):
-            first = reader.crc(0xFFFFFFFF, b"123456789"[:cut])
-            self.assertEqual(reader.crc(first, b"123456789"[cut:]), 0x1CF96D7C)
+            first = crc(0xFFFFFFFF, b"123456789"[:cut])
+            self.assertEqual(crc(first, b"123456789"[cut:]), 0x1CF96D7C)
 
     def test_frames(self):
-        pool_seed = reader.crc(0xFFFFFFFF, POOL_ID)
+        pool_seed = crc(0xFFFFFFFF, POOL_ID)
         self.assertEqual(pool_seed, 0x2636F714)
-        seed = reader.crc(reader.crc(pool_seed, reader.u32(SEGMENT)), reader.u64(GENERATION))
+        seed = crc(crc(pool_seed, u32(SEGMENT)), u64(GENERATION))
         self.assertEqual(seed, 0xA2347D60)
         for frame in (RECORD, LINK, PAD):
-            self.assertEqual(craft.sealed(seed, frame, reader.LINE), frame)
+            self.assertEqual(craft.sealed(seed, frame, LINE), frame)
 
     def test_header_mark_and_row(self):
-        pool_seed = reader.crc(0xFFFFFFFF, POOL_ID)
-        header = reader.SEGMENT_MAGIC + struct.pack("<QI", GENERATION, SEGMENT) + bytes(40)
-        self.assertEqual(reader.crc(pool_seed, header), 0x0F4B5894)
+        pool_seed = crc(0xFFFFFFFF, POOL_ID)
+        header = SEGMENT_MAGIC + struct.pack("<QI", GENERATION, SEGMENT) + bytes(40)
+        self.assertEqual(crc(pool_seed, header), 0x0F4B5894)
         line = struct.pack("<QQ", 7232, 0x7FAD263E) + bytes(48)
-        self.assertEqual(reader.read_register(line, 0, pool_seed, reader.MARK_KEY + 5), 7232)
-        self.assertIsNone(reader.read_register(line, 0, pool_seed, reader.MARK_KEY + 4))
+        self.assertEqual(read_register(line, 0, pool_seed, MARK_KEY + 5), 7232)
+        self.assertIsNone(read_register(line, 0, pool_seed, MARK_KEY + 4))
         row = struct.pack("<II64sQ", 5, 1, b"orders", 0) + bytes(44)
-        self.assertEqual(reader.crc(pool_seed, row), 0xF7A0B2C0)
+        self.assertEqual(crc(pool_seed, row), 0xF7A0B2C0)
 
 
 class OnePool(unittest.TestCase):
@@ -97,14 +102,14 @@ class OnePool(unittest.TestCase):
 class Refusals(OnePool):
     """A superblock that verifies and says something else, in both copies."""
 
-    def write(self, field, value, copies=(0, reader.COPY_B), resum=True):
+    def write(self, field, value, copies=(0, COPY_B), resum=True):
         """The pool with bytes of its superblock replaced."""
         data = bytearray(self.sound)
         for copy in copies:
             at = self.catalogue + copy
             data[at + field:at + field + len(value)] = value
             if resum:
-                data[at + 508:at + 512] = reader.u32(reader.crc(0xFFFFFFFF, data[at:at + 508]))
+                data[at + 508:at + 512] = u32(crc(0xFFFFFFFF, data[at:at + 508]))
         return self.patched((0, data))
 
     def refused(self, data):
@@ -112,29 +117,35 @@ class Refusals(OnePool):
 
     def test_newer_formats(self):
         reversed_mark = bytes(range(1, 9))
-        for field, value in ((16, reader.u32(2)), (20, reader.u32(2)), (24, reader.u64(1)),
-                             (24, reader.u64(1 << 63)), (8, reversed_mark)):
+        for field, value in ((16, u32(2)), (20, u32(2)), (24, u64(1 << 4)),
+                             (24, u64(1 << 63)), (8, reversed_mark)):
             for resum in (True, False):
                 with self.subTest(field=field, resum=resum):
                     data = self.write(field, value, resum=resum)
-                    self.assertEqual(self.refused(data), reader.UNSUPPORTED)
+                    self.assertEqual(self.refused(data), UNSUPPORTED)
+
+    def test_known_feature_bits(self):
+        for bit in range(4):
+            with self.subTest(bit=bit):
+                self.assertIsNone(self.refused(self.write(24, u64(1 << bit))))
+                self.assertEqual(self.refused(self.write(24, u64(1 << bit), resum=False)), CORRUPT)
 
     def test_a_compatible_bit_is_no_reason(self):
-        self.assertIsNone(self.refused(self.write(32, reader.u64(1 << 40))))
+        self.assertIsNone(self.refused(self.write(32, u64(1 << 40))))
 
     def test_impossible_geometry(self):
-        for field, value in ((56, reader.u64(1024)), (56, reader.u64(3000)),
-                             (56, reader.u64(1 << 31)), (64, reader.u32(63)), (68, reader.u32(65)),
-                             (72, reader.u32(0)), (72, reader.u32(17)), (88, reader.u32(0)),
-                             (80, reader.u64(self.catalogue + (1 << 20) + 64))):
+        for field, value in ((56, u64(1024)), (56, u64(3000)),
+                             (56, u64(1 << 31)), (64, u32(63)), (68, u32(65)),
+                             (72, u32(0)), (72, u32(17)), (88, u32(0)),
+                             (80, u64(self.catalogue + (1 << 20) + 64))):
             with self.subTest(field=field, value=value):
-                self.assertEqual(self.refused(self.write(field, value)), reader.CORRUPT)
+                self.assertEqual(self.refused(self.write(field, value)), CORRUPT)
 
     def test_segments_that_are_not_in_the_file(self):
-        self.assertEqual(self.refused(self.write(88, reader.u32(100000))), reader.TRUNCATED)
+        self.assertEqual(self.refused(self.write(88, u32(100000))), TRUNCATED)
 
     def test_a_newer_format_in_one_copy_only(self):
-        data = self.write(16, reader.u32(2), copies=(reader.COPY_B,), resum=False)
+        data = self.write(16, u32(2), copies=(COPY_B,), resum=False)
         self.assertIsNone(self.refused(data))
 
 
@@ -142,24 +153,24 @@ class Tables(OnePool):
     """Rows and registers: each case with the damage that is to be found."""
 
     def stream_row(self, row):
-        return self.catalogue + reader.STREAM_ROWS_AT + reader.ROW_BYTES * row
+        return self.catalogue + STREAM_ROWS_AT + ROW_BYTES * row
 
     def service_row(self, row):
-        return self.catalogue + reader.SERVICE_ROWS_AT + reader.ROW_BYTES * row
+        return self.catalogue + SERVICE_ROWS_AT + ROW_BYTES * row
 
     def row_bytes(self, at):
-        return self.sound[at:at + reader.ROW_BYTES]
+        return self.sound[at:at + ROW_BYTES]
 
     def services_of(self, stream):
         return [one for one in self.pool.services if one.stream == self.pool.streams[stream].number]
 
     def register(self, key, *values):
-        line = b"".join(reader.u64(value) + reader.u64(reader.crc(
-            reader.crc(self.pool.pool_seed, reader.u32(key)), reader.u64(value)))
+        line = b"".join(u64(value) + u64(crc(
+            crc(self.pool.pool_seed, u32(key)), u64(value)))
             for value in values)
-        return line + bytes(reader.LINE - len(line))
+        return line + bytes(LINE - len(line))
 
-    def expect_rows(self, data, *rows, length=reader.ROW_BYTES):
+    def expect_rows(self, data, *rows, length=ROW_BYTES):
         read = self.both(data)
         self.assertEqual(read["damage"], [["", "corrupt_row", None, at, length] for at in rows])
         return read
@@ -179,7 +190,7 @@ class Tables(OnePool):
     def test_a_stream_whose_row_is_gone(self):
         services = [self.service_row(one.row) for one in self.services_of(0)]
         self.assertNotEqual(services, [])
-        self.expect_rows(self.patched((self.stream_row(0), bytes(reader.ROW_BYTES))), *services)
+        self.expect_rows(self.patched((self.stream_row(0), bytes(ROW_BYTES))), *services)
 
     def test_a_stream_whose_row_does_not_verify(self):
         """Its services may be right: they are not judged."""
@@ -188,8 +199,8 @@ class Tables(OnePool):
         self.assertEqual(len(read["streams"]), 3)
 
     def test_a_stream_above_the_last_number(self):
-        at = self.catalogue + reader.LAST_STREAM_AT
-        self.expect_rows(self.patched((at, self.register(reader.LAST_STREAM_KEY, 3, 2))),
+        at = self.catalogue + LAST_STREAM_AT
+        self.expect_rows(self.patched((at, self.register(LAST_STREAM_KEY, 3, 2))),
                          self.stream_row(3))
 
     def test_a_free_row_that_is_not_zero(self):
@@ -197,15 +208,15 @@ class Tables(OnePool):
         self.expect_rows(self.patched((at, b"\1")), at)
 
     def test_the_medium_row(self):
-        at = self.catalogue + reader.MEDIUM_AT
-        self.expect_rows(self.patched((at + 8, b"\1")), at, length=reader.LINE)
+        at = self.catalogue + MEDIUM_AT
+        self.expect_rows(self.patched((at + 8, b"\1")), at, length=LINE)
 
     def test_a_mark_above_the_end(self):
         """The log is lost, or the mark is wrong: corrupt either way, for the program too."""
         end = self.pool.streams[0].cut
         for above in (64, 10 * self.pool.span):
-            patches = [(self.catalogue + reader.MARKS_AT + reader.LINE * one.row,
-                        self.register(reader.MARK_KEY + one.row, end + above))
+            patches = [(self.catalogue + MARKS_AT + LINE * one.row,
+                        self.register(MARK_KEY + one.row, end + above))
                        for one in self.services_of(0)]
             read = self.both(self.patched(*patches))["streams"][0]
             self.assertEqual((read["records"], len(read["losses"])), ([], 1))
@@ -215,7 +226,7 @@ class Tables(OnePool):
 
     def test_all_marks_of_a_stream_lost(self):
         """What is there is given out, from the oldest segment on."""
-        patches = [(self.catalogue + reader.MARKS_AT + reader.LINE * one.row, bytes(reader.LINE))
+        patches = [(self.catalogue + MARKS_AT + LINE * one.row, bytes(LINE))
                    for one in self.services_of(0)]
         read = self.both(self.patched(*patches))
         self.assertEqual({one[1] for one in read["damage"]}, {"corrupt_register"})
@@ -235,7 +246,7 @@ class RecycledTables(OnePool):
         self.assertLess(len(linked), max(linked) + 1 - min(linked), "there is a hole")
         self.assertLess(min(linked) * self.pool.span, stream.mark)
         sound = self.both(self.patched())["streams"][0]["records"]
-        patches = [(self.catalogue + reader.MARKS_AT + reader.LINE * one.row, bytes(reader.LINE))
+        patches = [(self.catalogue + MARKS_AT + LINE * one.row, bytes(LINE))
                    for one in self.pool.services]
         read = self.both(self.patched(*patches))
         self.assertEqual({one[1] for one in read["damage"]}, {"corrupt_register"})

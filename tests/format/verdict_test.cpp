@@ -202,12 +202,36 @@ TEST_F(Look, AFrameThatCannotBeReadToItsEndIsUnreadable) {
     EXPECT_EQ(at(kAt, true), Verdict::valid);
 }
 
-TEST_F(Look, UnknownTypesAndLinksInTheMiddleAreNoFrames) {
-    for (const uint32_t type : {0u, 2u, 7u}) {
-        write(kAt, 32, kGeneration, life_.lsn_at(kAt));
-        const uint32_t word = 32 | type << kTypeShift;
-        std::memcpy(bytes_.data() + kAt + 4, &word, sizeof word);
-        EXPECT_EQ(at(kAt, true), Verdict::corrupt_length) << type;
+TEST_F(Look, ALinkInTheMiddleIsNoFrame) {
+    write(kAt, 32, kGeneration, life_.lsn_at(kAt), FrameType::link);
+    EXPECT_EQ(at(kAt, true), Verdict::corrupt_length);
+}
+
+// The numbers are those of FORMAT.md, section 6.2.
+constexpr auto kPieceType = static_cast<FrameType>(0);
+constexpr auto kRunType = static_cast<FrameType>(7);
+
+TEST_F(Look, APieceHasTheLengthsOfARecord) {
+    const auto greatest = static_cast<uint32_t>(payload_bytes_max(kBytes));
+    for (const uint32_t payload : {0u, 1u, greatest, greatest + 1}) {
+        write(kAt, payload, kGeneration, life_.lsn_at(kAt), kPieceType);
+        const bool valid = payload == 1 || payload == greatest;
+        EXPECT_EQ(at(kAt, true), valid ? Verdict::valid : Verdict::corrupt_length) << payload;
+    }
+}
+
+TEST_F(Look, ARunFrameHasTwoLengths) {
+    for (uint32_t payload = 0; payload <= 64; ++payload) {
+        write(kAt, payload, kGeneration, life_.lsn_at(kAt), kRunType);
+        const bool valid = payload == 16 || payload == 40;
+        EXPECT_EQ(at(kAt, true), valid ? Verdict::valid : Verdict::corrupt_length) << payload;
+    }
+}
+
+TEST_F(Look, NeitherAPieceNorARunFrameIsFrameZero) {
+    for (const FrameType type : {kPieceType, kRunType}) {
+        write(kFramesOffset, 16, kGeneration, life_.lsn_at(kFramesOffset), type);
+        EXPECT_EQ(at(kFramesOffset, true), Verdict::corrupt_length);
     }
 }
 
