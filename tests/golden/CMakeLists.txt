@@ -1,7 +1,11 @@
 # Pools of every format that was released. README.md says how they are made.
 if(TARGET pool_teller)
     find_package(Python3 REQUIRED COMPONENTS Interpreter)
+    add_executable(golden_node golden_node.cpp)
+    target_link_libraries(golden_node PRIVATE cinnabar::cinnabar cinnabar_flags)
     set(environment
+        CINNABAR_GOLDEN_NODE=$<TARGET_FILE:golden_node>
+        CINNABAR_POOL_DRIVER=$<TARGET_FILE:pool_driver>
         CINNABAR_PROGRAM=$<TARGET_FILE:cinnabar_program>
         CINNABAR_POOL_TELLER=$<TARGET_FILE:pool_teller>)
     add_test(NAME format.golden_pools

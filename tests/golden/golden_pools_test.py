@@ -14,6 +14,7 @@ import shutil
 import struct
 import subprocess
 import sys
+import tarfile
 import tempfile
 import unittest
 
@@ -22,9 +23,13 @@ sys.path.insert(0, os.path.join(HERE, "..", "format"))
 
 import agreement    # noqa: E402 (its folder has to be known first)
 import digest       # noqa: E402
+import reader       # noqa: E402
+import scenarios    # noqa: E402
+from catalogue import KNOWN_FEATURES    # noqa: E402
 
 PROGRAM = os.environ["CINNABAR_PROGRAM"]
 POOLS = sorted(glob.glob(os.path.join(HERE, "v*", "*.pool.xz")))
+FEATURES = os.path.join(HERE, "v1-features")
 # No reason to refuse an open for writing, which mends the second.
 SURVIVED = ("gap", "corrupt_superblock_copy")
 
@@ -85,8 +90,53 @@ class GoldenPools(unittest.TestCase):
                 else:
                     self.appended_to()
 
-    def engine_says(self):
-        said = agreement.engine_says(self.teller, self.path)
+    def test_every_feature_bit_has_a_pool(self):
+        incompatible = compatible = 0
+        for packed in glob.glob(os.path.join(FEATURES, "*.pool.xz")):
+            self.unpack(packed)
+            superblock = reader.Pool(self.data).superblock
+            self.assertEqual(superblock.incompatible_features,
+                             self.expected["incompatible_features"])
+            self.assertEqual(superblock.compatible_features, self.expected["compatible_features"])
+            incompatible |= superblock.incompatible_features
+            compatible |= superblock.compatible_features
+        self.assertEqual((incompatible, compatible), (KNOWN_FEATURES, 1))
+
+    def test_the_archive_is_restored_and_read(self):
+        self.unpack(os.path.join(FEATURES, "archived.pool.xz"))
+        archive, restored = (os.path.join(self.folder, name) for name in ("archive", "restored"))
+        os.mkdir(archive)
+        with tarfile.open(os.path.join(FEATURES, "archived.folder.tar.xz")) as tar:
+            for member in tar:
+                with open(os.path.join(archive, os.path.basename(member.name)), "wb") as file:
+                    file.write(tar.extractfile(member).read())
+        driver = scenarios.Driver(os.environ["CINNABAR_POOL_DRIVER"])
+        self.addCleanup(driver.close)
+        driver.call("restore", path=self.path, archive=archive, to=restored, with_released=True)
+        driver.call("open", path=self.path)
+        driver.call("set_archive", folder=archive)
+        driver.call("close")
+        expected, = self.expected["streams_with_archive"]
+        for path in (self.path, restored):
+            self.path = path
+            engine = self.engine_says(with_archive=True)
+            _, read = agreement.reader_says(agreement.file_bytes(self.path), with_archive=True)
+            self.assertEqual(agreement.differences(engine, digest.digested(read)), [])
+            stream = engine["streams"][0]
+            self.assertEqual((without_known_durable(stream["records"]), stream["losses"]),
+                             (without_known_durable(expected["records"]), []))
+
+    def test_the_node_recovers_its_large_checkpoint(self):
+        self.unpack(os.path.join(FEATURES, "node-checkpoint.pool.xz"))
+        state = "".join(f"second key {key};" for key in range(2000))
+        for _ in range(2):
+            done = subprocess.run([os.environ["CINNABAR_GOLDEN_NODE"], "recover", self.path],
+                                  capture_output=True, text=True, timeout=agreement.TIMEOUT_S)
+            self.assertEqual((done.returncode, done.stderr), (0, ""))
+            self.assertEqual(done.stdout.splitlines(), [state, "open", "during", "after"])
+
+    def engine_says(self, with_archive=False):
+        said = agreement.engine_says(self.teller, self.path, with_archive)
         self.assertNotIn("refused", said, said)
         return digest.digested(said)
 
@@ -94,7 +144,9 @@ class GoldenPools(unittest.TestCase):
         self.assertEqual(agreement.differences(self.engine_says(), self.expected), [])
         _, read = agreement.reader_says(self.data)
         read = json.loads(json.dumps(digest.digested(read)))
-        self.assertEqual(read, {key: self.expected[key] for key in read})
+        for key, value in read.items():
+            if key in self.expected or key not in agreement.POOL_FACTS:
+                self.assertEqual(value, self.expected[key], key)
 
     def read_by_the_program(self):
         done = subprocess.run([PROGRAM, "check", self.path, "--json"], capture_output=True)
