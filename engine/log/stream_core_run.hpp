@@ -146,10 +146,12 @@ Result<void> StreamCore<W>::commit_run(bool forced) {
     work.forces = forced ? 1 : 0;
     frontiers_.wait([&] { return frontiers_.published() >= begin; });
     if (!page_domain_) {
+        // One fence covers the run and the lazy frames before it.
+        work.lines += flush_range(Site::forcer_flush, frontiers_.durable(), begin);
         raw_.fence(Site::run_fence);
         ++work.fences;
         work.lines += work.bytes / format::kLineBytes;
-        (void)force_published(work);  // It cannot fail outside of the page domain.
+        frontiers_.raise_durable(begin);
     }
     {
         std::lock_guard lock(mutex_);
