@@ -210,7 +210,6 @@ class Catalogue:
         self.superblock.refuse(len(data))
         self.pool_seed = crc(0xFFFFFFFF, self.superblock.pool_id)
         self.segment_bytes = self.superblock.segment_bytes
-        self._first_rows = {}   # §3.8: the first row that has each stream number.
         self._read_tables()
 
     def note(self, verdict, at, length):
@@ -267,8 +266,7 @@ class Catalogue:
         last = self.last_stream
         if not right or name is None or stream == 0 or (last is not None and stream > last):
             return self._corrupt_row(at)
-        first = self._first_rows.setdefault(stream, number)
-        line = self.catalogue + (2048 if first < 32 else 6144) + LINE * (first % 32)
+        line = self.catalogue + (2048 if number < 32 else 6144) + LINE * (number % 32)
         return StreamRow(stream, name, kept_from, line, self._stream_slot(line, stream),
                          self._stream_slot(line + 16, ~stream & 0xFFFFFFFF))
 

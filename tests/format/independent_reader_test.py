@@ -50,6 +50,11 @@ def gap_runs(damage, stream):
     return runs
 
 
+def has_duplicate_stream(pool):
+    """Section 10 does not specify what is read from such a pool."""
+    return pool is not None and len({one.number for one in pool.streams}) < len(pool.streams)
+
+
 class Family:
     """One base and what became of it."""
 
@@ -120,6 +125,9 @@ class Family:
         if found and changing:
             self.counts["not compared before it was opened once: rows in a change"] += 1
             return pool
+        if found and injury and has_duplicate_stream(pool):
+            self.counts["not compared: two stream rows have the same number"] += 1
+            return pool
         self.counts["pools"] += 1
         if found and injury and injury.place == "libpmemobj" and "refused" in engine:
             self.counts["not compared: refused for libpmemobj's own bytes"] += 1
@@ -162,10 +170,11 @@ class Family:
             os.truncate(self.path, injury.shorten_to)
         self.counts[f"injured: {injury.place}"] += 1
         data = agreement.file_bytes(self.path)
-        self._compare(data, str(injury), injury)
+        injured = self._compare(data, str(injury), injury)
         if injury.place in ("run_frames", "pieces"):
             self._compare_salvaged(injury)
-        if injury.place != "libpmemobj" and self.random.randrange(16) == 0:
+        comparable = injury.place != "libpmemobj" and not has_duplicate_stream(injured)
+        if comparable and self.random.randrange(16) == 0:
             self._compare_command_line(data)
         os.truncate(self.path, size)
         craft.apply(self.path, undo)
