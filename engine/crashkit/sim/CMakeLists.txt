@@ -56,8 +56,9 @@ add_library(cinnabar_hooked OBJECT EXCLUDE_FROM_ALL
     ../../base/thread_slot.cpp ../../seam/site.cpp
     ../../format/codec.cpp ../../format/verdict.cpp
     ../../pool/tables.cpp
-    ../../log/check_pool.cpp ../../log/copy_index.cpp ../../log/holder.cpp
-    ../../log/reader_core.cpp ../../log/reserved_space.cpp ../../log/scan.cpp
+    ../../log/check_pool.cpp ../../log/copy_index.cpp ../../log/frame_source.cpp
+    ../../log/holder.cpp ../../log/reader_core.cpp ../../log/reserved_space.cpp ../../log/scan.cpp
+    ../../log/stream_core_base.cpp hooked_stand_ins.cpp
     ../../verify/log/crash_in_recovery.cpp ../../verify/log/life.cpp ../../verify/log/oracle.cpp
     ../../verify/log/trial.cpp)
 add_library(cinnabar::hooked ALIAS cinnabar_hooked)
