@@ -27,7 +27,8 @@ class Recovery {
 
     // Before any stream is applied.
     Result<void> accept_what_streams_stand_on() {
-        if (auto done = medium_.accept_superblocks(maintenance_); !done) return done;
+        if (!M::mutant(Mutant::superblocks_not_accepted))
+            if (auto done = medium_.accept_superblocks(maintenance_); !done) return done;
         if (auto done = accept_registers(); !done) return done;
         if (auto done = accept_renewed_headers(); !done) return done;
         return medium_.testimony_counts() ? Result<void>{} : accept_kept_headers();
@@ -109,8 +110,9 @@ class Recovery {
         const pool::Space& space = medium_.space();
         const format::LsnRange range = unfinished_truncation(space, stream.stream);
         if (range.end == 0 || M::mutant(Mutant::truncation_not_finished)) return {};
-        if (auto done = accept(space.line_of(stream.stream), format::kLineBytes); !done)
-            return done;
+        if (!M::mutant(Mutant::truncation_not_accepted))
+            if (auto done = accept(space.line_of(stream.stream), format::kLineBytes); !done)
+                return done;
         Truncation<W> truncation(medium_, stream.stream, range, maintenance_);
         for (const uint32_t segment : stream.kept) {
             const SegmentReading& reading = scan_.segments[segment];

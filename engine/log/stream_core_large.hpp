@@ -138,7 +138,7 @@ Result<void> StreamCore<W>::continue_record(Bytes bytes) {
     run_.frame.payload_bytes += bytes.size();
     done = write_pieces({&bytes, 1}, bytes.size());
     // Only this thread's fence covers its stores, and the next call may come from another thread.
-    if (!page_domain_) {
+    if (!page_domain_ && !M::mutant(Mutant::pieces_not_fenced)) {
         raw_.fence(Site::run_fence);
         ++run_.work.fences;
     }

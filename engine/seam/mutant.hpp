@@ -34,6 +34,9 @@ namespace cinnabar {
     X(torn_run_accepted)                                                               \
     X(batch_without_run)                                                               \
     X(abandoned_segments_kept) /* with their generation */                             \
+    X(pieces_not_fenced)       /* before another thread continues the record */        \
+    X(superblocks_not_accepted)                                                        \
+    X(truncation_not_accepted)                                                         \
     X(feature_not_set)                                                                 \
     X(truncation_not_finished) /* by recovery */                                       \
     /* group commit */                                                                 \

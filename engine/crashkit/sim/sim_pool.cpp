@@ -29,8 +29,10 @@ void SimPool::Free::operator()(std::byte* p) const {
     std::free(p);
 }
 
-SimPool::SimPool(const Options& options) {
-    allocate(options.segment_bytes, options.segments);
+SimPool::SimPool(const Options& options) : can_grow_(options.segments_to_add != 0) {
+    allocate(sizeof(format::Catalogue) +
+             (options.segments + options.segments_to_add) * stride_of(options.segment_bytes));
+    lay_out(bytes_.get(), options.segment_bytes, options.segments);
     std::memset(bytes_.get(), 0, size_);
     format::Catalogue& catalogue = *space_.catalogue;
     for (size_t i = 0; i < space_.id.size(); ++i)
@@ -53,11 +55,14 @@ SimPool::SimPool(const Options& options) {
     age_segments(options);
 }
 
-SimPool::SimPool(const SimPool& other, std::span<const std::byte> image) {
-    allocate(other.space_.segment_bytes, other.space_.segments.size());
+SimPool::SimPool(const SimPool& other, std::span<const std::byte> image)
+    : can_grow_(other.can_grow_) {
+    allocate(other.size_);
+    lay_out(bytes_.get(), other.space_.segment_bytes, other.space_.segments.size());
     CNB_CHECK(image.size() == size_, {"image", image.size()}, {"pool", size_});
     std::memcpy(bytes_.get(), image.data(), size_);
     space_.id = other.space_.id;
+    read_extents();
 }
 
 SimPool SimPool::in_place(const SimPool& other, std::span<std::byte> memory) {
@@ -65,15 +70,31 @@ SimPool SimPool::in_place(const SimPool& other, std::span<std::byte> memory) {
     return SimPool(other, memory.data());
 }
 
-SimPool::SimPool(const SimPool& other, std::byte* memory) : size_(other.size_) {
+SimPool::SimPool(const SimPool& other, std::byte* memory)
+    : size_(other.size_), can_grow_(other.can_grow_) {
     lay_out(memory, other.space_.segment_bytes, other.space_.segments.size());
     space_.id = other.space_.id;
+    read_extents();
 }
 
-void SimPool::allocate(uint64_t segment_bytes, uint64_t segments) {
-    size_ = sizeof(format::Catalogue) + segments * stride_of(segment_bytes);
+pool::Space SimPool::grown_space() const {
+    pool::Space space = space_;
+    const size_t stride = stride_of(space.segment_bytes);
+    while (space.offset_of(space.segments.back()) + stride < size_)
+        space.segments.push_back(space.segments.back() + stride);
+    return space;
+}
+
+void SimPool::read_extents() {
+    if (!can_grow_) return;
+    space_.segments.clear();
+    lay_out(space_.base, space_.segment_bytes,
+            format::superblock_of(*space_.catalogue).extents[0].segment_count);
+}
+
+void SimPool::allocate(size_t size) {
+    size_ = size;
     bytes_.reset(static_cast<std::byte*>(std::aligned_alloc(format::kPageBytes, size_)));
-    lay_out(bytes_.get(), segment_bytes, segments);
 }
 
 void SimPool::lay_out(std::byte* memory, uint64_t segment_bytes, uint64_t segments) {

@@ -29,6 +29,7 @@ class SimPool {
         uint32_t segments = 6;
         Age age = Age::stale;
         uint64_t seed = 1;
+        uint32_t segments_to_add = 0;  // The memory has room for these, which no extent covers yet.
     };
 
     explicit SimPool(const Options& options);
@@ -39,6 +40,11 @@ class SimPool {
 
     const pool::Space& space() const { return space_; }
     std::span<std::byte> bytes() { return {space_.base, size_}; }
+
+    // The space with every segment that the memory has room for.
+    pool::Space grown_space() const;
+    // Gives a pool that can grow the segments that its superblock lists now.
+    void read_extents();
 
     // Rows as pool::Pool writes them; not part of any crash test.
     uint32_t add_stream(std::string_view name, bool shared, bool reserve = false);
@@ -53,11 +59,12 @@ class SimPool {
     };
 
     SimPool(const SimPool& other, std::byte* memory);
-    void allocate(uint64_t segment_bytes, uint64_t segments);
+    void allocate(size_t size);
     void lay_out(std::byte* memory, uint64_t segment_bytes, uint64_t segments);
     void age_segments(const Options& options);
 
     size_t size_ = 0;
+    bool can_grow_ = false;
     std::unique_ptr<std::byte[], Free> bytes_;  // where the pool owns its memory
     pool::Space space_;
 };

@@ -1,10 +1,11 @@
 # The log's trials: what it is put through while it is crashed or broken, and what must then hold.
 # format_mutants.cpp takes effect where the linker is told so: target cinnabar_format_mutants.
 cinnabar_room(trials
-    SOURCES appending.cpp campaign.cpp carried.cpp crash_in_recovery.cpp explained.cpp forked.cpp
-            group_commit.cpp killing.cpp life.cpp many_lives.cpp mutants.cpp old_bytes.cpp
-            oracle.cpp repeated_power_loss.cpp replayed.cpp scenarios.cpp several.cpp space.cpp
-            sync_failures.cpp thread_history.cpp thread_scenarios.cpp threads.cpp trial.cpp
+    SOURCES appending.cpp campaign.cpp carried.cpp crash_in_recovery.cpp explained.cpp
+            feature_scenarios.cpp feature_trial.cpp forked.cpp group_commit.cpp killing.cpp life.cpp
+            many_lives.cpp mutants.cpp old_bytes.cpp oracle.cpp repeated_power_loss.cpp replayed.cpp
+            scenarios.cpp several.cpp space.cpp sync_failures.cpp thread_history.cpp
+            thread_scenarios.cpp threads.cpp trial.cpp
     USES explain)
 
 # For who tests, or tells of it.

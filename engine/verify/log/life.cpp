@@ -20,6 +20,29 @@ std::vector<std::byte> record_bytes(uint64_t number, size_t length) {
     return bytes;
 }
 
+Result<Lsn> write_streamed(StreamCoreBase& core, Bytes bytes, const AppendOptions& options) {
+    const size_t first = bytes.size() / 3;
+    return core.begin_record(options)
+        .and_then([&] { return core.continue_record(bytes.first(first)); })
+        .and_then([&] { return core.continue_record(bytes.subspan(first)); })
+        .and_then([&] { return core.finish_record(); });
+}
+
+Result<void> write_abandoned(StreamCoreBase& core, size_t length) {
+    const std::vector<std::byte> bytes(length, std::byte{0xAB});
+    return core.begin_record({}).and_then([&] { return core.continue_record(bytes); }).map([&] {
+        core.abandon_record();
+    });
+}
+
+void StreamHistory::finish_truncation() {
+    std::erase_if(appended, [&](const Appended& one) { return one.lsn > truncating->after; });
+    if (!appended.empty()) appended.back().needs_next = false;
+    discarded_to = truncating->end;
+    acknowledged = std::max(acknowledged, discarded_to);
+    truncating.reset();
+}
+
 namespace {
 
 // In pieces, of which the second may be empty.
@@ -115,6 +138,14 @@ AppendOptions made_up(AppendOptions options, const StreamHistory& past) {
 
 Result<Lsn> Life::append(History& history, const std::string& stream, size_t length,
                          const AppendOptions& wanted) {
+    const auto write = [](StreamCoreBase& core, Bytes bytes, const AppendOptions& options) {
+        return core.append(gathered(bytes), bytes.size(), options);
+    };
+    return append_by(write, history, stream, length, wanted);
+}
+
+Result<Lsn> Life::append_by(const Write& write, History& history, const std::string& stream,
+                            size_t length, const AppendOptions& wanted) {
     if (options_.appends != nullptr) ++*options_.appends;
     StreamHistory& past = history[stream];
     const uint64_t number = ++past.last_number;
@@ -129,8 +160,7 @@ Result<Lsn> Life::append(History& history, const std::string& stream, size_t len
          true,
          {options.durability, options.service, options.kind, options.previous}});
     tell(sim::Trace::Kind::begin, past.appended.back(), stream);
-    const std::array<Bytes, 3> pieces = gathered(bytes);
-    auto lsn = core->append(pieces, bytes.size(), options);
+    auto lsn = write(*core, bytes, options);
     if (!lsn) {
         if (Lsn{core->appended()} > past.appended.back().lsn) return lsn;  // it may survive
         past.appended.pop_back();
@@ -144,6 +174,51 @@ Result<Lsn> Life::append(History& history, const std::string& stream, size_t len
     return lsn;
 }
 
+// After an error the records stay in flight.
+Result<Lsn> Life::append_atomically(History& history, const std::string& stream,
+                                    const std::vector<size_t>& lengths, Durability durability) {
+    if (options_.appends != nullptr) ++*options_.appends;
+    StreamHistory& past = history[stream];
+    const auto core = engine_->stream(stream);
+    const BatchOptions options{durability, ServiceId{3}, 7, true};
+    const size_t first = past.appended.size();
+    std::vector<std::vector<std::byte>> payloads;
+    for (const size_t length : lengths) {
+        payloads.push_back(record_bytes(++past.last_number, length));
+        past.appended.push_back({past.last_number,
+                                 payloads.back().size(),
+                                 Lsn{core->appended()},
+                                 true,
+                                 {durability, options.service, options.kind},
+                                 payloads.size() < lengths.size()});
+        tell(sim::Trace::Kind::begin, past.appended.back(), stream);
+    }
+    const std::vector<Bytes> records(payloads.begin(), payloads.end());
+    std::vector<Lsn> lsns(records.size());
+    auto last = core->append_batch(records, options, lsns);
+    if (!last) return last;
+    for (size_t i = 0; i < lsns.size(); ++i) {
+        past.appended[first + i].lsn = lsns[i];
+        past.appended[first + i].in_flight = false;
+    }
+    note_durable(history, stream);
+    return last;
+}
+
+Result<void> Life::truncate_after(History& history, const std::string& stream, Lsn lsn) {
+    StreamHistory& past = history[stream];
+    const auto core = engine_->stream(stream);
+    for (const Appended& record : past.appended)
+        if (record.lsn > lsn)
+            for_bytes(stream, record,
+                      [&](const std::byte* from, size_t length) { medium_.unseal(from, length); });
+    past.truncating = {lsn, core->appended()};
+    return StreamCoreBase::truncate_after(core, lsn).map([&] {
+        past.finish_truncation();
+        seal(past, stream);
+    });
+}
+
 void Life::tell(sim::Trace::Kind kind, const Appended& record, const std::string& stream) {
     if (!options_.traced) return;
     const bool begins = kind == sim::Trace::Kind::begin;
@@ -153,14 +228,15 @@ void Life::tell(sim::Trace::Kind kind, const Appended& record, const std::string
                {}, medium_.pending(), medium_.domain());
 }
 
+// Passes the record's frame to `call`. For a large record that is its run frame.
 template <class Call>
 void Life::for_bytes(const std::string& stream, const Appended& record, Call&& call) {
     const auto core = engine_->stream(stream);
     const auto pinned = core->pin(record.lsn.value);
     if (!pinned) return;
-    const std::byte* frame =
-        pool_.space().segments[pinned->life.segment] + pinned->life.offset_of(record.lsn.value);
-    call(frame, format::padded_bytes(record.length));
+    const bool is_large = record.length > core->record_bytes_max();
+    call(pinned->life.base + pinned->life.offset_of(record.lsn.value),
+         is_large ? format::kLineBytes : format::padded_bytes(record.length));
     core->unpin(pinned->ordinal);
 }
 

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -39,6 +40,11 @@ inline constexpr int kManyLives = 10'000;
 // The nth record of a stream: its number and filler that depends on it.
 std::vector<std::byte> record_bytes(uint64_t number, size_t length);
 
+// Appends a record with begin_record(), two calls of continue_record() and finish_record().
+Result<Lsn> write_streamed(StreamCoreBase& core, Bytes bytes, const AppendOptions& options);
+// Begins a record of `length` bytes and abandons it. After an error it is abandoned too.
+Result<void> write_abandoned(StreamCoreBase& core, size_t length);
+
 // What the log keeps with a record.
 struct Told {
     Durability durability = Durability::forced;
@@ -55,6 +61,7 @@ struct Appended {
     Lsn lsn;                 // while the append is in flight: where it began to look for space
     bool in_flight = false;  // or it failed: the record may be there, or there further on
     Told told = {};
+    bool needs_next = false;  // The next record belongs to the same atomic batch.
 };
 
 // What a reader was given.
@@ -74,6 +81,12 @@ struct Mark {
     uint64_t asked = 0;
 };
 
+// A truncation that has not returned.
+struct Truncating {
+    Lsn after;         // The last record that stays.
+    uint64_t end = 0;  // The stream's end before it.
+};
+
 // What one stream was asked to hold.
 struct StreamHistory {
     std::vector<Appended> appended;  // in LSN order, from the oldest that was not released
@@ -82,6 +95,11 @@ struct StreamHistory {
     uint64_t low_water = 0;          // the same, or what a release in flight asks for
     std::map<uint16_t, Mark> marks;  // of the services that have released; these are the lowest
     uint64_t last_number = 0;
+    std::optional<Truncating> truncating = {};
+    uint64_t discarded_to = 0;  // The end of the last truncation. No LSN below it may be reused.
+
+    // Takes the truncation in flight as done.
+    void finish_truncation();
 };
 
 using History = std::map<std::string, StreamHistory>;
@@ -136,6 +154,14 @@ class Life {
                        Durability durability);
     Result<Lsn> append(History& history, const std::string& stream, size_t length,
                        const AppendOptions& options);
+
+    // The same, but `write` makes the calls that append the record.
+    using Write = std::function<Result<Lsn>(StreamCoreBase&, Bytes, const AppendOptions&)>;
+    Result<Lsn> append_by(const Write& write, History& history, const std::string& stream,
+                          size_t length, const AppendOptions& wanted);
+    Result<Lsn> append_atomically(History& history, const std::string& stream,
+                                  const std::vector<size_t>& lengths, Durability durability);
+    Result<void> truncate_after(History& history, const std::string& stream, Lsn lsn);
 
     void note_durable(History& history, const std::string& stream);
 

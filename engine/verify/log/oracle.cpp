@@ -54,7 +54,33 @@ std::string compare(const StreamHistory& past, const Records& records, uint64_t 
     if (at != past.appended.end() && at->lsn.value < past.acknowledged)
         return "acknowledged record " + std::to_string(at->number) + " at LSN " + lsn_of(*at) +
                " is lost; the log ends at " + std::to_string(end);
+    if (!records.empty() && std::prev(at)->needs_next)
+        return "an atomic batch is recovered only up to record " +
+               std::to_string(std::prev(at)->number);
     return "";
+}
+
+std::string compare_stream(const StreamHistory& past, const Records& records,
+                           const StreamCoreBase& core) {
+    std::string wrong = compare(past, records, core.low_water());
+    if (wrong.empty() && core.appended() < past.discarded_to)
+        wrong = "the log continues at LSN " + std::to_string(core.appended()) +
+                ", but the LSNs below " + std::to_string(past.discarded_to) + " were used";
+    if (wrong.empty() || !past.truncating) return wrong;
+    StreamHistory truncated = past;
+    truncated.finish_truncation();
+    const std::string other = compare_stream(truncated, records, core);
+    return other.empty() ? "" : "without the truncation, " + wrong + "; with it, " + other;
+}
+
+uint64_t lines_to_discard(const pool::Space& space) {
+    uint64_t bytes = 0;
+    for (const format::StreamRow& row : space.catalogue->streams) {
+        if (row.stream == 0) continue;
+        const format::LsnRange range = log::unfinished_truncation(space, row.stream);
+        bytes += range.end - std::min(range.begin, range.end);
+    }
+    return bytes / format::kLineBytes;
 }
 
 }  // namespace
@@ -65,8 +91,7 @@ std::string compare(Life& life, const History& history) {
         if (!records)
             return stream + ": " + std::string(name_of(records.error().code)) + ": " +
                    records.error().message;
-        const uint64_t mark = life.engine().stream(stream)->low_water();
-        std::string wrong = compare(past, *records, mark);
+        std::string wrong = compare_stream(past, *records, *life.engine().stream(stream));
         if (wrong.empty()) wrong = compare_marks(past, life);
         if (!wrong.empty()) return stream + ": " + wrong;
     }
@@ -83,13 +108,14 @@ std::string deliver(Life& life, History& history) {
         std::erase_if(past.appended,
                       [&](const Appended& one) { return one.lsn.value < past.released; });
         const auto records = life.read(stream);
-        const Lsn last = records->empty() ? Lsn{} : records->back().lsn;
-        if (records->empty()) past.appended.clear();
-        while (!past.appended.empty() && past.appended.back().lsn > last) past.appended.pop_back();
-        if (!past.appended.empty()) {
-            past.appended.back().lsn = last;
-            past.appended.back().in_flight = false;
+        past.appended.resize(records->size());
+        for (size_t i = 0; i < records->size(); ++i) {
+            past.appended[i].lsn = (*records)[i].lsn;
+            past.appended[i].in_flight = false;
         }
+        if (!past.appended.empty()) past.appended.back().needs_next = false;
+        if (past.truncating) past.discarded_to = life.engine().stream(stream)->appended();
+        past.truncating.reset();
         past.last_number += 1000;  // what comes is told from what is gone
         life.note_durable(history, stream);
     }
@@ -110,7 +136,7 @@ std::string check_structure(const SimPool& pool) {
 }
 
 std::string check_work(const pool::Space& space, const Life::Work& work,
-                       std::span<const StreamReport> streams) {
+                       std::span<const StreamReport> streams, uint64_t lines_to_discard) {
     const uint64_t segments = space.segments.size();
     const uint64_t tail_lines = (space.segment_bytes - format::kFramesOffset) / format::kLineBytes;
     const uint64_t pages = segments * (1 + space.segment_bytes / format::kPageBytes);
@@ -121,7 +147,7 @@ std::string check_work(const pool::Space& space, const Life::Work& work,
         if (stream.lines_erased > tail_lines) return "recovery erases more than one tail";
     }
     if (fences > 8 + 3 * segments) return "recovery fences " + std::to_string(fences) + " times";
-    if (stores > streams.size() * tail_lines + pages + 8 + 3 * segments)
+    if (stores > streams.size() * tail_lines + lines_to_discard + pages + 8 + 3 * segments)
         return "recovery stores " + std::to_string(stores) + " times";
     if (flushed > segments * space.segment_bytes)
         return "recovery flushes more bytes than the pool has";
@@ -130,9 +156,10 @@ std::string check_work(const pool::Space& space, const Life::Work& work,
 
 std::string recover(const SimPool& crashed, Life& life) {
     if (std::string wrong = check_structure(crashed); !wrong.empty()) return wrong;
+    const uint64_t discarded = lines_to_discard(crashed.space());
     if (auto opened = life.open(); !opened)
         return "open: " + std::string(name_of(opened.error().code)) + ": " + opened.error().message;
-    return check_work(crashed.space(), life.work_of_open(), life.report().streams);
+    return check_work(crashed.space(), life.work_of_open(), life.report().streams, discarded);
 }
 
 std::string recover_and_compare(const SimPool& crashed, Life& life, const History& history) {

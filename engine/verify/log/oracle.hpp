@@ -1,7 +1,8 @@
 // What must hold of a recovered image. For each stream: the low-water mark is the one that was
 // acknowledged last, or the one that was asked for then; from there on what is recovered is an
 // exact prefix of what was appended, each at its LSN, with nothing acknowledged missing and nothing
-// else.
+// else. An atomic batch is recovered whole or not at all. A truncation discards all of its records
+// or none, and their LSNs stay in use.
 // Each answer is empty, or says what is wrong.
 #pragma once
 
@@ -24,9 +25,9 @@ std::string check_structure(const SimPool& pool);
 
 // Of a pool, and what recovery did to it: more than any crash calls for is wrong. Of each stream
 // one tail is erased, each segment is accepted or renewed once, and in the page domain each page is
-// stored to once.
+// stored to once. Each line of an unfinished truncation is overwritten once.
 std::string check_work(const pool::Space& space, const Life::Work& work,
-                       std::span<const StreamReport> streams);
+                       std::span<const StreamReport> streams, uint64_t lines_to_discard = 0);
 
 // Recovers `crashed`, what a crash left, by `life`.
 std::string recover(const SimPool& crashed, Life& life);

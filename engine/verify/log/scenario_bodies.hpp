@@ -60,6 +60,18 @@ std::string two_services(Trial& trial);
 std::string sharing_syncs(Trial& trial);
 std::string appending_during_a_sync(Trial& trial);
 
+// Large records and atomic batches.
+std::string large_records(Trial& trial);
+std::string atomic_batches(Trial& trial);
+std::string abandoning(Trial& trial);
+std::string threads_in_runs(Trial& trial);
+std::string interrupted_runs(Trial& trial);
+
+// Truncation and growth.
+std::string truncating(Trial& trial);
+std::string interrupted_truncation(Trial& trial);
+std::string growing(Trial& trial);
+
 // Many short lives.
 std::string many_lives(Trial& trial);
 std::string in_doubt(Trial& trial);

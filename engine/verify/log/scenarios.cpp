@@ -66,6 +66,17 @@ constexpr std::array kScenarios = {
     Scenario{"two_services", "recycling under the low-water marks of two services", two_services},
     Scenario{"over_old_bytes", "appending over ones, noise and half-overwritten frames",
              over_old_bytes},
+    Scenario{"large_records", "large records: appended, streamed and relocated", large_records},
+    Scenario{"atomic_batches", "atomic batches within and across segments", atomic_batches},
+    Scenario{"abandoning", "streamed records that are abandoned or fill the log", abandoning},
+    Scenario{"threads_in_runs", "two threads append atomic batches and streamed records",
+             threads_in_runs},
+    Scenario{"interrupted_runs", "a crash in a batch or large record, appends, power loss",
+             interrupted_runs},
+    Scenario{"truncating", "truncations and appends", truncating},
+    Scenario{"interrupted_truncation", "a crash in a truncation, an append, power loss",
+             interrupted_truncation},
+    Scenario{"growing", "power loss or process kill while segments are added", growing},
 };
 
 }  // namespace

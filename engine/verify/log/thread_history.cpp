@@ -52,6 +52,8 @@ std::string ThreadHistory::compare(const Records& records) const {
         const Own& own = threads_[thread];
         if (found[thread] < own.acknowledged)
             return "thread " + std::to_string(thread) + ": an acknowledged record is lost";
+        if (own.joined.contains(found[thread]))
+            return "thread " + std::to_string(thread) + ": an atomic batch is recovered in part";
         for (size_t i = found[thread]; i < own.lsn.size(); ++i) {
             if (!own.lsn[i]) continue;
             const std::string gone = "LSN " + std::to_string(own.lsn[i]->value) + " is lost, but ";

@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <optional>
+#include <set>
 #include <span>
 #include <string>
 #include <vector>
@@ -24,6 +25,8 @@ class ThreadHistory {
     void appended(size_t thread, std::span<const Lsn> lsns) {
         std::ranges::copy_backward(lsns, threads_[thread].lsn.end());
     }
+    // The thread's last record and its next one belong to one atomic batch.
+    void join_next(size_t thread) { threads_[thread].joined.insert(threads_[thread].lsn.size()); }
     // The last record of a thread, and all that stands below it.
     void acknowledge(size_t thread);
     // Whoever looks at the durable frontier may act on what is below it.
@@ -39,6 +42,7 @@ class ThreadHistory {
     struct Own {
         std::vector<std::optional<Lsn>> lsn;  // by record; absent while the append is in flight
         size_t acknowledged = 0;              // so many of its records
+        std::set<size_t> joined;              // Records that are atomic with their predecessor.
     };
 
     std::vector<std::byte> bytes_of(size_t thread, size_t number) const;

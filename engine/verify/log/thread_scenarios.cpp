@@ -60,6 +60,12 @@ std::string batching_threads(Trial& trial) {
         trial);
 }
 
+// Each thread appends while the other may have a run open, or abandons one.
+std::string threads_in_runs(Trial& trial) {
+    return run_threads(
+        {.threads = 2, .records = 3, .length_max = 120, .batch_max = 4, .runs = true}, 3, trial);
+}
+
 // Killed anywhere; the next life recovers, appends, and loses power anywhere in that.
 std::string killed_threads(Trial& trial) {
     return run_threads({.threads = 3, .records = 3, .length_max = 200, .end = ThreadRun::End::kill},

@@ -39,7 +39,8 @@ void ThreadRun::append_all(size_t thread) {
         const bool lazy = random() % 8 < options_.lazy_of_8;
         const Durability durability =
             lazy || options_.force_apart ? Durability::lazy : Durability::forced;
-        const Lsn last = options_.batch_max == 0
+        const Lsn last = options_.runs ? append_in_turn(thread, random(), durability)
+                         : options_.batch_max == 0
                              ? append_one(thread, durability)
                              : append_batch(thread, 1 + random() % options_.batch_max, durability);
         if (!lazy && options_.force_apart) CNB_CHECK(core_->force(last).has_value());
@@ -49,10 +50,22 @@ void ThreadRun::append_all(size_t thread) {
     }
 }
 
-Lsn ThreadRun::append_one(size_t thread, Durability durability) {
+Lsn ThreadRun::append_in_turn(size_t thread, uint64_t turn, Durability durability) {
+    switch (turn % 4) {
+        case 0: return append_batch(thread, 2 + turn / 4 % (options_.batch_max - 1), durability);
+        case 1: return append_one(thread, durability, true);
+        case 2: CNB_CHECK(write_abandoned(*core_, options_.length_max).has_value()); break;
+        default: break;
+    }
+    return append_one(thread, durability);
+}
+
+Lsn ThreadRun::append_one(size_t thread, Durability durability, bool streamed) {
     const std::vector<std::byte> bytes = history_.next(thread);
     const Bytes piece(bytes);
-    const auto lsn = core_->append({&piece, 1}, bytes.size(), {.durability = durability});
+    const AppendOptions options{.durability = durability};
+    const auto lsn = streamed ? write_streamed(*core_, piece, options)
+                              : core_->append({&piece, 1}, bytes.size(), options);
     CNB_CHECK(lsn.has_value());
     history_.appended(thread, *lsn);
     return *lsn;
@@ -60,10 +73,14 @@ Lsn ThreadRun::append_one(size_t thread, Durability durability) {
 
 Lsn ThreadRun::append_batch(size_t thread, size_t count, Durability durability) {
     std::vector<std::vector<std::byte>> payloads(count);
-    for (auto& payload : payloads) payload = history_.next(thread);
+    for (size_t i = 0; i < count; ++i) {
+        if (options_.runs && i != 0) history_.join_next(thread);
+        payloads[i] = history_.next(thread);
+    }
     const std::vector<Bytes> records(payloads.begin(), payloads.end());
     std::vector<Lsn> lsns(count);
-    const auto last = core_->append_batch(records, {.durability = durability}, lsns);
+    const auto last =
+        core_->append_batch(records, {.durability = durability, .atomic = options_.runs}, lsns);
     CNB_CHECK(last.has_value());
     history_.appended(thread, lsns);
     return *last;

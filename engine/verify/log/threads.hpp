@@ -27,6 +27,7 @@ class ThreadRun {
         End end = End::power_loss;
         bool force_apart = false;  // append lazily, then force what is to be durable
         size_t batch_max = 0;      // If not 0, each append is a batch of up to this many records.
+        bool runs = false;  // Batches are atomic, and alternate with streamed and plain records.
         SimPool::Options pool = {.segments = 5};
     };
 
@@ -43,7 +44,8 @@ class ThreadRun {
   private:
     void run_interleaved();
     void append_all(size_t thread);
-    Lsn append_one(size_t thread, Durability durability);
+    Lsn append_one(size_t thread, Durability durability, bool streamed = false);
+    Lsn append_in_turn(size_t thread, uint64_t turn, Durability durability);
     Lsn append_batch(size_t thread, size_t count, Durability durability);
     std::string check_published() const;
     std::string check(sim::Image& image);

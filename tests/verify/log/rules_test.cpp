@@ -66,6 +66,8 @@ TEST(Rules, RecoveryDoesNoMoreThanItsBounds) {
     EXPECT_EQ(wrong(most, kTailLines + 1, 0), "recovery erases more than one tail");
     EXPECT_EQ(wrong(most, 0, 4 * 4096 + 1), "recovery flushes more bytes than the pool has");
     EXPECT_EQ(wrong({.stores = kStores + 1}, 0, 0), "recovery stores 141 times");
+    EXPECT_EQ(trials::check_work(space, {.stores = kStores + 5}, std::vector<StreamReport>(2), 5),
+              "");
     EXPECT_EQ(wrong({.fences = 21}, 0, 0), "recovery fences 21 times");
 }
 
@@ -81,15 +83,20 @@ std::vector<trials::Broken> every_call() {
     return calls;
 }
 
+std::string_view scenario_that_reaches(const trials::Broken& call) {
+    if (call.dropped == Site::forcer_flush) return "carrying_forward";
+    const bool needs_feature =
+        call.dropped >= Site::run_store && call.dropped <= Site::superblock_fence;
+    return needs_feature ? find_known(call.name)->scenario : "appending";
+}
+
 // No flush, fence or sync can stand there twice, in any domain in which it is reached.
 TEST_P(CallsTwice, AreNoticed) {
     const trials::Broken& call = GetParam();
     Trial trial(
         {.domain = call.domain, .forced_cached = call.forced_cached, .doubled = call.dropped}, 1,
         {});
-    const bool is_forcer = call.dropped == Site::forcer_flush;
-    const Scenario* scenario = find_scenario(is_forcer ? "carrying_forward" : "appending");
-    const std::string wrong = scenario->run(trial);
+    const std::string wrong = find_scenario(scenario_that_reaches(call))->run(trial);
     EXPECT_NE(wrong.find(std::string(name_of(*call.dropped)) + " is a redundant "),
               std::string::npos);
     EXPECT_TRUE(wrong.ends_with(" flush") || wrong.ends_with(" fence") || wrong.ends_with(" sync"))
