@@ -35,7 +35,7 @@ class HeapWatch {
 double bandwidth_of(const std::function<void()>& write) {
     const auto start = Clock::now();
     write();
-    return static_cast<double>(kLargeBytes / kMiB) / seconds_since(start);
+    return static_cast<double>(kLargeBytes) / kMiB / seconds_since(start);
 }
 
 // A stream whose segments have all been used, and that releases each 64 MiB.

@@ -11,6 +11,7 @@
 #include <system_error>
 
 #include "base/crc32c.hpp"
+#include "pool/durable_file.hpp"
 #include "pool/pool.hpp"
 #include "pool/system.hpp"
 
@@ -55,8 +56,7 @@ std::string id_text(const format::PoolId& id) {
     return text + '\n';
 }
 
-tl::unexpected<Error> archive_error(const char* doing, const fs::path& path) {
-    const int number = errno;
+tl::unexpected<Error> archive_error(const char* doing, const fs::path& path, int number = errno) {
     return fail(pool::system_error(
         number, std::string(doing) + " " + pool::quoted(path) + " of the archive"));
 }
@@ -75,19 +75,14 @@ Result<void> read_start(const fs::path& path, std::span<std::byte> to) {
                 pool::quoted(path) + " of the archive is too short; restore it from a backup");
 }
 
-Result<void> sync_folder(const fs::path& folder) {
-    const Descriptor file(::open(folder.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
-    if (!file.valid() || (::fsync(file.get()) != 0 && errno != EINVAL))
-        return archive_error("sync the folder", folder);
-    return {};
-}
-
-// A segment may be archived, stay in the pool because of a crash, and be truncated then.
-bool differs_by_truncation_only(const format::SegmentLife& archived,
-                                const format::SegmentLife& life) {
+// A segment may be archived, stay in the pool because of a crash, and be truncated then. The
+// last one of a stream that was to be removed may also be continued.
+bool is_later_state_of(const ArchivedSegment& old, const format::SegmentLife& life) {
+    const format::SegmentLife& archived = old.life;
     if (archived.generation != life.generation || archived.segment_bytes != life.segment_bytes)
         return false;
-    for (uint64_t at = format::kFramesOffset; at < life.segment_bytes; at += format::kLineBytes) {
+    for (uint64_t at = format::kFramesOffset; at < life.offset_of(old.end_lsn);
+         at += format::kLineBytes) {
         if (std::memcmp(archived.base + at, life.base + at, format::kLineBytes) == 0) continue;
         format::FrameHeader line = format::read_frame_header(life.base + at);
         line.checksum = 0;
@@ -145,9 +140,11 @@ Result<void> Archive::claim() const {
         return archive_error("create the folder", folder_);
     if (auto owned = check_owner(); owned || owned.error().code != Errc::not_found) return owned;
     const std::string id = id_text(pool_);
-    return write_file(folder_ / kOwnerFile, {std::as_bytes(std::span(id))}).and_then([this] {
-        return sync_folder(folder_ / "..");
-    });
+    if (auto done = write_file(folder_ / kOwnerFile, {std::as_bytes(std::span(id))}); !done)
+        return done;
+    const int number = pool::sync_folder(folder_ / "..");
+    return number == 0 ? Result<void>{}
+                       : archive_error("sync the parent of the folder", folder_, number);
 }
 
 fs::path Archive::path_of(uint32_t stream, uint64_t base_lsn) const {
@@ -156,36 +153,15 @@ fs::path Archive::path_of(uint32_t stream, uint64_t base_lsn) const {
                       lsn + std::string(kSegmentSuffix));
 }
 
-// The file gets its name once it is durable.
 Result<void> Archive::write_file(const fs::path& path, std::initializer_list<Bytes> parts) const {
-    constexpr mode_t kMode = 0600;
-    const fs::path unfinished = folder_ / kUnfinishedFile;
-    ::unlink(unfinished.c_str());
-    const Descriptor file(
-        ::open(unfinished.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, kMode));
-    if (!file.valid()) return archive_error("create", path);
-    const auto give_up = [&] {
-        auto error = archive_error("write", path);
-        ::unlink(unfinished.c_str());
-        return error;
-    };
-    for (Bytes part : parts)
-        while (!part.empty()) {
-            const ssize_t written =
-                TEMP_FAILURE_RETRY(::write(file.get(), part.data(), part.size()));
-            if (written < 0) return give_up();
-            part = part.subspan(static_cast<size_t>(written));
-        }
-    if (::fsync(file.get()) != 0 || ::rename(unfinished.c_str(), path.c_str()) != 0)
-        return give_up();
-    return sync_folder(folder_);
+    const int number = pool::write_durable_file(path, folder_ / kUnfinishedFile, parts);
+    return number == 0 ? Result<void>{} : archive_error("write", path, number);
 }
 
 Result<void> Archive::store(uint32_t stream, const format::SegmentLife& life,
                             uint64_t end_lsn) const {
     const fs::path path = path_of(stream, life.base_lsn);
-    if (const auto old = open(stream, life.base_lsn);
-        old && !differs_by_truncation_only((*old)->life, life))
+    if (const auto old = open(stream, life.base_lsn); old && !is_later_state_of(**old, life))
         return fail(
             Errc::already_exists,
             pool::quoted(path) +

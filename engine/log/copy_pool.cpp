@@ -7,6 +7,7 @@
 #include <set>
 
 #include "base/shared_word.hpp"
+#include "format/node_names.hpp"
 #include "format/verdict.hpp"
 #include "log/scan.hpp"
 #include "medium/pmem_medium.hpp"
@@ -325,11 +326,18 @@ void store_tables(const PoolSurvey& survey, FreshPool& fresh) {
                          fresh.greatest_generation());
 }
 
-void store_superblocks(const pool::Space& old, FreshPool& fresh) {
+// A node may retain the record of a large checkpoint whose state it has released.
+bool needs_runs_feature(const PoolSurvey& survey, const FreshPool& fresh) {
+    return fresh.has_runs() || std::ranges::any_of(survey.streams, [](const StreamSurvey& stream) {
+               return pool::name_in(stream.entry).starts_with(format::kCheckpointStreamPrefix);
+           });
+}
+
+void store_superblocks(const pool::Space& old, const PoolSurvey& survey, FreshPool& fresh) {
     format::Catalogue& to = *fresh.space().catalogue;
     format::Superblock superblock = to.superblock_a;
     superblock.copied_from = old.id;
-    if (fresh.has_runs()) superblock.incompatible_features |= format::kRunsFeature;
+    if (needs_runs_feature(survey, fresh)) superblock.incompatible_features |= format::kRunsFeature;
     superblock.sum = format::superblock_sum(superblock);
     fresh.store(&to.superblock_a, superblock);
     fresh.store(&to.superblock_b, superblock);
@@ -366,7 +374,7 @@ Result<void> copy_pool_into(const pool::Space& old, const PoolSurvey& survey,
         report.streams.push_back(std::move(*copied));
     }
     store_tables(survey, fresh);
-    store_superblocks(old, fresh);
+    store_superblocks(old, survey, fresh);
     if (fresh.has_runs() || survey.has_writer || survey.archive) record_ends(survey, fresh);
     if (const auto archive = Archive::of_pool(old); !archive || *archive)
         report.notes.emplace_back(

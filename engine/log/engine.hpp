@@ -117,8 +117,12 @@ class Engine final : public EngineBase, public Grower::Target {
     Result<ServiceId> add_service(uint32_t stream, HoldFrom from, const AddRow& add) override {
         std::lock_guard lock(mutex_);
         if (from == HoldFrom::durable)
-            for (const auto& [name, core] : streams_)
-                if (core->stream() == stream) return add(core->durable());
+            for (const auto& [name, core] : streams_) {
+                if (core->stream() != stream) continue;
+                const uint64_t mark = core->durable();
+                core->share_durable();
+                return add(mark);
+            }
         return add(lowest_mark(stream));
     }
 
@@ -306,9 +310,26 @@ class Engine final : public EngineBase, public Grower::Target {
     }
 
     bool is_low() const {
-        const uint32_t total = segments_.total();
         const uint32_t stated = options_.low_space_segments;
-        return segments_.open_count() < (stated != 0 ? stated : std::max(total / 4, 2U));
+        return segments_.open_count() <
+               (stated != 0 ? stated
+                            : std::max({segments_.total() / 4, 2U, next_checkpoint_segments()}));
+    }
+
+    // A node's next checkpoint needs free space. It may be as large as its largest one, and all
+    // that has been logged since.
+    uint32_t next_checkpoint_segments() const {
+        if (!is_of_node(std::string(format::kNodeStream))) return 0;
+        std::lock_guard lock(mutex_);
+        uint32_t logged = 0;
+        uint32_t state = 0;
+        for (const auto& [name, core] : streams_) {
+            if (name == format::kNodeStream)
+                logged = core->holding().segments;
+            else if (format::is_node_stream(name))
+                state = std::max(state, core->holding().segments);
+        }
+        return logged + state;
     }
 
     LowSpace low_space(const std::string& stream) const {
@@ -364,6 +385,7 @@ class Engine final : public EngineBase, public Grower::Target {
                     ": the LSN must be a multiple of 64 between the current low-water mark " +
                     std::to_string(present) + " and the durable LSN " +
                     std::to_string(core.durable()));
+        core.share_durable();
         if (M::mutant(Mutant::reuse_before_mark)) {
             core.release_below(to.value);
             if (auto done = fill_spares(); !done) return done;

@@ -99,6 +99,11 @@ class Frontiers {
         if (shared_ != nullptr) many_ ? raise_shared(*shared_, to) : store_shared(*shared_, to);
     }
 
+    // The same from any thread, for the frontier as it is.
+    void share_durable() {
+        if (shared_ != nullptr) raise_shared(*shared_, std::min(durable(), published()));
+    }
+
     // Returns true once `reached()` holds, false when the time is over. About two forces of
     // spinning, then sleep.
     template <class Reached>

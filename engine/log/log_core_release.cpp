@@ -13,8 +13,14 @@ Result<void> LogCore::archive_then(uint32_t stream, std::optional<uint64_t> mark
     const std::vector<pool::StreamInfo> rows = streams();
     const auto row = std::ranges::find(rows, stream, &pool::StreamInfo::stream);
     auto core = row == rows.end() ? nullptr : engine_->stream(row->name);
-    // The change itself refuses a mark that is too high.
-    if (!core || mark > core->durable()) return change();
+    if (!core) return change();
+    // The change would refuse it too, unless another thread forces the stream meanwhile.
+    if (const uint64_t durable = core->durable(); mark > durable)
+        return fail(Errc::invalid_argument,
+                    "release to LSN " + std::to_string(*mark) +
+                        ": the LSN must be a multiple of 64 between the current low-water mark " +
+                        std::to_string(core->low_water()) + " and the durable LSN " +
+                        std::to_string(durable));
     const auto tables = [this] {
         log::ArchivedTables copy;
         pool_->hold_tables([&] {
@@ -56,7 +62,7 @@ Result<ServiceId> LogCore::add_service(std::string_view stream, std::string_view
     const auto add_row = [&](uint64_t mark) {
         return pool_->add_service(info->stream, name, std::min(mark, archived));
     };
-    const auto done = archive_then(info->stream, archived, [&] {
+    const auto done = archive_then(info->stream, raises_mark ? archived : 0, [&] {
         return engine_->add_service(info->stream, from, add_row).map([&](ServiceId id) {
             added = id;
         });
@@ -85,11 +91,12 @@ Result<void> LogCore::remove_stream(std::string_view name) {
         return engine_->remove_stream(info->name,
                                       [&] { return pool_->remove_stream(info->stream); });
     };
-    // A stream with services or handles is refused, and its last segment is not final.
+    // A stream that is refused must not be archived, because its last segment is not final.
     constexpr long kHeldByEngineAndCaller = 2;
-    if (lowest_mark_without({{}, info->stream, ""}) ||
-        engine_->stream(info->name).use_count() > kHeldByEngineAndCaller)
-        return remove();
+    if (engine_->stream(info->name).use_count() > kHeldByEngineAndCaller)
+        return fail(Errc::pinned,
+                    "stream '" + info->name + "' is in use: destroy its Stream handles first");
+    if (lowest_mark_without({{}, info->stream, ""})) return remove();
     return archive_then(info->stream, std::nullopt, remove);
 }
 

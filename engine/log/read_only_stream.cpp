@@ -38,6 +38,8 @@ Result<void> ReadOnlyStream::usable() const {
         return fail(Errc::forked, "the log was opened before fork: the child must open it again");
     if (pool_.is_closed.load())
         return fail(Errc::failed, "stream '" + name() + "': the log was closed; open it again");
+    if (is_removed_.load())
+        return fail(Errc::not_found, "stream '" + name() + "' was removed while it was being read");
     return {};
 }
 
@@ -66,6 +68,7 @@ uint64_t ReadOnlyStream::durable() const {
 
 void ReadOnlyStream::follow(const pool::Space& space) const {
     const format::StreamLine* line = space.line_of(stream_);
+    if (line == nullptr) is_removed_ = true;
     if (line == nullptr || load_shared(line->announced_for) != stream_) return;
     const uint64_t announced = load_shared(line->announced);
     const uint64_t next_ordinal = load_shared(line->next_ordinal);
@@ -138,8 +141,10 @@ Result<StreamCoreBase::Pinned> ReadOnlyStream::pin(uint64_t lsn) {
     auto life = segment_at(lsn);
     const auto space = pool_.space();
     const format::StreamLine* line = space->line_of(stream_);
-    if (line == nullptr)
-        return fail(Errc::not_found, "stream '" + name() + "' was removed while it was being read");
+    if (line == nullptr) {
+        is_removed_ = true;
+        return fail(usable().error());
+    }
     if (!life) return fail(std::move(life.error()));
     // The pool may have been mapped anew meanwhile.
     Pinned pinned{lsn / span_, life_of(*space, life->segment, life->generation, life->base_lsn)};

@@ -114,6 +114,7 @@ class ReadOnlyStream final : public StreamCoreBase {
 
     mutable std::mutex mutex_;
     mutable std::map<uint64_t, Linked> chain_;  // By ordinal. Any entry may be out of date.
+    mutable std::atomic<bool> is_removed_{false};
     mutable std::atomic<uint64_t> mark_{0};
     mutable std::atomic<uint64_t> end_{0};
     mutable std::atomic<uint64_t> known_durable_{0};

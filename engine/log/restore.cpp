@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "format/node_names.hpp"
 #include "log/scan.hpp"
 #include "pool/system.hpp"
 #include "pool/tables.hpp"
@@ -25,7 +26,10 @@ class Restorer {
     Result<void> run() {
         const auto tables = archive_.read_tables();
         if (!tables) return fail(tables.error());
-        if (*tables) add_later_rows(**tables);
+        if (*tables) {
+            add_later_streams(**tables);
+            if (auto added = add_later_services(**tables); !added) return added;
+        }
         bool has_target = !options_.until;
         for (StreamSurvey& stream : survey_.streams) {
             const bool is_target =
@@ -51,38 +55,71 @@ class Restorer {
         return found == survey_.streams.end() ? nullptr : &*found;
     }
 
-    // Streams and services that were added after the backup. They never displace one that it has.
-    void add_later_rows(const ArchivedTables& tables) {
+    // A stream that was added after the backup may have taken the row or the name of a removed one,
+    // which is restored too.
+    void add_later_streams(const ArchivedTables& tables) {
         const uint64_t last_of_backup = survey_.last_stream;
-        for (uint32_t row = 0; row < format::kStreamRows; ++row) {
-            const format::StreamRow& entry = tables.streams[row];
+        for (format::StreamRow entry : tables.streams) {
             if (entry.stream <= last_of_backup) continue;
             survey_.last_stream = std::max<uint64_t>(survey_.last_stream, entry.stream);
-            if (std::ranges::any_of(survey_.streams, [&](const auto& one) {
-                    return one.row == row || one.entry.name == entry.name;
-                })) {
-                survey_.notes.push_back("stream '" + pool::name_in(entry) +
-                                        "' is not restored: it replaced a stream of the backup");
+            const std::string name = pool::name_in(entry);
+            uint32_t row = 0;
+            while (std::ranges::count(survey_.streams, row, &StreamSurvey::row) != 0) ++row;
+            if (row == format::kStreamRows) {
+                survey_.notes.push_back("stream '" + name +
+                                        "' is not restored: the stream table is full");
                 continue;
             }
+            if (std::ranges::any_of(survey_.streams, [&](const auto& one) {
+                    return one.entry.name == entry.name;
+                })) {
+                entry.name = {};
+                pool::put_name(entry, "stream-" + std::to_string(entry.stream));
+                survey_.notes.push_back(
+                    "stream '" + name +
+                    "' was removed and added again after the backup; the new one is restored as '" +
+                    pool::name_in(entry) + "'");
+            }
+            entry.kept_from = 0;
             StreamSurvey& stream = survey_.streams.emplace_back();
             stream.row = row;
             stream.entry = entry;
-            stream.entry.kept_from = 0;
             stream.truncations = backup_.catalogue->stream_line(row).truncations;
         }
+    }
+
+    // Records name their service by its row, so a service cannot move to another one.
+    Result<void> add_later_services(const ArchivedTables& tables) {
         for (uint32_t row = 0; row < format::kServiceRows; ++row) {
             const format::ServiceRow& later = tables.services[row];
             format::ServiceRow& service = survey_.services[row];
             const StreamSurvey* stream = stream_of(later.stream);
+            if (stream == nullptr || !is_newer_than_backup(*stream)) continue;
             if (service.stream == later.stream && service.name == later.name) {
                 service.lives = std::max(service.lives, later.lives);
-            } else if (stream != nullptr && service.stream == 0 &&
+            } else if (service.stream == 0 &&
                        !pool::find_named(survey_.services, pool::name_in(later))) {
                 service = later;
                 survey_.marks[row] = stream->mark;
+            } else {
+                const std::string conflict =
+                    "service '" + pool::name_in(later) +
+                    "' took the number or the name of a service that was removed after the backup";
+                if (pool::name_in(stream->entry) == format::kNodeStream)
+                    return fail(Errc::invalid_argument,
+                                conflict +
+                                    ", so a participant would get the records of another; restore "
+                                    "from a newer backup");
+                survey_.notes.push_back(conflict + ", and is not restored; its records are");
             }
         }
+        return {};
+    }
+
+    // An archive that cannot be listed is reported later.
+    bool is_newer_than_backup(const StreamSurvey& stream) const {
+        const auto lsns = archive_.list(stream.entry.stream);
+        return stream.end == 0 || (lsns && !lsns->empty() && lsns->back() + span_ >= stream.end);
     }
 
     Result<void> restore(StreamSurvey& stream, std::optional<Lsn> until) {

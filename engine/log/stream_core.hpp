@@ -130,6 +130,9 @@ class StreamCore final : public StreamCoreBase {
 
     void prepare_pages_after(uint64_t lsn);
 
+    // Call it before a mark rises, so that readers in other processes never find one above the
+    // frontier that they know.
+    void share_durable() { frontiers_.share_durable(); }
     // The stream's lowest mark was durably raised: gives back what nobody needs.
     void release_below(uint64_t mark);
     // The service is gone; its number may be another's soon.

@@ -7,6 +7,28 @@
 
 namespace cinnabar {
 
+namespace {
+
+// A copy may be all that is left of a record that the truncation is to keep.
+Result<void> check_no_older_copy(const std::shared_ptr<StreamCoreBase>& stream, uint64_t from,
+                                 Lsn last_kept) {
+    ReaderCore reader(stream, from, Frontier::durable);
+    for (;;) {
+        const auto copy = reader.next_copy();
+        if (!copy) return fail(copy.error());
+        if (!*copy) return {};
+        if ((*copy)->origin > last_kept) continue;
+        return fail({Errc::invalid_argument,
+                     "stream '" + stream->name() + "' cannot be truncated after LSN " +
+                         std::to_string(last_kept.value) + ": the earlier record " +
+                         std::to_string((*copy)->origin.value) + " was relocated to LSN " +
+                         std::to_string((*copy)->lsn.value) + ", and would be lost",
+                     (*copy)->lsn, std::nullopt});
+    }
+}
+
+}  // namespace
+
 // If the archive's name is corrupt, the attempt to read from it says so.
 bool StreamCoreBase::has_archive() const {
     const auto archive = log::Archive::of_pool(*space());
@@ -67,6 +89,7 @@ Result<void> StreamCoreBase::truncate_after(const std::shared_ptr<StreamCoreBase
     const auto first = ReaderCore(stream, end, Frontier::durable).first_record_from(lsn.value + 1);
     if (!first) return fail(first.error());
     if (!*first) return {};
+    if (auto ok = check_no_older_copy(stream, **first, lsn); !ok) return ok;
     auto done = stream->discard_from(**first);
     stream->copies_.forget();
     return done;

@@ -9,17 +9,13 @@ namespace cinnabar::node {
 
 namespace {
 
-// A state that is written in pieces is kept in memory up to this length.
+// A state that is written in pieces is kept in memory up to this length, or that of a frame. A
+// RecordWriter has the same limit, so a longer state is always a run, and sets the pool's feature
+// bit.
 constexpr uint64_t kSmallStateBytesMax = uint64_t{1} << 20;
 
 tl::unexpected<Error> in_forked_child() {
     return fail(Errc::forked, "the checkpoint was begun before fork: the child cannot continue it");
-}
-
-// The longest state that makes a checkpoint record of one frame.
-uint64_t room_for_state(const NodePool& pool, const CheckpointPlan& plan) {
-    const uint64_t most = pool.stream().record_bytes_max();
-    return most - std::min<uint64_t>(most, encode(plan.header).size());
 }
 
 // True if the participant holds the oldest segment, and gives it up by releasing to `to`.
@@ -114,7 +110,7 @@ Result<void> Checkpoints::try_write(ServiceId service, Bytes state, std::span<co
     std::unique_lock lock(mutex_);
     const auto planned = plan(service, open);
     if (!planned) return fail(planned.error());
-    if (state.size() > room_for_state(log_.pool(), *planned)) {
+    if (state.size() > log_.pool().stream().record_bytes_max()) {
         const auto checkpoint = fix_point(service, *planned);
         lock.unlock();
         return checkpoint->write(state).and_then([&] { return checkpoint->finish(); });
@@ -193,7 +189,7 @@ OpenCheckpoint::OpenCheckpoint(Checkpoints& checkpoints, ServiceId service, Chec
       plan_(std::move(plan)),
       id_(id),
       small_bytes_max_(
-          std::min(room_for_state(checkpoints.log_.pool(), plan_), kSmallStateBytesMax)) {}
+          std::min(checkpoints.log_.pool().stream().record_bytes_max(), kSmallStateBytesMax)) {}
 
 OpenCheckpoint::~OpenCheckpoint() {
     large_.reset();
@@ -204,15 +200,23 @@ OpenCheckpoint::~OpenCheckpoint() {
 
 Result<void> OpenCheckpoint::write(Bytes bytes) {
     if (is_forked()) return in_forked_child();
-    if (large_) return large_->write(bytes);
-    if (small_.size() + bytes.size() <= small_bytes_max_) {
+    if (!large_ && small_.size() + bytes.size() <= small_bytes_max_) {
         small_.insert(small_.end(), bytes.begin(), bytes.end());
         return {};
     }
-    auto writer = StateStream(checkpoints_.log_.pool().log(), service_).begin(id_);
-    if (!writer) return fail(std::move(writer.error()));
-    large_ = std::move(*writer);
-    return large_->write(std::exchange(small_, {})).and_then([&] { return large_->write(bytes); });
+    Result<void> done;
+    if (!large_)
+        done = StateStream(checkpoints_.log_.pool().log(), service_)
+                   .begin(id_)
+                   .and_then([&](RecordWriter writer) {
+                       return large_.emplace(std::move(writer)).write(std::exchange(small_, {}));
+                   });
+    if (done) done = large_->write(bytes);
+    if (!done && done.error().code == Errc::full)
+        done.error().message +=
+            "; a checkpoint needs free space beside the previous one, so grow the pool (cinnabar "
+            "grow)";
+    return done;
 }
 
 // The checkpoint record comes first. If a full log refuses it, the state's space is free again.

@@ -81,7 +81,14 @@ Result<void> Manager::start() {
             if (auto done = log_.restore_reservation(tid, transaction.is_resolved()); !done)
                 return done;
     if (auto done = replay(state->history, participants_, table_, log_); !done) return done;
-    if (auto done = log_.release(); !done) return done;
+    // An archive that is full or gone holds space back, but the node can work.
+    if (auto done = StateStream::remove_orphans(log_.pool().log()).and_then([this] {
+            return log_.release();
+        });
+        !done) {
+        if (!log_.pool().stream().read()) return done;  // The pool has failed.
+        reporter_.alarm(done.error().message);
+    }
     if (auto done = recover_resources(participants_, table_); !done) return done;
 
     // The protocol asks for the outcomes that it lacks, and resends the unacknowledged ones.

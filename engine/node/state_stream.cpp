@@ -1,5 +1,7 @@
 #include "node/state_stream.hpp"
 
+#include <algorithm>
+#include <charconv>
 #include <utility>
 
 namespace cinnabar::node {
@@ -58,6 +60,20 @@ Result<void> StateStream::remove() {
         if (auto done = log_.remove_service(service->service); !done) return done;
     auto done = log_.remove_stream(name_);
     return !done && done.error().code == Errc::not_found ? Result<void>{} : done;
+}
+
+Result<void> StateStream::remove_orphans(Log& log) {
+    const std::vector<ServiceInfo> rows = log.services();
+    for (const StreamInfo& stream : log.streams()) {
+        if (!stream.name.starts_with(format::kCheckpointStreamPrefix)) continue;
+        ServiceId owner;
+        std::from_chars(&stream.name[format::kCheckpointStreamPrefix.size()],
+                        stream.name.data() + stream.name.size(), owner.value);
+        const auto row = std::ranges::find(rows, owner, &ServiceInfo::service);
+        if (row != rows.end() && row->stream == kStream) continue;
+        if (auto done = StateStream(log, owner).remove(); !done) return done;
+    }
+    return {};
 }
 
 }  // namespace cinnabar::node

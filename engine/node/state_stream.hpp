@@ -33,6 +33,8 @@ class StateStream {
     // Releases the states before the one at `lsn`, or all of them.
     Result<void> release(std::optional<Lsn> lsn);
     Result<void> remove();
+    // Removes the streams of participants whose removal was interrupted.
+    static Result<void> remove_orphans(Log& log);
 
   private:
     std::optional<ServiceInfo> row() const;

@@ -19,7 +19,7 @@ cinnabar_room(pool
     SOURCES blocks.cpp bus_error.cpp create.cpp file_watch.cpp find_catalogue.cpp fork_cleanup.cpp
             pmemobj_bytes.cpp pmemobj_header.cpp pool.cpp pool_lock.cpp pool_mapping.cpp
             prefault.cpp probe.cpp raw_pool.cpp superblock.cpp system.cpp tables.cpp unreadable.cpp
-            file_mapping.cpp growth.cpp pool_view.cpp
+            durable_file.cpp file_mapping.cpp growth.cpp pool_view.cpp
     USES format medium
     LIBRARIES PkgConfig::PMEMOBJ)
 target_include_directories(cinnabar_pool SYSTEM PRIVATE "${headers}")

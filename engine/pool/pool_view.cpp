@@ -38,7 +38,7 @@ std::vector<Bytes> read_ahead_and_probe(const std::byte* from, uint64_t length) 
 
 Result<std::shared_ptr<PoolView>> PoolView::open(const std::filesystem::path& path,
                                                  const OpenOptions& options) {
-    const std::shared_ptr<PoolView> view(new PoolView(path));
+    std::shared_ptr<PoolView> view(new PoolView(path));
     if (auto opened = view->open_file(); !opened) return fail(std::move(opened.error()));
     const int file = view->file_.get();
     const auto is_being_opened = [file] {

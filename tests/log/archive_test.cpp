@@ -151,6 +151,26 @@ TEST_P(Archived, RestoreFollowsATruncationAndALaterStream) {
     EXPECT_EQ(code_of(restored({.until = lsns_[5]})), Errc::invalid_argument);
 }
 
+TEST_P(Archived, RestoreKeepsARemovedStreamAndItsSuccessor) {
+    append(30);
+    must(copy_pool(path_, folder_ / "backup"));
+    must(log_->remove_service(service_));
+    const auto before_removal = as_killed();
+    stream_.reset();
+    must(log_->remove_stream("s"));
+    Stream again = must(log_->add_stream("s", Writers::one));
+    must(log_->release(must(log_->add_service("s", "its")),
+                       append_patterns(again, 0, 50, 1000).back()));
+    expect_records(must(restored({})), 0, 30);
+    EXPECT_GE(must(restored({}, "stream-2")).size(), 30u);
+
+    // After a crash before the removal, the stream goes on in a segment that is archived already.
+    Log crashed = open_at(before_removal);
+    Stream old = must(crashed.stream("s"));
+    const ServiceId keeper = must(crashed.add_service("s", "keeper"));
+    must(crashed.release(keeper, append_patterns(old, 0, 50, 1000).back()));
+}
+
 TEST_P(Archived, AMissingOrCorruptSegmentIsAnError) {
     append(1);
     must(copy_pool(path_, folder_ / "backup"));

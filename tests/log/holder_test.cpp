@@ -32,8 +32,8 @@ TEST(HolderWords, SayWhatMakesRoom) {
     held.service = "service";
     EXPECT_TRUE(contains(words(), "a reader"));
     held.segments = 1;
-    EXPECT_TRUE(contains(words(), "larger one"));
-    EXPECT_TRUE(contains(log::holder_words({}, "s", 2), "larger one"));
+    EXPECT_TRUE(contains(words(), "grow the pool"));
+    EXPECT_TRUE(contains(log::holder_words({}, "s", 2), "grow the pool"));
 }
 
 class Holder : public LogTest {

@@ -185,6 +185,7 @@ TEST_P(LargeRecord, AnAtomicBatchIsRecoveredWholeOrNotAtAll) {
              {40, 40, 40}, {3000, 3000, 3000, 3000, 3000, 3000, 40}, {40, 50'000, 40}}) {
         const size_t before = read_all(*stream_).size();
         std::vector<std::vector<std::byte>> records;
+        records.reserve(lengths.size());
         for (const size_t length : lengths) records.push_back(pattern(++number, length));
         std::vector<Lsn> lsns(records.size());
         must(stream_->append_batch(std::vector<Bytes>(records.begin(), records.end()),

@@ -165,6 +165,31 @@ TEST_P(LiveReader, ACopyHasAllThatWasAcknowledgedBeforeIt) {
     });
 }
 
+TEST_P(LiveReader, KnowsAFrontierAboveEveryMark) {
+    Stream other = must(writer_->add_stream("other", Writers::one));
+    const auto record = pattern(0, 3000);
+    while (stream_->appended().value < 30'000) must(stream_->append(record));
+    // It crosses into the next segment, which no force announces.
+    while (stream_->durable() == stream_->appended() || stream_->appended().value < 32'000) {
+        must(stream_->force(Lsn{stream_->appended().value - 1}));
+        must(stream_->append(record, lazy()));
+    }
+    must(writer_->release(service_, stream_->durable()));
+    while (other.append(record, lazy())) {
+    }
+    Log log = open(read_only());
+    EXPECT_TRUE(read_all(must(log.stream("s"))).empty());
+    must(copy_pool(path_, folder_ / "backup"));
+}
+
+TEST_P(LiveReader, IsToldIfItsStreamIsRemoved) {
+    must(writer_->add_stream("other", Writers::one));
+    Log log = open(read_only());
+    Reader reader = must(must(log.stream("other")).read());
+    must(writer_->remove_stream("other"));
+    EXPECT_EQ(code_of(reader.next(milliseconds(15'000))), Errc::not_found);
+}
+
 TEST_P(LiveReader, FindsRealCorruption) {
     const std::vector<Lsn> lsns = append_patterns(*stream_, 0, 100, 1000);
     flip_byte(path_, offset_in_file(path_, pattern(40, 1000)));

@@ -107,6 +107,13 @@ TEST_P(Replicated, TruncationNeedsNoSpace) {
     EXPECT_EQ(lsns_in(read_all(*stream_)), first(11));
 }
 
+TEST_P(Replicated, TruncationKeepsAnEarlierRecordThatWasRelocated) {
+    must(stream_->carry_forward({&lsns_[30], 1}));
+    EXPECT_EQ(code_of(stream_->truncate_after(lsns_[30])), Errc::invalid_argument);
+    must(stream_->truncate_after(lsns_[29]));
+    EXPECT_EQ(lsns_in(read_all(*stream_)), first(30));
+}
+
 TEST_P(Replicated, ARefusedTruncationChangesNothing) {
     must(log_->release(service_, lsns_[20]));
     EXPECT_EQ(code_of(stream_->truncate_after(lsns_[18])), Errc::below_low_water);

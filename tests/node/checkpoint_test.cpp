@@ -16,6 +16,7 @@ class BlobStore : public Service {
         : Service("blobs", ServiceClass::two_phase, Keeps::records), reads_pieces_(reads_pieces) {}
     using Service::begin_checkpoint;
     using Service::checkpoint;
+    using Service::enter;
 
     void put(const Tid& tid, Bytes value) { must(must(enter(tid)).append(value)); }
     void commit(Node& node, Bytes value) {
@@ -150,6 +151,40 @@ TEST_P(LargeCheckpoint, ThatHasLostItsStateKeepsTheNodeClosed) {
     must(salvage_pool(path_, folder_ / "saved"));
     BlobStore again;
     EXPECT_FALSE(Node::open(folder_ / "saved", node_options({&again})));
+}
+
+TEST_P(LargeCheckpoint, SetsTheFeatureBitAsSoonAsItExceedsAFrame) {
+    Transaction under_way = node_->begin();
+    const Work work = must(store_.enter(under_way.tid()));
+    const Blob state =
+        pattern(1, must(open(read_only()).stream("transactions")).record_bytes_max() - 24);
+    must(store_.checkpoint(state, {&under_way.tid(), 1}));
+    EXPECT_EQ(log_test::features_of(path_), 1u);
+    expect_recovered(as_killed(), state, {});
+}
+
+// The state takes more than a third of the pool. An open for writing reports low space by the rule
+// of on_low_space, and without a thread.
+TEST_P(LargeCheckpoint, StillFitsWhenSpaceIsFirstReportedLow) {
+    const Blob state(node_->log()->segments_total() * (64 << 10) / 3);
+    for (int round = 0; round < 2; ++round) {
+        while (!open_at(as_killed()).report().low_space) store_.commit(*node_, pattern(1, 120'000));
+        must(store_.checkpoint(state, {}));
+    }
+}
+
+TEST_P(LargeCheckpoint, AMissingArchiveDoesNotKeepTheNodeClosed) {
+    node_.reset();
+    must(open().set_archive(folder_ / "archive"));
+    std::filesystem::remove_all(folder_ / "archive");
+    const Blob state = pattern(1, 100);
+    {
+        BlobStore store;
+        const auto node = open_node({&store}, path_);
+        store.commit(*node, pattern(2, 200'000));
+        EXPECT_EQ(code_of(store.checkpoint(state, {})), Errc::not_found);
+    }
+    expect_recovered(path_, state, {});
 }
 
 // Only a disk has syncs to stop at.
