@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "crashkit/crash/pool_file.hpp"
+#include "log/engine.hpp"
 #include "log/log_core.hpp"
 #include "log/pmem_world.hpp"
 
@@ -37,10 +38,10 @@ inline cinnabar::log::EngineOptions libpmem_engine() {
 
 class LibpmemCore : public cinnabar::LogCore {
   public:
-    explicit LibpmemCore(const std::string& path) : LogCore(open_emulated(path), false) {
-        auto engine = must(cinnabar::log::Engine<LibpmemWorld>::open(pool_.space(), medium_,
+    explicit LibpmemCore(const std::string& path) : LogCore(open_emulated(path)) {
+        auto engine = must(cinnabar::log::Engine<LibpmemWorld>::open(pool_->space(), medium_,
                                                                      libpmem_engine(), report_));
-        must(pool_.keep_medium());
+        must(pool_->keep_medium());
         must(start(std::unique_ptr<cinnabar::log::EngineBase>(std::move(engine))));
     }
 
