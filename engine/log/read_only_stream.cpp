@@ -166,19 +166,18 @@ Result<format::SegmentLife> ReadOnlyStream::segment_at(uint64_t lsn) const {
         life = find(*space, ordinal);
     }
     lock.unlock();
-    const uint64_t mark = low_water();
-    if (ordinal < mark / span_ && (!life || ordinal < ordinals(mark, durable()).begin))
+    // A segment that was released can be read until it is reused.
+    if (life) return std::move(*life);
+    if (const uint64_t mark = low_water(); ordinal < mark / span_)
         return fail({Errc::below_low_water,
                      "LSN " + std::to_string(lsn) + " of stream '" + name() +
                          "' was released before it was read; read from the low-water mark " +
                          std::to_string(mark) + " on",
                      Lsn{lsn}, std::nullopt});
-    if (!life)
-        return fail({Errc::corrupt,
-                     "missing_segment in stream '" + name() + "' at LSN " + std::to_string(lsn) +
-                         "; a check lists all corruption",
-                     Lsn{lsn}, std::nullopt});
-    return std::move(*life);
+    return fail({Errc::corrupt,
+                 "missing_segment in stream '" + name() + "' at LSN " + std::to_string(lsn) +
+                     "; a check lists all corruption",
+                 Lsn{lsn}, std::nullopt});
 }
 
 // The writer wakes no other process, which would cost it a system call for each force.
