@@ -177,12 +177,13 @@ class Appender {
         return lsns[below(random_, lsns.size())];
     }
 
-    // Another thread may have released the records, or may be reading them to relocate them.
+    // Another thread may have released the records, or may be reading them to relocate them. The
+    // copy of an earlier record refuses a truncation too.
     void truncate() {
         recent_.resize(recent_.size() - below(random_, std::min<uint64_t>(recent_.size(), 12)));
         const auto done = stream_.truncate_after(recent_.back());
         if (!done && done.error().code != Errc::below_low_water &&
-            done.error().code != Errc::pinned)
+            done.error().code != Errc::pinned && done.error().code != Errc::invalid_argument)
             die(done.error().message);
     }
 

@@ -81,8 +81,7 @@ TEST_P(FullLog, CheckpointsThatFailLeaveRoom) {
     for (int i = 0; i < 200; ++i) must(left_.add(old.tid(), 1, 1));
     fill(*node, left_);
     for (int i = 0; i < 20; ++i)
-        EXPECT_EQ(code_of(left_.write_checkpoint_of(std::vector<std::byte>(20'000))),
-                  Errc::full);
+        EXPECT_EQ(code_of(left_.write_checkpoint_of(std::vector<std::byte>(20'000))), Errc::full);
     must(left_.write_checkpoint());
     must(old.commit());
     Accounts again("left");
