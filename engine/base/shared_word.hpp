@@ -15,6 +15,14 @@ inline void store_shared(uint64_t& word, uint64_t value) {
     std::atomic_ref(word).store(value, std::memory_order_release);
 }
 
+// Orders the loads before it with those after it. ThreadSanitizer refuses fences, and does not see
+// the other process in any case.
+inline void order_loads() {
+#if !defined(__SANITIZE_THREAD__)
+    std::atomic_thread_fence(std::memory_order_acquire);
+#endif
+}
+
 // For a word that several threads raise.
 inline void raise_shared(uint64_t& word, uint64_t value) {
     uint64_t now = load_shared(word);

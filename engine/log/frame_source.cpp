@@ -1,6 +1,5 @@
 #include "log/frame_source.hpp"
 
-#include <atomic>
 #include <cstring>
 #include <new>
 #include <string>
@@ -40,7 +39,7 @@ Result<format::Seen> FrameSource::frame_at(uint64_t lsn) {
         const bool is_held = pinned_->truncations == nullptr;
         const format::Seen seen =
             is_held ? format::look(life(), offset, true) : look_at_copy(offset);
-        std::atomic_thread_fence(std::memory_order_acquire);
+        order_loads();
         if (!is_held && load_shared(*pinned_->truncations) != pinned_->truncations_then) continue;
         if (seen.verdict == format::Verdict::valid) return seen;
         if (is_held || is_current(life())) return fail(corrupt_at(lsn, seen.verdict));

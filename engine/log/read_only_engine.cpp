@@ -25,7 +25,7 @@ std::unique_ptr<format::Catalogue> snapshot_of(const format::Catalogue& catalogu
         *copy = catalogue;
         // The marks come last, and change most often.
         copy->marks = catalogue.marks;
-        std::atomic_thread_fence(std::memory_order_acquire);
+        order_loads();
         if (std::memcmp(&copy->marks, &catalogue.marks, sizeof catalogue.marks) == 0 &&
             std::memcmp(&copy->streams, &catalogue.streams,
                         offsetof(format::Catalogue, marks) - kTables) == 0)

@@ -1,12 +1,12 @@
 #include "log/scan.hpp"
 
 #include <algorithm>
-#include <atomic>
 #include <cstring>
 #include <map>
 #include <utility>
 #include <vector>
 
+#include "base/shared_word.hpp"
 #include "pool/tables.hpp"
 
 namespace cinnabar::log {
@@ -375,7 +375,7 @@ std::optional<uint64_t> base_of_a_frame(const pool::Space& space, SegmentLife li
 }  // namespace
 
 bool is_current(const SegmentLife& life) {
-    std::atomic_thread_fence(std::memory_order_acquire);
+    order_loads();
     if (!life.readable(life.base, kFramesOffset)) return true;
     const format::HeaderReading header =
         format::read_segment_header(life.pool, life.segment, life.base);
