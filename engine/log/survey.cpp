@@ -124,7 +124,7 @@ class Surveyor {
     SegmentPlan plan_missing(uint64_t ordinal, uint64_t testified) const;
 
     size_t ordinals_below(const StreamSurvey& stream, uint64_t lsn) const {
-        return (lsn + span_ - 1) / span_ - stream.first_ordinal;
+        return (lsn - stream.first_ordinal * span_ + span_ - 1) / span_;
     }
 
     void note(std::string sentence) { found_.notes.push_back(std::move(sentence)); }
@@ -696,7 +696,7 @@ void Surveyor::find_end(StreamSurvey& stream) {
         plans, [&](const SegmentPlan& plan) { return plan.run.contains(stream.end); });
     if (torn != plans.end() && stream.testified <= torn->run.begin) {
         stream.end = torn->run.begin;
-    } else if (torn != plans.end() &&
+    } else if (torn != plans.end() && torn->run.end % kLineBytes == 0 &&
                torn->run.end / span_ - stream.first_ordinal <= segments_.size()) {
         // The run was durable, so what it lacks is a hole.
         stream.testified = torn->run.end;
