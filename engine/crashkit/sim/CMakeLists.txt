@@ -58,16 +58,19 @@ add_library(cinnabar_hooked OBJECT EXCLUDE_FROM_ALL
     ../../pool/tables.cpp
     ../../log/check_pool.cpp ../../log/copy_index.cpp ../../log/frame_source.cpp
     ../../log/holder.cpp ../../log/reader_core.cpp ../../log/reserved_space.cpp ../../log/scan.cpp
-    ../../log/stream_core_base.cpp hooked_stand_ins.cpp
+    ../../log/stream_core_base.cpp
     ../../verify/log/crash_in_recovery.cpp ../../verify/log/life.cpp ../../verify/log/oracle.cpp
     ../../verify/log/trial.cpp)
 add_library(cinnabar::hooked ALIAS cinnabar_hooked)
 target_link_libraries(cinnabar_hooked
-    PUBLIC cinnabar_hooks INTERFACE $<TARGET_OBJECTS:cinnabar_hooked_checksum>)
-foreach(name cinnabar_hooked cinnabar_hooked_checksum)
+    PUBLIC cinnabar_hooks INTERFACE $<TARGET_OBJECTS:cinnabar_hooked_checksum>
+                                    $<TARGET_OBJECTS:cinnabar_hooked_stand_ins>)
+add_library(cinnabar_hooked_stand_ins OBJECT EXCLUDE_FROM_ALL hooked_stand_ins.cpp)
+foreach(name cinnabar_hooked cinnabar_hooked_checksum cinnabar_hooked_stand_ins)
     target_include_directories(${name} PRIVATE ${cinnabar_SOURCE_DIR}/engine
                                PUBLIC ${cinnabar_SOURCE_DIR}/engine/include)
     target_link_libraries(${name} PRIVATE cinnabar_flags PUBLIC tl::expected)
-    # clang-tidy sees each file once, as it is shipped.
-    set_target_properties(${name} PROPERTIES EXPORT_COMPILE_COMMANDS OFF)
 endforeach()
+# clang-tidy sees each file once, as it is shipped.
+set_target_properties(cinnabar_hooked cinnabar_hooked_checksum
+                      PROPERTIES EXPORT_COMPILE_COMMANDS OFF)
