@@ -255,7 +255,8 @@ Result<RecoveredState> recover(const NodePool& pool, const commit::Options& opti
         if (!next) return fail(std::move(next.error()));
         if (!*next) {
             std::erase_if(state.live_records, [&](const auto& live) {
-                const bool is_write_off = live.first.sequence >= commit::kOfNoTransaction;
+                const bool is_write_off = live.first.sequence >= commit::kOfNoTransaction &&
+                                          !state.machine.transactions().contains(live.first);
                 return is_write_off && !state.machine.write_offs().needs({live.first});
             });
             return state;
