@@ -217,9 +217,10 @@ TEST_P(Handshake, AMessageThatCannotBeEndsItsSessionAlone) {
     Packet unknown, huge;
     unknown.add_messages();  // as one of a later version is read
     huge.add_addresses()->set_address(std::string(5 << 20, 'x'));
+    uint64_t node = 5;  // A node that returns before its last session is gone may get no answer.
     for (const Packet& packet : {unknown, huge}) {
         Opening opening(at(2));
-        ASSERT_TRUE(opening.say(hello()) && opening.say(ready()));
+        ASSERT_TRUE(opening.say(hello(1, node++)) && opening.say(ready()));
         EXPECT_FALSE(opening.say(packet));
     }
     EXPECT_EQ(server.refused("malformed"), 1u);
