@@ -44,7 +44,7 @@ const char* cnb_error_name(int32_t code) {
     if (code == CNB_E_CLOSED) return "closed";
     if (code == CNB_E_BUSY) return "busy";
     if (code == CNB_E_NO_MEMORY) return "no_memory";
-    if (code > CNB_E_INVALID_ARGUMENT || code < CNB_E_DISCARDED) return "unknown";
+    if (code > CNB_E_INVALID_ARGUMENT || code < CNB_E_MIRROR_MISMATCH) return "unknown";
     return name_of(static_cast<Errc>(kErrorsFrom - code)).data();
 }
 

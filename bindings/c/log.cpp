@@ -112,6 +112,24 @@ int32_t cnb_log_restore(const char* backup, const char* archive, const char* to,
     });
 }
 
+int32_t cnb_log_set_mirror(const char* path, const char* mirror, uint32_t lock_timeout_ms) {
+    return guarded([&] {
+        const MirrorOptions options{std::chrono::milliseconds(lock_timeout_ms)};
+        must(set_mirror(given(path, "path"), mirror != nullptr ? mirror : "", options));
+    });
+}
+
+int32_t cnb_log_get_mirror(cnb_log* log, char** mirror) {
+    return guarded([&] { give_copy(mirror, Pin<HeldLog>(log)->value.mirror().native()); });
+}
+
+int32_t cnb_log_repair(const char* path, uint32_t lock_timeout_ms, char** json) {
+    return guarded([&] {
+        const MirrorOptions options{std::chrono::milliseconds(lock_timeout_ms)};
+        give_copy(json, json_of(must(repair_pool(given(path, "path"), options))));
+    });
+}
+
 int32_t cnb_log_remove_stream(cnb_log* log, const char* name) {
     return guarded([&] { must(Pin<HeldLog>(log)->value.remove_stream(given(name, "name"))); });
 }

@@ -19,6 +19,9 @@ static void to_json(nlohmann::json& json, ServiceId service) {
 static void to_json(nlohmann::json& json, Domain domain) {
     json = name_of(domain);
 }
+static void to_json(nlohmann::json& json, const Error& error) {
+    json = {{"code", name_of(error.code)}, {"message", error.message}};
+}
 template <class T>
 static void to_json(nlohmann::json& json, const std::optional<T>& value) {
     if (value) json = *value;
@@ -30,13 +33,13 @@ static void to_json(nlohmann::json& json, const StreamInfo& stream) {
 }
 
 CNB_FIELDS(ByteRange, offset_bytes, length_bytes)
-CNB_FIELDS(Damage, stream, verdict, lsn, range)
+CNB_FIELDS(Damage, stream, verdict, lsn, range, in_mirror, repairable)
 CNB_FIELDS(ModelledLatency, fence_ns, line_ns)
 CNB_FIELDS(MediumInfo, domain, emulated, modelled, flush, file_system, checksum_path)
 CNB_FIELDS(ServiceInfo, service, name, stream, low_water, restored)
 CNB_FIELDS(StreamReport, name, segments, begin, low_water, testified, end, end_verdict,
            frames_verified, bytes_verified, bytes_flushed, lines_erased, segments_renewed)
-CNB_FIELDS(OpenReport, streams, damage, notes, recovery_ns, has_writer)
+CNB_FIELDS(OpenReport, streams, damage, notes, recovery_ns, has_writer, mirror_error)
 CNB_FIELDS(Gap, begin, end, range)
 CNB_FIELDS(StreamCopy, name, begin, end, records, payload_bytes, gaps)
 CNB_FIELDS(CopyReport, streams, notes, pool_bytes, segments_used, bytes_missing)
@@ -50,6 +53,7 @@ std::string c::json_of(const Log& log) {
     return dumped({{"pool_bytes", log.pool_bytes()},
                    {"max_pool_bytes", log.max_pool_bytes()},
                    {"archive", log.archive().native()},
+                   {"mirror", log.mirror().native()},
                    {"segment_bytes", log.segment_bytes()},
                    {"segments_total", log.segments_total()},
                    {"segments_free", log.segments_free()},
@@ -64,6 +68,9 @@ std::string c::json_of(const std::vector<Damage>& damage) {
 }
 std::string c::json_of(const CopyReport& report) {
     return dumped(report);
+}
+std::string c::json_of(const RepairReport& report) {
+    return dumped({{"repaired", report.repaired}, {"rebuilt", report.rebuilt.native()}});
 }
 
 }  // namespace cinnabar

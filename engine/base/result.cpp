@@ -40,6 +40,8 @@ std::string_view name_of(Errc code) {
         case Errc::replaced: return "replaced";
         case Errc::unsafe_shutdown: return "unsafe_shutdown";
         case Errc::discarded: return "discarded";
+        case Errc::mirror_lost: return "mirror_lost";
+        case Errc::mirror_mismatch: return "mirror_mismatch";
         case Errc::no_memory: return "no_memory";
     }
     return "unknown";

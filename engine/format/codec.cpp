@@ -55,6 +55,15 @@ uint32_t row_sum(const PoolId& pool, const ArchiveRow& row) {
     return tail_sum(pool_seed(pool), row);
 }
 
+uint32_t mirror_row_sum(const MirrorRow& row) {
+    return tail_sum(kSumSeed, row);
+}
+
+uint64_t lsn_in(RegisterSlot slot, const PoolId& pool, uint32_t key) {
+    const bool verifies = register_slot(pool, key, slot.value).sum == slot.sum;
+    return verifies && slot.value % kLineBytes == 0 ? slot.value : 0;
+}
+
 RegisterSlot register_slot(const PoolId& pool, uint32_t key, uint64_t value) {
     uint32_t sum = crc32c(pool_seed(pool), &key, sizeof key);
     sum = crc32c(sum, &value, sizeof value);

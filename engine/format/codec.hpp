@@ -1,8 +1,10 @@
 // Checksums of everything on the medium, and the reading of registers and segment headers.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <optional>
+#include <span>
 
 #include "format/frame.hpp"
 #include "format/layout.hpp"
@@ -17,13 +19,19 @@ uint32_t row_sum(const PoolId& pool, const StreamRow& row);
 uint32_t row_sum(const PoolId& pool, const ServiceRow& row);
 uint32_t row_sum(const PoolId& pool, const MediumRow& row);
 uint32_t row_sum(const PoolId& pool, const ArchiveRow& row);
+uint32_t mirror_row_sum(const MirrorRow& row);
 
 // Copy A if its checksum is right, and otherwise copy B.
 Superblock superblock_of(const Catalogue& catalogue);
 
 // --- registers ----------------------------------------------------------------------------------
 // Which register a slot belongs to is part of its sum: role * 2^16 + row.
-enum class RegisterRole : uint32_t { generation_ceiling = 1, last_stream = 2, mark = 3 };
+enum class RegisterRole : uint32_t {
+    generation_ceiling = 1,
+    last_stream = 2,
+    mark = 3,
+    mirror_epoch = 4
+};
 
 constexpr uint32_t register_key(RegisterRole role, uint32_t row = 0) {
     return static_cast<uint32_t>(role) << 16 | row;
@@ -38,6 +46,15 @@ struct RegisterValue {
 };
 std::optional<RegisterValue> read_register(const PoolId& pool, uint32_t key,
                                            const RegisterLine& line);
+
+// The LSN in a slot of a stream line, or 0 if the slot does not verify.
+uint64_t lsn_in(RegisterSlot slot, const PoolId& pool, uint32_t key);
+
+template <class T>
+bool same_bytes(const T& one, const T& other) {
+    return std::ranges::equal(std::as_bytes(std::span(&one, 1)),
+                              std::as_bytes(std::span(&other, 1)));
+}
 
 bool all_zero(const std::byte* bytes, size_t length);
 

@@ -28,8 +28,9 @@ inline constexpr uint64_t kRunsFeature = 1;        // The pool may hold run and 
 inline constexpr uint64_t kTruncationFeature = 2;  // A truncation may be in progress.
 inline constexpr uint64_t kGrownFeature = 4;       // The file may be longer than libpmemobj's heap.
 inline constexpr uint64_t kArchiveFeature = 8;     // Segments must be archived before their reuse.
+inline constexpr uint64_t kMirrorFeature = 16;     // A second file may have to be kept equal.
 inline constexpr uint64_t kKnownIncompatible =
-    kRunsFeature | kTruncationFeature | kGrownFeature | kArchiveFeature;
+    kRunsFeature | kTruncationFeature | kGrownFeature | kArchiveFeature | kMirrorFeature;
 // A reader may ignore the compatible bits.
 inline constexpr uint64_t kMaxSizeFeature = 1;  // The superblock has a max_pool_bytes.
 
@@ -156,6 +157,25 @@ struct ArchiveRow {
 };
 static_assert(sizeof(ArchiveRow) == 1024);
 
+inline constexpr std::array<char, 8> kMirrorMagic = {'C', 'N', 'B', 'M', 'I', 'R', 'R', '1'};
+
+// Names the other file of a mirrored pool. It is the only part in which the two are meant to
+// differ. It means something only under kMirrorFeature. A second copy precedes the file's first
+// segment.
+struct MirrorRow {
+    std::array<char, 8> magic = kMirrorMagic;
+    PoolId pool_id = {};
+    uint32_t is_mirror = 0;
+    std::array<char, 480> other = {};  // An absolute path and zeros; only zeros for no mirror.
+    uint32_t sum = 0;                  // Its seed is that of a superblock.
+
+    friend bool operator==(const MirrorRow&, const MirrorRow&) = default;
+};
+static_assert(sizeof(MirrorRow) == 512);
+
+// This bit of the mirror epoch is set from an open for writing until its close.
+inline constexpr uint64_t kEpochOpen = 1;
+
 inline constexpr uint32_t kStreamRows = 64;
 inline constexpr uint32_t kServiceRows = 64;
 
@@ -165,11 +185,12 @@ struct Catalogue {
     RegisterLine generation_ceiling;  //   512
     RegisterLine last_stream;         //   576: greatest stream number ever given
     MediumRow medium;                 //   640
-    std::array<uint8_t, 1024 - 704> zero0;
-    ArchiveRow archive_a;                               //  1024
-    std::array<StreamLine, kStreamRows / 2> lines_low;  //  2048
-    Superblock superblock_b;                            //  4096
-    std::array<uint8_t, 1024 - 512> zero1;
+    RegisterLine mirror_epoch;        //   704
+    std::array<uint8_t, 1024 - 768> zero0;
+    ArchiveRow archive_a;                                //  1024
+    std::array<StreamLine, kStreamRows / 2> lines_low;   //  2048
+    Superblock superblock_b;                             //  4096
+    std::array<std::byte, sizeof(MirrorRow)> mirror;     //  4608
     ArchiveRow archive_b;                                //  5120
     std::array<StreamLine, kStreamRows / 2> lines_high;  //  6144
     std::array<StreamRow, kStreamRows> streams;          //  8192

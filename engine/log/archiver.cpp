@@ -4,6 +4,7 @@
 #include <utility>
 #include <vector>
 
+#include "pool/compare_copies.hpp"
 #include "pool/system.hpp"
 
 namespace cinnabar::log {
@@ -22,9 +23,10 @@ class ArchivePins {
 
     Result<void> copy(const Archive& archive, format::LsnRange range, uint64_t span) {
         for (uint64_t lsn = range.begin; lsn < range.end; lsn += span) {
-            const auto pinned = stream_.pin(lsn);
+            auto pinned = stream_.pin(lsn);
             if (!pinned) return fail(pinned.error());
             ordinals_.push_back(pinned->ordinal);
+            const auto mended = pool::mend_in_memory(*stream_.space(), pinned->life, range.end);
             if (auto done =
                     archive.store(stream_.stream(), pinned->life, std::min(range.end, lsn + span));
                 !done)

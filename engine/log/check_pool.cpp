@@ -1,7 +1,10 @@
 #include "log/check_pool.hpp"
 
+#include <algorithm>
+#include <chrono>
 #include <set>
 #include <span>
+#include <thread>
 
 #include "format/codec.hpp"
 #include "log/scan.hpp"
@@ -47,6 +50,29 @@ void check_rows(const pool::Space& space, std::vector<Damage>& damage) {
         if (!pool::service_row_verifies(space, row)) corrupt(catalogue.services[row]);
 }
 
+// A link or an unreadable page is found both as metadata and as frames.
+void replace_findings(const Damage& one, std::vector<Damage>& damage) {
+    std::erase_if(damage, [&](const Damage& other) {
+        return other.stream.empty() && other.in_mirror == one.in_mirror &&
+               (!other.repairable || !one.stream.empty()) &&
+               other.range.offset_bytes < one.range.offset_bytes + one.range.length_bytes &&
+               one.range.offset_bytes < other.range.offset_bytes + other.range.length_bytes;
+    });
+    damage.push_back(one);
+}
+
+// A writer in another process may reuse or truncate the segment, so a finding is looked for twice.
+std::vector<Damage> frames_of_one_file(const pool::Space& space, const format::SegmentLife& life,
+                                       const CheckedStream& stream, uint64_t end) {
+    std::vector<Damage> found;
+    const auto first = pool::compare_frames(space, life, stream.name, end);
+    if (first.empty()) return found;
+    for (const pool::Difference& one : pool::compare_frames(space, life, stream.name, end))
+        if (std::ranges::find(first, one) != first.end() && is_current(life))
+            found.push_back(damage_of(one));
+    return found;
+}
+
 }  // namespace
 
 std::vector<Damage> check_tables(const pool::Space& space) {
@@ -88,8 +114,10 @@ void check_headers(const pool::Space& space, const std::vector<CheckedStream>& s
     }
 }
 
-void check_frames(const format::SegmentLife& life, uint64_t file_offset,
-                  const CheckedStream& stream, std::vector<Damage>& damage) {
+void check_frames(const pool::Space& space, format::SegmentLife life, const CheckedStream& stream,
+                  std::vector<Damage>& damage) {
+    const uint64_t file_offset = space.offset_of(space.segments[life.segment]);
+    const auto mended = pool::mend_in_memory(space, life, stream.end);
     uint64_t offset = format::kFramesOffset;
     while (offset < life.segment_bytes && life.lsn_at(offset) < stream.end) {
         const format::Seen seen = format::look(life, offset, true);
@@ -103,6 +131,53 @@ void check_frames(const format::SegmentLife& life, uint64_t file_offset,
                               {file_offset + offset, next - offset}});
         offset = next;
     }
+}
+
+void check_mirror(pool::Space space, const std::vector<CheckedStream>& streams,
+                  std::vector<Damage>& damage) {
+    if (space.mirror == nullptr) return;
+    if (space.uncorrected != nullptr) {
+        auto* const file = const_cast<std::byte*>(space.uncorrected);
+        for (std::byte*& segment : space.segments) segment = file + space.offset_of(segment);
+        space.catalogue =
+            reinterpret_cast<format::Catalogue*>(file + space.offset_of(space.catalogue));
+        space.base = file;
+    }
+    const bool was_closed = pool::was_closed(space);
+    const auto of_metadata = [&] {
+        std::vector<Damage> found;
+        for (const pool::Difference& one : pool::compare_copies(space, pool::Scope::metadata))
+            if (pool::was_closed(space) || one.verdict != pool::kOutdated)
+                found.push_back(damage_of(one));
+        return found;
+    };
+    for (const Damage& one : lasting_findings(of_metadata)) replace_findings(one, damage);
+    for (const CheckedStream& stream : streams)
+        for (const format::SegmentLife& life : stream.segments) {
+            const uint64_t end =
+                was_closed ? stream.end : std::min(stream.end, stream.known_durable);
+            for (const Damage& one : frames_of_one_file(space, life, stream, end))
+                replace_findings(one, damage);
+        }
+}
+
+Damage damage_of(const pool::Difference& difference) {
+    return {difference.stream, std::string(difference.verdict),        difference.lsn,
+            difference.range,  difference.wrong == pool::Side::mirror, true};
+}
+
+std::vector<Damage> lasting_findings(const std::function<std::vector<Damage>()>& look) {
+    constexpr std::chrono::milliseconds kSettlingTime{20};
+    constexpr int kLooks = 5;
+    std::vector<Damage> damage = look();
+    for (int looks = 1; looks < kLooks && !damage.empty(); ++looks) {
+        std::this_thread::sleep_for(kSettlingTime);
+        const std::vector<Damage> again = look();
+        std::erase_if(damage, [&](const Damage& one) {
+            return std::ranges::find(again, one) == again.end();
+        });
+    }
+    return damage;
 }
 
 }  // namespace cinnabar::log

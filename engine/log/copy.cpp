@@ -119,7 +119,8 @@ Result<log::PoolSurvey> survey_sound(pool::PoolView& old, const OpenReport& scan
 Result<CopyReport> copy_sound(const std::filesystem::path& from, const std::filesystem::path& to,
                               const CopyOptions& options) {
     if (auto ok = check_crc32c_path(); !ok) return fail(std::move(ok.error()));
-    const auto opened = pool::PoolView::open(from, {.lock_timeout = options.lock_timeout});
+    const auto opened = pool::PoolView::open(
+        from, {.lock_timeout = options.lock_timeout, .mirror_scope = pool::Scope::all});
     if (!opened) return fail(opened.error());
     pool::PoolView& old = **opened;
     OpenReport scanned;
@@ -139,7 +140,8 @@ Result<CopyReport> restore(const std::filesystem::path& backup,
                            const std::filesystem::path& archive, const std::filesystem::path& to,
                            const RestoreOptions& options) {
     if (auto ok = check_crc32c_path(); !ok) return fail(std::move(ok.error()));
-    const auto opened = pool::PoolView::open(backup, {.lock_timeout = options.lock_timeout});
+    const auto opened = pool::PoolView::open(
+        backup, {.lock_timeout = options.lock_timeout, .mirror_scope = pool::Scope::all});
     if (!opened) return fail(opened.error());
     pool::PoolView& old = **opened;
     const auto in_use =
@@ -173,12 +175,22 @@ bool had_unsafe_shutdown(const std::filesystem::path& path, const CopyOptions& o
 Result<CopyReport> copy_corrupt(const std::filesystem::path& from, const std::filesystem::path& to,
                                 const CopyOptions& options) {
     if (auto ok = check_crc32c_path(); !ok) return fail(std::move(ok.error()));
+    const auto pairing = pool::Pairing::find(from);
+    const bool has_mirror = pairing && !pairing->error;
+    if (has_mirror)
+        if (auto copied = copy_sound(from, to, options);
+            copied || copied.error().code != Errc::corrupt)
+            return copied;
     const bool is_unsafe = had_unsafe_shutdown(from, options);
     auto old = pool::RawPool::open(from, options.lock_timeout);
     if (!old) return fail(std::move(old.error()));
     CopyReport report;
     report.notes = old->notes();
     if (is_unsafe) report.notes.push_back(pool::quoted(from) + " " + pool::kUnsafeShutdown);
+    if (has_mirror)
+        report.notes.push_back("only " + pool::quoted(from) +
+                               " was read; its mirror may have more: run cinnabar check --repair, "
+                               "and salvage it again");
     report.bytes_missing = old->bytes_missing();
     const log::PoolSurvey survey =
         log::survey_pool(old->space(), log::Condition::damaged, log::parallel_for);

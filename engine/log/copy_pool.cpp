@@ -379,6 +379,8 @@ Result<void> copy_pool_into(const pool::Space& old, const PoolSurvey& survey,
     if (const auto archive = Archive::of_pool(old); !archive || *archive)
         report.notes.emplace_back(
             "the new pool has no archive; if it replaces the old one, give it an empty one");
+    if ((format::superblock_of(*old.catalogue).incompatible_features & format::kMirrorFeature) != 0)
+        report.notes.emplace_back("the new pool has no mirror");
     report.segments_used = fresh.segments_used();
     return {};
 }

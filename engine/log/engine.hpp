@@ -39,6 +39,8 @@ struct EngineOptions {
     ParallelFor parallel_for;
     // Fails if another program has overwritten the pool's file. Empty where there is no file.
     std::function<Result<void>()> check_file;
+    // Replaces the pages of a range that only one file of a mirrored pool can read. May be empty.
+    std::function<Result<void>(const pool::Space&, ByteRange)> replace_unreadable;
     // Ends the error of a full pool with what else holds its space. May be empty.
     std::function<std::string()> why_full;
     Grower* grower = nullptr;  // Null if the pool does not grow by itself.
@@ -177,8 +179,9 @@ class Engine final : public EngineBase, public Grower::Target {
         for (const CheckedStream& stream : streams)
             for (format::SegmentLife life : stream.segments) {
                 life.unreadable = space.unreadable_in(life.base, life.segment_bytes);
-                check_frames(life, space.offset_of(life.base), stream, damage);
+                check_frames(space, life, stream, damage);
             }
+        check_mirror(space, streams, damage);
         for (const CheckedStream& stream : streams) streams_.at(stream.name)->unpin_all(stream);
         return damage;
     }
@@ -208,7 +211,17 @@ class Engine final : public EngineBase, public Grower::Target {
         : options_(std::move(options)),
           medium_(space, medium),
           segments_(medium_, {options_.spares_max, options_.prefault, options_.prepare_pages,
-                              options_.check_file}) {}
+                              options_.check_file,
+                              [this](uint32_t segment) { return replace_unreadable(segment); }}) {}
+
+    Result<void> replace_unreadable(uint32_t segment) const {
+        if (!options_.replace_unreadable) return {};
+        const auto space = medium_.present_space();
+        return options_.check_file().and_then([&] {
+            return options_.replace_unreadable(
+                *space, {space->offset_of(space->segments[segment]), space->segment_bytes});
+        });
+    }
 
     Result<void> recover(const PoolScan& scan, OpenReport& report) {
         const bool heeded = !M::mutant(Mutant::ceiling_not_heeded);
@@ -238,6 +251,7 @@ class Engine final : public EngineBase, public Grower::Target {
             const uint64_t end = core->published();
             auto last = core->pin(end - format::kLineBytes);
             if (!last) continue;
+            const auto mended = pool::mend_in_memory(*medium_.present_space(), last->life, end);
             const bool verifies = verifies_below(last->life, end);
             core->unpin(last->ordinal);
             if (!verifies)

@@ -37,8 +37,9 @@ Result<format::Seen> FrameSource::frame_at(uint64_t lsn) {
         if (auto moved = move_to(lsn); !moved) return fail(std::move(moved.error()));
         const uint64_t offset = life().offset_of(lsn);
         const bool is_held = pinned_->truncations == nullptr;
-        const format::Seen seen =
-            is_held ? format::look(life(), offset, true) : look_at_copy(offset);
+        format::Seen seen = look_in(life(), offset);
+        if (seen.verdict != format::Verdict::valid) [[unlikely]]
+            seen = look_in_mirror(offset).value_or(seen);
         order_loads();
         if (!is_held && load_shared(*pinned_->truncations) != pinned_->truncations_then) continue;
         if (seen.verdict == format::Verdict::valid) return seen;
@@ -46,8 +47,22 @@ Result<format::Seen> FrameSource::frame_at(uint64_t lsn) {
     }
 }
 
-format::Seen FrameSource::look_at_copy(uint64_t offset) {
-    const format::SegmentLife& source = life();
+inline format::Seen FrameSource::look_in(const format::SegmentLife& source, uint64_t offset) {
+    const bool is_held = pinned_->truncations == nullptr;
+    frames_ = is_held ? source.base : copy_.get();
+    return is_held ? format::look(source, offset, true) : look_at_copy(source, offset);
+}
+
+// Returns nothing unless the frame is valid there.
+std::optional<format::Seen> FrameSource::look_in_mirror(uint64_t offset) {
+    const auto space = stream_.space();
+    if (space->mirror == nullptr || pinned_->archived) return std::nullopt;
+    if (!in_mirror_) in_mirror_ = life_in(*space, pool::Side::mirror, life());
+    const format::Seen seen = look_in(*in_mirror_, offset);
+    return seen.verdict == format::Verdict::valid ? std::optional(seen) : std::nullopt;
+}
+
+format::Seen FrameSource::look_at_copy(const format::SegmentLife& source, uint64_t offset) {
     const std::byte* const frame = source.base + offset;
     if (!source.discarded.contains(source.lsn_at(offset)) || offset == format::kFramesOffset) {
         if (!source.readable(frame, format::kLineBytes)) return format::look(source, offset, true);
@@ -59,7 +74,7 @@ format::Seen FrameSource::look_at_copy(uint64_t offset) {
             header.lsn != source.lsn_at(offset) || bytes > source.segment_bytes - offset ||
             !source.readable(frame, bytes)) {
             const format::Seen seen = format::look(source, offset, true);
-            return seen.verdict == format::Verdict::valid ? look_at_copy(offset) : seen;
+            return seen.verdict == format::Verdict::valid ? look_at_copy(source, offset) : seen;
         }
         std::memcpy(&copy_[offset], frame, bytes);
     }
@@ -69,6 +84,7 @@ format::Seen FrameSource::look_at_copy(uint64_t offset) {
 void FrameSource::unpin() {
     if (pinned_ && !pinned_->archived) stream_.unpin(pinned_->ordinal);
     pinned_.reset();
+    in_mirror_.reset();
 }
 
 Error FrameSource::corrupt_at(uint64_t lsn, format::Verdict verdict) const {

@@ -1,4 +1,5 @@
-// Gives a reader verified frames, and keeps the segment of the last one pinned.
+// Gives a reader verified frames, from the pool or else from its mirror, and keeps the segment of
+// the last one pinned.
 //
 // A read-only pool cannot pin: a writer in another process may reuse or truncate the segment at any
 // time. There a frame is copied first, and the copy is verified and delivered.
@@ -29,9 +30,9 @@ class FrameSource {
 
     // These describe the pinned segment. The bytes of a frame stay valid until it is left.
     const format::SegmentLife& life() const { return pinned_->life; }
+    // `lsn` is that of the last frame_at().
     const std::byte* payload_at(uint64_t lsn) const {
-        const std::byte* base = pinned_->truncations != nullptr ? copy_.get() : life().base;
-        return base + life().offset_of(lsn) + format::kHeaderBytes;
+        return frames_ + life().offset_of(lsn) + format::kHeaderBytes;
     }
     uint64_t file_offset_of(uint64_t lsn) const {
         return pinned_->file_offset + life().offset_of(lsn);
@@ -48,12 +49,16 @@ class FrameSource {
     }
 
   private:
-    format::Seen look_at_copy(uint64_t offset);
+    format::Seen look_in(const format::SegmentLife& source, uint64_t offset);
+    std::optional<format::Seen> look_in_mirror(uint64_t offset);
+    format::Seen look_at_copy(const format::SegmentLife& source, uint64_t offset);
     void unpin();
     Error corrupt_at(uint64_t lsn, format::Verdict verdict) const;
 
     StreamCoreBase& stream_;
     std::optional<StreamCoreBase::Pinned> pinned_;
+    std::optional<format::SegmentLife> in_mirror_;  // Set once the pool has lacked a frame of it.
+    const std::byte* frames_ = nullptr;  // The segment in which the last frame was verified.
     std::unique_ptr<std::byte[]> copy_;  // As long as a segment. Only frames that are read fill it.
     format::SegmentLife life_of_copy_;
     const uint64_t* truncations_ = nullptr;

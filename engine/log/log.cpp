@@ -307,11 +307,17 @@ std::filesystem::path Log::archive() const {
     return core_->archive();
 }
 
+std::filesystem::path Log::mirror() const {
+    return core_->mirror();
+}
+
 Result<std::vector<Damage>> Log::check() const {
     if (auto ok = core_->usable(); !ok) return fail(std::move(ok.error()));
     if (auto ok = core_->check_path(); !ok) return fail(std::move(ok.error()));
     return catch_refusal("check the log", [&]() -> Result<std::vector<Damage>> {
-        return all_damage(report(), core_->engine().check());
+        std::vector<Damage> found = core_->engine().check();
+        std::ranges::move(core_->check_mirror_files(), std::back_inserter(found));
+        return all_damage(report(), std::move(found));
     });
 }
 

@@ -4,18 +4,14 @@
 #include <functional>
 #include <type_traits>
 
-#include "base/system_page.hpp"
-#include "log/engine.hpp"
+#include "log/log_core_on.hpp"
 #include "log/parallel.hpp"
 #include "log/pmem_world.hpp"
 #include "log/read_only_engine.hpp"
-#include "medium/page_cache.hpp"
+#include "pool/mirror.hpp"
 
 namespace cinnabar {
 
-namespace {
-
-// Which forms are in use where the kernel lacks what the usual ones need.
 std::vector<std::string> notes_of_fall_backs() {
     std::vector<std::string> notes;
     if (!log::FutexPark::can_fence_others())
@@ -29,12 +25,6 @@ std::vector<std::string> notes_of_fall_backs() {
     return notes;
 }
 
-bool is_on_disk(const pool::Pool& pool) {
-    const MediumInfo& medium = pool.medium();
-    return medium.domain == Domain::page && medium.file_system != "tmpfs" &&
-           medium.file_system != "ramfs";
-}
-
 void delete_core(LogCore* core) {
     if (core->is_own())
         delete core;
@@ -46,69 +36,6 @@ uint64_t nanoseconds_since(std::chrono::steady_clock::time_point begin) {
     return static_cast<uint64_t>(
         std::chrono::nanoseconds(std::chrono::steady_clock::now() - begin).count());
 }
-
-template <class W>
-class LogCoreOn final : public LogCore {
-  public:
-    template <class... Args>
-    explicit LogCoreOn(pool::Pool pool, Args&&... of_medium)
-        : LogCore(std::move(pool)), medium_(std::forward<Args>(of_medium)...) {}
-
-    Result<void> recover(log::EngineOptions options) {
-        std::function<void(const pool::Grown&)> on_mapped;
-        if (is_on_disk(*pool_)) {
-            const auto cache = std::make_shared<medium::PageCache>(
-                pool_->descriptor(),
-                std::span(pool_->space().base, whole_pages_of(pool_->file_bytes())));
-            options.prepare_pages = std::bind_front(&medium::PageCache::prepare, cache);
-            on_mapped = [cache](const pool::Grown& grown) {
-                cache->grow({grown.space->base, grown.file_bytes});
-            };
-        } else {
-            options.prefault = pool::prefault;
-        }
-        grower_.emplace(*pool_, std::move(on_mapped));
-        if (max_pool_bytes() != 0) options.grower = &*grower_;
-        options.why_full = [this] {
-            return archiver_.why_held() + (max_pool_bytes() != 0 ? grower_->why_not() : "");
-        };
-        options.check_file = [this] { return pool_->check_content(); };
-        const auto begin = std::chrono::steady_clock::now();
-        report_.notes = notes_of_fall_backs();
-        report_.notes.insert(report_.notes.end(), pool_->notes().begin(), pool_->notes().end());
-        report_.unsafe_shutdown = pool_->had_unsafe_shutdown();
-        auto engine = log::Engine<W>::open(pool_->space(), medium_, std::move(options), report_);
-        report_.recovery_ns = nanoseconds_since(begin);
-        if (!engine) return fail(std::move(engine.error()));
-        if (auto kept = pool_->keep_medium(); !kept) return kept;
-        grower_->start(**engine);
-        pool_->admit_readers();
-        return start(std::unique_ptr<log::EngineBase>(std::move(*engine)));
-    }
-
-  private:
-    typename W::Medium medium_;
-};
-
-template <class W, class... Args>
-Result<std::shared_ptr<LogCore>> open_on(pool::Pool pool, const OpenOptions& options,
-                                         Args&&... of_medium) {
-    log::EngineOptions engine;
-    engine.has_outside_readers = true;
-    engine.forced_cached = options.forced_cached;
-    engine.spares_max = options.spare_segments;
-    engine.low_space_segments = options.low_space_segments;
-    engine.on_low_space = options.on_low_space;
-    engine.find_unreadable = pool::find_unreadable;
-    engine.parallel_for = log::parallel_for;
-    std::shared_ptr<LogCoreOn<W>> core(
-        new LogCoreOn<W>(std::move(pool), std::forward<Args>(of_medium)...), delete_core);
-    if (auto recovered = core->recover(std::move(engine)); !recovered)
-        return fail(std::move(recovered.error()));
-    return core;
-}
-
-}  // namespace
 
 Result<std::shared_ptr<LogCore>> LogCore::open(const std::filesystem::path& path,
                                                const OpenOptions& options) {
@@ -125,6 +52,7 @@ Result<std::shared_ptr<LogCore>> LogCore::open(const std::filesystem::path& path
     auto pool = pool::Pool::open(path, pool_options);
     if (!pool) return fail(std::move(pool.error()));
     const Domain domain = pool->medium().domain;
+    if (pool->mirror() != nullptr) return open_mirrored(std::move(*pool), options);
     if (options.modelled.any())
         return open_on<log::ModelledWorld>(std::move(*pool), options, options.modelled, domain);
     return open_on<log::PmemWorld>(std::move(*pool), options, domain);
@@ -138,6 +66,10 @@ LogCore::LogCore(std::shared_ptr<pool::PoolView> view)
     report_.notes = notes_of_fall_backs();
     report_.notes.insert(report_.notes.end(), view_->notes().begin(), view_->notes().end());
     report_.unsafe_shutdown = view_->had_unsafe_shutdown();
+    if (const auto& pairing = view_->pairing()) {
+        mirror_ = pairing->mirror.path;
+        report_.mirror_error = pairing->error;
+    }
     engine_ = std::make_unique<log::ReadOnlyEngine>(
         [this] { return view_->space(); }, [this] { return view_->has_writer(); },
         view_->medium().domain, log::parallel_for, report_);
@@ -146,6 +78,33 @@ LogCore::LogCore(std::shared_ptr<pool::PoolView> view)
 
 Result<void> LogCore::unmap() {
     return pool_ ? pool_->close() : view_->close();
+}
+
+// It opens the files again by name, as the next open would.
+std::vector<Damage> LogCore::check_mirror_files() const {
+    std::vector<Damage> damage;
+    if (mirror_.empty() && !report_.mirror_error) return damage;
+    if (report_.mirror_error)
+        return {Damage{.stream = "",
+                       .verdict = "missing_mirror",
+                       .lsn = {},
+                       .range = {},
+                       .in_mirror = view_->path() == view_->pairing()->pool.path,
+                       .repairable = view_->pairing()->replaceable.has_value()}};
+    const bool is_refused = view_ && view_->refusal();
+    damage = log::lasting_findings([&] {
+        std::vector<Damage> found;
+        const auto pairing = pool::Pairing::find(mirror_);
+        if (!pairing || pairing->error) return found;
+        for (const auto& [one, row] : wrong_mirror_rows(*pairing))
+            found.push_back(log::damage_of(one));
+        if (const auto one = pool::check_pmemobj_bytes(pairing->pool.path, mirror_);
+            one && one->verdict != pool::kOutdated && !is_refused)
+            found.push_back(log::damage_of(*one));
+        return found;
+    });
+    if (is_refused) damage.push_back(log::damage_of(*view_->refusal()));
+    return damage;
 }
 
 Result<void> LogCore::start(Result<std::unique_ptr<log::EngineBase>> engine) {

@@ -17,6 +17,10 @@
 
 namespace cinnabar {
 
+namespace log {
+struct EngineOptions;
+}
+
 class LogCore {
   public:
     static Result<std::shared_ptr<LogCore>> open(const std::filesystem::path& path,
@@ -64,6 +68,10 @@ class LogCore {
     Result<void> set_archive(const std::filesystem::path& folder);
     std::filesystem::path archive() const;
 
+    const std::filesystem::path& mirror() const { return mirror_; }
+    // What is wrong with a mirrored pool's files outside of the log.
+    std::vector<Damage> check_mirror_files() const;
+
     Result<void> close();
 
   protected:
@@ -72,6 +80,7 @@ class LogCore {
           segment_bytes_(pool_->space().segment_bytes),
           max_pool_bytes_(pool_->superblock().max_pool_bytes) {}
     Result<void> start(Result<std::unique_ptr<log::EngineBase>> engine);
+    void use_mirror(log::EngineOptions& options);
     // At the end of close().
     virtual Result<void> unmap();
 
@@ -91,6 +100,7 @@ class LogCore {
     const uint64_t segment_bytes_;
     const uint64_t max_pool_bytes_;
     const uint32_t life_ = begin_life();
+    std::filesystem::path mirror_;
     bool closed_ = false;
     std::unique_ptr<log::EngineBase> engine_;
 };

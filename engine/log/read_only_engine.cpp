@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <cstring>
-#include <thread>
 
 #include "base/shared_word.hpp"
 #include "log/segment_pool.hpp"
@@ -11,10 +10,6 @@
 namespace cinnabar::log {
 
 namespace {
-
-// A change of a row or a header is over after this time, unless the writer is stopped in it.
-constexpr std::chrono::milliseconds kSettlingTime{20};
-constexpr int kLooksAtFindings = 5;
 
 // Copies the catalogue at a moment in which its tables and marks do not change.
 std::unique_ptr<format::Catalogue> snapshot_of(const format::Catalogue& catalogue) {
@@ -108,15 +103,13 @@ std::vector<Damage> ReadOnlyEngine::check() const {
     for (const pool::StreamInfo& row : pool::streams_in(*pool_.space()))
         streams.push_back(check_stream(*stream_of(row), of_frames));
     std::vector<Damage> damage = check_metadata(streams);
-    for (int look = 1; look < kLooksAtFindings && !damage.empty() && pool_.has_writer(); ++look) {
-        std::this_thread::sleep_for(kSettlingTime);
-        for (CheckedStream& stream : streams)
-            std::erase_if(stream.segments, [](const auto& life) { return !is_current(life); });
-        const std::vector<Damage> again = check_metadata(streams);
-        std::erase_if(damage, [&](const Damage& one) {
-            return std::ranges::find(again, one) == again.end();
+    if (!damage.empty() && pool_.has_writer())
+        damage = lasting_findings([&] {
+            for (CheckedStream& stream : streams)
+                std::erase_if(stream.segments, [](const auto& life) { return !is_current(life); });
+            return check_metadata(streams);
         });
-    }
+    check_mirror(*pool_.space(), streams, damage);
     damage.insert(damage.end(), of_frames.begin(), of_frames.end());
     return damage;
 }
@@ -134,7 +127,7 @@ CheckedStream ReadOnlyEngine::check_stream(ReadOnlyStream& stream,
                                            std::vector<Damage>& damage) const {
     const uint64_t span = format::frame_space(pool_.space()->segment_bytes);
     const uint64_t mark = stream.low_water();
-    CheckedStream checked{stream.name(), {}, stream.durable()};
+    CheckedStream checked{stream.name(), {}, stream.durable(), stream.known_durable()};
     const format::LsnRange ordinals = stream.ordinals(mark, checked.end);
     for (uint64_t ordinal = ordinals.begin; ordinal < ordinals.end;) {
         const auto pinned = stream.pin(ordinal * span);
@@ -146,7 +139,7 @@ CheckedStream ReadOnlyEngine::check_stream(ReadOnlyStream& stream,
             continue;
         }
         std::vector<Damage> found;
-        check_frames(pinned->life, pinned->file_offset, checked, found);
+        check_frames(*pool_.space(), pinned->life, checked, found);
         if (load_shared(*pinned->truncations) != pinned->truncations_then) continue;
         ++ordinal;
         if (!is_current(pinned->life)) continue;

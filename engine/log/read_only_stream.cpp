@@ -110,15 +110,24 @@ void ReadOnlyStream::step_over_forced_frames(const pool::Space& space,
 
 void ReadOnlyStream::read_links(const pool::Space& space) const {
     chain_.clear();
+    read_links(space, pool::Side::pool);
+    if (space.mirror != nullptr) read_links(space, pool::Side::mirror);
+}
+
+void ReadOnlyStream::read_links(const pool::Space& space, pool::Side side) const {
     for (uint32_t segment = 0; segment < space.segments.size(); ++segment) {
-        const std::byte* const base = space.segments[segment];
+        const std::byte* const base = space.in(side, space.offset_of(space.segments[segment]));
+        if (space.mirror != nullptr &&
+            !space.unreadable_in(base, format::kFramesOffset + format::kLineBytes).empty())
+            continue;
         format::LinkPayload link;
         std::memcpy(&link, base + format::kFramesOffset + format::kHeaderBytes, sizeof link);
         if (link.stream != stream_) continue;
         const uint64_t generation = format::read_segment_header(space.id, segment, base).generation;
         const uint64_t lsn = link.predecessor_end_lsn;
-        const format::Seen seen =
-            format::look(life_of(space, segment, generation, lsn), format::kFramesOffset, false);
+        format::SegmentLife life = life_of(space, segment, generation, lsn);
+        life.base = base;
+        const format::Seen seen = format::look(life, format::kFramesOffset, false);
         if (seen.verdict != format::Verdict::valid || seen.header.type() != format::FrameType::link)
             continue;
         Linked& linked = chain_[lsn / span_];

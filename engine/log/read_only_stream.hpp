@@ -106,6 +106,7 @@ class ReadOnlyStream final : public StreamCoreBase {
     void follow(const pool::Space& space) const;
     void step_over_forced_frames(const pool::Space& space, uint64_t next_ordinal) const;
     void read_links(const pool::Space& space) const;
+    void read_links(const pool::Space& space, pool::Side side) const;
     std::optional<format::SegmentLife> find(const pool::Space& space, uint64_t ordinal) const;
 
     const ReadOnlyPool& pool_;

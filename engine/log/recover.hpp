@@ -139,7 +139,7 @@ class Recovery {
         const uint64_t cut = format::kFramesOffset + stream.cut - (end - span);
         const uint64_t length = medium_.space().segment_bytes - cut;
         for (uint64_t at = cut; at < cut + length; at += format::kLineBytes) {
-            if (format::all_zero(base + at, format::kLineBytes)) continue;
+            if (is_zero_line(base + at)) continue;
             if (M::mutant(Mutant::tail_erased_in_part) && report.lines_erased == 3) break;
             if (M::mutant(Mutant::own_generation_erased) &&
                 format::read_frame_header(base + at).generation !=
@@ -152,6 +152,14 @@ class Recovery {
         }
         if (M::mutant(Mutant::zeros_not_accepted) && report.lines_erased == 0) return {};
         return accept_erased(base + cut, length);
+    }
+
+    bool is_zero_line(const std::byte* line) const {
+        const pool::Space& space = medium_.space();
+        return format::all_zero(line, format::kLineBytes) &&
+               (space.mirror == nullptr || M::mutant(Mutant::mirror_tail_kept) ||
+                format::all_zero(space.in(pool::Side::mirror, space.offset_of(line)),
+                                 format::kLineBytes));
     }
 
     Result<void> accept_erased(std::byte* at, size_t length) {

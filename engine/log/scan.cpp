@@ -311,12 +311,6 @@ StreamReport report_of(const StreamScan& stream, const pool::Space& space) {
     return report;
 }
 
-// Returns 0 if the slot does not verify.
-uint64_t lsn_in(format::RegisterSlot slot, const format::PoolId& pool, uint32_t key) {
-    const bool verifies = format::register_slot(pool, key, slot.value).sum == slot.sum;
-    return verifies && slot.value % kLineBytes == 0 ? slot.value : 0;
-}
-
 void read_ceiling(const pool::Space& space, PoolScan& pool) {
     const auto ceiling = format::read_register(
         space.id, format::register_key(format::RegisterRole::generation_ceiling),
@@ -342,19 +336,6 @@ format::LsnRange unfinished_truncation(const pool::Space& space, uint32_t stream
     const format::StreamLine* line = space.line_of(stream);
     const uint64_t begin = line == nullptr ? 0 : lsn_in(line->truncating, space.id, ~stream);
     return {begin, begin == 0 ? 0 : recorded_durable_lsn(space, stream)};
-}
-
-SegmentLife life_of(const pool::Space& space, uint32_t segment, uint64_t generation,
-                    uint64_t base_lsn) {
-    SegmentLife life;
-    life.base = space.segments[segment];
-    life.segment_bytes = space.segment_bytes;
-    life.segment = segment;
-    life.generation = generation;
-    life.base_lsn = base_lsn;
-    life.pool = space.id;
-    life.seed = format::frame_seed(life.pool, segment, generation);
-    return life;
 }
 
 namespace {
@@ -502,7 +483,8 @@ std::string words_of(const Damage& damage) {
     words += damage.stream.empty() ? "the pool" : "stream '" + damage.stream + "'";
     if (damage.lsn) words += " at LSN " + std::to_string(damage.lsn->value);
     if (range.length_bytes == 0) return words;
-    return words + ", pool file bytes " + std::to_string(range.offset_bytes) + " to " +
+    return words + (damage.in_mirror ? ", mirror" : ", pool") + " file bytes " +
+           std::to_string(range.offset_bytes) + " to " +
            std::to_string(range.offset_bytes + range.length_bytes);
 }
 

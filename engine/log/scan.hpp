@@ -55,8 +55,7 @@ SegmentReading read_segment(const pool::Space& space, uint32_t segment);
 SegmentReading read_segment_as(const pool::Space& space, uint32_t segment,
                                const format::HeaderReading& known);
 
-format::SegmentLife life_of(const pool::Space& space, uint32_t segment, uint64_t generation,
-                            uint64_t base_lsn);
+using pool::life_of;
 
 // Whether the segment still has this generation. A writer changes that before any of its frames.
 bool is_current(const format::SegmentLife& life);

@@ -59,6 +59,8 @@ class SegmentPool {
         std::function<void(const std::byte*, size_t)> prepare_pages;
         // Called before a segment is prepared. An error prevents that.
         std::function<Result<void>()> check_file;
+        // Called with a free segment before anything touches it. An error prevents its use.
+        std::function<Result<void>(uint32_t)> replace_unreadable = {};
     };
 
     SegmentPool(PoolMedium<W>& medium, Options options)
@@ -99,6 +101,7 @@ class SegmentPool {
         std::lock_guard lock(mutex_);
         if (!fits(reach, 1, before, after)) return fail(Errc::full, "no free segment");
         if (spares_.empty()) {
+            if (auto done = make_readable(free_.front()); !done) return fail(done.error());
             auto generation = prepare(free_.front(), maintenance);
             if (!generation) return fail(generation.error());
             spares_.push_back({free_.front(), *generation});
@@ -138,6 +141,7 @@ class SegmentPool {
         std::lock_guard lock(mutex_);
         while (spares_.size() < options_.spares_max && !free_.empty()) {
             const uint32_t segment = free_.front();
+            if (auto done = make_readable(segment); !done) return done;
             if (options_.prefault && !touched_[segment])
                 options_.prefault(bases_[segment], medium_.space().segment_bytes);
             prepare_pages_of(segment);
@@ -209,6 +213,10 @@ class SegmentPool {
         uint32_t kept = promised_ - before + after + (base_too ? base_ : 0);
         if (M::mutant(Mutant::promise_not_counted)) kept = 0;
         return free_now() >= taken + kept;
+    }
+
+    Result<void> make_readable(uint32_t segment) const {
+        return options_.replace_unreadable ? options_.replace_unreadable(segment) : Result<void>{};
     }
 
     void prepare_pages_of(uint32_t segment) const {

@@ -1,6 +1,7 @@
 // Reads the segments that a survey lists.
 #include "log/scan.hpp"
 #include "log/survey.hpp"
+#include "pool/compare_copies.hpp"
 #include "pool/system.hpp"
 #include "pool/tables.hpp"
 
@@ -32,6 +33,8 @@ Result<SourceSegment> open_source(const pool::Space& old, const PoolSurvey& surv
     source.file_offset = old.offset_of(source.life.base);
     source.life.discarded = stream.discarded;
     source.life.unreadable = old.unreadable_in(source.life.base, old.segment_bytes);
+    source.mended = std::make_shared<const std::vector<std::byte>>(
+        pool::mend_in_memory(old, source.life, stream.end));
     return source;
 }
 

@@ -83,7 +83,7 @@ class PmemMedium {
     // msync of the pages that the range touches.
     Result<void> sync(Site, const std::byte* from, size_t length);
 
-    static consteval bool mutant(Mutant) {
+    static constexpr bool mutant(Mutant) {
         return false;
     }
 

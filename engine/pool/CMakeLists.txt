@@ -20,6 +20,7 @@ cinnabar_room(pool
             pmemobj_bytes.cpp pmemobj_header.cpp pool.cpp pool_lock.cpp pool_mapping.cpp
             prefault.cpp probe.cpp raw_pool.cpp superblock.cpp system.cpp tables.cpp unreadable.cpp
             durable_file.cpp file_mapping.cpp growth.cpp pool_view.cpp
+            compare_copies.cpp mirror.cpp mirror_files.cpp mirror_setup.cpp pairing.cpp
     USES format medium
     LIBRARIES PkgConfig::PMEMOBJ)
 target_include_directories(cinnabar_pool SYSTEM PRIVATE "${headers}")

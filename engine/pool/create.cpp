@@ -313,13 +313,20 @@ uint64_t pool_bytes_min(uint64_t segment_bytes, uint32_t segments) {
 Result<void> Pool::create(const std::filesystem::path& path, const CreateOptions& options,
                           const Fill& fill) {
     if (auto done = check_options(options); !done) return done;
+    return create_file(path, [&](const std::filesystem::path& temporary) {
+        return make_or_explain(temporary, path, options, fill);
+    });
+}
+
+Result<void> create_file(const std::filesystem::path& path,
+                         const std::function<Result<void>(const std::filesystem::path&)>& write) {
     auto directory = check_place(path);
     if (!directory) return fail(directory.error());
     auto name = temporary_name(path);
     if (!name) return fail(name.error());
 
     TemporaryFile file(*name);
-    if (auto done = make_or_explain(file.path(), path, options, fill); !done) return done;
+    if (auto done = write(file.path()); !done) return done;
     if (auto done = sync_file(file.path()); !done) return done;
     return publish(file, path, *directory);
 }

@@ -1,6 +1,9 @@
 #include "pool/find_catalogue.hpp"
 
+#include <unistd.h>
+
 #include <cstring>
+#include <vector>
 
 #include "format/codec.hpp"
 #include "pool/superblock.hpp"
@@ -52,6 +55,17 @@ std::optional<FoundCatalogue> find_catalogue(Bytes file) {
         if (end_of_segments(*found, catalogue.offset + sizeof(Catalogue))) return catalogue;
     }
     return std::nullopt;
+}
+
+std::optional<FoundCatalogue> search_catalogue(int descriptor) {
+    std::vector<std::byte> start;
+    for (ssize_t got = 1; got != 0 && start.size() < kCatalogueEndMax;) {
+        const size_t at = start.size();
+        start.resize(at + format::kPageBytes);
+        got = TEMP_FAILURE_RETRY(
+            ::pread(descriptor, &start[at], format::kPageBytes, static_cast<off_t>(at)));
+    }
+    return find_catalogue(start);
 }
 
 }  // namespace cinnabar::pool

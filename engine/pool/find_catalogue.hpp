@@ -22,5 +22,7 @@ struct FoundCatalogue {
 
 // `file` are the bytes of the file from its beginning on: all of them, or some.
 std::optional<FoundCatalogue> find_catalogue(Bytes file);
+// Reads the file up to kCatalogueEndMax for that. A page that cannot be read holds nothing.
+std::optional<FoundCatalogue> search_catalogue(int descriptor);
 
 }  // namespace cinnabar::pool

@@ -95,8 +95,10 @@ Result<Grown> Growth::add_segments(const Space& present, uint64_t file_bytes) {
     Space space = space_of(superblock, const_cast<std::byte*>(last_.data()), 0);
     space.catalogue = present.catalogue;
     space.earlier_mappings = earlier_;
+    space.find_unreadable = present.find_unreadable;
     std::ranges::copy(present.segments, space.segments.begin());
-    return Grown{std::make_shared<const Space>(std::move(space)), superblock, file_bytes};
+    return Grown{std::make_shared<const Space>(std::move(space)), superblock, file_bytes,
+                 last_.size()};
 }
 
 // The mapping gets an open file description of its own. A sync through a shared one would consume

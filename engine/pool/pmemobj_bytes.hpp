@@ -17,11 +17,18 @@ namespace cinnabar::pool {
 // libpmemobj raises the word at this offset of the file whenever it opens the pool for writing.
 inline constexpr uint64_t kRunIdOffset = 6152;
 inline constexpr uint64_t kHeapBytesOffset = 6176;
+inline constexpr uint64_t kRootOffset = 6144;  // The word here is the offset of the root object.
 
 // The logs of pending changes lie in "lanes" between libpmemobj's header and its heap.
 inline constexpr uint64_t kLanesOffset = 8192;  // in the file
 inline constexpr uint64_t kLanes = 1024;
 inline constexpr uint64_t kLaneBytes = 3072;
+
+// libpmemobj has checksums for these ranges, and never changes them.
+inline constexpr ByteRange kSummedHeader{0, 2048};
+inline constexpr ByteRange kHeaderSum{4088, 8};
+inline constexpr ByteRange kSummedDescriptor{4096, 2048};
+inline constexpr ByteRange kSummedHeapHeader{kLanesOffset + kLanes * kLaneBytes, 1024};
 
 // The heap is made of chunks, and its zones of so many at most.
 inline constexpr uint64_t kChunkBytes = 256 << 10;

@@ -19,6 +19,7 @@
 #include "pool/file_watch.hpp"
 #include "pool/fork_cleanup.hpp"
 #include "pool/growth.hpp"
+#include "pool/mirror.hpp"
 #include "pool/pool_lock.hpp"
 #include "pool/pool_mapping.hpp"
 #include "pool/probe.hpp"
@@ -62,11 +63,17 @@ struct Pool::Impl {
     KnownMapping mapping;
     std::optional<FileWatch> watch;
     std::optional<Growth> growth;
+    std::unique_ptr<Mirror> mirror;
+    bool is_epoch_open = false;
 
     ~Impl();
     bool is_owner() const;
-    Result<Probed> lock_and_map(const OpenOptions& options,
+    Result<Probed> lock_and_map(const std::filesystem::path& named, const OpenOptions& options,
                                 std::chrono::steady_clock::time_point deadline);
+    Result<Probed> probe_and_map(std::unique_ptr<PoolLock>& lock, const OpenOptions& options);
+    Result<void> check_content() const;
+    Result<void> check_path() const;
+    Result<void> advance_epoch(bool is_open);
     Result<void> close();
     void lay_out(const Probed& probed);
     Result<void> keep_medium();
@@ -78,8 +85,11 @@ struct Pool::Impl {
     Result<void> change(Row& row, Row value);
     Result<size_t> find_service(ServiceId service) const;
     Result<void> keep_mark_of_last(const ServiceRow& last);
-    void store_slot(format::RegisterSlot& slot, const format::RegisterSlot& value);
-    void raise(RegisterRole role, uint32_t row, format::RegisterLine& line, uint64_t value);
+    template <class T>
+    Result<void> store(T& place, const T& value);
+    template <class T>
+    Result<void> copy_to_mirror(const T& place);
+    Result<void> raise(RegisterRole role, uint32_t row, format::RegisterLine& line, uint64_t value);
 };
 
 Pool::Impl::~Impl() {
@@ -94,18 +104,54 @@ bool Pool::Impl::is_owner() const {
 // In a child after fork the pool belongs to the parent: libpmemobj would write to it.
 Result<void> Pool::Impl::close() {
     if (pool.base() == nullptr) return {};
+    const bool is_watched = is_owner() && watch;
+    const Result<void> content = is_watched ? watch->check_content() : Result<void>{};
+    Result<void> place = is_watched && content
+                             ? check_content().and_then([this] { return check_path(); })
+                             : Result<void>{};
+    if (is_watched && is_epoch_open && content && place) place = advance_epoch(false);
     // Before it is unmapped: what is mapped at this place afterwards is somebody else's.
     mapping.forget();
     const ForkBarrier barrier;
     const std::unique_ptr<PoolLock> released_last = std::move(file_lock);
-    const bool is_watched = is_owner() && watch;
-    const Result<void> content = is_watched ? watch->check_content() : Result<void>{};
-    const Result<void> place = is_watched && !read_only ? watch->check_path() : Result<void>{};
+    mirror.reset();
     watch.reset();
     growth.reset();
     if (is_owner() && content) return pool.close(path).and_then([&] { return place; });
     pool.abandon();
     return content;
+}
+
+Result<void> Pool::Impl::check_content() const {
+    if (!watch) return {};
+    return watch->check_content().and_then(
+        [this] { return mirror ? mirror->check_content() : Result<void>{}; });
+}
+
+Result<void> Pool::Impl::check_path() const {
+    if (!watch || read_only) return {};
+    auto found = watch->check_path();
+    if (!found && mirror)
+        found.error().message += ". Its mirror " + quoted(mirror->path()) +
+                                 " has them: run cinnabar check --repair on that";
+    return found && mirror ? mirror->check_path() : found;
+}
+
+// It takes two steps, because a crash may leave the two files one step apart.
+Result<void> Pool::Impl::advance_epoch(bool is_open) {
+    format::RegisterLine& line = catalogue().mirror_epoch;
+    const uint32_t key = format::register_key(RegisterRole::mirror_epoch);
+    for (const bool is_last : {false, true}) {
+        const auto now =
+            read_register(superblock.pool_id, key, line).value_or(format::RegisterValue{});
+        const uint64_t next = next_epoch(now.value, is_open || !is_last);
+        if (auto done = store(line.slot[1 - now.slot],
+                              format::register_slot(superblock.pool_id, key, next));
+            !done)
+            return done;
+    }
+    is_epoch_open = is_open;
+    return {};
 }
 
 void Pool::Impl::lay_out(const Probed& probed) {
@@ -155,7 +201,7 @@ Result<void> Pool::Impl::change(Row& row, Row value) {
     } catch (const std::exception& error) {
         return fail(Errc::io, "cannot change the tables of " + name + ": " + error.what());
     }
-    return {};
+    return copy_to_mirror(row);
 }
 
 // Its row.
@@ -188,17 +234,25 @@ Result<void> Pool::Impl::keep_mark_of_last(const ServiceRow& last) {
     return {};
 }
 
-void Pool::Impl::store_slot(format::RegisterSlot& slot, const format::RegisterSlot& value) {
-    pool.pmemobj().memcpy_persist(&slot, &value, sizeof(slot));
+template <class T>
+Result<void> Pool::Impl::store(T& place, const T& value) {
+    pool.pmemobj().memcpy_persist(&place, &value, sizeof place);
+    return copy_to_mirror(place);
+}
+
+template <class T>
+Result<void> Pool::Impl::copy_to_mirror(const T& place) {
+    if (!mirror) return {};
+    return mirror->write(space.offset_of(&place), std::as_bytes(std::span(&place, 1)));
 }
 
 // The greater value goes where the valid one is not, so that a torn write costs nothing.
-void Pool::Impl::raise(RegisterRole role, uint32_t row, format::RegisterLine& line,
-                       uint64_t value) {
+Result<void> Pool::Impl::raise(RegisterRole role, uint32_t row, format::RegisterLine& line,
+                               uint64_t value) {
     const uint32_t key = format::register_key(role, row);
     const auto now = read_register(superblock.pool_id, key, line);
     CNB_CHECK(now && now->value < value, {"value", value});
-    store_slot(line.slot[1 - now->slot], format::register_slot(superblock.pool_id, key, value));
+    return store(line.slot[1 - now->slot], format::register_slot(superblock.pool_id, key, value));
 }
 
 // --- open and close -----------------------------------------------------------------------------
@@ -209,42 +263,62 @@ Pool& Pool::operator=(Pool&&) noexcept = default;
 Pool::~Pool() = default;
 
 // After an error nothing is locked or mapped.
-Result<Probed> Pool::Impl::lock_and_map(const OpenOptions& options,
+Result<Probed> Pool::Impl::lock_and_map(const std::filesystem::path& named,
+                                        const OpenOptions& options,
                                         std::chrono::steady_clock::time_point deadline) {
     auto acquired = PoolLock::acquire(path, PoolLock::Access::write, deadline, !read_only);
     if (!acquired) return fail(explain_lock_failure(std::move(acquired.error()), path));
-    auto probed = probe(path, (*acquired)->descriptor());
+    std::unique_ptr<Mirror> locked;
+    if (!read_only && options.mirror_scope) {
+        auto opened =
+            Mirror::open(named, {(*acquired)->descriptor(), path}, *options.mirror_scope, deadline);
+        if (!opened) return fail(std::move(opened.error()));
+        locked = std::move(*opened);
+    }
+    auto probed = probe_and_map(*acquired, options);
+    if (!probed && locked && locked->restore_pool(probed.error()))
+        probed = probe_and_map(*acquired, options);
+    if (probed) mirror = std::move(locked);
+    return probed;
+}
+
+// It takes the lock if it succeeds.
+Result<Probed> Pool::Impl::probe_and_map(std::unique_ptr<PoolLock>& lock,
+                                         const OpenOptions& options) {
+    auto probed = probe(path, lock->descriptor());
     if (!probed) return probed;
     if (probed->is_longer && !read_only &&
-        ::ftruncate((*acquired)->descriptor(), static_cast<off_t>(probed->file_bytes)) != 0)
+        ::ftruncate(lock->descriptor(), static_cast<off_t>(probed->file_bytes)) != 0)
         return fail(system_error(errno, "take back the interrupted growth of " + name));
     const auto secure_blocks = read_only ? check_space_to_read : allocate_blocks;
-    if (auto done = secure_blocks((*acquired)->descriptor(), probed->file_bytes, name); !done)
+    if (auto done = secure_blocks(lock->descriptor(), probed->file_bytes, name); !done)
         return fail(std::move(done.error()));
 
     const ForkBarrier barrier;
-    (*acquired)->hand_over_flock();
-    auto opened = PoolMapping::open(path, (*acquired)->descriptor(), probed->file_bytes, options);
+    lock->hand_over_flock();
+    auto opened = PoolMapping::open(path, lock->descriptor(), probed->file_bytes, options);
     if (!opened) return fail(std::move(opened.error()));
     pool = *opened;
-    file_lock = std::move(*acquired);
+    file_lock = std::move(lock);
     file_lock->take_back_flock();
     file_lock->replace_in_children(pool.base(), whole_pages_of(probed->file_bytes));
     return probed;
 }
 
-Result<Pool> Pool::open(const std::filesystem::path& path, const OpenOptions& options) {
+Result<Pool> Pool::open(const std::filesystem::path& named, const OpenOptions& options) {
     auto impl = std::make_unique<Impl>();
+    const bool uses_mirror = !options.read_only && options.mirror_scope;
+    const std::filesystem::path path = uses_mirror ? Pairing::pool_of(named) : named;
     impl->path = path;
     impl->name = quoted(path);
     impl->read_only = options.read_only;
     const auto deadline = deadline_after(options.lock_timeout);
-    auto probed = impl->lock_and_map(options, deadline);
+    auto probed = impl->lock_and_map(named, options, deadline);
     // A program that knows only the flock can take it during the handover to libpmemobj.
     while (!probed && probed.error().code == Errc::locked &&
            std::chrono::steady_clock::now() < deadline) {
         std::this_thread::sleep_for(kLockPoll);
-        probed = impl->lock_and_map(options, deadline);
+        probed = impl->lock_and_map(named, options, deadline);
     }
     if (!probed) return fail(probed.error());
 
@@ -269,10 +343,15 @@ Result<Pool> Pool::open(const std::filesystem::path& path, const OpenOptions& op
                             "assume so: a new stream would not be durable; unset the variable, or "
                             "open the pool in emulated mode");
         impl->replace_damaged_copy(*probed);
+        if (impl->mirror)
+            if (auto done = impl->mirror->follow(*probed, impl->space); !done)
+                return fail(done.error());
         if (auto done = check_tables(impl->space, impl->superblock.pool_id, impl->name); !done)
             return fail(done.error());
     }
-    impl->medium = medium_of(*probed, options.emulate, options.modelled);
+    Probed slower = *probed;
+    if (impl->mirror) slower.domain = std::max(slower.domain, impl->mirror->probed().domain);
+    impl->medium = medium_of(slower, options.emulate, options.modelled);
     Pool pool(std::move(impl));
     pool.impl_->growth.emplace(path, pool.descriptor(), probed->domain,
                                Bytes(pool.space().base, probed->file_bytes));
@@ -282,20 +361,32 @@ Result<Pool> Pool::open(const std::filesystem::path& path, const OpenOptions& op
 Result<void> Pool::keep_medium() {
     const std::lock_guard lock(impl_->tables);
     if (auto done = impl_->writable(); !done) return done;
+    if (impl_->mirror)
+        if (auto done = impl_->advance_epoch(true); !done) return done;
     return impl_->keep_medium();
 }
 
 Result<uint64_t> Pool::check_growth(uint64_t pool_bytes) const {
-    return impl_->growth->check(file_bytes(), pool_bytes);
+    auto bytes = impl_->growth->check(file_bytes(), pool_bytes);
+    return bytes && impl_->mirror ? impl_->mirror->check_growth(file_bytes(), pool_bytes) : bytes;
 }
 
 Result<Grown> Pool::grow(const Space& present, uint64_t bytes) {
+    Mirror* const mirror = impl_->mirror.get();
+    if (mirror != nullptr)
+        if (auto done = mirror->resize(file_bytes(), bytes); !done)
+            return fail(std::move(done.error()));
     impl_->watch->expect_size(file_bytes(), bytes);
-    if (auto done = impl_->growth->lengthen(file_bytes(), bytes); !done)
+    if (auto done = impl_->growth->lengthen(file_bytes(), bytes); !done) {
+        // If this fails too, the next open for writing does it.
+        if (mirror != nullptr) (void)mirror->resize(bytes, file_bytes());
         return fail(std::move(done.error()));
+    }
     impl_->file_bytes = bytes;
     impl_->watch->expect_size(bytes, bytes);
-    return impl_->growth->add_segments(present, bytes);
+    auto grown = impl_->growth->add_segments(present, bytes);
+    if (!grown || mirror == nullptr) return grown;
+    return mirror->add_segments(*grown).map([&] { return *grown; });
 }
 
 void Pool::admit_readers() {
@@ -330,15 +421,18 @@ bool Pool::is_file(int descriptor) const {
     return ::fstat(impl_->file_lock->descriptor(), &own) == 0 && ::fstat(descriptor, &other) == 0 &&
            own.st_dev == other.st_dev && own.st_ino == other.st_ino;
 }
+const Mirror* Pool::mirror() const {
+    return impl_->mirror.get();
+}
 const std::vector<std::string>& Pool::notes() const {
     return impl_->notes;
 }
 
 Result<void> Pool::check_content() const {
-    return impl_->watch ? impl_->watch->check_content() : Result<void>{};
+    return impl_->check_content();
 }
 Result<void> Pool::check_path() const {
-    return impl_->watch && !impl_->read_only ? impl_->watch->check_path() : Result<void>{};
+    return impl_->check_path();
 }
 bool Pool::had_unsafe_shutdown() const {
     return impl_->pool.had_unsafe_shutdown();
@@ -369,7 +463,9 @@ Result<uint32_t> Pool::add_stream(std::string_view name, bool shared, bool reser
     row.flags = (shared ? format::kStreamShared : 0) | (reserve ? format::kStreamReserve : 0);
     put_name(row, name);
     row.sum = row_sum(impl_->superblock.pool_id, row);
-    impl_->raise(RegisterRole::last_stream, 0, catalogue.last_stream, row.stream);
+    if (auto done = impl_->raise(RegisterRole::last_stream, 0, catalogue.last_stream, row.stream);
+        !done)
+        return fail(done.error());
     if (auto done = impl_->change(catalogue.streams[*free], row); !done) return fail(done.error());
     return row.stream;
 }
@@ -421,7 +517,7 @@ Result<ServiceId> Pool::add_service(uint32_t stream, std::string_view name, uint
     format::RegisterLine line;
     line.slot[0] = format::register_slot(impl_->superblock.pool_id,
                                          format::register_key(RegisterRole::mark, *free), mark);
-    impl_->pool.pmemobj().memcpy_persist(&catalogue.marks[*free], &line, sizeof(line));
+    if (auto done = impl_->store(catalogue.marks[*free], line); !done) return fail(done.error());
     if (auto done = impl_->change(catalogue.services[*free], row); !done) return fail(done.error());
     return ServiceId{row.service};
 }

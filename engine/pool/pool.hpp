@@ -21,6 +21,7 @@
 #include "cinnabar/result.hpp"
 #include "cinnabar/types.hpp"
 #include "format/layout.hpp"
+#include "pool/compare_copies.hpp"
 #include "pool/space.hpp"
 
 namespace cinnabar::pool {
@@ -39,6 +40,7 @@ struct Grown {
     std::shared_ptr<const Space> space;  // It has the old segments, and the new ones after them.
     format::Superblock superblock;       // Only its extents are new.
     uint64_t file_bytes = 0;
+    uint64_t mapped_bytes = 0;  // The length of the space's mappings.
 };
 
 // Puts content into a pool that has no name yet, by ordinary stores to its catalogue and to its
@@ -51,6 +53,8 @@ struct OpenOptions {
     ModelledLatency modelled = {};
     std::chrono::milliseconds lock_timeout{0};  // how long to wait for another process
     bool accept_unsafe_shutdown = false;
+    // How much an open for writing compares with a mirror. If it is empty, the mirror is ignored.
+    std::optional<Scope> mirror_scope = Scope::recovery;
 };
 
 // The rest of a sentence that begins with the pool's name.
@@ -79,6 +83,12 @@ std::vector<ServiceInfo> services_in(const Space& space);
 uint64_t pool_bytes_min(uint64_t segment_bytes, uint32_t segments = kSegmentsMin);
 inline constexpr uint64_t kPoolBytesMax = uint64_t{255} << 30;
 
+// Makes a file as Pool::create does. `write` creates it under the temporary name that it is given.
+Result<void> create_file(const std::filesystem::path& path,
+                         const std::function<Result<void>(const std::filesystem::path&)>& write);
+
+class Mirror;
+
 class Pool {
   public:
     // Makes a pool file of mode 0600, whole and on the medium at return. It is made under another
@@ -97,7 +107,9 @@ class Pool {
     // whose head is not that of a pool is corrupt if a superblock verifies in it. A writable open
     // verifies every row and register and replaces a damaged copy of the superblock; a read-only
     // one takes both as they are, so that what can be read of a damaged pool can be saved.
-    // Further errors: disk_full (blocks.hpp), no_memory, no_resource, unsafe_shutdown.
+    // An open for writing takes the name of either file of a mirrored pool, and reconciles the two.
+    // Further errors: disk_full (blocks.hpp), no_memory, no_resource, unsafe_shutdown, mirror_lost,
+    // mirror_mismatch.
     static Result<Pool> open(const std::filesystem::path& path, const OpenOptions& options);
 
     Pool(Pool&&) noexcept;
@@ -119,6 +131,9 @@ class Pool {
     // Whether the descriptor refers to the pool's file.
     bool is_file(int descriptor) const;
 
+    // Null if no mirror is in use.
+    const Mirror* mirror() const;
+
     // What open found and survived, a sentence each.
     const std::vector<std::string>& notes() const;
     // An open for writing fails with unsafe_shutdown instead, unless the options accept it.
@@ -129,7 +144,8 @@ class Pool {
     Result<void> check_path() const;
 
     // The pool remembers what its medium is now, for whoever opens it later. Not done by open: a
-    // pool whose log turns out to be damaged is left as it was. read_only, io.
+    // pool whose log turns out to be damaged is left as it was. From here on an earlier copy of a
+    // mirror is stale. read_only, io.
     Result<void> keep_medium();
 
     // The size that a growth to `pool_bytes` comes to. Errors: invalid_argument, disk_full.
@@ -191,6 +207,10 @@ void unmap_pages(const std::byte* begin, uint64_t length);
 // The pages of a mapped range, whole pages and in order, that cannot be read: reading one would
 // end in SIGBUS. None where the kernel cannot say (before Linux 5.14). Makes the others present.
 std::vector<Bytes> find_unreadable(const std::byte* begin, uint64_t length);
+
+// The same for a mapping with MADV_RANDOM. The kernel's readahead would leave large folios in the
+// page cache, which make a writer's forces longer (medium/page_cache.hpp).
+std::vector<Bytes> read_ahead_and_probe(const std::byte* from, uint64_t length);
 
 // Errors: corrupt. `pool_name` is quoted.
 Result<void> check_catalogue_readable(const Space& space, const std::string& pool_name);

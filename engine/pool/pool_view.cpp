@@ -13,6 +13,7 @@
 #include "base/system_page.hpp"
 #include "format/codec.hpp"
 #include "pool/blocks.hpp"
+#include "pool/mirror_files.hpp"
 #include "pool/pmemobj_bytes.hpp"
 #include "pool/pool_lock.hpp"
 #include "pool/probe.hpp"
@@ -22,24 +23,35 @@ namespace cinnabar::pool {
 
 namespace {
 
-// The kernel's readahead would leave large folios in the page cache, which make a writer's forces
-// longer (medium/page_cache.hpp). So the mapping has none, and a range is requested before its use.
-std::vector<Bytes> read_ahead_and_probe(const std::byte* from, uint64_t length) {
-    constexpr uint64_t kRequestBytes = uint64_t{128} << 10;
-    const uint64_t into_page = reinterpret_cast<uintptr_t>(from) % system_page_bytes();
-    auto* const page = const_cast<std::byte*>(from - into_page);
-    if (length > system_page_bytes())
-        for (uint64_t at = 0; at < into_page + length; at += kRequestBytes)
-            ::madvise(page + at, std::min(kRequestBytes, into_page + length - at), MADV_WILLNEED);
-    return find_unreadable(from, length);
+Result<void> open_to_read(const std::filesystem::path& path, Descriptor& opened) {
+    struct stat status = {};
+    if (::stat(path.c_str(), &status) == 0 && S_ISREG(status.st_mode)) {
+        const Descriptor file(::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NOCTTY));
+        // The program may have closed its standard input, and must not read the pool instead.
+        if (file.valid())
+            opened = Descriptor(::fcntl(file.get(), F_DUPFD_CLOEXEC, STDERR_FILENO + 1));
+        if (opened.valid()) return {};
+        const int number = errno;
+        return fail(system_error(number, "open " + quoted(path)));
+    }
+    return probe(path).and_then([&](const Probed&) -> Result<void> {
+        return fail(Errc::io, quoted(path) + " was replaced while it was being opened; try again");
+    });
 }
 
 }  // namespace
 
+PoolView::PoolView(const std::filesystem::path& named)
+    : pairing_(Pairing::find(named)), path_(uses_mirror() ? pairing_->pool.path : named) {}
+
 Result<std::shared_ptr<PoolView>> PoolView::open(const std::filesystem::path& path,
                                                  const OpenOptions& options) {
     std::shared_ptr<PoolView> view(new PoolView(path));
-    if (auto opened = view->open_file(); !opened) return fail(std::move(opened.error()));
+    if (auto opened = open_to_read(view->path_, view->file_); !opened)
+        return fail(std::move(opened.error()));
+    if (view->uses_mirror())
+        if (auto opened = open_to_read(view->pairing_->mirror.path, view->mirror_file_); !opened)
+            return fail(std::move(opened.error()));
     const int file = view->file_.get();
     const auto is_being_opened = [file] {
         return is_byte_locked(file, kWriterLockByte, F_RDLCK) ||
@@ -50,29 +62,55 @@ Result<std::shared_ptr<PoolView>> PoolView::open(const std::filesystem::path& pa
     for (;;) {
         const bool was_being_opened = is_being_opened();
         auto opened = view->try_open(options);
+        if (!opened) opened = view->map_despite(std::move(opened.error()), options);
         if (opened) break;
         const auto until = was_being_opened || is_being_opened() ? patience : deadline;
         if (opened.error().code != Errc::locked || std::chrono::steady_clock::now() >= until)
             return fail(std::move(opened.error()));
         std::this_thread::sleep_for(kLockPoll);
     }
-    return check_catalogue_readable(*view->space_, quoted(path)).map([&] { return view; });
+    if (view->uses_mirror() && !view->has_writer())
+        if (auto done = view->correct_from_mirror(options.mirror_scope.value_or(Scope::recovery));
+            !done)
+            return fail(std::move(done.error()));
+    if (view->pairing_ && view->pairing_->error)
+        view->notes_.push_back(view->pairing_->error->message);
+    return check_catalogue_readable(*view->space_, quoted(view->path_)).map([&] { return view; });
 }
 
-Result<void> PoolView::open_file() {
-    struct stat status = {};
-    if (::stat(path_.c_str(), &status) == 0 && S_ISREG(status.st_mode)) {
-        const Descriptor file(::open(path_.c_str(), O_RDONLY | O_CLOEXEC | O_NOCTTY));
-        // The program may have closed its standard input, and must not read the pool instead.
-        if (file.valid())
-            file_ = Descriptor(::fcntl(file.get(), F_DUPFD_CLOEXEC, STDERR_FILENO + 1));
-        if (file_.valid()) return {};
-        const int number = errno;
-        return fail(system_error(number, "open " + quoted(path_)));
+// libpmemobj's bytes are not needed for reading, if the mirror shows that this is a sound pool.
+Result<void> PoolView::map_despite(Error error, const OpenOptions& options) {
+    if (!uses_mirror()) return fail(std::move(error));
+    const auto sound = probe(pairing_->mirror.path, mirror_file_.get());
+    refusal_ = as_difference(Side::pool, error);
+    if (!refusal_ || !sound) return fail(std::move(error));
+    medium_ = medium_of(*sound, options.emulate, options.modelled);
+    catalogue_offset_ = pairing_->catalogue.offset;
+    return map(pairing_->catalogue.superblock, sound->file_bytes, false);
+}
+
+Result<void> PoolView::correct_from_mirror(Scope scope) {
+    std::vector<Difference> found = compare_copies(*space_, scope);
+    const auto corrupt = std::ranges::count_if(
+        found, [](const Difference& one) { return one.verdict != kOutdated; });
+    std::erase_if(found, [](const Difference& one) { return one.wrong != Side::pool; });
+    if (has_writer()) return {};
+    if (refusal_ || (corrupt != 0 && was_closed(*space_)))
+        notes_.push_back(
+            "the pool or its mirror is corrupt, and the other file was read instead; run cinnabar "
+            "check --repair");
+    if (found.empty()) return {};
+    if (!is_private_)
+        if (auto done = map(superblock_, file_bytes_, true); !done) return done;
+    for (const Difference& one : found) {
+        std::byte* const to = space_->base + one.range.offset_bytes;
+        for (const Bytes& lost : find_unreadable(to, one.range.length_bytes))
+            if (::mmap(const_cast<std::byte*>(lost.data()), lost.size(), PROT_READ | PROT_WRITE,
+                       MAP_PRIVATE | MAP_ANONYMOUS | MAP_FIXED, -1, 0) == MAP_FAILED)
+                return fail(system_error(ENOMEM, "map " + quoted(path_)));
+        std::memcpy(to, space_->in(Side::mirror, one.range.offset_bytes), one.range.length_bytes);
     }
-    return probe(path_).and_then([&](const Probed&) -> Result<void> {
-        return fail(Errc::io, quoted(path_) + " was replaced while it was being opened; try again");
-    });
+    return {};
 }
 
 Result<void> PoolView::try_open(const OpenOptions& options) {
@@ -138,12 +176,23 @@ Result<void> PoolView::map(const format::Superblock& superblock, uint64_t file_b
         ::madvise((*mapping)->base(), (*mapping)->bytes(), MADV_RANDOM);
         mappings_.push_back(std::move(*mapping));
     }
+    if (uses_mirror() &&
+        (mirror_mappings_.empty() || mirror_mappings_.back()->bytes() < file_bytes)) {
+        auto mapping = FileMapping::map(pairing_->mirror.path, mirror_file_.get(), PROT_READ,
+                                        MAP_SHARED, file_bytes, mappings_.back()->bytes());
+        if (!mapping) return fail(std::move(mapping.error()));
+        ::madvise((*mapping)->base(), (*mapping)->bytes(), MADV_RANDOM);
+        mirror_mappings_.push_back(std::move(*mapping));
+    }
     if (head_ == nullptr) {
         head_ = mappings_.front()->base();
-        first_run_id_ = run_id();
+        if (find_unreadable(head_ + kRunIdOffset, sizeof(uint64_t)).empty())
+            first_run_id_ = run_id();
     }
     Space space = space_of(superblock, mappings_.back()->base(), catalogue_offset_);
     space.find_unreadable = read_ahead_and_probe;
+    if (uses_mirror()) space.mirror = mirror_mappings_.back()->base();
+    if (is_private) space.uncorrected = head_;
     if (!is_private) space.unmap_pages = unmap_pages;
     space_ = std::make_shared<const Space>(std::move(space));
     is_private_ = is_private;
@@ -173,7 +222,7 @@ uint64_t PoolView::run_id() const {
 }
 
 bool PoolView::has_writer() const {
-    return had_writer_ || run_id() != first_run_id_;
+    return had_writer_ || (first_run_id_ && run_id() != first_run_id_);
 }
 
 uint64_t PoolView::file_bytes() const {
@@ -183,9 +232,11 @@ uint64_t PoolView::file_bytes() const {
 
 Result<void> PoolView::close() {
     struct stat status = {};
-    const bool has_shrunk = ::fstat(file_.get(), &status) == 0 &&
+    const bool has_shrunk = !uses_mirror() && ::fstat(file_.get(), &status) == 0 &&
                             static_cast<uint64_t>(status.st_size) < end_of_segments(superblock_, 0);
     mappings_.clear();
+    mirror_mappings_.clear();
+    mirror_file_ = Descriptor(-1);
     file_ = Descriptor(-1);
     if (!has_shrunk) return {};
     return fail(Errc::replaced,

@@ -98,7 +98,6 @@ class Prober {
     Result<void> check_root(const PmemobjDescriptor& descriptor);
     Result<void> refuse_head(ByteRange range, const std::string& says, Errc code,
                              const std::string& predicate);
-    std::optional<FoundCatalogue> search();
     tl::unexpected<Error> refuse_cut(const std::string& says);
     Result<void> check_heap(const PmemobjDescriptor& descriptor);
     Result<void> check_lanes(const PmemobjDescriptor& descriptor);
@@ -247,7 +246,7 @@ Result<void> Prober::check_part_ids(const PmemobjHeader& header) {
 // said of the head then, `predicate` of the file where there is none.
 Result<void> Prober::refuse_head(ByteRange range, const std::string& says, Errc code,
                                  const std::string& predicate) {
-    const auto found = search();
+    const auto found = search_catalogue(file_);
     if (!found) return refuse(code, predicate);
     if (auto known = pool::check_versions(found->superblock, name_); !known) return known;
     Error error{Errc::corrupt,
@@ -261,21 +260,12 @@ Result<void> Prober::refuse_head(ByteRange range, const std::string& says, Errc 
     return fail(std::move(error));
 }
 
-// What a salvage would find. What cannot be read holds nothing.
-std::optional<FoundCatalogue> Prober::search() {
-    std::vector<std::byte> start(std::min(found_.file_bytes, kCatalogueEndMax));
-    for (uint64_t at = 0; at < start.size(); at += format::kPageBytes) {
-        const uint64_t length = std::min<uint64_t>(format::kPageBytes, start.size() - at);
-        if (!read(at, &start[at], length)) std::fill_n(&start[at], length, std::byte{0});
-    }
-    return find_catalogue(start);
-}
-
 // A salvage starts at a superblock: where none is left, it can save nothing.
 tl::unexpected<Error> Prober::refuse_cut(const std::string& says) {
-    return refuse(Errc::truncated, "has " + std::to_string(found_.file_bytes) + " bytes, but " +
-                                       says + "; the file is truncated: restore it from a backup" +
-                                       (search() ? ", or run cinnabar salvage" : ""));
+    return refuse(Errc::truncated,
+                  "has " + std::to_string(found_.file_bytes) + " bytes, but " + says +
+                      "; the file is truncated: restore it from a backup" +
+                      (search_catalogue(file_) ? ", or run cinnabar salvage" : ""));
 }
 
 // libpmemobj keeps no sum of the heap's size, and dies of a wrong one. A growth that was
@@ -286,7 +276,7 @@ Result<void> Prober::check_heap(const PmemobjDescriptor& descriptor) {
     if (descriptor.heap_offset > end || end > file_bytes)
         return refuse_cut("its header says " + std::to_string(end));
     if (end == file_bytes / format::kPageBytes * format::kPageBytes) return {};
-    const auto found = search();
+    const auto found = search_catalogue(file_);
     if (!found || (found->superblock.incompatible_features & format::kGrownFeature) == 0 ||
         end % format::kPageBytes != 0 || end < end_of_segments(found->superblock, 0))
         return corrupt(kHeapBytesOffset, 8,

@@ -9,8 +9,16 @@
 
 #include "cinnabar/types.hpp"
 #include "format/layout.hpp"
+#include "format/verdict.hpp"
 
 namespace cinnabar::pool {
+
+// The files of a mirrored pool.
+enum class Side : uint8_t { pool, mirror };
+
+constexpr Side opposite(Side side) {
+    return side == Side::pool ? Side::mirror : Side::pool;
+}
 
 struct Space {
     format::Catalogue* catalogue = nullptr;
@@ -24,6 +32,15 @@ struct Space {
     void (*unmap_pages)(const std::byte* from, uint64_t length) = nullptr;
     // A pool that has grown is mapped again, at `base`. What it had before stays in these mappings.
     std::vector<Bytes> earlier_mappings = {};
+
+    std::byte* mirror = nullptr;  // The mapping of the whole mirror, if one is in use.
+    // The pool's file, if `base` is a private mapping that the mirror has corrected.
+    const std::byte* uncorrected = nullptr;
+
+    // The byte at an offset of either file.
+    const std::byte* in(Side side, uint64_t offset) const {
+        return (side == Side::mirror ? mirror : base) + offset;
+    }
 
     std::vector<Bytes> unreadable_in(const void* from, uint64_t length) const {
         if (!find_unreadable) return {};
@@ -46,5 +63,25 @@ struct Space {
         return distance(base);
     }
 };
+
+inline format::SegmentLife life_of(const Space& space, uint32_t segment, uint64_t generation,
+                                   uint64_t base_lsn) {
+    format::SegmentLife life;
+    life.base = space.segments[segment];
+    life.segment_bytes = space.segment_bytes;
+    life.segment = segment;
+    life.generation = generation;
+    life.base_lsn = base_lsn;
+    life.pool = space.id;
+    life.seed = format::frame_seed(life.pool, segment, generation);
+    return life;
+}
+
+// The same segment and generation in either file.
+inline format::SegmentLife life_in(const Space& space, Side side, format::SegmentLife life) {
+    life.base = space.in(side, space.offset_of(space.segments[life.segment]));
+    life.unreadable = space.unreadable_in(life.base, life.segment_bytes);
+    return life;
+}
 
 }  // namespace cinnabar::pool

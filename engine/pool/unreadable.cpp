@@ -1,6 +1,7 @@
 // Finding pages that cannot be read, without reading them.
 #include <sys/mman.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <cstdint>
 
@@ -52,6 +53,16 @@ std::vector<Bytes> find_unreadable(const std::byte* begin, uint64_t length) {
     const uintptr_t first = reinterpret_cast<uintptr_t>(begin) & ~in_page;
     search(first, (reinterpret_cast<uintptr_t>(begin) + length + in_page) & ~in_page, found);
     return found;
+}
+
+std::vector<Bytes> read_ahead_and_probe(const std::byte* from, uint64_t length) {
+    constexpr uint64_t kRequestBytes = uint64_t{128} << 10;
+    const uint64_t into_page = reinterpret_cast<uintptr_t>(from) % system_page_bytes();
+    auto* const page = const_cast<std::byte*>(from - into_page);
+    if (length > system_page_bytes())
+        for (uint64_t at = 0; at < into_page + length; at += kRequestBytes)
+            ::madvise(page + at, std::min(kRequestBytes, into_page + length - at), MADV_WILLNEED);
+    return find_unreadable(from, length);
 }
 
 Result<void> check_catalogue_readable(const Space& space, const std::string& pool_name) {

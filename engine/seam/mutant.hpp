@@ -37,6 +37,8 @@ namespace cinnabar {
     X(pieces_not_fenced)       /* before another thread continues the record */        \
     X(superblocks_not_accepted)                                                        \
     X(truncation_not_accepted)                                                         \
+    X(mirror_not_forced)                                                               \
+    X(mirror_tail_kept) /* only what the pool has after the recovered end is erased */ \
     X(feature_not_set)                                                                 \
     X(truncation_not_finished) /* by recovery */                                       \
     /* group commit */                                                                 \

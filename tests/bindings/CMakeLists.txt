@@ -28,7 +28,7 @@ if(NOT TARGET cinnabar_python)
     return()
 endif()
 
-set(files c/symbols python/crash python/log python/node)
+set(files c/symbols python/crash python/log python/mirror python/node)
 if(TARGET cinnabar_program AND TARGET PkgConfig::PMEMLOG)
     add_executable(pmemlog_user pmemlog/user.c)
     target_link_libraries(pmemlog_user PRIVATE PkgConfig::PMEMLOG cinnabar_flags)

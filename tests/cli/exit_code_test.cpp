@@ -8,7 +8,7 @@
 namespace cinnabar::tool {
 namespace {
 
-constexpr int kErrcLast = static_cast<int>(Errc::discarded);
+constexpr int kErrcLast = static_cast<int>(Errc::mirror_mismatch);
 
 TEST(ExitCode, OfEveryErrorCode) {
     const std::map<Errc, int> expected = {
@@ -45,6 +45,8 @@ TEST(ExitCode, OfEveryErrorCode) {
         {Errc::replaced, 2},
         {Errc::unsafe_shutdown, 7},
         {Errc::discarded, 7},
+        {Errc::mirror_lost, 2},
+        {Errc::mirror_mismatch, 7},
         {Errc::gap, 4},
     };
     EXPECT_EQ(expected.size(), static_cast<size_t>(kErrcLast));

@@ -39,7 +39,8 @@ class LivePool(ProgramTest):
 
     def read_with_every_verb(self, expected, **options):
         backup = os.path.join(self.folder, "backup")
-        for words in (["info"], ["check"], ["archive"], ["stream", "list"], ["service", "list"]):
+        for words in (["info"], ["check"], ["archive"], ["mirror"], ["stream", "list"],
+                      ["service", "list"]):
             self.ok(*words, self.pool, **options)
         self.ok("copy", self.pool, backup, **options)
         for pool in (self.pool, backup):

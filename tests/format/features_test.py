@@ -1,5 +1,5 @@
-"""The engine and the independent reader agree on runs, truncation, growth and the archive, and both
-deliver what was written. Nothing here is left to chance; independent_reader_test.py is random."""
+"""The engine and the independent reader agree on every feature bit, and both deliver what was
+written. Nothing here is left to chance; independent_reader_test.py is random."""
 import json
 import os
 import random
@@ -12,10 +12,11 @@ from pathlib import Path
 
 import agreement
 import craft
+import mirror
 import reader
 import scenarios
 from archive import HEADER, Archive
-from catalogue import ARCHIVE, ARCHIVE_ROWS_AT, GROWTH, LINE, RUNS, TRUNCATION, u64
+from catalogue import ARCHIVE, ARCHIVE_ROWS_AT, GROWTH, LINE, MIRROR, RUNS, TRUNCATION, u64
 from segments import FRAMES_AT, LINK, PAD, PIECE, RECORD, RUN
 
 
@@ -376,6 +377,106 @@ class Archives(FeatureTest):
         self.make(scenarios.plain)
         self.patch([(self.pool.catalogue + copy, b"/free") for copy in ARCHIVE_ROWS_AT])
         self.expect_sound(self.written)
+
+
+class Mirrors(FeatureTest):
+    def setUp(self):
+        super().setUp()
+        self.mirror = self.folder / "mirror"
+        self.make(scenarios.mirrored, self.mirror)
+
+    def faults(self):
+        return reader.check_pair(self.path, self.mirror)
+
+    def epochs(self):
+        return [mirror.read_epoch(reader.open_pool(path)) for path in (self.path, self.mirror)]
+
+    def test_a_pair(self):
+        self.assertEqual(self.faults(), [])
+        for path, other in ((self.path, self.mirror), (self.mirror, self.path)):
+            self.assertEqual(self.features(path), MIRROR)
+            self.assertEqual(mirror.read_rows(reader.open_pool(path)),
+                             [mirror.Row(path == self.mirror, str(other))] * 2)
+            self.expect_sound(self.written, path)
+        self.expect_appendable(self.written)
+        self.assertEqual(self.faults(), [])
+
+    def test_the_command_line(self):
+        for files, code in (((self.path, self.mirror), 0), ((self.mirror, self.path), 3)):
+            done = subprocess.run([sys.executable, "-B", reader.__file__, "pair", *files],
+                                  capture_output=True, timeout=agreement.TIMEOUT_S)
+            self.assertEqual((done.returncode, b"wrong role" in done.stdout), (code, code != 0))
+
+    def test_an_open_and_a_close_each_raise_the_count_twice(self):
+        count = self.epochs()[0].count
+        for call, raised in (("open", 2), ("close", 4)):
+            self.driver.call(call, path=self.path)
+            ours, theirs = self.epochs()
+            self.assertEqual(ours, theirs)
+            self.assertEqual((ours.count, ours.is_open), (count + raised, call == "open"))
+
+    def test_which_epochs_are_stale(self):
+        epoch = self.epochs()[0]
+        pool_stale, mirror_stale = "the pool is stale", "the mirror is stale"
+        sound = self.mirror.read_bytes()
+        for ahead, other_random, faults in ((-2, 0, [mirror_stale]), (2, 0, [pool_stale]),
+                                            (0, 1, [pool_stale, mirror_stale]),
+                                            (-1, 0, []), (-1, 1, []), (1, 1, [])):
+            with self.subTest(ahead=ahead, other_random=other_random):
+                value = epoch.count + ahead << 24 | (epoch.random ^ other_random) << 1
+                self.patch([])
+                self.mirror.write_bytes(sound)
+                craft.apply(self.mirror, [(self.pool.catalogue + mirror.EPOCH_AT,
+                                           craft.slot(self.pool, mirror.EPOCH_KEY, value) * 2)])
+                self.assertEqual(self.faults(), faults)
+                if faults:
+                    self.expect_error("mirror_mismatch", "open", path=self.path)
+                else:
+                    self.expect_appendable(self.written)
+
+    def test_an_old_mirror(self):
+        old = self.mirror.read_bytes()
+        self.expect_appendable(self.written)
+        self.mirror.write_bytes(old)
+        self.assertEqual(self.faults(), ["the mirror is stale", "the logs differ"])
+        self.expect_error("mirror_mismatch", "open", path=self.path)
+
+    def test_the_mirror_of_another_pool(self):
+        other = self.mirror.read_bytes()
+        self.mirror.unlink()
+        self.make(scenarios.mirrored, self.mirror)
+        self.mirror.write_bytes(other)
+        self.assertEqual(self.faults(), ["the pool ids differ"])
+        self.expect_error("mirror_mismatch", "open", path=self.path)
+
+    def test_an_open_repairs_a_row_or_the_epoch(self):
+        sound = self.mirror.read_bytes()
+        first, second = mirror.row_offsets(self.pool)
+        epoch = self.pool.catalogue + mirror.EPOCH_AT
+        for patch, fault in ((flip(self.pool, first + 30), "mirror row"),
+                             (flip(self.pool, second + 30), "mirror row"),
+                             ((epoch, b"x" * 32), "epoch")):
+            with self.subTest(at=patch[0]):
+                self.mirror.write_bytes(sound)
+                self.patch([patch])
+                self.assertEqual(self.faults(), [f"the pool has a corrupt {fault}"])
+                self.expect_appendable(self.written)
+                self.assertEqual(self.faults(), [])
+
+    def test_a_frame_that_is_corrupt_in_the_mirror(self):
+        craft.apply(self.mirror, [flip(self.pool, self.frames(RECORD)[5].at + 33)])
+        self.assertEqual(self.faults(), ["the mirror has a corrupt log", "the logs differ"])
+
+    def test_the_end_of_mirroring_keeps_the_bit(self):
+        self.driver.call("set_mirror", path=self.path, mirror="")
+        self.assertEqual(self.features(), MIRROR)
+        self.assertEqual(mirror.read_rows(reader.open_pool(self.path)), [mirror.Row(False, "")] * 2)
+        self.assertIn("the pool does not name the other file", self.faults())
+        self.expect_appendable(self.written)
+
+    def test_a_copy_has_no_mirror(self):
+        self.expect_sound(self.written, self.copied("copy"))
+        self.assertEqual(reader.check_pair(self.copy, self.mirror), ["a file lacks feature bit 4"])
 
 
 if __name__ == "__main__":

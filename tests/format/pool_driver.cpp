@@ -11,6 +11,7 @@
 
 #include "cinnabar/copy.hpp"
 #include "cinnabar/log.hpp"
+#include "cinnabar/mirror.hpp"
 
 namespace cinnabar::format_test {
 namespace {
@@ -130,6 +131,8 @@ Result<Json> answer(std::optional<Log>& log, const Json& request) {
     if (call == "salvage")
         return without_value(salvage_pool(text_of(request, "path"), text_of(request, "to")));
     if (call == "restore") return restore(request);
+    if (call == "set_mirror")
+        return without_value(set_mirror(text_of(request, "path"), text_of(request, "mirror")));
     if (!log) return fail(Errc::invalid_argument, "no log is open");
     return call_log(*log, call, request);
 }

@@ -7,19 +7,22 @@ numbers behind the sign § are the sections of FORMAT.md. Nothing here writes.
     reader.py check POOL                 what `cinnabar check --json` says
     reader.py dump POOL --stream NAME    the payloads, as `cinnabar dump`; --json: one per line
         --archive FOLDER                 start at the oldest archived segment
+    reader.py pair POOL MIRROR           why the two are not a sound pair with the same log
 
-The modules catalogue, segments, recovery, delivery and archive are its parts.
+The modules catalogue, segments, recovery, delivery, archive and mirror are its parts.
 """
 import argparse
 import base64
 import json
 import mmap
+import os
 import sys
 
 from archive import Archive
 from catalogue import (ARCHIVE_ROWS_AT, COPY_B, LAST_STREAM_AT, MEDIUM_AT, SUPERBLOCK_BYTES,
                        UNSUPPORTED, Catalogue, Damage, Refused)
 from delivery import Delivery, Loss, Record
+from mirror import pair_faults
 from recovery import Stream
 from segments import FRAMES_AT, read_segments
 
@@ -79,8 +82,8 @@ def record_json(stream, record):
 
 
 def check_json(pool):
-    """The document and the exit code of `cinnabar check --json`."""
-    damage = [vars(one) for one in pool.check()]
+    """The document and the exit code of `cinnabar check --json`, for a pool without a mirror."""
+    damage = [{**vars(one), "in_mirror": False, "repairable": False} for one in pool.check()]
     document = {"schema": 1, "streams": [stream_json(one) for one in pool.streams],
                 "damage": damage}
     if any(one["verdict"] != "gap" for one in damage):
@@ -106,6 +109,11 @@ def open_pool(path):
         return Pool(mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ))
 
 
+def check_pair(*paths):
+    pool, mirror = map(os.path.abspath, paths)
+    return pair_faults(open_pool(pool), pool, open_pool(mirror), mirror)
+
+
 def main():
     parser = argparse.ArgumentParser(description="Reads a cinnabar pool by FORMAT.md alone.")
     verbs = parser.add_subparsers(dest="verb", required=True)
@@ -115,11 +123,19 @@ def main():
     dumper.add_argument("--stream", required=True)
     dumper.add_argument("--json", action="store_true")
     dumper.add_argument("--archive", metavar="FOLDER")
+    pair = verbs.add_parser("pair")
+    pair.add_argument("pool")
+    pair.add_argument("mirror")
     words = parser.parse_args()
     try:
+        if words.verb == "pair":
+            faults = check_pair(words.pool, words.mirror)
+            sys.stdout.writelines(fault + "\n" for fault in faults)
+            return EXIT_CORRUPT if faults else EXIT_OK
         pool = open_pool(words.pool)
     except Refused as refused:
-        print(f"reader: {words.pool}: {refused.code}: {refused}", file=sys.stderr)
+        files = f"{words.pool} or {words.mirror}" if words.verb == "pair" else words.pool
+        print(f"reader: {files}: {refused.code}: {refused}", file=sys.stderr)
         return exit_code(refused)
     if words.verb == "check":
         document, code = check_json(pool)

@@ -117,7 +117,7 @@ class Refusals(OnePool):
 
     def test_newer_formats(self):
         reversed_mark = bytes(range(1, 9))
-        for field, value in ((16, u32(2)), (20, u32(2)), (24, u64(1 << 4)),
+        for field, value in ((16, u32(2)), (20, u32(2)), (24, u64(1 << 5)),
                              (24, u64(1 << 63)), (8, reversed_mark)):
             for resum in (True, False):
                 with self.subTest(field=field, resum=resum):
@@ -129,6 +129,13 @@ class Refusals(OnePool):
             with self.subTest(bit=bit):
                 self.assertIsNone(self.refused(self.write(24, u64(1 << bit))))
                 self.assertEqual(self.refused(self.write(24, u64(1 << bit), resum=False)), CORRUPT)
+
+    def test_the_mirror_bit_is_known(self):
+        """Without a mirror row only the engine reports missing_mirror, so `both` does not apply."""
+        data = self.write(24, u64(1 << 4))
+        self.assertNotIn("refused", agreement.engine_says(self.teller, self.path))
+        self.assertNotIn("refused", agreement.reader_says(data)[1])
+        self.assertEqual(self.refused(self.write(24, u64(1 << 4), resum=False)), CORRUPT)
 
     def test_a_compatible_bit_is_no_reason(self):
         self.assertIsNone(self.refused(self.write(32, u64(1 << 40))))

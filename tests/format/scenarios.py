@@ -160,3 +160,20 @@ def archived(driver, path, folder, backup=None):
     writer.release(writer.append(20))
     writer.append(600)
     return writer.close()
+
+
+def mirrored(driver, path, mirror):
+    """Some records are copied to the new mirror. The later ones, a service row and a low-water mark
+    are written to both files."""
+    writer = Writer(driver, path)
+    released = writer.append(20)
+    mark = writer.append(100)
+    writer.close()
+    driver.call("set_mirror", path=path, mirror=mirror)
+    driver.call("open", path=path)
+    for i in range(20):
+        writer.append(1 + i * 37 % 288, lazy=i % 3 == 0)
+    writer.release(mark)
+    del writer.written[released]
+    writer.call("add_service", name="index")
+    return writer.close()

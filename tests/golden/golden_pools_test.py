@@ -17,12 +17,14 @@ import sys
 import tarfile
 import tempfile
 import unittest
+from pathlib import Path
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(HERE, "..", "format"))
 
 import agreement    # noqa: E402 (its folder has to be known first)
 import digest       # noqa: E402
+import mirror       # noqa: E402
 import reader       # noqa: E402
 import scenarios    # noqa: E402
 from catalogue import KNOWN_FEATURES    # noqa: E402
@@ -30,6 +32,9 @@ from catalogue import KNOWN_FEATURES    # noqa: E402
 PROGRAM = os.environ["CINNABAR_PROGRAM"]
 POOLS = sorted(glob.glob(os.path.join(HERE, "v*", "*.pool.xz")))
 FEATURES = os.path.join(HERE, "v1-features")
+MIRRORED = os.path.join(FEATURES, "mirrored.pool.xz")
+# The paths that the mirror rows hold.
+MADE_AS = "/var/tmp/cinnabar-golden/mirrored", "/var/tmp/cinnabar-golden/mirrored.mirror"
 # No reason to refuse an open for writing, which mends the second.
 SURVIVED = ("gap", "corrupt_superblock_copy")
 
@@ -72,6 +77,14 @@ class GoldenPools(unittest.TestCase):
         with open(packed.removesuffix(".pool.xz") + ".json", encoding="utf-8") as file:
             self.expected = json.load(file)
 
+    def unpack_pair(self):
+        """Returns the paths of the pool and of its mirror."""
+        self.unpack(MIRRORED)
+        paths = self.path, self.path + ".mirror"
+        with lzma.open(os.path.join(FEATURES, "mirrored.mirror.xz")) as file:
+            Path(paths[1]).write_bytes(file.read())
+        return paths
+
     def test_there_are_some(self):
         self.assertGreaterEqual(len(POOLS), 8)
         for name in glob.glob(os.path.join(HERE, "v*", "*.json")):
@@ -79,6 +92,8 @@ class GoldenPools(unittest.TestCase):
 
     def test_each(self):
         for packed in POOLS:
+            if packed == MIRRORED:      # It needs its mirror, and has its own tests.
+                continue
             with self.subTest(pool=os.path.relpath(packed, HERE)):
                 self.unpack(packed)
                 self.read_by_both()
@@ -134,6 +149,34 @@ class GoldenPools(unittest.TestCase):
                                   capture_output=True, text=True, timeout=agreement.TIMEOUT_S)
             self.assertEqual((done.returncode, done.stderr), (0, ""))
             self.assertEqual(done.stdout.splitlines(), [state, "open", "during", "after"])
+
+    def test_each_file_of_the_pair_is_read_alone(self):
+        paths = self.unpack_pair()
+        ours, theirs = map(reader.open_pool, paths)
+        self.assertEqual(mirror.pair_faults(ours, MADE_AS[0], theirs, MADE_AS[1]), [])
+        for self.path in paths:
+            with self.subTest(file=os.path.basename(self.path)):
+                data = Path(self.path).read_bytes()
+                _, read = agreement.reader_says(data)
+                self.assertEqual(agreement.differences(digest.digested(read), self.expected), [])
+                engine = self.engine_says()
+                self.assertEqual([one[1] for one in engine["damage"]], ["missing_mirror"])
+                self.assertEqual(agreement.differences({**engine, "damage": []}, self.expected), [])
+                self.assertTrue(Path(self.path).read_bytes() == data, "reading changes nothing")
+
+    def test_the_moved_files_are_paired_again(self):
+        paths = self.unpack_pair()
+        inode = os.stat(paths[1]).st_ino
+        driver = scenarios.Driver(os.environ["CINNABAR_POOL_DRIVER"])
+        self.addCleanup(driver.close)
+        driver.call("set_mirror", path=paths[0], mirror=paths[1])
+        self.assertEqual(os.stat(paths[1]).st_ino, inode, "the mirror is adopted, not replaced")
+        self.assertEqual(reader.check_pair(*paths), [])
+        self.data = Path(self.path).read_bytes()
+        self.read_by_both()
+        self.read_by_the_program()
+        self.appended_to()
+        self.assertEqual(reader.check_pair(*paths), [])
 
     def engine_says(self, with_archive=False):
         said = agreement.engine_says(self.teller, self.path, with_archive)

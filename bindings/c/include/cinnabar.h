@@ -80,7 +80,9 @@ enum {
     CNB_E_NO_RESOURCE = -310031,  // This and the next two exist since ABI version 3.
     CNB_E_REPLACED = -310032,
     CNB_E_UNSAFE_SHUTDOWN = -310033,
-    CNB_E_DISCARDED = -310034,  // Since ABI version 4.
+    CNB_E_DISCARDED = -310034,  // This and the next two exist since ABI version 4.
+    CNB_E_MIRROR_LOST = -310035,
+    CNB_E_MIRROR_MISMATCH = -310036,
     CNB_E_CLOSED = -310101,
     CNB_E_BUSY = -310102,
     CNB_E_NO_MEMORY = -310103,
@@ -108,7 +110,7 @@ typedef struct cnb_bytes {
     size_t length;
 } cnb_bytes;
 
-// --- pools (cinnabar/log.hpp, cinnabar/copy.hpp) ------------------------------------------------
+// --- pools (cinnabar/log.hpp, cinnabar/copy.hpp, cinnabar/mirror.hpp) ---------------------------
 
 typedef struct cnb_log cnb_log;
 
@@ -140,7 +142,8 @@ typedef struct cnb_open_options {
 int32_t cnb_log_create(const char* path, const cnb_create_options* options);
 // Log::open: it has recovered at return.
 int32_t cnb_log_open(const char* path, const cnb_open_options* options, cnb_log** log);
-// The sizes, "medium", "streams", "services", "archive", and the "report" of its recovery.
+// The sizes, "medium", "streams", "services", "archive", "mirror", and the "report" of its
+// recovery, whose "mirror_error" is null or has a "code" and a "message".
 int32_t cnb_log_info(cnb_log* log, char** json);
 // Log::check. Damage is no error: it is counted, and listed.
 int32_t cnb_log_check(cnb_log* log, size_t* damaged, char** json);
@@ -166,6 +169,14 @@ typedef struct cnb_restore_options {
 // restore_pool, with its report.
 int32_t cnb_log_restore(const char* backup, const char* archive, const char* to,
                         const cnb_restore_options* options, char** json);
+
+// set_mirror, on a pool that no writer has open: durable at return. A `mirror` of NULL or "" ends
+// mirroring. This and the next two functions exist since ABI version 4.
+int32_t cnb_log_set_mirror(const char* path, const char* mirror, uint32_t lock_timeout_ms);
+// Log::mirror. The path is "" if there is none.
+int32_t cnb_log_get_mirror(cnb_log* log, char** mirror);
+// repair_pool, with its report.
+int32_t cnb_log_repair(const char* path, uint32_t lock_timeout_ms, char** json);
 
 // Services hold a stream from their low-water marks on. All four are durable at return.
 enum { CNB_HOLD_FROM_LOW_WATER, CNB_HOLD_FROM_DURABLE };

@@ -6,8 +6,9 @@ the C++ header of its name. Times are seconds, sizes are bytes, and an LSN is an
 """
 from . import _native
 from .errors import (Aborted, AlreadyExists, BelowLowWater, Closed, Corrupt, Discarded, Error, Full,
-                     Gap, InvalidArgument, Locked, NotFound, TimedOut, Undecided)
-from .log import Log, Options, copy, create, restore, salvage
+                     Gap, InvalidArgument, Locked, MirrorLost, MirrorMismatch, NotFound, TimedOut,
+                     Undecided)
+from .log import Log, Options, copy, create, repair, restore, salvage, set_mirror
 from .node import Node, Transaction
 from .participant import (CheckpointReader, CheckpointWriter, Outcome, Participant, Question, Tid,
                           Vote, Work, Written)
@@ -16,8 +17,9 @@ from .stream import Pieces, Reader, Record, RecordWriter, Reservation, State, St
 __version__ = _native.version()
 __all__ = [
     "Aborted", "AlreadyExists", "BelowLowWater", "CheckpointReader", "CheckpointWriter", "Closed",
-    "Corrupt", "Discarded", "Error", "Full", "Gap", "InvalidArgument", "Locked", "Log", "Node",
-    "NotFound", "Options", "Outcome", "Participant", "Pieces", "Question", "Reader", "Record",
-    "RecordWriter", "Reservation", "State", "Stream", "Tid", "TimedOut", "Transaction", "Undecided",
-    "Vote", "Work", "Written", "copy", "create", "restore", "salvage",
+    "Corrupt", "Discarded", "Error", "Full", "Gap", "InvalidArgument", "Locked", "Log",
+    "MirrorLost", "MirrorMismatch", "Node", "NotFound", "Options", "Outcome", "Participant",
+    "Pieces", "Question", "Reader", "Record", "RecordWriter", "Reservation", "State", "Stream",
+    "Tid", "TimedOut", "Transaction", "Undecided", "Vote", "Work", "Written", "copy", "create",
+    "repair", "restore", "salvage", "set_mirror",
 ]

@@ -56,6 +56,16 @@ class Discarded(Error):
     code = "discarded"
 
 
+class MirrorLost(Error):
+    """One of a mirrored pool's two files is missing or destroyed. repair() rebuilds it."""
+    code = "mirror_lost"
+
+
+class MirrorMismatch(Error):
+    """The other file of a mirrored pool is stale or newer, or belongs to another pool."""
+    code = "mirror_mismatch"
+
+
 class Full(Error):
     """The log has no space, until some is released."""
     code = "full"

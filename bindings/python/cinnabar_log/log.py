@@ -44,6 +44,20 @@ def restore(backup: Path, archive: Path, new: Path, *, until: int | None = None,
         with_released, milliseconds(lock_timeout))))
 
 
+def set_mirror(path: Path, mirror: Path | None, *, lock_timeout: float = 0) -> None:
+    """Copies the pool to the new file `mirror`, and keeps the two equal from now on. Call it again
+    after moving either file. None ends mirroring. It locks the pool as a writer does."""
+    _native.log_set_mirror(os.fsencode(path), b"" if mirror is None else os.fsencode(mirror),
+                           milliseconds(lock_timeout))
+
+
+def repair(path: Path, *, lock_timeout: float = 0) -> dict[str, Any]:
+    """Restores a pool and its mirror from each other; `path` names either. The result lists the
+    "repaired" ranges, and names the file that was "rebuilt", or has "" there. What is corrupt in
+    both files stays, and Log.check lists it. It locks the pool as a writer does."""
+    return dict(json.loads(_native.log_repair(os.fsencode(path), milliseconds(lock_timeout))))
+
+
 @dataclasses.dataclass(frozen=True, kw_only=True)
 class Options:
     """How a pool is opened: OpenOptions of cinnabar/log.hpp."""
@@ -83,11 +97,13 @@ class Log(Closing):
         close_with_readers(self._handle)
 
     def info(self) -> dict[str, Any]:
-        """Its sizes, "streams" and "services", and the "report" of its recovery."""
+        """Its sizes, "streams" and "services", and the "report" of its recovery. The report's
+        "mirror_error" says why a read-only log uses only one file of a mirrored pool."""
         return dict(json.loads(_native.log_info(self._handle)))
 
     def check(self) -> list[dict[str, Any]]:
-        """Verifies every byte that can be, and lists the damage."""
+        """Verifies every byte that can be, and lists the damage. An entry says whether it is
+        "in_mirror", and whether it is "repairable" from the other file."""
         return list(json.loads(_native.log_check(self._handle)))
 
     def grow(self, pool_bytes: int) -> None:
@@ -108,6 +124,11 @@ class Log(Closing):
     def archive(self) -> str | None:
         """The absolute path of the archive, if there is one."""
         return os.fsdecode(_native.log_get_archive(self._handle)) or None
+
+    @property
+    def mirror(self) -> str | None:
+        """The absolute path of the mirror, if there is one."""
+        return os.fsdecode(_native.log_get_mirror(self._handle)) or None
 
     def stream(self, name: str, *, create: bool = False, writers: Literal["one", "many"] = "many",
                reserve: bool = False) -> Stream:

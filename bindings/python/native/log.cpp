@@ -172,6 +172,13 @@ py::list next_records(const Handle& reader, size_t capacity, bool with_payload) 
     return all;
 }
 
+template <auto get>
+py::bytes path_of(const Handle& log) {
+    char* path = nullptr;
+    blocking(get, log, &path);
+    return std::unique_ptr<char, void (*)(void*)>(path, std::free).get();
+}
+
 }  // namespace
 
 cnb_open_options open_options_of(const py::tuple& options) try {
@@ -252,10 +259,15 @@ void add_storage(py::module_& module) {
     module.def("log_set_archive", [](const Handle& log, Name folder) {
         blocking(cnb_log_set_archive, log, c_text(folder));
     });
-    module.def("log_get_archive", [](const Handle& log) {
-        char* folder = nullptr;
-        blocking(cnb_log_get_archive, log, &folder);
-        return py::bytes(std::unique_ptr<char, void (*)(void*)>(folder, std::free).get());
+    module.def("log_get_archive", path_of<cnb_log_get_archive>);
+    module.def("log_set_mirror", [](Name path, Name mirror, uint32_t lock_timeout_ms) {
+        blocking(cnb_log_set_mirror, c_text(path), c_text(mirror), lock_timeout_ms);
+    });
+    module.def("log_get_mirror", path_of<cnb_log_get_mirror>);
+    module.def("log_repair", [](Name path, uint32_t lock_timeout_ms) {
+        char* json = nullptr;
+        blocking(cnb_log_repair, c_text(path), lock_timeout_ms, &json);
+        return take_text(json);
     });
     module.def(
         "log_restore", [](Name backup, Name archive, Name to, uint64_t until, Name stream,

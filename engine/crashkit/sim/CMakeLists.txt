@@ -55,7 +55,7 @@ add_library(cinnabar_hooked OBJECT EXCLUDE_FROM_ALL
     ../../base/check.cpp ../../base/fork_guard.cpp ../../base/result.cpp
     ../../base/thread_slot.cpp ../../seam/site.cpp
     ../../format/codec.cpp ../../format/verdict.cpp
-    ../../pool/tables.cpp
+    ../../pool/compare_copies.cpp ../../pool/superblock.cpp ../../pool/tables.cpp
     ../../log/check_pool.cpp ../../log/copy_index.cpp ../../log/frame_source.cpp
     ../../log/holder.cpp ../../log/reader_core.cpp ../../log/reserved_space.cpp ../../log/scan.cpp
     ../../log/stream_core_base.cpp

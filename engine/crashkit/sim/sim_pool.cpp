@@ -4,6 +4,7 @@
 #include <cstdlib>
 #include <cstring>
 #include <random>
+#include <utility>
 
 #include "base/check.hpp"
 #include "format/codec.hpp"
@@ -62,6 +63,7 @@ SimPool::SimPool(const SimPool& other, std::span<const std::byte> image)
     CNB_CHECK(image.size() == size_, {"image", image.size()}, {"pool", size_});
     std::memcpy(bytes_.get(), image.data(), size_);
     space_.id = other.space_.id;
+    if (other.space_.mirror != nullptr) space_.mirror = space_.base + size_ / 2;
     read_extents();
 }
 
@@ -74,6 +76,7 @@ SimPool::SimPool(const SimPool& other, std::byte* memory)
     : size_(other.size_), can_grow_(other.can_grow_) {
     lay_out(memory, other.space_.segment_bytes, other.space_.segments.size());
     space_.id = other.space_.id;
+    if (other.space_.mirror != nullptr) space_.mirror = space_.base + size_ / 2;
     read_extents();
 }
 
@@ -163,6 +166,25 @@ uint32_t SimPool::add_stream(std::string_view name, bool shared, bool reserve) {
         return row.stream;
     }
     CNB_CHECK(false);
+}
+
+void SimPool::add_mirror() {
+    const auto single = std::move(bytes_);
+    const size_t segments = std::exchange(space_.segments, {}).size();
+    allocate(2 * size_);
+    lay_out(bytes_.get(), space_.segment_bytes, segments);
+    space_.mirror = space_.base + size_ / 2;
+    for (std::byte* const to : {space_.base, space_.mirror})
+        std::memcpy(to, single.get(), size_ / 2);
+}
+
+SimPool SimPool::alone(pool::Side side) const {
+    SimPool pool;
+    pool.allocate(size_ / 2);
+    pool.lay_out(pool.bytes_.get(), space_.segment_bytes, space_.segments.size());
+    std::memcpy(pool.bytes_.get(), space_.in(side, 0), pool.size_);
+    pool.space_.id = space_.id;
+    return pool;
 }
 
 void SimPool::poison(const std::byte* line) {

@@ -50,6 +50,11 @@ class SimPool {
     uint32_t add_stream(std::string_view name, bool shared, bool reserve = false);
     uint16_t add_service(uint32_t stream, std::string_view name);
 
+    // Appends a copy of the memory as its mirror. Rows that are added later are not mirrored.
+    void add_mirror();
+    // One file of a mirrored pool, as a pool without a mirror.
+    SimPool alone(pool::Side side) const;
+
     // The medium has lost this cache line: who asks before he reads is told so.
     void poison(const std::byte* line);
 
@@ -58,6 +63,7 @@ class SimPool {
         void operator()(std::byte* p) const;
     };
 
+    SimPool() = default;
     SimPool(const SimPool& other, std::byte* memory);
     void allocate(size_t size);
     void lay_out(std::byte* memory, uint64_t segment_bytes, uint64_t segments);

@@ -149,6 +149,8 @@ struct Damage {
     std::string verdict;  // "corrupt_sum", ...: FORMAT.md lists them
     std::optional<Lsn> lsn;
     ByteRange range;
+    bool in_mirror = false;   // The range is in the pool's mirror (mirror.hpp).
+    bool repairable = false;  // The other file has these bytes intact, so nothing is lost.
 
     friend bool operator==(const Damage&, const Damage&) = default;
 };
@@ -183,6 +185,8 @@ struct OpenReport {
     std::optional<LowSpace> low_space;  // Set if a writable pool is low on space already.
     // A read-only open found a writer. It has then verified nothing: use Log::check.
     bool has_writer = false;
+    // A read-only open reads only one file of a mirrored pool, for this reason. A note says so too.
+    std::optional<Error> mirror_error;
     bool clean() const { return damage.empty(); }
 };
 
@@ -456,11 +460,12 @@ class Log {
     // Errors: not_found, permission, locked (the message names the process), not_a_pool,
     // wrong_layout, truncated, unsupported_version, cannot_map, io; disk_full (a sparse or
     // reflinked copy gets its own blocks first, and there are too few); unsafe_shutdown (only for
-    // writing); invalid_argument (libpmem is told by PMEM_IS_PMEM_FORCE to take a file for
-    // persistent memory, and the open for writing is not emulated; the environment variable
-    // CINNABAR_CPU_PATH names no checksum path that this processor has); corrupt (nothing of the
-    // log was written). Of damage in the log itself a read-only open returns no error: it reads
-    // what verifies. What lies before the log no open can do without, and salvage_pool can.
+    // writing, as are mirror_lost and mirror_mismatch); invalid_argument (libpmem is told by
+    // PMEM_IS_PMEM_FORCE to take a file for persistent memory, and the open for writing is not
+    // emulated; the environment variable CINNABAR_CPU_PATH names no checksum path that this
+    // processor has); corrupt (nothing of the log was written). Of damage in the log itself a
+    // read-only open returns no error: it reads what verifies. What lies before the log no open can
+    // do without, and salvage_pool can.
     static Result<Log> open(const std::filesystem::path& path, const OpenOptions& options = {});
 
     Log(Log&&) noexcept;
@@ -535,10 +540,12 @@ class Log {
     // not_found, permission, disk_full, read_only, io.
     Result<void> set_archive(const std::filesystem::path& folder);
     std::filesystem::path archive() const;  // empty: there is none
+    std::filesystem::path mirror() const;   // Empty if there is none: see mirror.hpp.
 
     // Reads and verifies every record of every stream, every header, row and mark. A page that
     // the kernel knows to be unreadable is reported like any other damage (Linux 5.14). Poison in
-    // persistent memory that the kernel has not seen yet raises SIGBUS (bus_error.hpp).
+    // persistent memory that the kernel has not seen yet raises SIGBUS (bus_error.hpp). A mirror is
+    // verified too; one that a read-only log cannot use is listed as "missing_mirror".
     Result<std::vector<Damage>> check() const;
 
     // Closes: writes a testifying frame to each stream that this life appended to, so that a later

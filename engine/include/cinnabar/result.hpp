@@ -50,6 +50,8 @@ enum class Errc : int32_t {
     replaced = 32,             // the pool's file was removed, replaced or overwritten while open
     unsafe_shutdown = 33,      // the device may have lost durable data while the pool was open
     discarded = 34,            // a truncation discarded records that this reader had delivered
+    mirror_lost = 35,          // one of a mirrored pool's two files is missing or destroyed
+    mirror_mismatch = 36,      // the other file is stale, newer, or belongs to another pool
     no_memory = 103,           // the system refused memory or address space
 };
 

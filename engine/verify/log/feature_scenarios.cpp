@@ -1,10 +1,11 @@
-// Large records, atomic batches, truncation and growth. A segment of these pools holds a link and
-// 23 more lines, and a record of more than 352 bytes is large.
+// Large records, atomic batches, truncation, growth and the mirror. A segment of these pools holds
+// a link and 23 more lines, and a record of more than 352 bytes is large.
 #include "verify/log/scenario_bodies.hpp"
 
 #include "crashkit/sim/scheduler.hpp"
 #include "verify/log/carried.hpp"
 #include "verify/log/feature_trial.hpp"
+#include "verify/log/mirrored.hpp"
 
 namespace cinnabar::trials {
 
@@ -60,6 +61,11 @@ Step truncate_to(size_t count) {
     return [=](Life& life, History& history) {
         return life.truncate_after(history, "s", history["s"].appended.at(count - 1).lsn);
     };
+}
+
+// Releases the first segment, which the log has left.
+Result<void> release(Life& life, History& history) {
+    return life.release(history, ServiceId{1}, Lsn{kSpan});
 }
 
 // Takes the engine's steps of a growth. A pool that has grown already stays as it is.
@@ -183,6 +189,35 @@ std::string growing(Trial& trial) {
     const FeatureTrial::Steps work{step::grow, step::record(24)};
     const std::string wrong = FeatureTrial(trial, pool, before).lose_power_in(work);
     return wrong.empty() ? FeatureTrial(trial, pool, before).kill_in({step::grow}, 1, work) : wrong;
+}
+
+// The log crosses into its second segment, and then into the first again.
+std::string mirroring(Trial& trial) {
+    trial.life.opener = open_mirrored;
+    const FeatureTrial::Steps three(3, step::record(352));
+    const FeatureTrial::Steps crossing{step::record(24, step::kLazy), step::record(160),
+                                       step::record(90)};
+    std::string wrong = FeatureTrial(trial, {.segments = 2}, three).lose_power_in(crossing);
+    FeatureTrial::Steps full(6, step::record(352));
+    full.push_back(step::record(280));
+    if (wrong.empty())
+        wrong = FeatureTrial(trial, {.segments = 2}, full)
+                    .lose_power_in({step::release, step::record(24), step::batch({24, 24}),
+                                    step::truncate_to(9)});
+    return wrong;
+}
+
+// Power also fails while the two files are being reconciled.
+std::string interrupted_mirroring(Trial& trial) {
+    trial.life.opener = open_mirrored;
+    const SimPool::Options pool{.segments = 2, .age = Age::zero};
+    const FeatureTrial::Steps before{step::record(352), step::record(352), step::record(352),
+                                     step::record(160)};
+    const FeatureTrial::Steps work{step::record(24), step::record(90), step::truncate_to(5)};
+    const FeatureTrial::Steps after{step::record(24)};
+    const std::string wrong = FeatureTrial(trial, pool, before).kill_in(work, 5, after);
+    return wrong.empty() ? FeatureTrial(trial, pool, before).lose_power_twice(work, 47, after)
+                         : wrong;
 }
 
 }  // namespace cinnabar::trials

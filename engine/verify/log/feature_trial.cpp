@@ -2,6 +2,7 @@
 
 #include "log/scan.hpp"
 #include "verify/log/kill_points.hpp"
+#include "verify/log/mirrored.hpp"
 
 namespace cinnabar::trials {
 
@@ -13,10 +14,13 @@ std::string run_steps(const FeatureTrial::Steps& steps, Life& life, History& his
     return "";
 }
 
-SimPool pool_with_stream(SimPool::Options options, uint64_t seed) {
+SimPool pool_with_stream(SimPool::Options options, uint64_t seed, bool is_mirrored) {
     options.seed = seed;
     SimPool pool(options);
-    pool.add_stream("s", true);
+    const uint32_t stream = pool.add_stream("s", true);
+    if (!is_mirrored) return pool;
+    pool.add_service(stream, "keeper");
+    pool.add_mirror();
     return pool;
 }
 
@@ -35,11 +39,11 @@ bool has_run_frames(const pool::Space& space) {
     return false;
 }
 
-// A reader skips such pieces, so the oracle would not see them. The stream has released nothing.
+// A reader skips such pieces, so the oracle would not see them.
 std::string find_stray_piece(StreamCoreBase& core) {
     log::FrameSource frames(core);
     log::LastRun run;
-    for (uint64_t lsn = 0; lsn < core.appended();) {
+    for (uint64_t lsn = core.low_water(); lsn < core.appended();) {
         const auto seen = frames.frame_at(lsn);
         if (!seen) return seen.error().message;
         run.see(frames.life(), *seen);
@@ -55,7 +59,7 @@ std::string find_stray_piece(StreamCoreBase& core) {
 FeatureTrial::FeatureTrial(Trial& trial, SimPool::Options pool, const Steps& before)
     : trial_(trial),
       segments_(pool.segments),
-      pool_(pool_with_stream(pool, trial.seed)),
+      pool_(pool_with_stream(pool, trial.seed, trial.life.opener != nullptr)),
       life_(pool_, without_spares(trial)) {
     history_["s"];
     wrong_ = recover(pool_, life_);
@@ -80,9 +84,12 @@ std::string FeatureTrial::check_features(const SimPool& image) const {
 std::string FeatureTrial::check_image(const SimPool& pool, sim::Image& image,
                                       const History& history) const {
     Crashed crashed(pool, image, life_.options());
+    const bool is_mirrored = pool.space().mirror != nullptr;
     std::string wrong = check_features(crashed.pool);
+    if (wrong.empty() && is_mirrored) wrong = check_each_file(crashed.life, history);
     if (wrong.empty()) wrong = recover_and_compare(crashed.pool, crashed.life, history);
-    if (wrong.empty()) wrong = find_stray_piece(*crashed.life.engine().stream("s"));
+    if (wrong.empty() && is_mirrored) wrong = check_equal_files(crashed.life);
+    if (wrong.empty()) wrong = find_stray_piece(*crashed.life.any_engine().stream("s"));
     const format::Catalogue& catalogue = *crashed.pool.space().catalogue;
     if (wrong.empty() && catalogue.superblock_a != catalogue.superblock_b)
         wrong = "the superblocks differ after recovery";

@@ -19,7 +19,8 @@ class FeatureTrial {
     using Step = std::function<Result<void>(Life&, History&)>;
     using Steps = std::vector<Step>;
 
-    // Opens a pool with one shared stream, and runs `before` without a crash.
+    // Opens a pool with one shared stream, and runs `before` without a crash. If the trial's opener
+    // is open_mirrored, the pool has a mirror and a service.
     FeatureTrial(Trial& trial, SimPool::Options pool, const Steps& before = {});
 
     // Each of these returns what was wrong, or nothing. Power fails at every crash point of `work`.

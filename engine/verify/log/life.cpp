@@ -108,6 +108,10 @@ Result<void> Life::open() {
     options.forced_cached = options_.forced_cached;
     options.parallel_for = sim::run_serially;
     report_ = {};
+    if (options_.opener != nullptr)
+        return options_.opener(*this, options, report_).map([this](auto engine) {
+            engine_ = std::move(engine);
+        });
     const CrashMedium::Counts& counts = medium_.counts();
     const Work before{counts.stores, counts.fences};
     auto engine = Engine<SimWorld>::open(pool_.space(), medium_, options, report_);

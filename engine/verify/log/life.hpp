@@ -108,6 +108,10 @@ using Records = std::vector<ReadRecord>;
 // One life of an engine over a pool.
 class Life {
   public:
+    // Recovers in another world than SimWorld.
+    using Opener = Result<std::shared_ptr<log::EngineBase>> (*)(Life&, const log::EngineOptions&,
+                                                                OpenReport&);
+
     struct Options {
         Domain domain = Domain::cache_line;
         uint32_t spares = 1;
@@ -118,6 +122,7 @@ class Life {
         std::optional<Site> fenced = {};  // a mend
         bool traced = false;              // what is called, and what is appended, for a page
         uint64_t* appends = nullptr;  // counts what is asked of lives that are no crash's next one
+        Opener opener = nullptr;
     };
 
     Life(SimPool& pool, const Options& options);
@@ -143,7 +148,9 @@ class Life {
         uint64_t fences = 0;
     };
     const Work& work_of_open() const { return work_of_open_; }
-    Engine<SimWorld>& engine() const { return *engine_; }
+    // Only without an opener.
+    Engine<SimWorld>& engine() const { return dynamic_cast<Engine<SimWorld>&>(*engine_); }
+    log::EngineBase& any_engine() const { return *engine_; }
     const sim::Trace& trace() const { return trace_; }
 
     Result<void> open();
@@ -185,7 +192,7 @@ class Life {
     sim::Trace trace_;
     OpenReport report_;
     Work work_of_open_;
-    std::unique_ptr<Engine<SimWorld>> engine_;
+    std::shared_ptr<log::EngineBase> engine_;
     std::map<std::string, uint64_t> sealed_to_;  // LSN, by stream
 };
 

@@ -35,7 +35,7 @@ constexpr Site kSynced[] = {Site::ceiling_fence,   Site::header_a_fence, Site::h
 constexpr Site kPageOnly[] = {Site::accept_store, Site::page_sync, Site::pad_sync, Site::link_sync};
 
 // These are tried in the page domain too.
-constexpr Mutant kPageMutants[] = {Mutant::nothing_accepted};
+constexpr Mutant kPageMutants[] = {Mutant::nothing_accepted, Mutant::mirror_not_forced};
 // These are tried only there.
 constexpr Mutant kPageOnlyMutants[] = {
     Mutant::first_page_accepted,    Mutant::failure_forgotten,
@@ -223,6 +223,9 @@ constexpr Known kKnown[] = {
     {"pieces_not_fenced", "large_records"},
     {"superblocks_not_accepted", "interrupted_runs"},
     {"truncation_not_accepted", "interrupted_truncation"},
+    {"mirror_not_forced", "mirroring"},
+    {"mirror_not_forced_page", "mirroring"},
+    {"mirror_tail_kept", "mirroring"},
     {"feature_not_set", "atomic_batches"},
     {"truncation_not_finished", "truncating"},
     {"running_sync_joined_page", "sharing_syncs"},

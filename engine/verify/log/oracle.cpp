@@ -23,7 +23,7 @@ std::string compare_mark(const StreamHistory& past, uint64_t mark) {
 
 std::string compare_marks(const StreamHistory& past, const Life& life) {
     for (const auto& [service, mark] : past.marks) {
-        const uint64_t now = life.engine().mark(ServiceId{service}).value;
+        const uint64_t now = life.any_engine().mark(ServiceId{service}).value;
         if (now != mark.released && now != mark.asked)
             return "the low-water mark of service " + std::to_string(service) + " is " +
                    std::to_string(now) + ", but " + std::to_string(mark.released) + " was released";
@@ -91,7 +91,7 @@ std::string compare(Life& life, const History& history) {
         if (!records)
             return stream + ": " + std::string(name_of(records.error().code)) + ": " +
                    records.error().message;
-        std::string wrong = compare_stream(past, *records, *life.engine().stream(stream));
+        std::string wrong = compare_stream(past, *records, *life.any_engine().stream(stream));
         if (wrong.empty()) wrong = compare_marks(past, life);
         if (!wrong.empty()) return stream + ": " + wrong;
     }
@@ -102,9 +102,9 @@ std::string deliver(Life& life, History& history) {
     if (std::string wrong = compare(life, history); !wrong.empty()) return wrong;
     if (std::string wrong = check_structure(life.pool()); !wrong.empty()) return wrong;
     for (auto& [stream, past] : history) {
-        past.released = past.low_water = life.engine().stream(stream)->low_water();
+        past.released = past.low_water = life.any_engine().stream(stream)->low_water();
         for (auto& [service, mark] : past.marks)
-            mark.released = mark.asked = life.engine().mark(ServiceId{service}).value;
+            mark.released = mark.asked = life.any_engine().mark(ServiceId{service}).value;
         std::erase_if(past.appended,
                       [&](const Appended& one) { return one.lsn.value < past.released; });
         const auto records = life.read(stream);
@@ -114,7 +114,7 @@ std::string deliver(Life& life, History& history) {
             past.appended[i].in_flight = false;
         }
         if (!past.appended.empty()) past.appended.back().needs_next = false;
-        if (past.truncating) past.discarded_to = life.engine().stream(stream)->appended();
+        if (past.truncating) past.discarded_to = life.any_engine().stream(stream)->appended();
         past.truncating.reset();
         past.last_number += 1000;  // what comes is told from what is gone
         life.note_durable(history, stream);

@@ -71,6 +71,8 @@ std::string interrupted_runs(Trial& trial);
 std::string truncating(Trial& trial);
 std::string interrupted_truncation(Trial& trial);
 std::string growing(Trial& trial);
+std::string mirroring(Trial& trial);
+std::string interrupted_mirroring(Trial& trial);
 
 // Many short lives.
 std::string many_lives(Trial& trial);

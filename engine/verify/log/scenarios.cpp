@@ -77,6 +77,10 @@ constexpr std::array kScenarios = {
     Scenario{"interrupted_truncation", "a crash in a truncation, an append, power loss",
              interrupted_truncation},
     Scenario{"growing", "power loss or process kill while segments are added", growing},
+    Scenario{"mirroring", "power loss with a mirror, with and without the loss of either file",
+             mirroring},
+    Scenario{"interrupted_mirroring", "a crash with a mirror, an append, power loss",
+             interrupted_mirroring},
 };
 
 }  // namespace

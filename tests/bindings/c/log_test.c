@@ -277,6 +277,36 @@ static void a_pool_grows_and_is_restored(void) {
     OK(cnb_close(log));
 }
 
+static void a_lost_file_is_rebuilt_from_the_other(void) {
+    const cnb_open_options reading = {.size = sizeof reading, .read_only = 1};
+    cnb_log* log;
+    char* text;
+    make_pool("twin");
+    FAILS(INVALID_ARGUMENT, cnb_log_repair("twin", 0, NULL));
+    FAILS(INVALID_ARGUMENT, cnb_log_repair(NULL, 0, NULL));
+    FAILS(INVALID_ARGUMENT, cnb_log_set_mirror(NULL, "mirror", 0));
+    OK(cnb_log_set_mirror("twin", "mirror", 0));
+    OK(cnb_stream_append(open_stream("twin", 0, &log), "ore", 3, NULL, NULL));
+    OK(cnb_log_get_mirror(log, &text));
+    EXPECT(says(text, "/mirror"));
+    OK(cnb_close(log));
+
+    EXPECT(unlink("twin") == 0);
+    FAILS(MIRROR_LOST, cnb_log_open("mirror", NULL, &log));
+    OK(cnb_log_open("mirror", &reading, &log));
+    OK(cnb_log_info(log, &text));
+    EXPECT(says(text, "\"mirror_error\":{\"code\":\"mirror_lost\""));
+    OK(cnb_close(log));
+    OK(cnb_log_repair("mirror", 0, &text));
+    EXPECT(says(text, "/twin\""));
+
+    OK(cnb_log_set_mirror("twin", NULL, 0));
+    OK(cnb_log_open("twin", NULL, &log));
+    OK(cnb_log_info(log, &text));
+    EXPECT(says(text, "\"mirror\":\"\""));
+    OK(cnb_close(log));
+}
+
 int main(void) {
     EXPECT(cnb_abi_version() == CNB_ABI_VERSION && CNB_NO_LSN == UINT64_MAX);
     records_come_back();
@@ -287,4 +317,5 @@ int main(void) {
     a_large_record_comes_back_in_pieces();
     a_live_reader_sees_a_batch_and_its_truncation();
     a_pool_grows_and_is_restored();
+    a_lost_file_is_rebuilt_from_the_other();
 }

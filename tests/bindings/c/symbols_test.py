@@ -10,7 +10,7 @@ ADDED_IN_4 = """
     log_set_archive participant_begin_checkpoint reader_at reader_next_in_pieces reader_next_many
     reader_next_piece reader_next_within reader_previous reader_wait record_writer_finish
     record_writer_write replay_checkpoint_bytes replay_next_checkpoint_piece stream_begin_record
-    stream_oldest stream_truncate_after""".split()
+    stream_oldest stream_truncate_after log_get_mirror log_repair log_set_mirror""".split()
 
 
 @pytest.fixture

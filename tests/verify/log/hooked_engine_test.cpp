@@ -222,7 +222,7 @@ TEST(HookedLog, ALineIsDecidedWhenItIsFirstLoaded) {
 }
 
 TEST(HookedLog, ARawStoreIsSeen) {
-    SimPool pool({});
+    SimPool pool(SimPool::Options{});
     Recorder recorder(pool.bytes());
     pool.space().catalogue->streams[0].flags = 1;
     const size_t offset = offsetof(format::Catalogue, streams) + offsetof(format::StreamRow, flags);

@@ -19,6 +19,7 @@ ExitCode exit_code_of(Errc code) {
         case Errc::no_resource:
         case Errc::no_memory:
         case Errc::replaced:
+        case Errc::mirror_lost:
         case Errc::failed: return ExitCode::not_found_or_io;
         case Errc::truncated:
         case Errc::corrupt: return ExitCode::corrupt;
@@ -38,6 +39,7 @@ ExitCode exit_code_of(Errc code) {
         case Errc::undecided:
         case Errc::over_limit:
         case Errc::unsafe_shutdown:
+        case Errc::mirror_mismatch:
         case Errc::pinned: return ExitCode::refused;
         case Errc::gap: return ExitCode::salvaged_with_gaps;
     }

@@ -29,8 +29,8 @@ int run(int argc, char** argv) {
     program.require_subcommand(1);
     Chosen chosen;
     for (const auto add : {add_create, add_info, add_stream, add_service, add_append, add_dump,
-                           add_check, add_release, add_truncate, add_grow, add_archive, add_copy,
-                           add_restore, add_salvage, add_import, add_accept_shutdown})
+                           add_check, add_release, add_truncate, add_grow, add_archive, add_mirror,
+                           add_copy, add_restore, add_salvage, add_import, add_accept_shutdown})
         add(program, chosen);
 #if CINNABAR_TOOL_BENCH
     add_bench(program, chosen);

@@ -1,6 +1,7 @@
 #include "output.hpp"
 
 #include <poll.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <cerrno>
@@ -45,13 +46,29 @@ void say_if_emulated(const Log& log) {
     if (log.medium().emulated) say(log.medium().sentence());
 }
 
+void say_if_on_one_device(const std::string& pool, const std::string& mirror) {
+    struct stat first = {}, second = {};
+    if (::stat(pool.c_str(), &first) == 0 && ::stat(mirror.c_str(), &second) == 0 &&
+        first.st_dev == second.st_dev)
+        say("the pool and its mirror are on the same device; if it fails, both are lost");
+}
+
+void put_mirror(Json& json, const Log& log) {
+    const std::optional<Error>& error = log.report().mirror_error;
+    json["mirror"] = json_or_null(log.mirror());
+    json["mirror_error"] =
+        error ? Json{{"code", name_of(error->code)}, {"message", error->message}} : Json();
+}
+
 // What is missing, a segment that is nowhere, stands at no bytes of the file.
 Json json_of(const Damage& damage) {
     Json json{{"stream", damage.stream.empty() ? Json() : Json(damage.stream)},
               {"verdict", damage.verdict},
               {"lsn", damage.lsn ? Json(damage.lsn->value) : Json()},
               {"offset_bytes", nullptr},
-              {"length_bytes", nullptr}};
+              {"length_bytes", nullptr},
+              {"in_mirror", damage.in_mirror},
+              {"repairable", damage.repairable}};
     if (damage.range.length_bytes != 0) put_range(json, damage.range);
     return json;
 }
@@ -60,9 +77,11 @@ std::string text_of(const Damage& damage) {
     std::string text = damage.verdict + " in ";
     text += damage.stream.empty() ? "the pool" : "stream '" + damage.stream + "'";
     if (damage.lsn) text += " at LSN " + std::to_string(damage.lsn->value);
-    if (damage.range.length_bytes == 0) return text;
-    return text + ", file bytes " + std::to_string(damage.range.offset_bytes) + " to " +
-           std::to_string(damage.range.offset_bytes + damage.range.length_bytes);
+    if (damage.range.length_bytes != 0)
+        text += ", file bytes " + std::to_string(damage.range.offset_bytes) + " to " +
+                std::to_string(damage.range.offset_bytes + damage.range.length_bytes) +
+                (damage.in_mirror ? " of the mirror" : "");
+    return damage.repairable ? text + "; repairable" : text;
 }
 
 // The position, where the sentence does not hold it already. That of a full log is its end, which

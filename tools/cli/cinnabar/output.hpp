@@ -21,6 +21,10 @@ Json document(const Log& log);
 std::string labelled(const Log& log, const std::string& sentence);
 // The label alone, for verbs that end without a sentence.
 void say_if_emulated(const Log& log);
+// Remarks on stderr if both files exist and one device holds them.
+void say_if_on_one_device(const std::string& pool, const std::string& mirror);
+// Adds the keys "mirror" and "mirror_error".
+void put_mirror(Json& json, const Log& log);
 
 // LSNs and byte counts as people and JSON see them.
 Json json_of(const Damage& damage);

@@ -8,7 +8,7 @@ Result<Log> PoolOptions::open(bool read_only) const {
     OpenOptions options;
     options.read_only = read_only;
     options.emulate = emulate;
-    options.lock_timeout = std::chrono::milliseconds(lock_timeout_ms);
+    options.lock_timeout = lock_timeout();
     options.accept_unsafe_shutdown = accept_unsafe_shutdown;
     auto log = Log::open(path, options);
     if (!log && !read_only && log.error().code == Errc::corrupt)
@@ -19,6 +19,7 @@ Result<Log> PoolOptions::open(bool read_only) const {
     if (!log) return fail(with_lock_timeout(std::move(log.error())));
     if (log->report().unsafe_shutdown)
         say("warning: after an unsafe shutdown, '" + path + "' may lack acknowledged records");
+    if (const auto& error = log->report().mirror_error) say("warning: " + error->message);
     return log;
 }
 

@@ -17,6 +17,9 @@ struct PoolOptions {
     bool json = false;
     bool accept_unsafe_shutdown = false;
 
+    std::chrono::milliseconds lock_timeout() const {
+        return std::chrono::milliseconds(lock_timeout_ms);
+    }
     Result<Log> open(bool read_only) const;
 };
 

@@ -3,6 +3,7 @@
 
 #include <memory>
 
+#include "cinnabar/mirror.hpp"
 #include "interruption.hpp"
 #include "option_checks.hpp"
 #include "output.hpp"
@@ -16,24 +17,40 @@ struct Create {
     std::string path;
     CreateOptions options;
     std::string archive;
+    std::string mirror;
     bool json = false;
 
-    // Returns the archive's path as the new pool stores it. An error removes the pool.
-    Result<std::string> set_archive() const {
-        const Interruption interruption;  // A signal must not leave a pool without its archive.
-        auto stored = Log::open(path).and_then([&](Log log) -> Result<std::string> {
-            if (auto done = log.set_archive(archive); !done) return fail(std::move(done.error()));
-            const std::string folder = log.archive();
-            return log.close().map([&] { return folder; });
-        });
+    // The paths as the new pool stores them.
+    struct Stored {
+        std::string archive, mirror;
+    };
+
+    Result<Stored> set_archive() const {
+        auto log = Log::open(path);
+        if (!log) return fail(std::move(log.error()));
+        if (!archive.empty())
+            if (auto done = log->set_archive(archive); !done) return fail(std::move(done.error()));
+        const Stored stored{log->archive(), log->mirror()};
+        return log->close().map([&] { return stored; });
+    }
+
+    // An error removes the pool and its mirror. The archive is set last, because a folder stays
+    // bound to the pool that first used it.
+    Result<Stored> set_mirror_and_archive() const {
+        if (mirror.empty() && archive.empty()) return Stored{};
+        const Interruption interruption;  // A signal must not leave a pool without either.
+        const auto mirrored = mirror.empty() ? Result<void>() : set_mirror(path, mirror);
+        auto stored = mirrored.and_then([&] { return set_archive(); });
         if (!stored) ::unlink(path.c_str());
+        if (!stored && mirrored && !mirror.empty()) ::unlink(mirror.c_str());
         return stored;
     }
 
     ExitCode run() const {
         if (auto made = Log::create(path, options); !made) return end_with(made.error(), json);
-        const auto folder = archive.empty() ? std::string() : set_archive();
-        if (!folder) return end_with(folder.error(), json);
+        const auto stored = set_mirror_and_archive();
+        if (!stored) return end_with(stored.error(), json);
+        say_if_on_one_device(path, mirror);
         const uint64_t max_bytes = options.max_pool_bytes;
         if (json) {
             Json out = document();
@@ -41,13 +58,15 @@ struct Create {
             out["pool_bytes"] = options.pool_bytes;
             out["segment_bytes"] = options.segment_bytes;
             out["max_pool_bytes"] = max_bytes == 0 ? Json() : Json(max_bytes);
-            out["archive"] = json_or_null(*folder);
+            out["archive"] = json_or_null(stored->archive);
+            out["mirror"] = json_or_null(stored->mirror);
             put_json(out);
         } else {
             say("created '" + path + "', " + size_text(options.pool_bytes) + " in segments of " +
                 size_text(options.segment_bytes) +
                 (max_bytes == 0 ? "" : ", growing up to " + size_text(max_bytes)) +
-                (folder->empty() ? "" : ", with the archive '" + *folder + "'") +
+                (archive.empty() ? "" : ", with the archive '" + stored->archive + "'") +
+                (mirror.empty() ? "" : ", mirrored in '" + stored->mirror + "'") +
                 "; next: cinnabar stream add");
         }
         return end_with(ExitCode::ok, json);
@@ -73,6 +92,10 @@ void add_create(CLI::App& program, Chosen& chosen) {
                     "Copy each released segment to this folder, which is created if it is missing")
         ->check(not_empty())
         ->type_name("FOLDER");
+    app->add_option("--mirror", verb->mirror,
+                    "Keep a second copy of the log in this new file, best on another device")
+        ->check(not_empty())
+        ->type_name("FILE");
     add_json_option(*app, verb->json);
     run_when_chosen(*app, chosen, [verb] { return verb->run(); });
 }

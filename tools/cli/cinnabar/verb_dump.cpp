@@ -36,7 +36,7 @@ struct DumpVerb {
 // Damage that the open found, in this stream or in what all streams stand on.
 Result<void> check_undamaged(const Log& log, const std::string& stream) {
     for (const Damage& damage : log.report().damage)
-        if (damage.stream.empty() || damage.stream == stream)
+        if (!damage.repairable && (damage.stream.empty() || damage.stream == stream))
             return fail({Errc::corrupt,
                          text_of(damage) + "; later records are missing from this dump", damage.lsn,
                          damage.range});

@@ -38,6 +38,7 @@ Json json_of(const PoolOptions& options, const Log& log) {
     out["pool_bytes"] = log.pool_bytes();
     out["max_pool_bytes"] = log.max_pool_bytes() == 0 ? Json() : Json(log.max_pool_bytes());
     out["archive"] = json_or_null(log.archive());
+    put_mirror(out, log);
     out["has_writer"] = log.report().has_writer;
     out["segment_bytes"] = log.segment_bytes();
     out["segments_total"] = log.segments_total();
@@ -74,6 +75,10 @@ void put_text(const PoolOptions& options, const Log& log) {
         put_line("writer    another process has the pool open for writing");
     if (const std::string archive = log.archive(); !archive.empty())
         put_line("archive   " + archive + "; to read it: cinnabar dump --archived");
+    if (const std::string mirror = log.mirror(); !mirror.empty()) {
+        const std::optional<Error>& error = log.report().mirror_error;
+        put_line("mirror    " + mirror + (error ? "; " + error->message : ""));
+    }
     put_line("medium    " + log.medium().sentence() + ", checksum by " +
              log.medium().checksum_path);
     put_line("segments  " + std::to_string(log.segments_total()) + " of " +
@@ -118,8 +123,8 @@ ExitCode info(const PoolOptions& options) {
 
 void add_info(CLI::App& program, Chosen& chosen) {
     auto* app = program.add_subcommand("info",
-                                       "Show a pool's size, medium, archive, streams and services; "
-                                       "to find gaps and corruption in records that "
+                                       "Show a pool's size, medium, archive, mirror, streams and "
+                                       "services; to find gaps and corruption in records that "
                                        "recovery does not read, use cinnabar check");
     auto options = std::make_shared<PoolOptions>();
     add_pool_options(*app, *options);

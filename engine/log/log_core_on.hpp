@@ -1,0 +1,84 @@
+// A LogCore that is open for writing, on one of the worlds of production.
+#pragma once
+
+#include <chrono>
+#include <functional>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "log/engine.hpp"
+#include "log/log_core.hpp"
+#include "log/page_preparer.hpp"
+#include "log/parallel.hpp"
+
+namespace cinnabar {
+
+// Which forms are in use where the kernel lacks what the usual ones need.
+std::vector<std::string> notes_of_fall_backs();
+void delete_core(LogCore* core);
+uint64_t nanoseconds_since(std::chrono::steady_clock::time_point begin);
+
+// The pool has a mirror.
+Result<std::shared_ptr<LogCore>> open_mirrored(pool::Pool pool, const OpenOptions& options);
+
+template <class W>
+class LogCoreOn final : public LogCore {
+  public:
+    template <class... Args>
+    explicit LogCoreOn(pool::Pool pool, Args&&... of_medium)
+        : LogCore(std::move(pool)), medium_(std::forward<Args>(of_medium)...) {}
+
+    Result<void> recover(log::EngineOptions options) {
+        const auto pages = std::make_shared<log::PagePreparer>(*pool_);
+        if (pages->is_for_disk())
+            options.prepare_pages = std::bind_front(&log::PagePreparer::prepare, pages);
+        else
+            options.prefault = std::bind_front(&log::PagePreparer::prefault, pages);
+        grower_.emplace(*pool_, [this, pages](const pool::Grown& grown) {
+            pages->grow(grown);
+            if constexpr (requires { medium_.add_mapping({}, nullptr); })
+                medium_.add_mapping({grown.space->base, grown.mapped_bytes}, grown.space->mirror);
+        });
+        if (max_pool_bytes() != 0) options.grower = &*grower_;
+        options.why_full = [this] {
+            return archiver_.why_held() + (max_pool_bytes() != 0 ? grower_->why_not() : "");
+        };
+        options.check_file = [this] { return pool_->check_content(); };
+        const auto begin = std::chrono::steady_clock::now();
+        report_.notes = notes_of_fall_backs();
+        report_.notes.insert(report_.notes.end(), pool_->notes().begin(), pool_->notes().end());
+        report_.unsafe_shutdown = pool_->had_unsafe_shutdown();
+        if (pool_->mirror() != nullptr) use_mirror(options);
+        auto engine = log::Engine<W>::open(pool_->space(), medium_, std::move(options), report_);
+        report_.recovery_ns = nanoseconds_since(begin);
+        if (!engine) return fail(std::move(engine.error()));
+        if (auto kept = pool_->keep_medium(); !kept) return kept;
+        grower_->start(**engine);
+        pool_->admit_readers();
+        return start(std::unique_ptr<log::EngineBase>(std::move(*engine)));
+    }
+
+  private:
+    typename W::Medium medium_;
+};
+
+template <class W, class... Args>
+Result<std::shared_ptr<LogCore>> open_on(pool::Pool pool, const OpenOptions& options,
+                                         Args&&... of_medium) {
+    log::EngineOptions engine;
+    engine.has_outside_readers = true;
+    engine.forced_cached = options.forced_cached;
+    engine.spares_max = options.spare_segments;
+    engine.low_space_segments = options.low_space_segments;
+    engine.on_low_space = options.on_low_space;
+    engine.find_unreadable = pool::find_unreadable;
+    engine.parallel_for = log::parallel_for;
+    std::shared_ptr<LogCoreOn<W>> core(
+        new LogCoreOn<W>(std::move(pool), std::forward<Args>(of_medium)...), delete_core);
+    if (auto recovered = core->recover(std::move(engine)); !recovered)
+        return fail(std::move(recovered.error()));
+    return core;
+}
+
+}  // namespace cinnabar

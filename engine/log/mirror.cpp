@@ -1,0 +1,110 @@
+// Implements cinnabar/mirror.hpp.
+#include "cinnabar/mirror.hpp"
+
+#include <algorithm>
+#include <system_error>
+
+#include "base/crc32c_path.hpp"
+#include "base/refused_resource.hpp"
+#include "log/check_pool.hpp"
+#include "log/scan.hpp"
+#include "pool/mirror.hpp"
+#include "pool/mirror_setup.hpp"
+#include "pool/pool.hpp"
+#include "pool/system.hpp"
+
+namespace cinnabar {
+
+namespace {
+
+using pool::Side;
+
+Result<RepairReport> repair_both(const std::filesystem::path& path, const MirrorOptions& options) {
+    auto opened = pool::Pool::open(
+        path, {.lock_timeout = options.lock_timeout, .mirror_scope = pool::Scope::all});
+    if (!opened) return fail(std::move(opened.error()));
+    RepairReport report;
+    if (opened->mirror() == nullptr) return report;
+    for (const pool::Difference& one : opened->mirror()->repaired())
+        report.repaired.push_back(log::damage_of(one));
+    return opened->close().map([&] { return report; });
+}
+
+Result<Log> open_to_read(const std::filesystem::path& path, const MirrorOptions& options) {
+    OpenOptions open;
+    open.read_only = true;
+    open.lock_timeout = options.lock_timeout;
+    return Log::open(path, open);
+}
+
+// A stale mirror may hold the only intact copy of older records.
+Result<void> check_sound(const pool::Pairing& pairing, const MirrorOptions& options) {
+    const auto opened = open_to_read(pairing.pool.path, options);
+    const auto found = opened.and_then([](const Log& log) { return log.check(); });
+    if (!found) return fail(found.error());
+    const auto loss = std::ranges::find_if(
+        *found, [](const Damage& one) { return !one.repairable && one.verdict != "gap"; });
+    if (loss == found->end()) return {};
+    return fail({Errc::corrupt,
+                 log::words_of(*loss) + "; the stale mirror " + pool::quoted(pairing.mirror.path) +
+                     " may still have these bytes, so it was kept: move it away to rebuild it",
+                 loss->lsn, loss->range});
+}
+
+Result<RepairReport> repair(const std::filesystem::path& path, const MirrorOptions& options) {
+    const auto pairing = pool::Pairing::find(path);
+    if (!pairing)
+        return open_to_read(path, options).and_then([&](const Log&) -> Result<RepairReport> {
+            return fail(Errc::invalid_argument,
+                        pool::quoted(path) +
+                            " has no mirror to repair it from; cinnabar salvage saves the "
+                            "intact records of a corrupt pool");
+        });
+    if (!pairing->error) return repair_both(path, options);
+    if (!pairing->replaceable) return fail(*pairing->error);
+    const Side side = *pairing->replaceable;
+    if (pairing->error->code == Errc::mirror_mismatch)
+        if (auto sound = check_sound(*pairing, options); !sound)
+            return fail(std::move(sound.error()));
+    const std::filesystem::path& target = pairing->of(side).path;
+    return pool::make_partner(pairing->of(opposite(side)).path, target, side,
+                              pairing->of(side).open_error == 0, options.lock_timeout)
+        .map([&] {
+            return RepairReport{{}, target};
+        });
+}
+
+Result<void> set(const std::filesystem::path& named, const std::filesystem::path& mirror,
+                 const MirrorOptions& options) {
+    if (pool::is_same_file(named, mirror))
+        return fail(Errc::invalid_argument,
+                    pool::quoted(named) + " cannot be its own mirror; name a new file");
+    const auto pairing = pool::Pairing::find(named);
+    const bool is_paired = pairing && !pairing->error;
+    const std::filesystem::path& path = is_paired ? pairing->pool.path : named;
+    if (is_paired &&
+        (pool::is_same_file(mirror, pairing->mirror.path) || pool::is_same_file(mirror, path)))
+        return {};
+    if (std::error_code ignored; std::filesystem::exists(mirror, ignored))
+        return pool::adopt_partner(path, mirror, options.lock_timeout);
+    if (is_paired)
+        if (auto done = repair_both(path, options); !done) return fail(std::move(done.error()));
+    return mirror.empty()
+               ? pool::drop_partner(path, options.lock_timeout)
+               : pool::make_partner(path, mirror, Side::mirror, false, options.lock_timeout);
+}
+
+}  // namespace
+
+Result<void> set_mirror(const std::filesystem::path& pool, const std::filesystem::path& mirror,
+                        const MirrorOptions& options) {
+    if (auto ok = check_crc32c_path(); !ok) return ok;
+    return catch_refusal("set the mirror", [&] { return set(pool, mirror, options); });
+}
+
+Result<RepairReport> repair_pool(const std::filesystem::path& pool, const MirrorOptions& options) {
+    if (auto ok = check_crc32c_path(); !ok) return fail(std::move(ok.error()));
+    return catch_refusal("repair the pool", [&] { return repair(pool, options); });
+}
+
+}  // namespace cinnabar

@@ -1,0 +1,36 @@
+// Prepares the pages of a pool, and of its mirror, before the log stores to them. Any thread may
+// call it.
+#pragma once
+
+#include <cstddef>
+#include <memory>
+#include <mutex>
+#include <optional>
+
+#include "medium/page_cache.hpp"
+#include "pool/pool.hpp"
+
+namespace cinnabar::log {
+
+class PagePreparer {
+  public:
+    // The pool must be open during each call.
+    explicit PagePreparer(const pool::Pool& pool);
+
+    // Whether prepare() is to be used, and not prefault(). Both take a range of the pool.
+    bool is_for_disk() const { return cache_ || mirror_cache_; }
+    void prepare(const std::byte* from, size_t length);
+    void prefault(std::byte* from, size_t length) const;
+    void grow(const pool::Grown& grown);
+
+  private:
+    // Returns null if there is no mirror.
+    std::byte* in_mirror(const std::byte* from) const;
+
+    std::optional<medium::PageCache> cache_;
+    std::optional<medium::PageCache> mirror_cache_;
+    mutable std::mutex mutex_;
+    std::shared_ptr<const pool::Space> space_;
+};
+
+}  // namespace cinnabar::log

@@ -1,0 +1,135 @@
+#include "pool/mirror.hpp"
+
+#include <fcntl.h>
+#include <sys/mman.h>
+
+#include <algorithm>
+#include <cerrno>
+
+#include "base/system_page.hpp"
+
+namespace cinnabar::pool {
+
+Result<std::unique_ptr<Mirror>> Mirror::open(const std::filesystem::path& named, LockedFile pool,
+                                             Scope scope,
+                                             std::chrono::steady_clock::time_point deadline) {
+    const auto pairing = Pairing::find(named);
+    if (pairing && pairing->error) return fail(*pairing->error);
+    if ((pairing ? pairing->pool.path : named) != pool.path)
+        return fail(Errc::io, "the mirror of " + quoted(pool.path) +
+                                  " was changed while it was being opened; try again");
+    if (!pairing) return nullptr;
+    auto lock = PoolLock::acquire(pairing->mirror.path, PoolLock::Access::write, deadline);
+    if (!lock) return fail(std::move(lock.error()));
+    std::unique_ptr<Mirror> mirror(
+        new Mirror(std::move(pool), std::move(*lock), pairing->mirror.path));
+    auto repaired = reconcile(*pairing, mirror->pool_, mirror->file_, scope);
+    if (!repaired) return fail(std::move(repaired.error()));
+    mirror->repaired_ = std::move(*repaired);
+    return mirror;
+}
+
+bool Mirror::restore_pool(const Error& error) {
+    const auto difference = as_difference(Side::pool, error);
+    const auto sound = probe(file_.path, file_.descriptor);
+    if (!difference || !sound || !restore_pmemobj_bytes(pool_, file_, *sound)) return false;
+    repaired_.push_back(*difference);
+    return true;
+}
+
+Result<void> Mirror::follow(const Probed& of_pool, Space& space) {
+    if (const auto difference = check_pmemobj_bytes(pool_.path, file_.path)) {
+        if (auto done = restore_pmemobj_bytes(file_, pool_, of_pool); !done) return done;
+        repaired_.push_back(*difference);
+    }
+    auto probed = probe(file_.path, file_.descriptor);
+    if (!probed) return fail(std::move(probed.error()));
+    probed_ = std::move(*probed);
+    const Descriptor opened(::open(file_.path.c_str(), O_RDWR | O_DSYNC | O_CLOEXEC | O_NOCTTY));
+    if (opened.valid())
+        synced_ = Descriptor(::fcntl(opened.get(), F_DUPFD_CLOEXEC, STDERR_FILENO + 1));
+    if (!synced_.valid()) {
+        const int number = errno;
+        return fail(system_error(number, "open " + quoted(file_.path)));
+    }
+    if (!lock_->is_at(file_.path)) return fail(lost("was replaced while it was being opened"));
+    const int flags = probed_.domain == Domain::page ? MAP_SHARED : MAP_SHARED_VALIDATE | MAP_SYNC;
+    auto mapping = FileMapping::map(file_.path, file_.descriptor, PROT_READ | PROT_WRITE, flags,
+                                    of_pool.file_bytes, 0);
+    if (!mapping) return fail(std::move(mapping.error()));
+    mapping_ = std::move(*mapping);
+    growth_.emplace(file_.path, synced_.get(), probed_.domain,
+                    Bytes(mapping_->base(), mapping_->bytes()));
+    watch_.emplace(file_.path, file_.descriptor, of_pool.file_bytes);
+    space.mirror = mapping_->base();
+    space.find_unreadable = find_unreadable;
+
+    // libpmemobj may have rolled a row back.
+    const format::Catalogue& catalogue = *space.catalogue;
+    for (const Bytes rows : {Bytes(std::as_bytes(std::span(catalogue.streams))),
+                             Bytes(std::as_bytes(std::span(catalogue.services))),
+                             Bytes(std::as_bytes(std::span(&catalogue.medium, 1)))}) {
+        const uint64_t offset = space.offset_of(rows.data());
+        if (std::ranges::equal(rows, Bytes(space.in(Side::mirror, offset), rows.size()))) continue;
+        if (auto done = write(offset, rows); !done) return done;
+    }
+    return {};
+}
+
+Result<void> Mirror::write(uint64_t offset, Bytes bytes) {
+    auto done = LockedFile{synced_.get(), file_.path}.write(offset, bytes);
+    if (!done) has_failed_ = true;
+    return done;
+}
+
+Result<void> Mirror::replace_unreadable(const Space& space, ByteRange range) const {
+    for (const Difference& pages : compare_pages(space, range)) {
+        const uint64_t offset = pages.range.offset_bytes;
+        const Bytes right(space.in(opposite(pages.wrong), offset), pages.range.length_bytes);
+        if (auto done = (pages.wrong == Side::pool ? pool_ : file_).write(offset, right); !done)
+            return done;
+    }
+    return {};
+}
+
+Result<uint64_t> Mirror::check_growth(uint64_t present_bytes, uint64_t wanted_bytes) const {
+    return growth_->check(present_bytes, wanted_bytes);
+}
+
+Result<void> Mirror::resize(uint64_t present_bytes, uint64_t file_bytes) {
+    const auto [least, most] = std::minmax(present_bytes, file_bytes);
+    watch_->expect_size(least, most);
+    if (file_bytes < present_bytes) return file_.resize(file_bytes);
+    return growth_->lengthen(present_bytes, file_bytes);
+}
+
+Result<void> Mirror::add_segments(Grown& grown) {
+    Space space = *grown.space;
+    const auto own = growth_->add_segments(space, grown.file_bytes);
+    if (!own) return fail(own.error());
+    space.mirror = own->space->base;
+    grown.space = std::make_shared<const Space>(std::move(space));
+    grown.mapped_bytes = std::min(grown.mapped_bytes, own->mapped_bytes);
+    return {};
+}
+
+Error Mirror::lost(const std::string& predicate) const {
+    return fail(Errc::mirror_lost, "the mirror " + quoted(file_.path) + " " + predicate +
+                                       "; the pool itself has all records: close it, and run "
+                                       "cinnabar check --repair")
+        .value();
+}
+
+Result<void> Mirror::check_content() const {
+    if (has_failed_) return fail(lost("could not be written"));
+    if (watch_ && !watch_->check_content())
+        return fail(lost("was overwritten or resized while it was open"));
+    return {};
+}
+
+Result<void> Mirror::check_path() const {
+    if (!watch_ || watch_->check_path()) return {};
+    return fail(lost("was removed or replaced while it was open"));
+}
+
+}  // namespace cinnabar::pool

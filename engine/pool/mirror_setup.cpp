@@ -1,0 +1,138 @@
+#include "pool/mirror_setup.hpp"
+
+#include <fcntl.h>
+
+#include <cerrno>
+
+#include "format/codec.hpp"
+#include "pool/mirror_files.hpp"
+#include "pool/pmemobj_header.hpp"
+#include "pool/pool.hpp"
+#include "pool/pool_lock.hpp"
+#include "pool/superblock.hpp"
+
+namespace cinnabar::pool {
+
+namespace {
+
+// The rows are durable before the feature bit that makes them count.
+Result<void> write_rows(const LockedFile& file, const FoundCatalogue& catalogue,
+                        const format::MirrorRow& row) {
+    for (const uint64_t offset : mirror_row_offsets(catalogue))
+        if (auto done = file.write_durably(offset, row); !done) return done;
+    format::Superblock superblock = catalogue.superblock;
+    if ((superblock.incompatible_features & format::kMirrorFeature) != 0) return {};
+    superblock.incompatible_features |= format::kMirrorFeature;
+    superblock.sum = format::superblock_sum(superblock);
+    return file.write_durably(catalogue.offset, superblock).and_then([&] {
+        return file.write_durably(catalogue.offset + kCopyBOffset, superblock);
+    });
+}
+
+Result<void> write_epoch(const LockedFile& file, const FoundCatalogue& catalogue, uint64_t epoch) {
+    format::RegisterLine line;
+    line.slot[0] =
+        format::register_slot(catalogue.superblock.pool_id,
+                              format::register_key(format::RegisterRole::mirror_epoch), epoch);
+    return file.write_durably(catalogue.offset + offsetof(format::Catalogue, mirror_epoch), line);
+}
+
+Result<std::unique_ptr<PoolLock>> lock(const std::filesystem::path& path,
+                                       std::chrono::milliseconds timeout) {
+    return PoolLock::acquire(path, PoolLock::Access::write, deadline_after(timeout));
+}
+
+Result<void> check_adoptable(const Member& own, const Member& other) {
+    const auto pairing = Pairing::find(other.path);
+    if (!own.has_partner() || !other.has_partner() || own.id() != other.id() ||
+        (pairing && !pairing->error))
+        return fail(Errc::already_exists,
+                    quoted(other.path) + " already exists, and is not the mirror of " +
+                        quoted(own.path) + "; remove it or choose another name");
+    const Age age = age_of(other, own);
+    if (age == Age::same) return {};
+    return fail(
+        Errc::mirror_mismatch,
+        age == Age::older
+            ? quoted(other.path) + " is a stale mirror of " + quoted(own.path) +
+                  "; remove it or choose another name"
+            : quoted(own.path) + " is stale: " + quoted(other.path) +
+                  " has been used without it; remove the file whose records you do not want");
+}
+
+}  // namespace
+
+// The source is opened, so that libpmemobj verifies its bytes and leaves no transaction in them.
+Result<void> make_partner(const std::filesystem::path& source, const std::filesystem::path& target,
+                          Side side, bool replaces, std::chrono::milliseconds lock_timeout) {
+    auto pool = Pool::open(source, {.lock_timeout = lock_timeout, .mirror_scope = std::nullopt});
+    if (!pool) return fail(std::move(pool.error()));
+    const FoundCatalogue catalogue{pool->superblock(),
+                                   pool->space().offset_of(pool->space().catalogue)};
+    const auto source_row = mirror_row(pool->id(), opposite(side), target);
+    const auto target_row = mirror_row(pool->id(), side, source);
+    if (!source_row || !target_row) return fail((source_row ? target_row : source_row).error());
+    const LockedFile from{pool->descriptor(), source};
+    const uint64_t epoch = Member::read(source).epoch.value_or(0);
+    const auto fill = [&](const std::filesystem::path& temporary) -> Result<void> {
+        constexpr mode_t kMode = 0600;
+        const Descriptor file(
+            ::open(temporary.c_str(), O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, kMode));
+        if (!file.valid()) {
+            const int number = errno;
+            return fail(system_error(number, "create " + quoted(target)));
+        }
+        const LockedFile to{file.get(), target};
+        return to.resize(pool->file_bytes())
+            .and_then([&] {
+                return to.copy_from(from, {0, pool->file_bytes()});
+            })
+            .and_then([&] { return clear_open_flag(to.descriptor, quoted(target)); })
+            .and_then([&] { return write_epoch(to, catalogue, epoch); })
+            .and_then([&] { return write_rows(to, catalogue, *target_row); });
+    };
+    if (replaces) ::unlink(target.c_str());
+    return create_file(target, fill)
+        .and_then([&] { return write_epoch(from, catalogue, epoch); })
+        .and_then([&] { return write_rows(from, catalogue, *source_row); })
+        .and_then([&] { return pool->close(); });
+}
+
+// Each file keeps its side if it can, because only the pool may have a transaction to roll back.
+Result<void> adopt_partner(const std::filesystem::path& path, const std::filesystem::path& partner,
+                           std::chrono::milliseconds lock_timeout) {
+    const auto own_lock = lock(path, lock_timeout);
+    if (!own_lock) return fail(own_lock.error());
+    if (auto fits = check_adoptable(Member::read(path), Member::read(partner)); !fits) return fits;
+    const auto other_lock = lock(partner, lock_timeout);
+    if (!other_lock) return fail(other_lock.error());
+    const Member own = Member::read(path);
+    const Member other = Member::read(partner);
+    if (auto fits = check_adoptable(own, other); !fits) return fits;
+    const auto catalogue = own.catalogue ? own.catalogue : other.catalogue;
+    if (!catalogue) return probe(path).map([](const Probed&) {});
+    const Side side = own.is_mirror() && !other.is_mirror() ? Side::mirror : Side::pool;
+    const auto own_row = mirror_row(catalogue->superblock.pool_id, side, partner);
+    const auto other_row = mirror_row(catalogue->superblock.pool_id, opposite(side), path);
+    if (!own_row || !other_row) return fail((own_row ? other_row : own_row).error());
+    return write_rows({(*other_lock)->descriptor(), partner}, *catalogue, *other_row).and_then([&] {
+        return write_rows({(*own_lock)->descriptor(), path}, *catalogue, *own_row);
+    });
+}
+
+// The epoch rises, so that the old partner is stale from now on.
+Result<void> drop_partner(const std::filesystem::path& path,
+                          std::chrono::milliseconds lock_timeout) {
+    const auto locked = lock(path, lock_timeout);
+    if (!locked) return fail(locked.error());
+    const Member own = Member::read(path);
+    if (!own.catalogue || !own.has_partner()) return probe(path).map([](const Probed&) {});
+    if (auto known = check_versions(own.catalogue->superblock, quoted(path)); !known) return known;
+    const LockedFile file{(*locked)->descriptor(), path};
+    const uint64_t epoch = next_epoch(next_epoch(own.epoch.value_or(0), true), true);
+    return mirror_row(own.catalogue->superblock.pool_id, Side::pool, {})
+        .and_then([&](const auto& row) { return write_rows(file, *own.catalogue, row); })
+        .and_then([&] { return write_epoch(file, *own.catalogue, epoch); });
+}
+
+}  // namespace cinnabar::pool
