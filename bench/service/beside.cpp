@@ -1,4 +1,5 @@
-// Appends beside a reader in another process and beside growth, and the cost of an open.
+// Appends beside a reader in another process, beside growth and with a mirror, and the cost of an
+// open.
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -8,6 +9,7 @@
 #include <thread>
 #include <vector>
 
+#include "cinnabar/mirror.hpp"
 #include "force/statistics.hpp"
 #include "service/cases.hpp"
 
@@ -181,6 +183,22 @@ void opening(const Place& place) {
                 (is_memory ? "resident" : "time"),
             is_memory ? "MiB" : "ms", [&] { return cost(large, is_memory); },
             [&] { return cost(small, is_memory); });
+}
+
+// Both files are in the same folder, so on a disk the two syncs share a device.
+void mirroring(const Place& place) {
+    const auto forcing = [&](const std::string& name, bool has_mirror) {
+        const auto path = place.create(name, {.pool_bytes = 128 * kMiB});
+        if (has_mirror) need(set_mirror(path, place.folder / "mirror"));
+        const auto log = std::make_shared<Log>(need(Log::open(path, place.options)));
+        Stream stream = need(log->add_stream("s", Writers::one));
+        const ServiceId service = need(log->add_service("s", "bench"));
+        auto nanoseconds = [=]() mutable { return 1e6 / force_for(400ms, *log, stream, service); };
+        nanoseconds();
+        return std::function<double()>(nanoseconds);
+    };
+    compare(place, "a forced append of 256 B with a mirror, against without", "ns",
+            forcing("mirrored", true), forcing("single", false));
 }
 
 }  // namespace cinnabar::service_bench

@@ -46,5 +46,6 @@ void checkpoints(const Place& place);
 void tailing(const Place& place);
 void growing(const Place& place);
 void opening(const Place& place);
+void mirroring(const Place& place);
 
 }  // namespace cinnabar::service_bench

@@ -1,4 +1,5 @@
-// cinnabar_service_bench [CASE [DISK_FOLDER]]: what large state, growth and live readers cost.
+// cinnabar_service_bench [CASE [DISK_FOLDER]]: what large state, growth, live readers and a mirror
+// cost.
 #include <unistd.h>
 
 #include <array>
@@ -17,12 +18,13 @@ namespace {
 
 constexpr int kRounds = 7;
 
-constexpr std::array<std::pair<std::string_view, void (*)(const Place&)>, 5> kCases = {{
+constexpr std::array<std::pair<std::string_view, void (*)(const Place&)>, 6> kCases = {{
     {"large", large_records},
     {"checkpoint", checkpoints},
     {"tail", tailing},
     {"grow", growing},
     {"open", opening},
+    {"mirror", mirroring},
 }};
 
 std::ostream& begin_row(const Place& place, const std::string& what) {
@@ -82,8 +84,9 @@ int main(int argc, char** argv) {
     for (const Place& place : places) {
         try {
             if (cinnabar::service_bench::run(chosen, place)) continue;
-            std::cerr << "usage: cinnabar_service_bench [all|large|checkpoint|tail|grow|open "
-                         "[DISK_FOLDER]]\n";
+            std::cerr
+                << "usage: cinnabar_service_bench [all|large|checkpoint|tail|grow|open|mirror "
+                   "[DISK_FOLDER]]\n";
         } catch (const std::exception& error) {
             std::error_code ignored;
             std::filesystem::remove_all(place.folder, ignored);
