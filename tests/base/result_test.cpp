@@ -19,7 +19,8 @@ TEST(ResultTest, EveryCodeHasANameOfItsOwn) {
         EXPECT_TRUE(names.insert(name).second) << name;
     }
     EXPECT_EQ(name_of(static_cast<Errc>(0)), "unknown");
-    EXPECT_EQ(name_of(static_cast<Errc>(static_cast<int32_t>(Errc::mirror_mismatch) + 1)), "unknown");
+    EXPECT_EQ(name_of(static_cast<Errc>(static_cast<int32_t>(Errc::mirror_mismatch) + 1)),
+              "unknown");
 }
 
 // Released numbers keep their meaning for ever.
