@@ -188,9 +188,9 @@ Result<CopyReport> copy_corrupt(const std::filesystem::path& from, const std::fi
     report.notes = old->notes();
     if (is_unsafe) report.notes.push_back(pool::quoted(from) + " " + pool::kUnsafeShutdown);
     if (has_mirror)
-        report.notes.push_back("only " + pool::quoted(from) +
-                               " was read; its mirror may have more: run cinnabar check --repair, "
-                               "and salvage it again");
+        report.notes.push_back(
+            "only " + pool::quoted(from) +
+            " was read; its mirror may have more, unless cinnabar check --repair has run");
     report.bytes_missing = old->bytes_missing();
     const log::PoolSurvey survey =
         log::survey_pool(old->space(), log::Condition::damaged, log::parallel_for);

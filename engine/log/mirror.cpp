@@ -37,16 +37,19 @@ Result<Log> open_to_read(const std::filesystem::path& path, const MirrorOptions&
     return Log::open(path, open);
 }
 
-// A stale mirror may hold the only intact copy of older records.
-Result<void> check_sound(const pool::Pairing& pairing, const MirrorOptions& options) {
-    const auto opened = open_to_read(pairing.pool.path, options);
+// A stale or destroyed file may still hold the only intact copy of some records.
+Result<void> check_replaceable(const pool::Pairing& pairing, Side side,
+                               const MirrorOptions& options) {
+    std::error_code error;
+    if (std::filesystem::file_size(pairing.of(side).path, error) == 0 || error) return {};
+    const auto opened = open_to_read(pairing.of(opposite(side)).path, options);
     const auto found = opened.and_then([](const Log& log) { return log.check(); });
     if (!found) return fail(found.error());
     const auto loss = std::ranges::find_if(
         *found, [](const Damage& one) { return !one.repairable && one.verdict != "gap"; });
     if (loss == found->end()) return {};
     return fail({Errc::corrupt,
-                 log::words_of(*loss) + "; the stale mirror " + pool::quoted(pairing.mirror.path) +
+                 log::words_of(*loss) + "; " + pool::quoted(pairing.of(side).path) +
                      " may still have these bytes, so it was kept: move it away to rebuild it",
                  loss->lsn, loss->range});
 }
@@ -63,9 +66,8 @@ Result<RepairReport> repair(const std::filesystem::path& path, const MirrorOptio
     if (!pairing->error) return repair_both(path, options);
     if (!pairing->replaceable) return fail(*pairing->error);
     const Side side = *pairing->replaceable;
-    if (pairing->error->code == Errc::mirror_mismatch)
-        if (auto sound = check_sound(*pairing, options); !sound)
-            return fail(std::move(sound.error()));
+    if (auto safe = check_replaceable(*pairing, side, options); !safe)
+        return fail(std::move(safe.error()));
     const std::filesystem::path& target = pairing->of(side).path;
     return pool::make_partner(pairing->of(opposite(side)).path, target, side,
                               pairing->of(side).open_error == 0, options.lock_timeout)

@@ -113,7 +113,9 @@ Manager::~Manager() {
     }
     for (const ServiceId id : participants_.ids()) participants_.find(id)->manager_ = nullptr;
     if (!log_.has_pool()) return;
-    if (auto closed = log_.pool().log().close(); !closed && closed.error().code == Errc::replaced)
+    if (auto closed = log_.pool().log().close();
+        !closed &&
+        (closed.error().code == Errc::replaced || closed.error().code == Errc::mirror_lost))
         reporter_.alarm(closed.error().message);
 }
 

@@ -26,19 +26,38 @@ Result<std::unique_ptr<Mirror>> Mirror::open(const std::filesystem::path& named,
     auto repaired = reconcile(*pairing, mirror->pool_, mirror->file_, scope);
     if (!repaired) return fail(std::move(repaired.error()));
     mirror->repaired_ = std::move(*repaired);
+    mirror->catalogue_offset_ = pairing->catalogue.offset;
     return mirror;
+}
+
+// Both files may be corrupt in libpmemobj's bytes, at different places.
+Result<Probed> Mirror::probe_and_borrow() {
+    std::vector<ByteRange> taken;
+    for (;;) {
+        auto probed = probe(file_.path, file_.descriptor);
+        if (probed || !probed.error().range) return probed;
+        const ByteRange range = *probed.error().range;
+        if (range.offset_bytes + range.length_bytes > catalogue_offset_ ||
+            std::ranges::find(taken, range) != taken.end() || !file_.copy_from(pool_, range))
+            return probed;
+        taken.push_back(range);
+        borrowed_ = as_difference(Side::mirror, probed.error());
+    }
 }
 
 bool Mirror::restore_pool(const Error& error) {
     const auto difference = as_difference(Side::pool, error);
-    const auto sound = probe(file_.path, file_.descriptor);
-    if (!difference || !sound || !restore_pmemobj_bytes(pool_, file_, *sound)) return false;
+    if (!difference) return false;
+    const auto sound = probe_and_borrow();
+    if (!sound || !restore_pmemobj_bytes(pool_, file_, *sound)) return false;
     repaired_.push_back(*difference);
     return true;
 }
 
 Result<void> Mirror::follow(const Probed& of_pool, Space& space) {
-    if (const auto difference = check_pmemobj_bytes(pool_.path, file_.path)) {
+    // What was borrowed may hold a transaction that libpmemobj has rolled back since.
+    if (const auto difference =
+            borrowed_ ? borrowed_ : check_pmemobj_bytes(pool_.path, file_.path)) {
         if (auto done = restore_pmemobj_bytes(file_, pool_, of_pool); !done) return done;
         repaired_.push_back(*difference);
     }
@@ -64,9 +83,11 @@ Result<void> Mirror::follow(const Probed& of_pool, Space& space) {
     space.mirror = mapping_->base();
     space.find_unreadable = find_unreadable;
 
-    // libpmemobj may have rolled a row back.
+    // libpmemobj may have rolled a row back, and the open may have replaced a superblock.
     const format::Catalogue& catalogue = *space.catalogue;
-    for (const Bytes rows : {Bytes(std::as_bytes(std::span(catalogue.streams))),
+    for (const Bytes rows : {Bytes(std::as_bytes(std::span(&catalogue.superblock_a, 1))),
+                             Bytes(std::as_bytes(std::span(&catalogue.superblock_b, 1))),
+                             Bytes(std::as_bytes(std::span(catalogue.streams))),
                              Bytes(std::as_bytes(std::span(catalogue.services))),
                              Bytes(std::as_bytes(std::span(&catalogue.medium, 1)))}) {
         const uint64_t offset = space.offset_of(rows.data());

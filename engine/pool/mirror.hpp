@@ -55,12 +55,15 @@ class Mirror {
   private:
     Mirror(LockedFile pool, std::unique_ptr<PoolLock> lock, const std::filesystem::path& path)
         : pool_(std::move(pool)), lock_(std::move(lock)), file_{lock_->descriptor(), path} {}
+    Result<Probed> probe_and_borrow();
     Error lost(const std::string& predicate) const;
 
     const LockedFile pool_;
     const std::unique_ptr<PoolLock> lock_;
     const LockedFile file_;
     Descriptor synced_{-1};  // It is open with O_DSYNC.
+    uint64_t catalogue_offset_ = 0;
+    std::optional<Difference> borrowed_;  // The last of the ranges that probe_and_borrow() took.
     Probed probed_;
     std::vector<Difference> repaired_;
     std::unique_ptr<FileMapping> mapping_;

@@ -1,6 +1,7 @@
 #include "pool/mirror_setup.hpp"
 
 #include <fcntl.h>
+#include <sys/stat.h>
 
 #include <cerrno>
 
@@ -40,6 +41,27 @@ Result<void> write_epoch(const LockedFile& file, const FoundCatalogue& catalogue
 Result<std::unique_ptr<PoolLock>> lock(const std::filesystem::path& path,
                                        std::chrono::milliseconds timeout) {
     return PoolLock::acquire(path, PoolLock::Access::write, deadline_after(timeout));
+}
+
+// A link may be what puts the file on another device, so the file behind it is the one to make.
+std::filesystem::path follow_links(std::filesystem::path path) {
+    constexpr int kLinksMax = 40;
+    for (int links = 0; links < kLinksMax; ++links) {
+        std::error_code error;
+        const std::filesystem::path next = std::filesystem::read_symlink(path, error);
+        if (error) break;
+        path = path.parent_path() / next;
+    }
+    return path;
+}
+
+// The users of one file need the other too. Only root can give a file away, and another caller's
+// file stays private unless it can join the group.
+void copy_access(int from, int to) {
+    struct stat status = {};
+    if (::fstat(from, &status) == 0 && (::fchown(to, status.st_uid, status.st_gid) == 0 ||
+                                        ::fchown(to, static_cast<uid_t>(-1), status.st_gid) == 0))
+        ::fchmod(to, status.st_mode & DEFFILEMODE);
 }
 
 Result<void> check_adoptable(const Member& own, const Member& other) {
@@ -82,6 +104,7 @@ Result<void> make_partner(const std::filesystem::path& source, const std::filesy
             const int number = errno;
             return fail(system_error(number, "create " + quoted(target)));
         }
+        copy_access(from.descriptor, file.get());
         const LockedFile to{file.get(), target};
         return to.resize(pool->file_bytes())
             .and_then([&] {
@@ -91,8 +114,9 @@ Result<void> make_partner(const std::filesystem::path& source, const std::filesy
             .and_then([&] { return write_epoch(to, catalogue, epoch); })
             .and_then([&] { return write_rows(to, catalogue, *target_row); });
     };
-    if (replaces) ::unlink(target.c_str());
-    return create_file(target, fill)
+    const std::filesystem::path place = follow_links(target);
+    if (replaces) ::unlink(place.c_str());
+    return create_file(place, fill)
         .and_then([&] { return write_epoch(from, catalogue, epoch); })
         .and_then([&] { return write_rows(from, catalogue, *source_row); })
         .and_then([&] { return pool->close(); });

@@ -72,18 +72,46 @@ bool is_located(const Member& member) {
     return member.catalogue && (!member.catalogue->one_copy || member.epoch);
 }
 
-// A file that has lost all that identifies it is replaced only if it looks like the other one.
-bool resembles(const std::filesystem::path& destroyed, const std::filesystem::path& sound) {
+// Segment headers are checksummed with the pool id, so they identify a file without a catalogue.
+bool has_segment_of(const std::filesystem::path& path, const format::Superblock& superblock) {
+    const Descriptor file(::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
+    uint32_t segment = 0;
+    for (const auto& extent : std::span(superblock.extents).first(superblock.extent_count))
+        for (uint64_t n = 0; n < extent.segment_count; ++n, ++segment)
+            for (const size_t copy : format::kHeaderOffset) {
+                const auto header = read_at<format::SegmentHeader>(
+                    file.get(), extent.file_offset + n * superblock.segment_bytes + copy);
+                if (header && header->generation != 0 &&
+                    format::same_bytes(*header, format::segment_header(superblock.pool_id, segment,
+                                                                       header->generation)))
+                    return true;
+            }
+    return false;
+}
+
+// A file without a catalogue or segment is replaced only if it is empty, or if libpmemobj's header
+// shows that it was this pool's.
+bool is_remnant(const std::filesystem::path& destroyed, const std::filesystem::path& sound) {
     std::error_code error;
     const uint64_t bytes = std::filesystem::file_size(destroyed, error);
-    if (error) return false;
-    if (bytes == 0 || bytes == std::filesystem::file_size(sound, error)) return true;
-    const auto start_of = [](const std::filesystem::path& path) {
+    if (error || bytes == 0) return !error;
+    const auto id_in = [](const std::filesystem::path& path) {
         constexpr uint64_t kPartIdOffset = 40;
         const Descriptor file(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
-        return read_at<format::PoolId>(file.get(), kPartIdOffset);
+        return read_at<format::PoolId>(file.get(), kPartIdOffset).value_or(format::PoolId{});
     };
-    return start_of(destroyed) == start_of(sound);
+    const format::PoolId id = id_in(destroyed);
+    return id != format::PoolId{} && id == id_in(sound);
+}
+
+// The folder from which a path with ".." began may be removed later.
+std::filesystem::path without_dot_dot(const std::filesystem::path& path, std::error_code& error) {
+    std::filesystem::path result;
+    for (const std::filesystem::path& part : std::filesystem::absolute(path, error)) {
+        result /= part;
+        if (part == ".." && !error) result = std::filesystem::weakly_canonical(result, error);
+    }
+    return result;
 }
 
 // Finds what is wrong with a pair, as it is seen from the file that the caller has named.
@@ -104,8 +132,11 @@ class Judge {
         else if (number != 0)
             lose("cannot be opened (" + std::generic_category().message(number) + ")",
                  number == ENOENT);
+        else if (!other_.id() && is_located(own_) &&
+                 has_segment_of(other_.path, own_.catalogue->superblock))
+            return;  // Reconciling gives it a catalogue again.
         else if (!other_.id())
-            lose("is destroyed, or is not a pool", resembles(other_.path, own_.path));
+            lose("is destroyed, or is not a pool", is_remnant(other_.path, own_.path));
         else if (other_.id() != own_.id())
             mismatch(subject_ + " belongs to another pool; put the right file there, or " +
                      pair_anew());
@@ -154,7 +185,9 @@ class Judge {
         const std::string remedy =
             is_replaceable ? "if its device is mounted, rebuild it with: cinnabar check --repair " +
                                  quoted(own_.path) + ", or "
-                           : "put the right file there, or ";
+                           : "put the right file there, or move this one away and run cinnabar "
+                             "check --repair " +
+                                 quoted(own_.path) + ", or ";
         pairing_.error =
             fail(Errc::mirror_lost, subject_ + " " + predicate + "; " + remedy + pair_anew())
                 .value();
@@ -293,7 +326,7 @@ Result<MirrorRow> mirror_row(const format::PoolId& id, Side own,
     row.pool_id = id;
     row.is_mirror = own == Side::mirror ? 1 : 0;
     std::error_code error;
-    const std::string absolute = other.empty() ? other : std::filesystem::absolute(other, error);
+    const std::string absolute = other.empty() ? other : without_dot_dot(other, error);
     if (error) return fail(system_error(error.value(), "find " + quoted(other)));
     if (absolute.size() >= row.other.size() || absolute.find('\0') != std::string::npos)
         return fail(Errc::invalid_argument,

@@ -132,8 +132,9 @@ Result<void> Pool::Impl::check_path() const {
     if (!watch || read_only) return {};
     auto found = watch->check_path();
     if (!found && mirror)
-        found.error().message += ". Its mirror " + quoted(mirror->path()) +
-                                 " has them: run cinnabar check --repair on that";
+        found.error().message = name + " was removed or replaced while it was open; its mirror " +
+                                quoted(mirror->path()) +
+                                " has the records: run cinnabar check --repair on that";
     return found && mirror ? mirror->check_path() : found;
 }
 

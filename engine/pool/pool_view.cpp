@@ -83,6 +83,10 @@ Result<void> PoolView::map_despite(Error error, const OpenOptions& options) {
     if (!uses_mirror()) return fail(std::move(error));
     const auto sound = probe(pairing_->mirror.path, mirror_file_.get());
     refusal_ = as_difference(Side::pool, error);
+    if (refusal_ && !sound)
+        error.message =
+            "libpmemobj's bytes are corrupt in both " + quoted(path_) +
+            " and its mirror; run cinnabar check --repair, and if that fails, cinnabar salvage";
     if (!refusal_ || !sound) return fail(std::move(error));
     medium_ = medium_of(*sound, options.emulate, options.modelled);
     catalogue_offset_ = pairing_->catalogue.offset;

@@ -80,6 +80,7 @@ struct ObjectId {
 };
 
 constexpr const char* kHalf = "its creation was interrupted, or its header is corrupt";
+constexpr const char* kByMirror = "; if it had a mirror, run cinnabar check --repair on that";
 
 class Prober {
   public:
@@ -110,11 +111,12 @@ class Prober {
     tl::unexpected<Error> refuse(Errc code, const std::string& predicate) {
         return fail(code, name_ + " " + predicate);
     }
-    tl::unexpected<Error> corrupt(uint64_t offset, uint64_t length, const std::string& what) {
+    tl::unexpected<Error> corrupt(uint64_t offset, uint64_t length, const std::string& what,
+                                  const char* advice = "") {
         Error error{Errc::corrupt,
                     name_ + " is corrupt: " + what + " (bytes " + std::to_string(offset) + " to " +
                         std::to_string(offset + length) +
-                        "); restore it from a backup, or run cinnabar salvage",
+                        "); restore it from a backup, or run cinnabar salvage" + advice,
                     std::nullopt, ByteRange{offset, length}};
         return fail(std::move(error));
     }
@@ -200,7 +202,8 @@ Result<void> Prober::check_header() {
         return refuse_head({0, kSignature.size()}, "does not begin with libpmemobj's signature",
                            Errc::not_a_pool,
                            "is not a pool, or its header and superblocks are corrupt: it has no "
-                           "libpmemobj signature and no valid superblock; check the path");
+                           "libpmemobj signature and no valid superblock; check the path" +
+                               std::string(kByMirror));
     if (found_.file_bytes < kMetadataBytes)
         return refuse(Errc::truncated,
                       "has " + std::to_string(found_.file_bytes) +
@@ -389,7 +392,7 @@ Result<void> Prober::refuse_both(const Superblock& a, const Superblock& b) {
     if (agree && a.endian_mark == format::kEndianMark)
         if (auto done = check_versions(); !done) return done;
     return corrupt(found_.catalogue_offset, kCopyBOffset + sizeof(Superblock),
-                   "neither copy of its superblock is valid");
+                   "neither copy of its superblock is valid", kByMirror);
 }
 
 Result<void> Prober::check_versions() {

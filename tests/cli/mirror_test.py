@@ -106,6 +106,8 @@ class Mirrored(ProgramTest):
         for lost, left in ((self.mirror, self.pool), (self.pool, self.mirror)):
             os.unlink(lost)
             self.expect_one_usable_file(left, "mirror_lost", IO)
+            self.expect(IO if left == self.mirror else 0, "dump", left, "--stream", "s", "--follow",
+                        "--timeout", 0)
             self.assertEqual(self.ok_json("check", left, "--repair")["rebuilt"], lost)
         self.expect_every_record(self.pool)
 

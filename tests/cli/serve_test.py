@@ -47,6 +47,14 @@ class Serve(NodesTest):
         self.assertEqual(process.wait(20), IO)
         self.assertIn("was removed while it was open", self.said(9))
 
+    def test_it_fails_at_the_end_if_its_mirror_was_removed(self):
+        self.ok("mirror", "9.pool", "twin")
+        process = self.serve()
+        pathlib.Path("twin").unlink()
+        process.terminate()
+        self.assertEqual(process.wait(20), IO)
+        self.assertIn("twin' was removed or replaced", self.said(9))
+
     def test_what_is_wrong_with_its_file_is_said_with_the_line(self):
         self.serve(CONFIG + METRICS)
         self.ok("create", "8.pool", "--size", "16M", "--segment-size", "64K")

@@ -220,6 +220,54 @@ TEST_P(MirroredPool, EachFileMakesUpForTheOther) {
     expect_sound();
 }
 
+TEST_P(MirroredPool, AFileWithoutItsCatalogueStillGivesItsFrames) {
+    const Anatomy anatomy(path_);
+    for (const fs::path& headless : {path_, mirror_}) {
+        const fs::path other = headless == path_ ? mirror_ : path_;
+        overwrite(headless, 0, pattern(1, anatomy.all_segments[0]));
+        flip_byte(other, anatomy.frame("s", lsns_[50].value) + 40);
+        expect_all_records(other);
+        EXPECT_EQ(must(repair_pool(other)).rebuilt, fs::path());
+        expect_sound();
+    }
+}
+
+TEST_P(MirroredPool, ARemnantIsKeptWhileTheOtherFileIsCorrupt) {
+    flip_byte(path_, Anatomy(path_).frame("s", lsns_[5].value) + 40);
+    fs::resize_file(mirror_, 8192);
+    EXPECT_EQ(code_of(repair_pool(path_)), Errc::corrupt);
+    EXPECT_EQ(fs::file_size(mirror_), 8192U);
+}
+
+TEST_P(MirroredPool, TheHeadsOfBothFilesAreRepairedAtOnce) {
+    const uint64_t catalogue = Anatomy(path_).catalogue;
+    for (const fs::path& file : {path_, mirror_}) {
+        overwrite(file, file == path_ ? 1273856 : 2328576, pattern(1, 8192));  // Transaction logs.
+        flip_byte(file, catalogue + (file == path_ ? 40 : 41));
+    }
+    must(repair_pool(path_));
+    expect_sound();
+}
+
+TEST_P(MirroredPool, ARebuiltFileIsBehindItsLinkAndHasThePoolsMode) {
+    constexpr auto kMode = fs::perms::owner_read | fs::perms::owner_write | fs::perms::group_read;
+    fs::permissions(path_, kMode);
+    fs::create_directory(folder_ / "device");
+    fs::remove(mirror_);
+    fs::create_symlink("device/mirror", mirror_);
+    must(repair_pool(path_));
+    fs::resize_file(mirror_, 0);
+    must(repair_pool(path_));
+    EXPECT_TRUE(fs::is_symlink(mirror_));
+    EXPECT_EQ(fs::status(folder_ / "device" / "mirror").permissions(), kMode);
+    expect_sound();
+
+    fs::create_directory(folder_ / "start");
+    must(set_mirror(folder_ / "start/../pool", folder_ / "start/../second"));
+    fs::remove(folder_ / "start");
+    EXPECT_EQ(open().mirror(), folder_ / "second");
+}
+
 TEST_P(MirroredPool, AFrameThatIsCorruptInBothIsReportedAndKept) {
     const uint64_t frame = Anatomy(path_).frame("s", lsns_[5].value);
     flip_byte(path_, frame + 40);
@@ -295,6 +343,8 @@ TEST_P(MirroredPool, ALostFileIsReportedAndRebuilt) {
     overwrite(path_, 0, std::vector<std::byte>(kPoolBytes));
     expect_all_records(mirror_);
     EXPECT_EQ(code_of(Log::open(mirror_, options())), Errc::mirror_lost);
+    EXPECT_EQ(code_of(repair_pool(mirror_)), Errc::mirror_lost) << "a size proves nothing";
+    fs::resize_file(path_, 0);
     EXPECT_EQ(must(repair_pool(mirror_)).rebuilt, path_);
     append(5);
     expect_sound();

@@ -75,12 +75,13 @@ Json json_of(const Damage& damage) {
 
 std::string text_of(const Damage& damage) {
     std::string text = damage.verdict + " in ";
-    text += damage.stream.empty() ? "the pool" : "stream '" + damage.stream + "'";
+    const std::string file = damage.in_mirror ? "the mirror" : "the pool";
+    text += damage.stream.empty() ? file : "stream '" + damage.stream + "'";
     if (damage.lsn) text += " at LSN " + std::to_string(damage.lsn->value);
     if (damage.range.length_bytes != 0)
         text += ", file bytes " + std::to_string(damage.range.offset_bytes) + " to " +
                 std::to_string(damage.range.offset_bytes + damage.range.length_bytes) +
-                (damage.in_mirror ? " of the mirror" : "");
+                (damage.in_mirror && !damage.stream.empty() ? " of the mirror" : "");
     return damage.repairable ? text + "; repairable" : text;
 }
 

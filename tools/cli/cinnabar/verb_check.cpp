@@ -14,7 +14,7 @@ namespace {
 // Says how much is corrupt, and what to do first.
 std::string advice_on(const std::vector<Damage>& places) {
     if (places.size() == 1 && places[0].verdict == "missing_mirror")
-        return "is intact, but is the only usable copy; the warning above gives the remedy";
+        return "has no corruption, but no partner that matches it; the warning above says why";
     const std::string count = "is corrupt in " + count_text(places.size(), "place");
     if (std::ranges::all_of(places, &Damage::repairable))
         return count + ", but nothing is lost; restore it with: cinnabar check --repair";
@@ -100,8 +100,9 @@ Result<Json> repair(const PoolOptions& options) {
         one.repairable = false;  // The line would otherwise end with that word.
         if (!options.json) put_line("repaired " + text_of(one));
     }
-    if (!options.json && !report->rebuilt.empty())
-        put_line("rebuilt '" + report->rebuilt.string() + "'");
+    if (report->rebuilt.empty()) return out;
+    if (!options.json) put_line("rebuilt '" + report->rebuilt.string() + "'");
+    say_if_on_one_device(options.path, report->rebuilt);
     return out;
 }
 

@@ -196,6 +196,14 @@ ExitCode dump(const DumpVerb& verb) {
     const bool json = verb.pool.json;
     auto log = verb.pool.open(true);
     if (!log) return end_with(log.error(), json);
+    if (std::error_code ignored;
+        verb.follow && log->report().mirror_error &&
+        std::filesystem::equivalent(verb.pool.path, log->mirror(), ignored))
+        return end_with({Errc::mirror_lost,
+                         "a mirror cannot be followed without its pool; dump it without --follow",
+                         {},
+                         {}},
+                        json);
     auto stream = find_stream(*log, verb.stream);
     if (!stream) return end_with(stream.error(), json);
     auto reader = open_reader(verb, *log, *stream);

@@ -33,7 +33,7 @@ struct MirrorVerb {
         } else if (none) {
             say("'" + pool.path + "' has no mirror now; no file was removed");
         } else if (is_change) {
-            say("'" + pool.path + "' is mirrored in '" + mirror + "'");
+            say("'" + pool.path + "' and '" + file + "' hold the same log now");
         } else if (mirror.empty()) {
             say("'" + pool.path + "' has no mirror; to set one: cinnabar mirror " + pool.path +
                 " FILE");
