@@ -100,7 +100,7 @@ Result<void> PoolView::correct_from_mirror(Scope scope) {
     std::erase_if(found, [](const Difference& one) { return one.wrong != Side::pool; });
     if (has_writer()) return {};
     if (refusal_ || (corrupt != 0 && was_closed(*space_)))
-        notes_.push_back(
+        notes_.emplace_back(
             "the pool or its mirror is corrupt, and the other file was read instead; run cinnabar "
             "check --repair");
     if (found.empty()) return {};

@@ -151,7 +151,7 @@ class CrashLog(ProgramTest):
         self.assertTrue(os.path.exists(page))
         self.assertFalse(os.path.exists(os.path.join(self.folder, "violation-10.html")))
         self.assertIn("\nVIOLATION: appending, cache_line: crash at second_fence: ", out)
-        self.assertRegex(out, r"\nINCOMPLETE: interrupted by a signal \(Interrupt\); 45 of 45 "
+        self.assertRegex(out, r"\nINCOMPLETE: interrupted by a signal \(Interrupt\); 47 of 47 "
                               r"runs had finished\nseed 1, ")
         self.assertIn("cinnabar: violations were found; see the report\n", said)
 

@@ -19,11 +19,11 @@ constexpr std::string_view kPoison = "this page cannot be read";
 
 }  // namespace
 
-extern "C" int madvise(void* at, size_t length, int advice) noexcept {
-    const auto result = static_cast<int>(::syscall(SYS_madvise, at, length, advice));
+extern "C" int madvise(void* addr, size_t len, int advice) noexcept {
+    const auto result = static_cast<int>(::syscall(SYS_madvise, addr, len, advice));
     if (result != 0 || advice != MADV_POPULATE_READ || !has_poison) return result;
-    for (size_t page = 0; page < length; page += 4096)
-        if (std::string_view(static_cast<char*>(at) + page, kPoison.size()) == kPoison) {
+    for (size_t page = 0; page < len; page += 4096)
+        if (std::string_view(static_cast<char*>(addr) + page, kPoison.size()) == kPoison) {
             errno = EHWPOISON;
             return -1;
         }

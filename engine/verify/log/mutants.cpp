@@ -225,7 +225,7 @@ constexpr Known kKnown[] = {
     {"truncation_not_accepted", "interrupted_truncation"},
     {"mirror_not_forced", "mirroring"},
     {"mirror_not_forced_page", "mirroring"},
-    {"mirror_tail_kept", "mirroring"},
+    {"mirror_tail_kept", "interrupted_mirroring"},
     {"feature_not_set", "atomic_batches"},
     {"truncation_not_finished", "truncating"},
     {"running_sync_joined_page", "sharing_syncs"},
