@@ -26,7 +26,7 @@ class ArchivePins {
             auto pinned = stream_.pin(lsn);
             if (!pinned) return fail(pinned.error());
             ordinals_.push_back(pinned->ordinal);
-            const auto mended = pool::mend_in_memory(*stream_.space(), pinned->life, range.end);
+            const auto repaired = pool::repaired_copy(*stream_.space(), pinned->life, range.end);
             if (auto done =
                     archive.store(stream_.stream(), pinned->life, std::min(range.end, lsn + span));
                 !done)

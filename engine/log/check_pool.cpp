@@ -117,7 +117,7 @@ void check_headers(const pool::Space& space, const std::vector<CheckedStream>& s
 void check_frames(const pool::Space& space, format::SegmentLife life, const CheckedStream& stream,
                   std::vector<Damage>& damage) {
     const uint64_t file_offset = space.offset_of(space.segments[life.segment]);
-    const auto mended = pool::mend_in_memory(space, life, stream.end);
+    const auto repaired = pool::repaired_copy(space, life, stream.end);
     uint64_t offset = format::kFramesOffset;
     while (offset < life.segment_bytes && life.lsn_at(offset) < stream.end) {
         const format::Seen seen = format::look(life, offset, true);

@@ -251,7 +251,7 @@ class Engine final : public EngineBase, public Grower::Target {
             const uint64_t end = core->published();
             auto last = core->pin(end - format::kLineBytes);
             if (!last) continue;
-            const auto mended = pool::mend_in_memory(*medium_.present_space(), last->life, end);
+            const auto repaired = pool::repaired_copy(*medium_.present_space(), last->life, end);
             const bool verifies = verifies_below(last->life, end);
             core->unpin(last->ordinal);
             if (!verifies)

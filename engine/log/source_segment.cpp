@@ -33,8 +33,8 @@ Result<SourceSegment> open_source(const pool::Space& old, const PoolSurvey& surv
     source.file_offset = old.offset_of(source.life.base);
     source.life.discarded = stream.discarded;
     source.life.unreadable = old.unreadable_in(source.life.base, old.segment_bytes);
-    source.mended = std::make_shared<const std::vector<std::byte>>(
-        pool::mend_in_memory(old, source.life, stream.end));
+    source.repaired = std::make_shared<const std::vector<std::byte>>(
+        pool::repaired_copy(old, source.life, stream.end));
     return source;
 }
 

@@ -62,7 +62,7 @@ struct SourceSegment {
     format::SegmentLife life;
     uint64_t file_offset = 0;
     std::shared_ptr<const ArchivedSegment> archived = {};
-    std::shared_ptr<const std::vector<std::byte>> mended = {};  // See pool::mend_in_memory.
+    std::shared_ptr<const std::vector<std::byte>> repaired = {};  // See pool::repaired_copy.
 
     // The frame at `lsn`. Errors: corrupt.
     Result<format::Seen> frame_at(const StreamSurvey& stream, uint64_t lsn) const;

@@ -317,7 +317,7 @@ std::vector<Difference> compare_pages(const Space& space, ByteRange range) {
     return found;
 }
 
-std::vector<std::byte> mend_in_memory(const Space& space, SegmentLife& life, uint64_t end_lsn) {
+std::vector<std::byte> repaired_copy(const Space& space, SegmentLife& life, uint64_t end_lsn) {
     if (space.mirror == nullptr) return {};
     std::vector<Difference> lacking = compare_frames(space, life, "", end_lsn);
     std::erase_if(lacking, [](const Difference& one) { return one.wrong != Side::pool; });

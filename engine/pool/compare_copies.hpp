@@ -52,7 +52,7 @@ std::vector<Difference> compare_pages(const Space& space, ByteRange range);
 // If the space has a mirror with frames below `end_lsn` that the pool lacks, this copies the
 // segment to memory, adds those frames, and points `life` at the copy, which it returns. Otherwise
 // it returns no bytes. `life` may come from an earlier mapping of the space.
-std::vector<std::byte> mend_in_memory(const Space& space, format::SegmentLife& life,
-                                      uint64_t end_lsn);
+std::vector<std::byte> repaired_copy(const Space& space, format::SegmentLife& life,
+                                     uint64_t end_lsn);
 
 }  // namespace cinnabar::pool

@@ -1,4 +1,4 @@
-// Makes, pairs and unpairs the files of a mirrored pool that nobody has open. cinnabar/mirror.hpp
+// Makes, pairs and unpairs the files of a mirrored pool that has no writer. cinnabar/mirror.hpp
 // has the guarantees and the errors.
 #pragma once
 
