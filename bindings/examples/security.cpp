@@ -12,5 +12,7 @@ cinnabar::GrpcOptions with_security(cinnabar::GrpcOptions options) {
                                        setting("CINNABAR_CERTIFICATE"), setting("CINNABAR_KEY")};
     options.plain_text = files.authority.empty() && files.certificate.empty() && files.key.empty();
     if (!options.plain_text) options.certificates = files;
+    if (const std::string endpoints = setting("CINNABAR_ETCD"); !endpoints.empty())
+        options.etcd = {.endpoints = {endpoints}, .certificates = files};
     return options;
 }

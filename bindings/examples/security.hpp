@@ -1,4 +1,5 @@
-// The examples use certificates if the environment names them, and plain text otherwise.
+// The examples use certificates if the environment names them, and plain text otherwise. They
+// decide in etcd if CINNABAR_ETCD lists its endpoints.
 #pragma once
 
 #include <cinnabar/grpc.hpp>

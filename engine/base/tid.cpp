@@ -16,6 +16,7 @@ std::optional<uint64_t> number_of_bits(std::string_view text, int bits) {
 }  // namespace
 
 std::string text_of(NodeId node) {
+    if (node == kEtcdNode) return "etcd";
     return (node.has_log() ? "" : "~") + std::to_string(node.value & ~NodeId::kWithoutLog);
 }
 

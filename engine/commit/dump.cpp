@@ -138,6 +138,7 @@ void Termination::dump(JsonObject& json) const {
     json.add("unanswered", uint64_t{unanswered_inquiries_})
         .add("owing", ack_to_.value)
         .add("lost_there", uint64_t{coordinator_cannot_know_})
+        .add("unregistered", uint64_t{register_cannot_know_})
         .add("unknowable", uint64_t{needs_operator_})
         .add("resolved", uint64_t{heuristic_})
         .add("mismatch", uint64_t{mismatch_});

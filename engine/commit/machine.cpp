@@ -277,8 +277,10 @@ Message Machine::reply_to(NodeId asker, const Inquiry& m) const {
                                                    : Mutant::forgotten_means_aborted);
     if (is_honest && decided_.contains(m.tid)) return has(Outcome::committed);
     if (m.is_prepared && undone_.contains(m.tid)) return has(Outcome::aborted, unknown);
-    if (who && m.is_prepared && (is_in_doubt || who == Answer::ask_register))
-        return Unanswered{m.tid, *who};
+    if (m.is_prepared && who == Answer::ask_register)
+        return Unanswered{m.tid, *who,
+                          write_offs_.covers(m.voter, m.coordinator) ? NodeLife{} : m.coordinator};
+    if (who && is_in_doubt) return Unanswered{m.tid, *who};
     const bool has_aborted_here = m.coordinator == options_.self && aborted_.contains(m.tid);
     const bool may_presume = (m.is_prepared || m.is_owner) && !who &&
                              !(is_honest && write_offs_.covers(m.voter, m.coordinator));

@@ -106,6 +106,9 @@ enum class Answer : uint8_t {
 struct Unanswered {
     Tid tid;
     Answer answer = Answer::in_progress;
+    // With `ask_register`, the incarnation to ask about, if the register's answer can be relied on.
+    // It is not sent: the transport uses it to ask for a node that has no register.
+    NodeLife coordinator = {};
 };
 struct Debt {
     NodeLife node;
@@ -129,6 +132,7 @@ struct HandedOver {
     // What the last of them has called, so far. Its vote follows, or is asked for.
     std::vector<Report> reports = {};
     std::chrono::milliseconds time_left{0};  // of the transaction, as whoever sends it knows
+    uint64_t key = 0;  // The secret that the new owner needs for its calls. The node fills it in.
 };
 using Message = std::variant<Prepare, Voted, Commit, Ended, Acknowledged, Inquiry, Unanswered,
                              Decide, HandedOver>;

@@ -28,6 +28,10 @@ class Termination {
     void require_operator(const Step& step);
 
     bool coordinator_cannot_know() const { return coordinator_cannot_know_; }
+    // The register has not met the coordinator, which may be deciding in its own log. The node
+    // keeps asking both, but an operator need not wait for the register.
+    void on_unknown_to_register() { register_cannot_know_ = true; }
+    bool register_cannot_know() const { return register_cannot_know_; }
     bool needs_operator() const { return needs_operator_; }
 
     // An operator has decided, and the true outcome is not known yet.
@@ -54,6 +58,7 @@ class Termination {
     uint32_t unanswered_inquiries_ = 0;
     NodeId ack_to_;
     bool coordinator_cannot_know_ = false;
+    bool register_cannot_know_ = false;
     bool needs_operator_ = false;  // Never true together with heuristic_.
     bool heuristic_ = false;
     bool mismatch_ = false;  // Never true together with heuristic_.

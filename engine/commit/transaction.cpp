@@ -624,6 +624,8 @@ void Transaction::on_inquiry(const NodeLife& from, const Step& step) {
 
 void Transaction::on_answer(const NodeLife& from, Answer answer, const Step& step) {
     if (answer == Answer::dropped) return on_peer_lost(from, step);
+    if (from.node == step.node.decision_register && answer == Answer::not_mine)
+        termination_.on_unknown_to_register();
     if (answer == Answer::in_progress) termination_.on_coordinator_alive();
     // A prepared node with a log never drops the transaction.
     if (is_prepared() && step.node.self.node.has_log()) {

@@ -53,8 +53,9 @@ std::vector<NodeId> Transaction::awaited(NodeId decision_register) const {
     if (!inquires || termination_.needs_operator()) return nodes;
     if (!coordinator_.awaits_register() && !termination_.coordinator_cannot_know())
         nodes.push_back(coordinator().node);
-    if (decision_register.value != 0 && (coordinator_.awaits_register() || is_prepared()))
-        nodes.push_back(decision_register);
+    const bool asks_register =
+        coordinator_.awaits_register() || (is_prepared() && !termination_.register_cannot_know());
+    if (decision_register.value != 0 && asks_register) nodes.push_back(decision_register);
     return nodes;
 }
 

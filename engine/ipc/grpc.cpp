@@ -12,6 +12,7 @@
 #include "ipc/headroom.hpp"
 #include "ipc/operator.hpp"
 #include "ipc/peers.hpp"
+#include "ipc/register_driver.hpp"
 #include "ipc/trust.hpp"
 #include "node/opening.hpp"
 
@@ -68,8 +69,9 @@ template struct InterceptorAccess<&grpc::ServerBuilder::interceptor_creators_>;
 // The parts of a connected node, in the order in which they need each other.
 class Connected final : public node::Transport {
   public:
-    Connected(const GrpcOptions& options, Trust trust)
+    Connected(const GrpcOptions& options, Trust trust, std::unique_ptr<RegisterDriver> driver)
         : add_arguments_(options.channel_arguments),
+          register_(std::move(driver)),
           trust_(std::move(trust)),
           peers_(std::make_shared<Peers>(options, connect(), trust_)),
           sessions_(*peers_, trust_),
@@ -85,11 +87,13 @@ class Connected final : public node::Transport {
     // First nobody calls any more, then nobody is there, then the node ends.
     ~Connected() override {
         if (!node_) return;
+        is_closing_ = true;
         calls_.close();
         manager_->acks().flush();
         peers_->close();
         if (server_) server_->Shutdown(std::chrono::system_clock::now());
         server_.reset();
+        if (register_) register_->close();
         node_.reset();
     }
 
@@ -113,15 +117,48 @@ class Connected final : public node::Transport {
         if (auto own = trust->check_own(self); !own) return fail(own.error());
         for (const std::string& address : options.peers)
             if (auto right = trust->check_address(address); !right) return fail(right.error());
-        return std::make_unique<Connected>(options, std::move(*trust));
+        auto driver = options.etcd ? RegisterDriver::make(*options.etcd) : nullptr;
+        if (!driver) return fail(std::move(driver.error()));
+        return std::make_unique<Connected>(options, std::move(*trust), std::move(*driver));
     }
 
-    void begin(std::unique_ptr<node::Manager> manager, const GrpcOptions& options) {
+    Result<void> begin(std::unique_ptr<node::Manager> manager, const GrpcOptions& options,
+                       bool is_restored) {
+        const auto forward = [this](NodeId to, const commit::Message& message) {
+            peers_->send({to, message});
+        };
+        if (auto done = register_ ? register_->open(*manager, is_restored, forward)
+                                  : leave_register(*manager, is_restored);
+            !done)
+            return done;
         manager_ = manager.get();
         node_ = node::Manager::face(std::move(manager));
         operator_ = make_operator_service(*node_, *manager_, trust_);
         calls_.open(*manager_, early_votes(options));
-        peers_->open(*manager_);
+        peers_->open(*manager_, register_ ? register_->register_id() : 0);
+        return {};
+    }
+
+    Result<void> hand_over(node::Branch& branch, const std::string& address) {
+        const auto heir = peers_->find(address);
+        if (!heir) {
+            if (!channel(address)) return peers_->wait_for(address, {});
+            return fail(Errc::unavailable,
+                        "no node answers at " + address + peers_->last_failure(address));
+        }
+        if (!heir->takes_over)
+            return fail(Errc::invalid_argument,
+                        "the node at '" + address +
+                            "' takes no transactions: set GrpcOptions::on_handed_over there");
+        const NodeLife coordinator = manager_->coordinator_of(branch.tid);
+        if (coordinator && coordinator != manager_->life()) {
+            const auto peer = peers_->find(coordinator.node);
+            const std::string name = "the coordinator, node " + text_of(coordinator.node);
+            if (!peer) return fail(Errc::unavailable, name + ", cannot be reached");
+            if (!peer->knows_hand_over)
+                return fail(Errc::invalid_argument, name + ", is too old for a hand-over");
+        }
+        return manager_->hand_over(branch, heir->life);
     }
 
     Result<int> serve(grpc::ServerBuilder& builder, const std::string& address) {
@@ -147,6 +184,8 @@ class Connected final : public node::Transport {
     }
 
     Node& node() { return *node_; }
+    node::Manager& manager() { return *manager_; }
+    bool is_closing() const { return is_closing_; }
     const Trust& trust() const { return trust_; }
     const Peers& peers() const { return *peers_; }
     bool can_coordinate() const { return manager_->can_coordinate(); }
@@ -189,6 +228,12 @@ class Connected final : public node::Transport {
     void drains() override { peers_->drains(); }
     void give_up(NodeId node) override { peers_->give_up(node); }
     void send(NodeId to, const commit::Message& message, uint64_t key) override {
+        if (to == kEtcdNode) return register_->send(message);
+        // A prepared node without etcd cannot follow the referral, so this node asks for it.
+        const auto* referral = std::get_if<commit::Unanswered>(&message);
+        if (referral != nullptr && referral->coordinator && to.has_log())
+            if (const auto peer = peers_->find(to); peer && peer->register_id == 0)
+                return register_->inquire_for(to, {referral->tid, referral->coordinator, true});
         peers_->send({to, message, key});
     }
     void reply(const commit::CallTag& call, const commit::ReplyTag& tag) override {
@@ -197,12 +242,14 @@ class Connected final : public node::Transport {
 
     const std::string name_ = std::to_string(draw_secret());
     const std::function<void(grpc::ChannelArguments&)> add_arguments_;
+    const std::unique_ptr<RegisterDriver> register_;  // It is null without etcd.
     const Trust trust_;
     const std::shared_ptr<Peers> peers_;
     SessionService sessions_;
     Calls calls_;
     std::map<std::string, std::shared_ptr<grpc::Channel>> channels_;
     std::atomic<size_t> next_server_ = 0;
+    std::atomic<bool> is_closing_ = false;
     std::unique_ptr<Node> node_;
     node::Manager* manager_ = nullptr;
     std::unique_ptr<grpc::Service> operator_;
@@ -248,10 +295,18 @@ Result<std::unique_ptr<GrpcNode>> GrpcNode::make(const GrpcOptions& calls, NodeI
     return catch_refusal("open the node", [&]() -> Result<std::unique_ptr<GrpcNode>> {
         auto parts = ipc::Connected::make(calls, self, options.on_notice);
         if (!parts) return fail(std::move(parts.error()));
-        auto manager = open({.transport = parts->get(), .can_coordinate = calls.can_coordinate},
-                            (*parts)->trust());
+        node::Surroundings surroundings{.transport = parts->get(),
+                                        .decision_register = calls.etcd ? kEtcdNode : NodeId{},
+                                        .can_coordinate = calls.can_coordinate};
+        if (calls.on_handed_over)
+            surroundings.on_handed_over = [take = calls.on_handed_over,
+                                           &connected = **parts](node::Branch& branch) {
+                if (!connected.is_closing()) take(Transaction(connected.manager(), &branch));
+            };
+        auto manager = open(surroundings, (*parts)->trust());
         if (!manager) return fail(std::move(manager.error()));
-        (*parts)->begin(std::move(*manager), calls);
+        if (auto begun = (*parts)->begin(std::move(*manager), calls, options.restored); !begun)
+            return fail(std::move(begun.error()));
         return std::unique_ptr<GrpcNode>(new GrpcNode(std::move(*parts)));
     });
 }
@@ -277,6 +332,17 @@ Result<Tid> GrpcNode::current(const grpc::ServerContextBase& context) const {
 }
 Result<Tid> GrpcNode::client(const grpc::ServerContextBase& context) const {
     return parts_->calls().client(context);
+}
+
+Result<void> GrpcNode::hand_over(Transaction& transaction, const std::string& address) {
+    if (transaction.manager_ != &parts_->manager())
+        return fail(Errc::invalid_argument, "the transaction belongs to another node");
+    if (transaction.branch_ == nullptr)
+        return fail(Errc::ended, "transaction " + text_of(transaction.tid()) +
+                                     " has ended, or was handed over already");
+    return parts_->hand_over(*transaction.branch_, address).map([&] {
+        transaction.branch_ = nullptr;
+    });
 }
 
 Result<Transaction> GrpcNode::begin_at(const std::string& coordinator,

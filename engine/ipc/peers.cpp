@@ -25,13 +25,17 @@ constexpr milliseconds kFarewell{1000};
 }  // namespace
 
 Peers::Peers(const GrpcOptions& options, Connect connect, const Trust& trust)
-    : connect_(std::move(connect)), trust_(trust), peers_only_(options.peers_only) {
+    : connect_(std::move(connect)),
+      trust_(trust),
+      peers_only_(options.peers_only),
+      takes_over_(options.on_handed_over != nullptr) {
     for (const std::string& address : options.peers) way_at(address).is_configured = true;
 }
 
-void Peers::open(node::Manager& manager) {
+void Peers::open(node::Manager& manager, uint64_t register_id) {
     std::lock_guard lock(mutex_);
     manager_ = &manager;
+    register_id_ = register_id;
     const auto seals = trust_.is_plain() ? nullptr
                                          : std::make_shared<Seals>(trust_.watcher().validated(),
                                                                    trust_.watcher().revocations());
@@ -86,6 +90,9 @@ v1::Packet Peers::hello(uint64_t session) const {
     hello.set_can_coordinate(manager_->can_coordinate());
     hello.set_session(session);
     hello.set_salt(trust_.salt());
+    hello.set_register_id(register_id_);
+    hello.set_knows_hand_over(true);
+    hello.set_takes_over(takes_over_);
     return packet;
 }
 
@@ -142,8 +149,19 @@ Result<Peer> Peers::check_hello(const Session& session, const v1::Packet& packet
     // Another node's "localhost" may lead back here.
     if (*life == manager_->life() && hello.salt() == trust_.salt())
         return fail(Errc::invalid_argument, "this is node " + text_of(life->node) + " itself");
-    const Peer peer{*life, hello.can_coordinate() && life->node.has_log(), hello.session(),
-                    hello.salt()};
+    // A participant would ask a register that its coordinator does not write to.
+    if (register_id_ != 0 && hello.register_id() != 0 && hello.register_id() != register_id_)
+        return manager_->admission().refuse(
+            node::Refused::identity, Errc::invalid_argument,
+            "nodes " + text_of(manager_->life().node) + " and " + text_of(life->node) +
+                " use different decision registers: give both the same etcd cluster and prefix");
+    const Peer peer{.life = *life,
+                    .can_coordinate = hello.can_coordinate() && life->node.has_log(),
+                    .session = hello.session(),
+                    .salt = hello.salt(),
+                    .register_id = hello.register_id(),
+                    .knows_hand_over = hello.knows_hand_over(),
+                    .takes_over = hello.takes_over()};
     return check_unique(peer).map([&] { return peer; });
 }
 
@@ -219,6 +237,7 @@ void Peers::meet(Line& line, Lock& lock) {
     if (met) {
         lock.unlock();
         met = manager_->peer_found(peer.life);
+        if (met) check_register(peer);
         lock.lock();
     }
     if (!met) {
@@ -237,6 +256,14 @@ void Peers::meet(Line& line, Lock& lock) {
     ready.set_drains(is_draining_);
     session->send(std::move(ready));
     changed_.notify_all();
+}
+
+// Such nodes can work together, so that a deployment can move to etcd one node at a time.
+void Peers::check_register(const Peer& peer) const {
+    if (register_id_ == 0 || peer.register_id != 0 || !peer.life.node.has_log()) return;
+    manager_->reporter().alarm("node " + text_of(peer.life.node) +
+                               " does not use etcd, so transactions with it block while their "
+                               "coordinator is down: configure etcd there");
 }
 
 // --- sessions -----------------------------------------------------------------------------------
@@ -361,6 +388,8 @@ void Peers::write(Session& session, std::span<const Letter> letters) const {
             encode(message, stated);
             if (key != 0) stated.set_proof(proof_of_key(key, manager_->life().node));
             std::visit(name_nodes, message);
+            if (const auto* handed = std::get_if<commit::HandedOver>(&message))
+                introduce({{.node = handed->owner}}, addresses);
             crash_place("send", commit::kMessageNames[message.index()]);
         }
         encode(addresses, *packet.mutable_addresses());
@@ -422,6 +451,12 @@ std::optional<Peer> Peers::at(const std::string& address) const {
 std::optional<Peer> Peers::find(const std::string& address) const {
     std::lock_guard lock(mutex_);
     return at(address);
+}
+
+std::optional<Peer> Peers::find(NodeId node) const {
+    std::lock_guard lock(mutex_);
+    const auto line = lines_.find(node);
+    return line != lines_.end() && line->second.session ? line->second.known : std::nullopt;
 }
 
 std::string Peers::last_failure(const std::string& address) const {

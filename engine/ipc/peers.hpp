@@ -42,6 +42,9 @@ struct Peer {
     bool can_coordinate = false;
     uint64_t session = 0;
     uint64_t salt = 0;  // It is drawn by each process, and so tells two with one node id apart.
+    uint64_t register_id = 0;  // The decision register that it uses, or 0.
+    bool knows_hand_over = false;
+    bool takes_over = false;
     friend bool operator==(const Peer&, const Peer&) = default;
 };
 
@@ -54,7 +57,7 @@ class Peers final : public Session::Hearer, public std::enable_shared_from_this<
     Peers(const GrpcOptions& options, Connect connect, const Trust& trust);
 
     // From here on sessions begin, and the manager hears of them.
-    void open(node::Manager& manager);
+    void open(node::Manager& manager, uint64_t register_id);
     // Until then nobody can open a session with this node, nor have one relayed to it.
     void serves() { is_serving_ = true; }
     // Ends them all, behind what was sent. The manager has heard it at return, and hears no more.
@@ -76,6 +79,7 @@ class Peers final : public Session::Hearer, public std::enable_shared_from_this<
     bool is_draining(NodeId node) const;
     // Nothing: nobody is there.
     std::optional<Peer> find(const std::string& address) const;
+    std::optional<Peer> find(NodeId node) const;
     // Returns why the last session at this address failed, after ": ", or an empty text.
     std::string last_failure(const std::string& address) const;
     // Waits until somebody is. Errors: timed_out, with what was heard from there last.
@@ -153,6 +157,7 @@ class Peers final : public Session::Hearer, public std::enable_shared_from_this<
     void start_to_tend(NodeId node, Line& line);
     void tend(NodeId node);
     void meet(Line& line, Lock& lock);
+    void check_register(const Peer& peer) const;
     v1::Packet hello(uint64_t session) const;
     void in_a_while(std::chrono::milliseconds time, const std::function<void(Peers&)>& what);
     void write_messages();
@@ -162,7 +167,9 @@ class Peers final : public Session::Hearer, public std::enable_shared_from_this<
     const Connect connect_;
     const Trust& trust_;
     const bool peers_only_;
+    const bool takes_over_;
     node::Manager* manager_ = nullptr;
+    uint64_t register_id_ = 0;
 
     mutable std::mutex mutex_;
     mutable std::condition_variable changed_;

@@ -140,6 +140,11 @@ CertificateList parse_certificates(const std::string& pem) {
     return parse_pem(pem, PEM_read_bio_X509, X509_free);
 }
 
+Result<std::string> read_authority(const std::string& path) {
+    return read_pem(path, "the CA certificate", PEM_read_bio_X509, X509_free)
+        .map([](const CertificateList& authority) { return write_pem(authority); });
+}
+
 Result<PemFiles> read_pem_files(const Certificates& files, const std::string& revocation_list) {
     const auto authority =
         read_pem(files.authority, "the CA certificate", PEM_read_bio_X509, X509_free);

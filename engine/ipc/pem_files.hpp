@@ -34,5 +34,8 @@ struct PemFiles {
 // read); invalid_argument (it is not wholly PEM of its kind, or is over 16 MiB); permission (the
 // certificate is not valid now, is too weak for TLS, or does not match the key).
 Result<PemFiles> read_pem_files(const Certificates& files, const std::string& revocation_list);
+// Reads only the CA certificates, for a client that has no certificate of its own. Errors: as
+// above.
+Result<std::string> read_authority(const std::string& path);
 
 }  // namespace cinnabar::ipc

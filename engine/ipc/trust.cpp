@@ -63,17 +63,6 @@ NodeLife life_of(const Identity& client, uint64_t salt) {
             static_cast<uint32_t>(hash[1])};
 }
 
-// The whole host: "127.example.org" is none of these, nor is a list.
-bool is_of_this_machine(std::string_view address) {
-    if (address.starts_with("unix:") || address.starts_with("unix-abstract:")) return true;
-    if (address.find(',') != std::string_view::npos) return false;
-    if (address.starts_with("ipv4:") || address.starts_with("ipv6:")) address.remove_prefix(5);
-    const std::string host(address.substr(0, address.rfind(':')));
-    in_addr number = {};
-    return host == "localhost" || host == "[::1]" ||
-           (host.starts_with("127.") && ::inet_pton(AF_INET, host.c_str(), &number) == 1);
-}
-
 // The resolver would take the number modulo 65536. A list has a port in each entry.
 bool has_port_out_of_range(const std::string& address) {
     if (address.starts_with("unix:") || address.starts_with("unix-abstract:")) return false;
@@ -129,6 +118,17 @@ class PeerVerifier final : public tls::ExternalCertificateVerifier {
 };
 
 }  // namespace
+
+// The whole host: "127.example.org" is none of these, nor is a list.
+bool is_of_this_machine(std::string_view address) {
+    if (address.starts_with("unix:") || address.starts_with("unix-abstract:")) return true;
+    if (address.find(',') != std::string_view::npos) return false;
+    if (address.starts_with("ipv4:") || address.starts_with("ipv6:")) address.remove_prefix(5);
+    const std::string host(address.substr(0, address.rfind(':')));
+    in_addr number = {};
+    return host == "localhost" || host == "[::1]" ||
+           (host.starts_with("127.") && ::inet_pton(AF_INET, host.c_str(), &number) == 1);
+}
 
 Identity identity_of(const grpc::AuthContext* other) {
     Identity identity;

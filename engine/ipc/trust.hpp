@@ -8,6 +8,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include <grpcpp/grpcpp.h>
@@ -23,6 +24,9 @@ namespace cinnabar::ipc {
 uint64_t draw_secret();
 // node::Transport::proof_of: the first 8 bytes of SHA-256 over the key and text_of(sender).
 uint64_t proof_of_key(uint64_t key, NodeId sender);
+
+// Returns whether the address is a unix socket or on the loopback interface.
+bool is_of_this_machine(std::string_view address);
 
 // The identity of the other end of a connection; null: it has shown none.
 Identity identity_of(const grpc::AuthContext* other);

@@ -98,9 +98,19 @@ void write(v1::Message& whole, const commit::Unanswered& message) {
     write(*out.mutable_tid(), message.tid);
     out.set_answer(static_cast<uint32_t>(message.answer));
 }
-// Decide and HandedOver: these nodes have no register, and hand nothing over.
-void write(v1::Message&, const commit::Message& message) {
-    CNB_CHECK(false, {"message", message.index()});
+void write(v1::Message& whole, const commit::HandedOver& message) {
+    v1::HandedOver& out = *whole.mutable_handed_over();
+    write(*out.mutable_tid(), message.tid);
+    write(*out.mutable_coordinator(), message.coordinator);
+    write(*out.mutable_owner(), message.owner);
+    write_all(*out.mutable_former_owners(), message.former_owners);
+    write_all(*out.mutable_reports(), message.reports);
+    out.set_time_left_ms(static_cast<uint64_t>(std::max<int64_t>(message.time_left.count(), 0)));
+    out.set_key(message.key);
+}
+// Only the decision register receives this message, and not through a session.
+void write(v1::Message&, const commit::Decide& message) {
+    CNB_CHECK(false, {"transaction", message.tid.sequence});
 }
 
 // --- from the wire ------------------------------------------------------------------------------
@@ -147,6 +157,7 @@ class WireReader {
                 {below(cause.node(), kNodesEnd)},
                 {static_cast<uint16_t>(below(cause.service(), 1 << 16))}};
     }
+    NodeLife read(const v1::Life& stated) { return some_life(stated); }
     commit::Edge read(const v1::Edge& stated) {
         commit::Edge edge{some_life(stated.node()), {}};
         is_right_ = is_right_ && stated.runs_size() % 2 == 0;
@@ -219,6 +230,17 @@ std::optional<commit::Message> read(WireReader& in, const v1::Message& whole) {
             return commit::Unanswered{
                 in.tid(whole.unanswered().tid()),
                 in.choice(whole.unanswered().answer(), commit::Answer::dropped)};
+        case v1::Message::kHandedOver: {
+            const v1::HandedOver& stated = whole.handed_over();
+            if (stated.coordinator().node() == 0 || stated.former_owners().empty()) return {};
+            return commit::HandedOver{in.tid(stated.tid()),
+                                      in.coordinator(stated.coordinator()),
+                                      in.some_life(stated.owner()),
+                                      in.all<NodeLife>(stated.former_owners()),
+                                      in.all<commit::Report>(stated.reports()),
+                                      in.time_left(stated.time_left_ms()),
+                                      stated.key()};
+        }
         default: return {};
     }
 }

@@ -37,13 +37,16 @@ Error error_of(const Tid& tid, commit::Refusal refusal, const TransactionTable& 
 }
 
 Error error_of(const Tid& tid, const End& end, NodeId self, const Participants& participants) {
+    if (end.outcome == Outcome::undecided && !end.cause)
+        return make_error(Errc::undecided, "transaction " + text_of(tid) +
+                                               " was handed over or moved: its new owner ends it");
     if (end.outcome == Outcome::undecided)
         return make_error(Errc::undecided,
                           "transaction " + text_of(tid) + " may or may not have committed: " +
                               (end.cause.reason == Reason::log_failed
                                    ? "the log failed; reopen it to learn the outcome"
                                : end.cause.reason == Reason::deadline
-                                   ? "the coordinator did not answer in time"
+                                   ? "the coordinator did not answer in time, or etcd did not"
                                    : "the coordinator cannot be asked, or no longer knows"));
     std::string why(name_of(end.cause.reason));
     if (end.cause.node != self)

@@ -312,6 +312,8 @@ Result<void> Manager::hand_over(Branch& branch, const NodeLife& to) {
     Actions actions;
     {
         std::lock_guard lock(mutex_);
+        // The new owner needs the key, even if no call has drawn it yet.
+        if (branch.key == 0 && branch.tid.birth == life()) branch.key = transport_.draw_key();
         if (const auto refusal = stepper_.step(commit::HandOver{branch.tid, to}, actions).refusal)
             return fail(error_of(branch.tid, *refusal, table_));
         table_.release_owner(branch);

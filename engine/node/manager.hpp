@@ -137,6 +137,10 @@ class Manager {
     // Errors: as PeerTable::connect. The transport must then end the session.
     Result<void> peer_found(const NodeLife& peer);
     void peer_lost(const NodeLife& peer);
+    // Operators see this, and may decide in the place of a register that is not reachable.
+    void set_register_reachable(bool is_reachable);
+    // Returns an empty value if the transaction has no coordinator yet, or is not known here.
+    NodeLife coordinator_of(const Tid& tid);
     // Enlists in the client's standing transaction, which lasts as long as its session. The session
     // must not end during this call.
     Result<Work> enter_standing(NodeId client);

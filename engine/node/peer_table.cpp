@@ -32,6 +32,7 @@ Tid PeerTable::disconnect(NodeId node) {
 }
 
 bool PeerTable::is_connected(NodeId node) const {
+    if (node == kEtcdNode) return is_register_reachable_;
     const auto found = peers_.find(node.value);
     return found != peers_.end() && found->second.is_connected;
 }

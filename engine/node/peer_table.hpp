@@ -22,6 +22,9 @@ class PeerTable {
     // caller must abort.
     [[nodiscard]] Tid disconnect(NodeId node);
 
+    void set_register_reachable(bool is_reachable) { is_register_reachable_ = is_reachable; }
+
+    // Also answers for kEtcdNode, which does not count as a peer.
     bool is_connected(NodeId node) const;
     uint64_t connected_count() const;
 
@@ -39,6 +42,7 @@ class PeerTable {
     };
 
     std::unordered_map<uint64_t, Peer> peers_;  // The key is the node id.
+    bool is_register_reachable_ = false;
 };
 
 }  // namespace cinnabar::node

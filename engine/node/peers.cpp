@@ -121,8 +121,10 @@ void Manager::receive(const NodeLife& from, const commit::Message& message, Serv
         return;
     }
     if (const auto* handed = std::get_if<commit::HandedOver>(&message))
-        if (Branch* branch = table_.find_branch(tid))
+        if (Branch* branch = table_.find_branch(tid)) {
+            if (branch->key == 0) branch->key = handed->key;
             adopt_deadline(*branch, executor_.now(), handed->time_left, timers_);
+        }
     lock.unlock();
     run(std::move(actions), called);
 }
@@ -160,6 +162,17 @@ void Manager::peer_lost(const NodeLife& peer) {
     // Each transaction gets a task of its own, so that a blocked participant delays no other.
     for (auto& [tid, group] : actions.extract_by_transaction()) run_elsewhere(std::move(group));
     run(std::move(actions));
+}
+
+void Manager::set_register_reachable(bool is_reachable) {
+    std::lock_guard lock(mutex_);
+    peers_.set_register_reachable(is_reachable);
+}
+
+NodeLife Manager::coordinator_of(const Tid& tid) {
+    std::lock_guard lock(mutex_);
+    const commit::Transaction* transaction = table_.find(tid);
+    return transaction != nullptr ? transaction->coordinator() : NodeLife{};
 }
 
 // A standing transaction has no owner and no deadline. peer_lost() aborts it.

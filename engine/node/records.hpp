@@ -28,6 +28,7 @@ inline constexpr uint16_t kBreadcrumb = 7;  // a metadata record, as the next on
 inline constexpr uint16_t kAddress = 8;     // the transport's
 inline constexpr uint16_t kDropped = 9;
 inline constexpr uint16_t kReason = 10;
+inline constexpr uint16_t kRegistration = 11;  // A metadata record.
 // Of a service's records: its own, below this; or a checkpoint.
 inline constexpr uint16_t kKindsEnd = 0xFF00;
 inline constexpr uint16_t kLargeCheckpoint = 0xFFFE;  // Its state is in another stream.
@@ -71,6 +72,14 @@ struct Address {
     NodeId node;
     std::string address;
 };
+// The decision register in which this node's commits are stored.
+struct Registration {
+    uint64_t register_id = 0;  // It is 0 until the register has accepted this pool.
+    uint64_t writes = 0;       // The register had taken at least so many writes.
+    uint64_t pool_token = 0;   // Drawn at random. The register knows this pool by it.
+    uint32_t since = 0;        // The first incarnation that has decided in the register.
+    friend bool operator==(const Registration&, const Registration&) = default;
+};
 struct Dropped {
     Lsn note;
 };
@@ -81,10 +90,12 @@ struct GivenReason {
 };
 std::vector<std::byte> encode(const Lasting& lasting);
 std::vector<std::byte> encode(const Address& address);
+std::vector<std::byte> encode(const Registration& registration);
 std::vector<std::byte> encode(const Dropped& dropped);
 std::vector<std::byte> encode(const GivenReason& reason);
 std::optional<Lasting> decode_lasting(Bytes bytes);
 std::optional<Address> decode_address(Bytes bytes);
+std::optional<Registration> decode_registration(Bytes bytes);
 std::optional<Dropped> decode_dropped(Bytes bytes);
 std::optional<GivenReason> decode_reason(Bytes bytes);
 

@@ -51,8 +51,10 @@ void Stepper::send(NodeId to, commit::Message message, Lsn after) {
     if (std::holds_alternative<commit::Acknowledged>(message))
         return to_.acks.add(to, std::move(message), after);
     actions_->wait_for(after);
-    if (auto* handed = std::get_if<commit::HandedOver>(&message))
+    if (auto* handed = std::get_if<commit::HandedOver>(&message)) {
         handed->time_left = to_.timers.time_left(to_.table.branch(handed->tid).timers);
+        handed->key = branch->key;
+    }
     actions_->sends.push_back({to, std::move(message), branch == nullptr ? 0 : branch->key});
 }
 

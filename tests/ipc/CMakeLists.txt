@@ -14,6 +14,11 @@ target_include_directories(cinnabar_branches INTERFACE
 
 cinnabar_test(ipc SOURCES calls_test.cpp clients_test.cpp fuzz_test.cpp handshake_test.cpp
                           peers_test.cpp relay_test.cpp settings_test.cpp trust_test.cpp
-                          ways_test.cpp duplicate_id_test.cpp
+                          ways_test.cpp duplicate_id_test.cpp hand_over_test.cpp
               LIBRARIES ipc cinnabar_branches cinnabar_ipc_proto UNOPTIMISED)
 set_target_properties(test_ipc PROPERTIES UNITY_BUILD_BATCH_SIZE 0)    # gRPC's headers are slow.
+
+# These start Debian's etcd on loopback.
+cinnabar_test(etcd SOURCES etcd_contract_test.cpp etcd_node_test.cpp
+              LIBRARIES ipc cinnabar_branches cinnabar_ipc_proto UNOPTIMISED)
+set_target_properties(test_etcd PROPERTIES UNITY_BUILD_BATCH_SIZE 0)

@@ -42,6 +42,8 @@
 
 namespace cinnabar {
 
+class GrpcNode;
+
 namespace node {
 class Gate;
 class Manager;
@@ -287,6 +289,7 @@ class Transaction {
 
   private:
     friend class Node;
+    friend class GrpcNode;
     Transaction(node::Manager& manager, node::Branch* branch);
 
     node::Manager* manager_;

@@ -29,6 +29,9 @@ struct NodeId {
     friend auto operator<=>(const NodeId&, const NodeId&) = default;
 };
 
+// Stands for etcd among the nodes that a transaction waits for. No node can have this id.
+inline constexpr NodeId kEtcdNode{uint64_t{1} << 48};
+
 struct NodeLife {
     NodeId node;
     uint32_t incarnation = 0;

@@ -45,6 +45,17 @@ class Section {
         if (found < least || found > most) wrong(key, "must be " + wanted);
         return static_cast<uint64_t>(found);
     }
+    // Takes a list of strings, or a single one.
+    std::vector<std::string> texts(std::string_view key) const {
+        const std::string wanted = "a list of strings";
+        if (!table_[key].is_array()) return {value<std::string>(key, {}, wanted)};
+        std::vector<std::string> all;
+        for (const toml::node& one : *table_[key].as_array()) {
+            if (!one.is_string()) wrong(key, "must be " + wanted);
+            all.push_back(one.ref<std::string>());
+        }
+        return all;
+    }
     // Each entry is an address, or a table with an address and the identity expected there.
     void read_peers(std::string_view key, GrpcOptions& calls) const {
         if (!table_.contains(key)) return;
@@ -81,9 +92,23 @@ class Section {
     const toml::table& table_;
 };
 
+EtcdOptions etcd_of(const Section& table, const std::filesystem::path& folder) {
+    const auto file = [&](std::string_view key) {
+        const std::string name = table.text(key, "");
+        return name.empty() ? name : (folder / name).string();
+    };
+    EtcdOptions etcd;
+    etcd.endpoints = table.texts("endpoints");
+    etcd.prefix = trimmed(table.text("prefix", etcd.prefix));
+    etcd.certificates = {file("authority"), file("certificate"), file("key")};
+    etcd.timeout =
+        std::chrono::milliseconds(table.number("timeout_ms", 1, 600'000, etcd.timeout.count()));
+    return etcd;
+}
+
 ServeConfig config_of(const toml::table& table, const std::filesystem::path& folder) {
     const Section top(table, {"id", "pool", "listen", "peers", "peers_only", "plain_text",
-                              "metrics", "emulate", "drain_s", "certificates", "limits"});
+                              "metrics", "emulate", "drain_s", "certificates", "limits", "etcd"});
     ServeConfig config;
     config.node.id = {top.number("id", 1, NodeId::kWithoutLog - 1)};
     config.pool = folder / top.text("pool");
@@ -112,6 +137,9 @@ ServeConfig config_of(const toml::table& table, const std::filesystem::path& fol
         top.wrong("plain_text", "= true, or a [certificates] table: set exactly one of the two");
     if (const auto limits = top.section("limits", {"transactions"}))
         config.node.limits.transactions = limits->number("transactions", 0, INT32_MAX, 0);
+    if (const auto etcd = top.section(
+            "etcd", {"endpoints", "prefix", "authority", "certificate", "key", "timeout_ms"}))
+        config.calls.etcd = etcd_of(*etcd, folder);
     return config;
 }
 

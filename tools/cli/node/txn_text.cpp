@@ -7,6 +7,7 @@
 #include <set>
 #include <vector>
 
+#include "cinnabar/tid.hpp"
 #include "user_text.hpp"
 
 namespace cinnabar::tool {
@@ -28,10 +29,20 @@ std::string age_of(const Json& object) {
     return s < 7200 ? fmt::format("{:.0f} min", s / 60) : fmt::format("{:.0f} h", s / 3600);
 }
 
+std::string title_of(const std::string& node) {
+    return node == text_of(kEtcdNode) ? node : "node " + node;
+}
+
+bool awaits_etcd(const Json& transaction) {
+    return std::ranges::any_of(transaction.at("awaited"), [](const Json& one) {
+        return one.at("node") == text_of(kEtcdNode);
+    });
+}
+
 std::string waited_for(const Json& transaction) {
     std::vector<std::string> all = transaction.at("busy_services");
     for (const Json& one : transaction.at("awaited"))
-        all.push_back("node " + word(one, "node") + (one.at("reachable") ? "" : " (unreachable)"));
+        all.push_back(title_of(word(one, "node")) + (one.at("reachable") ? "" : " (unreachable)"));
     if (!all.empty()) return fmt::format("{}", fmt::join(all, ", "));
     if (transaction.at("state") == "mismatch") return "an operator";
     return transaction.at("state") == "active" ? "its owner" : "-";
@@ -96,7 +107,7 @@ class Tree {
         Member& node = nodes_[name];
         if (std::exchange(node.is_drawn, true))
             return put_line(lead + "node " + name + ", as above");
-        put_line(fmt::format("{}node {}{}{}", lead, name, node.facts.empty() ? "" : ": ",
+        put_line(fmt::format("{}{}{}{}", lead, title_of(name), node.facts.empty() ? "" : ": ",
                              fmt::join(node.facts, ", ")));
         for (const std::string& callee : node.callees) {
             const bool is_last = callee == *node.callees.rbegin();
@@ -178,6 +189,13 @@ std::string explanation_of(const Json& transaction, bool is_running) {
                coordinator +
                " decided the opposite. This node's data disagrees with the other participants. "
                "Repair it by hand, then 'forget' the transaction at this node.";
+    if (state == "prepared" && awaits_etcd(transaction))
+        return "This node is prepared. It will learn the outcome from the coordinator, " +
+               coordinator + ", or from etcd. No action is needed.";
+    if (state == "in_doubt" && awaits_etcd(transaction))
+        return "This node is prepared, and only etcd knows the outcome. It is safe to bring etcd "
+               "back; the node's alarm says what is wrong. If its data is lost, query the other "
+               "nodes with 'outcome', then 'resolve' the transaction the same way at all of them.";
     if (state == "prepared")
         return "This node is prepared. The coordinator, " + coordinator +
                ", is reachable and will send the outcome. Wait, or inspect the transaction there.";

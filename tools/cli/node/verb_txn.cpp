@@ -144,8 +144,8 @@ struct Txn {
                 say("node " + out.at("node").get<std::string>() + ": " +
                     out.at("why").get<std::string>() +
                     ". For an in-doubt node this means aborted only if this node is the "
-                    "coordinator, its pool was not restored from a backup, and no operator has "
-                    "made it forget that node or transaction");
+                    "coordinator, it does not use etcd, its pool was not restored from a backup, "
+                    "and no operator has made it forget that node or transaction");
             if (out.at("heuristic"))
                 say("this is an operator's heuristic decision, not the coordinator's");
         });

@@ -52,12 +52,28 @@ class Connected;
 // so a node tells OpenSSL not to clean up at exit (OPENSSL_INIT_NO_ATEXIT); a program that uses
 // OpenSSL earlier has to tell it so itself.
 struct Certificates {
-    std::string authority;  // of those who sign for all nodes
+    std::string authority = {};  // of those who sign for all nodes
     // This process's, with the URI "cinnabar://node/3" for node 3, and "cinnabar://client/NAME" or
     // "cinnabar://client" for one without a log. It may speak for no other; a renewed one has the
     // same URI. Operators have "cinnabar://operator".
-    std::string certificate;
-    std::string key;
+    std::string certificate = {};
+    std::string key = {};
+};
+
+// An etcd cluster, version 3.4 or later, that stores a node's commit decisions in place of its log.
+// Prepared participants then finish without a coordinator that has died. All nodes of a transaction
+// should use the same cluster and prefix. See engine/doc/ETCD.md.
+struct EtcdOptions {
+    // The members' client addresses: "host:port", or a URL as etcdctl takes it.
+    std::vector<std::string> endpoints = {};
+    // All keys begin with this. Deployments that share a cluster need different prefixes.
+    std::string prefix = "cinnabar";
+    // `authority` has signed etcd's certificates, which must name the endpoints' hosts. Without it
+    // the connection is not encrypted, and the endpoints must be on this machine. The other two are
+    // for an etcd that requires client certificates. The files are read again after each failure.
+    Certificates certificates = {};
+    // After this time without an answer, the request is repeated at the next endpoint.
+    std::chrono::milliseconds timeout{2000};
 };
 
 // A node has certificates, or speaks plain text.
@@ -88,6 +104,12 @@ struct GrpcOptions {
     // Adds arguments to every channel, such as SetMaxReceiveMessageSize for replies over 4 MiB. It
     // cannot change those that the node sets (retries, keepalive, reconnection). Any thread.
     std::function<void(grpc::ChannelArguments&)> channel_arguments = {};
+    // If it is set, commits between nodes are decided in etcd. Otherwise the log decides.
+    std::optional<EtcdOptions> etcd = {};
+    // Receives the transactions that other nodes hand over to this one, in a thread of the node. It
+    // may block, and may be called before open() has returned. If it neither keeps nor commits the
+    // transaction, that aborts. It must not throw. Without it, the node refuses hand-overs.
+    std::function<void(Transaction)> on_handed_over = {};
 };
 
 // For a handler that cannot go on, with the error's words: RESOURCE_EXHAUSTED (over_limit),
@@ -99,6 +121,12 @@ class GrpcNode {
     // Errors: as Node::open; invalid_argument (neither certificates nor plain text, or both; a file
     // is no PEM; plain text, and a peer is on another machine), not_found (a file of the
     // certificates), permission (the certificate has expired, is not of the key, or names another).
+    // With etcd, it waits for the cluster for its timeout, or for one attempt at each endpoint.
+    // Further errors then: invalid_argument (an option of etcd; the pool has used etcd, and is
+    // opened without it); replaced (etcd was wiped or restored, or is another cluster);
+    // already_exists (etcd knows another pool or process under this node id); permission; corrupt
+    // (another program uses the prefix); unavailable or full, unless the pool has used this etcd
+    // before and is not opened as restored, in which case an alarm is raised instead.
     static Result<std::unique_ptr<GrpcNode>> open(const std::filesystem::path& path,
                                                   const NodeOptions& options,
                                                   const GrpcOptions& calls);
@@ -115,6 +143,15 @@ class GrpcNode {
     // over_limit, invalid_argument (this node can; that is no peer, or does not coordinate).
     Result<Transaction> begin_at(const std::string& coordinator,
                                  std::optional<std::chrono::milliseconds> deadline = {});
+    // Makes the process at this address in GrpcOptions::peers the transaction's owner. It receives
+    // the transaction in GrpcOptions::on_handed_over, with the same deadline. On success,
+    // `transaction` no longer commits or aborts anything, and this node's services are asked to
+    // vote. The hand-over is sent but not confirmed: if it is lost, the transaction aborts. Close
+    // the node before the process exits. Errors, after which the caller still owns the transaction:
+    // working (a Work or a call is open); ended; unavailable (that node or the coordinator cannot
+    // be reached); invalid_argument (that is no peer, or it takes no transactions; there is no
+    // coordinator yet, or it runs a release without hand-overs).
+    Result<void> hand_over(Transaction& transaction, const std::string& address);
 
     // Serves what was registered with the builder, at this address; port 0: any. Returns the port.
     // Once. The services outlive the node. It adds an interceptor to those of the builder, and

@@ -1,0 +1,56 @@
+// A connection to one member of an etcd cluster at a time. It runs etcd transactions, and moves to
+// the next endpoint after any failure.
+//
+// One thread at a time uses it, except for cancel().
+#pragma once
+
+#include <chrono>
+#include <memory>
+#include <mutex>
+#include <string>
+#include <vector>
+
+#include <grpcpp/grpcpp.h>
+
+#include "cinnabar/grpc.hpp"
+#include "ipc/etcd.pb.h"
+
+namespace cinnabar::ipc {
+
+class EtcdClient {
+  public:
+    // Validates the options and reads the certificates, but does not connect yet.
+    // Errors: invalid_argument; as read_pem_files.
+    static Result<std::unique_ptr<EtcdClient>> make(const EtcdOptions& options);
+    ~EtcdClient();
+
+    // Makes one attempt. After an error, the transaction may or may not have been applied, and may
+    // still be applied later. Errors: full (etcd is over its quota), permission, unavailable.
+    Result<etcd::TxnResponse> run(const etcd::TxnRequest& request);
+    // Drops the connection. The next attempt goes to the next endpoint.
+    void next_endpoint();
+    // Makes the attempt in progress and all later ones fail. Any thread.
+    void cancel();
+
+    const std::string& endpoint() const { return endpoints_[current_]; }
+    size_t endpoint_count() const { return endpoints_.size(); }
+
+  private:
+    EtcdClient(const EtcdOptions& options, std::vector<std::string> endpoints);
+    Result<void> read_credentials();
+    grpc::Status call(const etcd::TxnRequest& request, etcd::TxnResponse& response);
+
+    const std::vector<std::string> endpoints_;
+    const Certificates certificates_;
+    const std::chrono::milliseconds timeout_;
+    size_t current_ = 0;
+    std::shared_ptr<grpc::ChannelCredentials> credentials_;
+    std::shared_ptr<grpc::Channel> channel_;
+    grpc::CompletionQueue completions_;
+
+    std::mutex mutex_;  // It protects the next two.
+    grpc::ClientContext* in_progress_ = nullptr;
+    bool is_cancelled_ = false;
+};
+
+}  // namespace cinnabar::ipc

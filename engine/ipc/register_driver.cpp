@@ -1,0 +1,289 @@
+#include "ipc/register_driver.hpp"
+
+#include <algorithm>
+
+#include "base/crash_place.hpp"
+#include "ipc/trust.hpp"
+
+namespace cinnabar::ipc {
+
+namespace {
+
+constexpr std::chrono::seconds kUpkeepInterval{1};
+constexpr std::chrono::seconds kRegisterCloseTime{1};
+// After all endpoints have failed, the pause grows by the first value up to the second.
+constexpr std::chrono::milliseconds kRetryStep{20}, kRetryPauseMax{250};
+constexpr size_t kPrefixBytesMax = 256;
+
+// A crash can leave a superseded record beside the last one.
+Result<node::Registration> read_registration(node::NodeLog& log) {
+    const auto records = log.metadata(node::kRegistration);
+    if (records.empty()) return node::Registration{};
+    const auto& [lsn, payload] = *records.rbegin();
+    if (const auto registration = node::decode_registration(payload)) return *registration;
+    return fail(node::not_of_a_node(lsn, "is not a registration"));
+}
+
+}  // namespace
+
+Result<void> leave_register(node::Manager& manager, bool is_restored) {
+    node::NodeLog& log = manager.node_log();
+    const auto registration = read_registration(log);
+    if (!registration) return fail(registration.error());
+    if (registration->register_id == 0) return {};
+    if (!is_restored)
+        return fail(Errc::invalid_argument,
+                    "node " + text_of(manager.life().node) +
+                        " has stored its decisions in etcd, so its log lacks them: configure etcd "
+                        "again, or open the node once as restored to go on without it");
+    for (const auto& [lsn, payload] : log.metadata(node::kRegistration)) log.drop_metadata(lsn);
+    return log.make_durable();
+}
+
+// --- Start and shutdown -------------------------------------------------------------------------
+
+Result<std::unique_ptr<RegisterDriver>> RegisterDriver::make(const EtcdOptions& options) {
+    if (options.prefix.empty() || options.prefix.size() > kPrefixBytesMax)
+        return fail(Errc::invalid_argument, "the etcd key prefix must have 1 to 256 bytes");
+    return EtcdClient::make(options).map([&](std::unique_ptr<EtcdClient> client) {
+        return std::unique_ptr<RegisterDriver>(new RegisterDriver(options, std::move(client)));
+    });
+}
+
+RegisterDriver::RegisterDriver(const EtcdOptions& options, std::unique_ptr<EtcdClient> client)
+    : prefix_(options.prefix), timeout_(options.timeout), client_(std::move(client)) {}
+
+Result<void> RegisterDriver::open(node::Manager& manager, bool is_restored, Forward forward) {
+    manager_ = &manager;
+    forward_ = std::move(forward);
+    replaces_pool_ = is_restored;
+    register_.emplace(*client_, prefix_, manager.life());
+    const auto stored = read_registration(manager.node_log());
+    if (!stored) return fail(stored.error());
+    registration_ = *stored;
+    // The token is durable before etcd has it. Otherwise a crash would lock this pool out.
+    if (registration_.pool_token == 0)
+        if (auto saved = save({.pool_token = draw_secret()}); !saved) return saved;
+
+    const bool is_first = registration_.register_id == 0 || is_restored;
+    if (is_first) registration_.since = manager.life().incarnation;
+    if (const auto met = register_at_open(); !met) {
+        const Errc code = met.error().code;
+        if (is_first || (code != Errc::unavailable && code != Errc::full)) return met;
+        on_failure(met.error(), true);
+    } else if (is_first) {
+        node::Registration accepted = registration_;
+        accepted.register_id = register_->known().id;
+        accepted.writes = register_->known().writes;
+        if (auto saved = save(accepted); !saved) return saved;
+    }
+    replaces_pool_ = false;
+    register_id_ = registration_.register_id;
+    thread_ = std::thread([this] { run(); });
+    return {};
+}
+
+// Tries every endpoint, and goes on until the timeout while etcd may only be electing a leader. A
+// refusal is reported in preference to a later endpoint that is down.
+Result<void> RegisterDriver::register_at_open() {
+    const Clock::time_point until = Clock::now() + timeout_;
+    std::optional<Error> failure;
+    for (;;) {
+        for (size_t attempt = 0; attempt < client_->endpoint_count(); ++attempt) {
+            auto met = ensure_met({});
+            if (met) return met.map([this] { on_success(); });
+            if (!failure || failure->code == Errc::unavailable) failure = std::move(met.error());
+        }
+        if (failure->code != Errc::unavailable || Clock::now() >= until) return fail(*failure);
+        std::this_thread::sleep_for(5 * kRetryStep);
+    }
+}
+
+void RegisterDriver::close() {
+    if (!thread_.joinable()) return;
+    std::unique_lock lock(mutex_);
+    is_closing_ = true;
+    changed_.notify_all();
+    changed_.wait_for(lock, kRegisterCloseTime, [this] { return has_stopped_; });
+    lock.unlock();
+    client_->cancel();
+    thread_.join();
+}
+
+// --- Requests -----------------------------------------------------------------------------------
+
+void RegisterDriver::send(const commit::Message& message) {
+    if (const auto* inquiry = std::get_if<commit::Inquiry>(&message))
+        return inquire_for({}, *inquiry);
+    std::unique_lock lock(mutex_);
+    if (const auto* ack = std::get_if<commit::Acknowledged>(&message)) {
+        queued_.acknowledged.insert(ack->tid);
+    } else if (const auto* decision = std::get_if<commit::Decide>(&message)) {
+        queued_.decisions.insert_or_assign(decision->tid, *decision);
+        lock.unlock();
+        changed_.notify_all();
+    }
+}
+
+void RegisterDriver::inquire_for(NodeId asker, const commit::Inquiry& inquiry) {
+    const std::lock_guard lock(mutex_);
+    queued_.inquiries.insert_or_assign({inquiry.tid, asker}, inquiry);
+    changed_.notify_all();
+}
+
+void RegisterDriver::run() {
+    Clock::time_point upkeep = Clock::now();
+    std::unique_lock lock(mutex_);
+    for (bool is_last = false; !is_last;) {
+        changed_.wait_until(lock, upkeep, [this] {
+            return is_closing_ || !queued_.decisions.empty() || !queued_.inquiries.empty();
+        });
+        is_last = is_closing_;
+        Requests requests = std::exchange(queued_, {});
+        lock.unlock();
+        const bool is_due = is_last || Clock::now() >= upkeep;
+        const auto served = serve(requests, is_due);
+        if (served) {
+            on_success();
+            if (is_due) upkeep = Clock::now() + kUpkeepInterval;
+        } else if (!is_last) {
+            on_failure(served.error(), served.error().code != Errc::unavailable);
+            upkeep = Clock::now();
+        }
+        if (is_due) save_progress();
+
+        lock.lock();
+        // Of two requests for one transaction, merge() keeps the later one.
+        queued_.decisions.merge(requests.decisions);
+        queued_.inquiries.merge(requests.inquiries);
+        queued_.acknowledged.merge(requests.acknowledged);
+        const auto passes = static_cast<int64_t>(failures_ / client_->endpoint_count());
+        if (passes > 0)
+            changed_.wait_for(lock, std::min(passes * kRetryStep, kRetryPauseMax),
+                              [this] { return is_closing_; });
+    }
+    has_stopped_ = true;
+    changed_.notify_all();
+}
+
+// A node that may not write, because etcd is over its quota or has another process under its id,
+// can still learn outcomes.
+Result<void> RegisterDriver::serve(Requests& requests, bool is_due) {
+    auto met = ensure_met(requests.acknowledged);
+    if (!met && met.error().code != Errc::full && met.error().code != Errc::already_exists)
+        return met;
+    if (register_->is_attached())
+        if (auto answered = serve_inquiries(requests); !answered) return answered;
+    if (!met) return met;
+    if (!requests.decisions.empty() || is_due)
+        if (auto decided = serve_decisions(requests); !decided) return decided;
+    if (!is_due) return {};
+    return register_->collect_aborts([this](const Tid& tid) {
+        return manager_->outcome(tid).value_or(Outcome::aborted) != Outcome::undecided;
+    });
+}
+
+Result<void> RegisterDriver::ensure_met(const std::set<Tid>& acknowledged) {
+    if (is_met_) return {};
+    if (!register_->is_attached()) {
+        const EtcdRegister::Known expected{registration_.register_id, registration_.writes};
+        if (auto attached = register_->attach(expected, replaces_pool_); !attached) return attached;
+    }
+    const auto reminders =
+        register_->meet({registration_.pool_token, registration_.since, replaces_pool_});
+    if (!reminders) return fail(reminders.error());
+    is_met_ = true;
+    for (const commit::Decide& reminder : *reminders)
+        if (!acknowledged.contains(reminder.tid)) deliver({}, reminder);
+    return {};
+}
+
+Result<void> RegisterDriver::serve_inquiries(Requests& requests) {
+    std::vector<EtcdRegister::Question> questions;
+    for (const auto& [key, inquiry] : std::exchange(requests.inquiries, {}))
+        questions.push_back({inquiry, key.second});
+    auto done = register_->inquire(
+        questions, [this](NodeId asker, const commit::Message& answer) { deliver(asker, answer); });
+    for (const auto& [inquiry, asker] : questions)
+        requests.inquiries[{inquiry.tid, asker}] = inquiry;
+    return done;
+}
+
+// A repeated request may arrive after its transaction has aborted and the abort key was deleted, or
+// after an operator has aborted it. It must not commit then.
+Result<void> RegisterDriver::serve_decisions(Requests& requests) {
+    std::vector<commit::Decide> decisions;
+    for (auto& [tid, decision] : std::exchange(requests.decisions, {}))
+        if (manager_->outcome(tid).value_or(Outcome::aborted) != Outcome::aborted)
+            decisions.push_back(std::move(decision));
+    std::vector<Tid> acknowledged(requests.acknowledged.begin(), requests.acknowledged.end());
+    if (!decisions.empty()) crash_place("send", "decide");
+    auto done = register_->decide(decisions, acknowledged, [this](NodeId, const auto& answer) {
+        crash_place("sent", "decide");
+        has_decided_since_save_ = true;
+        deliver({}, answer);
+    });
+    for (commit::Decide& decision : decisions) requests.decisions[decision.tid] = decision;
+    requests.acknowledged = {acknowledged.begin(), acknowledged.end()};
+    return done;
+}
+
+void RegisterDriver::deliver(NodeId asker, const commit::Message& message) {
+    if (asker.value == 0)
+        manager_->receive({kEtcdNode, 1}, message, node::Manager::Services::elsewhere);
+    else if (std::holds_alternative<commit::Ended>(message))
+        forward_(asker, message);
+    else
+        forward_(asker, commit::Unanswered{subject_of(message), commit::Answer::ask_operator});
+}
+
+// --- Failures -----------------------------------------------------------------------------------
+
+void RegisterDriver::on_success() {
+    failures_ = 0;
+    if (std::exchange(is_reachable_, true)) return;
+    reported_.clear();
+    manager_->set_register_reachable(true);
+    manager_->reporter().notice("connected to etcd at " + client_->endpoint());
+}
+
+// A change of leader or the loss of one member raises no alarm.
+void RegisterDriver::on_failure(const Error& error, bool is_certain) {
+    is_met_ = false;
+    if (failures_++ == 0) failing_since_ = Clock::now();
+    const bool has_lasted =
+        failures_ > client_->endpoint_count() && Clock::now() - failing_since_ >= 2 * timeout_;
+    if (!(is_certain || has_lasted) || !reported_.insert(error.code).second) return;
+    is_reachable_ = false;
+    manager_->set_register_reachable(false);
+    manager_->reporter().alarm("commits between nodes are waiting: " + error.message);
+}
+
+// --- The pool's record of the register ----------------------------------------------------------
+
+Result<void> RegisterDriver::save(const node::Registration& registration) {
+    node::NodeLog& log = manager_->node_log();
+    if (log.has_pool()) {
+        const auto superseded = log.metadata(node::kRegistration);
+        const auto added = log.add_metadata(node::kRegistration, node::encode(registration));
+        if (!added) return fail(added.error());
+        for (const auto& [lsn, payload] : superseded) log.drop_metadata(lsn);
+    }
+    registration_ = registration;
+    log_end_at_save_ = log.appended();
+    has_decided_since_save_ = false;
+    return {};
+}
+
+// The count of writes lets the next incarnation recognise a restored etcd. An idle node does not
+// fill its log with it. If the log is full, the earlier count stays valid.
+void RegisterDriver::save_progress() {
+    const bool was_active =
+        has_decided_since_save_ || manager_->node_log().appended() != log_end_at_save_;
+    if (!was_active || register_->known().writes <= registration_.writes) return;
+    node::Registration registration = registration_;
+    registration.writes = register_->known().writes;
+    (void)save(registration);
+}
+
+}  // namespace cinnabar::ipc
