@@ -57,8 +57,13 @@ inline grpc::Status add(const GrpcNode& from, const std::string& to, int32_t by,
 class Town {
   public:
     Town() = default;
-    explicit Town(std::filesystem::path folder) : folder_(std::move(folder)) {}
-    std::string address(NodeId node) const { return "unix:" + (folder_ / text_of(node)).string(); }
+    // With a subnet such as "10.0.0.", number 3 is at "10.0.0.3:7000" instead.
+    explicit Town(std::filesystem::path folder, std::string subnet = {})
+        : folder_(std::move(folder)), subnet_(std::move(subnet)) {}
+    std::string address(NodeId node) const {
+        if (!subnet_.empty()) return subnet_ + text_of(node) + ":7000";
+        return "unix:" + (folder_ / text_of(node)).string();
+    }
     std::filesystem::path pool(NodeId node) const { return folder_ / (text_of(node) + ".pool"); }
     GrpcOptions peers(const std::vector<NodeId>& nodes) const {
         GrpcOptions options{.plain_text = true};
@@ -68,6 +73,7 @@ class Town {
 
   private:
     std::filesystem::path folder_;
+    std::string subnet_;
 };
 
 class Branch final : public test::Bank::Service {
