@@ -75,6 +75,7 @@ void check_round_trip(const Forged& record) {
     check(node::decode_lasting(bytes));
     check(node::decode_address(bytes));
     check(node::decode_dropped(bytes));
+    check(node::decode_registration(bytes));
     check(node::decode_reason(bytes));
     if (const auto checkpoint = node::decode_checkpoint(bytes))
         CNB_CHECK(std::ranges::equal(node::encode(*checkpoint),

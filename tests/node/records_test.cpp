@@ -62,6 +62,18 @@ class Maker {
     std::mt19937_64 random_;
 };
 
+// Pools hold these bytes, so they never change.
+TEST(Records, ARegistrationHasItsDocumentedLayout) {
+    const Registration registration{0x0807060504030201, 0x100F0E0D0C0B0A09, 0x1817161514131211,
+                                    0x1C1B1A19};
+    std::vector<std::byte> bytes;
+    for (uint8_t value = 1; value <= 28; ++value) bytes.push_back(std::byte{value});
+    EXPECT_EQ(encode(registration), bytes);
+    EXPECT_EQ(decode_registration(bytes), registration);
+    bytes.pop_back();
+    EXPECT_FALSE(decode_registration(bytes));
+}
+
 TEST(Records, AreReadAsTheyWereWritten) {
     EXPECT_TRUE(rc::check([](uint64_t seed) {
         Maker make(seed);
