@@ -134,6 +134,9 @@ void Machine::on(const Received& event, Effects& out) {
             "its data, then forget the transaction at that node";
         out.alarm(ack->tid, what.c_str());
     }
+    // The confirmation of a hand-over concerns only the process that waits to exit.
+    if (const auto* answer = std::get_if<Unanswered>(&event.message))
+        if (answer->answer == Answer::detached) return;
     const Overloaded act{
         [&](Transaction& t, const Step& step, const Prepare& m) { t.on_prepare(from, m, step); },
         [&](Transaction& t, const Step& step, const Voted& m) { t.on_vote(from, m, step); },
@@ -166,6 +169,10 @@ void Machine::on(const Received& event, Effects& out) {
         });
     };
     if (!std::visit(to_one, event.message)) answer_unknown(from, event.message, out);
+    if (const auto* handed = std::get_if<HandedOver>(&event.message))
+        if (from == handed->coordinator && handed->former_owners.back() != options_.self)
+            out.send(handed->former_owners.back().node, Unanswered{handed->tid, Answer::detached},
+                     {});
 }
 
 // Of a transaction that is not known here: it has ended, or was lost with an earlier life. Nothing

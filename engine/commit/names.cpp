@@ -81,6 +81,7 @@ std::string_view name_of(Answer value) {
         case Answer::ask_register: return "ask_register";
         case Answer::ask_operator: return "ask_operator";
         case Answer::dropped: return "dropped";
+        case Answer::detached: return "detached";
     }
     return "?";
 }

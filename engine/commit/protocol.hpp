@@ -101,7 +101,8 @@ enum class Answer : uint8_t {
     ask_register,  // an earlier life of this node had it decided in a register
     // This node cannot know: it was restored from a copy; or whoever asks was written off.
     ask_operator,
-    dropped,  // unasked, by a caller: it has dropped its part without hearing the outcome
+    dropped,   // unasked, by a caller: it has dropped its part without hearing the outcome
+    detached,  // To a former owner: the sender has taken note of the hand-over, and lets it exit.
 };
 struct Unanswered {
     Tid tid;
@@ -122,8 +123,8 @@ struct Decide {
     NodeLife coordinator;
     std::vector<Debt> owed;
 };
-// Another process owns the transaction: said to the coordinator by the owner, and to the new one by
-// the coordinator.
+// Another process owns the transaction. The owner sends this to the coordinator, which sends it to
+// the new owner and to the nodes that the former one has called.
 struct HandedOver {
     Tid tid;
     NodeLife coordinator;

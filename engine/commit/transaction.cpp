@@ -1,5 +1,6 @@
 #include "commit/transaction.hpp"
 
+#include <algorithm>
 #include <optional>
 #include <utility>
 
@@ -87,13 +88,29 @@ void Transaction::on_hand_over(const HandedOver& message, const Step& step) {
         return step.out.send(message.coordinator.node,
                              Ended{tid_, Outcome::aborted, step.here(Reason::unknown)}, {});
     if (is_decided() || !roles_.on_hand_over(message, step.node.self)) return;
-    if (is_coordinator) calls_.merge_reports(message.reports);
+    if (is_coordinator) {
+        calls_.merge_reports(message.reports);
+        announce_hand_over(message, step);
+    } else {
+        roles_.adopt_coordinator(message.coordinator);
+    }
     if (owner() == step.node.self) {
         participant_.take_requester();  // The owner votes when it requests commit.
         step.out.handed_over(tid_);
     } else if (is_coordinator) {
         step.out.send(owner().node, message, {});
     }
+}
+
+// The former owner's callees would abort when it exits, unless they have voted. From this message
+// on they have a session with the coordinator, and depend on that instead.
+void Transaction::announce_hand_over(HandedOver message, const Step& step) const {
+    const Report* former = calls_.reports().find(message.former_owners.back().node);
+    if (former == nullptr) return;
+    message.reports.clear();
+    for (const Edge& callee : former->made)
+        if (callee.node.node != step.node.self.node && callee.node.node != owner().node)
+            step.out.send(callee.node.node, message, {});
 }
 
 // --- Calls --------------------------------------------------------------------------------------
@@ -313,6 +330,8 @@ void Transaction::on_commit_request(const NodeLife& from, const Commit& message,
 void Transaction::on_vote(const NodeLife& from, const Voted& message, const Step& step) {
     calls_.merge_reports(message.reports);
     coordinator_.on_vote(from.node);
+    if (from != step.node.self && roles_.is_former_owner(from) && !is_decided())
+        step.out.send(from.node, Unanswered{tid_, Answer::detached}, {});
     if (!is_decided() && is_committing() && decides(step)) coordinate(step);
 }
 
@@ -532,7 +551,11 @@ void Transaction::on_peer_lost(const NodeLife& peer, const Step& step) {
     // A former owner may exit after it has voted. Only the coordinator can tell whether it has.
     const bool was_owner = roles_.is_former_owner(peer);
     const bool may_exit = was_owner && (!decides(step) || calls_.has_reported_its_calls(peer));
-    const bool is_lost_caller = !may_exit && calls_.is_caller(peer);
+    const bool replaces_caller =
+        peer == coordinator() && !roles_.is_owned_here() &&
+        std::ranges::any_of(roles_.former_owners(),
+                            [&](const NodeLife& former) { return calls_.is_caller(former); });
+    const bool is_lost_caller = replaces_caller || (!may_exit && calls_.is_caller(peer));
     const bool was_orphaned = orphaned_;
     orphaned_ |= is_lost_caller;
     if (decides(step)) {
@@ -545,7 +568,8 @@ void Transaction::on_peer_lost(const NodeLife& peer, const Step& step) {
     } else if (is_lost_caller && awaits_end()) {
         // The outcome does not depend on this node, but its services want to know it.
         return coordinator() && coordinator() != peer ? request_outcome(step) : drop(step);
-    } else if (is_lost_caller && (was_orphaned || calls_.is_first_caller(peer))) {
+    } else if (is_lost_caller &&
+               (was_orphaned || replaces_caller || calls_.is_first_caller(peer))) {
         return abort(lost, step);
     }
     const bool has_lost_work =

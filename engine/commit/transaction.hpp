@@ -146,6 +146,7 @@ class Transaction {
     bool is_in_doubt() const;
     bool awaits_end() const;
 
+    void announce_hand_over(HandedOver message, const Step& step) const;
     void admit(ServiceId service, ServiceClass role, const Step& step);
     Report make_report(const Step& step);
     std::vector<Report> pass_reports(const Step& step);

@@ -9,6 +9,7 @@
 
 #include "base/refused_resource.hpp"
 #include "ipc/calls.hpp"
+#include "ipc/hand_overs.hpp"
 #include "ipc/headroom.hpp"
 #include "ipc/operator.hpp"
 #include "ipc/peers.hpp"
@@ -73,7 +74,7 @@ class Connected final : public node::Transport {
         : add_arguments_(options.channel_arguments),
           register_(std::move(driver)),
           trust_(std::move(trust)),
-          peers_(std::make_shared<Peers>(options, connect(), trust_)),
+          peers_(std::make_shared<Peers>(options, connect(), trust_, hand_overs_)),
           sessions_(*peers_, trust_),
           calls_(*peers_, trust_) {
         for (const std::string& address : options.peers) {
@@ -139,28 +140,6 @@ class Connected final : public node::Transport {
         return {};
     }
 
-    Result<void> hand_over(node::Branch& branch, const std::string& address) {
-        const auto heir = peers_->find(address);
-        if (!heir) {
-            if (!channel(address)) return peers_->wait_for(address, {});
-            return fail(Errc::unavailable,
-                        "no node answers at " + address + peers_->last_failure(address));
-        }
-        if (!heir->takes_over)
-            return fail(Errc::invalid_argument,
-                        "the node at '" + address +
-                            "' takes no transactions: set GrpcOptions::on_handed_over there");
-        const NodeLife coordinator = manager_->coordinator_of(branch.tid);
-        if (coordinator && coordinator != manager_->life()) {
-            const auto peer = peers_->find(coordinator.node);
-            const std::string name = "the coordinator, node " + text_of(coordinator.node);
-            if (!peer) return fail(Errc::unavailable, name + ", cannot be reached");
-            if (!peer->knows_hand_over)
-                return fail(Errc::invalid_argument, name + ", is too old for a hand-over");
-        }
-        return manager_->hand_over(branch, heir->life);
-    }
-
     Result<int> serve(grpc::ServerBuilder& builder, const std::string& address) {
         if (auto right = trust_.check_address(address); !right) return fail(right.error());
         if (server_) return fail(Errc::invalid_argument, "this node is already serving");
@@ -185,6 +164,7 @@ class Connected final : public node::Transport {
 
     Node& node() { return *node_; }
     node::Manager& manager() { return *manager_; }
+    HandOvers& hand_overs() { return hand_overs_; }
     bool is_closing() const { return is_closing_; }
     const Trust& trust() const { return trust_; }
     const Peers& peers() const { return *peers_; }
@@ -244,6 +224,7 @@ class Connected final : public node::Transport {
     const std::function<void(grpc::ChannelArguments&)> add_arguments_;
     const std::unique_ptr<RegisterDriver> register_;  // It is null without etcd.
     const Trust trust_;
+    HandOvers hand_overs_;
     const std::shared_ptr<Peers> peers_;
     SessionService sessions_;
     Calls calls_;
@@ -301,7 +282,7 @@ Result<std::unique_ptr<GrpcNode>> GrpcNode::make(const GrpcOptions& calls, NodeI
         if (calls.on_handed_over)
             surroundings.on_handed_over = [take = calls.on_handed_over,
                                            &connected = **parts](node::Branch& branch) {
-                if (!connected.is_closing()) take(Transaction(connected.manager(), &branch));
+                if (!connected.is_closing()) take(connected.manager().adopt(branch));
             };
         auto manager = open(surroundings, (*parts)->trust());
         if (!manager) return fail(std::move(manager.error()));
@@ -335,14 +316,8 @@ Result<Tid> GrpcNode::client(const grpc::ServerContextBase& context) const {
 }
 
 Result<void> GrpcNode::hand_over(Transaction& transaction, const std::string& address) {
-    if (transaction.manager_ != &parts_->manager())
-        return fail(Errc::invalid_argument, "the transaction belongs to another node");
-    if (transaction.branch_ == nullptr)
-        return fail(Errc::ended, "transaction " + text_of(transaction.tid()) +
-                                     " has ended, or was handed over already");
-    return parts_->hand_over(*transaction.branch_, address).map([&] {
-        transaction.branch_ = nullptr;
-    });
+    if (!channel(address)) return wait_for(address, {});
+    return parts_->hand_overs().run(parts_->manager(), parts_->peers(), transaction, address);
 }
 
 Result<Transaction> GrpcNode::begin_at(const std::string& coordinator,

@@ -24,9 +24,10 @@ constexpr milliseconds kFarewell{1000};
 
 }  // namespace
 
-Peers::Peers(const GrpcOptions& options, Connect connect, const Trust& trust)
+Peers::Peers(const GrpcOptions& options, Connect connect, const Trust& trust, HandOvers& hand_overs)
     : connect_(std::move(connect)),
       trust_(trust),
+      hand_overs_(hand_overs),
       peers_only_(options.peers_only),
       takes_over_(options.on_handed_over != nullptr) {
     for (const std::string& address : options.peers) way_at(address).is_configured = true;
@@ -302,6 +303,7 @@ void Peers::hear(const std::shared_ptr<Session>& session, const v1::Packet& pack
             manager_->admission().refuse(node::Refused::malformed, Errc::invalid_argument, why);
             return session->end(why);
         }
+        hand_overs_.on_message(peer.life.node, *message);
         during(peer.life, peer.session, [&] {
             manager_->receive(peer.life, *message, node::Manager::Services::elsewhere,
                               stated.proof());
@@ -353,6 +355,9 @@ void Peers::send(Letter letter) {
 }
 
 void Peers::post(Line& line, Letter letter) {
+    // An older release would end the session. It takes part as before, without the notice.
+    if (!line.peer.knows_hand_over && std::holds_alternative<commit::HandedOver>(letter.message))
+        return;
     if (!line.is_ready) return line.held.push_back(std::move(letter));
     std::lock_guard lock(sending_);
     if (is_sending_) to_send_[line.session].push_back(std::move(letter));

@@ -27,6 +27,7 @@
 #include <unordered_set>
 #include <vector>
 
+#include "ipc/hand_overs.hpp"
 #include "ipc/relay.hpp"
 #include "ipc/session.hpp"
 #include "ipc/trust.hpp"
@@ -54,7 +55,7 @@ class Peers final : public Session::Hearer, public std::enable_shared_from_this<
     using Connect = std::function<std::shared_ptr<grpc::Channel>(const std::string& address)>;
 
     // Whoever answers at an address of the options, this node keeps a session with it.
-    Peers(const GrpcOptions& options, Connect connect, const Trust& trust);
+    Peers(const GrpcOptions& options, Connect connect, const Trust& trust, HandOvers& hand_overs);
 
     // From here on sessions begin, and the manager hears of them.
     void open(node::Manager& manager, uint64_t register_id);
@@ -166,6 +167,7 @@ class Peers final : public Session::Hearer, public std::enable_shared_from_this<
 
     const Connect connect_;
     const Trust& trust_;
+    HandOvers& hand_overs_;
     const bool peers_only_;
     const bool takes_over_;
     node::Manager* manager_ = nullptr;

@@ -229,7 +229,7 @@ std::optional<commit::Message> read(WireReader& in, const v1::Message& whole) {
         case v1::Message::kUnanswered:
             return commit::Unanswered{
                 in.tid(whole.unanswered().tid()),
-                in.choice(whole.unanswered().answer(), commit::Answer::dropped)};
+                in.choice(whole.unanswered().answer(), commit::Answer::detached)};
         case v1::Message::kHandedOver: {
             const v1::HandedOver& stated = whole.handed_over();
             if (stated.coordinator().node() == 0 || stated.former_owners().empty()) return {};

@@ -102,6 +102,10 @@ class Manager {
     // Errors: working (an enlistment or a call is open), ended, not_found, invalid_argument (`to`
     // is this node, or the transaction has no coordinator yet).
     Result<void> hand_over(Branch& branch, const NodeLife& to);
+    // The same for the public interface (node.cpp). On success `transaction` is left empty.
+    Result<void> hand_over(Transaction& transaction, const NodeLife& to);
+    // Wraps a branch that Surroundings::on_handed_over has received (node.cpp).
+    Transaction adopt(Branch& branch);
     // Implements Node::outcome.
     Result<Outcome> outcome(const Tid& tid);
 
@@ -139,8 +143,12 @@ class Manager {
     void peer_lost(const NodeLife& peer);
     // Operators see this, and may decide in the place of a register that is not reachable.
     void set_register_reachable(bool is_reachable);
-    // Returns an empty value if the transaction has no coordinator yet, or is not known here.
-    NodeLife coordinator_of(const Tid& tid);
+    struct Links {
+        NodeLife coordinator;
+        std::vector<commit::Edge> callees;
+    };
+    // Returns empty values for a transaction that has ended here.
+    Links links_of(const Tid& tid);
     // Enlists in the client's standing transaction, which lasts as long as its session. The session
     // must not end during this call.
     Result<Work> enter_standing(NodeId client);

@@ -145,6 +145,18 @@ void Transaction::abort() {
     branch_ = nullptr;
 }
 
+Result<void> node::Manager::hand_over(Transaction& transaction, const NodeLife& to) {
+    if (transaction.manager_ != this)
+        return fail(Errc::invalid_argument, "the transaction belongs to another node");
+    if (transaction.branch_ == nullptr)
+        return fail(Errc::ended, "transaction " + text_of(transaction.tid()) +
+                                     " has ended, or was handed over already");
+    return hand_over(*transaction.branch_, to).map([&] { transaction.branch_ = nullptr; });
+}
+Transaction node::Manager::adopt(Branch& branch) {
+    return {*this, &branch};
+}
+
 // --- Attachment ---------------------------------------------------------------------------------
 namespace {
 

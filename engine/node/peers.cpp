@@ -169,10 +169,12 @@ void Manager::set_register_reachable(bool is_reachable) {
     peers_.set_register_reachable(is_reachable);
 }
 
-NodeLife Manager::coordinator_of(const Tid& tid) {
+Manager::Links Manager::links_of(const Tid& tid) {
     std::lock_guard lock(mutex_);
-    const commit::Transaction* transaction = table_.find(tid);
-    return transaction != nullptr ? transaction->coordinator() : NodeLife{};
+    if (!table_.is_undecided(tid)) return {};
+    const commit::Transaction& transaction = *table_.find(tid);
+    std::vector<commit::Report> reports = transaction.known();  // This node's own is the first.
+    return {transaction.coordinator(), std::move(reports.front().made)};
 }
 
 // A standing transaction has no owner and no deadline. peer_lost() aborts it.

@@ -23,7 +23,7 @@ if(TARGET cinnabar_ipc)
 endif()
 
 if(TARGET cinnabar_node_program AND TARGET example_editor)
-    foreach(name exam serve txn)
+    foreach(name etcd exam hand_over serve txn)
         add_test(NAME integration.${name}
                  COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/${name}_test.py)
         set(programs "CINNABAR_PROGRAM=$<TARGET_FILE:cinnabar_program>"
@@ -31,6 +31,17 @@ if(TARGET cinnabar_node_program AND TARGET example_editor)
         set_tests_properties(integration.${name} PROPERTIES
             LABELS integration TIMEOUT 240 ENVIRONMENT "${programs}")
     endforeach()
+endif()
+
+if(TARGET cinnabar_node_program)
+    add_executable(bank_host bank_host.cpp)
+    target_link_libraries(bank_host PRIVATE cinnabar::ipc cinnabar_branches cinnabar_flags
+                                            GTest::gtest)
+    add_test(NAME integration.hosts
+             COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/hosts_test.py)
+    set_tests_properties(integration.hosts PROPERTIES
+        LABELS integration TIMEOUT 3000 SKIP_RETURN_CODE 77 ENVIRONMENT
+        "CINNABAR_PROGRAM=$<TARGET_FILE:cinnabar_program>;BANK_HOST=$<TARGET_FILE:bank_host>")
 endif()
 
 if(TARGET cinnabar_program)

@@ -57,16 +57,25 @@ TEST_F(MachineTest, ATransactionIsHandedOverOnce) {
     const HandedOver message{tid, kThere, kHere, {kThere}};
     machine.step(Received{kThere, message}, ears);
     EXPECT_EQ(ears.tid, tid);
-    ignores(Received{kThere, message});
-    ignores(Received{kThere, HandedOver{tid, kThere, kElsewhere, {kThere}}});
+    const auto only_confirms = [&](const HandedOver& repeated) {
+        const std::string before = machine.dump();
+        ears.sent.clear();
+        machine.step(Received{kThere, repeated}, ears);
+        EXPECT_EQ(machine.dump(), before);
+        ASSERT_EQ(ears.sent.size(), 1u);
+        EXPECT_EQ(std::get<Unanswered>(ears.sent[0].second).answer, Answer::detached);
+    };
+    only_confirms(message);
+    only_confirms({tid, kThere, kElsewhere, {kThere}});
     machine.step(HandOver{tid, kElsewhere}, ears);
-    ignores(Received{kThere, message});
+    only_confirms(message);
     machine.step(Received{kThere, Ended{tid, Outcome::aborted, {}}}, ears);
     EXPECT_TRUE(machine.transactions().empty());
     // The coordinator would otherwise wait for an owner that has given up.
+    ears.sent.clear();
     machine.step(Received{kThere, message}, ears);
     EXPECT_TRUE(machine.transactions().empty());
-    EXPECT_EQ(std::get<Ended>(ears.sent.back().second).outcome, Outcome::aborted);
+    EXPECT_EQ(std::get<Ended>(ears.sent.front().second).outcome, Outcome::aborted);
     // Nor is one taken over that an earlier life of this node should coordinate.
     const HandedOver lost{{kThere, 2}, {kHere.node, 0}, kHere, {kThere}};
     ignores(Received{kThere, lost});

@@ -13,7 +13,8 @@ class HandOver : public IpcTest {
     void SetUp() override {
         IpcTest::SetUp();
         one_.emplace(town_, NodeId{1}, std::vector<NodeId>{}, taking());
-        two_.emplace(town_, NodeId{2}, std::vector<NodeId>{});
+        two_.emplace(town_, NodeId{2}, std::vector<NodeId>{},
+                     GrpcOptions{.early_vote = EarlyVote::off});
         three_.emplace(town_, NodeId{3}, std::vector<NodeId>{{1}, {2}}, taking());
         expect_peers(*three_->node, {{1}, {2}});
     }
@@ -45,16 +46,8 @@ class HandOver : public IpcTest {
         const grpc::Status status = add(from, at(2), by);
         EXPECT_TRUE(status.ok()) << status.error_message();
     }
-
-    std::optional<Branch> one_, two_, three_;
-    std::deque<Transaction> taken_;
-};
-INSTANTIATE_TEST_SUITE_P(Ipc, HandOver, testing::Values(log_test::kCacheLine),
-                         log_test::medium_name);
-
-TEST_P(HandOver, TheNewOwnerCommitsAfterTheFormerOneHasExited) {
-    // Node 2 votes on its replies only after it has met the coordinator.
-    for (int64_t round = 0; round < 2; ++round) {
+    // Node 2 has not voted, and has not met the coordinator, when its caller hands over.
+    Tid hand_over_and_exit() {
         auto first = client({{1}, {2}, {3}});
         Tid tid;
         {
@@ -65,20 +58,35 @@ TEST_P(HandOver, TheNewOwnerCommitsAfterTheFormerOneHasExited) {
             EXPECT_TRUE(log_test::contains(begun.commit().error().message, "handed over"));
             EXPECT_EQ(code_of(first->hand_over(begun, at(3))), Errc::ended);
         }
-        if (round == 1) {
-            first.reset();
-            EXPECT_TRUE(two_->has_noticed("lost node " + text_of(tid.birth)));
-            EXPECT_TRUE(one_->has_noticed("lost node " + text_of(tid.birth)));
-        }
-        Transaction taken = take();
-        EXPECT_EQ(taken.tid(), tid);
-        add_at_two(*three_->node, taken, 2);
-        must(three_->accounts.add(tid, 1, -7));
-        must(taken.commit());
-        EXPECT_EQ(two_->balance_after(7 * round), 7 * (round + 1));
+        first.reset();
+        for (Branch* node : {&*one_, &*two_, &*three_})
+            EXPECT_TRUE(node->has_noticed("lost node " + text_of(tid.birth)));
+        return tid;
     }
-    EXPECT_EQ(three_->balance(), -14);
+
+    std::optional<Branch> one_, two_, three_;
+    std::deque<Transaction> taken_;
+};
+INSTANTIATE_TEST_SUITE_P(Ipc, HandOver, testing::Values(log_test::kCacheLine),
+                         log_test::medium_name);
+
+TEST_P(HandOver, TheNewOwnerCommitsAfterTheFormerOneHasExited) {
+    const Tid tid = hand_over_and_exit();
+    Transaction taken = take();
+    EXPECT_EQ(taken.tid(), tid);
+    add_at_two(*three_->node, taken, 2);
+    must(three_->accounts.add(tid, 1, -7));
+    must(taken.commit());
+    EXPECT_EQ(two_->balance_after(0), 7);
+    EXPECT_EQ(three_->balance(), -7);
     EXPECT_TRUE(is_soon_idle(one_->node->node()));
+}
+
+TEST_P(HandOver, TheFormerOwnersCalleesAbortWhenTheCoordinatorIsLost) {
+    hand_over_and_exit();
+    one_.reset();
+    EXPECT_TRUE(is_soon_idle(two_->node->node()));
+    EXPECT_EQ(two_->accounts.told, std::vector{Ending::aborted});
 }
 
 TEST_P(HandOver, TheNewOwnersAbortUndoesTheFormerOwnersWork) {

@@ -42,8 +42,6 @@
 
 namespace cinnabar {
 
-class GrpcNode;
-
 namespace node {
 class Gate;
 class Manager;
@@ -289,7 +287,7 @@ class Transaction {
 
   private:
     friend class Node;
-    friend class GrpcNode;
+    friend class node::Manager;
     Transaction(node::Manager& manager, node::Branch* branch);
 
     node::Manager* manager_;

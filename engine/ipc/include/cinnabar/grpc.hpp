@@ -144,13 +144,15 @@ class GrpcNode {
     Result<Transaction> begin_at(const std::string& coordinator,
                                  std::optional<std::chrono::milliseconds> deadline = {});
     // Makes the process at this address in GrpcOptions::peers the transaction's owner. It receives
-    // the transaction in GrpcOptions::on_handed_over, with the same deadline. On success,
-    // `transaction` no longer commits or aborts anything, and this node's services are asked to
-    // vote. The hand-over is sent but not confirmed: if it is lost, the transaction aborts. Close
-    // the node before the process exits. Errors, after which the caller still owns the transaction:
-    // working (a Work or a call is open); ended; unavailable (that node or the coordinator cannot
-    // be reached); invalid_argument (that is no peer, or it takes no transactions; there is no
-    // coordinator yet, or it runs a release without hand-overs).
+    // the transaction in GrpcOptions::on_handed_over, with the same deadline. This node's services
+    // are asked to vote, and `transaction` no longer commits or aborts anything. On success this
+    // process may exit or be killed without aborting the transaction, unless it is the coordinator.
+    // Success does not mean that the transaction commits; Node::outcome reports that later.
+    // Errors after which the caller still owns the transaction: working (a Work or a call is open);
+    // ended; unavailable (that node or the coordinator cannot be reached); invalid_argument (that
+    // is no peer, or it takes no transactions; there is no coordinator yet, or it runs release
+    // 0.1.0). Error after which it does not: timed_out (a node has not confirmed within five
+    // seconds, so an exit may abort the transaction; Node::drain waits for its end).
     Result<void> hand_over(Transaction& transaction, const std::string& address);
 
     // Serves what was registered with the builder, at this address; port 0: any. Returns the port.
