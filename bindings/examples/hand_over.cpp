@@ -13,7 +13,14 @@
 #include "files.grpc.pb.h"
 #include "security.hpp"
 
-using namespace cinnabar;
+using cinnabar::Attachment;
+using cinnabar::Errc;
+using cinnabar::fail;
+using cinnabar::GrpcNode;
+using cinnabar::GrpcOptions;
+using cinnabar::Result;
+using cinnabar::Tid;
+using cinnabar::Transaction;
 
 namespace {
 

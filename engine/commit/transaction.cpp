@@ -642,8 +642,11 @@ void Transaction::on_inquiry(const NodeLife& from, const Step& step) {
         return coordinator_.answer_inquiry(from, decision_, step);
     // If an earlier incarnation coordinated and left this one in doubt, a register decided.
     const bool was_coordinator = coordinator().node == step.node.self.node;
-    step.out.send(from.node,
-                  Unanswered{tid_, was_coordinator ? Answer::ask_register : Answer::not_mine}, {});
+    const NodeLife to_ask =
+        was_coordinator && step.node.has_register() ? coordinator() : NodeLife{};
+    step.out.send(
+        from.node,
+        Unanswered{tid_, was_coordinator ? Answer::ask_register : Answer::not_mine, to_ask}, {});
 }
 
 void Transaction::on_answer(const NodeLife& from, Answer answer, const Step& step) {

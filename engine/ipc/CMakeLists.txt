@@ -7,8 +7,8 @@ cinnabar_proto(cinnabar_ipc_proto ${cinnabar_SOURCE_DIR}/engine
 cinnabar_room(ipc
     SOURCES calls.cpp certificate_watcher.cpp etcd_client.cpp etcd_register.cpp grpc.cpp
             hand_overs.cpp headroom.cpp operator.cpp orders.cpp peers.cpp pem_files.cpp
-            register_driver.cpp relay.cpp route.cpp seal.cpp session.cpp trust.cpp tunnel.cpp
-            ways.cpp wire.cpp
+            register_driver.cpp registration.cpp relay.cpp route.cpp seal.cpp session.cpp trust.cpp
+            tunnel.cpp ways.cpp wire.cpp
             $<TARGET_OBJECTS:cinnabar_ipc_proto>
     USES node
     LIBRARIES PkgConfig::GRPC)

@@ -1,6 +1,7 @@
 #include "ipc/etcd_register.hpp"
 
 #include <algorithm>
+#include <map>
 #include <optional>
 #include <utility>
 
@@ -167,11 +168,16 @@ Result<void> EtcdRegister::verify(const etcd::TxnResponse& response) {
         known_.writes = writes;
         return {};
     }
-    // Nodes that have seen fewer writes cannot notice the restore, so it is recorded for them.
-    if (!entry.was_restored()) {
+    return refuse_as_restored(stored[0].value());
+}
+
+// Nodes that have seen fewer writes cannot notice the restore, so it is recorded for them.
+tl::unexpected<Error> EtcdRegister::refuse_as_restored(const std::string& register_value) {
+    etcd::RegisterEntry entry;
+    if (entry.ParseFromString(register_value) && !entry.was_restored()) {
         entry.set_was_restored(true);
         etcd::TxnRequest mark;
-        require_value(mark, register_key(), stored[0].value());
+        require_value(mark, register_key(), register_value);
         add_put(*mark.mutable_success(), register_key(), entry.SerializeAsString());
         if (auto marked = client_.run(mark); !marked) return fail(std::move(marked.error()));
     }
@@ -205,11 +211,18 @@ Result<etcd::TxnResponse> EtcdRegister::run(etcd::TxnRequest request, Access acc
 
 // --- The coordinator ----------------------------------------------------------------------------
 
+// Each write moves the fence, so a request that is still in flight from an earlier attempt fails.
 Result<etcd::TxnResponse> EtcdRegister::run_fenced(etcd::TxnRequest request) {
     require_revision(request, node_key(self_.node), fence_);
+    add_put(*request.mutable_success(), node_key(self_.node), node_value_);
     auto response = run(std::move(request), Access::write);
-    if (!response || response->succeeded()) return response;
-    return fail(Errc::unavailable, "the key of node " + text_of(self_.node) + " in etcd changed");
+    if (!response) return response;
+    if (!response->succeeded())
+        return fail(Errc::unavailable,
+                    "the key of node " + text_of(self_.node) + " in etcd changed");
+    fence_ = response->header().revision();
+    ++known_.own_writes;
+    return response;
 }
 
 Result<std::vector<commit::Decide>> EtcdRegister::meet(const Claim& claim) {
@@ -219,20 +232,19 @@ Result<std::vector<commit::Decide>> EtcdRegister::meet(const Claim& claim) {
     const auto found = run(std::move(read), Access::read);
     if (!found) return fail(found.error());
     const etcd::RangeResponse& stored = range_at(*found, 0);
+    const etcd::KeyValue own = stored.kvs().empty() ? etcd::KeyValue() : stored.kvs(0);
+    const auto own_writes = static_cast<uint64_t>(own.version());
+    if (own_writes < known_.own_writes) return refuse_as_restored(register_value_);
     const auto entry = claim_entry(stored, claim);
     if (!entry) return fail(entry.error());
 
     node_value_ = entry->SerializeAsString();
+    fence_ = own.mod_revision();
+    known_.own_writes = own_writes;
     etcd::TxnRequest write;
-    require_revision(write, node_key(self_.node),
-                     stored.kvs().empty() ? 0 : stored.kvs(0).mod_revision());
     add_list(*write.mutable_success(), commits_of(self_.node));
-    add_put(*write.mutable_success(), node_key(self_.node), node_value_);
-    const auto written = run(std::move(write), Access::write);
+    const auto written = run_fenced(std::move(write));
     if (!written) return fail(written.error());
-    if (!written->succeeded())
-        return fail(Errc::unavailable, "node " + text_of(self_.node) + " is registering twice");
-    fence_ = written->header().revision();
     return read_commits(range_at(*written, 0));
 }
 
@@ -313,8 +325,7 @@ Result<void> EtcdRegister::decide(std::vector<commit::Decide>& decisions,
     return {};
 }
 
-// An abort key only has to stop this node's own commit. The deletion moves the fence, so that a
-// commit which is still in flight from an earlier attempt cannot succeed afterwards.
+// An abort key only has to stop this node's own commit. After the deletion, the fence does that.
 Result<void> EtcdRegister::collect_aborts(const std::function<bool(const Tid&)>& has_ended) {
     const std::string aborts = aborts_of(self_.node);
     etcd::TxnRequest read;
@@ -331,10 +342,8 @@ Result<void> EtcdRegister::collect_aborts(const std::function<bool(const Tid&)>&
         const auto batch = next_batch(keys);
         etcd::TxnRequest write;
         for (const std::string& key : batch) add_delete(*write.mutable_success(), key);
-        add_put(*write.mutable_success(), node_key(self_.node), node_value_);
-        const auto written = run_fenced(std::move(write));
-        if (!written) return fail(written.error());
-        fence_ = written->header().revision();
+        if (const auto written = run_fenced(std::move(write)); !written)
+            return fail(written.error());
         remove_batch(keys, batch);
     }
     return {};
@@ -388,16 +397,19 @@ Result<void> EtcdRegister::look_up(std::span<const Question> questions,
 
 Result<void> EtcdRegister::abort(std::span<const Question> questions, const Answer& answer) {
     etcd::TxnRequest request;
+    std::map<std::pair<NodeId, Tid>, size_t> positions;  // etcd refuses two puts of one key.
     for (const auto& [inquiry, asker] : questions) {
+        if (!positions.emplace(std::pair(inquiry.coordinator.node, inquiry.tid), positions.size())
+                 .second)
+            continue;
         const std::string tid = text_of(inquiry.tid);
         add_put_unless(*request.mutable_success(), commits_of(inquiry.coordinator.node) + tid,
                        aborts_of(inquiry.coordinator.node) + tid, "");
     }
     const auto response = run(std::move(request), Access::write);
     if (!response) return fail(response.error());
-    for (size_t i = 0; i < questions.size(); ++i) {
-        const auto& [inquiry, asker] = questions[i];
-        answer(asker, has_put(*response, i)
+    for (const auto& [inquiry, asker] : questions) {
+        answer(asker, has_put(*response, positions.at({inquiry.coordinator.node, inquiry.tid}))
                           ? aborted_in_register(inquiry.tid, inquiry.coordinator.node)
                           : commit::Ended{inquiry.tid, Outcome::committed, {}});
     }

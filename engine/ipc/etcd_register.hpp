@@ -2,13 +2,15 @@
 //
 //   PREFIX/register                RegisterEntry. Every write rewrites it, so its version counts
 //                                  the writes.
-//   PREFIX/node/NODE               NodeEntry. Its revision is the fence of that node's writes.
+//   PREFIX/node/NODE               NodeEntry. Every write of that node rewrites it. Its revision is
+//                                  the node's fence, and its version counts the node's writes.
 //   PREFIX/commit/COORDINATOR/TID  CommitEntry. It is written only if there is no abort key.
 //   PREFIX/abort/COORDINATOR/TID   Empty. It is written only if there is no commit key.
 //
 // Every etcd transaction requires that the register is the known one, and that it has at least as
 // many writes as this node has seen. An etcd that was wiped fails the first condition, and one that
 // was restored from a snapshot fails the second. A missing commit key would otherwise mean abort.
+// Other nodes can raise that count again after a restore, so meet() also checks the node's own.
 //
 // Every operation is idempotent, so the caller repeats it after an error. One thread at a time uses
 // this class. Errors: as EtcdClient::run; replaced (etcd was wiped or restored, or holds another
@@ -32,6 +34,7 @@ class EtcdRegister {
     struct Known {
         uint64_t id = 0;
         uint64_t writes = 0;
+        uint64_t own_writes = 0;
     };
     // What a node claims when it registers.
     struct Claim {
@@ -59,7 +62,7 @@ class EtcdRegister {
     Result<std::vector<commit::Decide>> meet(const Claim& claim);
 
     // These two remove from their lists what they have completed, also if they fail later. The
-    // transactions in a list must be distinct.
+    // decisions must be for distinct transactions.
 
     // Aborts each transaction that has not committed. It needs no meet().
     Result<void> inquire(std::vector<Question>& questions, const Answer& answer);
@@ -83,6 +86,7 @@ class EtcdRegister {
     Result<void> look_up(std::span<const Question> questions, std::vector<Question>& undecided,
                          const Answer& answer);
     Result<void> abort(std::span<const Question> questions, const Answer& answer);
+    tl::unexpected<Error> refuse_as_restored(const std::string& register_value);
     tl::unexpected<Error> refuse(const std::string& what);
 
     std::string register_key() const { return prefix_ + "register"; }

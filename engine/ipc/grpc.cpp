@@ -14,6 +14,7 @@
 #include "ipc/operator.hpp"
 #include "ipc/peers.hpp"
 #include "ipc/register_driver.hpp"
+#include "ipc/registration.hpp"
 #include "ipc/trust.hpp"
 #include "node/opening.hpp"
 
@@ -74,7 +75,8 @@ class Connected final : public node::Transport {
         : add_arguments_(options.channel_arguments),
           register_(std::move(driver)),
           trust_(std::move(trust)),
-          peers_(std::make_shared<Peers>(options, connect(), trust_, hand_overs_)),
+          peers_(std::make_shared<Peers>(options, connect(), trust_,
+                                         std::bind_front(&HandOvers::on_message, &hand_overs_))),
           sessions_(*peers_, trust_),
           calls_(*peers_, trust_) {
         for (const std::string& address : options.peers) {
@@ -88,7 +90,7 @@ class Connected final : public node::Transport {
     // First nobody calls any more, then nobody is there, then the node ends.
     ~Connected() override {
         if (!node_) return;
-        is_closing_ = true;
+        hand_overs_.close();
         calls_.close();
         manager_->acks().flush();
         peers_->close();
@@ -129,7 +131,7 @@ class Connected final : public node::Transport {
             peers_->send({to, message});
         };
         if (auto done = register_ ? register_->open(*manager, is_restored, forward)
-                                  : leave_register(*manager, is_restored);
+                                  : leave_register(manager->node_log(), is_restored);
             !done)
             return done;
         manager_ = manager.get();
@@ -165,7 +167,6 @@ class Connected final : public node::Transport {
     Node& node() { return *node_; }
     node::Manager& manager() { return *manager_; }
     HandOvers& hand_overs() { return hand_overs_; }
-    bool is_closing() const { return is_closing_; }
     const Trust& trust() const { return trust_; }
     const Peers& peers() const { return *peers_; }
     bool can_coordinate() const { return manager_->can_coordinate(); }
@@ -230,7 +231,6 @@ class Connected final : public node::Transport {
     Calls calls_;
     std::map<std::string, std::shared_ptr<grpc::Channel>> channels_;
     std::atomic<size_t> next_server_ = 0;
-    std::atomic<bool> is_closing_ = false;
     std::unique_ptr<Node> node_;
     node::Manager* manager_ = nullptr;
     std::unique_ptr<grpc::Service> operator_;
@@ -282,7 +282,7 @@ Result<std::unique_ptr<GrpcNode>> GrpcNode::make(const GrpcOptions& calls, NodeI
         if (calls.on_handed_over)
             surroundings.on_handed_over = [take = calls.on_handed_over,
                                            &connected = **parts](node::Branch& branch) {
-                if (!connected.is_closing()) take(connected.manager().adopt(branch));
+                connected.hand_overs().receive([&] { take(connected.manager().adopt(branch)); });
             };
         auto manager = open(surroundings, (*parts)->trust());
         if (!manager) return fail(std::move(manager.error()));

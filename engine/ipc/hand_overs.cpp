@@ -2,8 +2,6 @@
 
 #include <chrono>
 
-#include "ipc/peers.hpp"
-
 namespace cinnabar::ipc {
 
 namespace {
@@ -33,6 +31,8 @@ Result<void> HandOvers::run(node::Manager& manager, const Peers& peers, Transact
         return fail(Errc::invalid_argument,
                     "the node at '" + address +
                         "' takes no transactions: set GrpcOptions::on_handed_over there");
+    if (peers.is_draining(heir->life.node))
+        return fail(Errc::unavailable, "the node at '" + address + "' is draining");
     const Tid tid = transaction.tid();
     const auto [coordinator, callees] = manager.links_of(tid);
     std::set<NodeId> awaited = {heir->life.node};
@@ -57,7 +57,7 @@ Result<void> HandOvers::await_confirmations(node::Manager& manager, const Tid& t
     const auto until = std::chrono::steady_clock::now() + kConfirmationTime;
     while (manager.links_of(tid).coordinator) {
         std::unique_lock lock(mutex_);
-        if (confirmed_.wait_for(lock, kEndPollInterval, [&] { return unconfirmed_[tid].empty(); }))
+        if (changed_.wait_for(lock, kEndPollInterval, [&] { return unconfirmed_[tid].empty(); }))
             break;
         if (std::chrono::steady_clock::now() >= until)
             return fail(Errc::timed_out,
@@ -74,7 +74,24 @@ void HandOvers::on_message(NodeId from, const commit::Message& message) {
     const std::lock_guard lock(mutex_);
     if (const auto found = unconfirmed_.find(answer->tid); found != unconfirmed_.end())
         found->second.erase(from);
-    confirmed_.notify_all();
+    changed_.notify_all();
+}
+
+void HandOvers::receive(const std::function<void()>& callback) {
+    std::unique_lock lock(mutex_);
+    if (is_closed_) return;
+    ++running_callbacks_;
+    lock.unlock();
+    callback();
+    lock.lock();
+    --running_callbacks_;
+    changed_.notify_all();
+}
+
+void HandOvers::close() {
+    std::unique_lock lock(mutex_);
+    is_closed_ = true;
+    changed_.wait(lock, [this] { return running_callbacks_ == 0; });
 }
 
 }  // namespace cinnabar::ipc

@@ -24,10 +24,10 @@ constexpr milliseconds kFarewell{1000};
 
 }  // namespace
 
-Peers::Peers(const GrpcOptions& options, Connect connect, const Trust& trust, HandOvers& hand_overs)
+Peers::Peers(const GrpcOptions& options, Connect connect, const Trust& trust, Observe observe)
     : connect_(std::move(connect)),
       trust_(trust),
-      hand_overs_(hand_overs),
+      observe_(std::move(observe)),
       peers_only_(options.peers_only),
       takes_over_(options.on_handed_over != nullptr) {
     for (const std::string& address : options.peers) way_at(address).is_configured = true;
@@ -303,7 +303,7 @@ void Peers::hear(const std::shared_ptr<Session>& session, const v1::Packet& pack
             manager_->admission().refuse(node::Refused::malformed, Errc::invalid_argument, why);
             return session->end(why);
         }
-        hand_overs_.on_message(peer.life.node, *message);
+        observe_(peer.life.node, *message);
         during(peer.life, peer.session, [&] {
             manager_->receive(peer.life, *message, node::Manager::Services::elsewhere,
                               stated.proof());

@@ -27,7 +27,6 @@
 #include <unordered_set>
 #include <vector>
 
-#include "ipc/hand_overs.hpp"
 #include "ipc/relay.hpp"
 #include "ipc/session.hpp"
 #include "ipc/trust.hpp"
@@ -53,9 +52,11 @@ class Peers final : public Session::Hearer, public std::enable_shared_from_this<
   public:
     using Letter = node::Actions::Send;
     using Connect = std::function<std::shared_ptr<grpc::Channel>(const std::string& address)>;
+    // It sees each message before the manager does, and must not block.
+    using Observe = std::function<void(NodeId from, const commit::Message& message)>;
 
     // Whoever answers at an address of the options, this node keeps a session with it.
-    Peers(const GrpcOptions& options, Connect connect, const Trust& trust, HandOvers& hand_overs);
+    Peers(const GrpcOptions& options, Connect connect, const Trust& trust, Observe observe);
 
     // From here on sessions begin, and the manager hears of them.
     void open(node::Manager& manager, uint64_t register_id);
@@ -167,7 +168,7 @@ class Peers final : public Session::Hearer, public std::enable_shared_from_this<
 
     const Connect connect_;
     const Trust& trust_;
-    HandOvers& hand_overs_;
+    const Observe observe_;
     const bool peers_only_;
     const bool takes_over_;
     node::Manager* manager_ = nullptr;

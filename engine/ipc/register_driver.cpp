@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/crash_place.hpp"
+#include "ipc/registration.hpp"
 #include "ipc/trust.hpp"
 
 namespace cinnabar::ipc {
@@ -15,39 +16,16 @@ constexpr std::chrono::seconds kRegisterCloseTime{1};
 constexpr std::chrono::milliseconds kRetryStep{20}, kRetryPauseMax{250};
 constexpr size_t kPrefixBytesMax = 256;
 
-// A crash can leave a superseded record beside the last one.
-Result<node::Registration> read_registration(node::NodeLog& log) {
-    const auto records = log.metadata(node::kRegistration);
-    if (records.empty()) return node::Registration{};
-    const auto& [lsn, payload] = *records.rbegin();
-    if (const auto registration = node::decode_registration(payload)) return *registration;
-    return fail(node::not_of_a_node(lsn, "is not a registration"));
-}
-
 }  // namespace
-
-Result<void> leave_register(node::Manager& manager, bool is_restored) {
-    node::NodeLog& log = manager.node_log();
-    const auto registration = read_registration(log);
-    if (!registration) return fail(registration.error());
-    if (registration->register_id == 0) return {};
-    if (!is_restored)
-        return fail(Errc::invalid_argument,
-                    "node " + text_of(manager.life().node) +
-                        " has stored its decisions in etcd, so its log lacks them: configure etcd "
-                        "again, or open the node once as restored to go on without it");
-    for (const auto& [lsn, payload] : log.metadata(node::kRegistration)) log.drop_metadata(lsn);
-    return log.make_durable();
-}
 
 // --- Start and shutdown -------------------------------------------------------------------------
 
 Result<std::unique_ptr<RegisterDriver>> RegisterDriver::make(const EtcdOptions& options) {
     if (options.prefix.empty() || options.prefix.size() > kPrefixBytesMax)
         return fail(Errc::invalid_argument, "the etcd key prefix must have 1 to 256 bytes");
-    return EtcdClient::make(options).map([&](std::unique_ptr<EtcdClient> client) {
-        return std::unique_ptr<RegisterDriver>(new RegisterDriver(options, std::move(client)));
-    });
+    auto client = EtcdClient::make(options);
+    if (!client) return fail(std::move(client.error()));
+    return std::make_unique<RegisterDriver>(options, std::move(*client));
 }
 
 RegisterDriver::RegisterDriver(const EtcdOptions& options, std::unique_ptr<EtcdClient> client)
@@ -67,15 +45,12 @@ Result<void> RegisterDriver::open(node::Manager& manager, bool is_restored, Forw
 
     const bool is_first = registration_.register_id == 0 || is_restored;
     if (is_first) registration_.since = manager.life().incarnation;
-    if (const auto met = register_at_open(); !met) {
+    if (auto met = register_at_open(); !met) {
         const Errc code = met.error().code;
         if (is_first || (code != Errc::unavailable && code != Errc::full)) return met;
         on_failure(met.error(), true);
     } else if (is_first) {
-        node::Registration accepted = registration_;
-        accepted.register_id = register_->known().id;
-        accepted.writes = register_->known().writes;
-        if (auto saved = save(accepted); !saved) return saved;
+        if (auto saved = save(current_registration()); !saved) return saved;
     }
     replaces_pool_ = false;
     register_id_ = registration_.register_id;
@@ -186,7 +161,8 @@ Result<void> RegisterDriver::serve(Requests& requests, bool is_due) {
 Result<void> RegisterDriver::ensure_met(const std::set<Tid>& acknowledged) {
     if (is_met_) return {};
     if (!register_->is_attached()) {
-        const EtcdRegister::Known expected{registration_.register_id, registration_.writes};
+        const EtcdRegister::Known expected{registration_.register_id, registration_.writes,
+                                           registration_.own_writes};
         if (auto attached = register_->attach(expected, replaces_pool_); !attached) return attached;
     }
     const auto reminders =
@@ -263,27 +239,26 @@ void RegisterDriver::on_failure(const Error& error, bool is_certain) {
 
 Result<void> RegisterDriver::save(const node::Registration& registration) {
     node::NodeLog& log = manager_->node_log();
-    if (log.has_pool()) {
-        const auto superseded = log.metadata(node::kRegistration);
-        const auto added = log.add_metadata(node::kRegistration, node::encode(registration));
-        if (!added) return fail(added.error());
-        for (const auto& [lsn, payload] : superseded) log.drop_metadata(lsn);
-    }
+    if (auto written = write_registration(log, registration); !written) return written;
     registration_ = registration;
     log_end_at_save_ = log.appended();
     has_decided_since_save_ = false;
     return {};
 }
 
-// The count of writes lets the next incarnation recognise a restored etcd. An idle node does not
-// fill its log with it. If the log is full, the earlier count stays valid.
+// The counts of writes let the next incarnation recognise a restored etcd. An idle node does not
+// fill its log with them. If the log is full, the earlier counts stay valid.
 void RegisterDriver::save_progress() {
     const bool was_active =
         has_decided_since_save_ || manager_->node_log().appended() != log_end_at_save_;
-    if (!was_active || register_->known().writes <= registration_.writes) return;
-    node::Registration registration = registration_;
-    registration.writes = register_->known().writes;
-    (void)save(registration);
+    if (was_active && register_->known().writes > registration_.writes)
+        (void)save(current_registration());
+}
+
+node::Registration RegisterDriver::current_registration() const {
+    const EtcdRegister::Known& known = register_->known();
+    return {known.id, known.writes, known.own_writes, registration_.pool_token,
+            registration_.since};
 }
 
 }  // namespace cinnabar::ipc

@@ -24,11 +24,6 @@
 
 namespace cinnabar::ipc {
 
-// Call it for a node that opens without etcd. Its log lacks the commits that it has stored there,
-// so it would report them as aborted. Errors: invalid_argument (the pool has used etcd, and is not
-// opened as restored); as Stream::force.
-Result<void> leave_register(node::Manager& manager, bool is_restored);
-
 class RegisterDriver {
   public:
     // Sends a message to another node.
@@ -36,6 +31,7 @@ class RegisterDriver {
 
     // Errors: as EtcdClient::make.
     static Result<std::unique_ptr<RegisterDriver>> make(const EtcdOptions& options);
+    RegisterDriver(const EtcdOptions& options, std::unique_ptr<EtcdClient> client);
     ~RegisterDriver() { close(); }
 
     // Registers the node and starts the thread. A pool that has used this register before also
@@ -61,8 +57,6 @@ class RegisterDriver {
         std::set<Tid> acknowledged;
     };
 
-    RegisterDriver(const EtcdOptions& options, std::unique_ptr<EtcdClient> client);
-
     Result<void> register_at_open();
     void run();
     Result<void> serve(Requests& requests, bool is_due);
@@ -74,6 +68,7 @@ class RegisterDriver {
     void on_failure(const Error& error, bool is_certain);
     Result<void> save(const node::Registration& registration);
     void save_progress();
+    node::Registration current_registration() const;
 
     const std::string prefix_;
     const std::chrono::milliseconds timeout_;

@@ -280,16 +280,17 @@ std::optional<Address> decode_address(Bytes bytes) {
 }
 
 std::vector<std::byte> encode(const Registration& registration) {
-    ByteWriter out(28);
+    ByteWriter out(36);
     out.number(registration.register_id, 8);
     out.number(registration.writes, 8);
+    out.number(registration.own_writes, 8);
     out.number(registration.pool_token, 8);
     out.number(registration.since, 4);
     return out.take();
 }
 std::optional<Registration> decode_registration(Bytes bytes) {
     ByteReader in(bytes);
-    const Registration registration{in.number(8), in.number(8), in.number(8),
+    const Registration registration{in.number(8), in.number(8), in.number(8), in.number(8),
                                     static_cast<uint32_t>(in.number(4))};
     if (!in.is_right()) return {};
     return registration;

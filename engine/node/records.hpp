@@ -76,6 +76,7 @@ struct Address {
 struct Registration {
     uint64_t register_id = 0;  // It is 0 until the register has accepted this pool.
     uint64_t writes = 0;       // The register had taken at least so many writes.
+    uint64_t own_writes = 0;   // So many of them were this node's.
     uint64_t pool_token = 0;   // Drawn at random. The register knows this pool by it.
     uint32_t since = 0;        // The first incarnation that has decided in the register.
     friend bool operator==(const Registration&, const Registration&) = default;

@@ -16,9 +16,9 @@
 
 #include "branches.hpp"
 
+namespace cinnabar {
 namespace {
 
-using namespace cinnabar;
 using std::chrono::milliseconds;
 
 constexpr uint64_t kBanks = 4;
@@ -109,10 +109,11 @@ void serve(const std::vector<std::string>& words) {
 }
 
 }  // namespace
+}  // namespace cinnabar
 
 int main(int argc, char** argv) {
     try {
-        serve({argv + 1, argv + argc});
+        cinnabar::serve({argv + 1, argv + argc});
         return 0;
     } catch (const std::exception& error) {
         std::cerr << error.what() << "\n";

@@ -54,7 +54,7 @@ class EtcdTest(NodesTest):
         self.commit_and_lose_coordinator("sent decide")
         self.assertEqual([self.files(2), self.files(3)], [{"ore": "red\n"}] * 2)
         self.assertEqual(self.keys("commit"), f"cinnabar/commit/9/{self.tid}")
-        self.assertIn("it does not use etcd", self.expect(
+        self.assertIn("this node decides in etcd", self.expect(
             0, "txn", "outcome", self.tid, "--pool", "9.pool").stderr.decode())
 
         os.remove("9.pool")

@@ -16,7 +16,7 @@ def enter_private_network():
     unshare = ["unshare", *([] if os.getuid() == 0 else ["--map-root-user"]), "--net", "--pid",
                "--fork", "--kill-child", "--mount-proc"]
     probe = subprocess.run(
-        [*unshare, "ip", "-batch", "-"], capture_output=True, text=True,
+        ["env", *unshare, "ip", "-batch", "-"], capture_output=True, text=True,
         input="link add bridge0 type bridge\nlink add veth0 type veth peer name veth1\n")
     if probe.returncode != 0:
         print(f"skipped: cannot make network namespaces here: {probe.stderr.strip()}")

@@ -17,7 +17,7 @@ class WithEtcd : public CertifiedTest {
     }
     // A node's first start needs etcd, which a busy machine can delay.
     std::unique_ptr<Branch> branch(uint64_t id, const std::vector<NodeId>& peers,
-                                   std::optional<EtcdOptions> etcd, bool restored = false) {
+                                   const std::optional<EtcdOptions>& etcd, bool restored = false) {
         const auto on_alarm = [this, id](const std::string& what) {
             const std::lock_guard lock(mutex_);
             alarms_ += std::to_string(id) + ": " + what + "\n";
@@ -38,15 +38,15 @@ class WithEtcd : public CertifiedTest {
         three_ = branch(3, {}, etcd_->options());
         start_coordinator(etcd_->options());
     }
-    void start_coordinator(std::optional<EtcdOptions> etcd, bool restored = false) {
-        one_ = branch(1, {{2}, {3}}, std::move(etcd), restored);
+    void start_coordinator(const std::optional<EtcdOptions>& etcd, bool restored = false) {
+        one_ = branch(1, {{2}, {3}}, etcd, restored);
         expect_peers(*one_->node, {{2}, {3}});
     }
     Result<std::unique_ptr<GrpcNode>> try_open(uint64_t id, std::optional<EtcdOptions> etcd) {
         return GrpcNode::open(town_.pool({id}), {.id = {id}, .log = options()},
                               {.plain_text = true, .etcd = std::move(etcd)});
     }
-    void expect_refusal(uint64_t id, std::optional<EtcdOptions> etcd, Errc code,
+    void expect_refusal(uint64_t id, const std::optional<EtcdOptions>& etcd, Errc code,
                         const std::string& text) {
         auto opened = try_open(id, etcd);
         // A known pool opens if a busy machine makes etcd seem unavailable.
@@ -271,7 +271,7 @@ TEST_P(WithEtcd, ARestoredEtcdIsRefusedByRunningNodes) {
     expect_refusal(4, etcd_->options(), Errc::replaced, "choose a new prefix");
 }
 
-// Other programs' writes raise etcd's revision above what the node has seen.
+// Another node raises etcd's revision and the register's count above what node 1 has seen.
 TEST_P(WithEtcd, ARestoredEtcdIsRefusedAtTheNextStart) {
     start_etcd();
     start_nodes();
@@ -279,7 +279,7 @@ TEST_P(WithEtcd, ARestoredEtcdIsRefusedAtTheNextStart) {
     for (int i = 0; i < 10; ++i) EXPECT_TRUE(transfer());
     one_.reset(), two_.reset(), three_.reset();
     copy_data(snapshot(), etcd_->data(0));
-    for (int i = 0; i < 30; ++i) etcd_->control({"put", "other", "value"});
+    for (int i = 0; i < 30; ++i) branch(4, {}, etcd_->options());
     expect_refusal(1, etcd_->options(), Errc::replaced, "was restored from a snapshot");
 }
 
@@ -347,6 +347,7 @@ TEST_P(WithEtcd, APoolLeavesEtcdOnlyAsRestored) {
     EXPECT_TRUE(soon([&] { return state_at(*two_) == TransactionState::in_doubt; }));
     must(two_->node->node().resolve(tid, Outcome::aborted, "the coordinator is gone"));
     EXPECT_EQ(etcd_->count_keys("cinnabar/abort/"), 0u);
+    EXPECT_TRUE(branch(1, {}, etcd_->options()));  // The pool can return to its register.
 }
 
 // Such a participant may run a release that has no etcd.

@@ -1,5 +1,6 @@
 // Transfer of ownership between nodes: the new owner ends the transaction, and the exit of the
 // former one does not.
+#include <atomic>
 #include <deque>
 
 #include "branches.hpp"
@@ -119,6 +120,25 @@ TEST_P(HandOver, ACoordinatorHandsOverBeforeItsFirstCall) {
     EXPECT_EQ(three_->balance_after(0), 7);
 }
 
+TEST_P(HandOver, AClosingNodeLetsItsCallbackFinish) {
+    std::atomic<bool> has_begun = false, has_committed = false;
+    const auto commit_slowly = [&](Transaction transaction) {
+        has_begun = true;
+        std::this_thread::sleep_for(milliseconds(100));
+        has_committed = transaction.commit().has_value();
+    };
+    std::optional<Branch> four(std::in_place, town_, NodeId{4}, std::vector<NodeId>{},
+                               GrpcOptions{.on_handed_over = commit_slowly});
+    const auto first = client({{1}, {2}, {4}});
+    Transaction begun = must(first->begin_at(at(1)));
+    add_at_two(*first, begun, 5);
+    must(first->hand_over(begun, at(4)));
+    EXPECT_TRUE(soon([&] { return has_begun.load(); }));
+    four.reset();
+    EXPECT_TRUE(has_committed);
+    EXPECT_EQ(two_->balance_after(0), 5);
+}
+
 TEST_P(HandOver, ARefusedHandOverLeavesTheTransactionWithItsOwner) {
     GrpcNode& owner = *three_->node;
     Transaction begun = owner.node().begin();
@@ -131,6 +151,9 @@ TEST_P(HandOver, ARefusedHandOverLeavesTheTransactionWithItsOwner) {
         const Work work = three_->accounts.work(begun.tid());
         EXPECT_EQ(code_of(owner.hand_over(begun, at(1))), Errc::working);
     }
+    must(one_->node->node().drain(milliseconds(5000)));
+    EXPECT_TRUE(soon([&] { return owner.channel_to_one_of({at(1)}) == nullptr; }));
+    EXPECT_TRUE(log_test::contains(owner.hand_over(begun, at(1)).error().message, "draining"));
     one_.reset();
     EXPECT_TRUE(three_->has_noticed("lost node 1"));
     EXPECT_EQ(code_of(owner.hand_over(begun, at(1))), Errc::unavailable);

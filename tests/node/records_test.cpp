@@ -65,9 +65,9 @@ class Maker {
 // Pools hold these bytes, so they never change.
 TEST(Records, ARegistrationHasItsDocumentedLayout) {
     const Registration registration{0x0807060504030201, 0x100F0E0D0C0B0A09, 0x1817161514131211,
-                                    0x1C1B1A19};
+                                    0x201F1E1D1C1B1A19, 0x24232221};
     std::vector<std::byte> bytes;
-    for (uint8_t value = 1; value <= 28; ++value) bytes.push_back(std::byte{value});
+    for (uint8_t value = 1; value <= 36; ++value) bytes.push_back(std::byte{value});
     EXPECT_EQ(encode(registration), bytes);
     EXPECT_EQ(decode_registration(bytes), registration);
     bytes.pop_back();

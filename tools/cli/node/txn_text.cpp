@@ -194,8 +194,9 @@ std::string explanation_of(const Json& transaction, bool is_running) {
                coordinator + ", or from etcd. No action is needed.";
     if (state == "in_doubt" && awaits_etcd(transaction))
         return "This node is prepared, and only etcd knows the outcome. It is safe to bring etcd "
-               "back; the node's alarm says what is wrong. If its data is lost, query the other "
-               "nodes with 'outcome', then 'resolve' the transaction the same way at all of them.";
+               "back; the node's alarm says what is wrong. Use 'resolve' only if etcd's data is "
+               "lost for good, because other nodes will believe etcd if it returns. Then query all "
+               "nodes with 'outcome' before you stop any, and commit if one has committed.";
     if (state == "prepared")
         return "This node is prepared. The coordinator, " + coordinator +
                ", is reachable and will send the outcome. Wait, or inspect the transaction there.";
@@ -213,7 +214,8 @@ std::string explanation_of(const Json& transaction, bool is_running) {
            (is_running ? "bring that node back" : "run both nodes") +
            " (if one has moved, add its new address to the peers of the other)" +
            ", or to run 'outcome' on the coordinator's pool and 'resolve' the transaction "
-           "accordingly. A guess may commit here what has aborted elsewhere, or the reverse.";
+           "accordingly, unless the coordinator decides in etcd. A guess may commit here what has "
+           "aborted elsewhere, or the reverse.";
 }
 
 }  // namespace cinnabar::tool

@@ -3,6 +3,7 @@
 #include <thread>
 
 #include "ipc/operator.hpp"
+#include "ipc/registration.hpp"
 #include "node/opening.hpp"
 #include "node_verbs.hpp"
 #include "option_checks.hpp"
@@ -83,6 +84,10 @@ struct Target {
                            : node::open_manager(std::move(*log),
                                                 {.id = *id, .restored = restored, .on_alarm = say});
         if (!manager) return fail(manager.error());
+        const auto registration = ipc::read_registration((*manager)->node_log());
+        if (registration && registration->register_id != 0 && !pool.json)
+            say("this node decides in etcd, so its pool may lack commits: an outcome that is "
+                "unknown here may be a commit");
         return ipc::obey(*node::Manager::face(std::move(*manager)), order);
     }
 };

@@ -107,8 +107,9 @@ struct GrpcOptions {
     // If it is set, commits between nodes are decided in etcd. Otherwise the log decides.
     std::optional<EtcdOptions> etcd = {};
     // Receives the transactions that other nodes hand over to this one, in a thread of the node. It
-    // may block, and may be called before open() has returned. If it neither keeps nor commits the
-    // transaction, that aborts. It must not throw. Without it, the node refuses hand-overs.
+    // may block, and may be called before open() has returned. The destructor waits for it. If it
+    // neither keeps nor commits the transaction, that aborts. It must not throw. Without it, the
+    // node refuses hand-overs.
     std::function<void(Transaction)> on_handed_over = {};
 };
 
@@ -146,13 +147,14 @@ class GrpcNode {
     // Makes the process at this address in GrpcOptions::peers the transaction's owner. It receives
     // the transaction in GrpcOptions::on_handed_over, with the same deadline. This node's services
     // are asked to vote, and `transaction` no longer commits or aborts anything. On success this
-    // process may exit or be killed without aborting the transaction, unless it is the coordinator.
+    // process may exit or be killed without aborting the transaction, unless it is the coordinator
+    // or relays a session for it.
     // Success does not mean that the transaction commits; Node::outcome reports that later.
     // Errors after which the caller still owns the transaction: working (a Work or a call is open);
-    // ended; unavailable (that node or the coordinator cannot be reached); invalid_argument (that
-    // is no peer, or it takes no transactions; there is no coordinator yet, or it runs release
-    // 0.1.0). Error after which it does not: timed_out (a node has not confirmed within five
-    // seconds, so an exit may abort the transaction; Node::drain waits for its end).
+    // ended; unavailable (that node or the coordinator cannot be reached; that node drains);
+    // invalid_argument (that is no peer, or it takes no transactions; there is no coordinator yet,
+    // or it runs release 0.1.0). Error after which it does not: timed_out (a node has not confirmed
+    // within five seconds, so an exit may abort the transaction; Node::drain waits for its end).
     Result<void> hand_over(Transaction& transaction, const std::string& address);
 
     // Serves what was registered with the builder, at this address; port 0: any. Returns the port.
