@@ -1,5 +1,8 @@
 # The C ABI, from programs in C11; and with pytest its symbols, the Python package, and the calls of
-# libpmemlog beside the real ones.
+# libpmemlog beside the real ones. PostgreSQL as a participant has a folder of its own.
+if(TARGET cinnabar_postgres)
+    add_subdirectory(postgres)
+endif()
 if(NOT TARGET cinnabar_c)
     return()
 endif()

@@ -3,7 +3,7 @@ cmake_minimum_required(VERSION 3.25)
 project(consumer LANGUAGES CXX)
 set(WANTED "" CACHE STRING "Version of cinnabar to ask for")
 
-find_package(cinnabar ${WANTED} REQUIRED OPTIONAL_COMPONENTS ipc metrics)
+find_package(cinnabar ${WANTED} REQUIRED OPTIONAL_COMPONENTS ipc metrics postgres)
 add_executable(consumer main.cpp)
 target_link_libraries(consumer PRIVATE cinnabar::cinnabar)
 
@@ -15,6 +15,11 @@ endif()
 if(TARGET cinnabar::metrics)
     add_executable(metrics_consumer metrics.cpp)
     target_link_libraries(metrics_consumer PRIVATE cinnabar::metrics)
+endif()
+
+if(TARGET cinnabar::postgres)
+    add_executable(postgres_consumer postgres.cpp)
+    target_link_libraries(postgres_consumer PRIVATE cinnabar::postgres)
 endif()
 
 # A crash test, with libpmem's functions taken over.

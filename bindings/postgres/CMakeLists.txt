@@ -1,0 +1,29 @@
+# PostgreSQL as a participant. The library is built only where libpq is installed.
+pkg_check_modules(LIBPQ QUIET IMPORTED_TARGET GLOBAL libpq>=14)
+if(NOT TARGET PkgConfig::LIBPQ OR CMAKE_CROSSCOMPILING)
+    return()
+endif()
+
+add_library(cinnabar_postgres STATIC
+    branch.cpp ledger.cpp names.cpp postgres.cpp resolver.cpp resource_manager.cpp session.cpp
+    session_pool.cpp statement.cpp)
+add_library(cinnabar::postgres ALIAS cinnabar_postgres)
+set_target_properties(cinnabar_postgres PROPERTIES EXPORT_NAME postgres
+                      POSITION_INDEPENDENT_CODE ON UNITY_BUILD_BATCH_SIZE 0)
+target_include_directories(cinnabar_postgres
+    PUBLIC $<BUILD_INTERFACE:${CMAKE_CURRENT_SOURCE_DIR}/include> PRIVATE ..)
+target_link_libraries(cinnabar_postgres
+    PUBLIC cinnabar::node
+    PRIVATE $<BUILD_INTERFACE:cinnabar_flags> PkgConfig::LIBPQ Threads::Threads)
+
+if(CINNABAR_INSTALL)
+    install(FILES include/cinnabar/postgres.hpp DESTINATION ${CMAKE_INSTALL_INCLUDEDIR}/cinnabar)
+    install(TARGETS cinnabar_postgres EXPORT cinnabar-postgres
+            ARCHIVE DESTINATION ${CMAKE_INSTALL_LIBDIR})
+    install(EXPORT cinnabar-postgres NAMESPACE cinnabar::
+            DESTINATION ${CMAKE_INSTALL_LIBDIR}/cmake/cinnabar)
+    cinnabar_pc(cinnabar-postgres DESCRIPTION "PostgreSQL as a participant in transactions"
+                REQUIRES cinnabar = ${PROJECT_VERSION} libpq LIBS -lcinnabar_postgres)
+elseif(NOT PROJECT_IS_TOP_LEVEL)
+    set_target_properties(cinnabar_postgres PROPERTIES EXCLUDE_FROM_ALL ON)
+endif()

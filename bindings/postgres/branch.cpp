@@ -1,0 +1,167 @@
+#include "postgres/branch.hpp"
+
+#include <cstdlib>
+#include <utility>
+
+namespace cinnabar::postgres {
+
+namespace {
+
+bool reports_changed_rows(const Rows& rows) {
+    const std::string& tag = rows.command;
+    return rows.count > 0 && (tag.starts_with("INSERT") || tag.starts_with("UPDATE") ||
+                              tag.starts_with("DELETE") || tag.starts_with("MERGE"));
+}
+
+// A violated constraint, a serialization failure and an earlier error are the program's business.
+bool is_ordinary_refusal(const Error& error) {
+    const std::string_view sqlstate = sqlstate_of(error);
+    return sqlstate.starts_with("23") || sqlstate.starts_with("40") || sqlstate == "25P02";
+}
+
+}  // namespace
+
+// The backend of a lost session may hold locks or wait for some, until the resolver terminates it.
+Result<Rows> Branch::receive(const std::atomic<bool>* cancelled) {
+    auto rows = session_->receive(cancelled);
+    if (session_->is_lost()) {
+        parts_.pool.close(std::move(session_));
+        parts_.resolver.wake();
+    }
+    return rows;
+}
+
+Result<Rows> Branch::execute(const std::string& sql, const std::vector<Value>& parameters) {
+    std::lock_guard lock(mutex_);
+    if (is_cancelled_ || stage_ == Stage::failed)
+        return fail(Errc::ended, "the transaction can only abort, and accepts no statement");
+    if (stage_ != Stage::active)
+        return fail(Errc::ended, "the commit has begun, so the branch accepts no statement");
+    const bool is_first = !session_;
+    if (is_first) {
+        auto borrowed = parts_.pool.borrow();
+        if (!borrowed) {
+            stage_ = Stage::failed;
+            return fail(borrowed.error());
+        }
+        session_ = std::move(*borrowed);
+        entry_.server = session_->server();
+    }
+    session_->send(sql, parameters, is_first);
+    auto rows = receive(&is_cancelled_);
+    if (!session_) stage_ = Stage::failed;
+    has_written_ |= rows && reports_changed_rows(*rows);
+    return rows;
+}
+
+// --- The first phase ----------------------------------------------------------------------------
+
+void Branch::send_prepare() {
+    std::lock_guard lock(mutex_);
+    start_prepare();
+}
+
+// After a failed statement, PREPARE TRANSACTION alone would roll back without an error. The SELECT
+// before it fails instead.
+void Branch::start_prepare() {
+    if (stage_ != Stage::active) return;
+    if (!session_) {
+        stage_ = Stage::read_only;
+    } else if (has_written_) {
+        session_->send("SELECT pg_catalog.pg_current_xact_id(); " +
+                       session_->command("PREPARE TRANSACTION", entry_.gid));
+        stage_ = Stage::preparing;
+    } else {
+        session_->send("SELECT pg_catalog.pg_current_xact_id_if_assigned()");
+        stage_ = Stage::probing;
+    }
+}
+
+void Branch::await_prepare() {
+    if (stage_ != Stage::probing && stage_ != Stage::preparing) return;
+    const auto answer = receive();
+    if (!answer) return fail_prepare(answer.error());
+    const Value& xid = answer->values.at(0).at(0);
+    if (!xid) {
+        stage_ = Stage::read_only;
+    } else if (stage_ == Stage::preparing) {
+        entry_.xid = std::strtoull(xid->c_str(), nullptr, 10);
+        stage_ = Stage::prepared;
+    } else {
+        has_written_ = true;
+        stage_ = Stage::active;
+    }
+}
+
+// An error does not prove that nothing was prepared: a cancellation can arrive just afterwards.
+void Branch::fail_prepare(const Error& error) {
+    const std::string text = "branch " + entry_.gid + " votes to abort: " + error.message;
+    if (is_ordinary_refusal(error)) {
+        stage_ = Stage::failed;
+        return parts_.reporter.notice(text);
+    }
+    stage_ = stage_ == Stage::preparing ? Stage::unknown : Stage::failed;
+    if (session_) parts_.pool.close(std::move(session_));
+    parts_.reporter.alarm(text);
+}
+
+// A prepared branch accepts no statement, so it does not vote while further calls are expected.
+Vote Branch::vote(const Question& question) {
+    std::lock_guard lock(mutex_);
+    if (question.is_early() && stage_ == Stage::active) return Vote::none;
+    do {
+        start_prepare();
+        await_prepare();
+    } while (stage_ == Stage::active);
+
+    if (stage_ == Stage::read_only) return Vote::read_only;
+    if (stage_ == Stage::prepared) {
+        if (const auto added = parts_.ledger.add(question, entry_); added)
+            stage_ = Stage::logged;
+        else
+            parts_.reporter.alarm("branch " + entry_.gid +
+                                  " votes to abort: " + added.error().message);
+    }
+    return stage_ == Stage::logged ? Vote::recoverable : Vote::abort;
+}
+
+// --- The second phase ---------------------------------------------------------------------------
+
+void Branch::send_outcome(Ending how) {
+    std::lock_guard lock(mutex_);
+    start_outcome(how);
+}
+
+void Branch::start_outcome(Ending how) {
+    await_prepare();  // The transaction may have aborted before this branch was asked to vote.
+    const bool commits = how == Ending::committed;
+    entry_.state = commits ? Entry::State::committed : Entry::State::aborted;
+    if (!session_ || stage_ == Stage::ending || stage_ == Stage::resolving) return;
+    if (stage_ == Stage::prepared || stage_ == Stage::logged) {
+        session_->send(
+            session_->command(commits ? "COMMIT PREPARED" : "ROLLBACK PREPARED", entry_.gid));
+        stage_ = Stage::resolving;
+    } else {
+        session_->send(commits ? "COMMIT" : "ROLLBACK");
+        stage_ = Stage::ending;
+    }
+}
+
+void Branch::finish(Ending how) {
+    std::lock_guard lock(mutex_);
+    start_outcome(how);
+    const bool is_confirmed = session_ && receive();
+    const bool has_answered = session_ != nullptr;
+    if (session_) parts_.pool.give_back(std::move(session_));
+    if (stage_ != Stage::resolving && stage_ != Stage::unknown) return;
+    if (is_confirmed) return parts_.ledger.forget(entry_.gid);
+
+    parts_.ledger.hand_over(entry_);
+    // While the server answers, the owner should see its commit when Transaction::commit returns.
+    if (has_answered)
+        parts_.resolver.wake_and_wait(parts_.timeout);
+    else
+        parts_.resolver.wake();
+}
+
+}  // namespace cinnabar::postgres

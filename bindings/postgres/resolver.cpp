@@ -1,0 +1,275 @@
+#include "postgres/resolver.hpp"
+
+#include <algorithm>
+#include <system_error>
+#include <utility>
+
+namespace cinnabar::postgres {
+
+namespace {
+
+using State = Entry::State;
+
+constexpr std::chrono::milliseconds kRetryDelayMin{2};
+constexpr std::chrono::milliseconds kRetryDelayMax{1000};
+// Longer waits are cut to this, so that adding one to the clock cannot overflow.
+constexpr std::chrono::milliseconds kWaitMax = std::chrono::hours(24 * 365);
+
+uint32_t restored_incarnation(const Node& node) {
+    uint32_t restored = 0;
+    for (const ServiceInfo& row : node.log()->services())
+        restored = std::max(restored, row.restored);
+    return restored;
+}
+
+const char* verb_for(State state) {
+    return state == State::committed ? "COMMIT PREPARED" : "ROLLBACK PREPARED";
+}
+
+// Another backend is finishing the branch, or has just done so.
+bool is_race(const Error& error) {
+    return sqlstate_of(error) == "55000" || sqlstate_of(error) == "42704";
+}
+
+}  // namespace
+
+Resolver::Resolver(Node& node, const Names& names, Ledger& ledger, SessionPool& pool,
+                   const Reporter& reporter)
+    : node_(node),
+      names_(names),
+      ledger_(ledger),
+      pool_(pool),
+      reporter_(reporter),
+      restored_(restored_incarnation(node)) {}
+
+// --- The thread ---------------------------------------------------------------------------------
+
+Result<void> Resolver::start(std::unique_ptr<Session> session) {
+    session_ = std::move(session);
+    try {
+        thread_ = std::thread([this] { run(); });
+    } catch (const std::system_error& error) {
+        return fail(Errc::no_resource, std::string("cannot start a thread: ") + error.what());
+    }
+    return {};
+}
+
+void Resolver::stop() {
+    {
+        std::lock_guard lock(mutex_);
+        is_stopping_ = true;
+    }
+    changed_.notify_all();
+    if (thread_.joinable()) thread_.join();
+    showcase_.reset();
+    if (session_) pool_.close(std::move(session_));
+}
+
+void Resolver::wake() {
+    std::lock_guard lock(mutex_);
+    ++requested_;
+    changed_.notify_all();
+}
+
+void Resolver::wake_and_wait(std::chrono::milliseconds time) {
+    std::unique_lock lock(mutex_);
+    const uint64_t request = ++requested_;
+    changed_.notify_all();
+    changed_.wait_for(lock, time, [&] { return attempted_ >= request || is_stopping_; });
+}
+
+Result<void> Resolver::wait_until_settled(std::chrono::milliseconds time) {
+    std::unique_lock lock(mutex_);
+    const uint64_t request = requested_;
+    if (changed_.wait_for(lock, std::min(time, kWaitMax), [&] { return settled_ >= request; }))
+        return {};
+    return fail(Errc::timed_out, obstacles_.empty()
+                                     ? "the server is still finishing earlier work: wait longer"
+                                     : *obstacles_.begin());
+}
+
+void Resolver::run() {
+    std::chrono::milliseconds delay = kRetryDelayMin;
+    std::unique_lock lock(mutex_);
+    while (!is_stopping_) {
+        const uint64_t request = requested_;
+        const std::set<std::string> reported = obstacles_;
+        lock.unlock();
+
+        Pass pass;
+        const auto done = reconcile(pass);
+        if (!done)
+            pass.obstacles.insert("cannot finish prepared branches, and keeps trying: " +
+                                  done.error().message);
+        for (const std::string& obstacle : pass.obstacles)
+            if (!reported.contains(obstacle)) reporter_.alarm(obstacle);
+        const bool is_settled = pass.obstacles.empty() && !pass.must_repeat;
+        if (is_settled && !reported.empty()) reporter_.notice("all branches are finished");
+        show(pass);
+
+        lock.lock();
+        obstacles_ = std::move(pass.obstacles);
+        if (!pass.must_repeat || !done) attempted_ = request;
+        if (is_settled) settled_ = request;
+        changed_.notify_all();
+        const auto is_woken = [&] { return is_stopping_ || requested_ != request; };
+        if (is_settled)
+            changed_.wait(lock, is_woken);
+        else
+            changed_.wait_for(lock, delay, is_woken);
+        delay = is_settled ? kRetryDelayMin : std::min(2 * delay, kRetryDelayMax);
+    }
+}
+
+// --- One pass -----------------------------------------------------------------------------------
+
+// The order of the three lists matters. The session of each detached entry was closed before the
+// backends are listed, and a backend that is gone by then cannot add to the prepared branches.
+Result<void> Resolver::reconcile(Pass& pass) {
+    if (session_ && !session_->is_reusable()) pool_.close(std::move(session_));
+    if (!session_) {
+        auto connected = pool_.connect();
+        if (!connected) return fail(connected.error());
+        session_ = std::move(*connected);
+    }
+    const std::vector<Entry> entries = ledger_.detached();
+    const auto has_stale_backends = terminate_stale_backends(pass);
+    if (!has_stale_backends) return fail(has_stale_backends.error());
+    auto prepared = list_prepared();
+    if (!prepared) return fail(prepared.error());
+
+    std::vector<Entry> absent;
+    for (const Entry& entry : entries) {
+        const auto listed = prepared->extract(entry.gid);
+        if (entry.state == State::undecided) continue;
+        if (listed) {
+            if (auto done = resolve(entry.gid, listed.mapped(), entry.state, pass); !done)
+                return done;
+        } else if (entry.server != session_->server()) {
+            pass.obstacles.insert(
+                "the connection string leads to another database than the one with unfinished "
+                "branches (system identifier/OID " +
+                session_->server() + " instead of " + entry.server +
+                "): connect to that one, or remove the service if it is gone for good");
+        } else if (entry.xid != 0) {
+            absent.push_back(entry);
+        } else if (!*has_stale_backends) {
+            ledger_.forget(entry.gid);
+        }
+    }
+    // The other branches of this incarnation belong to transactions in progress.
+    for (const auto& [gid, owner] : *prepared)
+        if (const auto made = names_.incarnation_of(gid); made && *made != names_.incarnation())
+            if (auto done = resolve(gid, owner, State::presumed_aborted, pass); !done) return done;
+    return verify(absent);
+}
+
+// Returns whether there were any. The backends of a later incarnation are left alone.
+Result<bool> Resolver::terminate_stale_backends(Pass& pass) {
+    const auto backends = session_->query(
+        "SELECT application_name FROM pg_catalog.pg_stat_activity"
+        " WHERE application_name LIKE 'cinnabar:%'");
+    if (!backends) return fail(backends.error());
+    bool has_any = false;
+    for (const std::vector<Value>& row : backends->values) {
+        const std::string name = row[0].value_or("");
+        const auto made = names_.incarnation_of(name);
+        if (!made || *made > names_.incarnation() || pool_.is_open(name)) continue;
+        has_any = true;
+        const auto done = session_->query(
+            "SELECT pg_catalog.pg_terminate_backend(pid) FROM pg_catalog.pg_stat_activity"
+            " WHERE application_name = $1",
+            {name});
+        if (session_->is_lost()) return fail(done.error());
+        if (done)
+            pass.must_repeat = true;
+        else
+            pass.obstacles.insert("cannot terminate the abandoned connection " + printable(name) +
+                                  ": " + done.error().message);
+    }
+    return has_any;
+}
+
+Result<Resolver::Prepared> Resolver::list_prepared() {
+    const auto rows = session_->query(
+        "SELECT gid, owner FROM pg_catalog.pg_prepared_xacts"
+        " WHERE database = pg_catalog.current_database() AND gid LIKE 'cinnabar:%'");
+    if (!rows) return fail(rows.error());
+    Prepared prepared;
+    for (const std::vector<Value>& row : rows->values) prepared[row[0].value_or("")] = row[1];
+    return prepared;
+}
+
+// Returns an error only if the session is lost. One branch does not hold up the others.
+Result<void> Resolver::resolve(const std::string& gid, const Value& owner, State state,
+                               Pass& pass) {
+    const uint32_t made = names_.incarnation_of(gid).value_or(0);
+    if (state == State::presumed_aborted && (made <= restored_ || made > names_.incarnation())) {
+        pass.unknown.insert(gid);
+        pass.obstacles.insert(
+            "the outcome of branch " + printable(gid) +
+            " is unknown, because the pool is an older copy: find it at the other "
+            "participants, and run COMMIT PREPARED or ROLLBACK PREPARED");
+        return {};
+    }
+    // Only its owner may finish a branch, and a transaction may have run SET LOCAL ROLE.
+    (void)session_->query("SELECT pg_catalog.set_config('role', $1, false)", {owner});
+    const auto done = session_->query(session_->command(verb_for(state), gid));
+    if (done)
+        ledger_.forget(gid);
+    else if (is_race(done.error()))
+        pass.must_repeat = true;
+    else if (!session_->is_lost())
+        pass.obstacles.insert(std::string(verb_for(state)) + " of branch " + printable(gid) +
+                              " failed, and will be repeated: " + done.error().message);
+    return session_->query("RESET ROLE").map([](const Rows&) {});
+}
+
+// pg_xact_status fails for an id that the server has not assigned yet, so these are left out.
+Result<void> Resolver::verify(const std::vector<Entry>& absent) {
+    if (absent.empty()) return {};
+    std::string xids;
+    for (const Entry& entry : absent) xids += (xids.empty() ? "" : ",") + std::to_string(entry.xid);
+    const auto statuses = session_->query(
+        "SELECT CASE WHEN id < pg_catalog.pg_snapshot_xmax(pg_catalog.pg_current_snapshot())"
+        " THEN pg_catalog.pg_xact_status(id) END"
+        " FROM pg_catalog.unnest($1::pg_catalog.xid8[]) WITH ORDINALITY AS ids(id, place)"
+        " ORDER BY place",
+        {"{" + xids + "}"});
+    if (!statuses) return fail(statuses.error());
+    for (size_t i = 0; i < absent.size(); ++i) {
+        const Value& actual = statuses->values.at(i).at(0);
+        const std::string decided = absent[i].state == State::committed ? "committed" : "aborted";
+        if (actual != decided)
+            reporter_.alarm("the log says that branch " + absent[i].gid + " has " + decided +
+                            ", but " +
+                            (actual == "committed" ? "it was committed at the server"
+                             : actual == "aborted" ? "it was rolled back at the server"
+                                                   : "the server has no record of its outcome") +
+                            ": check the data and repair it by hand");
+        ledger_.forget(absent[i].gid);
+    }
+    return {};
+}
+
+// A node lists resources only for transactions in progress, and enlisting in one that is in doubt
+// would void its vote. So an empty local transaction holds a breadcrumb for each detached branch.
+void Resolver::show(const Pass& pass) {
+    std::set<std::string> texts;
+    for (const std::string& gid : pass.unknown)
+        texts.insert("branch " + printable(gid) + " needs an operator");
+    for (const Entry& entry : ledger_.detached())
+        if (!pass.unknown.contains(entry.gid))
+            texts.insert("branch " + entry.gid + " awaits " +
+                         (entry.state == State::undecided ? "its outcome" : verb_for(entry.state)));
+    if (texts == shown_) return;
+    std::optional<Transaction> next;
+    if (!texts.empty()) {
+        Breadcrumbs held(node_, next.emplace(node_.begin(kWaitMax)).tid());
+        for (const std::string& text : texts) (void)held.user(reporter_.named(text), [] {});
+    }
+    showcase_ = std::move(next);
+    shown_ = std::move(texts);
+}
+
+}  // namespace cinnabar::postgres

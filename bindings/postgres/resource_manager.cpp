@@ -1,0 +1,165 @@
+#include "postgres/resource_manager.hpp"
+
+#include <unistd.h>
+
+#include <utility>
+
+#include "postgres/statement.hpp"
+
+namespace cinnabar::postgres {
+
+ResourceManager::Run::Run(Node& opened, const Options& options, Ledger& ledger,
+                          const Reporter& reporter)
+    : node(opened),
+      names(ledger.identity(), node.life().incarnation),
+      pool(options, names),
+      resolver(node, names, ledger, pool, reporter) {}
+
+ResourceManager::ResourceManager(std::string name, Options options)
+    : Service(std::move(name), ServiceClass::two_phase, Keeps::records),
+      options_(std::move(options)),
+      process_(::getpid()),
+      reporter_(Service::name()),
+      ledger_([this](Bytes state, std::span<const Tid> open) { return checkpoint(state, open); }) {}
+
+bool ResourceManager::is_forked() const {
+    return ::getpid() != process_;
+}
+
+// --- Start and shutdown -------------------------------------------------------------------------
+
+// An idle participant holds the log too, so it must react to the appends of others.
+void ResourceManager::add_to(NodeOptions& options) {
+    options.services.push_back(this);
+    reporter_.use_callbacks_of(options);
+    options.log.on_low_space = [this, others = options.log.on_low_space](const LowSpace& low) {
+        if (may_checkpoint_) report(ledger_.checkpoint());
+        if (others) others(low);
+    };
+}
+
+Result<void> ResourceManager::recover(Replay& replay) {
+    return ledger_.recover(replay).map_error(
+        [&](Error error) { return reporter_.named(std::move(error)); });
+}
+
+// Returns null if the server is down. A server that has just come up gets a second attempt.
+Result<std::unique_ptr<Session>> ResourceManager::first_session(SessionPool& pool) const {
+    auto session = pool.connect();
+    for (int attempt = 1; !session && session.error().code == Errc::unavailable; ++attempt) {
+        if (!Session::is_server_up(options_)) return nullptr;
+        if (attempt == 2) return fail(Errc::permission, session.error().message);
+        session = pool.connect();
+    }
+    return session;
+}
+
+Result<void> ResourceManager::open(Node& node) {
+    if (run_)
+        return fail(Errc::invalid_argument,
+                    "the participant was opened before: construct a new one, and a new node");
+    if (auto valid = Session::check(options_); !valid) return valid;
+    // Recovery must know the identity before a server does. A full log does not stop a later run.
+    if (auto written = ledger_.checkpoint();
+        !written && (ledger_.is_identity_new() || written.error().code != Errc::full))
+        return written;
+    may_checkpoint_ = true;
+    if (node.log() == nullptr)
+        return fail(Errc::failed, "the participant belongs to another node than this one");
+
+    auto run = std::make_unique<Run>(node, options_, ledger_, reporter_);
+    auto session = first_session(run->pool);
+    if (!session) return fail(session.error());
+    if (auto started = run->resolver.start(std::move(*session)); !started) return started;
+    {
+        std::lock_guard lock(mutex_);
+        run_ = std::move(run);
+    }
+    run_->resolver.wake_and_wait(options_.timeout);
+    return {};
+}
+
+// After this checkpoint the next run has nothing to verify.
+void ResourceManager::close() {
+    run_->resolver.stop();
+    run_->pool.close_idle();
+    report(ledger_.checkpoint());
+}
+
+Result<void> ResourceManager::wait_until_settled(std::chrono::milliseconds time) {
+    return run_->resolver.wait_until_settled(time);
+}
+
+void ResourceManager::report(const Result<void>& checkpoint) const {
+    if (!checkpoint) reporter_.alarm("cannot write a checkpoint: " + checkpoint.error().message);
+}
+
+// --- Transactions -------------------------------------------------------------------------------
+
+// The enlistment lasts for one statement. Between statements the node can therefore roll the
+// branch back at the deadline, which ends a deadlock between servers.
+Result<Rows> ResourceManager::execute(const Tid& tid, const std::string& sql,
+                                      const std::vector<Value>& parameters) {
+    auto work = enter(tid);
+    if (!work) return fail(work.error());
+    auto rows = check_statement(sql, parameters)
+                    .and_then([&] { return find_or_begin(tid); })
+                    .and_then([&](const auto& branch) { return branch->execute(sql, parameters); });
+    if (!rows && sqlstate_of(rows.error()).empty()) work->doom();
+    return rows;
+}
+
+std::shared_ptr<Branch> ResourceManager::find(const Tid& tid) {
+    std::lock_guard lock(mutex_);
+    const auto found = branches_.find(tid);
+    return found == branches_.end() ? nullptr : found->second;
+}
+
+// The `immediate` handler runs before any vote is requested, or at an abort even while a statement
+// runs. The `delayed` one runs after every end(), and also for a branch that voted read-only.
+Result<std::shared_ptr<Branch>> ResourceManager::find_or_begin(const Tid& tid) {
+    std::lock_guard lock(mutex_);
+    if (const auto found = branches_.find(tid); found != branches_.end()) return found->second;
+    if (ledger_.is_undecided(tid))
+        return fail(Errc::ended, "an earlier run has prepared the branch of " + text_of(tid));
+    const std::string gid = run_->names.branch(++last_number_, tid);
+    const auto branch = std::make_shared<Branch>(
+        Branch::Parts{ledger_, run_->pool, run_->resolver, reporter_, options_.timeout}, gid);
+    auto registered =
+        run_->node.on_end(tid, ServiceClass::delayed, reporter_.named("branch " + gid),
+                          [this, tid, branch](Ending how) { finish(tid, *branch, how); });
+    if (registered)
+        registered =
+            run_->node.on_end(tid, ServiceClass::immediate, reporter_.named("accepts statements"),
+                              [branch](Ending how) {
+                                  how == Ending::begins ? branch->send_prepare() : branch->cancel();
+                              });
+    if (!registered) return fail(registered.error());
+    return branches_[tid] = branch;
+}
+
+std::optional<Vote> ResourceManager::vote(const Question& question) {
+    if (const auto branch = find(question.tid())) return branch->vote(question);
+    return ledger_.is_undecided(question.tid()) ? Vote::recoverable : Vote::read_only;
+}
+
+// The outcome must be in the ledger before this returns, because the next checkpoint releases the
+// transaction's records.
+void ResourceManager::end(const Tid& tid, Ending how) {
+    const bool is_logged = ledger_.is_undecided(tid);
+    ledger_.decide(tid, how == Ending::committed ? Entry::State::committed : Entry::State::aborted);
+    if (const auto branch = find(tid)) return branch->send_outcome(how);
+    std::lock_guard lock(mutex_);
+    if (is_logged && run_) run_->resolver.wake();
+}
+
+void ResourceManager::finish(const Tid& tid, Branch& branch, Ending how) {
+    branch.finish(how);
+    {
+        std::lock_guard lock(mutex_);
+        branches_.erase(tid);
+    }
+    report(ledger_.checkpoint_if_due());
+}
+
+}  // namespace cinnabar::postgres

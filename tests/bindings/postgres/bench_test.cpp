@@ -1,0 +1,81 @@
+// The benchmark measures all drivers, and leaves the user's database as it was.
+#include <iostream>
+#include <nlohmann/json.hpp>
+#include <sstream>
+
+#include "bindings/postgres/fixture.hpp"
+#include "postgres/postgres_bench.hpp"
+
+namespace cinnabar::postgres_test {
+namespace {
+
+class AtProgress final : public bench::Progress {
+  public:
+    explicit AtProgress(std::function<void()> action = [] {}) : action_(std::move(action)) {}
+    void at(double, std::string_view) override { action_(); }
+
+  private:
+    std::function<void()> action_;
+};
+
+std::string tables_of(const Server& server) {
+    return server.sql("SELECT tablename FROM pg_tables WHERE schemaname = 'public' ORDER BY 1");
+}
+
+TEST_F(Postgres, TheBenchmarkMeasuresEachDriverAndLeavesNothing) {
+    server->sql("BEGIN; INSERT INTO items VALUES ('x'); PREPARE TRANSACTION 'of the user'");
+    AtProgress quiet;
+    for (const size_t servers : {1U, 2U}) {
+        const auto report = must(bench::run_postgres_bench(
+            {std::vector(servers, settings.connection), folder.path(), 2, true}, quiet));
+        const nlohmann::json json = to_json(report);
+        EXPECT_EQ(json["servers"], servers);
+        ASSERT_EQ(json["results"].size(), 3U);
+        EXPECT_EQ(json["results"][2]["driver"], "cinnabar");
+        for (const bench::PostgresRow& row : report.rows) EXPECT_GT(row.commits_per_s.q1, 0);
+        EXPECT_EQ(report.rows[0].ratio_to_direct.median, 1);
+        std::ostringstream table;
+        print_table(report, table);
+        EXPECT_TRUE(contains(table.str(), "\noverlapped "));
+        EXPECT_EQ(tables_of(*server), "items");
+        EXPECT_EQ(server->prepared(), "of the user");
+        EXPECT_TRUE(std::filesystem::is_empty(folder.path()));
+    }
+}
+
+TEST_F(Postgres, TheBenchmarkCleansUpAfterAFailure) {
+    server->sql("BEGIN; INSERT INTO items VALUES ('x'); PREPARE TRANSACTION 'of the user'");
+    const auto failure_of = [&](const bench::PostgresBenchOptions& options, AtProgress progress) {
+        const Error error = error_of(bench::run_postgres_bench(options, progress));
+        EXPECT_EQ(tables_of(*server), "items");
+        EXPECT_EQ(server->prepared(), "of the user");
+        return error;
+    };
+    const std::string& good = settings.connection;
+    EXPECT_EQ(failure_of({}, AtProgress()).code, Errc::invalid_argument);
+    EXPECT_TRUE(contains(failure_of({{good}, {}, 41}, AtProgress()).message, "needs 41"));
+    EXPECT_EQ(failure_of({{good, "host=" + folder.path().string()}}, AtProgress()).code,
+              Errc::unavailable);
+    EXPECT_EQ(failure_of({{good}}, AtProgress([] { ::raise(SIGTERM); })).code, Errc::failed);
+
+    // One slot is left, so the first branch of the direct driver stays prepared.
+    server->crash();
+    server->start({"max_prepared_transactions=2"});
+    EXPECT_TRUE(contains(failure_of({{good, good}}, AtProgress()).message,
+                         "maximum number of prepared transactions"));
+}
+
+// This prints the figures of the manual. The servers sync their logs in the temporary directory.
+TEST(PostgresFigures, DISABLED_TwoServers) {
+    const Server east({"fsync=on"}), west({"fsync=on"});
+    const Folder folder;
+    AtProgress quiet;
+    for (const std::string& directory : {std::string(), folder.path().string()})
+        for (const uint32_t clients : {1U, 8U})
+            print_table(must(bench::run_postgres_bench(
+                            {{east.connection(), west.connection()}, directory, clients}, quiet)),
+                        std::cout);
+}
+
+}  // namespace
+}  // namespace cinnabar::postgres_test

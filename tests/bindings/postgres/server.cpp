@@ -1,0 +1,159 @@
+#include "bindings/postgres/server.hpp"
+
+#include <fcntl.h>
+#include <grp.h>
+#include <libpq-fe.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <csignal>
+#include <fstream>
+#include <sstream>
+#include <stdexcept>
+#include <thread>
+#include <utility>
+
+namespace cinnabar::postgres_test {
+
+namespace {
+
+// PostgreSQL refuses to run as root.
+constexpr uid_t kNobody = 65534;
+
+}  // namespace
+
+bool eventually(const std::function<bool()>& condition) {
+    const auto deadline = std::chrono::steady_clock::now() + std::chrono::minutes(1);
+    while (!condition()) {
+        if (std::chrono::steady_clock::now() > deadline) return false;
+        std::this_thread::sleep_for(std::chrono::milliseconds(5));
+    }
+    return true;
+}
+
+// A change of user clears the parent-death signal, so that is set last.
+pid_t spawn(const Spawn& program) {
+    std::vector<const char*> words;
+    words.reserve(program.command.size() + 1);
+    for (const std::string& word : program.command) words.push_back(word.c_str());
+    words.push_back(nullptr);
+    const char* const environment[] = {
+        program.variable.empty() ? nullptr : program.variable.c_str(), nullptr};
+    const pid_t parent = ::getpid();
+    const pid_t child = ::fork();
+    if (child < 0) throw std::runtime_error("cannot fork");
+    if (child > 0) return child;
+
+    const int log = ::open(program.log.c_str(), O_WRONLY | O_CREAT | O_APPEND, 0600);
+    bool is_ready = ::dup2(log, STDOUT_FILENO) >= 0 && ::dup2(log, STDERR_FILENO) >= 0 &&
+                    ::close_range(STDERR_FILENO + 1, ~0U, 0) == 0 && ::chdir("/") == 0;
+    if (is_ready && program.is_unprivileged && ::geteuid() == 0)
+        is_ready = ::setgroups(0, nullptr) == 0 && ::setgid(kNobody) == 0 && ::setuid(kNobody) == 0;
+    if (is_ready && ::prctl(PR_SET_PDEATHSIG, program.signal) == 0 && ::getppid() == parent)
+        ::execve(words[0], const_cast<char**>(words.data()), const_cast<char**>(environment));
+    ::_exit(127);
+}
+
+int reap(pid_t child) {
+    int status = 0;
+    while (::waitpid(child, &status, 0) < 0 && errno == EINTR) continue;
+    return status;
+}
+
+std::string content_of(const std::filesystem::path& file) {
+    std::ostringstream text;
+    text << std::ifstream(file).rdbuf();
+    return text.str();
+}
+
+Folder::Folder() {
+    std::string name = std::filesystem::temp_directory_path() / "cinnabar-postgres.XXXXXX";
+    if (::mkdtemp(name.data()) == nullptr) throw std::runtime_error("cannot create " + name);
+    path_ = name;
+}
+
+Folder::~Folder() {
+    std::error_code ignored;
+    std::filesystem::remove_all(path_, ignored);
+}
+
+Client::Client(const std::string& connection)
+    : connection_(PQconnectdb(connection.c_str()), PQfinish) {}
+
+std::string Client::sql(const std::string& statements) {
+    const std::unique_ptr<PGresult, void (*)(PGresult*)> result(
+        PQexec(connection_.get(), statements.c_str()), PQclear);
+    const ExecStatusType status = PQresultStatus(result.get());
+    if (status != PGRES_COMMAND_OK && status != PGRES_TUPLES_OK)
+        throw std::runtime_error(statements + ": " + PQerrorMessage(connection_.get()));
+    std::string column;
+    for (int row = 0; row < PQntuples(result.get()); ++row)
+        column.append(row == 0 ? "" : ",").append(PQgetvalue(result.get(), row, 0));
+    return column;
+}
+
+bool Server::is_installed() {
+    return std::filesystem::exists(INITDB);
+}
+
+Server::Server(const std::vector<std::string>& settings) {
+    const std::filesystem::path& folder = folder_.path();
+    if (::geteuid() == 0 && ::chown(folder.c_str(), kNobody, kNobody) != 0)
+        throw std::runtime_error("cannot give " + folder.string() + " to the user nobody");
+    if (reap(spawn({{INITDB, "--pgdata", folder / "data", "--username=admin", "--auth=trust",
+                     "--encoding=UTF8", "--no-locale", "--no-sync"},
+                    folder / "log",
+                    SIGTERM,
+                    true})) != 0)
+        throw std::runtime_error("initdb failed: " + content_of(folder / "log"));
+    start(settings);
+    Client admin(connection("admin", "postgres"));
+    admin.sql("CREATE ROLE app LOGIN");
+    admin.sql("ALTER DATABASE template1 IS_TEMPLATE false");
+    admin.sql("ALTER DATABASE template1 RENAME TO shop");
+    admin.sql("ALTER DATABASE shop OWNER TO app");
+}
+
+Server::~Server() {
+    crash();
+}
+
+// The tests kill processes but not the machine, so the server need not sync.
+void Server::start(const std::vector<std::string>& settings) {
+    const std::filesystem::path& folder = folder_.path();
+    std::vector<std::string> command = {
+        std::filesystem::canonical(INITDB).parent_path() / "postgres",
+        "-D",
+        folder / "data",
+        "-k",
+        folder,
+        "--port=5432",
+        "--listen_addresses=",
+        "--max_prepared_transactions=40",
+        "--shared_buffers=16MB",
+        "--dynamic_shared_memory_type=mmap",
+        "--fsync=off"};
+    for (const std::string& setting : settings) command.push_back("--" + setting);
+    postmaster_ = spawn({command, folder / "log", SIGQUIT, true});
+    const std::string admin = connection("admin", "postgres");
+    if (eventually([&] { return PQping(admin.c_str()) == PQPING_OK; })) return;
+    crash();
+    throw std::runtime_error("the server did not start: " + content_of(folder / "log"));
+}
+
+void Server::crash() {
+    if (postmaster_ == 0) return;
+    ::kill(postmaster_, SIGQUIT);
+    reap(std::exchange(postmaster_, 0));
+}
+
+std::string Server::connection(const std::string& user, const std::string& database) const {
+    return "host='" + folder_.path().string() + "' port=5432 user=" + user + " dbname=" + database;
+}
+
+std::string Server::sql(const std::string& statements, const std::string& user) const {
+    return Client(connection(user)).sql(statements);
+}
+
+}  // namespace cinnabar::postgres_test

@@ -1,0 +1,82 @@
+// A PostgreSQL server for one test. It listens only on a socket in its private folder.
+#pragma once
+
+#include <sys/types.h>
+
+#include <chrono>
+#include <filesystem>
+#include <functional>
+#include <memory>
+#include <string>
+#include <vector>
+
+struct pg_conn;
+
+namespace cinnabar::postgres_test {
+
+// Waits until the condition holds, for a minute at most.
+bool eventually(const std::function<bool()>& condition);
+
+// Starts a program that receives `signal` when the calling thread ends, even by SIGKILL. Its output
+// is appended to `log`. An unprivileged program runs as the user nobody if the test runs as root.
+struct Spawn {
+    std::vector<std::string> command;
+    std::filesystem::path log;
+    int signal = 0;
+    bool is_unprivileged = false;
+    std::string variable = {};  // NAME=VALUE, its whole environment.
+};
+pid_t spawn(const Spawn& program);
+// Returns the wait status.
+int reap(pid_t child);
+std::string content_of(const std::filesystem::path& file);
+
+// A new folder in the temporary directory, which is removed with its content.
+class Folder {
+  public:
+    Folder();
+    ~Folder();
+    Folder(const Folder&) = delete;
+    Folder& operator=(const Folder&) = delete;
+    const std::filesystem::path& path() const { return path_; }
+
+  private:
+    std::filesystem::path path_;
+};
+
+// A connection that does not go through the library.
+class Client {
+  public:
+    explicit Client(const std::string& connection);
+    // Returns the first column of the last result, with commas between the rows. It throws errors.
+    std::string sql(const std::string& statements);
+
+  private:
+    std::unique_ptr<pg_conn, void (*)(pg_conn*)> connection_;
+};
+
+// The superuser is admin. The role app has no privileges, and owns the database shop.
+class Server {
+  public:
+    static bool is_installed();
+
+    explicit Server(const std::vector<std::string>& settings = {});
+    ~Server();
+
+    // Returns when the server accepts connections. The settings replace the defaults of the tests.
+    void start(const std::vector<std::string>& settings = {});
+    // Stops the server without a checkpoint, so that its next start is a crash recovery.
+    void crash();
+
+    std::string connection(const std::string& user = "app",
+                           const std::string& database = "shop") const;
+    // Runs statements in the database shop, on a new connection.
+    std::string sql(const std::string& statements, const std::string& user = "app") const;
+    std::string prepared() const { return sql("SELECT gid FROM pg_prepared_xacts ORDER BY gid"); }
+
+  private:
+    Folder folder_;
+    pid_t postmaster_ = 0;
+};
+
+}  // namespace cinnabar::postgres_test
