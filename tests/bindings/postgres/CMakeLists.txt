@@ -30,3 +30,11 @@ if(TARGET cinnabar_node_program)
 endif()
 cinnabar_test(postgres_users SOURCES ${sources} LIBRARIES ${libraries} UNOPTIMISED)
 target_compile_definitions(test_postgres_users PRIVATE ${definitions})
+
+if(TARGET cinnabar_bench_postgres)
+    add_executable(postgres_figures figures.cpp server.cpp)
+    target_include_directories(postgres_figures PRIVATE ${cinnabar_SOURCE_DIR}/tests)
+    target_compile_definitions(postgres_figures PRIVATE ${definitions})
+    target_link_libraries(postgres_figures
+        PRIVATE cinnabar_bench_postgres PkgConfig::LIBPQ cinnabar_flags)
+endif()

@@ -1,5 +1,4 @@
 // The benchmark measures all drivers, and leaves the user's database as it was.
-#include <iostream>
 #include <nlohmann/json.hpp>
 #include <sstream>
 
@@ -63,18 +62,6 @@ TEST_F(Postgres, TheBenchmarkCleansUpAfterAFailure) {
     server->start({"max_prepared_transactions=2"});
     EXPECT_TRUE(contains(failure_of({{good, good}}, AtProgress()).message,
                          "maximum number of prepared transactions"));
-}
-
-// This prints the figures of the manual. The servers sync their logs in the temporary directory.
-TEST(PostgresFigures, DISABLED_TwoServers) {
-    const Server east({"fsync=on"}), west({"fsync=on"});
-    const Folder folder;
-    AtProgress quiet;
-    for (const std::string& directory : {std::string(), folder.path().string()})
-        for (const uint32_t clients : {1U, 8U})
-            print_table(must(bench::run_postgres_bench(
-                            {{east.connection(), west.connection()}, directory, clients}, quiet)),
-                        std::cout);
 }
 
 }  // namespace

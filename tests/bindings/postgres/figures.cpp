@@ -1,0 +1,23 @@
+// Prints the figures of engine/doc/POSTGRES.md, with 1 and 8 clients.
+//
+//   postgres_figures [FOLDER]
+//
+// It starts two servers that sync their logs in $TMPDIR. The node's pool is in FOLDER, or in memory.
+#include <iostream>
+
+#include "bindings/postgres/server.hpp"
+#include "postgres/postgres_bench.hpp"
+
+int main(int argc, char** argv) try {
+    const cinnabar::postgres_test::Server east({"fsync=on"}), west({"fsync=on"});
+    for (const uint32_t clients : {1U, 8U}) {
+        cinnabar::bench::TerminalProgress progress;
+        const auto report = cinnabar::bench::run_postgres_bench(
+            {{east.connection(), west.connection()}, argc > 1 ? argv[1] : "", clients}, progress);
+        if (!report) throw std::runtime_error(report.error().message);
+        print_table(*report, std::cout);
+    }
+} catch (const std::exception& error) {
+    std::cerr << error.what() << "\n";
+    return 1;
+}
