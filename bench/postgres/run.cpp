@@ -61,22 +61,31 @@ class BenchTable {
         return std::stoull(PostgresClient(connection_).run("SELECT sum(n) FROM " + name_).at(0));
     }
 
-    // A prepared transaction is the benchmark's exactly if it has written this table. Its lock on
-    // the table and the lock on its own id have the same virtual transaction.
+    // After a failure, a backend may still be preparing. Then the first attempt times out.
     void drop() const {
         if (!exists_) return;
-        PostgresClient client(connection_);
-        for (const std::string& gid : client.run(
-                 "SELECT gid FROM pg_prepared_xacts JOIN pg_locks id ON id.transactionid ="
-                 " transaction JOIN pg_locks held USING (virtualtransaction) WHERE held.pid IS NULL"
-                 " AND pg_prepared_xacts.database = current_database()"
-                 " AND held.mode = 'RowExclusiveLock' AND held.relation = " +
-                 client.literal(name_) + "::regclass"))
-            client.run("ROLLBACK PREPARED " + client.literal(gid));
-        client.run("SET lock_timeout = '10s'; DROP TABLE " + name_);
+        try {
+            try_to_drop();
+        } catch (const Error&) {
+            try_to_drop();
+        }
     }
 
   private:
+    // A prepared transaction is the benchmark's exactly if it has written this table. Its lock on
+    // the table and the lock on its own id have the same virtual transaction.
+    void try_to_drop() const {
+        PostgresClient client(connection_);
+        for (const std::string& gid : client.run(
+                 "SELECT gid FROM pg_prepared_xacts JOIN pg_locks id ON id.transactionid ="
+                 " transaction JOIN pg_locks held USING (virtualtransaction)"
+                 " WHERE id.pid IS NULL AND held.pid IS NULL AND held.mode = 'RowExclusiveLock'"
+                 " AND pg_prepared_xacts.database = current_database() AND held.relation = " +
+                 client.literal(name_) + "::regclass"))
+            client.run("ROLLBACK PREPARED " + client.literal(gid));
+        client.run("SET lock_timeout = '5s'; DROP TABLE " + name_);
+    }
+
     std::string connection_, name_;
     bool exists_ = false;
 };

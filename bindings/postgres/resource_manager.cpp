@@ -90,8 +90,10 @@ Result<void> ResourceManager::wait_until_settled(std::chrono::milliseconds time)
     return run_->resolver.wait_until_settled(time);
 }
 
+// Every append to a full log reports that already, and causes another attempt.
 void ResourceManager::report(const Result<void>& checkpoint) const {
-    if (!checkpoint) reporter_.alarm("cannot write a checkpoint: " + checkpoint.error().message);
+    if (!checkpoint && checkpoint.error().code != Errc::full)
+        reporter_.alarm("cannot write a checkpoint: " + checkpoint.error().message);
 }
 
 // --- Transactions -------------------------------------------------------------------------------

@@ -53,7 +53,7 @@ TEST_F(Postgres, TheBenchmarkCleansUpAfterAFailure) {
     const std::string& good = settings.connection;
     EXPECT_EQ(failure_of({}, AtProgress()).code, Errc::invalid_argument);
     EXPECT_TRUE(contains(failure_of({{good}, {}, 41}, AtProgress()).message, "needs 41"));
-    EXPECT_EQ(failure_of({{good, "host=" + folder.path().string()}}, AtProgress()).code,
+    EXPECT_EQ(failure_of({{good, "hostaddr='' host=" + folder.path().string()}}, AtProgress()).code,
               Errc::unavailable);
     EXPECT_EQ(failure_of({{good}}, AtProgress([] { ::raise(SIGTERM); })).code, Errc::failed);
 

@@ -2,7 +2,8 @@
 //
 //   postgres_figures [FOLDER]
 //
-// It starts two servers that sync their logs in $TMPDIR. The node's pool is in FOLDER, or in memory.
+// It starts two servers that sync their logs in $TMPDIR. The node's pool is in FOLDER, or in
+// memory.
 #include <iostream>
 
 #include "bindings/postgres/server.hpp"

@@ -148,8 +148,10 @@ void Server::crash() {
     reap(std::exchange(postmaster_, 0));
 }
 
+// The empty hostaddr keeps the environment from redirecting the connection.
 std::string Server::connection(const std::string& user, const std::string& database) const {
-    return "host='" + folder_.path().string() + "' port=5432 user=" + user + " dbname=" + database;
+    return "host='" + folder_.path().string() + "' hostaddr='' port=5432 user=" + user +
+           " dbname=" + database;
 }
 
 std::string Server::sql(const std::string& statements, const std::string& user) const {
