@@ -34,7 +34,7 @@ class ResourceManager final : public Service {
   private:
     // The parts that need the identity and the node's incarnation.
     struct Run {
-        Run(Node& node, const Options& options, Ledger& ledger, const Reporter& reporter);
+        Run(Node& opened, const Options& options, Ledger& ledger, const Reporter& reporter);
 
         Node& node;
         const Names names;

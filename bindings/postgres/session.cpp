@@ -41,7 +41,7 @@ Error server_error(const PGresult* result) {
     if (message == nullptr || sqlstate == nullptr)
         return error_with(Errc::aborted, printable(PQresultErrorMessage(result)));
     std::string text = message;
-    for (const int field : {PG_DIAG_MESSAGE_DETAIL, PG_DIAG_MESSAGE_HINT})
+    for (const char field : {PG_DIAG_MESSAGE_DETAIL, PG_DIAG_MESSAGE_HINT})
         if (const char* const more = PQresultErrorField(result, field))
             text.append("; ").append(more);
     return error_with(Errc::aborted, printable(text.append(kSqlstateLabel) + sqlstate + ")"));

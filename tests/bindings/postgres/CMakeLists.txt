@@ -2,7 +2,7 @@
 file(GLOB server_folders /usr/lib/postgresql/*/bin)
 find_program(CINNABAR_INITDB initdb HINTS ${server_folders})
 
-set(sources server.cpp commit_test.cpp failure_test.cpp recovery_test.cpp)
+set(sources fixture.cpp server.cpp commit_test.cpp failure_test.cpp recovery_test.cpp)
 set(libraries postgres PkgConfig::LIBPQ)
 set(definitions INITDB="${CINNABAR_INITDB}")
 if(TARGET example_postgres_transfer)
@@ -16,7 +16,7 @@ if(TARGET example_postgres_transfer)
 endif()
 
 # These tests link the benchmark and gRPC.
-set(sources server.cpp)
+set(sources fixture.cpp server.cpp)
 if(TARGET cinnabar_bench_postgres)
     list(APPEND sources bench_test.cpp)
     list(APPEND libraries cinnabar_bench_postgres)

@@ -45,7 +45,7 @@ TEST_F(Postgres, TheBenchmarkMeasuresEachDriverAndLeavesNothing) {
 TEST_F(Postgres, TheBenchmarkCleansUpAfterAFailure) {
     server->sql("BEGIN; INSERT INTO items VALUES ('x'); PREPARE TRANSACTION 'of the user'");
     const auto failure_of = [&](const bench::PostgresBenchOptions& options, AtProgress progress) {
-        const Error error = error_of(bench::run_postgres_bench(options, progress));
+        Error error = error_of(bench::run_postgres_bench(options, progress));
         EXPECT_EQ(tables_of(*server), "items");
         EXPECT_EQ(server->prepared(), "of the user");
         return error;

@@ -32,18 +32,10 @@ Error error_of(const Result<T>& result) {
     return result.error();
 }
 
-inline testing::AssertionResult contains(const std::string& text, const std::string& part) {
-    if (text.find(part) != std::string::npos) return testing::AssertionSuccess();
-    return testing::AssertionFailure() << "'" << part << "' is not in: " << text;
-}
+testing::AssertionResult contains(const std::string& text, const std::string& part);
 
 // What `cinnabar txn breadcrumbs` lists.
-inline std::string breadcrumbs_of(Node& node) {
-    std::string text;
-    for (const TransactionStatus& transaction : node.transactions())
-        for (const Breadcrumb& held : transaction.breadcrumbs) text += held.what + "\n";
-    return text;
-}
+std::string breadcrumbs_of(Node& node);
 
 class Messages {
   public:
@@ -163,28 +155,12 @@ struct Program {
     std::optional<postgres::Database> opened;
 };
 
-inline void die() {
-    ::raise(SIGKILL);
-}
+void die();
 
 // Runs a program in a child process, which is expected to kill itself or to be killed.
-inline pid_t start_doomed(const Settings& settings, const std::function<void(Program&)>& body) {
-    const pid_t child = ::fork();
-    if (child != 0) return child;
-    try {
-        Program program(settings);
-        body(program);
-    } catch (const std::exception& error) {
-        std::fprintf(stderr, "%s\n", error.what());
-    }
-    ::_exit(1);
-}
+pid_t start_doomed(const Settings& settings, const std::function<void(Program&)>& body);
 
-inline void run_until_killed(const Settings& settings, const std::function<void(Program&)>& body) {
-    const int status = reap(start_doomed(settings, body));
-    if (!WIFSIGNALED(status) || WTERMSIG(status) != SIGKILL)
-        throw std::runtime_error("the program was not killed");
-}
+void run_until_killed(const Settings& settings, const std::function<void(Program&)>& body);
 
 class Postgres : public testing::Test {
   protected:
