@@ -60,6 +60,21 @@ TEST_F(Postgres, AConnectionDroppedDuringPrepareAborts) {
     EXPECT_EQ(server->prepared() + items(), "next");
 }
 
+TEST_F(Postgres, RecoveryFromAFailureLeavesOtherBranchesAlone) {
+    Program program(settings);
+    Transaction active = program.node->begin();
+    program.insert(active.tid(), "active");
+    must(program.commit_and_before_decision("prepared", [&] {
+        const Transaction failing = program.node->begin();
+        EXPECT_FALSE(program.database().execute(
+            failing.tid(), "SELECT pg_terminate_backend(pg_backend_pid()), pg_sleep(60)"));
+        must(program.database().wait_until_settled(kPatience));
+    }));
+    must(active.commit());
+    EXPECT_EQ(items(), "active,prepared");
+    EXPECT_EQ(program.alarms.text(), "");
+}
+
 // The server prepares the branch, and then waits for a standby that does not exist.
 TEST_F(Postgres, ABranchWhosePrepareGotNoAnswerIsRolledBack) {
     server->crash();
