@@ -7,6 +7,7 @@
 #include <mutex>
 #include <set>
 #include <string>
+#include <thread>
 #include <vector>
 
 #include "postgres/names.hpp"
@@ -18,7 +19,8 @@ class SessionPool {
   public:
     SessionPool(const Options& options, const Names& names) : options_(options), names_(names) {}
 
-    // Returns an idle session, or a new one. Errors: as Session::connect.
+    // Returns an idle session, preferably the thread's last, or a new one.
+    // Errors: as Session::connect.
     Result<std::unique_ptr<Session>> borrow();
     // Errors: as Session::connect.
     Result<std::unique_ptr<Session>> connect();
@@ -30,12 +32,17 @@ class SessionPool {
     bool is_open(const std::string& name) const;
 
   private:
+    struct Idle {
+        std::unique_ptr<Session> session;
+        std::thread::id last_user;
+    };
+
     const Options& options_;
     const Names& names_;
     mutable std::mutex mutex_;
     uint32_t last_number_ = 0;
     std::set<std::string> open_;
-    std::vector<std::unique_ptr<Session>> idle_;
+    std::vector<Idle> idle_;
 };
 
 }  // namespace cinnabar::postgres
