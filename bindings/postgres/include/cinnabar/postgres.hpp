@@ -20,8 +20,9 @@
 // COMMIT PREPARED, also after a restart, and the branch keeps its locks meanwhile.
 //
 // Ownership. The Participant outlives the node, and the Database ends before the node. Declaring
-// them in the order above ensures both. In a child process after fork, calls fail with `forked`
-// and destructors leave the parent's connections alone.
+// them in the order above ensures both. A node that serves calls must have drained by then, so that
+// no handler uses the Database. In a child process after fork, calls fail with `forked` and
+// destructors leave the parent's connections alone.
 //
 // Threads. A Database may be used by any number of threads. Statements of one transaction run one
 // at a time.
