@@ -13,6 +13,7 @@ Enlistments::Enlistments(const std::vector<ServiceId>& prepared) {
 }
 
 void Enlistments::enter(ServiceId id, ServiceClass role) {
+    entries_.reserve(kUsualParticipants);
     auto entry = std::ranges::find(entries_, id, &Entry::id);
     if (entry == entries_.end()) entry = entries_.insert(entry, {id, role});
     ++entry->handlers;

@@ -53,8 +53,8 @@ bool Machine::has_lost(const NodeLife& life) const {
     return life.node == options_.self.node && life != options_.self;
 }
 
-void Machine::on(const Begin&, Effects& out) {
-    const Tid tid{options_.self, ++begun_};
+void Machine::on(const Begin& event, Effects& out) {
+    const Tid tid = event.tid ? event.tid : Tid{options_.self, ++begun_};
     transactions_.try_emplace(tid, tid, options_);
     out.begun(tid);
     out.watch_deadline(tid);

@@ -21,7 +21,9 @@
 namespace cinnabar::commit {
 
 // --- the owner's process ------------------------------------------------------------------------
-struct Begin {};
+struct Begin {
+    Tid tid = {};  // A new Tid of this incarnation. If it is empty, the machine counts from 1.
+};
 struct RequestCommit {
     Tid tid;
 };
@@ -148,6 +150,8 @@ class Machine {
     // Lately, for another node. (Of those that count as aborted here, some were only dropped.)
     bool has_committed(const Tid& tid) const { return committed_.contains(tid); }
     const WriteOffs& write_offs() const { return write_offs_; }
+    // Takes a record that another machine of the same node has logged.
+    void remember(const WrittenOff& record) { write_offs_.remember(record); }
     // The whole state as JSON. Equal states give equal texts.
     std::string dump() const;
 

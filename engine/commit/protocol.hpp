@@ -20,6 +20,9 @@
 
 namespace cinnabar::commit {
 
+// Lists of a transaction's participants start with space for this many, and so rarely grow.
+inline constexpr size_t kUsualParticipants = 4;
+
 // Calls between the reporting node and another one.
 struct Edge {
     NodeLife node;

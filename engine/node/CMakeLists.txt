@@ -3,6 +3,11 @@ cinnabar_room(node
             ack_queue.cpp timer_queue.cpp outcome_cache.cpp admission.cpp breadcrumbs.cpp
             errors.cpp node.cpp node_pool.cpp opening.cpp operators.cpp peer_table.cpp peers.cpp
             records.cpp recovery.cpp relocation.cpp status.cpp threads.cpp trail.cpp
-            checkpoints.cpp last_checkpoint.cpp state_stream.cpp
+            checkpoints.cpp last_checkpoint.cpp state_stream.cpp sharded_machine.cpp
+            tid_allocator.cpp
     USES commit log
     LIBRARIES Threads::Threads)
+
+# A commit calls many small functions. The compiler inlines them only if it may assume that no
+# shared library replaces them.
+target_compile_options(cinnabar_node PRIVATE -fno-semantic-interposition)

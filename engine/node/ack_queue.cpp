@@ -9,22 +9,25 @@ namespace cinnabar::node {
 
 void AckQueue::add(NodeId to, commit::Message message, Lsn after) {
     CNB_CHECK(std::holds_alternative<commit::Acknowledged>(message), {"type", message.index()});
+    std::lock_guard lock(mutex_);
     pending_.push_back({after, to, std::move(message)});
+    has_pending_ = true;
     if (std::exchange(is_flush_scheduled_, true)) return;
     executor_.run_at(executor_.now() + kDelay, [this] { flush(); });
 }
 
 void AckQueue::send_durable() {
+    if (!has_pending_) return;
     std::vector<Pending> ready;
     {
         std::lock_guard lock(mutex_);
-        if (pending_.empty()) return;
         const Lsn durable = log_.durable();
         std::erase_if(pending_, [&](Pending& ack) {
             if (ack.after.value != 0 && ack.after >= durable) return false;
             ready.push_back(std::move(ack));
             return true;
         });
+        has_pending_ = !pending_.empty();
     }
     for (const Pending& ack : ready) transport_.send(ack.to, ack.message, 0);
 }

@@ -4,9 +4,11 @@
 // The acknowledgement waits here for the force of another transaction. If none comes within kDelay,
 // the queue forces the log itself.
 //
-// Owns the pending acknowledgements. The node's mutex protects them.
+// Owns the pending acknowledgements. A mutex of its own protects them, and is taken after the
+// node's.
 #pragma once
 
+#include <atomic>
 #include <chrono>
 #include <mutex>
 #include <vector>
@@ -22,14 +24,13 @@ class AckQueue {
   public:
     static constexpr std::chrono::milliseconds kDelay{10};
 
-    AckQueue(std::mutex& mutex, Executor& executor, Transport& transport, NodeLog& log)
-        : mutex_(mutex), executor_(executor), transport_(transport), log_(log) {}
+    AckQueue(Executor& executor, Transport& transport, NodeLog& log)
+        : executor_(executor), transport_(transport), log_(log) {}
 
     // Queues an acknowledgement until the record at `after` is durable. LSN 0 waits for no record.
-    // The caller holds the node's mutex.
     void add(NodeId to, commit::Message message, Lsn after);
 
-    // --- These take the node's mutex, and send after they have released it. ---
+    // --- These send, so the caller must not hold the node's mutex. ---
 
     // Sends the acknowledgements whose records are durable.
     void send_durable();
@@ -43,12 +44,13 @@ class AckQueue {
         commit::Message message;
     };
 
-    std::mutex& mutex_;
     Executor& executor_;
     Transport& transport_;
     NodeLog& log_;
 
+    std::mutex mutex_;
     std::vector<Pending> pending_;
+    std::atomic<bool> has_pending_ = false;  // Spares local commits the mutex.
     bool is_flush_scheduled_ = false;
 };
 

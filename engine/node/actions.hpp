@@ -64,6 +64,18 @@ struct Actions {
         return has_only_messages() && sends.empty() && replies.empty() && alarms.empty();
     }
 
+    // Keeps the memory of the lists.
+    void clear() {
+        after = {};
+        sends.clear();
+        replies.clear();
+        prepares.clear();
+        notifications.clear();
+        finishes.clear();
+        alarms.clear();
+        release_log = false;
+    }
+
     // `other` must have only messages.
     void merge_messages(Actions other) {
         wait_for(other.after);

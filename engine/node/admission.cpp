@@ -7,7 +7,8 @@
 
 namespace cinnabar::node {
 
-std::optional<Admission::Rejection> Admission::check(NodeId client) const {
+std::optional<Admission::Rejection> Admission::try_open(NodeId client) {
+    std::lock_guard lock(mutex_);
     if (is_draining_)
         return Rejection{Refused::draining, Errc::unavailable,
                          "node " + text_of(self_) +
@@ -18,16 +19,19 @@ std::optional<Admission::Rejection> Admission::check(NodeId client) const {
                          "client " + text_of(client) + " has " + std::to_string(transactions_max_) +
                              " transactions open at node " + text_of(self_) +
                              ", which is the limit: end one first"};
+    ++open_[client];
     return {};
 }
 
 void Admission::on_closed(NodeId client) {
+    std::lock_guard lock(mutex_);
     const auto open = open_.find(client);
     CNB_CHECK(open != open_.end(), {"client", client.value});
     if (--open->second == 0) open_.erase(open);
 }
 
 void Admission::report(NodeCounters& counters) const {
+    std::lock_guard lock(mutex_);
     counters.is_draining = is_draining_;
     for (size_t i = 0; i < refusals_.size(); ++i)
         counters.refused.emplace(kRefusedNames[i], refusals_[i].total);

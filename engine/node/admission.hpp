@@ -1,7 +1,7 @@
 // Admission control: decides whether a client may bring a new transaction to this node.
 //
 // Owns the number of open transactions of each client, the draining flag and the refusal counts.
-// The node's mutex protects all of it.
+// A mutex of its own protects them, and is taken after the node's.
 #pragma once
 
 #include <array>
@@ -33,23 +33,19 @@ class Admission {
     };
 
     // `transactions_max` is the limit for each client; 0 means that there is none.
-    Admission(NodeId self, uint64_t transactions_max, std::mutex& mutex, const Executor& executor,
+    Admission(NodeId self, uint64_t transactions_max, const Executor& executor,
               const Reporter& reporter)
         : self_(self),
           transactions_max_(transactions_max),
-          mutex_(mutex),
           executor_(executor),
           reporter_(reporter) {}
 
-    // --- The caller holds the node's mutex. ---
-
-    // Returns nothing if the client may open another transaction.
-    std::optional<Rejection> check(NodeId client) const;
-    void on_opened(NodeId client) { ++open_[client]; }
+    // Counts another open transaction of the client, or returns why it may not have one.
+    std::optional<Rejection> try_open(NodeId client);
     void on_closed(NodeId client);
     void report(NodeCounters& counters) const;
 
-    // --- These take the node's mutex, and call the program after they have released it. ---
+    // --- These call the program, so the caller must not hold the node's mutex. ---
 
     // Rejects all new transactions from now on.
     void start_draining();
@@ -65,10 +61,10 @@ class Admission {
 
     const NodeId self_;
     const uint64_t transactions_max_;
-    std::mutex& mutex_;
     const Executor& executor_;
     const Reporter& reporter_;
 
+    mutable std::mutex mutex_;
     std::map<NodeId, uint64_t> open_;  // A client without open transactions has no entry.
     bool is_draining_ = false;
     std::array<Refusals, std::size(kRefusedNames)> refusals_;

@@ -1,14 +1,13 @@
 // A branch is what a node knows of one transaction in addition to the protocol's state. The
-// TransactionTable owns all branches, and the node's mutex protects them.
+// TransactionTable owns all branches, and the mutex of its shard protects each.
 #pragma once
 
 #include <algorithm>
 #include <cstdint>
 #include <functional>
 #include <optional>
-#include <span>
 #include <string>
-#include <unordered_map>
+#include <utility>
 #include <variant>
 #include <vector>
 
@@ -50,15 +49,20 @@ struct Participation {
     void begin_enlistment(const NodeLog& log) {
         if (enlistments++ == 0) enlisted_at = log.appended();
     }
-    void end_enlistment(std::span<const Lsn> written, uint64_t bytes) {
+    void end_enlistment(std::vector<Lsn>&& written, uint64_t bytes) {
         --enlistments;
         relocation_bytes += bytes;
-        records.insert(records.end(), written.begin(), written.end());
+        if (records.empty())
+            records = std::move(written);
+        else
+            records.insert(records.end(), written.begin(), written.end());
     }
 };
 
 struct Branch {
-    Tid tid;
+    explicit Branch(const Tid& id) : tid(id) {}
+
+    const Tid tid;  // The owner reads it without a lock.
     Timers timers = {};
     std::vector<Participation> participations = {};
     Cost cost = {};
@@ -81,6 +85,7 @@ struct Branch {
     Participation& participation_of(ServiceId service) {
         const auto found = std::ranges::find(participations, service, &Participation::service);
         if (found != participations.end()) return *found;
+        participations.reserve(commit::kUsualParticipants);
         return participations.emplace_back(Participation{.service = service});
     }
 
@@ -92,7 +97,5 @@ struct Branch {
         ++(is_voting ? cost.votes : cost.outcome).messages;
     }
 };
-
-using Branches = std::unordered_map<Tid, Branch>;
 
 }  // namespace cinnabar::node

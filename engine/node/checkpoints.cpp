@@ -1,6 +1,7 @@
 #include "node/checkpoints.hpp"
 
 #include <algorithm>
+#include <mutex>
 #include <utility>
 
 #include "node/relocation.hpp"

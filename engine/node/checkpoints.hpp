@@ -1,15 +1,14 @@
 // The participants' checkpoints. COMMIT.md describes their records.
 //
-// A checkpoint fixes its point under the node's mutex, and may write its state later. A state that
+// A checkpoint fixes its point under the whole mutex, and may write its state later. A state that
 // fits into a frame is part of the checkpoint record. A larger one goes to the participant's
 // StateStream, and the checkpoint takes effect when that record is finished.
 //
-// Owns the set of participants whose checkpoint is in progress, under the node's mutex. The caller
-// must not hold that mutex.
+// Owns the set of participants whose checkpoint is in progress, under the whole mutex. The caller
+// must not hold any part of it.
 #pragma once
 
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <set>
 #include <span>
@@ -31,7 +30,7 @@ struct CheckpointPlan {
 
 class Checkpoints {
   public:
-    Checkpoints(std::mutex& mutex, TransactionTable& table, NodeLog& log,
+    Checkpoints(NodeMutex& mutex, TransactionTable& table, NodeLog& log,
                 const Participants& participants)
         : mutex_(mutex), table_(table), log_(log), participants_(participants) {}
 
@@ -48,7 +47,7 @@ class Checkpoints {
     Result<Lsn> append(ServiceId service, const CheckpointPlan& plan, uint16_t kind, Bytes state);
     Result<void> release(ServiceId service, Lsn to, std::optional<Lsn> large_state);
 
-    std::mutex& mutex_;
+    NodeMutex& mutex_;
     TransactionTable& table_;
     NodeLog& log_;
     const Participants& participants_;

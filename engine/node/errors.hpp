@@ -8,7 +8,7 @@
 
 namespace cinnabar::node {
 
-// Explains why a request was refused. The caller holds the node's mutex.
+// Explains why a request was refused. The caller holds the mutex of the transaction's shard.
 Error error_of(const Tid& tid, commit::Refusal refusal, const TransactionTable& table);
 
 // Explains why a transaction has not committed. `self` is the node of its owner.

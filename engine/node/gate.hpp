@@ -1,5 +1,6 @@
 // The handle through which a Question reaches the manager. A Question may outlive its node, so it
-// shares the gate instead of pointing at the manager. The gate has a mutex of its own.
+// shares the gate instead of pointing at the manager. The gate has a mutex of its own. Each
+// shard has a gate, because every Question writes to the reference count.
 #pragma once
 
 #include <condition_variable>
@@ -7,12 +8,13 @@
 #include <mutex>
 
 #include "base/fork_guard.hpp"
+#include "node/shards.hpp"
 
 namespace cinnabar::node {
 
 class Manager;
 
-class Gate {
+class alignas(kFalseSharingBytes) Gate {
   public:
     // Calls `visit` with the manager, which is not destroyed before the call returns. Returns false
     // if the gate is closed, or if the manager belongs to the parent of this process.

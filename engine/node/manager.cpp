@@ -1,10 +1,12 @@
 #include "node/manager.hpp"
 
 #include <algorithm>
+#include <condition_variable>
 #include <utility>
 
 #include "base/check.hpp"
 #include "base/crash_place.hpp"
+#include "base/thread_slot.hpp"
 #include "node/errors.hpp"
 #include "node/recovery.hpp"
 
@@ -33,6 +35,35 @@ std::vector<commit::VoteGiven> cancel_queued_requests(Branch& branch) {
     return votes;
 }
 
+// Passes an outcome to the thread that created this object. A local commit ends in that thread
+// itself, and then takes no lock.
+class OutcomeWaiter {
+  public:
+    void set(const End& end) {
+        if (thread_token() == owner_) {
+            from_owner_ = end;
+            return;
+        }
+        std::lock_guard lock(mutex_);
+        from_other_ = end;
+        is_set_.notify_one();
+    }
+
+    End wait() {
+        if (from_owner_) return *from_owner_;
+        std::unique_lock lock(mutex_);
+        is_set_.wait(lock, [&] { return from_other_.has_value(); });
+        return *from_other_;
+    }
+
+  private:
+    const void* const owner_ = thread_token();
+    std::optional<End> from_owner_;
+    std::mutex mutex_;
+    std::condition_variable is_set_;
+    std::optional<End> from_other_;
+};
+
 }  // namespace
 
 // --- Start and shutdown -------------------------------------------------------------------------
@@ -43,23 +74,26 @@ Manager::Manager(const NodeOptions& options, Setup setup)
       executor_(*setup.surroundings.executor),
       transport_(*setup.surroundings.transport),
       reporter_(options_),
+      tids_(setup.life),
       outcomes_(setup.life.node),
       table_(protocol_options(setup)),
       log_(std::move(setup.pool), mutex_, executor_, reporter_),
       timers_(executor_, [this](Time scheduled) { on_timer(scheduled); }),
-      acks_(mutex_, executor_, transport_, log_),
-      admission_(setup.life.node, options_.limits.transactions, mutex_, executor_, reporter_),
+      acks_(executor_, transport_, log_),
+      admission_(setup.life.node, options_.limits.transactions, executor_, reporter_),
       participants_(options_, mutex_, executor_, reporter_, table_, log_, admission_),
       participant_log_(mutex_, table_, log_, participants_),
       checkpoints_(mutex_, table_, log_, participants_),
       stepper_({table_, log_, outcomes_, acks_, timers_, admission_, participants_, stats_,
-                executor_, std::move(setup.surroundings.on_handed_over)}) {}
+                executor_, std::move(setup.surroundings.on_handed_over)}) {
+    for (auto& gate : gates_.all()) gate = std::make_shared<Gate>();
+}
 
 Result<void> Manager::start() {
     if (auto done = participants_.register_all(); !done) return done;
     for (const ServiceId id : participants_.ids()) participants_.find(id)->manager_ = this;
     if (!log_.has_pool()) {
-        gate_->open(*this);
+        open_gates();
         return {};
     }
 
@@ -92,7 +126,7 @@ Result<void> Manager::start() {
     if (auto done = recover_resources(participants_, table_); !done) return done;
 
     // The protocol asks for the outcomes that it lacks, and resends the unacknowledged ones.
-    gate_->open(*this);
+    open_gates();
     Actions actions;
     std::lock_guard lock(mutex_);
     stepper_.step(commit::Restarted{}, actions);
@@ -100,8 +134,12 @@ Result<void> Manager::start() {
     return {};
 }
 
+void Manager::open_gates() {
+    for (const auto& gate : gates_.all()) gate->open(*this);
+}
+
 Manager::~Manager() {
-    gate_->close();
+    for (const auto& gate : gates_.all()) gate->close();
     threads_.reset();  // This runs the tasks that are due, while all parts still exist.
     for (const auto& [tid, branch] : table_.branches()) {
         const bool every_transaction_is_destroyed_before_its_node =
@@ -127,7 +165,10 @@ std::unique_ptr<Node> Manager::face(std::unique_ptr<Manager> manager) {
 
 void Manager::submit(const commit::Event& event, Services called) {
     Actions actions;
-    {
+    if (const Tid* tid = subject_of(event)) {
+        std::lock_guard lock(mutex_.of(*tid));
+        stepper_.step(event, actions);
+    } else {
         std::lock_guard lock(mutex_);
         stepper_.step(event, actions);
     }
@@ -135,22 +176,27 @@ void Manager::submit(const commit::Event& event, Services called) {
 }
 
 // The owner learns of an abort at once, but of a commit only after all participants have.
-void Manager::run(Actions actions, Services called) {
+void Manager::run(Actions&& actions, Services called) {
     if (called == Services::elsewhere && actions.calls_participants())
         return run_elsewhere(std::move(actions));
     std::vector<Actions::Finish> commits;
-    while (!actions.empty()) actions = run_round(actions, commits);
+    Actions spare;
+    for (Actions *now = &actions, *next = &spare; !now->empty(); std::swap(now, next)) {
+        run_round(*now, *next, commits);
+        now->clear();
+    }
     for (const Actions::Finish& finish : commits) report_to_owner(finish);
 }
 
 // This serves callers that may hold locks of participants, and callers that must not block.
-void Manager::run_elsewhere(Actions actions) {
+void Manager::run_elsewhere(Actions&& actions) {
     if (actions.empty()) return;
-    executor_.run_soon([this, actions = std::move(actions)] { run(actions); });
+    executor_.run_soon([this, actions = std::move(actions)]() mutable { run(std::move(actions)); });
 }
 
-// Returns the actions that follow from the participants' answers.
-Actions Manager::run_round(const Actions& actions, std::vector<Actions::Finish>& commits) {
+// Adds the actions that follow from the participants' answers to `next`.
+void Manager::run_round(const Actions& actions, Actions& next,
+                        std::vector<Actions::Finish>& commits) {
     for (const std::string& text : actions.alarms) reporter_.alarm(text);
     if (actions.release_log) log_.release_if_due();
     // After a failed force, it is unknown what is durable. No outcome is reported then, and the
@@ -168,25 +214,23 @@ Actions Manager::run_round(const Actions& actions, std::vector<Actions::Finish>&
         else
             report_to_owner(finish);
     }
-    Actions next;
-    if (!is_durable) return next;
+    if (!is_durable) return;
     for (const Actions::Send& send : actions.sends)
         transport_.send(send.to, send.message, send.key);
     for (const Actions::Reply& reply : actions.replies) transport_.reply(reply.call, reply.tag);
     acks_.send_durable();
     for (const Actions::Notify& notification : actions.notifications) {
         participants_.notify(notification);
-        std::lock_guard lock(mutex_);
+        std::lock_guard lock(mutex_.of(notification.tid));
         stepper_.step(commit::EndDone{notification.tid, notification.service}, next);
     }
     for (const Actions::Prepare& request : actions.prepares) prepare(request, next);
-    return next;
 }
 
 void Manager::prepare(const Actions::Prepare& request, Actions& next) {
     {
         // While an earlier participant voted, the deadline may have passed or a call may have come.
-        std::lock_guard lock(mutex_);
+        std::lock_guard lock(mutex_.of(request.tid));
         Branch* const branch = table_.find_branch(request.tid);
         if (branch == nullptr) return;
         Participation& part = branch->participation_of(request.service);
@@ -199,9 +243,9 @@ void Manager::prepare(const Actions::Prepare& request, Actions& next) {
             return;
         }
     }
-    const auto vote = participants_.ask(request, gate_);
+    const auto vote = participants_.ask(request, gates_.of(request.tid));
     if (!vote) return;  // The vote arrives later, in answer().
-    std::lock_guard lock(mutex_);
+    std::lock_guard lock(mutex_.of(request.tid));
     take_vote(*vote, next);
 }
 
@@ -216,9 +260,9 @@ void Manager::take_vote(commit::VoteGiven vote, Actions& actions) {
 }
 
 void Manager::report_to_owner(const Actions::Finish& finish) {
-    std::unique_lock lock(mutex_);
+    std::unique_lock lock(mutex_.of(finish.tid));
     if (finish.end.outcome != Outcome::undecided)
-        outcomes_.remember(finish.tid, finish.end.outcome);
+        outcomes_.of(finish.tid).remember(finish.tid, finish.end.outcome);
     Branch* const branch = table_.find_branch(finish.tid);
     if (branch == nullptr) return;  // The owner was given `undecided` at the deadline, and left.
     End end = finish.end;
@@ -236,7 +280,7 @@ void Manager::report_to_owner(const Actions::Finish& finish) {
 void Manager::on_timer(Time scheduled) {
     std::lock_guard lock(mutex_);
     Actions messages;
-    for (const commit::Event& event : timers_.take_due(scheduled, table_.branches())) {
+    for (const commit::Event& event : timers_.take_due(scheduled, table_)) {
         Actions actions;
         stepper_.step(event, actions);
         if (const auto* passed = std::get_if<commit::DeadlinePassed>(&event))
@@ -257,8 +301,10 @@ Branch& Manager::begin(std::optional<std::chrono::milliseconds> deadline) {
     const Time now = executor_.now();
     const Time until = now + std::min(deadline.value_or(options_.deadline), kDeadlineMax);
     Actions none;
-    std::lock_guard lock(mutex_);
-    Branch& branch = table_.branch(stepper_.step(commit::Begin{}, none).begun);
+    const Tid tid = tids_.next();
+    std::lock_guard lock(mutex_.of(tid));
+    stepper_.step(commit::Begin{tid}, none);
+    Branch& branch = table_.branch(tid);
     branch.since = now;
     branch.has_owner = true;
     timers_.set_deadline(branch.timers, until);
@@ -270,7 +316,7 @@ Result<void> Manager::finish(Branch& branch, bool commit, std::function<void(con
     const Tid tid = branch.tid;
     std::optional<End> end;
     {
-        std::lock_guard lock(mutex_);
+        std::lock_guard lock(mutex_.of(tid));
         const auto refusal = commit ? stepper_.step(commit::RequestCommit{tid}, actions).refusal
                                     : stepper_.step(commit::RequestAbort{tid}, actions).refusal;
         if (refusal == commit::Refusal::calls_open)
@@ -293,16 +339,10 @@ Result<void> Manager::finish(Branch& branch, bool commit, std::function<void(con
 }
 
 Result<End> Manager::finish(Branch& branch, bool commit) {
-    std::optional<End> end;
-    auto requested = finish(branch, commit, [&](const End& reported) {
-        std::lock_guard lock(mutex_);
-        end = reported;
-        outcome_reported_.notify_all();
-    });
+    OutcomeWaiter waiter;
+    auto requested = finish(branch, commit, [&](const End& end) { waiter.set(end); });
     if (!requested) return fail(std::move(requested.error()));
-    std::unique_lock lock(mutex_);
-    outcome_reported_.wait(lock, [&] { return end.has_value(); });
-    return *end;
+    return waiter.wait();
 }
 
 Result<void> Manager::hand_over(Branch& branch, const NodeLife& to) {
@@ -311,7 +351,7 @@ Result<void> Manager::hand_over(Branch& branch, const NodeLife& to) {
                     "transaction " + text_of(branch.tid) + " is already owned by this node");
     Actions actions;
     {
-        std::lock_guard lock(mutex_);
+        std::lock_guard lock(mutex_.of(branch.tid));
         // The new owner needs the key, even if no call has drawn it yet.
         if (branch.key == 0 && branch.tid.birth == life()) branch.key = transport_.draw_key();
         if (const auto refusal = stepper_.step(commit::HandOver{branch.tid, to}, actions).refusal)
@@ -323,11 +363,11 @@ Result<void> Manager::hand_over(Branch& branch, const NodeLife& to) {
 }
 
 Result<Outcome> Manager::outcome(const Tid& tid) {
-    std::lock_guard lock(mutex_);
+    std::lock_guard lock(mutex_.of(tid));
     OutcomeCache::InProtocol protocol{.has_committed = machine().has_committed(tid)};
     if (const commit::Transaction* transaction = table_.find(tid))
         protocol.current = transaction->outcome();
-    return outcomes_.lookup(tid, protocol);
+    return outcomes_.of(tid).lookup(tid, protocol);
 }
 
 // --- Participants -------------------------------------------------------------------------------
@@ -336,7 +376,7 @@ Result<Outcome> Manager::outcome(const Tid& tid) {
 
 Result<Work> Manager::enter(const Service& service, const Tid& tid) {
     Actions actions;
-    std::lock_guard lock(mutex_);
+    std::lock_guard lock(mutex_.of(tid));
     const auto refusal =
         stepper_.step(commit::Enter{tid, service.id_, service.role_}, actions).refusal;
     run_elsewhere(std::move(actions));
@@ -345,18 +385,17 @@ Result<Work> Manager::enter(const Service& service, const Tid& tid) {
     return Work(*this, tid, service.id_);
 }
 
-void Manager::leave(const Tid& tid, ServiceId service, std::span<const Lsn> records,
-                    uint64_t bytes) {
+void Manager::leave(const Tid& tid, ServiceId service, std::vector<Lsn>&& records, uint64_t bytes) {
     Actions actions;
-    std::lock_guard lock(mutex_);
-    table_.branch(tid).participation_of(service).end_enlistment(records, bytes);
+    std::lock_guard lock(mutex_.of(tid));
+    table_.branch(tid).participation_of(service).end_enlistment(std::move(records), bytes);
     stepper_.step(commit::Leave{tid, service}, actions);
     run_elsewhere(std::move(actions));
 }
 
 void Manager::doom(const Tid& tid) {
     Actions actions;
-    std::lock_guard lock(mutex_);
+    std::lock_guard lock(mutex_.of(tid));
     stepper_.step(commit::RequestAbort{tid, false}, actions);
     run_elsewhere(std::move(actions));
 }
@@ -364,7 +403,7 @@ void Manager::doom(const Tid& tid) {
 void Manager::answer(const commit::VoteGiven& vote) {
     Actions actions;
     {
-        std::lock_guard lock(mutex_);
+        std::lock_guard lock(mutex_.of(vote.tid));
         take_vote(vote, actions);
     }
     run(std::move(actions));

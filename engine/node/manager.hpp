@@ -1,11 +1,12 @@
 // The transaction manager of a node. It drives the commit protocol with a log, a transport and the
 // node's participants.
 //
-// The thread that brings an event takes the node's mutex and steps the state machine. The mutex
-// also orders the manager's log records with its decisions. The step leaves deferred actions, which
-// the same thread runs without the mutex: it forces the log, sends messages, calls participants,
-// and feeds their answers back as events. A participant that blocks therefore delays only its own
-// transaction.
+// The thread that brings an event takes the mutex of the transaction's shard (shards.hpp) and steps
+// the state machine. That mutex also orders the transaction's log records with its decisions. The
+// step leaves deferred actions, which the same thread runs without the mutex: it forces the log,
+// sends messages, calls participants, and feeds their answers back as events. A participant that
+// blocks therefore delays only its own transaction. Timers, sessions and operators concern many
+// transactions, and take the whole mutex.
 //
 // The manager owns the mutex and the parts. Each part's header says what the part owns and which of
 // its methods need the mutex. No part refers to the manager. opening.hpp creates a manager.
@@ -13,12 +14,10 @@
 
 #include <atomic>
 #include <chrono>
-#include <condition_variable>
 #include <functional>
 #include <memory>
 #include <mutex>
 #include <optional>
-#include <span>
 #include <string>
 #include <vector>
 
@@ -39,6 +38,7 @@
 #include "node/records.hpp"
 #include "node/reporter.hpp"
 #include "node/stepper.hpp"
+#include "node/tid_allocator.hpp"
 #include "node/timer_queue.hpp"
 #include "node/transaction_table.hpp"
 #include "node/transport.hpp"
@@ -113,7 +113,7 @@ class Manager {
 
     // These implement Service::enter, ~Work, Work::doom and Question::answer.
     Result<Work> enter(const Service& service, const Tid& tid);
-    void leave(const Tid& tid, ServiceId service, std::span<const Lsn> records, uint64_t bytes);
+    void leave(const Tid& tid, ServiceId service, std::vector<Lsn>&& records, uint64_t bytes);
     void doom(const Tid& tid);
     void answer(const commit::VoteGiven& vote);
 
@@ -172,7 +172,7 @@ class Manager {
     // hold any lock.
     bool is_forked() const { return alive_word().load(std::memory_order_relaxed) != process_; }
     // Use the machine only while no other thread uses the node.
-    const commit::Machine& machine() const { return table_.machine(); }
+    const ShardedMachine& machine() const { return table_.machine(); }
 
     // --- Parts, for work that does not step the machine ---
 
@@ -189,16 +189,17 @@ class Manager {
   private:
     // The caller must not hold the mutex.
     void submit(const commit::Event& event, Services called = Services::in_this_thread);
-    void run(Actions actions, Services called = Services::in_this_thread);
-    Actions run_round(const Actions& actions, std::vector<Actions::Finish>& commits);
+    void run(Actions&& actions, Services called = Services::in_this_thread);
+    void run_round(const Actions& actions, Actions& next, std::vector<Actions::Finish>& commits);
     void prepare(const Actions::Prepare& request, Actions& next);
     void report_to_owner(const Actions::Finish& finish);
+    void open_gates();
     void on_timer(Time scheduled);
     Result<void> decide(const Tid& tid, const commit::Event& decision, const std::string& reason);
-    // The caller holds the mutex.
+    // The caller holds the mutex of the transaction's shard.
     void take_vote(commit::VoteGiven vote, Actions& actions);
     // The caller may hold the mutex.
-    void run_elsewhere(Actions actions);
+    void run_elsewhere(Actions&& actions);
 
     const NodeOptions options_;
     const uint32_t process_ = begin_life();
@@ -206,16 +207,16 @@ class Manager {
     Executor& executor_;
     Transport& transport_;
     const Time opened_ = executor_.now();
-    const std::shared_ptr<Gate> gate_ = std::make_shared<Gate>();
+    Sharded<std::shared_ptr<Gate>> gates_;
 
-    std::mutex mutex_;
-    std::condition_variable outcome_reported_;
+    NodeMutex mutex_;
 
     // A part refers only to parts that are declared before it.
     Reporter reporter_;
-    NodeStats stats_;
+    TidAllocator tids_;
+    Sharded<NodeStats> stats_;
     PeerTable peers_;
-    OutcomeCache outcomes_;
+    Sharded<OutcomeCache> outcomes_;
     TransactionTable table_;
     NodeLog log_;
     TimerQueue timers_;

@@ -32,7 +32,7 @@ Work::Work(Work&& other) noexcept
       bytes_(other.bytes_) {}
 Work::~Work() {
     if (manager_ != nullptr && !manager_->is_forked())
-        manager_->leave(tid_, service_, records_, bytes_);
+        manager_->leave(tid_, service_, std::move(records_), bytes_);
 }
 
 Result<Lsn> Work::append(Bytes record, uint16_t kind) {

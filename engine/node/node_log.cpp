@@ -18,6 +18,9 @@ constexpr uint64_t kSegmentsBetweenReleases = 2;
 // A full log causes a release after this time.
 constexpr std::chrono::milliseconds kReleaseDelay{50};
 
+// Metadata records belong to the shard of this Tid.
+constexpr Tid kMetadataTid;
+
 // True if the record has at most kOutcomeBytes, and may use reserved space.
 bool fits_reservation(const commit::Record& record) {
     if (const auto* decided = std::get_if<commit::Decided>(&record)) return decided->owed.empty();
@@ -36,7 +39,7 @@ bool is_live(const commit::Record& record) {
 
 }  // namespace
 
-NodeLog::NodeLog(std::optional<NodePool> pool, std::mutex& mutex, Executor& executor,
+NodeLog::NodeLog(std::optional<NodePool> pool, NodeMutex& mutex, Executor& executor,
                  Reporter& reporter)
     : pool_(std::move(pool)),
       mutex_(mutex),
@@ -46,8 +49,9 @@ NodeLog::NodeLog(std::optional<NodePool> pool, std::mutex& mutex, Executor& exec
 
 void NodeLog::restore(const std::unordered_map<Tid, LiveRecord>& records,
                       std::map<Lsn, Metadata> metadata) {
-    CNB_CHECK(last_written_.value == 0, {"lsn", last_written_.value});
-    for (const auto& [tid, record] : records) transactions_[tid].record = record;
+    for (const Shard& shard : shards_.all())
+        CNB_CHECK(shard.last_written.value == 0, {"lsn", shard.last_written.value});
+    for (const auto& [tid, record] : records) shards_.of(tid).transactions[tid].record = record;
     metadata_ = std::move(metadata);
 }
 
@@ -66,29 +70,30 @@ std::optional<Lsn> NodeLog::append(const commit::Record& record) {
     if (std::holds_alternative<commit::WrittenOff>(record))
         (void)reserve(tid, 1, From::restart_reserve);
 
-    const auto found = transactions_.find(tid);
-    Held* const held = found == transactions_.end() ? nullptr : &found->second;
+    std::map<Tid, Held>& transactions = shards_.of(tid).transactions;
+    const auto found = transactions.find(tid);
+    Held* const held = found == transactions.end() ? nullptr : &found->second;
     const bool is_reserved = held != nullptr && !held->reserved.empty() && fits_reservation(record);
     const std::vector<std::byte> payload = encode(record);
     const auto lsn =
-        append_own(kind_of(record), payload, is_reserved ? &held->reserved.back() : nullptr);
+        append_own(tid, kind_of(record), payload, is_reserved ? &held->reserved.back() : nullptr);
     if (!lsn) return {};
     if (is_reserved) held->reserved.pop_back();
     if (is_live(record))
-        transactions_[tid].record = LiveRecord{*lsn, payload.size()};
+        transactions[tid].record = LiveRecord{*lsn, payload.size()};
     else if (held != nullptr)
         held->record.reset();
     return *lsn;
 }
 
 void NodeLog::append_reason(const Tid& tid, const std::string& reason) {
-    if (has_pool()) (void)append_own(kReason, encode(GivenReason{tid, reason}));
+    if (has_pool()) (void)append_own(tid, kReason, encode(GivenReason{tid, reason}));
 }
 
 // Tops up the transaction's reserved space to `records` records.
 Result<void> NodeLog::reserve(const Tid& tid, size_t records, From from) {
     Stream& stream = pool().stream();
-    std::vector<Reservation>& reserved = transactions_[tid].reserved;
+    std::vector<Reservation>& reserved = shards_.of(tid).transactions[tid].reserved;
     while (reserved.size() < records) {
         auto reservation = from == From::free_space ? stream.reserve(kOutcomeBytes)
                                                     : stream.reserve_again(kOutcomeBytes);
@@ -98,14 +103,16 @@ Result<void> NodeLog::reserve(const Tid& tid, size_t records, From from) {
     return {};
 }
 
-Result<Lsn> NodeLog::append_own(uint16_t kind, Bytes payload, Reservation* reservation) {
+Result<Lsn> NodeLog::append_own(const Tid& tid, uint16_t kind, Bytes payload,
+                                Reservation* reservation) {
     auto lsn = pool().stream().append({&payload, 1}, {.durability = Durability::lazy,
                                                       .service = pool_->manager_id(),
                                                       .kind = kind,
                                                       .reservation = reservation});
     if (lsn) {
-        CNB_CHECK(*lsn > last_written_, {"lsn", lsn->value}, {"last", last_written_.value});
-        last_written_ = *lsn;
+        Lsn& last = shards_.of(tid).last_written;
+        CNB_CHECK(*lsn > last, {"lsn", lsn->value}, {"last", last.value});
+        last = *lsn;
     } else if (lsn.error().code == Errc::full) {
         schedule_release();
     }
@@ -114,7 +121,8 @@ Result<Lsn> NodeLog::append_own(uint16_t kind, Bytes payload, Reservation* reser
 
 Result<void> NodeLog::make_durable() {
     std::unique_lock lock(mutex_);
-    const Lsn last = last_written_;
+    Lsn last;
+    for (const Shard& shard : shards_.all()) last = std::max(last, shard.last_written);
     lock.unlock();
     return last.value == 0 ? Result<void>{} : force(last);
 }
@@ -122,7 +130,7 @@ Result<void> NodeLog::make_durable() {
 // --- Metadata records ---------------------------------------------------------------------------
 
 Result<Lsn> NodeLog::add_metadata(uint16_t kind, Bytes payload) {
-    std::unique_lock lock(mutex_);
+    std::unique_lock lock(mutex_.of(kMetadataTid));
     auto lsn = append_metadata(kind, payload);
     if (!lsn) return lsn;
     metadata_[*lsn] = {kind, {payload.begin(), payload.end()}};
@@ -134,14 +142,14 @@ Result<Lsn> NodeLog::add_metadata(uint16_t kind, Bytes payload) {
 }
 
 void NodeLog::drop_metadata(Lsn origin) {
-    std::lock_guard lock(mutex_);
+    std::lock_guard lock(mutex_.of(kMetadataTid));
     metadata_.erase(origin);
     (void)append_metadata(kDropped, encode(Dropped{origin}));
 }
 
 std::map<Lsn, std::vector<std::byte>> NodeLog::metadata(uint16_t kind) const {
     std::map<Lsn, std::vector<std::byte>> found;
-    std::lock_guard lock(mutex_);
+    std::lock_guard lock(mutex_.of(kMetadataTid));
     for (const auto& [origin, record] : metadata_)
         if (record.kind == kind) found.emplace(origin, record.payload);
     return found;
@@ -149,8 +157,8 @@ std::map<Lsn, std::vector<std::byte>> NodeLog::metadata(uint16_t kind) const {
 
 // The release runs in another thread, because the caller may hold locks of its own.
 Result<Lsn> NodeLog::append_metadata(uint16_t kind, Bytes payload) {
-    auto lsn = append_own(kind, payload);
-    if (lsn && is_release_due()) executor_.run_soon([this] { release_if_due(); });
+    auto lsn = append_own(kMetadataTid, kind, payload);
+    if (lsn && is_release_due(kMetadataTid)) executor_.run_soon([this] { release_if_due(); });
     return lsn;
 }
 
@@ -159,14 +167,15 @@ Result<Lsn> NodeLog::append_metadata(uint16_t kind, Bytes payload) {
 // A checkpoint also releases the manager's records, but a node may have no participant that writes
 // checkpoints.
 void NodeLog::schedule_release() {
-    if (std::exchange(is_release_scheduled_, true)) return;
+    if (is_release_scheduled_.exchange(true)) return;
     executor_.run_at(executor_.now() + kReleaseDelay, [this] {
-        {
-            std::lock_guard lock(mutex_);
-            is_release_scheduled_ = false;
-        }
+        is_release_scheduled_ = false;
         (void)release();  // If the log stays full, the next append reports that.
     });
+}
+
+void NodeLog::postpone_release() {
+    next_release_ = Lsn{appended().value + kSegmentsBetweenReleases * pool_->log().segment_bytes()};
 }
 
 void NodeLog::release_if_due() {
@@ -178,22 +187,27 @@ void NodeLog::release_if_due() {
 Result<void> NodeLog::advance_low_water(bool only_if_due) {
     const Stream& stream = pool().stream();
     std::lock_guard releasing(release_mutex_);
+    if (only_if_due && stream.appended() <= next_release_.load()) return {};
+    if (stream.low_water() < low_water_) {
+        // A participant holds the log. Its checkpoint ends with a release, so the next commits need
+        // not try again.
+        postpone_release();
+        return {};
+    }
     Lsn to;
     {
         std::lock_guard lock(mutex_);
-        if (stream.low_water() < low_water_) return {};  // A participant holds the log.
-        if (only_if_due && stream.appended() <= next_release_) return {};
         std::vector<LiveRecord> live;
-        for (const auto& [tid, held] : transactions_)
-            if (held.record) live.push_back(*held.record);
+        for (const Shard& shard : shards_.all())
+            for (const auto& [tid, held] : shard.transactions)
+                if (held.record) live.push_back(*held.record);
         for (const auto& [origin, record] : metadata_)
             live.push_back({origin, record.payload.size()});
         to = stream.durable();
         const auto lowest = relocate_independent(*pool_, live);
         if (!lowest) return fail(lowest.error());
         to = std::min(to, *lowest);
-        next_release_ = {stream.appended().value +
-                         kSegmentsBetweenReleases * pool_->log().segment_bytes()};
+        postpone_release();
         if (to <= low_water_) return {};
         low_water_ = to;
     }
@@ -202,7 +216,6 @@ Result<void> NodeLog::advance_low_water(bool only_if_due) {
     auto released = pool_->log().release(pool_->manager_id(), to);
     if (released) return {};
     // The archive may take the segments at the next attempt.
-    std::lock_guard lock(mutex_);
     low_water_ = pool_->low_water_of(pool_->manager_id());
     return released;
 }

@@ -3,10 +3,12 @@
 // Owns the pool, the manager's live records (protocol records and metadata records), the space that
 // is reserved for outcomes, and the manager's low-water mark.
 //
-// The node's mutex protects this state, and so orders the manager's records with its decisions. A
-// second mutex, which is taken first, serialises the advance of low-water marks.
+// The mutex of a shard protects what its transactions hold, and so orders the records of each with
+// its decisions. Metadata records belong to the shard of the empty Tid. A release takes the whole
+// mutex. Another mutex, which is taken first, serialises the advance of low-water marks.
 #pragma once
 
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <map>
@@ -21,6 +23,7 @@
 #include "node/node_pool.hpp"
 #include "node/relocation.hpp"
 #include "node/reporter.hpp"
+#include "node/shards.hpp"
 #include "seam/executor.hpp"
 
 namespace cinnabar::node {
@@ -35,8 +38,7 @@ struct Metadata {
 class NodeLog {
   public:
     // A node without a log has no pool.
-    NodeLog(std::optional<NodePool> pool, std::mutex& mutex, Executor& executor,
-            Reporter& reporter);
+    NodeLog(std::optional<NodePool> pool, NodeMutex& mutex, Executor& executor, Reporter& reporter);
 
     // --- These need no lock. ---
 
@@ -59,7 +61,7 @@ class NodeLog {
     // Reserves again what an earlier incarnation had reserved for a transaction in doubt.
     Result<void> restore_reservation(const Tid& tid, bool is_resolved);
 
-    // --- The caller holds the node's mutex. ---
+    // --- The caller holds the mutex of the transaction's shard. ---
 
     // Appends a protocol record lazily. Returns nothing if the log is full or has failed. Before a
     // Prepared record, it reserves space for the outcome: a prepared participant must be able to
@@ -68,11 +70,11 @@ class NodeLog {
     // Appends an operator's reason for a decision, if there is a log and it has space.
     void append_reason(const Tid& tid, const std::string& reason);
     // Drops the live record and the reserved space of a transaction that has been forgotten.
-    void forget(const Tid& tid) {
-        if (!transactions_.empty()) transactions_.erase(tid);
+    void forget(const Tid& tid) { shards_.of(tid).transactions.erase(tid); }
+    // True if the shard's last record is so far on that the caller should call release_if_due().
+    bool is_release_due(const Tid& tid) const {
+        return shards_.of(tid).last_written > next_release_.load();
     }
-    // True if so much was written that the caller should call release_if_due().
-    bool is_release_due() const { return last_written_ > next_release_; }
 
     // --- These take the node's mutex. ---
 
@@ -98,28 +100,34 @@ class NodeLog {
         std::optional<LiveRecord> record;
         std::vector<Reservation> reserved;  // Each is for one record of kOutcomeBytes.
     };
+    struct Shard {
+        // A transaction that commits within this node never has an entry. A WrittenOff record has
+        // one under its pseudo-Tid, which is never forgotten.
+        std::map<Tid, Held> transactions;
+        Lsn last_written;  // The manager's last record for this shard.
+    };
     enum class From : uint8_t { free_space, restart_reserve };
 
     Result<void> reserve(const Tid& tid, size_t records, From from);
-    Result<Lsn> append_own(uint16_t kind, Bytes payload, Reservation* reservation = nullptr);
+    Result<Lsn> append_own(const Tid& tid, uint16_t kind, Bytes payload,
+                           Reservation* reservation = nullptr);
     Result<Lsn> append_metadata(uint16_t kind, Bytes payload);
     void schedule_release();
+    void postpone_release();
     Result<void> advance_low_water(bool only_if_due);
 
     std::optional<NodePool> pool_;
-    std::mutex& mutex_;
+    NodeMutex& mutex_;
     Executor& executor_;
     Reporter& reporter_;
     std::mutex release_mutex_;
 
-    // A transaction that commits within this node never has an entry. A WrittenOff record has one
-    // under its pseudo-Tid, which is never forgotten.
-    std::map<Tid, Held> transactions_;
+    Sharded<Shard> shards_;
     std::map<Lsn, Metadata> metadata_;
-    Lsn last_written_;  // The manager's last record.
-    Lsn low_water_;     // The manager's low-water mark.
-    Lsn next_release_;  // A record after this LSN makes a release due.
-    bool is_release_scheduled_ = false;
+    // These two are changed under release_mutex_.
+    Lsn low_water_;                  // The manager's low-water mark.
+    std::atomic<Lsn> next_release_;  // A record after this LSN makes a release due.
+    std::atomic<bool> is_release_scheduled_ = false;
 };
 
 }  // namespace cinnabar::node

@@ -1,10 +1,11 @@
-// The counters of the commit protocol, since the node was opened.
+// The counters of the commit protocol, since the node was opened. Each shard has its own.
 //
-// Owns the totals of outcomes, forces and messages. The node's mutex protects them.
+// Owns the totals of outcomes, forces and messages. The shard's mutex protects them.
 #pragma once
 
 #include <array>
 #include <cstdint>
+#include <string>
 #include <variant>
 
 #include "base/check.hpp"
@@ -22,13 +23,14 @@ class NodeStats {
     void count_force() { ++forces_; }
     void count_sent(const commit::Message& message) { ++sent_[message.index()]; }
 
-    // Reports every message type, also with a count of zero: the labels of a metric are fixed.
+    // Adds to `counters`. Reports every message type, also with a count of zero: the labels of a
+    // metric are fixed.
     void report(NodeCounters& counters) const {
-        counters.committed = committed_;
-        counters.aborted = aborted_;
-        counters.forces = forces_;
+        counters.committed += committed_;
+        counters.aborted += aborted_;
+        counters.forces += forces_;
         for (size_t i = 0; i < sent_.size(); ++i)
-            counters.messages_sent.emplace(commit::kMessageNames[i], sent_[i]);
+            counters.messages_sent[std::string(commit::kMessageNames[i])] += sent_[i];
     }
 
   private:

@@ -55,10 +55,10 @@ Result<void> Manager::decide(const Tid& tid, const commit::Event& decision,
                         "transaction " + text_of(tid) +
                             " is not waiting for such a decision here: nothing was changed");
         if (refusal) return fail(error_of(tid, *refusal, table_));
-        if (is_heuristic) outcomes_.remember_heuristic(tid);
+        if (is_heuristic) outcomes_.of(tid).remember_heuristic(tid);
         if (!reason.empty()) {
             log_.append_reason(tid, reason);
-            actions.release_log |= log_.is_release_due();
+            actions.release_log |= log_.is_release_due(tid);
             if (Branch* branch = table_.find_branch(tid)) branch->operator_reason = reason;
         }
     }

@@ -40,8 +40,9 @@ Result<Outcome> OutcomeCache::lookup(const Tid& tid, const InProtocol& protocol)
     if (heuristic_.contains(tid) && !protocol.current)
         return fail(Errc::not_found, "an operator resolved transaction " + text_of(tid) +
                                          " at this node: ask its coordinator for the outcome");
-    if (const auto& [recent, outcome] = recent_[tid.sequence % kCapacity]; tid && recent == tid)
-        return outcome;
+    if (const size_t slot = tid.sequence % kCapacity;
+        tid && !recent_.empty() && recent_[slot].first == tid)
+        return recent_[slot].second;
     if (std::ranges::find(recovered_commits_, tid) != recovered_commits_.end())
         return Outcome::committed;
     if (protocol.current) return *protocol.current;

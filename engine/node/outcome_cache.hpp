@@ -1,7 +1,7 @@
-// What a node remembers of transactions that have ended.
+// What a node remembers of transactions that have ended. Each shard has its own cache.
 //
 // Owns the recent and the recovered outcomes, which answer Node::outcome, and the Tids that may not
-// begin again. The node's mutex protects all of it.
+// begin again. The shard's mutex protects all of it.
 #pragma once
 
 #include <cstdint>
@@ -15,6 +15,7 @@
 #include "cinnabar/tid.hpp"
 #include "commit/last_tids.hpp"
 #include "commit/protocol.hpp"
+#include "node/shards.hpp"
 
 namespace cinnabar::node {
 
@@ -22,12 +23,14 @@ class OutcomeCache {
   public:
     // The cache holds this many outcomes of each kind.
     static constexpr size_t kCapacity = 4096;
+    static_assert(kTidsPerBlock % kCapacity == 0, "the next block continues in the next slot");
 
     explicit OutcomeCache(NodeId self) : self_(self) {}
 
     // Remembers the outcome of a transaction that a process of this node owns. It is `undecided`
-    // until the decision is durable. Does not allocate.
+    // until the decision is durable. Only the first call allocates.
     void remember(const Tid& tid, Outcome outcome) {
+        if (recent_.empty()) recent_.resize(kCapacity);
         recent_[tid.sequence % kCapacity] = {tid, outcome};
     }
     // Remembers a transaction that this node coordinated for another node, and aborted.
@@ -61,7 +64,7 @@ class OutcomeCache {
 
     NodeId self_;
     // Indexed by the sequence number modulo the capacity.
-    std::vector<std::pair<Tid, Outcome>> recent_ = std::vector<std::pair<Tid, Outcome>>(kCapacity);
+    std::vector<std::pair<Tid, Outcome>> recent_;
     // Transactions of this node that earlier incarnations committed, oldest first.
     std::deque<Tid> recovered_commits_;
     commit::LastTids coordinated_aborts_{kCapacity};

@@ -1,6 +1,7 @@
 #include "node/participant_log.hpp"
 
 #include <algorithm>
+#include <mutex>
 #include <utility>
 #include <vector>
 
@@ -49,18 +50,18 @@ Result<Lsn> ParticipantLog::append(const Tid& tid, ServiceId service, Bytes reco
 Result<Lsn> ParticipantLog::append_before_vote(const Tid& tid, ServiceId service, uint32_t request,
                                                Bytes record, uint16_t kind) {
     {
-        std::lock_guard lock(mutex_);
+        std::lock_guard lock(mutex_.of(tid));
         if (!table_.awaits_vote(tid, service, request)) return already_answered(tid);
         table_.branch(tid).participation_of(service).begin_enlistment(log_);
     }
     auto lsn = append(tid, service, record, kind);
-    std::lock_guard lock(mutex_);
+    std::lock_guard lock(mutex_.of(tid));
     // Another thread may have answered the request and ended the transaction.
     Branch* const branch = table_.find_branch(tid);
     if (branch == nullptr) return already_answered(tid);
     Participation& part = branch->participation_of(service);
     if (lsn)
-        part.end_enlistment({&*lsn, 1}, copy_bytes(record.size()));
+        part.end_enlistment({*lsn}, copy_bytes(record.size()));
     else
         part.end_enlistment({}, 0);
     return lsn;
@@ -70,7 +71,7 @@ Result<void> ParticipantLog::read_back(const Tid& tid, ServiceId service,
                                        const std::function<void(const Written&)>& visit) {
     std::vector<Lsn> origins;
     {
-        std::lock_guard lock(mutex_);
+        std::lock_guard lock(mutex_.of(tid));
         if (Branch* branch = table_.find_branch(tid))
             origins = branch->participation_of(service).records;
     }

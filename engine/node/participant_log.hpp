@@ -2,12 +2,11 @@
 // transaction. Nothing here steps the state machine.
 //
 // Has no state of its own: a transaction's records are listed in its branch. The caller must not
-// hold the node's mutex. Every method but append() takes it.
+// hold the node's mutex. Every method but append() takes that of the transaction's shard.
 #pragma once
 
 #include <cstdint>
 #include <functional>
-#include <mutex>
 
 #include "cinnabar/node.hpp"
 #include "node/node_log.hpp"
@@ -18,7 +17,7 @@ namespace cinnabar::node {
 
 class ParticipantLog {
   public:
-    ParticipantLog(std::mutex& mutex, TransactionTable& table, NodeLog& log,
+    ParticipantLog(NodeMutex& mutex, TransactionTable& table, NodeLog& log,
                    const Participants& participants)
         : mutex_(mutex), table_(table), log_(log), participants_(participants) {}
 
@@ -30,7 +29,7 @@ class ParticipantLog {
                            const std::function<void(const Written&)>& visit);
 
   private:
-    std::mutex& mutex_;
+    NodeMutex& mutex_;
     TransactionTable& table_;
     NodeLog& log_;
     const Participants& participants_;

@@ -9,7 +9,6 @@
 #pragma once
 
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <vector>
@@ -27,7 +26,7 @@ namespace cinnabar::node {
 
 class Participants {
   public:
-    Participants(const NodeOptions& options, std::mutex& mutex, const Executor& executor,
+    Participants(const NodeOptions& options, NodeMutex& mutex, const Executor& executor,
                  Reporter& reporter, const TransactionTable& table, NodeLog& log,
                  Admission& admission)
         : options_(options),

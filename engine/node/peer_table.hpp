@@ -1,7 +1,8 @@
 // The other nodes that this node has had a session with.
 //
 // Owns each peer's latest incarnation, whether it is connected, and its standing transaction, which
-// holds the peer's resources until the session ends. The node's mutex protects all of it.
+// holds the peer's resources until the session ends. It is changed under the whole mutex, and
+// may be read under that of any shard.
 #pragma once
 
 #include <cstdint>

@@ -28,7 +28,7 @@ void adopt_deadline(Branch& branch, Time now, std::chrono::milliseconds time_lef
 
 Result<Call> Manager::make_call(const Tid& tid, const NodeLife& callee, bool can_coordinate) {
     Actions none;
-    std::lock_guard lock(mutex_);
+    std::lock_guard lock(mutex_.of(tid));
     const auto answer = stepper_.step(commit::MakeCall{tid, callee, can_coordinate}, none);
     if (answer.refusal) return fail(error_of(tid, *answer.refusal, table_));
     Branch& branch = table_.branch(tid);
@@ -36,7 +36,7 @@ Result<Call> Manager::make_call(const Tid& tid, const NodeLife& callee, bool can
 }
 
 bool Manager::has_called(const Tid& tid, NodeId node) {
-    std::lock_guard lock(mutex_);
+    std::lock_guard lock(mutex_.of(tid));
     const commit::Transaction* transaction = table_.find(tid);
     return transaction != nullptr && transaction->has_called(node);
 }
@@ -50,17 +50,17 @@ void Manager::call_returned(const commit::CallTag& call,
 Result<void> Manager::admit(const Call& call) {
     const Tid& tid = call.tag.tid;
     const NodeId client = call.tag.caller.node;
-    std::unique_lock lock(mutex_);
+    std::unique_lock lock(mutex_.of(tid));
     const bool is_new = table_.find(tid) == nullptr;
     if (is_new) {
-        if (outcomes_.has_logged_outcome(tid))
+        if (outcomes_.of(tid).has_logged_outcome(tid))
             return fail(Errc::ended,
                         "transaction " + text_of(tid) + " has ended at node " +
                             text_of(life().node) +
                             "; if it has only just begun, two nodes have the same id " +
                             text_of(tid.birth.node) +
                             ", or its pool was recreated and not opened as restored");
-        if (const auto rejection = admission_.check(client)) {
+        if (const auto rejection = admission_.try_open(client)) {
             lock.unlock();
             return admission_.refuse(rejection->why, rejection->code, rejection->message);
         }
@@ -76,12 +76,12 @@ Result<void> Manager::admit(const Call& call) {
     const auto refusal =
         stepper_.step(commit::CallArrived{call.tag, {}, ServiceClass::stateless}, actions).refusal;
     run_elsewhere(std::move(actions));
+    if (refusal && is_new) admission_.on_closed(client);
     if (refusal) return fail(error_of(tid, *refusal, table_));
     Branch& branch = table_.branch(tid);
     if (is_new) {
         branch.client = client;
         branch.key = call.key;
-        admission_.on_opened(client);
     }
     adopt_deadline(branch, executor_.now(), call.time_left, timers_);
     return {};
@@ -90,7 +90,7 @@ Result<void> Manager::admit(const Call& call) {
 void Manager::leave(const commit::CallTag& call, EarlyVote early, Services called) {
     Actions actions;
     {
-        std::lock_guard lock(mutex_);
+        std::lock_guard lock(mutex_.of(call.tid));
         const commit::Transaction* transaction = table_.find(call.tid);
         const bool reaches_coordinator =
             transaction != nullptr && peers_.is_connected(transaction->coordinator().node);
@@ -105,7 +105,7 @@ void Manager::receive(const NodeLife& from, const commit::Message& message, Serv
                       uint64_t proof) {
     const Tid& tid = subject_of(message);
     Actions actions;
-    std::unique_lock lock(mutex_);
+    std::unique_lock lock(mutex_.of(tid));
     if (Branch* branch = table_.find_branch(tid)) branch->count(message);
     // The key authorises a sender only until a coordinator is named. After that, node ids do.
     const bool knows_key =
@@ -170,7 +170,7 @@ void Manager::set_register_reachable(bool is_reachable) {
 }
 
 Manager::Links Manager::links_of(const Tid& tid) {
-    std::lock_guard lock(mutex_);
+    std::lock_guard lock(mutex_.of(tid));
     if (!table_.is_undecided(tid)) return {};
     const commit::Transaction& transaction = *table_.find(tid);
     std::vector<commit::Report> reports = transaction.known();  // This node's own is the first.
@@ -183,7 +183,8 @@ Result<Work> Manager::enter_standing(NodeId client) {
     Tid tid = peers_.standing_of(client);
     if (!tid) {
         Actions none;
-        tid = stepper_.step(commit::Begin{}, none).begun;
+        tid = tids_.next();
+        stepper_.step(commit::Begin{tid}, none);
         peers_.set_standing(client, tid);
         Branch& branch = table_.branch(tid);
         branch.since = executor_.now();

@@ -152,10 +152,10 @@ Result<void> analyse_protocol_record(const Record& record, Lsn low_water, Recove
         return fail(not_of_a_node(record.lsn, "says that transaction " + text_of(tid) + " has " +
                                                   std::string(name_of(outcome)) +
                                                   ", but an earlier record says the opposite"));
-    state.outcomes.on_recovered(*decoded, record.lsn, low_water);
+    state.outcomes.of(tid).on_recovered(*decoded, record.lsn, low_water);
     NoEffects none;
     state.machine.step(commit::Recovered{*decoded, record.lsn}, none);
-    if (state.machine.transactions().contains(tid) || record.kind == kWrittenOff)
+    if (state.machine.find(tid) != nullptr || record.kind == kWrittenOff)
         state.live_records[tid] = {record.origin, record.payload.size()};
     else
         state.live_records.erase(tid);
@@ -236,7 +236,7 @@ Result<void> replay_participant(ServiceId service, const History& history,
 
 Result<RecoveredState> recover(const NodePool& pool, const commit::Options& options,
                                Reporter& reporter) {
-    RecoveredState state{commit::Machine(options), OutcomeCache(options.self.node)};
+    RecoveredState state{ShardedMachine(options), Sharded<OutcomeCache>(options.self.node)};
     const Lsn low_water = pool.stream().low_water();
     auto reader = pool.stream().read();
     if (!reader) return fail(std::move(reader.error()));
@@ -257,7 +257,7 @@ Result<RecoveredState> recover(const NodePool& pool, const commit::Options& opti
         if (!*next) {
             std::erase_if(state.live_records, [&](const auto& live) {
                 const bool is_write_off = live.first.sequence >= commit::kOfNoTransaction &&
-                                          !state.machine.transactions().contains(live.first);
+                                          state.machine.find(live.first) == nullptr;
                 return is_write_off && !state.machine.write_offs().needs({live.first});
             });
             return state;
@@ -275,7 +275,7 @@ Result<RecoveredState> recover(const NodePool& pool, const commit::Options& opti
             // Tid would be applied to them.
             const Tid tid = decode_tid(record.payload);
             if (tid.birth.node != options.self.node)
-                state.outcomes.add_logged(tid, record.lsn, low_water);
+                state.outcomes.of(tid).add_logged(tid, record.lsn, low_water);
         }
     }
 }

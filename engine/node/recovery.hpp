@@ -8,7 +8,6 @@
 #include <unordered_map>
 #include <vector>
 
-#include "commit/machine.hpp"
 #include "node/node_log.hpp"
 #include "node/node_pool.hpp"
 #include "node/outcome_cache.hpp"
@@ -27,8 +26,8 @@ struct History {
 
 struct RecoveredState {
     // Holds the transactions that are in doubt or wait for acknowledgements.
-    commit::Machine machine;
-    OutcomeCache outcomes;
+    ShardedMachine machine;
+    Sharded<OutcomeCache> outcomes;
     // Has an entry for each transaction of the machine, and for each WrittenOff record.
     std::unordered_map<Tid, LiveRecord> live_records = {};
     std::unordered_map<Tid, std::string> operator_reasons = {};

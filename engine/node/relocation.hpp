@@ -2,7 +2,7 @@
 // its records are copied to the end of the log before a low-water mark advances. A record keeps its
 // origin, the LSN at which it was first written, and is named by it.
 //
-// The caller holds the node's mutex, so that no outcome is logged before the copies are.
+// The caller holds the node's whole mutex, so that no outcome is logged before the copies are.
 #pragma once
 
 #include <cstdint>

@@ -20,7 +20,7 @@ namespace node {
 
 namespace {
 
-// Describes transactions for an operator. The caller holds the node's mutex.
+// Describes transactions for an operator. The caller holds the node's whole mutex.
 class StatusView {
   public:
     StatusView(const TransactionTable& table, const PeerTable& peers,
@@ -127,7 +127,7 @@ NodeCounters Manager::counters() {
     counters.peers = peers_.connected_count();
     counters.alarms = reporter_.alarms();
     admission_.report(counters);
-    stats_.report(counters);
+    for (const NodeStats& stats : stats_.all()) stats.report(counters);
     return counters;
 }
 

@@ -35,13 +35,13 @@ void TimerQueue::schedule_retry(Timers& timers, Retry what) {
     wake_at(timers.retry_);
 }
 
-std::vector<commit::Event> TimerQueue::take_due(Time scheduled, Branches& branches) {
+std::vector<commit::Event> TimerQueue::take_due(Time scheduled, TransactionTable& table) {
     CNB_CHECK(scheduled != Time::max());
-    if (scheduled != next_wakeup_) return {};
+    if (scheduled != next_wakeup_.load()) return {};
     const Time now = executor_.now();
     std::vector<commit::Event> due;
     Time next = Time::max();
-    for (auto& [tid, branch] : branches) {
+    for (auto& [tid, branch] : table.branches()) {
         Timers& timers = branch.timers;
         if (timers.deadline_ <= now) {
             due.emplace_back(commit::DeadlinePassed{tid});
@@ -60,8 +60,10 @@ std::vector<commit::Event> TimerQueue::take_due(Time scheduled, Branches& branch
 
 // The executor cannot cancel a task, so a superseded wake-up still runs. take_due() ignores it.
 void TimerQueue::wake_at(Time when) {
-    if (when >= next_wakeup_) return;
-    next_wakeup_ = when;
+    Time next = next_wakeup_;
+    do {
+        if (when >= next) return;
+    } while (!next_wakeup_.compare_exchange_weak(next, when));
     executor_.run_at(when, [this, when] { on_wakeup_(when); });
 }
 

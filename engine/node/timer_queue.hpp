@@ -1,9 +1,10 @@
 // The deadlines and retry timers of all transactions, served by a single wake-up.
 //
-// Owns the time of the next wake-up and the Timers in each branch. The node's mutex protects both,
-// and the caller of every method holds it.
+// Owns the time of the next wake-up, which is atomic, and the Timers in each branch. The caller of
+// take_due() holds the whole mutex, and the caller of any other method that of the branch's shard.
 #pragma once
 
+#include <atomic>
 #include <chrono>
 #include <functional>
 #include <utility>
@@ -11,6 +12,7 @@
 
 #include "commit/machine.hpp"
 #include "node/branch.hpp"
+#include "node/transaction_table.hpp"
 #include "seam/executor.hpp"
 
 namespace cinnabar::node {
@@ -32,14 +34,14 @@ class TimerQueue {
 
     // Disarms the expired timers, returns their events, and schedules the next wake-up. Returns
     // nothing for a wake-up that an earlier one has superseded.
-    std::vector<commit::Event> take_due(Time scheduled, Branches& branches);
+    std::vector<commit::Event> take_due(Time scheduled, TransactionTable& table);
 
   private:
     void wake_at(Time when);
 
     Executor& executor_;
     const std::function<void(Time)> on_wakeup_;
-    Time next_wakeup_ = Time::max();
+    std::atomic<Time> next_wakeup_ = Time::max();
 };
 
 }  // namespace cinnabar::node

@@ -77,7 +77,7 @@ Result<Breadcrumb> Trail::take(const Tid& tid, Crumb crumb,
 }
 
 NodeId Trail::client_of(const Tid& tid) const {
-    std::lock_guard lock(node_mutex_);
+    std::lock_guard lock(node_mutex_.of(tid));
     return table_.branch(tid).client;
 }
 

@@ -43,7 +43,7 @@ class Trail {
         Trail& trail_;
     };
 
-    Trail(const NodeOptions& options, std::mutex& node_mutex, const Executor& executor,
+    Trail(const NodeOptions& options, NodeMutex& node_mutex, const Executor& executor,
           const TransactionTable& table, NodeLog& log, Admission& admission)
         : options_(options),
           node_mutex_(node_mutex),
@@ -92,7 +92,7 @@ class Trail {
     std::string give_back(Crumb crumb, Ending how);
 
     const NodeOptions& options_;
-    std::mutex& node_mutex_;
+    NodeMutex& node_mutex_;
     const Executor& executor_;
     const TransactionTable& table_;
     NodeLog& log_;

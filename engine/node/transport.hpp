@@ -22,7 +22,7 @@ class Transport {
     // admitted and whose handler has left.
     virtual void reply(const commit::CallTag& call, const commit::ReplyTag& tag) = 0;
     // A Tid can be guessed. So its calls carry a secret, too, which only those learn who are called
-    // in it. 0: nodes believe each other. Under the manager's lock.
+    // in it. 0: nodes believe each other. Any thread, under the mutex of a shard.
     virtual uint64_t draw_key() { return 0; }
     // What a message of this node shows if it knows the key. It is of no use to any other.
     virtual uint64_t proof_of(uint64_t /*key*/, NodeId /*sender*/) const { return 0; }

@@ -6,27 +6,26 @@
 namespace cinnabar::node::parts_test {
 namespace {
 
-std::optional<Errc> rejection_of(const Admission& admission, NodeId client) {
-    const auto rejection = admission.check(client);
+std::optional<Errc> rejection_of(Admission& admission, NodeId client) {
+    const auto rejection = admission.try_open(client);
     return rejection ? std::optional(rejection->code) : std::nullopt;
 }
 
 TEST(Admission, LimitsEachClientSeparately) {
     Parts parts;
-    parts.admission.on_opened({2});
-    EXPECT_FALSE(parts.admission.check({2}));
-    parts.admission.on_opened({2});
+    EXPECT_FALSE(parts.admission.try_open({2}));
+    EXPECT_FALSE(parts.admission.try_open({2}));
     EXPECT_EQ(rejection_of(parts.admission, {2}), Errc::over_limit);
-    EXPECT_FALSE(parts.admission.check({3}));
+    EXPECT_FALSE(parts.admission.try_open({3}));
     parts.admission.on_closed({2});
-    EXPECT_FALSE(parts.admission.check({2}));
+    EXPECT_FALSE(parts.admission.try_open({2}));
 }
 
 TEST(Admission, ALimitOfZeroIsNoLimit) {
     Parts parts;
-    Admission unlimited(kSelf.node, 0, parts.mutex, parts.executor, parts.reporter);
-    unlimited.on_opened({2});
-    EXPECT_FALSE(unlimited.check({2}));
+    Admission unlimited(kSelf.node, 0, parts.executor, parts.reporter);
+    EXPECT_FALSE(unlimited.try_open({2}));
+    EXPECT_FALSE(unlimited.try_open({2}));
 }
 
 TEST(Admission, DrainingRejectsEveryClientAndIsAnnouncedOnce) {

@@ -95,11 +95,11 @@ TEST_P(NodeLogTest, AReleaseIsDueAfterTwoSegments) {
     NodeLog& log = reopen().log;
     must(log.release());
     append_dead_records(log, 100);
-    EXPECT_FALSE(log.is_release_due());
+    EXPECT_FALSE(log.is_release_due({kSelf, 1}));
     append_dead_records(log, 3000);
-    EXPECT_TRUE(log.is_release_due());
+    EXPECT_TRUE(log.is_release_due({kSelf, 1}));
     log.release_if_due();
-    EXPECT_FALSE(log.is_release_due());
+    EXPECT_FALSE(log.is_release_due({kSelf, 1}));
 }
 
 }  // namespace

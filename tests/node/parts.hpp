@@ -8,7 +8,6 @@
 #include <functional>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <utility>
@@ -97,17 +96,17 @@ struct Parts {
 
     std::vector<std::string> alarms, notices;
     NodeOptions options;
-    std::mutex mutex;
+    NodeMutex mutex;
     ManualExecutor executor;
     RecordingTransport transport;
     Reporter reporter{options};
-    NodeStats stats;
-    OutcomeCache outcomes{kSelf.node};
+    Sharded<NodeStats> stats;
+    Sharded<OutcomeCache> outcomes{kSelf.node};
     TransactionTable table;
     NodeLog log;
     TimerQueue timers{executor, [](Time) {}};
-    AckQueue acks{mutex, executor, transport, log};
-    Admission admission{kSelf.node, 2, mutex, executor, reporter};
+    AckQueue acks{executor, transport, log};
+    Admission admission{kSelf.node, 2, executor, reporter};
     Participants participants{options, mutex, executor, reporter, table, log, admission};
     ParticipantLog participant_log{mutex, table, log, participants};
     Checkpoints checkpoints{mutex, table, log, participants};

@@ -40,8 +40,8 @@ TEST_P(RecoveryTest, ReturnsWhatTheManagersRecordsDescribe) {
     EXPECT_EQ(state.operator_reasons.at(in_doubt), "ticket 7");
     EXPECT_EQ(state.metadata.size(), 1u);
     EXPECT_TRUE(state.metadata.contains(kept));
-    EXPECT_EQ(must(state.outcomes.lookup(committed, {})), Outcome::committed);
-    EXPECT_TRUE(state.outcomes.has_logged_outcome(aborted));
+    EXPECT_EQ(must(state.outcomes.of(committed).lookup(committed, {})), Outcome::committed);
+    EXPECT_TRUE(state.outcomes.of(aborted).has_logged_outcome(aborted));
 }
 
 TEST_P(RecoveryTest, ContradictoryOutcomesAreAnError) {
@@ -88,11 +88,12 @@ TEST_P(RecoveryTest, ACheckpointReplacesAllRecordsButThoseOfOpenTransactions) {
     Parts& writer = reopen({&before});
     const ServiceId id = writer.participants.ids().at(0);
     Actions actions;
-    const Tid open = writer.stepper.step(commit::Begin{}, actions).begun;
+    const Tid open{writer.table.options().self, 1};
+    writer.stepper.step(commit::Begin{open}, actions);
     Participation& part = writer.table.branch(open).participation_of(id);
     part.begin_enlistment(writer.log);
     const Lsn origin = must(writer.participant_log.append(open, id, bytes, 0));
-    part.end_enlistment({&origin, 1}, copy_bytes(bytes.size()));
+    part.end_enlistment({origin}, copy_bytes(bytes.size()));
     must(writer.participant_log.append(covered, id, bytes, 0));
     EXPECT_EQ(code_of(writer.checkpoints.write(id, bytes, {&covered, 1})), Errc::invalid_argument);
     must(writer.checkpoints.write(id, bytes, {&open, 1}));

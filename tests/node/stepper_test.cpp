@@ -14,7 +14,8 @@ TEST_P(StepperTest, ALocalCommitDefersEverythingThatMayBlock) {
     Parts& parts = reopen({&service});
     const ServiceId id = parts.participants.ids().at(0);
     Actions voting, deciding;
-    const Tid tid = parts.stepper.step(commit::Begin{}, voting).begun;
+    const Tid tid{parts.table.options().self, 1};
+    parts.stepper.step(commit::Begin{tid}, voting);
     parts.stepper.step(commit::Enter{tid, id}, voting);
     parts.stepper.step(commit::Leave{tid, id}, voting);
     EXPECT_TRUE(voting.empty());
@@ -27,13 +28,13 @@ TEST_P(StepperTest, ALocalCommitDefersEverythingThatMayBlock) {
     EXPECT_GE(deciding.after, parts.log.durable());
     EXPECT_EQ(deciding.notifications.size(), 1u);
     EXPECT_EQ(deciding.finishes.at(0).end.outcome, Outcome::committed);
-    EXPECT_EQ(must(parts.outcomes.lookup(tid, {})), Outcome::undecided);
+    EXPECT_EQ(must(parts.outcomes.of(tid).lookup(tid, {})), Outcome::undecided);
     EXPECT_EQ(parts.table.branch(tid).cost.outcome.forces, 1u);
 
     parts.stepper.step(commit::EndDone{tid, id}, deciding);
     EXPECT_FALSE(parts.table.has_branch(tid));
     NodeCounters counters;
-    parts.stats.report(counters);
+    parts.stats.of(tid).report(counters);
     EXPECT_EQ(counters.committed, 1u);
 }
 

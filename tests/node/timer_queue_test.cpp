@@ -7,7 +7,7 @@ namespace cinnabar::node::parts_test {
 namespace {
 
 struct Timed {
-    Timers& timers_of(uint64_t sequence) { return branches[{kSelf, sequence}].timers; }
+    Timers& timers_of(uint64_t sequence) { return table.open_branch({kSelf, sequence}).timers; }
     void set_deadline(uint64_t sequence, int ms) {
         queue.set_deadline(timers_of(sequence), executor.now() + milliseconds(ms));
     }
@@ -21,10 +21,10 @@ struct Timed {
     }
 
     ManualExecutor executor;
-    Branches branches;
+    TransactionTable table{{.self = kSelf}};
     std::vector<commit::Event> fired;
     TimerQueue queue{executor, [this](Time scheduled) {
-                         for (commit::Event& event : queue.take_due(scheduled, branches))
+                         for (commit::Event& event : queue.take_due(scheduled, table))
                              fired.push_back(std::move(event));
                      }};
 };
@@ -49,7 +49,7 @@ TEST(TimerQueue, ASupersededWakeUpSchedulesNoOther) {
     timed.set_deadline(1, 500);
     timed.set_deadline(2, 200);
     timed.set_deadline(3, 900);
-    timed.branches.erase({kSelf, 1});
+    timed.table.close_branch(timed.table.branch({kSelf, 1}));
     timed.executor.advance(milliseconds(600));
     EXPECT_EQ(timed.executor.scheduled(), 1u);
 }

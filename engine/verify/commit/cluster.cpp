@@ -184,7 +184,7 @@ void Cluster::restart_all() {
 void Cluster::check() {
     for (const auto& member : members_) {
         if (!member->is_up()) return fail(*member, {}, "is not running");
-        const commit::Machine& machine = member->manager().machine();
+        const node::ShardedMachine& machine = member->manager().machine();
         for (const auto& [tid, transaction] : machine.transactions())
             if (!transaction.is_mismatch())
                 fail(*member, tid, "still holds a transaction: " + machine.dump());

@@ -1,0 +1,76 @@
+// A node divides its transactions into shards, so that independent ones share no lock and write to
+// no common cache line. The Tid determines the shard, so one mutex orders all that happens to one
+// transaction.
+#pragma once
+
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <mutex>
+#include <ranges>
+#include <utility>
+
+#include "cinnabar/tid.hpp"
+
+namespace cinnabar::node {
+
+inline constexpr size_t kShards = 16;
+// Sequence numbers go to the shards in blocks, so that a thread can stay in one (TidAllocator).
+inline constexpr uint64_t kTidsPerBlock = uint64_t{1} << 16;
+// Processors fetch cache lines in pairs.
+inline constexpr size_t kFalseSharingBytes = 128;
+
+inline size_t shard_of(const Tid& tid) {
+    return (tid.sequence / kTidsPerBlock + tid.birth.node.value + tid.birth.incarnation) % kShards;
+}
+
+// One T for each shard, on cache lines of its own.
+template <class T>
+class Sharded {
+  public:
+    // Constructs every T from the same arguments.
+    template <class... Arguments>
+    explicit Sharded(const Arguments&... arguments)
+        : slots_(make_slots(std::make_index_sequence<kShards>(), arguments...)) {}
+
+    T& of(const Tid& tid) { return slots_[shard_of(tid)].value; }
+    const T& of(const Tid& tid) const { return slots_[shard_of(tid)].value; }
+    auto all() { return std::views::transform(slots_, &Slot::value); }
+    auto all() const { return std::views::transform(slots_, &Slot::value); }
+
+  private:
+    struct alignas(kFalseSharingBytes) Slot {
+        T value;
+    };
+
+    template <size_t... kIndex, class... Arguments>
+    static std::array<Slot, kShards> make_slots(std::index_sequence<kIndex...>,
+                                                const Arguments&... arguments) {
+        return {(static_cast<void>(kIndex), Slot{T(arguments...)})...};
+    }
+
+    std::array<Slot, kShards> slots_;
+};
+
+// The node's mutex consists of one mutex for each shard.
+//
+// The *shard's mutex*, of(tid), protects what the parts hold for the transactions of that shard. A
+// thread that holds it takes no other shard's. The *whole mutex*, lock(), stops all transactions
+// and so gives a consistent view. State that is changed only under the whole mutex may be read
+// under any shard's.
+class NodeMutex {
+  public:
+    std::mutex& of(const Tid& tid) { return shards_.of(tid); }
+
+    void lock() {
+        for (std::mutex& shard : shards_.all()) shard.lock();
+    }
+    void unlock() {
+        for (std::mutex& shard : shards_.all()) shard.unlock();
+    }
+
+  private:
+    Sharded<std::mutex> shards_;
+};
+
+}  // namespace cinnabar::node

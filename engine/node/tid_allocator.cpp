@@ -1,0 +1,32 @@
+#include "node/tid_allocator.hpp"
+
+#include "base/check.hpp"
+#include "base/thread_slot.hpp"
+#include "commit/protocol.hpp"
+
+namespace cinnabar::node {
+
+TidAllocator::TidAllocator(const NodeLife& self) : self_(self) {
+    lanes_.front().used = 1;  // No transaction has the sequence number 0.
+}
+
+Tid TidAllocator::next() {
+    const size_t lane = (slot_of_this_thread() + rotation_) % kShards;
+    const uint64_t used = lanes_[lane].used++;
+    const uint64_t block = used / kTidsPerBlock * kShards + lane;
+    const uint64_t sequence = block * kTidsPerBlock + used % kTidsPerBlock;
+    CNB_CHECK(sequence < commit::kOfNoTransaction, {"sequence", sequence});
+    if ((used + 1) % kTidsPerBlock == 0) ++rotation_;
+    return {self_, sequence};
+}
+
+size_t TidAllocator::slot_of_this_thread() {
+    const void* const self = thread_token();
+    for (size_t slot = 0; slot < kShards; ++slot)
+        if (threads_[slot] == self) return slot;
+    const size_t slot = threads_added_++ % kShards;
+    threads_[slot] = self;
+    return slot;
+}
+
+}  // namespace cinnabar::node
