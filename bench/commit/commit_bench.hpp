@@ -7,8 +7,8 @@
 // on what slower media would make of it (a delay at each fence, from published figures), and on a
 // file on a disk. At the end the log is opened again, and must know every transaction.
 //
-// On the disk, several threads then commit at once, in turns with a single thread. The ratio of
-// their rates is the gain of group commit.
+// In memory and on the disk, several threads then commit at once, in turns with a single thread.
+// The ratio of their rates shows how commits scale with cores, and the gain of group commit.
 #pragma once
 
 #include <iosfwd>
@@ -29,6 +29,7 @@ struct CommitBenchOptions {
     bool quick = false;              // fewer services and rounds
     uint32_t rounds = 0;             // 0: 9, or 3 if quick
     // Numbers of threads that commit at once on the disk, 1 to 256. One thread is always measured.
+    // In memory, two threads are measured, and those of these numbers for which there are cores.
     std::vector<uint32_t> threads = {8, 32};
 };
 
@@ -55,7 +56,8 @@ struct CommitRow {
     Quartiles ratio_to_append() const;
 };
 
-// Threads that commit on the disk, each transaction with one recoverable participant.
+// Threads that commit at once. Each transaction has two recoverable participants in memory, and one
+// on the disk. All threads use the same participants.
 struct CommitThreadsRow {
     uint32_t threads = 1;
     std::vector<double> round_commits_per_s;
@@ -67,6 +69,7 @@ struct CommitBenchReport {
     bool quick = false;
     std::vector<CommitMedium> media;  // that were tried
     std::vector<CommitRow> rows;
+    std::vector<CommitThreadsRow> memory_threads;
     std::vector<CommitThreadsRow> disk_threads;  // empty without a disk
     bool verified = true;                        // what had committed was there afterwards
 

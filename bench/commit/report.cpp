@@ -30,16 +30,27 @@ void print_row(const CommitRow& row, std::ostream& out) {
     out << line;
 }
 
-void print_disk_threads(const std::vector<CommitThreadsRow>& rows, std::ostream& out) {
+void print_threads(const char* title, const std::vector<CommitThreadsRow>& rows,
+                   std::ostream& out) {
     if (rows.empty()) return;
-    out << "\nfile on a disk, concurrent commits, one recoverable participant\n"
-           "   threads   commits/s   x one thread\n";
+    out << "\n" << title << "\n   threads   commits/s   x one thread\n";
     for (const CommitThreadsRow& row : rows) {
         char line[80];
         std::snprintf(line, sizeof line, "  %8u %11.0f %14.2f\n", row.threads,
                       quartiles(row.round_commits_per_s).median, row.ratio_to_one_thread.median);
         out << line;
     }
+}
+
+nlohmann::json threads_json(const std::vector<CommitThreadsRow>& rows) {
+    nlohmann::json all = nlohmann::json::array();
+    for (const CommitThreadsRow& row : rows) {
+        all.push_back({{"threads", row.threads},
+                       {"rounds", row.round_commits_per_s.size()},
+                       {"commits_per_s", to_json(quartiles(row.round_commits_per_s))},
+                       {"ratio_to_one_thread", to_json(row.ratio_to_one_thread)}});
+    }
+    return all;
 }
 
 }  // namespace
@@ -74,7 +85,10 @@ void print_table(const CommitBenchReport& report, std::ostream& out) {
         for (const CommitRow& row : report.rows)
             if (row.medium == medium.name) print_row(row, out);
     }
-    print_disk_threads(report.disk_threads, out);
+    print_threads("memory here, concurrent commits, two recoverable participants",
+                  report.memory_threads, out);
+    print_threads("file on a disk, concurrent commits, one recoverable participant",
+                  report.disk_threads, out);
     out << (report.verified ? "\nAfter reopening, the logs contained every transaction.\n"
                             : "\nAfter reopening, the logs DID NOT CONTAIN every transaction.\n");
 }
@@ -96,19 +110,13 @@ nlohmann::json to_json(const CommitBenchReport& report) {
                            {"ratio_to_forced_append", to_json(row.ratio_to_append())},
                            {"forces_per_commit", row.forces_per_commit}});
     }
-    nlohmann::json disk_threads = nlohmann::json::array();
-    for (const CommitThreadsRow& row : report.disk_threads) {
-        disk_threads.push_back({{"threads", row.threads},
-                                {"rounds", row.round_commits_per_s.size()},
-                                {"commits_per_s", to_json(quartiles(row.round_commits_per_s))},
-                                {"ratio_to_one_thread", to_json(row.ratio_to_one_thread)}});
-    }
     nlohmann::json environment = to_json(report.environment);
     environment["quick"] = report.quick;
     return {{"schema", 1},
             {"environment", environment},
             {"results", results},
-            {"disk_threads", disk_threads},
+            {"memory_threads", threads_json(report.memory_threads)},
+            {"disk_threads", threads_json(report.disk_threads)},
             {"verified", report.verified}};
 }
 

@@ -7,6 +7,7 @@
 #include <set>
 #include <utility>
 
+#include "base/thread_slot.hpp"
 #include "cinnabar/node.hpp"
 #include "commit/commit_bench.hpp"
 #include "force/environment.hpp"
@@ -28,6 +29,24 @@ constexpr uint64_t kThreadsSliceTransactionsMax = 16'384;  // fit into half of t
 constexpr uint64_t kTransactionsMin = 5;                   // of a slice, where each takes long
 constexpr std::array<std::byte, 64> kRecord = {};
 
+// A sum to which each thread adds on cache lines of its own, so that the benchmark's counting does
+// not make threads wait for each other.
+class StripedSum {
+  public:
+    void add(uint64_t value) { stripes_[thread_slot() % stripes_.size()].value += value; }
+    uint64_t sum() const {
+        uint64_t sum = 0;
+        for (const Stripe& stripe : stripes_) sum += stripe.value;
+        return sum;
+    }
+
+  private:
+    struct alignas(128) Stripe {
+        std::atomic<uint64_t> value = 0;
+    };
+    std::array<Stripe, kThreadSlots> stripes_;
+};
+
 // Takes part, writes what it must, and counts what it hears.
 class Part final : public Service {
   public:
@@ -44,30 +63,30 @@ class Part final : public Service {
         return lsn ? Result<void>{} : fail(lsn.error());
     }
     Result<void> release() {
-        const uint64_t committed = committed_;
+        const uint64_t committed = committed_.sum();
         return checkpoint(std::as_bytes(std::span(&committed, 1)), {});
     }
-    uint64_t committed() const { return committed_; }
+    uint64_t committed() const { return committed_.sum(); }
 
   protected:
     Result<void> recover(Replay& replay) override {
         uint64_t committed = 0;
         if (replay.checkpoint())
             std::memcpy(&committed, replay.checkpoint()->data(), sizeof committed);
-        committed_ = committed;
+        committed_.add(committed);
         for (;;) {
             const auto written = replay.next();
             if (!written) return fail(written.error());
             if (!*written) return {};
-            committed_ += (*written)->outcome == Outcome::committed;
+            committed_.add((*written)->outcome == Outcome::committed);
         }
     }
     std::optional<Vote> vote(const Question&) override { return vote_; }
-    void end(const Tid&, Ending how) override { committed_ += how == Ending::committed; }
+    void end(const Tid&, Ending how) override { committed_.add(how == Ending::committed); }
 
   private:
     const Vote vote_;
-    std::atomic<uint64_t> committed_ = 0;
+    StripedSum committed_;
 };
 
 using Parts = std::vector<std::unique_ptr<Part>>;
@@ -112,7 +131,7 @@ class Stand {
         for (Part* part : parts)
             if (auto done = part->work(transaction.tid()); !done) return done;
         auto committed = transaction.commit();
-        forces_ += transaction.end().cost.forces();
+        forces_.add(transaction.end().cost.forces());
         return committed;
     }
     Result<void> append() {
@@ -154,7 +173,7 @@ class Stand {
     }
 
     const MediumInfo& medium() const { return node_->log()->medium(); }
-    uint64_t take_forces() { return forces_.exchange(0); }
+    uint64_t forces() const { return forces_.sum(); }
 
     Parts recoverable, volatile_state, read_only;
 
@@ -179,7 +198,7 @@ class Stand {
     std::optional<Log> log_;
     std::optional<Stream> stream_;
     ServiceId service_;
-    std::atomic<uint64_t> forces_ = 0;
+    StripedSum forces_;
 };
 
 // What is timed: so many services, which vote so.
@@ -262,8 +281,8 @@ class CommitRun {
             if (auto done = (*stand)->warm_up(); !done) return done;
         for (const CommitCell& cell : cells(options_.quick))
             if (auto done = measure(**stand, medium, cell); !done) return done;
-        if (medium.on_disk)
-            if (auto done = measure_threads(**stand); !done) return done;
+        if (medium.fence_ns == 0)
+            if (auto done = measure_threads(**stand, medium); !done) return done;
         const auto verified = (*stand)->verify();
         if (!verified) return fail(verified.error());
         report_.verified = report_.verified && *verified;
@@ -279,7 +298,7 @@ class CommitRun {
                       .round_commits_per_s = {}};
         const std::vector<Part*> parts = cell.parts(stand);
         auto all = std::make_unique<Histogram>();
-        (void)stand.take_forces();
+        const uint64_t forces_before = stand.forces();
         for (uint32_t round = 0; round < options_.rounds; ++round) {
             if (auto ok = stop_.go_on(); !ok) return ok;
             const auto transactions = slice([&] { return stand.transact(parts); });
@@ -293,18 +312,24 @@ class CommitRun {
             if (auto done = stand.make_room(); !done) return done;
         }
         row.p99_ns = static_cast<double>(all->percentile(0.99));
-        row.forces_per_commit =
-            static_cast<double>(stand.take_forces()) / static_cast<double>(all->samples());
+        row.forces_per_commit = static_cast<double>(stand.forces() - forces_before) /
+                                static_cast<double>(all->samples());
         report_.rows.push_back(std::move(row));
         return {};
     }
 
-    Result<void> measure_threads(Stand& stand) {
+    Result<void> measure_threads(Stand& stand, const CommitMedium& medium) {
         std::set<uint32_t> counts(options_.threads.begin(), options_.threads.end());
+        if (!medium.on_disk) {
+            std::erase_if(counts, [](uint32_t threads) { return threads > cores_allowed(); });
+            counts.insert(2);
+        }
         counts.insert(1);
-        std::vector<CommitThreadsRow>& rows = report_.disk_threads;
+        std::vector<CommitThreadsRow>& rows =
+            medium.on_disk ? report_.disk_threads : report_.memory_threads;
         for (const uint32_t threads : counts) rows.push_back({threads, {}, {}});
-        const std::array parts = {stand.recoverable.front().get()};
+        const std::vector<Part*> parts =
+            CommitCell{medium.on_disk ? 1u : 2u, "recoverable"}.parts(stand);
         for (uint32_t round = 0; round < options_.rounds; ++round) {
             for (CommitThreadsRow& row : rows) {
                 if (auto ok = stop_.go_on(); !ok) return ok;

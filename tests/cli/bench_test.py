@@ -103,12 +103,13 @@ class BenchTest(ProgramTest):
             writes = row["votes"] in ("recoverable", "half") and row["services"] > 0
             self.assertEqual(row["forces_per_commit"], 1 if writes else 0, row)
             self.assertGreater(row["commits_per_s"]["median"], 0)
-        threads = done["disk_threads"]
-        self.assertEqual([row["threads"] for row in threads], [1, 8, 32])
-        for row in threads:
-            self.assertAlmostEqual(
-                row["ratio_to_one_thread"]["median"],
-                row["commits_per_s"]["median"] / threads[0]["commits_per_s"]["median"])
+        self.assertEqual([row["threads"] for row in done["disk_threads"]], [1, 8, 32])
+        self.assertEqual([row["threads"] for row in done["memory_threads"]][:2], [1, 2])
+        for threads in (done["disk_threads"], done["memory_threads"]):
+            for row in threads:
+                self.assertAlmostEqual(
+                    row["ratio_to_one_thread"]["median"],
+                    row["commits_per_s"]["median"] / threads[0]["commits_per_s"]["median"])
         self.expect(IO, "bench", "commit", "--directory", "/nowhere")
         refused = self.expect(USAGE, "bench", "commit", "--threads", "8,0")
         self.assertIn(b"threads 0 is not between 1 and 256", refused.stderr)

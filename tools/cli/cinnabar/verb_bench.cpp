@@ -236,7 +236,8 @@ void add_commit(CLI::App& group, Chosen& chosen) {
         ->type_name("DIR");
     app->add_option(
            "--threads", verb->options.threads,
-           "Numbers of threads that commit concurrently on the disk, compared with one [8,32]")
+           "Numbers of threads that commit concurrently, compared with one [8,32]; in memory, "
+           "2 and those for which there are cores")
         ->delimiter(',')
         ->type_name("N,...");
     app->add_option("--rounds", verb->options.rounds, "Measurement rounds per row [9]")
