@@ -28,7 +28,7 @@ Coordinator::Poll Coordinator::poll(const Roles& roles, const Reports& reports, 
     Poll poll{.can_commit = settlement.settled()};
     for (const NodeLife& node : settlement.ask) {
         auto request = std::ranges::find(requests_, node.node, &Request::node);
-        if (request == requests_.end()) request = requests_.insert(request, {node.node});
+        if (request == requests_.end()) request = requests_.push_back({node.node});
         if (request->outstanding) continue;
         if (++request->rounds > step.node.rounds_max)
             return {.abort = {Reason::unsettled, node.node}};

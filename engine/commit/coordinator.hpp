@@ -18,6 +18,7 @@
 #include <vector>
 
 #include "base/json.hpp"
+#include "base/small_vector.hpp"
 #include "commit/call_tracker.hpp"
 #include "commit/protocol.hpp"
 #include "commit/roles.hpp"
@@ -120,7 +121,8 @@ class Coordinator {
     bool remove_pending_ack(NodeId node);
     void forget(Lsn own_record, const Step& step);
 
-    std::vector<Request> requests_;  // One for each node that was asked to vote.
+    SmallVector<Request, kUsualParticipants>
+        requests_;  // One for each node that was asked to vote.
     // These nodes were told `in_progress`. They must hear of an abort even if no report names them.
     std::vector<NodeLife> inquirers_;
     std::vector<Debt> pending_acks_;

@@ -13,9 +13,8 @@ Enlistments::Enlistments(const std::vector<ServiceId>& prepared) {
 }
 
 void Enlistments::enter(ServiceId id, ServiceClass role) {
-    entries_.reserve(kUsualParticipants);
     auto entry = std::ranges::find(entries_, id, &Entry::id);
-    if (entry == entries_.end()) entry = entries_.insert(entry, {id, role});
+    if (entry == entries_.end()) entry = entries_.push_back({id, role});
     ++entry->handlers;
     ++running_handlers_;
     entry->answered = false;

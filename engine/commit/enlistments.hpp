@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "base/json.hpp"
+#include "base/small_vector.hpp"
 #include "commit/protocol.hpp"
 #include "commit/step.hpp"
 
@@ -78,7 +79,7 @@ class Enlistments {
 
     const Entry* find(ServiceId id) const;
 
-    std::vector<Entry> entries_;
+    SmallVector<Entry, kUsualParticipants> entries_;
     uint32_t running_handlers_ = 0;  // The sum over entries_.
 };
 

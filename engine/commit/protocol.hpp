@@ -20,7 +20,7 @@
 
 namespace cinnabar::commit {
 
-// Lists of a transaction's participants start with space for this many, and so rarely grow.
+// Lists of a transaction's participants have space for this many from the start.
 inline constexpr size_t kUsualParticipants = 4;
 
 // Calls between the reporting node and another one.

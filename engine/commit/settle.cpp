@@ -1,4 +1,5 @@
 #include "commit/settle.hpp"
+#include "base/small_vector.hpp"
 #include "commit/mutant.hpp"
 
 #include <algorithm>
@@ -68,7 +69,8 @@ const Report* Reports::find(NodeId node) const {
 Settlement settle(const NodeLife& owner, const Reports& reports,
                   std::span<const NodeLife> former_owners) {
     Settlement result;
-    std::vector<NodeLife> reached{owner};
+    SmallVector<NodeLife, kUsualParticipants> reached;
+    reached.push_back(owner);
     const auto reach = [&](const NodeLife& node) {
         const auto found = std::ranges::find(reached, node.node, &NodeLife::node);
         if (found == reached.end())
@@ -78,7 +80,7 @@ Settlement settle(const NodeLife& owner, const Reports& reports,
     };
     for (const NodeLife& former : former_owners) reach(former);
     for (size_t at = 0; at < reached.size() && !result.abort; ++at) {
-        const NodeLife node = reached[at];
+        const NodeLife node = reached.at(at);
         const Report* report = reports.find(node.node);
         if (report == nullptr || report->vote == Vote::none) add_once(result.ask, node);
         if (report == nullptr) continue;

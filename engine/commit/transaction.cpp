@@ -290,7 +290,7 @@ void Transaction::send_vote(const Step& step) {
     if (!requester) {
         over_ = own.released;
     } else if (decides(step)) {
-        on_vote(step.node.self, {tid_, {own}}, step);
+        on_reports(step.node.self, {&own, 1}, step);
     } else if (roles_.is_owned_here()) {  // The owner's vote is its request to commit.
         if (is_abort) return abort(doom(), step);
         step.out.send(coordinator().node, Commit{tid_, coordinator(), pass_reports(step)},
@@ -328,7 +328,12 @@ void Transaction::on_commit_request(const NodeLife& from, const Commit& message,
 }
 
 void Transaction::on_vote(const NodeLife& from, const Voted& message, const Step& step) {
-    calls_.merge_reports(message.reports);
+    on_reports(from, message.reports, step);
+}
+
+void Transaction::on_reports(const NodeLife& from, std::span<const Report> reports,
+                             const Step& step) {
+    calls_.merge_reports(reports);
     coordinator_.on_vote(from.node);
     if (from != step.node.self && roles_.is_former_owner(from) && !is_decided())
         step.out.send(from.node, Unanswered{tid_, Answer::detached}, {});

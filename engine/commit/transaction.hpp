@@ -12,6 +12,7 @@
 #pragma once
 
 #include <cstdint>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -156,6 +157,7 @@ class Transaction {
     void send_vote(const Step& step);
     bool log_prepare(const Step& step);
 
+    void on_reports(const NodeLife& from, std::span<const Report> reports, const Step& step);
     void coordinate(const Step& step);
     void decide_commit(const Step& step);
     std::vector<Debt> required_acks(const Step& step) const;

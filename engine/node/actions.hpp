@@ -9,6 +9,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/small_vector.hpp"
 #include "cinnabar/node.hpp"
 #include "commit/protocol.hpp"
 
@@ -42,15 +43,16 @@ struct Actions {
         Tid tid;
         End end;
     };
+    using Finishes = SmallVector<Finish, 1>;
 
     // The record at this LSN must be durable before any of the next five lists is run. LSN 0 waits
     // for no record.
     Lsn after;
     std::vector<Send> sends;
     std::vector<Reply> replies;
-    std::vector<Prepare> prepares;
-    std::vector<Notify> notifications;
-    std::vector<Finish> finishes;
+    SmallVector<Prepare, commit::kUsualParticipants> prepares;
+    SmallVector<Notify, commit::kUsualParticipants> notifications;
+    Finishes finishes;
     std::vector<std::string> alarms;
     bool release_log = false;  // The manager's low-water mark is due to advance.
 

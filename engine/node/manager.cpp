@@ -179,7 +179,7 @@ void Manager::submit(const commit::Event& event, Services called) {
 void Manager::run(Actions&& actions, Services called) {
     if (called == Services::elsewhere && actions.calls_participants())
         return run_elsewhere(std::move(actions));
-    std::vector<Actions::Finish> commits;
+    Actions::Finishes commits;
     Actions spare;
     for (Actions *now = &actions, *next = &spare; !now->empty(); std::swap(now, next)) {
         run_round(*now, *next, commits);
@@ -195,8 +195,7 @@ void Manager::run_elsewhere(Actions&& actions) {
 }
 
 // Adds the actions that follow from the participants' answers to `next`.
-void Manager::run_round(const Actions& actions, Actions& next,
-                        std::vector<Actions::Finish>& commits) {
+void Manager::run_round(const Actions& actions, Actions& next, Actions::Finishes& commits) {
     for (const std::string& text : actions.alarms) reporter_.alarm(text);
     if (actions.release_log) log_.release_if_due();
     // After a failed force, it is unknown what is durable. No outcome is reported then, and the

@@ -190,7 +190,7 @@ class Manager {
     // The caller must not hold the mutex.
     void submit(const commit::Event& event, Services called = Services::in_this_thread);
     void run(Actions&& actions, Services called = Services::in_this_thread);
-    void run_round(const Actions& actions, Actions& next, std::vector<Actions::Finish>& commits);
+    void run_round(const Actions& actions, Actions& next, Actions::Finishes& commits);
     void prepare(const Actions::Prepare& request, Actions& next);
     void report_to_owner(const Actions::Finish& finish);
     void open_gates();

@@ -96,14 +96,12 @@ void EffectRouter::reply(const commit::CallTag& call, commit::ReplyTag reply, Ls
 
 void EffectRouter::ask_vote(const Tid& tid, ServiceId service, uint32_t question, bool early) {
     to_.table.branch(tid).participation_of(service).queued_request = question;
-    actions_.prepares.reserve(commit::kUsualParticipants);
     actions_.prepares.push_back({tid, service, question, early});
 }
 
 void EffectRouter::end(const Tid& tid, ServiceId service, Ending how, Lsn after) {
     actions_.wait_for(after);
     if (how != Ending::begins) to_.table.branch(tid).participation_of(service).is_notified = true;
-    actions_.notifications.reserve(commit::kUsualParticipants);
     actions_.notifications.push_back({tid, service, how});
 }
 
