@@ -43,7 +43,8 @@ struct Uncovered {
 // transaction.
 Uncovered find_uncovered(TransactionTable& table, ServiceId service, std::span<const Tid> open) {
     Uncovered uncovered;
-    for (const auto& [tid, branch] : table.branches()) {
+    for (const Branch& branch : table.branches()) {
+        const Tid& tid = branch.tid;
         if (branch.is_forgotten) continue;
         for (const Participation& part : branch.participations) {
             if (part.service != service) continue;

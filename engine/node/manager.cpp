@@ -86,7 +86,7 @@ Manager::Manager(const NodeOptions& options, Setup setup)
       checkpoints_(mutex_, table_, log_, participants_),
       stepper_({table_, log_, outcomes_, acks_, timers_, admission_, participants_, stats_,
                 executor_, std::move(setup.surroundings.on_handed_over)}) {
-    for (auto& gate : gates_.all()) gate = std::make_shared<Gate>();
+    for (std::shared_ptr<Gate>& gate : gates_.all()) gate = std::make_shared<Gate>();
 }
 
 Result<void> Manager::start() {
@@ -141,7 +141,8 @@ void Manager::open_gates() {
 Manager::~Manager() {
     for (const auto& gate : gates_.all()) gate->close();
     threads_.reset();  // This runs the tasks that are due, while all parts still exist.
-    for (const auto& [tid, branch] : table_.branches()) {
+    for (const Branch& branch : table_.branches()) {
+        const Tid& tid = branch.tid;
         const bool every_transaction_is_destroyed_before_its_node =
             !branch.has_owner || branch.is_adopted;
         CNB_CHECK(every_transaction_is_destroyed_before_its_node, {"transaction", tid.sequence});

@@ -7,7 +7,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <mutex>
-#include <ranges>
 #include <utility>
 
 #include "cinnabar/tid.hpp"
@@ -33,20 +32,22 @@ class Sharded {
     explicit Sharded(const Arguments&... arguments)
         : slots_(make_slots(std::make_index_sequence<kShards>(), arguments...)) {}
 
-    T& of(const Tid& tid) { return slots_[shard_of(tid)].value; }
-    const T& of(const Tid& tid) const { return slots_[shard_of(tid)].value; }
-    auto all() { return std::views::transform(slots_, &Slot::value); }
-    auto all() const { return std::views::transform(slots_, &Slot::value); }
+    T& of(const Tid& tid) { return slots_[shard_of(tid)]; }
+    const T& of(const Tid& tid) const { return slots_[shard_of(tid)]; }
+    // Each element converts to T&.
+    auto& all() { return slots_; }
+    const auto& all() const { return slots_; }
 
   private:
-    struct alignas(kFalseSharingBytes) Slot {
-        T value;
+    struct alignas(kFalseSharingBytes) Slot : T {
+        template <class... Arguments>
+        explicit Slot(const Arguments&... arguments) : T(arguments...) {}
     };
 
     template <size_t... kIndex, class... Arguments>
     static std::array<Slot, kShards> make_slots(std::index_sequence<kIndex...>,
                                                 const Arguments&... arguments) {
-        return {(static_cast<void>(kIndex), Slot{T(arguments...)})...};
+        return {(static_cast<void>(kIndex), Slot(arguments...))...};
     }
 
     std::array<Slot, kShards> slots_;

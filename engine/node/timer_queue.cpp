@@ -41,14 +41,14 @@ std::vector<commit::Event> TimerQueue::take_due(Time scheduled, TransactionTable
     const Time now = executor_.now();
     std::vector<commit::Event> due;
     Time next = Time::max();
-    for (auto& [tid, branch] : table.branches()) {
+    for (Branch& branch : table.branches()) {
         Timers& timers = branch.timers;
         if (timers.deadline_ <= now) {
-            due.emplace_back(commit::DeadlinePassed{tid});
+            due.emplace_back(commit::DeadlinePassed{branch.tid});
             timers.deadline_ = Time::max();
         }
         if (timers.retry_ <= now) {
-            due.emplace_back(commit::RetryDue{tid});
+            due.emplace_back(commit::RetryDue{branch.tid});
             timers.retry_ = Time::max();
         }
         next = std::min({next, timers.deadline_, timers.retry_});

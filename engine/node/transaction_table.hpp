@@ -6,9 +6,10 @@
 // the whole mutex.
 #pragma once
 
-#include <ranges>
+#include <functional>
 #include <unordered_map>
 #include <utility>
+#include <vector>
 
 #include "base/check.hpp"
 #include "node/branch.hpp"
@@ -42,8 +43,11 @@ class TransactionTable {
         return transaction != nullptr && transaction->is_asked(service, request);
     }
 
-    auto branches() {
-        return shards_.all() | std::views::transform(&Shard::branches) | std::views::join;
+    std::vector<std::reference_wrapper<Branch>> branches() {
+        std::vector<std::reference_wrapper<Branch>> all;
+        for (Shard& shard : shards_.all())
+            for (auto& [tid, branch] : shard.branches) all.emplace_back(branch);
+        return all;
     }
     bool has_branch(const Tid& tid) const { return shards_.of(tid).branches.contains(tid); }
     Branch* find_branch(const Tid& tid) { return shards_.of(tid).find(tid); }
