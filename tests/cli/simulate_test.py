@@ -79,5 +79,64 @@ class SimulateCommit(ProgramTest):
         return glob.glob(f"/dev/shm/cinnabar-cluster.{running.pid}.*")
 
 
+class SimulateScale(ProgramTest):
+    FEW = ("simulate", "scale", "--nodes", 10, "--transactions", 100)
+
+    def test_each_combination_has_a_row_with_the_counts_of_the_protocol(self):
+        rows = self.ok_json(*self.FEW, "--participants", "1,4")["results"]
+        keys = ("participants", "force_us", "votes", "decisions")
+        self.assertEqual([tuple(row[key] for key in keys) for row in rows],
+                         [(participants, force, votes, decisions) for participants in (1, 4)
+                          for force in (5000, 100, 0.3) for decisions in ("log", "etcd")
+                          for votes in ("requested", "reply")])
+        for row in rows:
+            count, in_etcd = row["participants"], row["decisions"] == "etcd"
+            each = {"requested": 4, "reply": 2}[row["votes"]]
+            self.assertEqual(row["messages_per_commit"], each * count + 3 * in_etcd, row)
+            self.assertEqual(row["forces_per_commit"], count + 1 - in_etcd, row)
+
+    def test_the_options_set_the_times(self):
+        words = (*self.FEW, "--coordinators", 1, "--participants", 1, "--votes", "requested",
+                 "--force-us", " 7 ", "--round-trip-us", 1000, "--message-us", 20, "--call-us",
+                 300, "--cas-us", 5000, "--etcd-operation-us", 0)
+        in_log, in_etcd = self.ok_json(*words)["results"]
+        self.assertEqual((in_log["commit_p50_us"], in_log["transaction_p50_us"]), (1054, 2354))
+        self.assertEqual(in_etcd["commit_p50_us"], 6047)
+        self.assertRegex(self.ok(*words).decode(), r"log +requested +1054.0 .* 2354.0 ")
+
+    def test_a_seed_gives_one_result(self):
+        first, again, other = (self.ok_json(*self.FEW, "--seed", seed)["results"]
+                               for seed in (7, 7, 8))
+        self.assertEqual(first, again)
+        self.assertNotEqual(first, other)
+
+    def test_a_thousand_nodes(self):
+        small, large = self.ok_json("simulate", "scale", "--nodes", "10,1000", "--force-us", "pmem",
+                                    "--votes", "reply", "--decisions", "log")["results"]
+        self.assertAlmostEqual(large["commits_per_s"] / small["commits_per_s"], 100, delta=5)
+
+    def test_bad_values_are_refused(self):
+        many = ",".join(map(str, range(200)))
+        for words, sentence in (
+                (("--nodes", "10,1001"), "'1001' is not a whole number from 2 to 1000"),
+                (("--nodes", ""), "--nodes: "),
+                (("--nodes", ","), "--nodes: "),
+                (("--force-us", "tape"), "'tape' is neither 'disk' nor 'flash' nor 'pmem' nor a"),
+                (("--round-trip-us", "nan"), "'nan' is not a number of microseconds from 0"),
+                (("--message-us", "-1"), "'-1' is not a number of microseconds"),
+                (("--cas-us", "1ms"), "'1ms' is not a number of microseconds"),
+                (("--call-us", 0), "microseconds from 1 to"),
+                (("--votes", "early"), "'early' is neither 'requested' nor 'reply'"),
+                (("--participants", 10), "--participants 10 must be below --nodes 10"),
+                (("--coordinators", 11), "--coordinators 11 must not be above --nodes 10"),
+                (("--clients", 1000), "lower --clients"),
+                (("--force-us", many, "--message-us", many), "more than 10000 combinations")):
+            done = self.expect(USAGE, "simulate", "scale", *words)
+            self.assertIn(sentence, done.stderr.decode(), words)
+            self.assertEqual(done.stdout, b"")
+        done = self.expect(USAGE, "simulate", "scale", "--participants", 10, "--json")
+        self.assertEqual(json.loads(done.stdout)["error"]["code"], "invalid_argument")
+
+
 if __name__ == "__main__":
     unittest.main()

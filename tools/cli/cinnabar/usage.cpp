@@ -114,8 +114,9 @@ std::optional<std::string> unknown_verb(const CLI::App& program, int argc, char*
 
 // Paths, names and commands may begin or end with white space; other values cannot.
 void trim_values(CLI::App& app) {
-    static const std::set<std::string> kTrimmed = {
-        "ADDRESS", "LINE", "LSN", "MS", "N", "N,...", "NS", "S", "SECONDS", "SIZE", "TID"};
+    static const std::set<std::string> kTrimmed = {"ADDRESS", "LINE", "LSN",   "MS",      "N",
+                                                   "N,...",   "NS",   "S",     "SECONDS", "SIZE",
+                                                   "TID",     "US",   "US,..."};
     for (CLI::Option* option : app.get_options()) {
         const std::string described = option->get_type_name();
         const std::string type = described.substr(0, described.find(':'));

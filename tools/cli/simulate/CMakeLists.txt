@@ -1,5 +1,5 @@
 # The program behind `cinnabar simulate`; it stands beside `cinnabar`, which hands over to it.
-add_executable(cinnabar_simulate_program main.cpp verb_commit.cpp)
+add_executable(cinnabar_simulate_program main.cpp verb_commit.cpp verb_scale.cpp)
 set_target_properties(cinnabar_simulate_program PROPERTIES
     OUTPUT_NAME cinnabar-simulate
     RUNTIME_OUTPUT_DIRECTORY $<TARGET_FILE_DIR:cinnabar_program>)

@@ -14,6 +14,7 @@ int run(int argc, char** argv) {
     program.require_subcommand(1);
     Chosen chosen;
     add_simulate_commit(program, chosen);
+    add_simulate_scale(program, chosen);
     return run_verb(program, chosen, argc, argv);
 }
 

@@ -6,5 +6,6 @@
 namespace cinnabar::tool {
 
 void add_simulate_commit(CLI::App& program, Chosen& chosen);
+void add_simulate_scale(CLI::App& program, Chosen& chosen);
 
 }  // namespace cinnabar::tool
