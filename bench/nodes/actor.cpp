@@ -4,6 +4,7 @@
 
 #include "force/place.hpp"
 #include "nodes/nodes_bench.hpp"
+#include "nodes/waiting.hpp"
 
 namespace cinnabar::bench {
 
@@ -27,13 +28,29 @@ class Actor::Records final : public cinnabar::Service {
     void end(const Tid&, Ending) override {}
 };
 
+class Actor::Reads final : public cinnabar::Service {
+  public:
+    Reads() : Service("reads", ServiceClass::two_phase) {}
+    Result<void> read(const Tid& tid) {
+        return enter(tid).map([](const cinnabar::Work&) {});
+    }
+
+  private:
+    std::optional<Vote> vote(const Question&) override { return Vote::read_only; }
+    void end(const Tid&, Ending) override {}
+};
+
 Actor::Actor(const std::string& folder, NodeId id, std::vector<std::string> peers)
-    : folder_(folder), peers_(std::move(peers)), records_(std::make_unique<Records>()) {
+    : folder_(folder),
+      peers_(std::move(peers)),
+      records_(std::make_unique<Records>()),
+      reads_(std::make_unique<Reads>()) {
     const GrpcOptions calls{
         .peers = peers_,
         .plain_text = true,
         .early_vote = EarlyVote::off,
-        .early_votes = {{"/cinnabar.stage.Stage/WriteAndVote", EarlyVote::always}},
+        .early_votes = {{"/cinnabar.stage.Stage/WriteAndVote", EarlyVote::always},
+                        {"/cinnabar.stage.Stage/ReadAndVote", EarlyVote::always}},
         .peers_only = true};
     if (id.value == 0) {
         node_ = or_throw(GrpcNode::open_without_log({}, calls));
@@ -41,7 +58,7 @@ Actor::Actor(const std::string& folder, NodeId id, std::vector<std::string> peer
         const std::string pool = folder + "/" + text_of(id) + ".pool";
         if (!std::filesystem::exists(pool))
             or_throw(Log::create(pool, {kActorPoolBytes, 256 << 10}));
-        NodeOptions options{.id = id, .services = {records_.get()}};
+        NodeOptions options{.id = id, .services = {records_.get(), reads_.get()}};
         if (is_memory(file_system_of(folder))) options.log.emulate = Emulate::cache_line;
         node_ = or_throw(GrpcNode::open(pool, options, calls));
     }
@@ -76,6 +93,16 @@ grpc::Status Actor::write(const Context& context, Method method, uint32_t below)
     return below == 0 ? grpc::Status::OK : call(0, method, below - 1);
 }
 
+void Actor::write_here(const Tid& tid) {
+    or_throw(records_->write(tid));
+}
+
+grpc::Status Actor::read(const Context& context) {
+    const auto done =
+        node_->current(context).and_then([&](const Tid& tid) { return reads_->read(tid); });
+    return done ? grpc::Status::OK : status_of(done.error());
+}
+
 grpc::Status Actor::Hold(Context* context, const stage::Depth*, stage::Depth*) {
     const auto held = node_->current(*context).and_then(
         [&](const Tid& tid) { return Breadcrumbs(node(), tid).temporary_file(folder_ + "/held"); });
@@ -90,7 +117,15 @@ stage::Counted Actor::count() {
     for (const auto& [type, count] : counters.messages_sent)
         counted.set_messages(counted.messages() + count);
     counted.set_forces(counters.forces);
+    counted.set_cpu_us(now_us(CLOCK_PROCESS_CPUTIME_ID));
     if (counted.open() == 0) or_throw(records_->release());
+    return counted;
+}
+
+stage::Counted Actor::count_at(size_t peer) {
+    grpc::ClientContext context;
+    stage::Counted counted;
+    or_throw(stubs_.at(peer)->Count(&context, {}, &counted));
     return counted;
 }
 

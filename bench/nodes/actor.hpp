@@ -36,9 +36,12 @@ class Actor final : public stage::Stage::Service {
     Stub& peer(size_t number) { return *stubs_.at(number); }
     grpc::Status call(size_t peer, Method method, uint32_t below = 0);
     stage::Counted count();
+    stage::Counted count_at(size_t peer);
+    void write_here(const Tid& tid);
 
   private:
     class Records;
+    class Reads;
     using Context = grpc::ServerContext;
     grpc::Status Empty(Context*, const stage::Depth*, stage::Depth*) override { return {}; }
     grpc::Status Echo(Context* context, const stage::Depth*, stage::Depth*) override {
@@ -51,13 +54,21 @@ class Actor final : public stage::Stage::Service {
     grpc::Status WriteAndVote(Context* context, const stage::Depth* depth, stage::Depth*) override {
         return write(*context, &Stub::WriteAndVote, depth->below());
     }
+    grpc::Status Read(Context* context, const stage::Depth*, stage::Depth*) override {
+        return read(*context);
+    }
+    grpc::Status ReadAndVote(Context* context, const stage::Depth*, stage::Depth*) override {
+        return read(*context);
+    }
     grpc::Status Hold(Context* context, const stage::Depth*, stage::Depth*) override;
     grpc::Status Count(Context*, const stage::Depth*, stage::Counted* counted) override;
     grpc::Status write(const Context& context, Method method, uint32_t below);
+    grpc::Status read(const Context& context);
 
     const std::string folder_;
     const std::vector<std::string> peers_;
     const std::unique_ptr<Records> records_;
+    const std::unique_ptr<Reads> reads_;
     std::unique_ptr<GrpcNode> node_;
     std::vector<std::unique_ptr<Stub>> stubs_;
 };

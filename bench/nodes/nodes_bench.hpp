@@ -20,7 +20,12 @@ struct NodesBenchOptions {
     std::string directory;  // empty: where the most room is, memory first
     bool quick = false;
     uint32_t rounds = 0;  // 0: 9, or 3 if quick
+
+    uint32_t round_count() const { return rounds != 0 ? rounds : quick ? 3 : 9; }
 };
+
+// Chooses a directory with room for so many pools. Errors: as choose_place.
+Result<MediumPlace> place_for_pools(const NodesBenchOptions& options, unsigned pools);
 
 struct NodesRow {
     uint32_t width = 1;  // servers that the owner calls, one after the other
@@ -65,6 +70,10 @@ Result<NodesBenchReport> run_nodes_bench(const NodesBenchOptions& options, Progr
 inline constexpr std::string_view kActorVerb = "bench-actor";
 int actor_main(const std::vector<std::string>& words);
 
+// "median (q1 to q3)"
+std::string with_spread(const Quartiles& q, int digits = 1);
+void print_heading(const Environment& environment, const std::string& medium, uint32_t rounds,
+                   std::ostream& out);
 void print_table(const NodesBenchReport& report, std::ostream& out);
 nlohmann::json to_json(const NodesBenchReport& report);
 

@@ -7,14 +7,14 @@
 
 namespace cinnabar::bench {
 
-namespace {
-
-std::string with_spread(const Quartiles& q, int digits = 1) {
+std::string with_spread(const Quartiles& q, int digits) {
     char text[80];
     std::snprintf(text, sizeof text, "%.*f (%.*f to %.*f)", digits, q.median, digits, q.q1, digits,
                   q.q3);
     return text;
 }
+
+namespace {
 
 const char* votes_of(const NodesRow& row) {
     return row.votes_on_reply ? "on reply" : "asked";
@@ -25,15 +25,19 @@ const char* way_of(const NodesRow& row) {
 
 }  // namespace
 
-void print_table(const NodesBenchReport& report, std::ostream& out) {
-    const Environment& e = report.environment;
+void print_heading(const Environment& environment, const std::string& medium, uint32_t rounds,
+                   std::ostream& out) {
+    const Environment& e = environment;
     out << "cinnabar " << e.version << ", transactions between processes on " << e.cpu
         << ", cores: " << e.cores << "\n"
-        << "logs: " << report.medium << "; plain text over loopback; build: " << e.build_type
-        << "\n"
-        << "medians (quartiles) of " << report.rounds << " rounds; " << static_cast<int>(e.seconds)
-        << " s\n"
-        << "p50, p99: from the last reply until the owner has the outcome; rounds: that time in "
+        << "logs: " << medium << "; plain text over loopback; build: " << e.build_type << "\n"
+        << "medians (quartiles) of " << rounds << " rounds; " << static_cast<int>(e.seconds)
+        << " s\n";
+}
+
+void print_table(const NodesBenchReport& report, std::ostream& out) {
+    print_heading(report.environment, report.medium, report.rounds, out);
+    out << "p50, p99: from the last reply until the owner has the outcome; rounds: that time in "
            "parallel\n"
         << "empty calls to as many servers; messages and forces: counted at all nodes / budget;\n"
         << "tree: messages are relayed along the calls, and each counts once\n\n"

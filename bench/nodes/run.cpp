@@ -1,7 +1,6 @@
 // The run of the benchmark between processes.
 #include <algorithm>
 #include <deque>
-#include <thread>
 
 #include "force/environment.hpp"
 #include "force/place.hpp"
@@ -9,6 +8,7 @@
 #include "nodes/actor.hpp"
 #include "nodes/nodes_bench.hpp"
 #include "nodes/process.hpp"
+#include "nodes/waiting.hpp"
 
 namespace cinnabar::bench {
 
@@ -18,12 +18,6 @@ constexpr uint32_t kServers = 8, kDepthMax = 4;
 constexpr size_t kTagBytes = 76;  // between nodes without a log
 constexpr const char* kSteps[] = {"send prepare", "sent prepare", "force",
                                   "forced",       "send ended",   "sent ended"};
-
-double now_us(clockid_t clock = CLOCK_MONOTONIC) {
-    timespec time = {};
-    ::clock_gettime(clock, &time);
-    return static_cast<double>(time.tv_sec) * 1e6 + static_cast<double>(time.tv_nsec) / 1e3;
-}
 
 std::vector<NodesRow> rows_of(bool quick) {
     std::vector<NodesRow> rows;
@@ -137,11 +131,12 @@ class NodesRun {
         for (uint32_t round = 0; round < rounds_; ++round) {
             const ActorProcess client(client_words("hold", 0));
             client.line();
-            wait_until(
-                [&] { return std::distance(std::filesystem::directory_iterator(held), {}) == 2; });
+            wait_until(stop_, [&] {
+                return std::distance(std::filesystem::directory_iterator(held), {}) == 2;
+            });
             const double killed = now_us();
             client.kill();
-            wait_until([&] { return std::filesystem::is_empty(held); });
+            wait_until(stop_, [&] { return std::filesystem::is_empty(held); });
             times.push_back((now_us() - killed) / 1000);
         }
         return quartiles(times);
@@ -159,32 +154,13 @@ class NodesRun {
         return times;
     }
 
-    template <class Condition>
-    void wait_until(const Condition& is_so) const {
-        for (const double began = now_us(); or_throw(stop_.go_on()), !is_so();) {
-            if (now_us() - began > 30e6)
-                throw Error{Errc::failed, "the nodes did not become idle", {}, {}};
-            std::this_thread::sleep_for(std::chrono::microseconds(200));
-        }
-    }
-
     // Waits until the owners and so many servers have no transaction, and adds up their counts.
     stage::Counted settle(uint32_t servers) {
         stage::Counted sum;
-        const auto add = [&](const auto& count) {
-            stage::Counted one;
-            wait_until([&] { return (one = count()).open() == 0; });
-            sum.set_messages(sum.messages() + one.messages());
-            sum.set_forces(sum.forces() + one.forces());
-        };
-        for (Actor* owner : {&*owner_, &*far_owner_}) add([&] { return owner->count(); });
+        for (Actor* owner : {&*owner_, &*far_owner_})
+            add_when_idle(stop_, sum, [&] { return owner->count(); });
         for (uint32_t server = 0; server < servers; ++server)
-            add([&] {
-                grpc::ClientContext context;
-                stage::Counted one;
-                or_throw(owner_->peer(server).Count(&context, {}, &one));
-                return one;
-            });
+            add_when_idle(stop_, sum, [&] { return owner_->count_at(server); });
         return sum;
     }
 
@@ -235,10 +211,8 @@ NodesBenchReport measure_all(const NodesBenchOptions& options, const StopBySigna
     const double began = now_us();
     NodesBenchReport report;
     report.environment = find_environment(Clock::calibrated());
-    report.rounds = options.rounds != 0 ? options.rounds : options.quick ? 3 : 9;
-    const MediumPlace place = or_throw(choose_place(
-        options.directory.empty() ? usual_directories() : std::vector{options.directory},
-        kServers + 3, {kActorPoolBytes, kActorPoolBytes, true, 0, ""}));
+    report.rounds = options.round_count();
+    const MediumPlace place = or_throw(place_for_pools(options, kServers + 3));
     const auto scratch = or_throw(ScratchDirectory::make(place.directory));
     NodesRun run(scratch.path(), report.rounds, options.quick ? 50 : 200, stop);
     note_medium(report.environment, place, Emulate::cache_line, run.medium());
@@ -261,15 +235,15 @@ NodesBenchReport measure_all(const NodesBenchOptions& options, const StopBySigna
 
 }  // namespace
 
+Result<MediumPlace> place_for_pools(const NodesBenchOptions& options, unsigned pools) {
+    return choose_place(
+        options.directory.empty() ? usual_directories() : std::vector{options.directory}, pools,
+        {kActorPoolBytes, kActorPoolBytes, true, 0, ""});
+}
+
 Result<NodesBenchReport> run_nodes_bench(const NodesBenchOptions& options, Progress& progress) {
-    const StopBySignal stop;
-    try {
-        return measure_all(options, stop, progress);
-    } catch (const Error& error) {  // a terminal's signal ends the servers, too
-        return fail(stop.go_on() ? error : stop.go_on().error());
-    } catch (const std::filesystem::filesystem_error& error) {
-        return fail(Errc::io, error.what());
-    }
+    return run_until_signal(
+        [&](const StopBySignal& stop) { return measure_all(options, stop, progress); });
 }
 
 }  // namespace cinnabar::bench

@@ -163,5 +163,34 @@ class BenchTest(ProgramTest):
         self.ok(*bench, "--area", done.stderr.split()[-1].decode())
 
 
+@unittest.skipUnless(os.path.exists(PROGRAM + "-node"), "built without gRPC")
+class BenchUnderLoad(ProgramTest):
+    WORDS = ("bench", "commit", "--processes", "--quick", "--rounds", 1)
+
+    def test_concurrent_clients(self):
+        path = os.path.join(self.folder, "results")
+        table = self.ok(*self.WORDS, "--clients", 4, "--directory", self.folder, "--json", path)
+        self.assertRegex(table.decode(), r"(?m)^ +4 +2 reply +log .* 4 +3$")
+        self.assertEqual(os.listdir(self.folder), ["results"])
+        with open(path, encoding="utf-8") as file:
+            report = json.load(file)
+        rows = report["results"]
+        self.assertEqual([(row["clients"], row["participants"], row["votes"]) for row in rows],
+                         [(clients, servers, votes) for clients in (1, 4) for servers in (1, 2)
+                          for votes in ("requested", "reply")])
+        for row in rows:
+            # On a stalled machine a message may be sent again.
+            each = {"requested": 4, "reply": 2}[row["votes"]]
+            self.assertGreaterEqual(row["messages_per_commit"], each * row["participants"], row)
+            self.assertEqual(row["forces_per_commit"], row["participants"] + 1, row)
+            self.assertGreater(row["ratio_to_plain_calls"]["median"], 0)
+        self.assertEqual([times["clients"] for times in report["processor_times"]], [1, 4])
+
+    def test_numbers_of_clients_that_cannot_be(self):
+        for word in ("0", "16,257", "x"):
+            done = self.expect(USAGE, *self.WORDS, "--clients", word)
+            self.assertRegex(done.stderr, rb"--clients: .* is not a whole number from 1 to 256")
+
+
 if __name__ == "__main__":
     unittest.main()

@@ -3,6 +3,7 @@
 #include <memory>
 
 #include "node_verbs.hpp"
+#include "nodes/load.hpp"
 #include "nodes/nodes_bench.hpp"
 #include "option_checks.hpp"
 #include "output.hpp"
@@ -15,14 +16,22 @@ namespace {
 
 struct BenchProcesses {
     bench::NodesBenchOptions options;
+    bench::LoadOptions load;
     std::string json_file;
 
     ExitCode run() const {
+        if (load.clients.empty())
+            return report_on([&](auto& progress) { return run_nodes_bench(options, progress); });
+        return report_on([&](auto& progress) { return run_load_bench(options, load, progress); });
+    }
+
+    template <class Measure>
+    ExitCode report_on(const Measure& measure) const {
         const bool json = json_file == "-";
         if (auto ok = check_results(json_file); !ok) return end_with(ok.error(), false);
         const auto report = [&] {
             bench::TerminalProgress progress;
-            return bench::run_nodes_bench(options, progress);
+            return measure(progress);
         }();
         if (!report) return end_with(report.error(), json);
         if (!json) bench::print_table(*report, std::cout);
@@ -50,6 +59,12 @@ void add_bench_processes(CLI::App& program, Chosen& chosen) {
                     "Measurement rounds per row, and kills of each kind [9]")
         ->check(number_between(1, 1000))
         ->type_name("N");
+    app->add_option("--clients", verb->load.clients,
+                    "Measure instead the rate with so many concurrent clients, and with one, "
+                    "beside the same calls without transactions")
+        ->delimiter(',')
+        ->check(number_between(1, bench::kClientsMax))
+        ->type_name("N,...");
     add_results_option(*app, verb->json_file);
     run_when_chosen(*app, chosen, [verb] { return verb->run(); });
 }

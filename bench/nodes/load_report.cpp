@@ -1,0 +1,89 @@
+// The report of the benchmark under load: table and JSON.
+#include <cstdio>
+#include <nlohmann/json.hpp>
+#include <ostream>
+
+#include "nodes/load.hpp"
+
+namespace cinnabar::bench {
+
+namespace {
+
+// These are the words of `cinnabar simulate scale`.
+const char* votes_word(const LoadRow& row) {
+    return row.votes_on_reply ? "reply" : "requested";
+}
+const char* decisions_word(const LoadRow& row) {
+    return row.uses_etcd ? "etcd" : "log";
+}
+
+void print_rows(const LoadReport& report, std::ostream& out) {
+    out << "p50: from the last reply until the client has the outcome; of plain calls: the rate "
+           "over\nthat of as many empty calls without transactions; CPU, messages and forces: at "
+           "all\nnodes, for each commit\n\n"
+        << "clients servers votes     decisions   p50 us commits/s      of plain calls  CPU us "
+           "messages "
+           "forces\n";
+    char line[200];
+    for (const LoadRow& row : report.rows) {
+        std::snprintf(line, sizeof line, "%7u %7u %-9s %-9s %8.0f %9.0f %19s %7.0f %8.5g %6.5g\n",
+                      row.clients, row.servers, votes_word(row), decisions_word(row),
+                      row.commit_p50_us.median, row.commits_per_s.median,
+                      with_spread(row.ratio_to_plain_calls, 2).c_str(), row.cpu_us.median,
+                      row.messages, row.forces);
+        out << line;
+    }
+}
+
+void print_primitives(const LoadReport& report, std::ostream& out) {
+    out << "\na local commit with one force: " << with_spread(report.force_us) << " us\n"
+        << "a message and its answer: " << with_spread(report.round_trip_us) << " us\n\n"
+        << "us of CPU at both ends\n"
+        << "clients              plain call  call in a transaction                message\n";
+    char line[200];
+    for (const ProcessorTimes& times : report.processor_times) {
+        std::snprintf(line, sizeof line, "%7u %23s %22s %22s\n", times.clients,
+                      with_spread(times.plain_call_us, 0).c_str(),
+                      with_spread(times.call_us, 0).c_str(),
+                      with_spread(times.message_us, 0).c_str());
+        out << line;
+    }
+}
+
+}  // namespace
+
+void print_table(const LoadReport& report, std::ostream& out) {
+    print_heading(report.environment, report.medium, report.rounds, out);
+    print_rows(report, out);
+    print_primitives(report, out);
+}
+
+nlohmann::json to_json(const LoadReport& report) {
+    nlohmann::json results, processor_times;
+    for (const LoadRow& row : report.rows)
+        results.push_back({{"clients", row.clients},
+                           {"participants", row.servers},
+                           {"votes", votes_word(row)},
+                           {"decisions", decisions_word(row)},
+                           {"commit_p50_us", to_json(row.commit_p50_us)},
+                           {"commits_per_s", to_json(row.commits_per_s)},
+                           {"ratio_to_plain_calls", to_json(row.ratio_to_plain_calls)},
+                           {"cpu_us_per_commit", to_json(row.cpu_us)},
+                           {"messages_per_commit", row.messages},
+                           {"forces_per_commit", row.forces}});
+    for (const ProcessorTimes& times : report.processor_times)
+        processor_times.push_back({{"clients", times.clients},
+                                   {"plain_call_cpu_us", to_json(times.plain_call_us)},
+                                   {"call_cpu_us", to_json(times.call_us)},
+                                   {"message_cpu_us", to_json(times.message_us)}});
+    return {{"schema", 1},
+            {"environment", to_json(report.environment)},
+            {"medium", report.medium},
+            {"rounds", report.rounds},
+            {"results", results},
+            {"processor_times", processor_times},
+            {"force_us", to_json(report.force_us)},
+            {"message_round_trip_us", to_json(report.round_trip_us)}};
+}
+
+}  // namespace cinnabar::bench
