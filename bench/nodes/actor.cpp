@@ -1,5 +1,8 @@
 #include "nodes/actor.hpp"
 
+#include <sys/prctl.h>
+
+#include <csignal>
 #include <cstdio>
 
 #include "force/place.hpp"
@@ -40,7 +43,8 @@ class Actor::Reads final : public cinnabar::Service {
     void end(const Tid&, Ending) override {}
 };
 
-Actor::Actor(const std::string& folder, NodeId id, std::vector<std::string> peers)
+Actor::Actor(const std::string& folder, NodeId id, std::vector<std::string> peers,
+             const std::optional<EtcdOptions>& etcd)
     : folder_(folder),
       peers_(std::move(peers)),
       records_(std::make_unique<Records>()),
@@ -51,7 +55,8 @@ Actor::Actor(const std::string& folder, NodeId id, std::vector<std::string> peer
         .early_vote = EarlyVote::off,
         .early_votes = {{"/cinnabar.stage.Stage/WriteAndVote", EarlyVote::always},
                         {"/cinnabar.stage.Stage/ReadAndVote", EarlyVote::always}},
-        .peers_only = true};
+        .peers_only = true,
+        .etcd = etcd};
     if (id.value == 0) {
         node_ = or_throw(GrpcNode::open_without_log({}, calls));
     } else {
@@ -134,19 +139,28 @@ grpc::Status Actor::Count(Context*, const stage::Depth*, stage::Counted* counted
     return grpc::Status::OK;
 }
 
-// ROLE FOLDER NODE PEER...: plays its role, says a line, and lives until its input ends.
-int actor_main(const std::vector<std::string>& words) try {
+// [etcd ENDPOINT PREFIX] ROLE FOLDER NODE PEER...: plays its role, says a line, and lives until its
+// input ends.
+int actor_main(std::vector<std::string> words) try {
+    std::optional<EtcdOptions> etcd;
+    if (words.size() > 3 && words[0] == "etcd") {
+        etcd = EtcdOptions{.endpoints = {words[1]}, .prefix = words[2]};
+        words.erase(words.begin(), words.begin() + 3);
+    }
     if (words.size() < 3) return 1;
     std::setvbuf(stdout, nullptr, _IOLBF, 0);
+    ::prctl(PR_SET_PDEATHSIG, SIGKILL);  // A stopped process would not see its input end.
     const std::string& role = words[0];
-    Actor actor(words[1], parse_node(words[2]).value_or(NodeId{}),
-                {words.begin() + 3, words.end()});
+    Actor actor(words[1], parse_node(words[2]).value_or(NodeId{}), {words.begin() + 3, words.end()},
+                etcd);
     if (role != "restart") actor.wait_for_peers();
     std::optional<Transaction> transaction;
-    if (role == "commit" || role == "hold") {
+    if (role == "commit" || role == "hold" || role == "prepare") {
+        const Method method = role == "hold"      ? &Stub::Hold
+                              : role == "prepare" ? &Stub::WriteAndVote
+                                                  : &Stub::Write;
         const Attachment attached(transaction.emplace(actor.node().begin()).tid());
-        for (size_t peer = 0; peer + 3 < words.size(); ++peer)
-            or_throw(actor.call(peer, role == "hold" ? &Stub::Hold : &Stub::Write));
+        for (size_t peer = 0; peer + 3 < words.size(); ++peer) or_throw(actor.call(peer, method));
         if (role == "commit") or_throw(transaction->commit());
     }
     std::puts(role == "serve" ? actor.serve().c_str() : "done");

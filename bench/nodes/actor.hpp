@@ -3,6 +3,7 @@
 #pragma once
 
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -27,7 +28,8 @@ using Method = grpc::Status (Stub::*)(grpc::ClientContext*, const stage::Depth&,
 class Actor final : public stage::Stage::Service {
   public:
     // Its pool is in the folder, and is made if need be. Node 0: it has none.
-    Actor(const std::string& folder, NodeId id, std::vector<std::string> peers);
+    Actor(const std::string& folder, NodeId id, std::vector<std::string> peers,
+          const std::optional<EtcdOptions>& etcd = {});
     ~Actor() override;
 
     std::string serve();  // says where

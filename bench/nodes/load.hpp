@@ -1,4 +1,5 @@
-// Transactions between processes under load: `cinnabar bench commit --processes --clients`.
+// Transactions between processes under load: `cinnabar bench commit --processes` with `--clients`
+// or `--etcd`.
 //
 // The clients are threads of this process, whose node coordinates. Each client calls the servers
 // one after the other, commits, and begins again. Each round runs every workload once, and ratios
@@ -7,6 +8,7 @@
 
 #include <cstdint>
 #include <iosfwd>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -18,6 +20,7 @@ inline constexpr uint32_t kClientsMax = 256;
 
 struct LoadOptions {
     std::vector<uint32_t> clients;  // One client is always measured too.
+    std::string etcd;  // If it is not empty, each row is also measured with this endpoint.
 };
 
 struct LoadRow {
@@ -30,6 +33,17 @@ struct LoadRow {
     Quartiles ratio_to_plain_calls = {};  // of the rate, to as many empty calls without a tag
     Quartiles cpu_us = {};                // of all nodes, for each commit
     double messages = 0, forces = 0;      // for each commit
+    // With etcd: what p50 is above that of the same row with the log, and the rate. Their unit is
+    // one bare compare-and-set at a time.
+    Quartiles added_in_cas = {};
+    Quartiles ratio_to_cas_rate = {};
+};
+
+struct EtcdTimes {
+    Quartiles cas_us;        // One request that creates one key if it does not exist.
+    Quartiles operation_us;  // What each further key adds to that request.
+    // From the signal to a coordinator until its two prepared servers have finished.
+    Quartiles blocked_after_kill_ms, blocked_after_stop_ms;
 };
 
 // Processor times at both ends together. They fall under load, because fewer threads are woken.
@@ -49,9 +63,11 @@ struct LoadReport {
     std::vector<ProcessorTimes> processor_times;
     Quartiles force_us;       // The commit of a local transaction with one record.
     Quartiles round_trip_us;  // From `prepare` to a `read_only` vote, with one client.
+    std::optional<EtcdTimes> etcd;
 };
 
-// As run_nodes_bench.
+// As run_nodes_bench. Its keys in etcd are gone at return too. Errors: also those of GrpcNode::open
+// with etcd.
 Result<LoadReport> run_load_bench(const NodesBenchOptions& options, const LoadOptions& load,
                                   Progress& progress);
 

@@ -20,7 +20,7 @@ const char* decisions_word(const LoadRow& row) {
 void print_rows(const LoadReport& report, std::ostream& out) {
     out << "p50: from the last reply until the client has the outcome; of plain calls: the rate "
            "over\nthat of as many empty calls without transactions; CPU, messages and forces: at "
-           "all\nnodes, for each commit\n\n"
+           "all\nnodes, for each commit, without etcd's own\n\n"
         << "clients servers votes     decisions   p50 us commits/s      of plain calls  CPU us "
            "messages "
            "forces\n";
@@ -50,18 +50,25 @@ void print_primitives(const LoadReport& report, std::ostream& out) {
     }
 }
 
-}  // namespace
-
-void print_table(const LoadReport& report, std::ostream& out) {
-    print_heading(report.environment, report.medium, report.rounds, out);
-    print_rows(report, out);
-    print_primitives(report, out);
+void print_etcd(const LoadReport& report, const EtcdTimes& etcd, std::ostream& out) {
+    out << "\none bare compare-and-set (CAS) in etcd: " << with_spread(etcd.cas_us, 0)
+        << " us;\neach further key in its request: " << with_spread(etcd.operation_us) << " us\n"
+        << "two prepared servers are blocked after SIGKILL of the coordinator: "
+        << with_spread(etcd.blocked_after_kill_ms)
+        << " ms;\nafter SIGSTOP: " << with_spread(etcd.blocked_after_stop_ms, 0) << " ms\n\n"
+        << "clients servers votes      p50 above the log, in CAS  commits in the time of a CAS\n";
+    char line[200];
+    for (const LoadRow& row : report.rows) {
+        if (!row.uses_etcd) continue;
+        std::snprintf(line, sizeof line, "%7u %7u %-9s %26s %29s\n", row.clients, row.servers,
+                      votes_word(row), with_spread(row.added_in_cas, 2).c_str(),
+                      with_spread(row.ratio_to_cas_rate, 2).c_str());
+        out << line;
+    }
 }
 
-nlohmann::json to_json(const LoadReport& report) {
-    nlohmann::json results, processor_times;
-    for (const LoadRow& row : report.rows)
-        results.push_back({{"clients", row.clients},
+nlohmann::json json_of(const LoadRow& row) {
+    nlohmann::json json = {{"clients", row.clients},
                            {"participants", row.servers},
                            {"votes", votes_word(row)},
                            {"decisions", decisions_word(row)},
@@ -70,7 +77,33 @@ nlohmann::json to_json(const LoadReport& report) {
                            {"ratio_to_plain_calls", to_json(row.ratio_to_plain_calls)},
                            {"cpu_us_per_commit", to_json(row.cpu_us)},
                            {"messages_per_commit", row.messages},
-                           {"forces_per_commit", row.forces}});
+                           {"forces_per_commit", row.forces}};
+    if (row.uses_etcd) {
+        json["added_latency_in_cas"] = to_json(row.added_in_cas);
+        json["ratio_to_cas_rate"] = to_json(row.ratio_to_cas_rate);
+    }
+    return json;
+}
+
+nlohmann::json json_of(const EtcdTimes& etcd) {
+    return {{"cas_us", to_json(etcd.cas_us)},
+            {"operation_us", to_json(etcd.operation_us)},
+            {"blocked_after_kill_ms", to_json(etcd.blocked_after_kill_ms)},
+            {"blocked_after_stop_ms", to_json(etcd.blocked_after_stop_ms)}};
+}
+
+}  // namespace
+
+void print_table(const LoadReport& report, std::ostream& out) {
+    print_heading(report.environment, report.medium, report.rounds, out);
+    print_rows(report, out);
+    print_primitives(report, out);
+    if (report.etcd) print_etcd(report, *report.etcd, out);
+}
+
+nlohmann::json to_json(const LoadReport& report) {
+    nlohmann::json results, processor_times;
+    for (const LoadRow& row : report.rows) results.push_back(json_of(row));
     for (const ProcessorTimes& times : report.processor_times)
         processor_times.push_back({{"clients", times.clients},
                                    {"plain_call_cpu_us", to_json(times.plain_call_us)},
@@ -83,7 +116,8 @@ nlohmann::json to_json(const LoadReport& report) {
             {"results", results},
             {"processor_times", processor_times},
             {"force_us", to_json(report.force_us)},
-            {"message_round_trip_us", to_json(report.round_trip_us)}};
+            {"message_round_trip_us", to_json(report.round_trip_us)},
+            {"etcd", report.etcd ? json_of(*report.etcd) : nlohmann::json()}};
 }
 
 }  // namespace cinnabar::bench

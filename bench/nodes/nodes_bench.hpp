@@ -68,7 +68,7 @@ struct NodesBenchReport {
 // process has failed).
 Result<NodesBenchReport> run_nodes_bench(const NodesBenchOptions& options, Progress& progress);
 inline constexpr std::string_view kActorVerb = "bench-actor";
-int actor_main(const std::vector<std::string>& words);
+int actor_main(std::vector<std::string> words);
 
 // "median (q1 to q3)"
 std::string with_spread(const Quartiles& q, int digits = 1);

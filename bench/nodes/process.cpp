@@ -53,8 +53,8 @@ ActorProcess::~ActorProcess() {
     ::close(socket_);
 }
 
-void ActorProcess::kill() const {
-    ::kill(pid_, SIGKILL);
+void ActorProcess::kill(int signal) const {
+    ::kill(pid_, signal);
 }
 
 // False: it has ended.

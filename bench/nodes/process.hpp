@@ -2,6 +2,7 @@
 // itself if this process dies. Throws Error.
 #pragma once
 
+#include <csignal>
 #include <string>
 #include <vector>
 
@@ -16,7 +17,7 @@ class ActorProcess {
     ~ActorProcess();
 
     std::string line() const;
-    void kill() const;
+    void kill(int signal = SIGKILL) const;
     // Until SIGKILL has ended it.
     void wait_for_death() const;
 

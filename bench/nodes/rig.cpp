@@ -7,13 +7,34 @@
 
 namespace cinnabar::bench {
 
-Rig::Rig(const std::string& folder, const StopBySignal& stop) : stop_(stop) {
-    for (uint32_t id = 1; id <= kServerCount; ++id) {
-        const std::vector<std::string> words = {"serve", folder, std::to_string(id)};
-        addresses_.push_back(servers_.emplace_back(words).line());
-    }
-    owner_.emplace(folder, NodeId{kServerCount + 1}, addresses_);
+Rig::Rig(std::string folder, std::optional<EtcdOptions> etcd, const StopBySignal& stop)
+    : folder_(std::move(folder)), etcd_(std::move(etcd)), stop_(stop) {
+    std::filesystem::create_directory(folder_);
+    for (uint32_t id = 1; id <= kServerCount; ++id)
+        addresses_.push_back(servers_.emplace_back(words_of("serve", id)).line());
+    owner_.emplace(folder_, NodeId{last_id_}, addresses_, etcd_);
     owner_->wait_for_peers();
+}
+
+std::vector<std::string> Rig::words_of(const char* role, uint32_t id) const {
+    std::vector<std::string> words;
+    if (etcd_) words = {"etcd", etcd_->endpoints.front(), etcd_->prefix};
+    words.insert(words.end(), {role, folder_, std::to_string(id)});
+    return words;
+}
+
+double Rig::blocked_ms(int signal) {
+    std::vector<std::string> words = words_of("prepare", ++last_id_);
+    words.insert(words.end(), {addresses_[0], addresses_[1]});
+    const ActorProcess coordinator(words);
+    coordinator.line();
+    std::filesystem::remove(folder_ + "/" + std::to_string(last_id_) + ".pool");
+    if (owner_->count_at(0).open() != 1 || owner_->count_at(1).open() != 1)
+        throw Error{Errc::failed, "the servers gave up on a coordinator that was alive", {}, {}};
+    const double began = now_us();
+    coordinator.kill(signal);
+    settle(2);
+    return (now_us() - began) / 1000;
 }
 
 Sample Rig::run(const Workload& workload, uint32_t clients, uint32_t operations) {

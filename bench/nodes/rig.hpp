@@ -29,21 +29,29 @@ class Rig {
   public:
     static constexpr uint32_t kServerCount = 4;
 
-    Rig(const std::string& folder, const StopBySignal& stop);
+    // Creates the folder for its pools. With `etcd`, all its nodes decide there.
+    Rig(std::string folder, std::optional<EtcdOptions> etcd, const StopBySignal& stop);
 
     const MediumInfo& medium() { return owner_->node().log()->medium(); }
     // Each client is a thread that runs so many operations. The nodes are idle at return.
     Sample run(const Workload& workload, uint32_t clients, uint32_t operations);
+    // Another coordinator has two servers prepare, and gets this signal. Returns the time until
+    // both servers have finished the transaction. It needs etcd.
+    double blocked_ms(int signal);
 
   private:
     // Returns the time of the commit.
     double operate(const Workload& workload);
     stage::Counted settle(uint32_t servers);
+    std::vector<std::string> words_of(const char* role, uint32_t id) const;
 
+    const std::string folder_;
+    const std::optional<EtcdOptions> etcd_;
     const StopBySignal& stop_;
     std::deque<ActorProcess> servers_;
     std::vector<std::string> addresses_;
     std::optional<Actor> owner_;
+    uint32_t last_id_ = kServerCount + 1;
 };
 
 }  // namespace cinnabar::bench

@@ -12,11 +12,7 @@
 
 namespace cinnabar::bench {
 
-inline double now_us(clockid_t clock = CLOCK_MONOTONIC) {
-    timespec time = {};
-    ::clock_gettime(clock, &time);
-    return static_cast<double>(time.tv_sec) * 1e6 + static_cast<double>(time.tv_nsec) / 1e3;
-}
+double now_us(clockid_t clock = CLOCK_MONOTONIC);
 
 template <class Condition>
 void wait_until(const StopBySignal& stop, const Condition& is_so) {

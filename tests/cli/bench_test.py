@@ -2,7 +2,10 @@
 import glob
 import json
 import os
+import random
+import shutil
 import signal
+import socket
 import subprocess
 import time
 import unittest
@@ -11,6 +14,7 @@ from program import IO, OK, PROGRAM, USAGE, ProgramTest
 
 FORCE = ["bench", "force", "--rounds", "1", "--slice-ms", "2", "--record-bytes", "256",
          "--area", "16M"]
+SCALE = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../bench/nodes/scale.py")
 
 
 def processes_that_map(folder, name):
@@ -190,6 +194,88 @@ class BenchUnderLoad(ProgramTest):
         for word in ("0", "16,257", "x"):
             done = self.expect(USAGE, *self.WORDS, "--clients", word)
             self.assertRegex(done.stderr, rb"--clients: .* is not a whole number from 1 to 256")
+
+    def test_the_comparison_simulates_from_the_primitives_and_not_from_the_result(self):
+        def compare(rate):
+            times = {"clients": 1, "call_cpu_us": {"median": 200}, "message_cpu_us": {"median": 50}}
+            row = {"clients": 1, "participants": 1, "votes": "requested", "decisions": "log",
+                   "commits_per_s": {"median": rate}, "commit_p50_us": {"median": 400},
+                   "cpu_us_per_commit": {"median": 400}}
+            path = os.path.join(self.folder, "report")
+            with open(path, "w", encoding="utf-8") as file:
+                json.dump({"medium": "", "environment": {"cores": 8}, "force_us": {"median": 0},
+                           "message_round_trip_us": {"median": 400}, "processor_times": [times],
+                           "results": [row]}, file)
+            done = subprocess.run([SCALE, PROGRAM, "compare", path], capture_output=True, text=True)
+            self.assertEqual(done.stderr, "")
+            return done.returncode, done.stdout.splitlines()[3].split()[4:]
+
+        # The network takes 300 us, so a call takes 500 us and a commit 400 us.
+        self.assertEqual(compare(1000), (0, ["1000", "1111", "+11%", "400", "400", "+0%"]))
+        self.assertEqual(compare(2000), (8, ["2000", "1111", "-44%", "400", "400", "+0%"]))
+
+    def start_etcd(self):
+        """Returns its address. It holds keys that are sorted around those of the benchmark."""
+        if not shutil.which("etcd"):
+            self.skipTest("etcd is not installed")
+        host = "127." + ".".join(str(random.randint(1, 254)) for _ in range(3))
+        self.etcd, peer = f"http://{host}:23791", f"http://{host}:23801"
+        server = self.enterContext(subprocess.Popen(
+            ["setpriv", "--pdeathsig=KILL", "env", "-i", "ETCD_UNSUPPORTED_ARCH=arm64", "etcd",
+             f"--data-dir={self.folder}/etcd", f"--listen-client-urls={self.etcd}",
+             f"--advertise-client-urls={self.etcd}", f"--listen-peer-urls={peer}",
+             f"--initial-advertise-peer-urls={peer}", f"--initial-cluster=default={peer}"],
+            stderr=subprocess.DEVNULL))
+        self.addCleanup(server.kill)
+        for key in ("cinnabar-bench-", "cinnabar-bench-g/node/1", "cinnabar/register"):
+            self.etcdctl("put", key, "precious")
+        return self.etcd
+
+    def etcdctl(self, *words):
+        return json.loads(subprocess.run(
+            ["env", "-i", "etcdctl", f"--endpoints={self.etcd}", "--dial-timeout=60s",
+             "--command-timeout=60s", "--write-out=json", *words],
+            capture_output=True, check=True).stdout)
+
+    def stored(self):
+        return self.etcdctl("get", "--prefix", "")["kvs"]
+
+    def test_decisions_in_etcd_leave_no_key_and_touch_no_other(self):
+        address, before = self.start_etcd(), self.stored()
+        report = self.ok_json(*self.WORDS, "--etcd", address, "--directory", self.folder)
+        self.assertEqual(self.stored(), before)
+        self.assertEqual(os.listdir(self.folder), ["etcd"])
+        rows = [row for row in report["results"] if row["decisions"] == "etcd"]
+        self.assertEqual((len(rows), len(report["results"])), (4, 8))
+        for row in rows:  # The coordinator does not force its log.
+            self.assertEqual(row["forces_per_commit"], row["participants"], row)
+            self.assertGreater(row["ratio_to_cas_rate"]["median"], 0)
+        for key in ("cas_us", "blocked_after_kill_ms", "blocked_after_stop_ms"):
+            self.assertGreater(report["etcd"][key]["median"], 0)
+
+    def test_an_interrupted_run_leaves_no_key(self):
+        address, before = self.start_etcd(), self.stored()
+        with subprocess.Popen([PROGRAM, "bench", "commit", "--processes", "--rounds=1000", "--etcd",
+                               address, "--directory", self.folder],
+                              stderr=subprocess.PIPE) as running:
+            self.addCleanup(running.kill)
+            while len(self.stored()) < len(before) + 7:  # the register, five nodes, and one more
+                self.assertIsNone(running.poll())
+            running.send_signal(signal.SIGINT)
+            self.assertIn(b"signal", running.stderr.read())
+        self.assertEqual(self.stored(), before)
+        self.assertEqual(os.listdir(self.folder), ["etcd"])
+
+    def test_an_etcd_that_cannot_be_used(self):
+        words = (*self.WORDS, "--directory", self.folder, "--etcd")
+        self.assertIn(b"--etcd: must not be empty", self.expect(USAGE, *words, "").stderr)
+        self.assertIn(b"--etcd takes host:port", self.expect(USAGE, *words, "127.0.0.1:x").stderr)
+        with socket.socket() as closed:  # It holds a port, and does not listen.
+            closed.bind(("127.0.0.1", 0))
+            address = "%s:%d" % closed.getsockname()
+            self.assertIn(f"etcd at {address} is unavailable".encode(),
+                          self.expect(IO, *words, address).stderr)
+        self.assertEqual(os.listdir(self.folder), [])
 
 
 if __name__ == "__main__":

@@ -113,7 +113,7 @@ def kind_of(name, text):
         return "python"
     if text.startswith("#!"):
         return "shell"
-    if suffix in (".md", ".txt") and not name.endswith("CMakeLists.txt"):
+    if suffix in (".md", ".svg", ".txt") and not name.endswith("CMakeLists.txt"):
         return "text"
     return "other"
 

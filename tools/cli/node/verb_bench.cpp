@@ -20,7 +20,7 @@ struct BenchProcesses {
     std::string json_file;
 
     ExitCode run() const {
-        if (load.clients.empty())
+        if (load.clients.empty() && load.etcd.empty())
             return report_on([&](auto& progress) { return run_nodes_bench(options, progress); });
         return report_on([&](auto& progress) { return run_load_bench(options, load, progress); });
     }
@@ -65,6 +65,11 @@ void add_bench_processes(CLI::App& program, Chosen& chosen) {
         ->delimiter(',')
         ->check(number_between(1, bench::kClientsMax))
         ->type_name("N,...");
+    app->add_option("--etcd", verb->load.etcd,
+                    "Measure as with --clients, and also with decisions in this etcd on this "
+                    "machine; the keys are under a random prefix, and are deleted afterwards")
+        ->check(not_empty())
+        ->type_name("ADDRESS");
     add_results_option(*app, verb->json_file);
     run_when_chosen(*app, chosen, [verb] { return verb->run(); });
 }

@@ -1,0 +1,362 @@
+#!/usr/bin/python3
+"""Compares `cinnabar simulate scale` with measurements, and remakes the figures of SCALE.md.
+
+    scale.py CINNABAR compare REPORT...
+        Simulates each case in reports of `cinnabar bench commit --processes --clients N --json`,
+        from the primitives in the same report. The exit code is 8 if a rate or the latency of
+        a commit with one client deviates by more than 25 %.
+    scale.py CINNABAR remake FOLDER
+        Runs the benchmarks and the simulations, and rewrites the tables and charts of
+        engine/doc/SCALE.md. It needs a quiet machine for a few minutes. FOLDER must be on a disk.
+        It holds the logs on a disk and the data of a private etcd, and keeps the three reports.
+        A report that is already there is not measured again.
+"""
+import argparse
+import contextlib
+import io
+import json
+import os
+import re
+import socket
+import subprocess
+import sys
+import tempfile
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import matplotlib  # type: ignore[import]
+from matplotlib.figure import Figure  # type: ignore[import]
+
+Json = dict[str, Any]
+PAGE = Path(__file__).resolve().parents[2] / "engine/doc/SCALE.md"
+TOLERANCE = 0.25
+
+
+def run_json(program: str, *words: object) -> Json:
+    done = subprocess.run([program, *map(str, words), "--json"], stdout=subprocess.PIPE, check=True)
+    document: Json = json.loads(done.stdout)
+    return document
+
+
+@dataclass
+class Case:
+    """A row of the benchmark, and the same row from the simulation."""
+    measured: Json
+    simulated: Json
+
+    def deviation(self, key: str) -> float:
+        return float(self.simulated[key] / self.measured[key]["median"] - 1)
+
+    def judged(self) -> list[str]:
+        """Under load, a commit's latency is mostly its wait for a core, which is not compared."""
+        return ["commits_per_s"] + (["commit_p50_us"] if self.measured["clients"] == 1 else [])
+
+
+def simulate_row(program: str, report: Json, row: Json) -> Json:
+    """Takes only the workload from the row, and all times from the report's primitives."""
+    times = {one["clients"]: one for one in report["processor_times"]}
+    # The measured round trip includes the processor time of its two messages.
+    network_us = (report["message_round_trip_us"]["median"]
+                  - 2 * times[1]["message_cpu_us"]["median"])
+    options = {"nodes": row["participants"] + 1, "coordinators": 1,
+               "cores": report["environment"]["cores"],
+               "force-us": report["force_us"]["median"], "round-trip-us": max(network_us, 0),
+               "call-us": times[row["clients"]]["call_cpu_us"]["median"],
+               "message-us": max(times[row["clients"]]["message_cpu_us"]["median"], 0)}
+    options |= {key: row[key] for key in ("clients", "participants", "votes", "decisions")}
+    if row["decisions"] == "etcd":
+        options |= {"cas-us": report["etcd"]["cas_us"]["median"],
+                    "etcd-operation-us": max(report["etcd"]["operation_us"]["median"], 0)}
+    words = [f"--{name}={value}" for name, value in options.items()]
+    simulated: Json = run_json(program, "simulate", "scale", "--one-machine", *words)["results"][0]
+    return simulated
+
+
+def cases_of(program: str, report: Json) -> list[Case]:
+    return [Case(row, simulate_row(program, report, row)) for row in report["results"]]
+
+
+def cores_used(report: Json) -> float:
+    """If this is far below the number of cores, the machine had other work or the disk was slow."""
+    return float(max(row["commits_per_s"]["median"] * row["cpu_us_per_commit"]["median"] / 1e6
+                     for row in report["results"]))
+
+
+def compare(program: str, paths: list[Path]) -> int:
+    deviations = []
+    for path in paths:
+        report = json.loads(path.read_text())
+        if not isinstance(report, dict) or "processor_times" not in report:
+            sys.exit(f"scale.py: {path} is not a report of bench commit --processes --clients")
+        print(f"{path}: {report['medium']}\n{'commits/s':>62} {'commit p50 us':>28}\n"
+              "clients servers votes     decisions" + "  measured simulated deviation" * 2)
+        for case in cases_of(program, report):
+            line = "{clients:7} {participants:7} {votes:9} {decisions:9}".format(**case.measured)
+            for key in case.judged():
+                deviations.append(case.deviation(key))
+                line += (f" {case.measured[key]['median']:9.0f} {case.simulated[key]:9.0f}"
+                         f" {deviations[-1]:+9.0%}")
+            print(line)
+        print(f"cores that the run got, at most: {cores_used(report):.1f}"
+              f" of {report['environment']['cores']}\n")
+    within = sum(abs(deviation) <= TOLERANCE for deviation in deviations)
+    print(f"{within} of {len(deviations)} figures are within {TOLERANCE:.0%}")
+    return 0 if within == len(deviations) else 8
+
+
+@contextlib.contextmanager
+def private_etcd(directory: Path) -> Iterator[str]:
+    """Runs one etcd member on loopback, with its data in a temporary folder; yields its address."""
+    # Both programs also take options from variables.
+    clean = {"PATH": os.environ["PATH"], "ETCD_UNSUPPORTED_ARCH": "arm64"}
+    with socket.create_server(("127.0.0.1", 0)) as one, \
+            socket.create_server(("127.0.0.1", 0)) as other:
+        client, peer = ("http://%s:%d" % port.getsockname() for port in (one, other))
+    with tempfile.TemporaryDirectory(prefix="cinnabar-etcd.", dir=directory) as folder, \
+            subprocess.Popen(["etcd", f"--data-dir={folder}/data", f"--listen-client-urls={client}",
+                              f"--advertise-client-urls={client}", f"--listen-peer-urls={peer}",
+                              f"--initial-advertise-peer-urls={peer}", "--name=bench",
+                              f"--initial-cluster=bench={peer}"],
+                             stderr=subprocess.DEVNULL, env=clean) as server:
+        try:
+            subprocess.run(["etcdctl", f"--endpoints={client}", "--dial-timeout=60s",
+                            "--command-timeout=60s", "endpoint", "health"],
+                           capture_output=True, check=True, env=clean)
+            yield client
+        finally:
+            server.kill()
+
+
+def measure(program: str, folder: Path) -> dict[str, Json]:
+    folder.mkdir(parents=True, exist_ok=True)
+    runs = {"memory": ["--clients=16", "--directory=/dev/shm"],
+            "disk": ["--clients=16", "--rounds=5", f"--directory={folder}"],
+            "etcd": ["--clients=64", "--rounds=3", "--directory=/dev/shm"]}
+    reports = {}
+    for name, words in runs.items():
+        path = folder / f"{name}.json"
+        if not path.exists():
+            with contextlib.ExitStack() as stack:
+                if name == "etcd":
+                    words.append("--etcd=" + stack.enter_context(private_etcd(folder)))
+                subprocess.run([program, "bench", "commit", "--processes", *words,
+                                f"--json={path}"], check=True)
+        reports[name] = json.loads(path.read_text())
+    return reports
+
+
+# --- Tables ---------------------------------------------------------------------------------------
+
+def table(*rows: list[str]) -> str:
+    lines = ["| " + " | ".join(row) + " |" for row in rows]
+    return "\n".join([lines[0], "|---" * len(rows[0]) + "|", *lines[1:]])
+
+
+def select(rows: list[Json], **wanted: object) -> list[Json]:
+    return [row for row in rows if wanted.items() <= row.items()]
+
+
+def spread(quartiles: Json, digits: int = 0) -> str:
+    return "{median:.{0}f} ({q1:.{0}f} to {q3:.{0}f})".format(digits, **quartiles)
+
+
+def primitives_table(reports: dict[str, Json]) -> str:
+    def cells(report: Json) -> list[str]:
+        times = report["processor_times"]
+        return [f"{report['force_us']['median']:.0f}",
+                f"{report['message_round_trip_us']['median']:.0f}",
+                *("; ".join(f"{one[key]['median']:.0f}" for one in times)
+                  for key in ("plain_call_cpu_us", "call_cpu_us", "message_cpu_us")),
+                f"{cores_used(report):.1f} of {report['environment']['cores']}"]
+    return table(["run", "force", "round trip", "plain call", "call in a transaction", "message",
+                  "cores used"], *([name, *cells(report)] for name, report in reports.items()))
+
+
+def load_table(reports: dict[str, Json]) -> str:
+    return table(["logs", "votes", "commits/s", "of the rate of plain calls", "CPU for a commit"],
+                 *([name, row["votes"], f"{row['commits_per_s']['median']:.0f}",
+                    spread(row["ratio_to_plain_calls"], 2),
+                    f"{row['cpu_us_per_commit']['median']:.0f} µs"]
+                   for name in ("memory", "disk")
+                   for row in select(reports[name]["results"], clients=16, participants=2)))
+
+
+def etcd_table(report: Json) -> str:
+    def both(key: str, clients: int, servers: int) -> str:
+        rows = select(report["results"], decisions="etcd", clients=clients, participants=servers)
+        return "; ".join(spread(row[key], 2) for row in rows)
+    etcd = report["etcd"]
+    return table(
+        ["figure", "measured"],
+        ["one bare compare-and-set (CAS), µs", spread(etcd["cas_us"])],
+        ["each further key in the same request, µs", spread(etcd["operation_us"])],
+        ["latency added to a commit over two servers, in CAS", both("added_latency_in_cas", 1, 2)],
+        ["commits in the time of one CAS, 64 clients and one server",
+         both("ratio_to_cas_rate", 64, 1)],
+        ["servers blocked after `SIGKILL` of the coordinator, ms",
+         spread(etcd["blocked_after_kill_ms"], 1)],
+        ["servers blocked after `SIGSTOP`, ms", spread(etcd["blocked_after_stop_ms"])])
+
+
+def agreement_table(cases: dict[str, list[Case]]) -> str:
+    def cell(of_run: list[Case], key: str, alone: bool, *votes: str) -> str:
+        found = [case.deviation(key) for case in of_run if case.measured["votes"] in votes
+                 and (case.measured["clients"] == 1) == alone]
+        within = sum(abs(deviation) <= TOLERANCE for deviation in found)
+        return f"{min(found):+.0%} to {max(found):+.0%} ({within} of {len(found)})"
+    return table(["run", "rate, one client", "rate, under load", "commit latency, requested",
+                  "commit latency, on reply"],
+                 *([name, cell(of_run, "commits_per_s", True, "requested", "reply"),
+                    cell(of_run, "commits_per_s", False, "requested", "reply"),
+                    cell(of_run, "commit_p50_us", True, "requested"),
+                    cell(of_run, "commit_p50_us", True, "reply")]
+                   for name, of_run in cases.items()))
+
+
+def write_tables(tables: dict[str, str]) -> None:
+    text = PAGE.read_text()
+    for name, content in tables.items():
+        before, after = re.split(f"<!-- {name} -->.*?<!-- end -->", text, flags=re.DOTALL)
+        text = f"{before}<!-- {name} -->\n{content}\n<!-- end -->{after}"
+    PAGE.write_text(text)
+
+
+# --- Charts ---------------------------------------------------------------------------------------
+
+FORCES = "--force-us=0.3,1,3,10,30,50,100,200,300,500,1000,2000,5000"
+ONE_CLIENT = ("--nodes=10", "--coordinators=1", "--decisions=log", "--transactions=200")
+MEDIA = {0.3: "persistent memory", 100: "flash", 5000: "disk"}
+
+
+def simulate(program: str, *words: str) -> list[Json]:
+    rows: list[Json] = run_json(program, "simulate", "scale", *words)["results"]
+    return rows
+
+
+def column(rows: list[Json], key: str, **wanted: object) -> list[float]:
+    return [row[key] for row in select(rows, **wanted)]
+
+
+@contextlib.contextmanager
+def chart(name: str) -> Iterator[Any]:
+    """Yields two panels, and saves them as an SVG file that the same data always reproduces."""
+    with matplotlib.rc_context({"svg.fonttype": "none", "svg.hashsalt": name, "font.size": 9,
+                                "axes.titlesize": 9, "axes.grid": True, "grid.color": "0.9",
+                                "axes.spines.top": False, "axes.spines.right": False,
+                                "axes.formatter.min_exponent": 8, "legend.frameon": False,
+                                "xtick.minor.bottom": False, "ytick.minor.left": False}):
+        figure = Figure(figsize=(8, 2.9), layout="constrained")
+        panels = figure.subplots(1, 2)
+        yield panels
+        for panel in panels:
+            for axis in (panel.xaxis, panel.yaxis):
+                axis.set_major_formatter(lambda value, _: f"{value:,.10g}")
+                axis.set_minor_formatter("")
+        text = io.StringIO()
+        figure.savefig(text, format="svg", metadata=dict.fromkeys(("Date", "Creator", "Format",
+                                                                   "Type")))
+    path = PAGE.parent / "scale" / f"{name}.svg"
+    path.parent.mkdir(exist_ok=True)
+    path.write_text("".join(line.strip() + "\n" for line in text.getvalue().splitlines()))
+
+
+def draw_forces(program: str) -> None:
+    with chart("forces") as (latency, rate):
+        rows = simulate(program, *ONE_CLIENT, FORCES, "--votes=requested",
+                        "--round-trip-us=10,100,1000")
+        for trip in (10, 100, 1000):
+            latency.loglog(column(rows, "force_us", round_trip_us=trip),
+                           column(rows, "transaction_p50_us", round_trip_us=trip),
+                           label=f"round trip {trip:,} µs")
+        latency.set(title="One client", xlabel="force, µs", ylabel="transaction, µs")
+        latency.legend()
+        rows = simulate(program, "--nodes=10", "--clients=256", "--votes=requested",
+                        "--decisions=log", "--message-us=1,2,5,10,20,50,100,200")
+        for (force, medium), style in zip(MEDIA.items(), ("k-", "C4--", "C5-")):
+            rate.semilogx(column(rows, "message_cpu_us", force_us=force),
+                          [total / 10 for total in column(rows, "commits_per_s", force_us=force)],
+                          style, label=medium)
+        rate.set(title="256 clients at each of 10 nodes", xlabel="processor time of a message, µs",
+                 ylabel="commits/s at each node", ylim=0)
+        rate.legend()
+
+
+def draw_votes(program: str) -> None:
+    rows = simulate(program, *ONE_CLIENT, FORCES, "--participants=1,2,8",
+                    "--round-trip-us=100,1000")
+    with chart("votes") as panels:
+        for panel, trip in zip(panels, (100, 1000)):
+            for count in (1, 2, 8):
+                own = select(rows, participants=count, round_trip_us=trip)
+                reply, requested = (column(own, "transaction_p50_us", votes=votes)
+                                    for votes in ("reply", "requested"))
+                panel.semilogx(column(own, "force_us", votes="reply"),
+                               [one / other for one, other in zip(reply, requested)],
+                               label=f"{count} participant{'s' * (count > 1)}")
+            panel.axhline(1, color="0.3", linewidth=0.8)
+            panel.set(title=f"Round trip {trip:,} µs", xlabel="force, µs", ylim=(0, 4.5),
+                      ylabel="time on reply ÷ time requested")
+        panels[0].legend()
+
+
+def draw_etcd(program: str) -> None:
+    rows = simulate(program, "--nodes=10,20,30,50,100,200,500,1000", "--force-us=flash",
+                    "--votes=reply")
+    with chart("etcd") as panels:
+        for panel, key, label in zip(panels, ("commits_per_s", "commit_p50_us"),
+                                     ("commits/s of all nodes", "commit, µs")):
+            for place in ("log", "etcd"):
+                panel.loglog(column(rows, "nodes", decisions=place),
+                             column(rows, key, decisions=place), label=f"decisions in {place}")
+            panel.set(xlabel="nodes, with one client each", ylabel=label)
+        panels[0].legend()
+
+
+def draw_agreement(cases: dict[str, list[Case]]) -> None:
+    with chart("agreement") as panels:
+        for panel, key, label in zip(panels, ("commits_per_s", "commit_p50_us"),
+                                     ("commits/s", "commit with one client, µs")):
+            panel.axhspan(-100 * TOLERANCE, 100 * TOLERANCE, color="0.92")
+            for (name, of_run), marker in zip(cases.items(), "o+x"):
+                judged = [case for case in of_run if key in case.judged()]
+                panel.semilogx([case.measured[key]["median"] for case in judged],
+                               [100 * case.deviation(key) for case in judged], marker, label=name,
+                               markersize=5)
+            panel.set(xlabel=f"measured {label}", ylabel="deviation of the simulation, %")
+        panels[1].legend()
+
+
+def remake(program: str, folder: Path) -> int:
+    reports = measure(program, folder)
+    cases = {name: cases_of(program, report) for name, report in reports.items()}
+    cases["etcd"] = [case for case in cases["etcd"] if case.measured["decisions"] == "etcd"]
+    write_tables({"primitives": primitives_table(reports), "load": load_table(reports),
+                  "etcd": etcd_table(reports["etcd"]), "agreement": agreement_table(cases)})
+    for draw in (draw_forces, draw_votes, draw_etcd):
+        draw(program)
+    draw_agreement(cases)
+    return 0
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__,
+                                     formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("program", metavar="CINNABAR")
+    verbs = parser.add_subparsers(dest="verb", required=True)
+    verbs.add_parser("compare").add_argument("reports", type=Path, nargs="+")
+    verbs.add_parser("remake").add_argument("folder", type=Path)
+    options = parser.parse_args()
+    try:
+        if options.verb == "compare":
+            return compare(options.program, options.reports)
+        return remake(options.program, options.folder.resolve())
+    except (OSError, subprocess.CalledProcessError) as error:
+        sys.exit(f"scale.py: {error}")
+    except json.JSONDecodeError as error:
+        sys.exit(f"scale.py: a report is not JSON: {error}")
+
+
+if __name__ == "__main__":
+    sys.exit(main())
