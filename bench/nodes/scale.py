@@ -3,8 +3,8 @@
 
     scale.py CINNABAR compare REPORT...
         Simulates each case in reports of `cinnabar bench commit --processes --clients N --json`,
-        from the primitives in the same report. The exit code is 8 if a rate or the latency of
-        a commit with one client deviates by more than 25 %.
+        from the primitives in the same report. The exit code is 8 if a rate, a processor time, or
+        the latency of a commit with one client deviates by more than 25 %.
     scale.py CINNABAR remake FOLDER
         Runs the benchmarks and the simulations, and rewrites the tables and charts of
         engine/doc/SCALE.md. It needs a quiet machine for a few minutes. FOLDER must be on a disk.
@@ -51,7 +51,8 @@ class Case:
 
     def judged(self) -> list[str]:
         """Under load, a commit's latency is mostly its wait for a core, which is not compared."""
-        return ["commits_per_s"] + (["commit_p50_us"] if self.measured["clients"] == 1 else [])
+        latency = ["commit_p50_us"] if self.measured["clients"] == 1 else []
+        return ["commits_per_s", "cpu_us_per_commit", *latency]
 
 
 def simulate_row(program: str, report: Json, row: Json) -> Json:
@@ -90,8 +91,9 @@ def compare(program: str, paths: list[Path]) -> int:
         report = json.loads(path.read_text())
         if not isinstance(report, dict) or "processor_times" not in report:
             sys.exit(f"scale.py: {path} is not a report of bench commit --processes --clients")
-        print(f"{path}: {report['medium']}\n{'commits/s':>62} {'commit p50 us':>28}\n"
-              "clients servers votes     decisions" + "  measured simulated deviation" * 2)
+        print(f"{path}: {report['medium']}\n"
+              f"{'commits/s':>65}{'CPU us':>30}{'commit p50 us':>30}\n"
+              "clients servers votes     decisions" + "  measured simulated deviation" * 3)
         for case in cases_of(program, report):
             line = "{clients:7} {participants:7} {votes:9} {decisions:9}".format(**case.measured)
             for key in case.judged():
@@ -165,13 +167,14 @@ def spread(quartiles: Json, digits: int = 0) -> str:
 def primitives_table(reports: dict[str, Json]) -> str:
     def cells(report: Json) -> list[str]:
         times = report["processor_times"]
-        return [f"{report['force_us']['median']:.0f}",
+        return [str(report["rounds"]), f"{report['force_us']['median']:.0f}",
                 f"{report['message_round_trip_us']['median']:.0f}",
                 *("; ".join(f"{one[key]['median']:.0f}" for one in times)
                   for key in ("plain_call_cpu_us", "call_cpu_us", "message_cpu_us")),
                 f"{cores_used(report):.1f} of {report['environment']['cores']}"]
-    return table(["run", "force", "round trip", "plain call", "call in a transaction", "message",
-                  "cores used"], *([name, *cells(report)] for name, report in reports.items()))
+    return table(["run", "rounds", "force", "round trip", "plain call", "call in a transaction",
+                  "message", "cores used"],
+                 *([name, *cells(report)] for name, report in reports.items()))
 
 
 def load_table(reports: dict[str, Json]) -> str:
@@ -201,18 +204,32 @@ def etcd_table(report: Json) -> str:
 
 
 def agreement_table(cases: dict[str, list[Case]]) -> str:
-    def cell(of_run: list[Case], key: str, alone: bool, *votes: str) -> str:
-        found = [case.deviation(key) for case in of_run if case.measured["votes"] in votes
-                 and (case.measured["clients"] == 1) == alone]
-        within = sum(abs(deviation) <= TOLERANCE for deviation in found)
-        return f"{min(found):+.0%} to {max(found):+.0%} ({within} of {len(found)})"
-    return table(["run", "rate, one client", "rate, under load", "commit latency, requested",
-                  "commit latency, on reply"],
-                 *([name, cell(of_run, "commits_per_s", True, "requested", "reply"),
-                    cell(of_run, "commits_per_s", False, "requested", "reply"),
-                    cell(of_run, "commit_p50_us", True, "requested"),
-                    cell(of_run, "commit_p50_us", True, "reply")]
-                   for name, of_run in cases.items()))
+    def row(title: str, key: str, alone: bool, **wanted: object) -> list[str]:
+        cells = [title]
+        for of_run in cases.values():
+            found = [case.deviation(key) for case in of_run
+                     if wanted.items() <= case.measured.items()
+                     and (case.measured["clients"] == 1) == alone]
+            within = sum(abs(deviation) <= TOLERANCE for deviation in found)
+            cells.append(f"{min(found):+.0%} to {max(found):+.0%} ({within} of {len(found)})")
+        return cells
+    return table(["figure", *cases],
+                 row("rate, one client", "commits_per_s", True),
+                 row("rate, under load", "commits_per_s", False),
+                 row("processor time, one client", "cpu_us_per_commit", True),
+                 row("processor time, under load", "cpu_us_per_commit", False),
+                 row("commit latency, requested votes", "commit_p50_us", True, votes="requested"),
+                 row("commit latency, votes on replies", "commit_p50_us", True, votes="reply"))
+
+
+def machine_text(report: Json) -> str:
+    cores = report["environment"]["cores"]
+    text = f"The measurements ran on {cores} cores of this kind: {report['environment']['cpu']}."
+    if cores_used(report) < 0.75 * cores:
+        text += (f"\n**The benchmark used only {cores_used(report):.1f} of them, because the"
+                 " machine had other work. The measured rates and\nlatencies include waits for a"
+                 " core, so they neither show the best case nor confirm the model.**")
+    return text
 
 
 def write_tables(tables: dict[str, str]) -> None:
@@ -273,7 +290,7 @@ def draw_forces(program: str) -> None:
         latency.set(title="One client", xlabel="force, µs", ylabel="transaction, µs")
         latency.legend()
         rows = simulate(program, "--nodes=10", "--clients=256", "--votes=requested",
-                        "--decisions=log", "--message-us=1,2,5,10,20,50,100,200")
+                        "--decisions=log", "--message-us=1,5,10,20,50,100,200")
         for (force, medium), style in zip(MEDIA.items(), ("k-", "C4--", "C5-")):
             rate.semilogx(column(rows, "message_cpu_us", force_us=force),
                           [total / 10 for total in column(rows, "commits_per_s", force_us=force)],
@@ -333,7 +350,8 @@ def remake(program: str, folder: Path) -> int:
     cases = {name: cases_of(program, report) for name, report in reports.items()}
     cases["etcd"] = [case for case in cases["etcd"] if case.measured["decisions"] == "etcd"]
     write_tables({"primitives": primitives_table(reports), "load": load_table(reports),
-                  "etcd": etcd_table(reports["etcd"]), "agreement": agreement_table(cases)})
+                  "etcd": etcd_table(reports["etcd"]), "agreement": agreement_table(cases),
+                  "machine": machine_text(reports["memory"])})
     for draw in (draw_forces, draw_votes, draw_etcd):
         draw(program)
     draw_agreement(cases)

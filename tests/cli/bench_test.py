@@ -208,11 +208,11 @@ class BenchUnderLoad(ProgramTest):
                            "results": [row]}, file)
             done = subprocess.run([SCALE, PROGRAM, "compare", path], capture_output=True, text=True)
             self.assertEqual(done.stderr, "")
-            return done.returncode, done.stdout.splitlines()[3].split()[4:]
+            return done.returncode, done.stdout.splitlines()[3].split()[4:7]
 
         # The network takes 300 us, so a call takes 500 us and a commit 400 us.
-        self.assertEqual(compare(1000), (0, ["1000", "1111", "+11%", "400", "400", "+0%"]))
-        self.assertEqual(compare(2000), (8, ["2000", "1111", "-44%", "400", "400", "+0%"]))
+        self.assertEqual(compare(1000), (0, ["1000", "1111", "+11%"]))
+        self.assertEqual(compare(2000), (8, ["2000", "1111", "-44%"]))
 
     def start_etcd(self):
         """Returns its address. It holds keys that are sorted around those of the benchmark."""

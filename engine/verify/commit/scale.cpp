@@ -62,6 +62,7 @@ class ScaleRun final : private ScaleNode::Outside {
                 .transaction_p50_us = percentile(transaction_us_, 50),
                 .commit_p50_us = percentile(commit_us_, 50),
                 .commit_p99_us = percentile(commit_us_, 99),
+                .cpu_us = cpu_us_ / static_cast<double>(committed_),
                 .messages = per_commit(messages_),
                 .forces = per_commit(forces),
                 .syncs = per_commit(syncs)};
@@ -88,6 +89,7 @@ class ScaleRun final : private ScaleNode::Outside {
 
     // Charges half of the processor time to each end, with half a round trip between them.
     void transmit(NodeId from, NodeId to, double processor_us, Task arrive) {
+        cpu_us_ += processor_us;
         Task receive = [this, to, processor_us, arrive = std::move(arrive)]() mutable {
             cores_of(to).run(processor_us / 2, std::move(arrive));
         };
@@ -156,6 +158,7 @@ class ScaleRun final : private ScaleNode::Outside {
     std::deque<ScaleNode> nodes_;
     std::unordered_map<Tid, Open> open_;
     uint64_t committed_ = 0, messages_ = 0;
+    double cpu_us_ = 0;
     std::vector<double> transaction_us_, commit_us_;
 };
 

@@ -42,6 +42,7 @@ struct ScaleResult {
     double commit_p50_us = 0;       // from the last reply until then
     double commit_p99_us = 0;
     // These are for each commit. Calls and replies are not counted as messages.
+    double cpu_us = 0;  // for calls and messages, at all nodes
     double messages = 0;
     double forces = 0;  // that the protocol requested
     double syncs = 0;   // that the logs performed, with group commit and for acknowledgements

@@ -45,6 +45,7 @@ TEST(Scale, RequestedVotesCostARoundTripAndTwoForces) {
     EXPECT_DOUBLE_EQ(result.commit_p50_us, 1000 + 2 * 10 + 2 * 1);
     EXPECT_DOUBLE_EQ(result.transaction_p50_us, 3 * (1000 + 100) + 1022);
     EXPECT_NEAR(result.commits_per_s, 1e6 / 4322, 0.1);
+    EXPECT_DOUBLE_EQ(result.cpu_us, 3 * 100 + 12 * 10);
 }
 
 TEST(Scale, VotesOnRepliesCostAForceInEachCallAndOneToCommit) {

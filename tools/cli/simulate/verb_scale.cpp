@@ -185,6 +185,7 @@ Json scale_json(const ScaleOptions& row, const ScaleResult& result) {
             {"commit_p99_us", result.commit_p99_us},
             {"transaction_p50_us", result.transaction_p50_us},
             {"commits_per_s", result.commits_per_s},
+            {"cpu_us_per_commit", result.cpu_us},
             {"messages_per_commit", result.messages},
             {"forces_per_commit", result.forces},
             {"syncs_per_commit", result.syncs}};
