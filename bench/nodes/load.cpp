@@ -125,6 +125,7 @@ class LoadRun {
             report.processor_times.push_back(processor_times_of(samples));
         }
         report.force_us = spread_of(local_, &Sample::commit_p50_us);
+        report.force_cpu_us = spread_of(local_, &Sample::cpu_us);
         report.round_trip_us = spread_of(samples_.front().read, &Sample::commit_p50_us);
         if (etcd_rig_)
             report.etcd = {quartiles(cas_us_), quartiles(operation_us_), quartiles(killed_ms_),

@@ -62,6 +62,7 @@ struct LoadReport {
     std::vector<LoadRow> rows;
     std::vector<ProcessorTimes> processor_times;
     Quartiles force_us;       // The commit of a local transaction with one record.
+    Quartiles force_cpu_us;   // The processor time of that transaction.
     Quartiles round_trip_us;  // From `prepare` to a `read_only` vote, with one client.
     std::optional<EtcdTimes> etcd;
 };

@@ -36,7 +36,8 @@ void print_rows(const LoadReport& report, std::ostream& out) {
 }
 
 void print_primitives(const LoadReport& report, std::ostream& out) {
-    out << "\na local commit with one force: " << with_spread(report.force_us) << " us\n"
+    out << "\na local commit with one force: " << with_spread(report.force_us)
+        << " us; CPU: " << with_spread(report.force_cpu_us) << " us\n"
         << "a message and its answer: " << with_spread(report.round_trip_us) << " us\n\n"
         << "us of CPU at both ends\n"
         << "clients              plain call  call in a transaction                message\n";
@@ -116,6 +117,7 @@ nlohmann::json to_json(const LoadReport& report) {
             {"results", results},
             {"processor_times", processor_times},
             {"force_us", to_json(report.force_us)},
+            {"force_cpu_us", to_json(report.force_cpu_us)},
             {"message_round_trip_us", to_json(report.round_trip_us)},
             {"etcd", report.etcd ? json_of(*report.etcd) : nlohmann::json()}};
 }

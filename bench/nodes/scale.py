@@ -64,6 +64,7 @@ def simulate_row(program: str, report: Json, row: Json) -> Json:
     options = {"nodes": row["participants"] + 1, "coordinators": 1,
                "cores": report["environment"]["cores"],
                "force-us": report["force_us"]["median"], "round-trip-us": max(network_us, 0),
+               "force-cpu-us": report["force_cpu_us"]["median"],
                "call-us": times[row["clients"]]["call_cpu_us"]["median"],
                "message-us": max(times[row["clients"]]["message_cpu_us"]["median"], 0)}
     options |= {key: row[key] for key in ("clients", "participants", "votes", "decisions")}
@@ -168,12 +169,13 @@ def primitives_table(reports: dict[str, Json]) -> str:
     def cells(report: Json) -> list[str]:
         times = report["processor_times"]
         return [str(report["rounds"]), f"{report['force_us']['median']:.0f}",
+                f"{report['force_cpu_us']['median']:.0f}",
                 f"{report['message_round_trip_us']['median']:.0f}",
                 *("; ".join(f"{one[key]['median']:.0f}" for one in times)
                   for key in ("plain_call_cpu_us", "call_cpu_us", "message_cpu_us")),
                 f"{cores_used(report):.1f} of {report['environment']['cores']}"]
-    return table(["run", "rounds", "force", "round trip", "plain call", "call in a transaction",
-                  "message", "cores used"],
+    return table(["run", "rounds", "force", "its CPU", "round trip", "plain call",
+                  "call in a transaction", "message", "cores used"],
                  *([name, *cells(report)] for name, report in reports.items()))
 
 
@@ -342,7 +344,7 @@ def draw_agreement(cases: dict[str, list[Case]]) -> None:
                                [100 * case.deviation(key) for case in judged], marker, label=name,
                                markersize=5)
             panel.set(xlabel=f"measured {label}", ylabel="deviation of the simulation, %")
-        panels[1].legend()
+        panels[1].legend(frameon=True)
 
 
 def remake(program: str, folder: Path) -> int:

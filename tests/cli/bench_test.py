@@ -205,7 +205,7 @@ class BenchUnderLoad(ProgramTest):
             with open(path, "w", encoding="utf-8") as file:
                 json.dump({"medium": "", "environment": {"cores": 8}, "force_us": {"median": 0},
                            "message_round_trip_us": {"median": 400}, "processor_times": [times],
-                           "results": [row]}, file)
+                           "force_cpu_us": {"median": 0}, "results": [row]}, file)
             done = subprocess.run([SCALE, PROGRAM, "compare", path], capture_output=True, text=True)
             self.assertEqual(done.stderr, "")
             return done.returncode, done.stdout.splitlines()[3].split()[4:7]

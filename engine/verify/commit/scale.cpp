@@ -34,7 +34,8 @@ class ScaleRun final : private ScaleNode::Outside {
             const commit::Options node{
                 .self = {{id}, 1},
                 .decision_register = options.has_register ? register_id_ : NodeId{}};
-            nodes_.emplace_back(world_, static_cast<Outside&>(*this), node, options.force_us);
+            nodes_.emplace_back(world_, static_cast<Outside&>(*this), node,
+                                TimedLog(world_, cores_of({id}), options));
             register_.meet(node.self);
         }
     }
@@ -62,7 +63,8 @@ class ScaleRun final : private ScaleNode::Outside {
                 .transaction_p50_us = percentile(transaction_us_, 50),
                 .commit_p50_us = percentile(commit_us_, 50),
                 .commit_p99_us = percentile(commit_us_, 99),
-                .cpu_us = cpu_us_ / static_cast<double>(committed_),
+                .cpu_us = cpu_us_ / static_cast<double>(committed_) +
+                          per_commit(syncs) * options_.force_cpu_us,
                 .messages = per_commit(messages_),
                 .forces = per_commit(forces),
                 .syncs = per_commit(syncs)};

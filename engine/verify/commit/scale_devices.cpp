@@ -31,13 +31,20 @@ void TimedLog::when_durable(Lsn lsn, Task then) {
 void TimedLog::sync() {
     is_syncing_ = true;
     ++syncs_;
-    world_.at(later(world_.now(), force_us_), [this, covered = appended_] {
-        is_syncing_ = false;
-        durable_ = covered;
-        while (!waiting_.empty() && waiting_.begin()->first <= durable_)
-            world_.at(world_.now(), std::move(waiting_.extract(waiting_.begin()).mapped()));
-        if (requested_ > durable_) sync();
-    });
+    Task wait_for_device = [this, covered = appended_] {
+        const double device_us = std::max(options_.force_us - options_.force_cpu_us, 0.0);
+        world_.at(later(world_.now(), device_us), [this, covered] { end_sync(covered); });
+    };
+    if (options_.force_cpu_us == 0) return wait_for_device();
+    cores_.run(options_.force_cpu_us, std::move(wait_for_device));
+}
+
+void TimedLog::end_sync(uint64_t covered) {
+    is_syncing_ = false;
+    durable_ = covered;
+    while (!waiting_.empty() && waiting_.begin()->first <= durable_)
+        world_.at(world_.now(), std::move(waiting_.extract(waiting_.begin()).mapped()));
+    if (requested_ > durable_) sync();
 }
 
 TimedRegister::TimedRegister(World& world, const ScaleOptions& options, TimedCores* shared_cores,

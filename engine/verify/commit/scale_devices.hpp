@@ -36,7 +36,8 @@ class TimedCores {
 // began.
 class TimedLog {
   public:
-    TimedLog(World& world, double force_us) : world_(world), force_us_(force_us) {}
+    TimedLog(World& world, TimedCores& cores, const ScaleOptions& options)
+        : world_(world), cores_(cores), options_(options) {}
 
     Lsn append() { return {++appended_}; }
     void force(Lsn lsn);
@@ -46,9 +47,11 @@ class TimedLog {
 
   private:
     void sync();
+    void end_sync(uint64_t covered);
 
     World& world_;
-    const double force_us_;
+    TimedCores& cores_;
+    const ScaleOptions& options_;
     uint64_t appended_ = 0, requested_ = 0, durable_ = 0, syncs_ = 0;
     bool is_syncing_ = false;
     std::multimap<uint64_t, Task> waiting_;

@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <utility>
 
 #include "commit/machine.hpp"
 #include "verify/commit/scale_devices.hpp"
@@ -21,12 +22,12 @@ class ScaleNode final : private commit::Effects {
         virtual void committed(const Tid& tid) = 0;
     };
 
-    ScaleNode(World& world, Outside& outside, const commit::Options& options, double force_us)
+    ScaleNode(World& world, Outside& outside, const commit::Options& options, TimedLog log)
         : world_(world),
           outside_(outside),
           life_(options.self),
           machine_(options),
-          log_(world, force_us) {}
+          log_(std::move(log)) {}
 
     void step(const commit::Event& event) { machine_.step(event, *this); }
     Tid begin();

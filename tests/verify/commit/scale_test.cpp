@@ -76,6 +76,20 @@ TEST(Scale, BusyCoresLimitTheRate) {
     EXPECT_NEAR(simulate_scale(options).commits_per_s, of_one_core, of_one_core / 20);
 }
 
+TEST(Scale, TheProcessorTimeOfAForceIsPartOfItsLatencyAndOccupiesACore) {
+    ScaleOptions options = lone_client(1, true);
+    options.force_us = 300;
+    options.force_cpu_us = 200;
+    EXPECT_DOUBLE_EQ(simulate_scale(options).commit_p50_us, 300);
+    options.clients = 8;
+    options.cores = 1;
+    options.is_one_machine = true;
+    options.transactions = 2000;
+    const ScaleResult result = simulate_scale(options);
+    EXPECT_NEAR(result.cpu_us, 100 + 2 * 10 + 200 * result.syncs, 1e-6);
+    EXPECT_NEAR(result.commits_per_s * result.cpu_us / 1e6, 1, 0.05);
+}
+
 // A commit takes two operations: one stores the decision, and one deletes it.
 TEST(Scale, TheRegisterLimitsTheRateOfAllNodes) {
     const ScaleOptions options{

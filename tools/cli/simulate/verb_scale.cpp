@@ -165,6 +165,7 @@ Json scale_document(const ScaleOptions& common) {
     json["cores"] = common.cores;
     json["one_machine"] = common.is_one_machine;
     json["call_cpu_us"] = common.call_us;
+    json["force_cpu_us"] = common.force_cpu_us;
     json["cas_us"] = common.cas_us;
     json["etcd_operation_us"] = common.operation_us;
     return json;
@@ -251,6 +252,8 @@ void add_timing_options(CLI::App& app, ScaleVerb& verb) {
              "Round-trip time of the network, without processor time [100]");
     add_list(app, "--message-us", verb.messages_us, "US", microseconds_from(0),
              "Processor time of a protocol message, at both ends together [50]");
+    add_time("--force-cpu-us", verb.common.force_cpu_us, 0,
+             "Processor time of a force, which is part of its latency [0]");
     add_time("--call-us", verb.common.call_us, 1,
              "Processor time of a call and its reply, at both ends together [100]");
     add_time("--cas-us", verb.common.cas_us, 0,
