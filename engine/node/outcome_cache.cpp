@@ -30,6 +30,8 @@ void OutcomeCache::on_recovered(const commit::Record& record, Lsn lsn, Lsn low_w
     if (outcome_of(record) == Outcome::committed && tid.birth.node == self_) {
         recovered_commits_.push_back(tid);
         if (recovered_commits_.size() > kCapacity) recovered_commits_.pop_front();
+    } else if (outcome_of(record) == Outcome::committed) {
+        recovered_foreign_commits_.add(tid);
     }
     if (std::holds_alternative<commit::Resolved>(record)) remember_heuristic(tid);
     if (is_foreign_outcome(record)) add_logged(tid, lsn, low_water);
@@ -46,7 +48,8 @@ Result<Outcome> OutcomeCache::lookup(const Tid& tid, const InProtocol& protocol)
     if (std::ranges::find(recovered_commits_, tid) != recovered_commits_.end())
         return Outcome::committed;
     if (protocol.current) return *protocol.current;
-    if (protocol.has_committed) return Outcome::committed;
+    if (protocol.has_committed || recovered_foreign_commits_.contains(tid))
+        return Outcome::committed;
     if (coordinated_aborts_.contains(tid)) return Outcome::aborted;
     return fail(Errc::not_found, "no record of transaction " + text_of(tid) +
                                      ": it did not commit here, or committed too long ago");

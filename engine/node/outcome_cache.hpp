@@ -67,6 +67,8 @@ class OutcomeCache {
     std::vector<std::pair<Tid, Outcome>> recent_;
     // Transactions of this node that earlier incarnations committed, oldest first.
     std::deque<Tid> recovered_commits_;
+    // The same for transactions that began at other nodes. Operators ask for these.
+    commit::LastTids recovered_foreign_commits_{kCapacity};
     commit::LastTids coordinated_aborts_{kCapacity};
     commit::LastTids heuristic_{kCapacity};
     // The outcome records of other nodes' transactions: how many each Tid has, and all of them in

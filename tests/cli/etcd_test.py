@@ -57,6 +57,11 @@ class EtcdTest(NodesTest):
         self.assertIn("this node decides in etcd", self.expect(
             0, "txn", "outcome", self.tid, "--pool", "9.pool").stderr.decode())
 
+        self.kill(self.servers[2])
+        self.assertEqual(self.ok("txn", "outcome", self.tid, "--pool", "files2.pool"),
+                         b"committed\n")
+        self.file_server(2)
+
         os.remove("9.pool")
         self.ok("create", "9.pool", "--size", "16M", "--segment-size", "64K")
         pathlib.Path("9.toml").write_text('peers = ["unix:2", "unix:3"]\n' + self.config)
