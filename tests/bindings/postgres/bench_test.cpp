@@ -42,6 +42,22 @@ TEST_F(Postgres, TheBenchmarkMeasuresEachDriverAndLeavesNothing) {
     }
 }
 
+#ifdef PROGRAM
+TEST_F(Postgres, TheCommandLineRunsTheBenchmark) {
+    const std::filesystem::path output = folder.path() / "output";
+    reap(spawn({{PROGRAM, "bench", "commit", "--processes", "--quick", "--rounds", "1", "--clients",
+                 "2", "--postgres", settings.connection, "--postgres", settings.connection,
+                 "--json", folder.path() / "report.json"},
+                output,
+                SIGKILL}));
+    ASSERT_TRUE(contains(content_of(output), "\noverlapped ")) << content_of(output);
+    const auto report = nlohmann::json::parse(content_of(folder.path() / "report.json"));
+    EXPECT_EQ(report["servers"], 2);
+    EXPECT_EQ(report["clients"], 2);
+    EXPECT_EQ(tables_of(*server), "items");
+}
+#endif
+
 TEST_F(Postgres, TheBenchmarkCleansUpAfterAFailure) {
     server->sql("BEGIN; INSERT INTO items VALUES ('x'); PREPARE TRANSACTION 'of the user'");
     const auto failure_of = [&](const bench::PostgresBenchOptions& options, AtProgress progress) {

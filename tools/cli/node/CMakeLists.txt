@@ -9,6 +9,10 @@ target_link_libraries(cinnabar_node_program
     PRIVATE cinnabar_bench_nodes cinnabar::ipc cinnabar::metrics cinnabar_tool PkgConfig::SERVE
             cinnabar_flags)
 target_include_directories(cinnabar_node_program PRIVATE ${cinnabar_SOURCE_DIR}/engine)
+if(TARGET cinnabar_bench_postgres)
+    target_link_libraries(cinnabar_node_program PRIVATE cinnabar_bench_postgres)
+    target_compile_definitions(cinnabar_node_program PRIVATE CINNABAR_BENCH_POSTGRES)
+endif()
 if(CINNABAR_INSTALL)
     install(TARGETS cinnabar_node_program RUNTIME COMPONENT tools)
 endif()

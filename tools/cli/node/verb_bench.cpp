@@ -10,6 +10,10 @@
 #include "pool_options.hpp"
 #include "results.hpp"
 
+#ifdef CINNABAR_BENCH_POSTGRES
+#include "postgres/postgres_bench.hpp"
+#endif
+
 namespace cinnabar::tool {
 
 namespace {
@@ -17,12 +21,28 @@ namespace {
 struct BenchProcesses {
     bench::NodesBenchOptions options;
     bench::LoadOptions load;
+    std::vector<std::string> postgres;
     std::string json_file;
 
     ExitCode run() const {
+        if (!postgres.empty()) return run_postgres();
         if (load.clients.empty() && load.etcd.empty())
             return report_on([&](auto& progress) { return run_nodes_bench(options, progress); });
         return report_on([&](auto& progress) { return run_load_bench(options, load, progress); });
+    }
+
+    ExitCode run_postgres() const {
+#ifdef CINNABAR_BENCH_POSTGRES
+        const bench::PostgresBenchOptions chosen{postgres, options.directory,
+                                                 load.clients.empty() ? 1 : load.clients.front(),
+                                                 options.quick, options.rounds};
+        if (load.clients.size() <= 1)
+            return report_on([&](auto& progress) { return run_postgres_bench(chosen, progress); });
+        const char* const why = "with --postgres, --clients takes one number";
+#else
+        const char* const why = "this program was built without libpq: install it, and rebuild";
+#endif
+        return end_with(fail(Errc::invalid_argument, why).value(), json_file == "-");
     }
 
     template <class Measure>
@@ -70,6 +90,12 @@ void add_bench_processes(CLI::App& program, Chosen& chosen) {
                     "machine; the keys are under a random prefix, and are deleted afterwards")
         ->check(not_empty())
         ->type_name("ADDRESS");
+    app->add_option("--postgres", verb->postgres,
+                    "Measure instead PostgreSQL's own two-phase commit beside cinnabar's, in a "
+                    "temporary table of this database; give it once or twice")
+        ->allow_extra_args(false)
+        ->excludes("--etcd")
+        ->type_name("CONNINFO");
     add_results_option(*app, verb->json_file);
     run_when_chosen(*app, chosen, [verb] { return verb->run(); });
 }
