@@ -44,6 +44,13 @@ Result<Rows> Branch::execute(const std::string& sql, const std::vector<Value>& p
             stage_ = Stage::failed;
             return fail(borrowed.error());
         }
+        if (parts_.ledger.has_branch_outside((*borrowed)->server())) {
+            stage_ = Stage::failed;
+            parts_.pool.give_back(std::move(*borrowed));
+            return fail(Errc::invalid_argument,
+                        "the connection string leads to another database than the one with "
+                        "unfinished branches: connect to that one first");
+        }
         session_ = std::move(*borrowed);
         entry_.server = session_->server();
     }

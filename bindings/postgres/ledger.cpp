@@ -1,5 +1,6 @@
 #include "postgres/ledger.hpp"
 
+#include <algorithm>
 #include <sstream>
 #include <utility>
 
@@ -38,11 +39,12 @@ tl::unexpected<Error> foreign_records() {
 Result<void> Ledger::read_checkpoint(Bytes state) {
     std::istringstream in = stream_of(state);
     int format = 0;
-    if (!(in >> format >> identity_) || format != kFormat) return foreign_records();
+    if (!(in >> format >> identity_ >> reconciled_) || format != kFormat) return foreign_records();
     for (char letter = 0; in >> letter;) {
         Entry entry;
         entry.state = static_cast<Entry::State>(letter);
-        if (std::string_view("cap").find(letter) == std::string_view::npos || !read_line(in, entry))
+        if (std::string_view("capk").find(letter) == std::string_view::npos ||
+            !read_line(in, entry))
             return foreign_records();
         decided_.emplace(entry.gid, entry);
     }
@@ -121,6 +123,22 @@ std::vector<Entry> Ledger::detached() const {
     return entries;
 }
 
+bool Ledger::has_branch_outside(const std::string& server) const {
+    const auto is_outside = [&](const auto& pair) { return pair.second.server != server; };
+    std::lock_guard lock(mutex_);
+    return std::ranges::any_of(undecided_, is_outside) || std::ranges::any_of(decided_, is_outside);
+}
+
+uint32_t Ledger::reconciled() const {
+    std::lock_guard lock(mutex_);
+    return reconciled_;
+}
+
+void Ledger::set_reconciled(uint32_t incarnation) {
+    std::lock_guard lock(mutex_);
+    reconciled_ = incarnation;
+}
+
 Result<void> Ledger::checkpoint() {
     std::lock_guard lock(mutex_);
     return write_checkpoint();
@@ -134,7 +152,8 @@ Result<void> Ledger::checkpoint_if_due() {
 
 Result<void> Ledger::write_checkpoint() {
     forgotten_since_checkpoint_ = 0;
-    std::string state = std::to_string(kFormat) + " " + identity_ + "\n";
+    std::string state =
+        std::to_string(kFormat) + " " + identity_ + " " + std::to_string(reconciled_) + "\n";
     for (const auto& [gid, entry] : decided_)
         state.append({static_cast<char>(entry.state), ' '}).append(line_of(entry));
     std::vector<Tid> open;

@@ -6,8 +6,8 @@
 // branch in the log, and a branch that an earlier incarnation prepared without logging it has
 // aborted. A branch stays in every checkpoint until the server has confirmed its outcome.
 //
-// A record is the line "XID SERVER GID". A checkpoint is the line "1 IDENTITY", followed by a line
-// "STATE XID SERVER GID" for each branch of an ended transaction.
+// A record is the line "XID SERVER GID". A checkpoint is the line "1 IDENTITY RECONCILED", followed
+// by a line "STATE XID SERVER GID" for each branch of an ended transaction.
 //
 // Any thread. The ledger calls the node with its mutex held, as Service::checkpoint requires.
 #pragma once
@@ -30,6 +30,7 @@ struct Entry {
         committed = 'c',
         aborted = 'a',
         presumed_aborted = 'p',  // Recovery found no commit record.
+        unknown = 'k',           // The pool or the server is a copy, so an operator must decide.
     };
 
     std::string gid;
@@ -63,6 +64,12 @@ class Ledger {
 
     // Returns the branches without a session.
     std::vector<Entry> detached() const;
+    bool has_branch_outside(const std::string& server) const;
+
+    // The server held no unlogged branch of any incarnation up to this one. If one appears later,
+    // it may be a committed one that was forgotten after a run against a copy of the server.
+    uint32_t reconciled() const;
+    void set_reconciled(uint32_t incarnation);
 
     // Errors: as Service::checkpoint.
     Result<void> checkpoint();
@@ -79,6 +86,7 @@ class Ledger {
     mutable std::mutex mutex_;
     std::map<Tid, Entry> undecided_;
     std::map<std::string, Entry> decided_;  // By gid.
+    uint32_t reconciled_ = 0;
     uint64_t forgotten_since_checkpoint_ = 0;
 };
 

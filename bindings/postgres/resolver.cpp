@@ -157,11 +157,26 @@ Result<void> Resolver::reconcile(Pass& pass) {
             ledger_.forget(entry.gid);
         }
     }
-    // The other branches of this incarnation belong to transactions in progress.
     for (const auto& [gid, owner] : *prepared)
-        if (const auto made = names_.incarnation_of(gid); made && *made != names_.incarnation())
-            if (auto done = resolve(gid, owner, State::presumed_aborted, pass); !done) return done;
+        if (auto done = resolve_unlogged(gid, owner, pass); !done) return done;
+    if (pass.obstacles.empty() && !pass.must_repeat)
+        ledger_.set_reconciled(names_.incarnation() - 1);
     return verify(absent);
+}
+
+// An unknown outcome is stored, because a later incarnation could not recognise it as such.
+Result<void> Resolver::resolve_unlogged(const std::string& gid, const Value& owner, Pass& pass) {
+    const auto made = names_.incarnation_of(gid);
+    // The branches of this incarnation belong to transactions in progress.
+    if (!made || *made == names_.incarnation()) return {};
+    if (*made > ledger_.reconciled() && *made < names_.incarnation())
+        return resolve(gid, owner, State::presumed_aborted, pass);
+    // The ledger separates its fields by blanks. No run of the participant has made such a name.
+    if (gid.find_first_of(" \t\n\v\f\r") != std::string::npos) return {};
+    ledger_.hand_over({gid, 0, session_->server(), State::unknown});
+    if (auto written = ledger_.checkpoint(); !written)
+        pass.obstacles.insert("cannot write a checkpoint: " + written.error().message);
+    return resolve(gid, owner, State::unknown, pass);
 }
 
 // Returns whether there were any. The backends of a later incarnation are left alone.
@@ -204,11 +219,11 @@ Result<Resolver::Prepared> Resolver::list_prepared() {
 Result<void> Resolver::resolve(const std::string& gid, const Value& owner, State state,
                                Pass& pass) {
     const uint32_t made = names_.incarnation_of(gid).value_or(0);
-    if (state == State::presumed_aborted && (made <= restored_ || made > names_.incarnation())) {
+    if (state == State::unknown || (state == State::presumed_aborted && made <= restored_)) {
         pass.unknown.insert(gid);
         pass.obstacles.insert(
             "the outcome of branch " + printable(gid) +
-            " is unknown, because the pool is an older copy: find it at the other "
+            " is unknown, because the pool or a server is a copy: find it at the other "
             "participants, and run COMMIT PREPARED or ROLLBACK PREPARED");
         return {};
     }
@@ -259,7 +274,7 @@ void Resolver::show(const Pass& pass) {
     for (const std::string& gid : pass.unknown)
         texts.insert("branch " + printable(gid) + " needs an operator");
     for (const Entry& entry : ledger_.detached())
-        if (!pass.unknown.contains(entry.gid))
+        if (!pass.unknown.contains(entry.gid) && entry.state != State::unknown)
             texts.insert("branch " + entry.gid + " awaits " +
                          (entry.state == State::undecided ? "its outcome" : verb_for(entry.state)));
     if (texts == shown_) return;

@@ -4,8 +4,8 @@
 // 1. It terminates the backends of earlier incarnations and of lost connections. Such a backend may
 //    still be running PREPARE TRANSACTION, so an empty list of branches is final only without them.
 // 2. It commits or rolls back the branches in pg_prepared_xacts that have an outcome. A branch of
-// an
-//    earlier incarnation that is not in the ledger has aborted, unless the pool was restored.
+//    an earlier incarnation that is not in the ledger has aborted, unless the pool was restored or
+//    that incarnation was reconciled before.
 // 3. It asks pg_xact_status about decided branches that are no longer prepared. That distinguishes
 //    a lost answer from a branch that was resolved by hand.
 //
@@ -61,6 +61,7 @@ class Resolver {
     Result<void> reconcile(Pass& pass);
     Result<bool> terminate_stale_backends(Pass& pass);
     Result<Prepared> list_prepared();
+    Result<void> resolve_unlogged(const std::string& gid, const Value& owner, Pass& pass);
     Result<void> resolve(const std::string& gid, const Value& owner, Entry::State state,
                          Pass& pass);
     Result<void> verify(const std::vector<Entry>& absent);

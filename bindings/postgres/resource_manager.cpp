@@ -140,9 +140,10 @@ Result<std::shared_ptr<Branch>> ResourceManager::find_or_begin(const Tid& tid) {
     return branches_[tid] = branch;
 }
 
+// A branch is missing if it was refused, or if the program has reclaimed it.
 std::optional<Vote> ResourceManager::vote(const Question& question) {
     if (const auto branch = find(question.tid())) return branch->vote(question);
-    return ledger_.is_undecided(question.tid()) ? Vote::recoverable : Vote::read_only;
+    return ledger_.is_undecided(question.tid()) ? Vote::recoverable : Vote::abort;
 }
 
 // The outcome must be in the ledger before this returns, because the next checkpoint releases the

@@ -61,6 +61,9 @@ Result<void> check_statement(const std::string& sql, const std::vector<Value>& p
     std::string_view rest = sql;
     const std::string first = take_word(rest);
     if (first == "COPY") return fail(Errc::invalid_argument, "COPY is not supported: use INSERT");
+    if (first == "NOTIFY" || first == "LISTEN")
+        return fail(Errc::invalid_argument,
+                    first + " cannot be prepared: run it on another connection after the commit");
     if (ends_transaction(first, rest))
         return fail(Errc::invalid_argument,
                     first +

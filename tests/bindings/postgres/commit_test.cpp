@@ -103,7 +103,7 @@ TEST_F(Postgres, AStatementCannotEndTheBranch) {
     for (const char* sql :
          {"COMMIT", "commit and chain", " ;; End", "/* a /* b */ c */ -- d\rCOMMIT", "ABORT",
           "rollback", "ROLLBACK WORK AND CHAIN", "PREPARE/**/TRANSACTION'x'",
-          "COPY items FROM STDIN", "SET application_name = 'mine'"})
+          "COPY items FROM STDIN", "NOTIFY all_ears", "SET application_name = 'mine'"})
         EXPECT_EQ(refusal_of(sql, {}), Errc::invalid_argument) << sql;
     for (const char* sql : {"SELECT 1; COMMIT", "DO $$ BEGIN COMMIT; END $$", "/* open", "SELEKT"})
         EXPECT_EQ(refusal_of(sql, {}), Errc::aborted) << sql;

@@ -118,6 +118,9 @@ TEST_F(Postgres, ACommitWaitsForItsOwnDatabase) {
         Program misled({server->connection("app", "postgres"), settings.pool});
         EXPECT_TRUE(contains(misled.alarms.text(), "leads to another database"));
         EXPECT_EQ(error_of(misled.database().wait_until_settled({})).code, Errc::timed_out);
+        const Transaction astray = misled.node->begin();
+        EXPECT_TRUE(contains(error_of(misled.database().execute(astray.tid(), "SELECT 1")).message,
+                             "leads to another database"));
     }
     EXPECT_EQ(Program(settings).alarms.text(), "");
     EXPECT_EQ(items(), "elsewhere");
@@ -130,6 +133,30 @@ TEST_F(Postgres, ABranchRolledBackByHandWhileTheProgramIsDownRaisesAnAlarm) {
     EXPECT_TRUE(contains(Program(settings).alarms.text(),
                          "branch " + gid + " has committed, but it was rolled back"));
     EXPECT_EQ(Program(settings).alarms.text(), "");
+}
+
+// A branch reappears like this on the real server after a run against a stale copy of it.
+TEST_F(Postgres, ABranchOfAReconciledIncarnationIsNotPresumedAborted) {
+    kill_after_decision(settings, "first");
+    const std::string gid = server->prepared();
+    EXPECT_EQ(Program(settings).alarms.text(), "");
+    server->sql("BEGIN; INSERT INTO items VALUES ('again'); PREPARE TRANSACTION '" + gid + "'");
+    EXPECT_TRUE(contains(Program(settings).alarms.text(), "the outcome of branch " + gid));
+    EXPECT_EQ(server->prepared(), gid);
+}
+
+// The copy is not opened as restored, and its incarnations catch up with the original's.
+TEST_F(Postgres, AnUnknownOutcomeStaysUnknownAcrossRestarts) {
+    const Settings copy = {settings.connection, folder.path() / "copy"};
+    must(Program(settings).commit("first"));
+    std::filesystem::copy_file(settings.pool, copy.pool);
+    must(Program(settings).commit("second"));
+    kill_after_decision(settings, "third");
+    const std::string gid = server->prepared();
+    for (int run = 0; run < 4; ++run)
+        EXPECT_TRUE(contains(Program(copy).alarms.text(), "the outcome of branch " + gid)) << run;
+    server->sql("COMMIT PREPARED '" + gid + "'");
+    EXPECT_EQ(Program(copy).alarms.text(), "");
 }
 
 // The copy is taken between the first branch's vote and its decision, so it has a record and no

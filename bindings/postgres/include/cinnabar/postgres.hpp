@@ -100,9 +100,10 @@ class Database {
     // parsed as SQL. After an error the transaction can only abort. The exception is an error with
     // an SQLSTATE, which ROLLBACK TO SAVEPOINT can undo.
     // Errors: aborted (the server rejected the statement: see sqlstate_of); unavailable, timed_out
-    // (there is no connection, or it was lost); invalid_argument (a NUL byte; COPY; a statement
-    // that would end the transaction or changed application_name; the server is unsuitable, as for
-    // open); ended (the transaction has aborted, or its commit has begun); as Node::on_end.
+    // (there is no connection, or it was lost); invalid_argument (a NUL byte; COPY, LISTEN or
+    // NOTIFY; a statement that would end the transaction or changed application_name; the server is
+    // unsuitable, as for open; another database has unfinished branches); ended (the transaction
+    // has aborted, or its commit has begun); as Node::on_end.
     Result<Rows> execute(const Tid& tid, const std::string& sql,
                          const std::vector<Value>& parameters = {});
 
