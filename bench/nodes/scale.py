@@ -343,6 +343,7 @@ def draw_agreement(cases: dict[str, list[Case]]) -> None:
                 panel.semilogx([case.measured[key]["median"] for case in judged],
                                [100 * case.deviation(key) for case in judged], marker, label=name,
                                markersize=5)
+            panel.locator_params("x", subs=(1, 3))
             panel.set(xlabel=f"measured {label}", ylabel="deviation of the simulation, %")
         panels[1].legend(frameon=True)
 
