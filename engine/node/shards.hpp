@@ -30,7 +30,7 @@ class Sharded {
     // Constructs every T from the same arguments.
     template <class... Arguments>
     explicit Sharded(const Arguments&... arguments)
-        : slots_(make_slots(std::make_index_sequence<kShards>(), arguments...)) {}
+        : Sharded(std::make_index_sequence<kShards>(), arguments...) {}
 
     T& of(const Tid& tid) { return slots_[shard_of(tid)]; }
     const T& of(const Tid& tid) const { return slots_[shard_of(tid)]; }
@@ -41,14 +41,12 @@ class Sharded {
   private:
     struct alignas(kFalseSharingBytes) Slot : T {
         template <class... Arguments>
-        explicit Slot(const Arguments&... arguments) : T(arguments...) {}
+        Slot(size_t /*index*/, const Arguments&... arguments) : T(arguments...) {}
     };
 
     template <size_t... kIndex, class... Arguments>
-    static std::array<Slot, kShards> make_slots(std::index_sequence<kIndex...>,
-                                                const Arguments&... arguments) {
-        return {(static_cast<void>(kIndex), Slot(arguments...))...};
-    }
+    explicit Sharded(std::index_sequence<kIndex...>, const Arguments&... arguments)
+        : slots_{{{kIndex, arguments...}...}} {}
 
     std::array<Slot, kShards> slots_;
 };
