@@ -91,7 +91,10 @@ class Exam(NodesTest):
                 self.settle(2, 3, "w")
                 kept = {"ore": place + "\n"} if commits else kept
                 self.assertEqual([self.files(2), self.files(3)], [kept] * 2)
-                self.settle(9)
+                # The editor may have got the outcome from the first run, and exited unacknowledged.
+                awaited = [{"node": "100", "reachable": False}] if place == "sent ended" else None
+                self.soon(lambda: all(one["awaited"] == awaited
+                                      for one in self.listed(*self.at(9))))
                 self.kill(second)
 
     def test_an_idle_transaction_is_freed_when_its_coordinator_has_restarted(self):

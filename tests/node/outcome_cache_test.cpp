@@ -47,7 +47,7 @@ TEST(OutcomeCache, KeepsTheLatestRecoveredCommitsOfThisNode) {
     cache.on_recovered(commit::Decided{{kPeer, 1}, Outcome::committed, {}}, {9000}, {});
     EXPECT_EQ(code_of(cache.lookup({kSelf, 1}, {})), Errc::not_found);
     EXPECT_EQ(must(cache.lookup({kSelf, 2}, {})), Outcome::committed);
-    EXPECT_EQ(code_of(cache.lookup({kPeer, 1}, {})), Errc::not_found);
+    EXPECT_EQ(must(cache.lookup({kPeer, 1}, {})), Outcome::committed);  // It displaces none.
     EXPECT_TRUE(cache.has_logged_outcome({kPeer, 1}));
     EXPECT_FALSE(cache.has_logged_outcome({kSelf, 2}));
 }
