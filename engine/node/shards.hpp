@@ -41,12 +41,13 @@ class Sharded {
   private:
     struct alignas(kFalseSharingBytes) Slot : T {
         template <class... Arguments>
-        Slot(size_t /*index*/, const Arguments&... arguments) : T(arguments...) {}
+        Slot(std::in_place_t /*tag*/, size_t /*index*/, const Arguments&... arguments)
+            : T(arguments...) {}
     };
 
     template <size_t... kIndex, class... Arguments>
     explicit Sharded(std::index_sequence<kIndex...>, const Arguments&... arguments)
-        : slots_{{{kIndex, arguments...}...}} {}
+        : slots_{{{std::in_place, kIndex, arguments...}...}} {}
 
     std::array<Slot, kShards> slots_;
 };

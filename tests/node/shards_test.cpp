@@ -32,6 +32,7 @@ TEST(TidAllocator, EachThreadStaysInAShardOfItsOwn) {
     std::vector<size_t> shards(kShards);
     std::latch all_alive(kShards);
     std::vector<std::jthread> threads;
+    threads.reserve(kShards);
     for (size_t& shard : shards)
         threads.emplace_back([&] {
             shard = shard_of(tids.next());

@@ -137,6 +137,7 @@ TEST_P(Stress, ARestartFindsWhatConcurrentThreadsWereTold) {
     for (uint32_t i = 0; i < kWorkers; ++i)
         workers.emplace_back(*manager, left_, right_, i, seed * kWorkers + i);
     std::vector<std::jthread> threads;
+    threads.reserve(kWorkers);
     for (Worker& worker : workers) threads.emplace_back([&] { EXPECT_NO_THROW(worker.run()); });
     threads.clear();
 
