@@ -168,8 +168,8 @@ TEST_F(Postgres, ARestoredPoolPresumesNoAbort) {
         run.insert(first.tid(), "in the copy");
         run.hook.join(first.tid());
         run.hook.at_vote = [&] {
+            if (std::filesystem::exists(copy)) return;  // This is the inner transaction's vote.
             std::filesystem::copy_file(settings.pool, copy);
-            run.hook.at_vote = [] {};
             (void)run.commit_and_after_decision("after the copy", die);
         };
         (void)first.commit();
