@@ -278,7 +278,8 @@ class Transaction {
     // what they voted `recoverable` for is durable. Called again, it says the same.
     // Errors: aborted; working (some service's Work stands: end it, and try again); undecided (the
     // log has failed, or the coordinator did not answer before the deadline: Node::outcome reports
-    // the outcome later; or the coordinator cannot know it: see engine/doc/LIMITS.md).
+    // the outcome later; or the coordinator cannot know it: see engine/doc/LIMITS.md). It is also
+    // undecided if etcd did not answer before the deadline, and after a move or a hand-over.
     Result<void> commit();
     // Undoes everything, unless it has ended.
     void abort();

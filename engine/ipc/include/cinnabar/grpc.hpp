@@ -134,7 +134,8 @@ class GrpcNode {
     static Result<std::unique_ptr<GrpcNode>> open_without_log(const NodeOptions& options,
                                                               const GrpcOptions& calls);
     // Sends what it still has to say, for a second at most, and cancels the calls that it serves.
-    // Node::drain before it leaves nobody in doubt.
+    // Node::drain before it leaves nobody in doubt. It first waits for GrpcOptions::on_handed_over,
+    // and may take another second for etcd.
     ~GrpcNode();
 
     // Begins transactions, and knows what has become of them.
@@ -149,7 +150,7 @@ class GrpcNode {
     // are asked to vote, and `transaction` no longer commits or aborts anything. On success this
     // process may exit or be killed without aborting the transaction, unless it is the coordinator
     // or relays a session for it.
-    // Success does not mean that the transaction commits; Node::outcome reports that later.
+    // Success does not mean that the transaction commits: only the new owner learns that for sure.
     // Errors after which the caller still owns the transaction: working (a Work or a call is open);
     // ended; unavailable (that node or the coordinator cannot be reached; that node drains);
     // invalid_argument (that is no peer, or it takes no transactions; there is no coordinator yet,
