@@ -256,6 +256,7 @@ void Peers::meet(Line& line, Lock& lock) {
     ready.mutable_ready();
     ready.set_drains(is_draining_);
     session->send(std::move(ready));
+    post_all(std::exchange(line.held, {}));
     changed_.notify_all();
 }
 
@@ -358,7 +359,8 @@ void Peers::post(Line& line, Letter letter) {
     // An older release would end the session. It takes part as before, without the notice.
     if (!line.peer.knows_hand_over && std::holds_alternative<commit::HandedOver>(letter.message))
         return;
-    if (!line.is_ready) return line.held.push_back(std::move(letter));
+    // No message overtakes this node's Ready. The other node could not answer it before that.
+    if (!line.is_ready || line.known != line.peer) return line.held.push_back(std::move(letter));
     std::lock_guard lock(sending_);
     if (is_sending_) to_send_[line.session].push_back(std::move(letter));
     more_to_send_.notify_one();

@@ -210,6 +210,30 @@ TEST_P(Handshake, AVoterAsksAtTheDeadlineAndNoCallOutlivesItsSession) {
     EXPECT_EQ(server.accounts.open(), 1u);
 }
 
+// The other node holds its answers until it has Ready, and may exit before that.
+TEST_P(Handshake, NoMessageOvertakesReady) {
+    // The server repeats its inquiry while this delays its handshake.
+    const auto delay = [](const std::string& notice) {
+        if (notice == "connected to node 5.2") std::this_thread::sleep_for(milliseconds(500));
+    };
+    Branch server(town_, {2}, {}, {}, {.on_notice = delay});
+    const NodeLife five{{5}, 1};
+    {
+        Opening first(at(2));
+        ASSERT_TRUE(first.say(hello()) && first.say(ready()));
+        ASSERT_TRUE(call_as_five(at(2), {{{five, 1}, five, server.node->node().life(), 1, five},
+                                         std::chrono::hours(1)})
+                        .ok());
+    }
+    ASSERT_TRUE(server.has_noticed("lost node 5.1"));
+    Packet restarted = hello();
+    restarted.mutable_hello()->mutable_life()->set_incarnation(2);
+    Opening second(at(2));
+    ASSERT_TRUE(second.say(restarted));
+    EXPECT_TRUE(second.say(ready()).value().has_ready());
+    EXPECT_TRUE(second.say({}).value().messages(0).has_inquiry());
+}
+
 TEST_P(Handshake, AMessageThatCannotBeEndsItsSessionAlone) {
     Branch server(town_, {2}, {});
     const auto other = client({{2}});
