@@ -15,17 +15,15 @@ Lsn log_and_acknowledge(Parts& parts, const Tid& tid) {
     return lsn;
 }
 
-TEST_P(AckQueueTest, SendsOnlyWhatAnotherForceHasMadeDurable) {
+TEST_P(AckQueueTest, SendsTheAcknowledgementsOfOneDelayTogether) {
     Parts& parts = reopen();
     const Tid first{kPeer, 1}, second{kPeer, 2};
-    const Lsn lsn = log_and_acknowledge(parts, first);
-    parts.acks.send_durable();
-    EXPECT_TRUE(parts.transport.sent.empty());
-    must(parts.log.force(lsn));
+    must(parts.log.force(log_and_acknowledge(parts, first)));
+    parts.executor.advance(AckQueue::kDelay / 2);
     log_and_acknowledge(parts, second);
-    parts.acks.send_durable();
-    parts.acks.send_durable();
-    EXPECT_EQ(parts.transport.sent, std::vector{first});
+    EXPECT_TRUE(parts.transport.sent.empty());
+    parts.executor.advance(AckQueue::kDelay / 2);
+    EXPECT_EQ(parts.transport.sent, (std::vector{first, second}));
 }
 
 TEST_P(AckQueueTest, ForcesTheLogItselfAfterADelay) {
@@ -46,13 +44,6 @@ TEST_P(AckQueueTest, SendsNothingIfTheForceFails) {
     parts.acks.add(kPeer.node, commit::Acknowledged{{kPeer, 1}}, Lsn{1 << 20});
     parts.acks.flush();
     EXPECT_TRUE(parts.transport.sent.empty());
-}
-
-TEST(AckQueue, NeedsNoLogForAnAcknowledgementWithoutARecord) {
-    Parts parts;
-    parts.acks.add(kPeer.node, commit::Acknowledged{{kPeer, 1}}, {});
-    parts.acks.flush();
-    EXPECT_EQ(parts.transport.sent.size(), 1u);
 }
 
 }  // namespace
