@@ -14,9 +14,9 @@ namespace {
 
 using Operations = google::protobuf::RepeatedPtrField<etcd::RequestOp>;
 
-// By default etcd allows 128 operations in a transaction, and a nested one gets what is left. A
-// request here takes up to two operations, or shares the transaction with one deletion.
-constexpr size_t kEtcdBatch = 60;
+// By default etcd allows 128 operations in a transaction, and a nested one gets what is left. A few
+// are kept for the keys that every request checks.
+constexpr size_t kEtcdOperations = 120;
 
 void add_get(Operations& operations, const std::string& key) {
     operations.Add()->mutable_range()->set_key(key);
@@ -63,8 +63,8 @@ bool has_put(const etcd::TxnResponse& response, size_t index) {
 }
 
 template <class T>
-std::span<const T> next_batch(const std::vector<T>& all) {
-    return std::span(all).first(std::min(all.size(), kEtcdBatch));
+std::span<const T> next_batch(const std::vector<T>& all, size_t most = kEtcdOperations) {
+    return std::span(all).first(std::min(all.size(), most));
 }
 template <class T>
 void remove_batch(std::vector<T>& all, std::span<const T> batch) {
@@ -302,9 +302,10 @@ Result<void> EtcdRegister::decide(std::vector<commit::Decide>& decisions,
     std::erase_if(decisions, [&](const commit::Decide& decision) {
         return std::ranges::find(acknowledged, decision.tid) != acknowledged.end();
     });
-    while (!decisions.empty() || !acknowledged.empty()) {
+    const size_t may_wait = decisions.empty() ? 0 : kEtcdOperations;
+    while (!decisions.empty() || acknowledged.size() > may_wait) {
         const auto puts = next_batch(decisions);
-        const auto deletions = next_batch(acknowledged);
+        const auto deletions = next_batch(acknowledged, kEtcdOperations - puts.size());
         etcd::TxnRequest request;
         for (const commit::Decide& decision : puts) {
             const std::string tid = text_of(decision.tid);
@@ -356,7 +357,7 @@ Result<void> EtcdRegister::inquire(std::vector<Question>& questions, const Answe
     std::vector<Question> undecided;
     Result<void> done;
     while (done && !questions.empty()) {
-        const auto batch = next_batch(questions);
+        const auto batch = next_batch(questions, kEtcdOperations / 2);  // Each is two reads.
         done = look_up(batch, undecided, answer).map([&] { remove_batch(questions, batch); });
     }
     while (done && !undecided.empty()) {

@@ -66,7 +66,8 @@ class EtcdRegister {
 
     // Aborts each transaction that has not committed. It needs no meet().
     Result<void> inquire(std::vector<Question>& questions, const Answer& answer);
-    // Commits each transaction that has not aborted, and deletes the acknowledged ones.
+    // Commits each transaction that has not aborted, and deletes the acknowledged ones. If there
+    // are decisions, it leaves the deletions that would take a further request and not fill it.
     Result<void> decide(std::vector<commit::Decide>& decisions, std::vector<Tid>& acknowledged,
                         const Answer& answer);
 

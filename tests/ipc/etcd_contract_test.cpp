@@ -117,7 +117,7 @@ TEST(EtcdKeys, ManyRequestsShareFewWrites) {
     const uint64_t writes = etcd.of(kVoter).known().writes;
     std::vector<Tid> acknowledged;
     must(etcd.of(kLife1).decide(decisions, acknowledged, take));
-    EXPECT_EQ(etcd.of(kLife1).known().writes, writes + 5);
+    EXPECT_EQ(etcd.of(kLife1).known().writes, writes + 3);
     ASSERT_EQ(answers.size(), 300u);
     for (const auto& [tid, outcomes] : answers) {
         const bool was_asked = tid.sequence % 2 == 0;
@@ -127,7 +127,10 @@ TEST(EtcdKeys, ManyRequestsShareFewWrites) {
         acknowledged.push_back(tid);
         decisions.push_back({{kLife1, 1000 + tid.sequence}, kLife1, {{kVoter, true}}});
     }
-    // These are the largest transactions, with full batches of both.
+    // Deletions fill the second request, and the rest wait for the next call.
+    must(etcd.of(kLife1).decide(decisions, acknowledged, take));
+    EXPECT_EQ(etcd.of(kLife1).known().writes, writes + 5);
+    EXPECT_EQ(acknowledged.size(), 60u);
     must(etcd.of(kLife1).decide(decisions, acknowledged, take));
     EXPECT_EQ(etcd.etcd.count_keys("cinnabar/commit/1/"), 150u);
     EXPECT_EQ(etcd.etcd.count_keys("cinnabar/commit/1/1.1.10"), 50u);
