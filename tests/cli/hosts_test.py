@@ -8,6 +8,7 @@ import collections
 import os
 import pathlib
 import random
+import select
 import shutil
 import subprocess
 import tempfile
@@ -88,7 +89,7 @@ class Cluster:
                     stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=said, bufsize=0)
             if host in BANKS:
                 process.stdin.write(b"count\n")
-            answer = b"" if host in MEMBERS else process.stdout.readline()
+            answer = b"" if host in MEMBERS else self.line_of(host)
             if host in MEMBERS or answer.startswith(b"0") or b'"life"' in answer:
                 return
             process.communicate()
@@ -110,8 +111,13 @@ class Cluster:
         running = {bank: self.processes[bank] for bank in banks if bank in self.processes}
         for process in running.values():
             process.stdin.write(command.encode() + b"\n")
-        return {bank: Count(*map(int, process.stdout.readline().split()))
-                for bank, process in running.items()}
+        return {bank: Count(*map(int, self.line_of(bank).split())) for bank in running}
+
+    def line_of(self, host):
+        output = self.processes[host].stdout
+        if not select.select([output], [], [], PATIENCE_S)[0]:
+            raise AssertionError(f"host {host} does not answer:\n{self.said(host)[-2000:]}")
+        return output.readline()
 
     def keys_of_transactions(self):
         keys = self.run(*self.network.on(1), "env", "-i", "etcdctl", f"--endpoints={ETCD}",
