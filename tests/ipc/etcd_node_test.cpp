@@ -215,6 +215,21 @@ TEST_P(WithEtcd, ALostQuorumGivesUndecidedAndLocalCommitsGoOn) {
     expect_settled(1);
 }
 
+// The request for the commit is still queued when etcd returns.
+TEST_P(WithEtcd, AnOperatorsAbortWithdrawsTheRequestForACommit) {
+    start_etcd();
+    start_nodes();
+    etcd_->kill_all();
+    const Tid tid = transfer_undecided();
+    EXPECT_TRUE(has_alarm("1", "is unavailable"));
+    must(one_->node->node().resolve(tid, Outcome::aborted, "etcd is down"));
+    expect_settled(0);
+    etcd_->start_all();
+    EXPECT_TRUE(transfer());
+    expect_settled(1);
+    EXPECT_TRUE(is_soon_clean());
+}
+
 TEST_P(WithEtcd, OnlyAKnownPoolOpensWhileEtcdIsDown) {
     start_etcd();
     start_nodes();
