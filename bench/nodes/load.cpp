@@ -14,6 +14,9 @@ namespace cinnabar::bench {
 
 namespace {
 
+// A lone client spends about this time on two calls between its commits.
+constexpr std::chrono::microseconds kIdlePause{400};
+
 // The samples of one row, one for each round, and of what the row is compared with.
 struct RowSamples {
     LoadRow row;
@@ -21,11 +24,13 @@ struct RowSamples {
     std::vector<double> cas_us = {};
 };
 
-// The samples for one number of clients.
-struct ClientSamples {
+// The samples for one number of clients and of servers.
+struct CaseSamples {
     uint32_t clients = 1;
+    uint32_t servers = 1;
     std::vector<RowSamples> rows = {};
-    std::vector<Sample> read = {}, read_and_vote = {};
+    std::vector<Sample> read = {}, read_and_vote = {}, forced = {};
+    std::vector<double> decisions_in_cas = {};
 };
 
 std::vector<double> values_of(const std::vector<Sample>& samples, double Sample::*field) {
@@ -65,14 +70,21 @@ LoadRow summarise_etcd(const RowSamples& samples) {
     return row;
 }
 
-ProcessorTimes processor_times_of(const ClientSamples& samples) {
-    std::vector<double> message_us(samples.read.size());
-    for (size_t round = 0; round < message_us.size(); ++round)
-        message_us[round] = (samples.read[round].cpu_us - samples.read_and_vote[round].cpu_us) / 2;
+ProcessorTimes processor_times_of(const CaseSamples& samples) {
+    std::vector<double> plain_us, call_us, message_us, force_us;
+    for (size_t round = 0; round < samples.read.size(); ++round) {
+        const double calls_us = samples.read_and_vote[round].cpu_us;
+        plain_us.push_back(samples.rows.front().plain[round].cpu_us / samples.servers);
+        call_us.push_back(calls_us / samples.servers);
+        message_us.push_back((samples.read[round].cpu_us - calls_us) / (2 * samples.servers));
+        force_us.push_back(samples.forced[round].cpu_us - calls_us);
+    }
     return {.clients = samples.clients,
-            .plain_call_us = spread_of(samples.rows.front().plain, &Sample::cpu_us),
-            .call_us = spread_of(samples.read_and_vote, &Sample::cpu_us),
-            .message_us = quartiles(message_us)};
+            .servers = samples.servers,
+            .plain_call_us = quartiles(plain_us),
+            .call_us = quartiles(call_us),
+            .message_us = quartiles(message_us),
+            .force_us = quartiles(force_us)};
 }
 
 class LoadRun {
@@ -84,12 +96,10 @@ class LoadRun {
           rig_(folder + "/log", {}, stop) {
         std::set<uint32_t> counts(load.clients.begin(), load.clients.end());
         counts.insert(1);
-        for (const uint32_t clients : counts) {
-            ClientSamples& samples = samples_.emplace_back(ClientSamples{clients});
+        for (const uint32_t clients : counts)
             for (uint32_t servers = 1; servers <= (quick ? 2 : Rig::kServerCount); servers *= 2)
-                for (const bool on_reply : {false, true})
-                    samples.rows.push_back({{clients, servers, on_reply}});
-        }
+                samples_.push_back(
+                    {clients, servers, {{{clients, servers, false}}, {{clients, servers, true}}}});
         const Workload warm_up{&Stub::Write, Rig::kServerCount};
         if (keys_) {
             etcd_rig_.emplace(folder + "/etcd", keys_->options(), stop);
@@ -101,15 +111,11 @@ class LoadRun {
     const MediumInfo& medium() { return rig_.medium(); }
 
     void measure_round() {
-        local_.push_back(run(rig_, {&Stub::Write, 0}, 1));
-        for (ClientSamples& samples : samples_) {
-            samples.read.push_back(run(rig_, {&Stub::Read}, samples.clients));
-            samples.read_and_vote.push_back(run(rig_, {&Stub::ReadAndVote}, samples.clients));
-            for (RowSamples& row : samples.rows) measure(row);
-        }
+        for (CaseSamples& samples : samples_) measure(samples);
         if (!etcd_rig_) return;
         constexpr uint32_t kKeys = 50;
         operation_us_.push_back((cas_us(kKeys) - cas_us(1)) / (kKeys - 1));
+        idle_cas_us_.push_back(cas_us(1, kIdlePause));
         killed_ms_.push_back(etcd_rig_->blocked_ms(SIGKILL));
         // This takes seconds, and varies little.
         if (stopped_ms_.size() < (quick_ ? 1 : 3))
@@ -117,19 +123,22 @@ class LoadRun {
     }
 
     void report_to(LoadReport& report) const {
-        for (const ClientSamples& samples : samples_) {
+        for (const CaseSamples& samples : samples_) {
             for (const RowSamples& row : samples.rows) {
                 report.rows.push_back(summarise(row, row.in_log));
                 if (etcd_rig_) report.rows.push_back(summarise_etcd(row));
             }
             report.processor_times.push_back(processor_times_of(samples));
         }
-        report.force_us = spread_of(local_, &Sample::commit_p50_us);
-        report.force_cpu_us = spread_of(local_, &Sample::cpu_us);
+        report.force_us = spread_of(samples_.front().forced, &Sample::commit_p50_us);
         report.round_trip_us = spread_of(samples_.front().read, &Sample::commit_p50_us);
-        if (etcd_rig_)
-            report.etcd = {quartiles(cas_us_), quartiles(operation_us_), quartiles(killed_ms_),
-                           quartiles(stopped_ms_)};
+        if (!etcd_rig_) return;
+        report.etcd = {quartiles(cas_us_),    quartiles(idle_cas_us_), quartiles(operation_us_),
+                       quartiles(killed_ms_), quartiles(stopped_ms_),  {}};
+        for (const CaseSamples& samples : samples_)
+            if (samples.servers == 1)
+                report.etcd->decisions_in_cas[samples.clients] =
+                    quartiles(samples.decisions_in_cas);
     }
 
   private:
@@ -140,10 +149,27 @@ class LoadRun {
                        quick_ ? std::max(50 / clients, 5U) : std::max(200 / clients, 25U));
     }
 
-    double cas_us(uint32_t keys) {
+    double cas_us(uint32_t keys, std::chrono::microseconds pause = {}) {
         std::vector<double> times(quick_ ? 5 : 25);
-        std::ranges::generate(times, [&] { return keys_->compare_and_set(keys); });
+        for (double& time : times) {
+            std::this_thread::sleep_for(pause);
+            time = keys_->compare_and_set(keys);
+        }
         return quartiles(times).median;
+    }
+
+    void measure(CaseSamples& samples) {
+        const uint32_t clients = samples.clients, servers = samples.servers;
+        samples.read.push_back(run(rig_, {&Stub::Read, servers}, clients));
+        samples.read_and_vote.push_back(run(rig_, {&Stub::ReadAndVote, servers}, clients));
+        const Workload forced{
+            .method = &Stub::ReadAndVote, .servers = servers, .writes_at_coordinator = true};
+        samples.forced.push_back(run(rig_, forced, clients));
+        for (RowSamples& row : samples.rows) measure(row);
+        if (!etcd_rig_ || servers > 1) return;
+        const Workload commits{.method = &Stub::WriteAndVote, .times_only_commits = true};
+        const double per_s = run(*etcd_rig_, commits, clients).per_s;
+        samples.decisions_in_cas.push_back(per_s * cas_us(1) / 1e6);
     }
 
     void measure(RowSamples& samples) {
@@ -160,9 +186,8 @@ class LoadRun {
     const std::unique_ptr<ScratchKeys> keys_;  // It outlives the nodes that use it.
     Rig rig_;
     std::optional<Rig> etcd_rig_;
-    std::vector<ClientSamples> samples_;
-    std::vector<Sample> local_;
-    std::vector<double> cas_us_, operation_us_, killed_ms_, stopped_ms_;
+    std::vector<CaseSamples> samples_;
+    std::vector<double> cas_us_, idle_cas_us_, operation_us_, killed_ms_, stopped_ms_;
 };
 
 }  // namespace

@@ -8,6 +8,7 @@
 
 #include <cstdint>
 #include <iosfwd>
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -41,18 +42,25 @@ struct LoadRow {
 
 struct EtcdTimes {
     Quartiles cas_us;        // One request that creates one key if it does not exist.
+    Quartiles idle_cas_us;   // The same after a pause, as a lone client finds etcd.
     Quartiles operation_us;  // What each further key adds to that request.
     // From the signal to a coordinator until its two prepared servers have finished.
     Quartiles blocked_after_kill_ms, blocked_after_stop_ms;
+    // By the number of clients: the commits in the time of one CAS, if the one server of each
+    // transaction has voted before the measurement. Outcomes and deletions are part of it.
+    std::map<uint32_t, Quartiles> decisions_in_cas;
 };
 
 // Processor times at both ends together. They fall under load, because fewer threads are woken.
-// The transactions that measure them have one server, write nothing, and are in no row.
+// They rise with the servers, which share the caches. The transactions that measure them write
+// nothing at the servers, and are in no row.
 struct ProcessorTimes {
     uint32_t clients = 1;
+    uint32_t servers = 1;
     Quartiles plain_call_us = {};
-    Quartiles call_us = {};     // A transaction of one call, whose reply carries the vote.
+    Quartiles call_us = {};     // A call in a transaction, whose reply carries the vote.
     Quartiles message_us = {};  // Half of what a requested vote adds to that.
+    Quartiles force_us = {};    // What a record at the coordinator adds to the transaction.
 };
 
 struct LoadReport {
@@ -61,8 +69,7 @@ struct LoadReport {
     uint32_t rounds = 0;
     std::vector<LoadRow> rows;
     std::vector<ProcessorTimes> processor_times;
-    Quartiles force_us;       // The commit of a local transaction with one record.
-    Quartiles force_cpu_us;   // The processor time of that transaction.
+    Quartiles force_us;       // A commit that only forces the coordinator's log, after a call.
     Quartiles round_trip_us;  // From `prepare` to a `read_only` vote, with one client.
     std::optional<EtcdTimes> etcd;
 };

@@ -36,23 +36,24 @@ void print_rows(const LoadReport& report, std::ostream& out) {
 }
 
 void print_primitives(const LoadReport& report, std::ostream& out) {
-    out << "\na local commit with one force: " << with_spread(report.force_us)
-        << " us; CPU: " << with_spread(report.force_cpu_us) << " us\n"
+    out << "\na commit with one force and no message: " << with_spread(report.force_us) << " us\n"
         << "a message and its answer: " << with_spread(report.round_trip_us) << " us\n\n"
         << "us of CPU at both ends\n"
-        << "clients              plain call  call in a transaction                message\n";
+        << "clients servers              plain call  call in a transaction                message"
+           "              force\n";
     char line[200];
     for (const ProcessorTimes& times : report.processor_times) {
-        std::snprintf(line, sizeof line, "%7u %23s %22s %22s\n", times.clients,
-                      with_spread(times.plain_call_us, 0).c_str(),
-                      with_spread(times.call_us, 0).c_str(),
-                      with_spread(times.message_us, 0).c_str());
+        std::snprintf(
+            line, sizeof line, "%7u %7u %23s %22s %22s %18s\n", times.clients, times.servers,
+            with_spread(times.plain_call_us, 0).c_str(), with_spread(times.call_us, 0).c_str(),
+            with_spread(times.message_us, 0).c_str(), with_spread(times.force_us, 0).c_str());
         out << line;
     }
 }
 
 void print_etcd(const LoadReport& report, const EtcdTimes& etcd, std::ostream& out) {
     out << "\none bare compare-and-set (CAS) in etcd: " << with_spread(etcd.cas_us, 0)
+        << " us;\nafter a pause: " << with_spread(etcd.idle_cas_us, 0)
         << " us;\neach further key in its request: " << with_spread(etcd.operation_us) << " us\n"
         << "two prepared servers are blocked after SIGKILL of the coordinator: "
         << with_spread(etcd.blocked_after_kill_ms)
@@ -64,6 +65,11 @@ void print_etcd(const LoadReport& report, const EtcdTimes& etcd, std::ostream& o
         std::snprintf(line, sizeof line, "%7u %7u %-9s %26s %29s\n", row.clients, row.servers,
                       votes_word(row), with_spread(row.added_in_cas, 2).c_str(),
                       with_spread(row.ratio_to_cas_rate, 2).c_str());
+        out << line;
+    }
+    out << "\nclients  commits in the time of a CAS, if one server has voted beforehand\n";
+    for (const auto& [clients, decisions] : etcd.decisions_in_cas) {
+        std::snprintf(line, sizeof line, "%7u %29s\n", clients, with_spread(decisions, 2).c_str());
         out << line;
     }
 }
@@ -87,7 +93,12 @@ nlohmann::json json_of(const LoadRow& row) {
 }
 
 nlohmann::json json_of(const EtcdTimes& etcd) {
+    nlohmann::json decisions;
+    for (const auto& [clients, ratio] : etcd.decisions_in_cas)
+        decisions.push_back({{"clients", clients}, {"ratio_to_cas_rate", to_json(ratio)}});
     return {{"cas_us", to_json(etcd.cas_us)},
+            {"idle_cas_us", to_json(etcd.idle_cas_us)},
+            {"decisions", decisions},
             {"operation_us", to_json(etcd.operation_us)},
             {"blocked_after_kill_ms", to_json(etcd.blocked_after_kill_ms)},
             {"blocked_after_stop_ms", to_json(etcd.blocked_after_stop_ms)}};
@@ -107,9 +118,11 @@ nlohmann::json to_json(const LoadReport& report) {
     for (const LoadRow& row : report.rows) results.push_back(json_of(row));
     for (const ProcessorTimes& times : report.processor_times)
         processor_times.push_back({{"clients", times.clients},
+                                   {"participants", times.servers},
                                    {"plain_call_cpu_us", to_json(times.plain_call_us)},
                                    {"call_cpu_us", to_json(times.call_us)},
-                                   {"message_cpu_us", to_json(times.message_us)}});
+                                   {"message_cpu_us", to_json(times.message_us)},
+                                   {"force_cpu_us", to_json(times.force_us)}});
     return {{"schema", 1},
             {"environment", to_json(report.environment)},
             {"medium", report.medium},
@@ -117,7 +130,6 @@ nlohmann::json to_json(const LoadReport& report) {
             {"results", results},
             {"processor_times", processor_times},
             {"force_us", to_json(report.force_us)},
-            {"force_cpu_us", to_json(report.force_cpu_us)},
             {"message_round_trip_us", to_json(report.round_trip_us)},
             {"etcd", report.etcd ? json_of(*report.etcd) : nlohmann::json()}};
 }

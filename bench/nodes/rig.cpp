@@ -40,12 +40,21 @@ double Rig::blocked_ms(int signal) {
 Sample Rig::run(const Workload& workload, uint32_t clients, uint32_t operations) {
     std::vector<double> commits_us(size_t{clients} * operations);
     const stage::Counted before = settle(workload.servers);
+    std::vector<std::optional<Transaction>> called;
+    while (workload.times_only_commits && called.size() < commits_us.size())
+        called.push_back(call_servers(workload));
+    const auto operate = [&](size_t index) {
+        auto transaction = called.empty() ? call_servers(workload) : std::move(called[index]);
+        if (!transaction) return;
+        const double requested = now_us();
+        or_throw(transaction->commit());
+        commits_us[index] = now_us() - requested;
+    };
     const double began = now_us();
     std::vector<std::future<void>> threads(clients);
     for (size_t client = 0; client < clients; ++client)
         threads[client] = std::async(std::launch::async, [&, client] {
-            for (size_t i = 0; i < operations; ++i)
-                commits_us[client * operations + i] = operate(workload);
+            for (size_t i = 0; i < operations; ++i) operate(client * operations + i);
         });
     for (std::future<void>& thread : threads) thread.get();
     const double took_us = now_us() - began;
@@ -58,22 +67,16 @@ Sample Rig::run(const Workload& workload, uint32_t clients, uint32_t operations)
             .forces = static_cast<double>(after.forces() - before.forces()) / count};
 }
 
-double Rig::operate(const Workload& workload) {
-    const auto call_servers = [&] {
-        for (uint32_t server = 0; server < workload.servers; ++server)
-            or_throw(owner_->call(server, workload.method));
-    };
-    if (workload.method == &Stub::Empty) {
-        call_servers();
-        return 0;
+std::optional<Transaction> Rig::call_servers(const Workload& workload) {
+    std::optional<Transaction> transaction;
+    std::optional<Attachment> attached;
+    if (workload.method != &Stub::Empty) {
+        attached.emplace(transaction.emplace(owner_->node().begin()).tid());
+        if (workload.writes_at_coordinator) owner_->write_here(transaction->tid());
     }
-    Transaction transaction = owner_->node().begin();
-    const Attachment attached(transaction.tid());
-    if (workload.servers == 0) owner_->write_here(transaction.tid());
-    call_servers();
-    const double began = now_us();
-    or_throw(transaction.commit());
-    return now_us() - began;
+    for (uint32_t server = 0; server < workload.servers; ++server)
+        or_throw(owner_->call(server, workload.method));
+    return transaction;
 }
 
 stage::Counted Rig::settle(uint32_t servers) {

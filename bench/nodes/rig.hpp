@@ -15,7 +15,10 @@ namespace cinnabar::bench {
 
 struct Workload {
     Method method = &Stub::Empty;  // The calls of Empty belong to no transaction.
-    uint32_t servers = 1;          // With 0, the transaction writes at the coordinator.
+    uint32_t servers = 1;
+    bool writes_at_coordinator = false;
+    // All transactions make their calls before the timed interval, which has only the commits.
+    bool times_only_commits = false;
 };
 
 // What one run of a workload took. An operation is a transaction, or its calls alone.
@@ -40,8 +43,8 @@ class Rig {
     double blocked_ms(int signal);
 
   private:
-    // Returns the time of the commit.
-    double operate(const Workload& workload);
+    // Returns the transaction, which is ready to commit, or nothing if the workload has none.
+    std::optional<Transaction> call_servers(const Workload& workload);
     stage::Counted settle(uint32_t servers);
     std::vector<std::string> words_of(const char* role, uint32_t id) const;
 

@@ -57,16 +57,20 @@ class Case:
 
 def simulate_row(program: str, report: Json, row: Json) -> Json:
     """Takes only the workload from the row, and all times from the report's primitives."""
-    times = {one["clients"]: one for one in report["processor_times"]}
+    (alone,) = select(report["processor_times"], clients=1, participants=1)
+    (times,) = select(report["processor_times"], clients=row["clients"],
+                      participants=row["participants"])
+    # The processor time of a force is a small difference, which more servers would drown in noise.
+    (forced,) = select(report["processor_times"], clients=row["clients"], participants=1)
+    force_us = report["force_us"]["median"]
     # The measured round trip includes the processor time of its two messages.
-    network_us = (report["message_round_trip_us"]["median"]
-                  - 2 * times[1]["message_cpu_us"]["median"])
+    network_us = report["message_round_trip_us"]["median"] - 2 * alone["message_cpu_us"]["median"]
     options = {"nodes": row["participants"] + 1, "coordinators": 1,
                "cores": report["environment"]["cores"],
-               "force-us": report["force_us"]["median"], "round-trip-us": max(network_us, 0),
-               "force-cpu-us": report["force_cpu_us"]["median"],
-               "call-us": times[row["clients"]]["call_cpu_us"]["median"],
-               "message-us": max(times[row["clients"]]["message_cpu_us"]["median"], 0)}
+               "force-us": force_us, "round-trip-us": max(network_us, 0),
+               "force-cpu-us": min(max(forced["force_cpu_us"]["median"], 0), force_us),
+               "call-us": times["call_cpu_us"]["median"],
+               "message-us": max(times["message_cpu_us"]["median"], 0)}
     options |= {key: row[key] for key in ("clients", "participants", "votes", "decisions")}
     if row["decisions"] == "etcd":
         options |= {"cas-us": report["etcd"]["cas_us"]["median"],
@@ -136,7 +140,7 @@ def measure(program: str, folder: Path) -> dict[str, Json]:
     folder.mkdir(parents=True, exist_ok=True)
     runs = {"memory": ["--clients=16", "--directory=/dev/shm"],
             "disk": ["--clients=16", "--rounds=5", f"--directory={folder}"],
-            "etcd": ["--clients=64", "--rounds=3", "--directory=/dev/shm"]}
+            "etcd": ["--clients=64", "--rounds=5", "--directory=/dev/shm"]}
     reports = {}
     for name, words in runs.items():
         path = folder / f"{name}.json"
@@ -167,15 +171,15 @@ def spread(quartiles: Json, digits: int = 0) -> str:
 
 def primitives_table(reports: dict[str, Json]) -> str:
     def cells(report: Json) -> list[str]:
-        times = report["processor_times"]
+        times = select(report["processor_times"], participants=1)
         return [str(report["rounds"]), f"{report['force_us']['median']:.0f}",
-                f"{report['force_cpu_us']['median']:.0f}",
                 f"{report['message_round_trip_us']['median']:.0f}",
-                *("; ".join(f"{one[key]['median']:.0f}" for one in times)
-                  for key in ("plain_call_cpu_us", "call_cpu_us", "message_cpu_us")),
+                *("; ".join(str(round(one[key]["median"])) for one in times)
+                  for key in ("plain_call_cpu_us", "call_cpu_us", "message_cpu_us",
+                              "force_cpu_us")),
                 f"{cores_used(report):.1f} of {report['environment']['cores']}"]
-    return table(["run", "rounds", "force", "its CPU", "round trip", "plain call",
-                  "call in a transaction", "message", "cores used"],
+    return table(["run", "rounds", "force", "round trip", "plain call",
+                  "call in a transaction", "message", "CPU of a force", "cores used"],
                  *([name, *cells(report)] for name, report in reports.items()))
 
 
@@ -195,10 +199,13 @@ def etcd_table(report: Json) -> str:
     etcd = report["etcd"]
     return table(
         ["figure", "measured"],
-        ["one bare compare-and-set (CAS), µs", spread(etcd["cas_us"])],
+        ["one bare CAS, µs", spread(etcd["cas_us"])],
+        ["the same after a pause of 400 µs", spread(etcd["idle_cas_us"])],
         ["each further key in the same request, µs", spread(etcd["operation_us"])],
         ["latency added to a commit over two servers, in CAS", both("added_latency_in_cas", 1, 2)],
-        ["commits in the time of one CAS, 64 clients and one server",
+        ["decisions in the time of one CAS, 64 clients",
+         spread(select(etcd["decisions"], clients=64)[0]["ratio_to_cas_rate"], 1)],
+        ["whole transactions in that time, 64 clients and one server",
          both("ratio_to_cas_rate", 64, 1)],
         ["servers blocked after `SIGKILL` of the coordinator, ms",
          spread(etcd["blocked_after_kill_ms"], 1)],

@@ -188,7 +188,8 @@ class BenchUnderLoad(ProgramTest):
             self.assertGreaterEqual(row["messages_per_commit"], each * row["participants"], row)
             self.assertEqual(row["forces_per_commit"], row["participants"] + 1, row)
             self.assertGreater(row["ratio_to_plain_calls"]["median"], 0)
-        self.assertEqual([times["clients"] for times in report["processor_times"]], [1, 4])
+        self.assertEqual([(times["clients"], times["participants"])
+                          for times in report["processor_times"]], [(1, 1), (1, 2), (4, 1), (4, 2)])
 
     def test_numbers_of_clients_that_cannot_be(self):
         for word in ("0", "16,257", "x"):
@@ -197,7 +198,8 @@ class BenchUnderLoad(ProgramTest):
 
     def test_the_comparison_simulates_from_the_primitives_and_not_from_the_result(self):
         def compare(rate):
-            times = {"clients": 1, "call_cpu_us": {"median": 200}, "message_cpu_us": {"median": 50}}
+            times = {"clients": 1, "call_cpu_us": {"median": 200}, "message_cpu_us": {"median": 50},
+                     "force_cpu_us": {"median": 0}, "participants": 1}
             row = {"clients": 1, "participants": 1, "votes": "requested", "decisions": "log",
                    "commits_per_s": {"median": rate}, "commit_p50_us": {"median": 400},
                    "cpu_us_per_commit": {"median": 400}}
@@ -205,7 +207,7 @@ class BenchUnderLoad(ProgramTest):
             with open(path, "w", encoding="utf-8") as file:
                 json.dump({"medium": "", "environment": {"cores": 8}, "force_us": {"median": 0},
                            "message_round_trip_us": {"median": 400}, "processor_times": [times],
-                           "force_cpu_us": {"median": 0}, "results": [row]}, file)
+                           "results": [row]}, file)
             done = subprocess.run([SCALE, PROGRAM, "compare", path], capture_output=True, text=True)
             self.assertEqual(done.stderr, "")
             return done.returncode, done.stdout.splitlines()[3].split()[4:7]
@@ -250,8 +252,10 @@ class BenchUnderLoad(ProgramTest):
         for row in rows:  # The coordinator does not force its log.
             self.assertEqual(row["forces_per_commit"], row["participants"], row)
             self.assertGreater(row["ratio_to_cas_rate"]["median"], 0)
-        for key in ("cas_us", "blocked_after_kill_ms", "blocked_after_stop_ms"):
+        for key in ("cas_us", "idle_cas_us", "blocked_after_kill_ms", "blocked_after_stop_ms"):
             self.assertGreater(report["etcd"][key]["median"], 0)
+        (decisions,) = report["etcd"]["decisions"]
+        self.assertGreater(decisions["ratio_to_cas_rate"]["median"], 0)
 
     def test_an_interrupted_run_leaves_no_key(self):
         address, before = self.start_etcd(), self.stored()

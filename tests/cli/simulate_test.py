@@ -101,7 +101,7 @@ class SimulateScale(ProgramTest):
                  300, "--cas-us", 5000, "--etcd-operation-us", 0)
         in_log, in_etcd = self.ok_json(*words)["results"]
         self.assertEqual((in_log["commit_p50_us"], in_log["transaction_p50_us"]), (1054, 2354))
-        self.assertEqual(in_etcd["commit_p50_us"], 6047)
+        self.assertEqual(in_etcd["commit_p50_us"], 6067)
         self.assertRegex(self.ok(*words).decode(), r"log +requested +1054.0 .* 2354.0 ")
 
     def test_a_seed_gives_one_result(self):

@@ -45,11 +45,12 @@ class ScaleRun final : private ScaleNode::Outside {
             begin({client / options_.clients + 1});
         while (world_.next(Time::max())) continue;
         CNB_CHECK(open_.empty() && register_.is_empty(), {"open", open_.size()});
-        uint64_t forces = 0, syncs = 0;
+        uint64_t forces = 0, requests = 0, syncs = 0;
         for (const ScaleNode& node : nodes_) {
             CNB_CHECK(node.is_idle());
             forces += node.forces();
-            syncs += node.syncs();
+            requests += node.log().requests();
+            syncs += node.log().syncs();
         }
         const auto per_commit = [&](uint64_t count) {
             return static_cast<double>(count) / static_cast<double>(committed_);
@@ -64,7 +65,7 @@ class ScaleRun final : private ScaleNode::Outside {
                 .commit_p50_us = percentile(commit_us_, 50),
                 .commit_p99_us = percentile(commit_us_, 99),
                 .cpu_us = cpu_us_ / static_cast<double>(committed_) +
-                          per_commit(syncs) * options_.force_cpu_us,
+                          per_commit(requests) * options_.force_cpu_us,
                 .messages = per_commit(messages_),
                 .forces = per_commit(forces),
                 .syncs = per_commit(syncs)};
@@ -132,12 +133,24 @@ class ScaleRun final : private ScaleNode::Outside {
         });
     }
 
-    void send(const NodeLife& from, NodeId to, const commit::Message& message) override {
-        ++messages_;
-        if (to == register_id_) return register_.send(from, message);
-        transmit(from.node, to, options_.message_us, [this, from, to, message] {
-            node(to).step(commit::Received{from, message});
+    void send(const NodeLife& from, NodeId to, const ScaleNode::Packet& packet) override {
+        messages_ += packet.size();
+        if (to == register_id_) {
+            for (const commit::Message& message : packet) send_to_register(from, message);
+            return;
+        }
+        transmit(from.node, to, options_.message_us, [this, from, to, packet] {
+            for (const commit::Message& message : packet)
+                node(to).step(commit::Received{from, message});
         });
+    }
+
+    // A decision wakes threads, here and in etcd. That is taken to cost as much as a message.
+    void send_to_register(const NodeLife& from, const commit::Message& message) {
+        if (!std::holds_alternative<commit::Decide>(message)) return register_.send(from, message);
+        cpu_us_ += options_.message_us;
+        cores_of(from.node).run(options_.message_us,
+                                [this, from, message] { register_.send(from, message); });
     }
 
     // The clients stop after the last measured commit, so every measured one ran under full load.

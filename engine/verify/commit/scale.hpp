@@ -24,7 +24,7 @@ struct ScaleOptions {
     double force_cpu_us = 0;     // The part of a force that occupies a core.
     double round_trip_us = 100;  // of the network alone, without processor time
     double call_us = 100;        // The processor time of a call and its reply, at both ends.
-    double message_us = 50;      // The processor time of a protocol message, at both ends.
+    double message_us = 50;      // The processor time of a packet of messages, at both ends.
     double cas_us = 1000;        // One request to an idle register, as its sender sees it.
     double operation_us = 30;    // What each further operation adds to a request.
 
@@ -43,7 +43,7 @@ struct ScaleResult {
     double commit_p50_us = 0;       // from the last reply until then
     double commit_p99_us = 0;
     // These are for each commit. Calls and replies are not counted as messages.
-    double cpu_us = 0;  // for calls, messages and syncs, at all nodes
+    double cpu_us = 0;  // for calls, messages and forces, at all nodes
     double messages = 0;
     double forces = 0;  // that the protocol requested
     double syncs = 0;   // that the logs performed, with group commit and for acknowledgements

@@ -17,8 +17,15 @@ void TimedCores::run(double us, Task then) {
 }
 
 void TimedLog::force(Lsn lsn) {
-    requested_ = std::max(requested_, lsn.value);
-    if (!is_syncing_ && requested_ > durable_) sync();
+    if (lsn.value <= std::max(requested_, durable_)) return;
+    requested_ = lsn.value;
+    ++requests_;
+    Task join = [this, lsn] {
+        due_ = std::max(due_, lsn.value);
+        if (!is_syncing_ && due_ > durable_) sync();
+    };
+    if (options_.force_cpu_us == 0) return join();
+    cores_.run(options_.force_cpu_us, std::move(join));
 }
 
 void TimedLog::when_durable(Lsn lsn, Task then) {
@@ -31,12 +38,8 @@ void TimedLog::when_durable(Lsn lsn, Task then) {
 void TimedLog::sync() {
     is_syncing_ = true;
     ++syncs_;
-    Task wait_for_device = [this, covered = appended_] {
-        const double device_us = std::max(options_.force_us - options_.force_cpu_us, 0.0);
-        world_.at(later(world_.now(), device_us), [this, covered] { end_sync(covered); });
-    };
-    if (options_.force_cpu_us == 0) return wait_for_device();
-    cores_.run(options_.force_cpu_us, std::move(wait_for_device));
+    const double device_us = std::max(options_.force_us - options_.force_cpu_us, 0.0);
+    world_.at(later(world_.now(), device_us), [this, covered = appended_] { end_sync(covered); });
 }
 
 void TimedLog::end_sync(uint64_t covered) {
@@ -44,7 +47,7 @@ void TimedLog::end_sync(uint64_t covered) {
     durable_ = covered;
     while (!waiting_.empty() && waiting_.begin()->first <= durable_)
         world_.at(world_.now(), std::move(waiting_.extract(waiting_.begin()).mapped()));
-    if (requested_ > durable_) sync();
+    if (due_ > durable_) sync();
 }
 
 TimedRegister::TimedRegister(World& world, const ScaleOptions& options, TimedCores* shared_cores,

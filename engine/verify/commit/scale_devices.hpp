@@ -33,16 +33,18 @@ class TimedCores {
 };
 
 // A log with group commit. One sync runs at a time, and covers all that was appended before it
-// began.
+// began. Each thread that requests a force first takes processor time.
 class TimedLog {
   public:
     TimedLog(World& world, TimedCores& cores, const ScaleOptions& options)
         : world_(world), cores_(cores), options_(options) {}
 
     Lsn append() { return {++appended_}; }
+    // A record that was requested before costs nothing.
     void force(Lsn lsn);
     // Runs `then` in an event of its own once the record is durable. It requests no force.
     void when_durable(Lsn lsn, Task then);
+    uint64_t requests() const { return requests_; }
     uint64_t syncs() const { return syncs_; }
 
   private:
@@ -52,7 +54,8 @@ class TimedLog {
     World& world_;
     TimedCores& cores_;
     const ScaleOptions& options_;
-    uint64_t appended_ = 0, requested_ = 0, durable_ = 0, syncs_ = 0;
+    uint64_t appended_ = 0, requested_ = 0, due_ = 0, durable_ = 0;  // These are LSNs.
+    uint64_t requests_ = 0, syncs_ = 0;
     bool is_syncing_ = false;
     std::multimap<uint64_t, Task> waiting_;
 };

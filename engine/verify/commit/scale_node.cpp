@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/check.hpp"
+#include "node/ack_queue.hpp"
 
 namespace cinnabar::cluster {
 
@@ -29,12 +30,10 @@ void ScaleNode::after_force(Lsn lsn, Task then) {
     log_.when_durable(lsn, std::move(then));
 }
 
-// As in node::AckQueue, an acknowledgement waits for the force of another transaction, and the node
-// forces the log itself after a delay.
-void ScaleNode::flush_later(Lsn lsn) {
-    constexpr std::chrono::milliseconds kDelay{10};
-    if (!flush_) world_.after(kDelay, [this] { log_.force(*std::exchange(flush_, {})); });
-    flush_ = std::max(flush_.value_or(lsn), lsn);
+void ScaleNode::flush_acks() {
+    after_force(std::exchange(last_acknowledged_, {}), [this, acks = std::exchange(acks_, {})] {
+        for (const auto& [to, packet] : acks) outside_.send(life_, to, packet);
+    });
 }
 
 void ScaleNode::force(Lsn lsn) {
@@ -42,13 +41,15 @@ void ScaleNode::force(Lsn lsn) {
     log_.force(lsn);
 }
 
+// Acknowledgements are delayed and sent together, as in node::AckQueue.
 void ScaleNode::send(NodeId to, commit::Message message, Lsn after) {
-    if (std::holds_alternative<commit::Acknowledged>(message))
-        flush_later(after);
-    else
-        log_.force(after);
-    log_.when_durable(
-        after, [this, to, message = std::move(message)] { outside_.send(life_, to, message); });
+    if (!std::holds_alternative<commit::Acknowledged>(message) || after.value == 0)
+        return after_force(after, [this, to, packet = Packet{std::move(message)}] {
+            outside_.send(life_, to, packet);
+        });
+    if (acks_.empty()) world_.after(node::AckQueue::kDelay, [this] { flush_acks(); });
+    acks_[to].push_back(std::move(message));
+    last_acknowledged_ = std::max(last_acknowledged_, after);
 }
 
 void ScaleNode::reply(const commit::CallTag& call, commit::ReplyTag reply, Lsn after) {
@@ -67,7 +68,9 @@ void ScaleNode::end(const Tid& tid, ServiceId service, Ending how, Lsn after) {
 
 void ScaleNode::finished(const Tid& tid, Outcome outcome, Cause, Lsn after) {
     CNB_CHECK(outcome == Outcome::committed, {"transaction", tid.sequence});
-    after_force(after, [this, tid] { outside_.committed(tid); });
+    // As in node::Manager, the outcomes leave before the owner continues.
+    after_force(after,
+                [this, tid] { world_.at(world_.now(), [this, tid] { outside_.committed(tid); }); });
 }
 
 void ScaleNode::refused(const Tid& tid, commit::Refusal why) {

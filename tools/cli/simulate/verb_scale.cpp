@@ -253,7 +253,7 @@ void add_timing_options(CLI::App& app, ScaleVerb& verb) {
     add_list(app, "--message-us", verb.messages_us, "US", microseconds_from(0),
              "Processor time of a protocol message, at both ends together [50]");
     add_time("--force-cpu-us", verb.common.force_cpu_us, 0,
-             "Processor time of a force, which is part of its latency [0]");
+             "Processor time of each request for a force, which is part of its latency [0]");
     add_time("--call-us", verb.common.call_us, 1,
              "Processor time of a call and its reply, at both ends together [100]");
     add_time("--cas-us", verb.common.cas_us, 0,
