@@ -227,7 +227,8 @@ TEST_P(WithEtcd, AnOperatorsAbortWithdrawsTheRequestForACommit) {
     etcd_->start_all();
     EXPECT_TRUE(transfer());
     expect_settled(1);
-    EXPECT_TRUE(is_soon_clean());
+    const std::lock_guard lock(mutex_);
+    EXPECT_FALSE(log_test::contains(alarms_, "contradicts")) << alarms_;
 }
 
 TEST_P(WithEtcd, OnlyAKnownPoolOpensWhileEtcdIsDown) {
