@@ -1,16 +1,17 @@
-// Acknowledgements that wait for their records.
+// Acknowledgements that wait for a force.
 //
 // A participant logs the outcome lazily, and may acknowledge it only when that record is durable.
-// No transaction waits for such an acknowledgement. So those of kDelay are sent together, after at
-// most one force, and share a packet to each peer.
+// The acknowledgement waits here for the force of another transaction. If none comes within kDelay,
+// the queue forces the log itself. It does not wait longer to form batches, because the transaction
+// counts against its client's limit at the coordinator until then.
 //
 // Owns the pending acknowledgements. A mutex of its own protects them, and is taken after the
 // node's.
 #pragma once
 
+#include <atomic>
 #include <chrono>
 #include <mutex>
-#include <utility>
 #include <vector>
 
 #include "commit/protocol.hpp"
@@ -27,23 +28,32 @@ class AckQueue {
     AckQueue(Executor& executor, Transport& transport, NodeLog& log)
         : executor_(executor), transport_(transport), log_(log) {}
 
-    // Queues an acknowledgement that depends on the record at `after`.
+    // Queues an acknowledgement until the record at `after` is durable. LSN 0 waits for no record.
     void add(NodeId to, commit::Message message, Lsn after);
 
-    // Forces the log and sends all acknowledgements. If the force fails, it drops them. At return,
-    // the transport also has those of a concurrent flush. The caller must not hold the node's
-    // mutex.
+    // --- These send, so the caller must not hold the node's mutex. ---
+
+    // Sends the acknowledgements whose records are durable.
+    void send_durable();
+    // Forces the log and sends all acknowledgements. Sends none if the force fails.
     void flush();
 
   private:
+    struct Pending {
+        Lsn after;
+        NodeId to;
+        commit::Message message;
+    };
+
     Executor& executor_;
     Transport& transport_;
     NodeLog& log_;
 
-    std::mutex flushing_;
-    std::mutex mutex_;  // It protects the next two.
-    std::vector<std::pair<NodeId, commit::Message>> pending_;
-    Lsn last_record_;
+    std::mutex sending_;  // A flush at shutdown waits on it for what another thread is sending.
+    std::mutex mutex_;
+    std::vector<Pending> pending_;
+    std::atomic<bool> has_pending_ = false;  // Spares local commits the mutex.
+    bool is_flush_scheduled_ = false;
 };
 
 }  // namespace cinnabar::node

@@ -218,6 +218,7 @@ void Manager::run_round(const Actions& actions, Actions& next, Actions::Finishes
     for (const Actions::Send& send : actions.sends)
         transport_.send(send.to, send.message, send.key);
     for (const Actions::Reply& reply : actions.replies) transport_.reply(reply.call, reply.tag);
+    acks_.send_durable();
     for (const Actions::Notify& notification : actions.notifications) {
         participants_.notify(notification);
         std::lock_guard lock(mutex_.of(notification.tid));

@@ -76,10 +76,8 @@ void EffectRouter::send(NodeId to, commit::Message message, Lsn after) {
     Branch* const branch = to_.table.find_branch(tid);
     if (branch != nullptr) branch->count(message);
     to_.stats.of(tid).count_sent(message);
-    // The acknowledgement of a logged outcome is not urgent, so it does not cause a force. Without
-    // a record it may be: the coordinator withholds an unlogged commit until the owner
-    // acknowledges.
-    if (std::holds_alternative<commit::Acknowledged>(message) && after.value != 0)
+    // An acknowledgement is not urgent, so it does not cause a force.
+    if (std::holds_alternative<commit::Acknowledged>(message))
         return to_.acks.add(to, std::move(message), after);
     actions_.wait_for(after);
     if (auto* handed = std::get_if<commit::HandedOver>(&message)) {

@@ -15,15 +15,17 @@ Lsn log_and_acknowledge(Parts& parts, const Tid& tid) {
     return lsn;
 }
 
-TEST_P(AckQueueTest, SendsTheAcknowledgementsOfOneDelayTogether) {
+TEST_P(AckQueueTest, SendsOnlyWhatAnotherForceHasMadeDurable) {
     Parts& parts = reopen();
     const Tid first{kPeer, 1}, second{kPeer, 2};
-    must(parts.log.force(log_and_acknowledge(parts, first)));
-    parts.executor.advance(AckQueue::kDelay / 2);
-    log_and_acknowledge(parts, second);
+    const Lsn lsn = log_and_acknowledge(parts, first);
+    parts.acks.send_durable();
     EXPECT_TRUE(parts.transport.sent.empty());
-    parts.executor.advance(AckQueue::kDelay / 2);
-    EXPECT_EQ(parts.transport.sent, (std::vector{first, second}));
+    must(parts.log.force(lsn));
+    log_and_acknowledge(parts, second);
+    parts.acks.send_durable();
+    parts.acks.send_durable();
+    EXPECT_EQ(parts.transport.sent, std::vector{first});
 }
 
 TEST_P(AckQueueTest, ForcesTheLogItselfAfterADelay) {
@@ -44,6 +46,13 @@ TEST_P(AckQueueTest, SendsNothingIfTheForceFails) {
     parts.acks.add(kPeer.node, commit::Acknowledged{{kPeer, 1}}, Lsn{1 << 20});
     parts.acks.flush();
     EXPECT_TRUE(parts.transport.sent.empty());
+}
+
+TEST(AckQueue, NeedsNoLogForAnAcknowledgementWithoutARecord) {
+    Parts parts;
+    parts.acks.add(kPeer.node, commit::Acknowledged{{kPeer, 1}}, {});
+    parts.acks.flush();
+    EXPECT_EQ(parts.transport.sent.size(), 1u);
 }
 
 }  // namespace
