@@ -150,9 +150,11 @@ Result<void> RegisterDriver::serve(Requests& requests, bool is_due) {
     if (register_->is_attached())
         if (auto answered = serve_inquiries(requests); !answered) return answered;
     if (!met) return met;
-    if (!requests.decisions.empty() || is_due)
+    if (!requests.decisions.empty())
         if (auto decided = serve_decisions(requests); !decided) return decided;
     if (!is_due) return {};
+    // The deletions that found no room beside the decisions wait no longer.
+    if (auto deleted = serve_decisions(requests); !deleted) return deleted;
     return register_->collect_aborts([this](const Tid& tid) {
         return manager_->outcome(tid).value_or(Outcome::aborted) != Outcome::undecided;
     });
