@@ -384,6 +384,8 @@ def main() -> int:
         sys.exit(f"scale.py: {error}")
     except json.JSONDecodeError as error:
         sys.exit(f"scale.py: a report is not JSON: {error}")
+    except (KeyError, TypeError, ValueError) as error:
+        sys.exit(f"scale.py: a report is incomplete or damaged ({error!r}): measure it again")
 
 
 if __name__ == "__main__":

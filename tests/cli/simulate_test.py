@@ -129,6 +129,7 @@ class SimulateScale(ProgramTest):
                 (("--votes", "early"), "'early' is neither 'requested' nor 'reply'"),
                 (("--participants", 10), "--participants 10 must be below --nodes 10"),
                 (("--coordinators", 11), "--coordinators 11 must not be above --nodes 10"),
+                (("--force-cpu-us", 1), "--force-cpu-us is a part of --force-us"),
                 (("--clients", 1000), "lower --clients"),
                 (("--force-us", many, "--message-us", many), "more than 10000 combinations")):
             done = self.expect(USAGE, "simulate", "scale", *words)

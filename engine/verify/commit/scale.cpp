@@ -133,15 +133,11 @@ class ScaleRun final : private ScaleNode::Outside {
         });
     }
 
-    void send(const NodeLife& from, NodeId to, const ScaleNode::Packet& packet) override {
-        messages_ += packet.size();
-        if (to == register_id_) {
-            for (const commit::Message& message : packet) send_to_register(from, message);
-            return;
-        }
-        transmit(from.node, to, options_.message_us, [this, from, to, packet] {
-            for (const commit::Message& message : packet)
-                node(to).step(commit::Received{from, message});
+    void send(const NodeLife& from, NodeId to, const commit::Message& message) override {
+        ++messages_;
+        if (to == register_id_) return send_to_register(from, message);
+        transmit(from.node, to, options_.message_us, [this, from, to, message] {
+            node(to).step(commit::Received{from, message});
         });
     }
 

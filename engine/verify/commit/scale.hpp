@@ -24,7 +24,7 @@ struct ScaleOptions {
     double force_cpu_us = 0;     // The part of a force that occupies a core.
     double round_trip_us = 100;  // of the network alone, without processor time
     double call_us = 100;        // The processor time of a call and its reply, at both ends.
-    double message_us = 50;      // The processor time of a packet of messages, at both ends.
+    double message_us = 50;      // The processor time of a protocol message, at both ends.
     double cas_us = 1000;        // One request to an idle register, as its sender sees it.
     double operation_us = 30;    // What each further operation adds to a request.
 

@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "base/check.hpp"
-#include "node/ack_queue.hpp"
 
 namespace cinnabar::cluster {
 
@@ -30,10 +29,12 @@ void ScaleNode::after_force(Lsn lsn, Task then) {
     log_.when_durable(lsn, std::move(then));
 }
 
-void ScaleNode::flush_acks() {
-    after_force(std::exchange(last_acknowledged_, {}), [this, acks = std::exchange(acks_, {})] {
-        for (const auto& [to, packet] : acks) outside_.send(life_, to, packet);
-    });
+// As in node::AckQueue, an acknowledgement waits for the force of another transaction, and the node
+// forces the log itself after a delay.
+void ScaleNode::flush_later(Lsn lsn) {
+    constexpr std::chrono::milliseconds kDelay{10};
+    if (!flush_) world_.after(kDelay, [this] { log_.force(*std::exchange(flush_, {})); });
+    flush_ = std::max(flush_.value_or(lsn), lsn);
 }
 
 void ScaleNode::force(Lsn lsn) {
@@ -41,15 +42,13 @@ void ScaleNode::force(Lsn lsn) {
     log_.force(lsn);
 }
 
-// Acknowledgements are delayed and sent together, as in node::AckQueue.
 void ScaleNode::send(NodeId to, commit::Message message, Lsn after) {
-    if (!std::holds_alternative<commit::Acknowledged>(message) || after.value == 0)
-        return after_force(after, [this, to, packet = Packet{std::move(message)}] {
-            outside_.send(life_, to, packet);
-        });
-    if (acks_.empty()) world_.after(node::AckQueue::kDelay, [this] { flush_acks(); });
-    acks_[to].push_back(std::move(message));
-    last_acknowledged_ = std::max(last_acknowledged_, after);
+    if (std::holds_alternative<commit::Acknowledged>(message))
+        flush_later(after);
+    else
+        log_.force(after);
+    log_.when_durable(
+        after, [this, to, message = std::move(message)] { outside_.send(life_, to, message); });
 }
 
 void ScaleNode::reply(const commit::CallTag& call, commit::ReplyTag reply, Lsn after) {

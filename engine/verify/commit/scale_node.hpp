@@ -3,10 +3,8 @@
 #pragma once
 
 #include <cstdint>
-#include <map>
 #include <optional>
 #include <utility>
-#include <vector>
 
 #include "commit/machine.hpp"
 #include "verify/commit/scale_devices.hpp"
@@ -15,12 +13,11 @@ namespace cinnabar::cluster {
 
 class ScaleNode final : private commit::Effects {
   public:
-    using Packet = std::vector<commit::Message>;
     // What leaves a node. Each is called in an event of its own, once its record is durable.
     class Outside {
       public:
         virtual ~Outside() = default;
-        virtual void send(const NodeLife& from, NodeId to, const Packet& packet) = 0;
+        virtual void send(const NodeLife& from, NodeId to, const commit::Message& message) = 0;
         virtual void reply(const commit::CallTag& call, const commit::ReplyTag& reply) = 0;
         virtual void committed(const Tid& tid) = 0;
     };
@@ -44,7 +41,7 @@ class ScaleNode final : private commit::Effects {
 
   private:
     void after_force(Lsn lsn, Task then);
-    void flush_acks();
+    void flush_later(Lsn lsn);
 
     void begun(const Tid& tid) override { begun_ = tid; }
     void tagged(const commit::CallTag& tag) override { tagged_ = tag; }
@@ -71,8 +68,7 @@ class ScaleNode final : private commit::Effects {
     Tid begun_;
     commit::CallTag tagged_;
     uint64_t forces_ = 0;
-    std::map<NodeId, Packet> acks_;  // They wait for the scheduled flush.
-    Lsn last_acknowledged_;
+    std::optional<Lsn> flush_;  // What the scheduled flush for acknowledgements will force.
 };
 
 }  // namespace cinnabar::cluster

@@ -45,9 +45,7 @@ TEST(Scale, RequestedVotesCostARoundTripAndTwoForces) {
     EXPECT_DOUBLE_EQ(result.commit_p50_us, 1000 + 2 * 10 + 2 * 1);
     EXPECT_DOUBLE_EQ(result.transaction_p50_us, 3 * (1000 + 100) + 1022);
     EXPECT_NEAR(result.commits_per_s, 1e6 / 4322, 0.1);
-    // Up to three acknowledgements of 10 ms share a packet.
-    EXPECT_GT(result.cpu_us, 3 * 100 + 10 * 10);
-    EXPECT_LT(result.cpu_us, 3 * 100 + 12 * 10);
+    EXPECT_DOUBLE_EQ(result.cpu_us, 3 * 100 + 12 * 10);
 }
 
 TEST(Scale, VotesOnRepliesCostAForceInEachCallAndOneToCommit) {
@@ -72,17 +70,10 @@ TEST(Scale, ConcurrentForcesShareASync) {
 
 TEST(Scale, BusyCoresLimitTheRate) {
     ScaleOptions options{.clients = 32, .cores = 1, .force_us = 0, .round_trip_us = 0};
-    for (const int cores : {10, 1}) {
-        options.is_one_machine = cores == 1;
-        const ScaleResult result = simulate_scale(options);
-        EXPECT_NEAR(result.commits_per_s * result.cpu_us / 1e6, cores, cores / 10.0);
-    }
-}
-
-TEST(Scale, AcknowledgementsCostLittleUnderLoad) {
-    const ScaleResult result = simulate_scale(
-        {.nodes = 3, .coordinators = 1, .clients = 32, .votes_on_reply = true, .force_us = 0});
-    EXPECT_NEAR(result.cpu_us, 2 * 100 + 2 * 50, 5);
+    const double of_one_core = 1e6 / (2 * options.call_us + 8 * options.message_us);
+    EXPECT_NEAR(simulate_scale(options).commits_per_s, 10 * of_one_core, of_one_core);
+    options.is_one_machine = true;
+    EXPECT_NEAR(simulate_scale(options).commits_per_s, of_one_core, of_one_core / 20);
 }
 
 TEST(Scale, TheProcessorTimeOfAForceIsPartOfItsLatencyAndOccupiesACore) {
@@ -95,8 +86,10 @@ TEST(Scale, TheProcessorTimeOfAForceIsPartOfItsLatencyAndOccupiesACore) {
     options.is_one_machine = true;
     options.transactions = 2000;
     const ScaleResult result = simulate_scale(options);
-    // Every 10 ms, the acknowledgements add a force and a packet.
-    EXPECT_NEAR(result.cpu_us, 100 + 10 + 2 * 200 + (200 + 10) * 100 / result.commits_per_s, 30);
+    // Each of the nine servers may add a force every 10 ms, for its acknowledgements.
+    const double flushes = (result.cpu_us - (100 + 2 * 10 + 2 * 200)) / 200;
+    EXPECT_GE(flushes, 0);
+    EXPECT_LE(flushes, 9 * 100 / result.commits_per_s);
     EXPECT_NEAR(result.commits_per_s * result.cpu_us / 1e6, 1, 0.05);
 }
 

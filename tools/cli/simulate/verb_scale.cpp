@@ -92,6 +92,10 @@ Result<void> check_row(const ScaleOptions& row) {
         return fail(Errc::invalid_argument, "--participants " + std::to_string(row.participants) +
                                                 " must be below " + nodes +
                                                 ", because another node coordinates");
+    if (row.force_cpu_us > row.force_us)
+        return fail(
+            Errc::invalid_argument,
+            "--force-cpu-us is a part of --force-us, and must not be above any of its values");
     if (row.coordinators > row.nodes)
         return fail(Errc::invalid_argument, "--coordinators " + std::to_string(row.coordinators) +
                                                 " must not be above " + nodes);
