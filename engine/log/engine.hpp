@@ -174,8 +174,11 @@ class Engine final : public EngineBase, public Grower::Target {
         pool::Space space = *medium_.present_space();
         space.find_unreadable = options_.find_unreadable;
         std::vector<Damage> damage;
-        medium_.hold_superblocks([&] { damage = check_tables(space); });
-        segments_.stand_still([&] { check_headers(space, streams, damage); });
+        // Preparing a segment also writes a table: it may raise the generation ceiling.
+        segments_.stand_still([&] {
+            medium_.hold_superblocks([&] { damage = check_tables(space); });
+            check_headers(space, streams, damage);
+        });
         for (const CheckedStream& stream : streams)
             for (format::SegmentLife life : stream.segments) {
                 life.unreadable = space.unreadable_in(life.base, life.segment_bytes);
