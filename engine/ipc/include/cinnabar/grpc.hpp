@@ -133,9 +133,9 @@ class GrpcNode {
                                                   const GrpcOptions& calls);
     static Result<std::unique_ptr<GrpcNode>> open_without_log(const NodeOptions& options,
                                                               const GrpcOptions& calls);
-    // Sends what it still has to say, for a second at most, and cancels the calls that it serves.
-    // Node::drain before it leaves nobody in doubt. It first waits for GrpcOptions::on_handed_over,
-    // and may take another second for etcd.
+    // Waits for GrpcOptions::on_handed_over, sends its queued messages for a second at most, and
+    // cancels the calls that it serves. With etcd it may take another second. Call Node::drain
+    // first, so that no participant is left in doubt.
     ~GrpcNode();
 
     // Begins transactions, and knows what has become of them.
