@@ -1,8 +1,8 @@
 # The kit with which others crash-test their own structures; for tests alone, as the simulator is.
 cinnabar_room(crash
     SOURCES budget.cpp code_place.cpp desk.cpp file_before.cpp history.cpp inside.cpp no_exit.cpp
-            recorder.cpp recovered_image.cpp region.cpp report.cpp run.cpp run_inside.cpp
-            run_violation.cpp worker.cpp worker_image.cpp workers.cpp
+            postponed.cpp recorder.cpp recovered_image.cpp region.cpp report.cpp run.cpp
+            run_inside.cpp run_search.cpp run_violation.cpp worker.cpp worker_image.cpp workers.cpp
     USES explain)
 
 # The hook build for structures of others: whoever links it is compiled so that the kit is told of

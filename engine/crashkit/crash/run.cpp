@@ -7,12 +7,12 @@
 #include <cstring>
 #include <filesystem>
 
-#include "crashkit/crash/budget.hpp"
 #include "crashkit/crash/hooked_stores.hpp"
 #include "crashkit/crash/no_exit.hpp"
 #include "crashkit/crash/thrown_by.hpp"
 #include "crashkit/explain/explain.hpp"
 #include "crashkit/explain/image_file.hpp"
+#include "crashkit/explain/violation.hpp"
 
 namespace cinnabar::crash {
 
@@ -132,6 +132,7 @@ void Run::listen() {
         for (size_t line = promised_at_.size(); line < lines_heard_; ++line)
             promised_at_[line] = recorder_->medium().next_sequence();
     lines_heard_ = printed.lines;
+    bytes_heard_ = printed.bytes;
     if (printed.text.empty()) return;
     ++acknowledged_;
     if (recorder_ != nullptr) recorder_->printed(printed.text);
@@ -158,9 +159,14 @@ void Run::crash_point(const std::string& where) {
     if (is_done() || std::exchange(come_then_, come) == come) return;
     report_.stopped = has_enough();  // an image is left here, that in which nothing survives
     if (report_.stopped) return;
-    ++number_;
-    tried_ = 0;
-    states_log10_ = sim::states_log10(recorder_->medium().pending());
+    pending_ = &recorder_->medium().pending();
+    live_ = recorder_->medium().live();
+    point_ = {.number = point_.number + 1,
+              .shape = recorder_->shape(),
+              .trace_events = trace_ ? trace_->events.size() : 0,
+              .lines_printed = lines_heard_,
+              .bytes_printed = bytes_heard_,
+              .states_log10 = sim::states_log10(*pending_)};
     is_exploring_ = true;
     if (look_) look_(true);
     const auto begin = Clock::now();
@@ -170,36 +176,14 @@ void Run::crash_point(const std::string& where) {
     if (look_) look_(false);
 }
 
-void Run::explore(const std::string& where) {
-    if (wanted_) return wanted_->crash_point == number_ ? capture() : void();
-    verdicts_.clear();
-    known_.clear();
-    const auto visit_image = [&] { return visit(where); };
-    sim::Explored explored = earlier_ ? show_earlier(visit_image) : show_levels(visit_image, where);
-    explored.images = tried_;
-    explored_.add(explored);
-}
-
-// Where they have more images than the budget, each has a part of it.
-sim::Explored Run::show_levels(const std::function<bool()>& visit, const std::string& where) {
-    const sim::PendingLines& pending = recorder_->medium().pending();
-    sim::ExploreOptions options{.pair_lines_max = options_.pair_lines_max,
-                                .cover_pairs = true,
-                                .random_images = options_.random_images,
-                                .seed = options_.seed + number_};
-    const sim::LevelCounts images = sim::images_at_most(pending, options);
-    options.images_max = shares(images, options_.images_per_crash_point_max);
-    if (inserted_ && options.images_max != images) show_own_lines(where);
-    return sim::explore(recorder_->medium().live(), pending, *image_, options, visit);
-}
-
 // As many images as one crash point may have, at all of them together.
 sim::Explored Run::show_earlier(const std::function<bool()>& visit) {
-    const sim::PendingLines& pending = recorder_->medium().pending();
-    image_->begin(recorder_->medium().live(), pending);
-    if (number_ < earlier_->before && report_.images_distinct < options_.images_per_crash_point_max)
+    const sim::PendingLines& pending = *pending_;
+    image_->begin(live_, pending);
+    if (point_.number < earlier_->before &&
+        report_.images_distinct < options_.images_per_crash_point_max)
         explain::show_earlier(earlier_->lines, pending, *image_, visit);
-    return {.crash_points = 1, .states_log10 = states_log10_};
+    return {.crash_points = 1, .states_log10 = point_.states_log10};
 }
 
 // With a fix. They are not counted: the search may come to them again.
@@ -210,24 +194,24 @@ void Run::show_own_lines(const std::string& where) {
         if (!verdict.what.empty()) add_image(verdict, where);
         return !has_enough() && ++shown < options_.images_per_crash_point_max;
     };
-    const sim::PendingLines& pending = recorder_->medium().pending();
-    image_->begin(recorder_->medium().live(), pending);
+    const sim::PendingLines& pending = *pending_;
+    image_->begin(live_, pending);
     explain::show_earlier(inserted_->own_lines, pending, *image_, visit_image);
 }
 
 bool Run::visit(const std::string& where) {
     report_.stopped = has_enough();
     if (report_.stopped) return false;
-    ++tried_;
+    ++point_.tried;
     ++report_.images_distinct;
     const bool check = report_.images_distinct % kCheckedEvery == 1;
-    const Verdict verdict = judge(check, (check || tried_ == 1) && may_crash_recovery());
+    const Verdict verdict = judge(check, (check || point_.tried == 1) && may_crash_recovery());
     if (!verdict.what.empty())
         add_image(verdict, where);
     else if (verdict.written)
         crash_recovery(where);
     if (look_) look_(true);
-    return !unavailable_ && tried_ < options_.images_per_crash_point_max;
+    return !unavailable_ && point_.tried < options_.images_per_crash_point_max;
 }
 
 // A digest that is wrong may come of what images before have left in the worker.
@@ -271,8 +255,7 @@ OracleAnswer Run::ask_oracle(const std::string& digest, const History& history) 
 }
 
 void Run::capture() {
-    capture_ = explain::put_replayed(*wanted_, recorder_->shape(), recorder_->medium().live(),
-                                     recorder_->medium().pending(), *image_);
+    capture_ = explain::put_replayed(*wanted_, point_.shape, live_, *pending_, *image_);
 }
 
 Result<std::vector<std::byte>> Run::found() {
@@ -301,10 +284,18 @@ Report Run::so_far() const {
     Report report = report_;
     sim::Explored explored = explored_;
     if (is_exploring_)  // of this crash point, what was tried by now
-        explored.add({.crash_points = 1, .images = tried_, .states_log10 = states_log10_});
+        explored.add(
+            {.crash_points = 1, .images = point_.tried, .states_log10 = point_.states_log10});
     if (recorder_ != nullptr) report.remarks = recorder_->remarks();
     report.remarks.insert(report.remarks.end(), remarks_inside_.begin(), remarks_inside_.end());
     if (unavailable_) report.remarks.push_back({unavailable_->message, "", 1});
+    if (unfinished_ > 0 && !report_.stopped)
+        report.remarks.push_back(
+            {std::string(is_out_of_time_ ? "the time budget (--seconds) ran out"
+                                         : "the run ended early") +
+                 ", so fewer images than --images allows were tried at " +
+                 explain::count_text(unfinished_, "crash point"),
+             "", 1});
     report.operations = history_.operations().size();
     report.crash_points = explored.crash_points;
     report.images_repeated = explored.repeated;

@@ -1,6 +1,7 @@
 // One run of a test: what happens at each crash point, and the report that comes of it.
 #pragma once
 
+#include <chrono>
 #include <cstdint>
 #include <functional>
 #include <map>
@@ -14,6 +15,7 @@
 
 #include "cinnabar/crash.hpp"
 #include "crashkit/crash/inside.hpp"
+#include "crashkit/crash/postponed.hpp"
 #include "crashkit/crash/recorder.hpp"
 #include "crashkit/crash/workers.hpp"
 #include "crashkit/explain/earlier.hpp"
@@ -60,6 +62,7 @@ class Run {
     struct Printed {
         std::string text;
         size_t lines = 0;
+        uint64_t bytes = 0;
     };
     using Said = std::function<Printed()>;
     // Has recoveries and their checks see so many lines fewer of it, and gives the first of these;
@@ -73,6 +76,21 @@ class Run {
     void listen();
     // The workload has ended: what it has stored since, and the last crash point.
     void at_end();
+    // Searches in passes (run_search.cpp), for a workload without a History. The first pass always
+    // covers every crash point, and the deadline ends the later ones.
+    struct Passes {
+        std::chrono::steady_clock::time_point deadline;
+        // A crash point that does not fit into this memory is searched in full at once.
+        uint64_t postponed_bytes_max = uint64_t{256} << 20;
+        // Makes recoveries see only this many bytes of the workload's output; false if it cannot.
+        std::function<bool(uint64_t bytes)> rewind = {};
+    };
+    void search_in(Passes passes) { passes_ = std::move(passes); }
+    // Runs the later passes. Call it after at_end().
+    void deepen();
+    uint64_t pass() const { return pass_; }
+    // The number of crash points at which selected images remain to be tried.
+    uint64_t unfinished() const { return unfinished_; }
     // A crash may happen here: "fence at file:line".
     void crash_point(const std::string& where);
     void add(ViolationKind kind, std::string what);
@@ -126,8 +144,6 @@ class Run {
     Run(const Test& test, const Options& options, std::shared_ptr<Workers> workers)
         : test_(test), options_(options), workers_(std::move(workers)) {}
     static void lend(Region& region, Run& run, Recorder& recorder);
-    void explore(const std::string& where);
-    sim::Explored show_levels(const std::function<bool()>& visit, const std::string& where);
     sim::Explored show_earlier(const std::function<bool()>& visit);
     void show_own_lines(const std::string& where);
     bool visit(const std::string& where);
@@ -140,6 +156,11 @@ class Run {
     Verdict verdict_on(const Outcome& outcome);
     Verdict judge_digest(const std::string& digest, const History& history) const;
     OracleAnswer ask_oracle(const std::string& digest, const History& history) const;
+    // In run_search.cpp: which images are tried, and when.
+    void explore(const std::string& where);
+    sim::Explored show_levels(const std::string& where, uint64_t depth);
+    bool has_time();
+    void resume(Postponed::Entry& entry, std::span<const std::byte> live, uint64_t depth);
     // In run_violation.cpp: what becomes of an image that fails.
     void add_image(const Verdict& verdict, const std::string& where);
     std::string begun_by_now() const;
@@ -166,7 +187,7 @@ class Run {
     std::optional<Promise> broken_promise(ViolationKind kind);
     std::optional<Promise> line_too_early();
     bool is_older(const Promise& promise, const Store& lost) const;
-    void keep_image();
+    void keep_image(size_t number);
     void write_page(size_t number);
     // In run_inside.cpp: power fails inside of the recovery of an image.
     bool may_crash_recovery() const;
@@ -188,27 +209,34 @@ class Run {
     Report report_;
     sim::Explored explored_;
     // Of the crash point that is explored.
-    uint64_t number_ = 0;
+    CrashPoint point_;
+    const sim::PendingLines* pending_ = nullptr;
+    std::span<const std::byte> live_;
     bool is_exploring_ = false;
-    uint64_t tried_ = 0;                       // of the images that the explorer shows
-    double states_log10_ = 0;                  // that the rules allow
-    std::map<std::string, Verdict> verdicts_;  // by digest
-    std::map<std::pair<ViolationKind, std::string>, size_t> known_;  // numbers of violations
-    uint64_t acknowledged_ = 0;                                      // times
-    using Come = std::pair<uint64_t, uint64_t>;                      // stores, times acknowledged
-    std::optional<Come> come_then_;                                  // at the last crash point
-    std::optional<Come> own_then_;  // at the last one that is not of a fix
+    bool is_partial_ = false;                    // selected images remain to be tried
+    std::map<std::string, Verdict> verdicts_;    // by digest
+    uint64_t acknowledged_ = 0;                  // times
+    using Come = std::pair<uint64_t, uint64_t>;  // stores, times acknowledged
+    std::optional<Come> come_then_;              // at the last crash point
+    std::optional<Come> own_then_;               // at the last one that is not of a fix
     explain::Trail trail_;
     // By the number of the operation, or of the line: stores of this number or a higher one came
     // later than the promise; of lines that were heard last it is not known yet.
     std::map<size_t, uint64_t> promised_at_;
     size_t lines_heard_ = 0;
+    uint64_t bytes_heard_ = 0;
     Said said_;
     HoldBack hold_back_;
     std::function<void(bool)> look_;
     uint64_t bad_images_ = 0;
     uint64_t hung_images_ = 0;  // of these
     uint64_t hung_asked_ = 0;   // of what was asked for one violation's smallest image
+
+    std::optional<Passes> passes_;
+    Postponed postponed_;
+    uint64_t pass_ = 1;
+    uint64_t unfinished_ = 0;
+    bool is_out_of_time_ = false;
 
     std::map<size_t, explain::Finding> findings_;  // by the number of the violation, from 0
     // It survived when nothing that it needs was stored; and how that failed.

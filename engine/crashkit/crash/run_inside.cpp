@@ -71,11 +71,11 @@ void Run::crash_recovery(const std::string& where) {
 }
 
 InsideRequest Run::request_inside(const std::string& where) const {
-    const sim::PendingLines& pending = recorder_->medium().pending();
+    const sim::PendingLines& pending = *pending_;
     explain::Replay replay;
     replay.build = explain::build_of_program();
-    replay.workload = recorder_->shape();
-    replay.crash_point = number_;
+    replay.workload = point_.shape;
+    replay.crash_point = point_.number;
     explain::Lines survived;
     for (const auto& [line, stores] : pending)
         if (image_->line(line) != stores.durable) survived[line] = image_->line(line);
@@ -83,7 +83,7 @@ InsideRequest Run::request_inside(const std::string& where) const {
     replay.sum = explain::sum_of(image_->image());
     return {.image = replay.text(),
             .where = where,
-            .crash_point = number_,
+            .crash_point = point_.number,
             .operations = history_.operations().size(),
             .begun = begun_by_now(),
             .domain = domain_,
@@ -137,8 +137,8 @@ void Run::take_violation(Violation violation) {
     });
     const auto number = static_cast<size_t>(same - report_.violations.begin());
     const auto is_here = [&](const auto& one) { return one.second == number; };
-    const bool is_known_here = std::ranges::any_of(known_, is_here);
-    known_.try_emplace({violation.kind, violation.what}, number);
+    const bool is_known_here = std::ranges::any_of(point_.known, is_here);
+    point_.known.try_emplace({violation.kind, violation.what}, number);
     if (same != report_.violations.end()) {
         same->images += violation.images;
         // Each recovery has crash points of its own; what has none in there is at this one.

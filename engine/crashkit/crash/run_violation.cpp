@@ -48,7 +48,7 @@ void Run::add_image(const Verdict& verdict, const std::string& where) {
     ++bad_images_;
     hung_images_ += verdict.kind == ViolationKind::hung ? 1 : 0;
     const auto [known, is_new] =
-        known_.try_emplace({verdict.kind, verdict.what}, report_.violations.size());
+        point_.known.try_emplace({verdict.kind, verdict.what}, report_.violations.size());
     if (!is_new) {
         ++report_.violations[known->second].images;
         return;
@@ -81,13 +81,13 @@ Run::Explained Run::explained(const Verdict& verdict, const std::string& where,
     Violation& violation = one.violation;
     violation.kind = verdict.kind;
     violation.what = verdict.what;
-    violation.crash_point = number_;
+    violation.crash_point = point_.number;
     violation.where = where;
     violation.operations = history_.operations().size();
     const bool of_one_recovery = verdict.kind != ViolationKind::not_idempotent &&
                                  verdict.kind != ViolationKind::not_deterministic;
     const bool all_tried = of_one_recovery && !earlier_ && explored_.not_tried_log10() == 0;
-    violation.since = explain::since_text(number_, begun_by_now(), all_tried);
+    violation.since = explain::since_text(point_.number, begun_by_now(), all_tried);
     const explain::Lines shown = standing();
     one.finding = explain::explain(one.failure, violation);
     if (unavailable_) {  // and who was asked then has said nothing
@@ -109,11 +109,22 @@ size_t Run::take(Explained one) {
         return other.replay == one.violation.replay || explain::is_same_cause(other, one.violation);
     });
     const auto number = static_cast<size_t>(same - report_.violations.begin());
-    if (same != report_.violations.end()) return number;
-    if (trace_) keep_for_page(one.finding, one.failure, *trace_, one.violation);
-    report_.violations.push_back(std::move(one.violation));
+    if (same == report_.violations.end()) {
+        report_.violations.emplace_back();
+    } else {
+        // A later pass can find a known violation at an earlier crash point, which replaces it.
+        if (same->crash_point <= one.violation.crash_point) return number;
+        one.violation.images = same->images;
+        one.violation.crash_points = same->crash_points;
+    }
+    if (trace_) {
+        sim::Trace until_crash = *trace_;
+        until_crash.events.resize(point_.trace_events);
+        keep_for_page(one.finding, one.failure, until_crash, one.violation);
+    }
+    report_.violations[number] = std::move(one.violation);
     findings_[number] = std::move(one.finding);
-    keep_image();
+    keep_image(number);
     write_page(number);
     return number;
 }
@@ -122,14 +133,13 @@ size_t Run::take(Explained one) {
 void Run::count_image(size_t number) {
     const auto is_here = [&](const auto& one) { return one.second == number; };
     ++report_.violations[number].images;
-    if (std::ranges::none_of(known_, is_here)) ++report_.violations[number].crash_points;
+    if (std::ranges::none_of(point_.known, is_here)) ++report_.violations[number].crash_points;
 }
 
 // Of all pending lines what the image holds.
 explain::Lines Run::standing() const {
     explain::Lines lines;
-    for (const auto& [line, pending] : recorder_->medium().pending())
-        lines[line] = image_->line(line);
+    for (const auto& [line, pending] : *pending_) lines[line] = image_->line(line);
     return lines;
 }
 
@@ -140,7 +150,7 @@ explain::Failure Run::failure_of(const Verdict& of, const std::string& words) {
     const bool check = kind == ViolationKind::not_idempotent;
     const std::string what = of.what;
     return {
-        .pending = recorder_->medium().pending(),
+        .pending = *pending_,
         .image = *image_,
         .wrong =
             [this, kind, words, check] {
@@ -159,7 +169,7 @@ explain::Failure Run::failure_of(const Verdict& of, const std::string& words) {
         .page_time_max =
             kRecoveriesForAPage * std::min(options_.recovery_time_max, kLongestRecovery),
         .name = [this](Site place) { return recorder_->text_of(place); },
-        .workload = recorder_->shape(),
+        .workload = point_.shape,
         .until = [this, kind, what](
                      const Store& lost) { return must_not_precede(lost, kind, too_early(what)); },
         .why_none_helps = [this, kind, what] { return why_none_helps(kind, too_early(what)); }};
@@ -211,7 +221,7 @@ std::optional<Run::Store> Run::survivor_of(const Store& lost) const {
 // The acknowledgement without which the image in which nothing survives were right.
 std::optional<Run::Promise> Run::broken_promise(ViolationKind kind) {
     if (kind != ViolationKind::wrong) return std::nullopt;  // nobody held it against a promise
-    explain::Reducer(recorder_->medium().pending(), *image_, {}, 0).put(false, {});
+    explain::Reducer(*pending_, *image_, {}, 0).put(false, {});
     if (hold_back_) return line_too_early();
     const Verdict verdict = judge(false);
     if (verdict.kind != ViolationKind::wrong) return std::nullopt;
@@ -234,18 +244,18 @@ std::optional<Run::Promise> Run::line_too_early() {
         if (!line) break;
         const Outcome outcome = workers_->recover(false);
         if (outcome.recovered && judge_digest(outcome.text, history_).what.empty())
-            found = Promise{lines_heard_ - std::min(lines, lines_heard_),
+            found = Promise{point_.lines_printed - std::min(lines, point_.lines_printed),
                             "'" + *line + "' is printed, and so acknowledged"};
     }
     (void)hold_back_(0);
     return found;
 }
 
-void Run::keep_image() {
+void Run::keep_image(size_t number) {
     if (options_.image_folder.empty()) return;
-    Violation& violation = report_.violations.back();
-    const std::string path = options_.image_folder + "/violation-" +
-                             std::to_string(report_.violations.size()) + ".image";
+    Violation& violation = report_.violations[number];
+    const std::string path =
+        options_.image_folder + "/violation-" + std::to_string(number + 1) + ".image";
     ::unlink(path.c_str());  // or what a link of that name leads to is written over
     explain::note_file(explain::write_image(path, image_->image()), path, &Violation::image_file,
                        violation);

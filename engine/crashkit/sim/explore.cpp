@@ -83,13 +83,18 @@ class Levels {
 
     LevelImages& images() { return explored_.levels[static_cast<size_t>(level_)]; }
     uint64_t images_max() const { return options_.images_max[static_cast<size_t>(level_)]; }
+    uint64_t shown_max() const {
+        return std::min(images_max(), options_.part_max[static_cast<size_t>(level_)]);
+    }
 
     // Of the images that the level has, but for so many that are taken in any case.
     Sample sample(uint64_t taken = 0) {
         const uint64_t count = counts_[static_cast<size_t>(level_)];
-        if (count > images_max()) cut_short();
-        return {count - std::min(count, taken), images_max() - std::min(images_max(), taken),
-                random_};
+        if (count > shown_max()) cut_short();
+        Sample sample(count - std::min(count, taken), images_max() - std::min(images_max(), taken),
+                      random_);
+        sample.thin_out(shown_max() - std::min(shown_max(), taken), options_.seed);
+        return sample;
     }
 
     void cut_short() {
@@ -190,7 +195,7 @@ class Levels {
         }
         PairCover cover(contents_, options_.seed);
         for (auto row = cover.next(); row; row = cover.next()) {
-            if (images().shown == images_max()) {
+            if (images().shown == shown_max()) {
                 cut_short();
                 return true;
             }
@@ -202,9 +207,9 @@ class Levels {
     }
 
     bool drawn() {
-        if (options_.random_images > images_max()) cut_short();
+        if (options_.random_images > shown_max()) cut_short();
         std::mt19937_64 random(options_.seed);
-        for (uint64_t i = 0; i < std::min(options_.random_images, images_max()); ++i) {
+        for (uint64_t i = 0; i < std::min(options_.random_images, shown_max()); ++i) {
             for (const auto& [line, stores] : pending_) image_.put(line, stores.drawn(random));
             if (!show()) return false;
         }

@@ -32,6 +32,9 @@ struct ExploreOptions {
     uint64_t random_images = 0;
     LevelCounts images_max = {UINT64_MAX, UINT64_MAX, UINT64_MAX, UINT64_MAX};  // the budgets
     uint64_t seed = 1;
+    // Shows only this many of the images that the budgets select, so that a caller can search in
+    // passes. The two extreme boundaries are shown in any case.
+    LevelCounts part_max = {UINT64_MAX, UINT64_MAX, UINT64_MAX, UINT64_MAX};
 };
 
 // How many images each level has, or rather more: some come again, and of rows it is not known.

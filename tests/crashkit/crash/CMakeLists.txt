@@ -41,7 +41,7 @@ if(TARGET cinnabar_program AND NOT CINNABAR_SANITIZE)
     foreach(program ledger redo)
         target_link_libraries(${program} PRIVATE PkgConfig::PMEM cinnabar_flags)
     endforeach()
-    foreach(part crash_run crash_run_end crash_run_recovery)
+    foreach(part crash_run crash_run_end crash_run_mapped crash_run_recovery)
         add_test(NAME kit.${part}
                  COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/${part}_test.py)
     endforeach()
@@ -49,8 +49,8 @@ if(TARGET cinnabar_program AND NOT CINNABAR_SANITIZE)
              COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/page_test.py)
     set(programs "CINNABAR_PROGRAM=$<TARGET_FILE:cinnabar_program>"
                  "LEDGER=$<TARGET_FILE:ledger>" "REDO=$<TARGET_FILE:redo>")
-    set_tests_properties(kit.crash_run kit.crash_run_end kit.crash_run_recovery kit.page
-                         PROPERTIES LABELS crash TIMEOUT 120 ENVIRONMENT "${programs}")
+    set_tests_properties(kit.crash_run kit.crash_run_end kit.crash_run_mapped kit.crash_run_recovery
+                         kit.page PROPERTIES LABELS crash TIMEOUT 120 ENVIRONMENT "${programs}")
     set_tests_properties(kit.crash_run kit.crash_run_end kit.crash_run_recovery
                          PROPERTIES TIMEOUT 400 COST ${cost_long})
     set_property(TEST kit.crash_run_end APPEND PROPERTY LABELS full)

@@ -604,7 +604,7 @@ class Run(CrashRun):
         words = ["--file", self.file, "--image-dir", self.images, "--recover-cmd", "true"]
         self.assertEqual(self.run_words(*words).returncode, USAGE)  # no workload
         for option in ("--images", "--milliseconds", "--memory", "--violations",
-                       "--workload-seconds"):
+                       "--workload-seconds", "--seconds"):
             done = self.run_words(*words, option, "0", "--", "true")
             self.assertEqual(done.returncode, USAGE, done.stderr)
             self.assertIn("'0' is below 1", done.stderr)

@@ -62,6 +62,10 @@ class Again {
         further.time_max = time_max(first_);
         const auto wrong = run_workload(request_, first_.preload, further);
         if (!wrong) return fail(wrong.error());
+        if (further.depth_first) {
+            const auto so_far = so_far_of(request_.note("so_far.json"));
+            if (so_far && *so_far) return (*so_far)->report;
+        }
         if (!wrong->empty()) return fail(Errc::io, *wrong);
         const std::string path = request_.note("report.json");
         const auto json = text_of_file(path);
@@ -120,6 +124,23 @@ std::optional<off_t> place_of_input() {
 uint64_t lines_printed(const RunRequest& request) {
     const std::string text = text_of_file(request.note("acknowledged")).value_or("");
     return static_cast<uint64_t>(std::ranges::count(text, '\n'));
+}
+
+void search_depth_first(const RunRequest& request, const FirstRun& first, crash::Report& report) {
+    if (!report.clean() || std::chrono::steady_clock::now() >= request.deadline()) return;
+    const auto so_far = so_far_of(request.note("so_far.json"));
+    if (!so_far || !*so_far || (*so_far)->unfinished == 0) return;
+    if (text_of_file(request.note("report.json"))) return;
+    say("the workload did not finish; rerunning it to try more images at each crash point");
+    Again again(request, first);
+    auto found = again.run({.fix = {}, .earlier = {}, .depth_first = true});
+    if (!found || (found->clean() && found->crash_points < report.crash_points)) return;
+    found->workload_end = report.workload_end;
+    report = *std::move(found);
+    for (size_t i = 0; i < report.violations.size(); ++i) {
+        explain::move_file(report.violations[i].image_file, request.image_folder, i, ".image");
+        explain::move_file(report.violations[i].page_file, request.page_folder, i, ".html");
+    }
 }
 
 void run_again(const RunRequest& request, const FirstRun& first, crash::Report& report) {

@@ -30,6 +30,8 @@ struct SoFar {
     pid_t recovering = 0;  // the process that has images recovered; 0: none does
     bool is_last = true;   // or what came later could not be written
     crash::Report report;
+    uint64_t pass = 1;
+    uint64_t unfinished = 0;  // crash points that a later pass has to search
 };
 // Nothing where there is no such file: it has come to no crash point. Errors: io (a part of it is
 // missing).

@@ -29,7 +29,13 @@ namespace cinnabar::tool {
 
 namespace {
 
+constexpr uint64_t kMappedSearchSeconds = 60;
+
 void set_further(const Further& further) {
+    if (further.depth_first)
+        set_setting("POSTPONED_BYTES", "0");
+    else
+        set_setting("RECOVERY_CRASHES", "0");
     if (further.fix) {
         set_setting("FIX", further.fix->where);
         set_setting("FIX_LINES", explain::words_of_lines(further.fix->lines_after));
@@ -59,7 +65,8 @@ void set_further(const Further& further) {
     set_setting("MILLISECONDS", std::to_string(request.milliseconds));
     set_setting("MEMORY", std::to_string(request.memory_bytes));
     set_setting("VIOLATIONS", std::to_string(request.violations));
-    set_setting("RECOVERY_CRASHES", std::to_string(further ? 0 : request.recovery_crashes));
+    set_setting("RECOVERY_CRASHES", std::to_string(request.recovery_crashes));
+    set_deadline(request.deadline());
     if (further) set_further(*further);
     const char* others = std::getenv("LD_PRELOAD");
     ::setenv("LD_PRELOAD", (preload + (others == nullptr ? "" : ":" + std::string(others))).c_str(),
@@ -128,9 +135,14 @@ bool is_recovering(const SoFar& so_far) {
            is_alive(so_far.recovering);  // or it died over that
 }
 
-std::string text_of(const crash::Report& report, std::chrono::steady_clock::duration time) {
+std::string text_of(const SoFar& so_far, std::chrono::steady_clock::duration time) {
     using explain::count_text;
-    return count_text(report.crash_points, "crash point") + ", " +
+    const crash::Report& report = so_far.report;
+    const std::string pass = so_far.unfinished == 0
+                                 ? ""
+                                 : " (pass " + std::to_string(so_far.pass) + ", " +
+                                       std::to_string(so_far.unfinished) + " unfinished)";
+    return count_text(report.crash_points, "crash point") + pass + ", " +
            count_text(report.images_distinct, "image") + ", " +
            explain::recoveries_text(report.recoveries) + ", " +
            count_text(report.violations.size(), "violation") + ", " +
@@ -158,7 +170,7 @@ std::string wait_for(Descendants& workload, const std::string& so_far_path,
         looked += since;
         const auto so_far = so_far_of(so_far_path);
         const bool is_known = so_far && *so_far;
-        if (is_known) progress.by_now(of_which_run + text_of((*so_far)->report, looked - begin));
+        if (is_known) progress.by_now(of_which_run + text_of(**so_far, looked - begin));
         if (is_known && is_recovering(**so_far)) continue;
         if (workload.status() && ++looks_behind == looks_in_silence) {
             progress.by_now("");
@@ -174,10 +186,10 @@ std::string wait_for(Descendants& workload, const std::string& so_far_path,
     return wrong_end(*workload.status());
 }
 
-std::chrono::milliseconds time_max_of(const RunRequest& request) {
+std::chrono::milliseconds duration_of(uint64_t seconds) {
     constexpr std::chrono::hours ever(24 * 365);  // more seconds are as many as these
     constexpr uint64_t seconds_max = std::chrono::seconds(ever).count();
-    return std::chrono::seconds(std::min(request.workload_seconds, seconds_max));
+    return std::chrono::seconds(std::min(seconds, seconds_max));
 }
 
 // For a shell.
@@ -195,6 +207,10 @@ std::string quoted(const std::string& word) {
 }
 
 }  // namespace
+
+std::chrono::steady_clock::time_point RunRequest::deadline() const {
+    return started + duration_of(seconds == 0 ? kMappedSearchSeconds : seconds);
+}
 
 std::string RunRequest::command_of(const std::string& line, const std::string& image) const {
     std::string text = "cinnabar crash run --file " + quoted(file) + " --image-dir " +
@@ -245,9 +261,10 @@ Result<std::string> run_workload(const RunRequest& request, const std::string& p
     processes.began_with(child);
     const std::string so_far_path = request.note("so_far.json");
     std::string wrong =
-        further
+        further && !further->depth_first
             ? wait_for(processes, so_far_path, further->time_max, "", "this run: ")
-            : wait_for(processes, so_far_path, time_max_of(request), " (--workload-seconds)", "");
+            : wait_for(processes, so_far_path, duration_of(request.workload_seconds),
+                       " (--workload-seconds)", "");
     remove_unfinished(request);
     return wrong;
 }

@@ -35,7 +35,12 @@ struct RunRequest {
     uint64_t recovery_crashes = 40;
     uint64_t fixes = 3;
     uint64_t workload_seconds = 600;
+    uint64_t seconds = 0;  // The time budget of the search; 0 selects the mode's default.
     std::vector<std::string> workload;
+    std::chrono::steady_clock::time_point started = std::chrono::steady_clock::now();
+
+    // When the time budget for a mapped file runs out. Reruns share it with the first run.
+    std::chrono::steady_clock::time_point deadline() const;
 
     // What the workload's process and this one leave for each other.
     std::string notes() const { return notes_folder(image_folder); }
@@ -61,6 +66,9 @@ struct Further {
     // Where the standard input is read from; nothing: it is empty.
     std::optional<off_t> input_at = {};
     std::chrono::milliseconds time_max = {};
+    // Searches each crash point in full when the workload reaches it. The timeout is then that of
+    // the first run.
+    bool depth_first = false;
 };
 
 // Until the workload has ended, with all that it has started. Nothing, or how it ended otherwise

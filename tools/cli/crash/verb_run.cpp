@@ -309,6 +309,7 @@ ExitCode search(const RunRequest& verb, const std::string& preload) {
         first.time = std::chrono::duration_cast<std::chrono::milliseconds>(
             std::chrono::steady_clock::now() - begin);
         first.lines_printed = lines_printed(verb);
+        search_depth_first(verb, first, *report);
         run_again(verb, first, *report);
     }
     complete_pages(verb, *report);
@@ -394,6 +395,10 @@ void add_crash_run(CLI::App& program, Chosen& chosen) {
         ->type_name("CMD");
     app->add_option("--seed", verb->seed, "Seed for the random images [1]")->check(number_from(0));
     app->add_option("--images", verb->images, "Maximum number of images per crash point [1000]")
+        ->check(number_from(1));
+    app->add_option("--seconds", verb->seconds,
+                    "Time budget: the search first tries a few images at every crash point, then "
+                    "more until this time has passed [60]")
         ->check(number_from(1));
     app->add_option("--random", verb->random_images,
                     "How many of those images are chosen at random [100]")

@@ -34,6 +34,9 @@ void set_all(const crash::InsideRequest& request, const crash::Options& options,
     set_setting("RANDOM", std::to_string(options.random_images));
     set_setting("VIOLATIONS", std::to_string(options.violations_max));
     set_setting("RECOVERY_CRASHES", "0");
+    // One recovery may deepen its search for a tenth of the remaining time.
+    const auto now = std::chrono::steady_clock::now();
+    set_deadline(now + (deadline() - now) / 10);
     set_setting("REPLAY", request.replay);
     set_setting("IMAGE", notes_folder(options.image_folder) + "/replayed");
 }

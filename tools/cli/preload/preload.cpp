@@ -19,6 +19,7 @@
 //                                acknowledged stands in the second; or nothing
 //   CINNABAR_CRASH_SEED, _IMAGES, _RANDOM, _MILLISECONDS, _MEMORY, _VIOLATIONS, _RECOVERY_CRASHES
 //                                the members of crash::Options, as numbers
+//   CINNABAR_CRASH_DEADLINE, _POSTPONED_BYTES   the members of crash::Run::Passes
 //
 // In that folder (notes.hpp): "acknowledged" holds what the workload has printed so far and is
 // the command's standard input, unless "held_back" is there: less of the same, for a moment;
@@ -156,6 +157,7 @@ class Preloaded {
         }
         if (const auto fix = fix_of_environment()) run_.insert(*fix);
         if (const auto earlier = earlier_of_environment()) run_.look_only_at(*earlier);
+        run_.search_in(passes());
         if (!inside_.empty()) {
             run_.is_inside(crash::InsideRequest::of(text_of_file(inside_).value_or("")));
             run_.on_recovery([this] { say_that_it_lives(inside_); });
@@ -184,6 +186,7 @@ class Preloaded {
         end_workload();
         if (!replay_.empty()) return write_replayed();
         if (foreign_->failed()) return write_error("failed.txt", *foreign_->failed());
+        run_.deepen();
         const std::string further = further_runs(run_);
         const auto report = run_.finish();
         if (!report) return write_error("failed.txt", report.error());
@@ -201,6 +204,19 @@ class Preloaded {
     }
 
   private:
+    crash::Run::Passes passes() {
+        crash::Run::Passes passes{.deadline = deadline()};
+        set_number("POSTPONED_BYTES", passes.postponed_bytes_max);
+        if (inside_.empty())
+            passes.rewind = [this](uint64_t bytes) {
+                rewound_to_ = bytes;
+                (void)hold_back(0);
+                return ::access(held_back_.c_str(), F_OK) == 0 &&
+                       bytes_of_file(held_back_) == bytes;
+            };
+        return passes;
+    }
+
     void end_workload() {
         foreign_->adopt();
         if (foreign_->active()) run_.at_end();
@@ -236,8 +252,11 @@ class Preloaded {
         const std::string next = so_far_ + ".next";
         ::unlink(next.c_str());
         const auto process = static_cast<uint64_t>(recovering ? process_ : 0);
-        const auto json =
-            JsonObject().add("recovering", process).raw("report", run_.so_far().json());
+        const auto json = JsonObject()
+                              .add("recovering", process)
+                              .add("pass", run_.pass())
+                              .add("unfinished", run_.unfinished())
+                              .raw("report", run_.so_far().json());
         const std::string text = json.text();
         if (!write_file(next, text)) return;
         const bool is_whole = bytes_of_file(next) == text.size();
@@ -283,7 +302,7 @@ class Preloaded {
     // Line by line as a terminal bears it; of very much the end.
     crash::Run::Printed printed_since() {
         const uint64_t end = bytes_of_file(acknowledged_);
-        if (end == heard_) return {"", lines_};
+        if (end == heard_) return {"", lines_, heard_};
         const uint64_t begin = std::min(std::exchange(heard_, end), end);
         std::string bytes(end - begin, '\0');
         std::ifstream file(acknowledged_, std::ios::binary);
@@ -294,7 +313,7 @@ class Preloaded {
         std::istringstream lines(bytes.substr(bytes.size() - std::min(bytes.size(), kHeardMax)));
         for (std::string line; std::getline(lines, line);)
             text += (text.empty() ? "" : "\n") + crash::printable(line);
-        return {text.empty() ? "(an empty line)" : text, lines_};
+        return {text.empty() ? "(an empty line)" : text, lines_, heard_};
     }
 
     // The command's standard input. A worker is another process, and knows of a file alone.
@@ -304,8 +323,10 @@ class Preloaded {
 
     std::optional<std::string> hold_back(size_t lines) const {
         ::unlink(held_back_.c_str());
-        const std::string text = text_of_file(acknowledged_).value_or("");
+        std::string text = text_of_file(acknowledged_).value_or("");
+        if (rewound_to_) text.resize(std::min(text.size(), *rewound_to_));
         size_t begin = text.size();
+        if (rewound_to_ && lines == 0) (void)write_file(held_back_, text);
         for (size_t i = 0; i < lines; ++i) {
             if (begin == 0) return std::nullopt;
             const size_t end = begin;
@@ -357,6 +378,8 @@ class Preloaded {
     crash::Foreign* foreign_ = nullptr;  // stays: a thread that goes on may be in it
     uint64_t heard_ = 0;                 // bytes of what was printed
     size_t lines_ = 0;                   // of that
+    // In a later pass, the length of the output at the crash point that is searched.
+    std::optional<uint64_t> rewound_to_;
     std::chrono::steady_clock::time_point note_at_ = {};
     size_t noted_violations_ = 0;
     size_t told_violations_ = 0;  // to who reads the file, or the standard error

@@ -1,0 +1,111 @@
+// Which images a run tries at a crash point, and when.
+//
+// The options select a fixed set of images for each crash point. Without a deadline, the run tries
+// the whole set at once. With a deadline it searches in passes: the first tries a few images of
+// each set while the workload runs, and each later pass tries four times as many. No image is
+// recovered twice, and a search that finishes in time has tried exactly the same sets.
+#include <algorithm>
+#include <cmath>
+#include <numeric>
+
+#include "crashkit/crash/budget.hpp"
+#include "crashkit/crash/run.hpp"
+
+namespace cinnabar::crash {
+
+namespace {
+
+constexpr uint64_t kFirstPassImages = 8;
+constexpr uint64_t kPassGrowth = 4;
+
+}  // namespace
+
+void Run::explore(const std::string& where) {
+    if (wanted_) return wanted_->crash_point == point_.number ? capture() : void();
+    sim::Explored explored;
+    if (earlier_) {
+        verdicts_.clear();
+        explored = show_earlier([&] { return visit(where); });
+    } else {
+        explored = show_levels(where, passes_ ? kFirstPassImages : UINT64_MAX);
+        if (is_partial_ && !is_done() &&
+            !postponed_.add(point_, where, *pending_, live_, passes_->postponed_bytes_max) &&
+            has_time())
+            explored = show_levels(where, UINT64_MAX);
+        if (is_partial_) ++unfinished_;
+    }
+    explored.images = point_.tried;
+    explored_.add(explored);
+}
+
+// Tries about `depth` images of the crash point's set. If the levels have more images than the
+// budget, each level gets a share of it.
+sim::Explored Run::show_levels(const std::string& where, uint64_t depth) {
+    verdicts_.clear();
+    sim::ExploreOptions options{.pair_lines_max = options_.pair_lines_max,
+                                .cover_pairs = true,
+                                .random_images = options_.random_images,
+                                .seed = options_.seed + point_.number};
+    const sim::LevelCounts images = sim::images_at_most(*pending_, options);
+    options.images_max = shares(images, options_.images_per_crash_point_max);
+    const auto selected = std::reduce(options.images_max.begin(), options.images_max.end());
+    const double possible = std::round(std::pow(10, point_.states_log10)) - 1;
+    // A set of up to twice the depth is not worth another pass.
+    is_partial_ =
+        std::min(static_cast<double>(selected), possible) > 2 * static_cast<double>(depth);
+    if (is_partial_) options.part_max = shares(options.images_max, depth);
+    const bool is_first_pass = point_.tried == 0;
+    if (inserted_ && is_first_pass && (is_partial_ || options.images_max != images))
+        show_own_lines(where);
+    sim::Explored explored = sim::explore(live_, *pending_, *image_, options, [&] {
+        if (passes_ && !point_.hashes.insert(image_->hash()).second) return true;
+        if (is_first_pass || has_time()) return visit(where);
+        is_partial_ = true;
+        return false;
+    });
+    if (is_partial_) explored.repeated = 0;  // The last pass counts them.
+    return explored;
+}
+
+bool Run::has_time() {
+    is_out_of_time_ = std::chrono::steady_clock::now() >= passes_->deadline;
+    return !is_out_of_time_;
+}
+
+void Run::deepen() {
+    bool has_more = unfinished_ > 0;
+    for (uint64_t depth = kFirstPassImages * kPassGrowth; has_more; depth *= kPassGrowth) {
+        has_more = false;
+        ++pass_;
+        postponed_.for_each([&](Postponed::Entry& entry, std::span<const std::byte> live) {
+            if (is_done() || !has_time()) return;
+            resume(entry, live, depth);
+            has_more = has_more || !entry.is_finished;
+        });
+    }
+    if (pass_ > 1 && look_) look_(false);
+}
+
+void Run::resume(Postponed::Entry& entry, std::span<const std::byte> live, uint64_t depth) {
+    if (passes_->rewind && !passes_->rewind(entry.point.bytes_printed)) {
+        unavailable_ = Error{Errc::io, "no space for a copy of the workload's output", {}, {}};
+        return;
+    }
+    const auto begin = std::chrono::steady_clock::now();
+    const uint64_t tried_before = entry.point.tried;
+    point_ = std::move(entry.point);
+    pending_ = &entry.pending;
+    live_ = live;
+    if (look_) look_(true);
+    explored_.repeated += show_levels(entry.where, depth).repeated;
+    explored_.images += point_.tried - tried_before;
+    entry.is_finished = !is_partial_;
+    if (entry.is_finished)
+        --unfinished_;
+    else
+        entry.point = std::move(point_);
+    report_.seconds +=
+        std::chrono::duration<double>(std::chrono::steady_clock::now() - begin).count();
+}
+
+}  // namespace cinnabar::crash

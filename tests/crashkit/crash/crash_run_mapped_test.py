@@ -1,0 +1,79 @@
+"""Tests of `cinnabar crash run --file` on programs that map an ordinary file."""
+import json
+import os
+import sys
+import unittest
+from pathlib import Path
+
+from crash_run import CrashRun, IO, OK, VIOLATION
+
+PROLOGUE = """
+import mmap, os, sys
+fd = os.open(sys.argv[1], os.O_RDWR)
+view = mmap.mmap(fd, 8192)
+"""
+
+# Each of three rounds changes one byte in each of six sectors, which gives 64 images.
+ROUNDS = """
+for value in 1, 2, 3:
+    for sector in range(6):
+        view[512 * sector] = value
+    view.flush()
+    print(value, flush=True)
+"""
+
+
+class Mapped(CrashRun):
+    def run_python(self, code, workload, check, *options, images=1000):
+        """Runs Python code on a file of zeros. In the shell script `check`, `byte N` prints the
+        image's byte at offset N."""
+        Path(self.file).write_bytes(bytes(8192))
+        script = Path(self.images, "check.sh")
+        script.write_text('image=$1; byte() { od -An -tu1 -j"$1" -N1 "$image"; }\n' + check)
+        return self.run_crash(code, [sys.executable, "-c", PROLOGUE + workload, self.file],
+                              f"sh {script}", *options, images=images)
+
+    def report(self, code, workload, check, *options, **how):
+        done = self.run_python(code, workload, check, "--json", "-", *options, **how)
+        return json.loads(done.stdout)
+
+
+class Search(Mapped):
+    def test_the_last_crash_point_comes_before_the_depth_of_the_first(self):
+        report = self.report(VIOLATION, ROUNDS, "! grep -q 3", "--violations", "1", "--fixes", "0")
+        self.assertEqual(report["violations"][0]["crash_point"], 4)
+        self.assertLessEqual(report["images_distinct"], 3 * 8 + 1)
+
+    def test_the_budget_ends_the_search_but_not_the_first_pass(self):
+        report = self.report(OK, "import time; time.sleep(1)" + ROUNDS, "true", "--seconds", "1")
+        self.assertEqual(report["crash_points"], 4)
+        self.assertIn(report["images_distinct"], range(3 * 2 + 1, 3 * 8 + 2))
+        self.assertGreater(report["not_tried_log10"], 2)
+        self.assertIn("the time budget (--seconds) ran out, so fewer images than --images allows "
+                      "were tried at 3 crash points", [one["rule"] for one in report["remarks"]])
+
+    def test_passes_try_the_same_images_as_a_depth_first_search(self):
+        """A workload that dies is rerun depth first. Each image comes with the same output."""
+        log = Path(self.images, "log")
+        tried = []
+        for code, end in (OK, ""), (IO, "view.flush(); os._exit(0)"):
+            log.write_text("")
+            report = self.report(code, ROUNDS + end, f'cat - "$image" | cksum >> {log}', images=80)
+            tried.append(set(log.read_text().splitlines()))
+            self.assertEqual(len(tried[-1]), report["images_distinct"])
+        self.assertGreater(len(tried[0]), 3 * 16)
+        self.assertEqual(tried[0], tried[1])
+
+    def test_a_later_pass_explains_and_replays_its_violation(self):
+        check = "[ $(byte 512) -ne 2 -o $(byte 1024) -ne 1 -o $(byte 2048) -ne 2 -o " \
+                "$(byte 0) -ne 1 -o $(byte 1536) -ne 1 -o $(byte 2560) -ne 1 ]"
+        done = self.run_python(VIOLATION, ROUNDS, check, "--fixes", "0", "--page", self.images)
+        self.assertIn("since: crash point 2;", done.stdout)
+        token = done.stdout.split("--replay '")[1].split("'")[0]
+        again = os.path.join(self.images, "again")
+        self.run_python(OK, ROUNDS, check, "--replay", token, "--image", again)
+        self.assertEqual(list(Path(again).read_bytes()[:3072:512]), [1, 2, 1, 1, 2, 1])
+
+
+if __name__ == "__main__":
+    unittest.main()
