@@ -96,6 +96,7 @@ Foreign::Foreign(const std::string& path, Run& run) : given_path_(path), run_(ru
 Foreign::Foreign(const std::string& path, Run& run, const Foreign& of_parent) : Foreign(path, run) {
     if (!of_parent.noted_.try_lock()) return;
     held_ = of_parent.held_;
+    first_mappings_ = of_parent.first_mappings_;
     mapped_elsewhere_ = of_parent.mapped_elsewhere_;
     mapped_elsewhere_next_ = of_parent.mapped_elsewhere_next_;
     of_parent.noted_.unlock();
@@ -106,25 +107,29 @@ Foreign::Foreign(const std::string& path, Run& run, const Foreign& of_parent) : 
 void Foreign::note_mapped_before() {
     if (!before_) return;
     each_shared_mapping(0, UINTPTR_MAX, [&](const Mapping& mapping) {
-        if (mapping.is_writable && is_named_ours(mapping))
-            held_[{status_before_.st_dev, status_before_.st_ino}] = before_;
+        if (!mapping.is_writable || !is_named_ours(mapping)) return;
+        const FileNumber number(status_before_.st_dev, status_before_.st_ino);
+        held_[number] = before_;
+        first_mappings_[number] = mapping;
     });
 }
 
 // Before anything is stored there. Once for each file, or what is stored and not forced counts as
 // durable where it is mapped a second time. Called amidst whatever maps: it closes nothing, which
 // would drop locks of the process, and takes no memory for files of others.
-void Foreign::note_mapping(int file) {
+void Foreign::note_mapping(int file, const void* at) {
     static thread_local bool is_noting = false;
     struct stat status = {};
     if (is_noting || ::getpid() != process_ || found() || ::fstat(file, &status) != 0) return;
     const std::lock_guard locked(noted_);
     is_noting = true;
     const FileNumber number(status.st_dev, status.st_ino);
-    if (!is_named_so(file))
+    if (!is_named_so(file)) {
         mapped_elsewhere_[mapped_elsewhere_next_++ % mapped_elsewhere_.size()] = number;
-    else if (!held_.contains(number))
+    } else if (!held_.contains(number)) {
         held_[number] = bytes_in(file, static_cast<size_t>(status.st_size));
+        if (const auto mapping = mapping_of(at)) first_mappings_[number] = *mapping;
+    }
     is_noting = false;
 }
 
@@ -212,13 +217,34 @@ bool Foreign::is_in_file(const void* address, bool is_touched) {
     if (given_up_ || is_over_) return false;
     // Asked anew each time: what was mapped here may be unmapped, and something else in its place.
     const auto mapping = mapping_of(address);
-    if (!mapping || !concerns(*mapping)) return false;
-    if (found() && recorder_->is_owned()) return take(*mapping, is_touched);
+    return mapping && is_of_file(*mapping, is_touched);
+}
+
+// The first mapping identifies the file, even if the workload has unmapped it since.
+bool Foreign::holds_file(int file) {
+    struct stat status = {};
+    if (::fstat(file, &status) != 0) return false;
+    if (::getpid() != process_) {
+        if (found() && child_call_ && is_same(status, status_)) child_call_();
+        return false;
+    }
+    if (given_up_ || is_over_) return false;
+    std::unique_lock locked(noted_);
+    const auto noted = first_mappings_.find({status.st_dev, status.st_ino});
+    if (noted == first_mappings_.end()) return false;
+    const Mapping mapping = noted->second;
+    locked.unlock();
+    return is_of_file(mapping, true);
+}
+
+bool Foreign::is_of_file(const Mapping& mapping, bool is_touched) {
+    if (!concerns(mapping)) return false;
+    if (found() && recorder_->is_owned()) return take(mapping, is_touched);
     const WithoutSignals alone;
     const std::lock_guard locked(unowned_);
-    if (given_up_ || is_over_ || !concerns(*mapping)) return false;
+    if (given_up_ || is_over_ || !concerns(mapping)) return false;
     if (found() && !(is_touched ? recorder_->is_owner() : recorder_->may_be_owner())) return false;
-    return take(*mapping, is_touched);
+    return take(mapping, is_touched);
 }
 
 bool Foreign::take(const Mapping& mapping, bool is_touched) {
@@ -410,6 +436,13 @@ void Foreign::fence(const Call& call) {
     if (!is_there()) return;
     run_.listen();
     recorder_->fence(place(call));
+}
+
+void Foreign::sync_file(const Call& call) {
+    run_.listen();
+    const Site where = place(call);
+    recorder_->flush(0, view_.size(), where);
+    recorder_->fence(where);
 }
 
 void Foreign::before_store(const Call& call) {

@@ -63,13 +63,15 @@ class Foreign {
     // the first thread that makes durable what lies there, or stores it. Any thread may ask, and
     // waits for nothing that the recorded one does.
     bool holds(const void* address) { return is_in_file(address, true); }
+    // Like holds(), for a descriptor. It is false until the file has had a writable mapping.
+    bool holds_file(int file);
     // The same of a call that does neither.
     bool maps(const void* address) { return is_in_file(address, false); }
     // Around what is recorded, by the thread of holds(). False: it may not any more.
     bool enter();
     void leave() { --recording_; }
     // A shared mapping was made that may be stored to, of whatever file. From any thread.
-    void note_mapping(int file);
+    void note_mapping(int file, const void* at);
     // The workload ends in this thread, whichever it was that stored: from now on nothing of others
     // is recorded. One that stands still in a recording is misuse. And it has ended.
     void adopt();
@@ -77,6 +79,7 @@ class Foreign {
     bool found() const { return is_found_; }
     // FileBefore's mark of what the file held when it was mapped first; nothing: it was not.
     const std::string& began_with() const { return began_with_; }
+    const std::string& mapped_path() const { return mapped_path_; }
     bool active() const { return found() && !given_up_; }
     // Said by misuse, or by failed().
     bool has_given_up() const { return given_up_; }
@@ -87,6 +90,8 @@ class Foreign {
     // the file's end nothing is done.
     void flush(const Call& call, const void* at, size_t length);
     void fence(const Call& call);
+    // Makes the whole file durable, whether it was changed through a mapping or by write(2).
+    void sync_file(const Call& call);
     // The caller has stored there since: lines past the caches, or all of it through them, and then
     // flushed or not.
     void before_store(const Call& call);
@@ -127,6 +132,7 @@ class Foreign {
     bool is_named_so(int file) const;
     std::optional<std::string> held_at_first(const std::string& name);
     bool is_in_file(const void* address, bool is_touched);
+    bool is_of_file(const Mapping& mapping, bool is_touched);
     std::string replaced() const;
     bool usable();
     bool is_there();
@@ -150,6 +156,7 @@ class Foreign {
     mutable std::mutex noted_;  // holds these
     // When it was mapped first, of each that is ours; nothing: there was no memory for that.
     std::map<FileNumber, std::optional<std::string>> held_;
+    std::map<FileNumber, Mapping> first_mappings_;       // of the same files
     std::array<FileNumber, 256> mapped_elsewhere_ = {};  // under other names, the last ones
     size_t mapped_elsewhere_next_ = 0;
     std::string began_with_;

@@ -1,6 +1,6 @@
-// libpmem's functions, msync and mmap, as the kit has them: a program that holds these, and every
-// library in it, calls them instead of libpmem's own and the C library's. Addresses in the watched
-// file go to the recorder, all others on to where they were meant for.
+// The kit's versions of libpmem's functions, msync, fsync, fdatasync and mmap. A program that links
+// them, and every library in it, calls them instead of the originals. Calls on the watched file go
+// to the recorder, and all others go to the original function.
 #include <dlfcn.h>
 #include <libpmem.h>
 #include <pthread.h>
@@ -70,6 +70,9 @@ class Recording {
     explicit Recording(const void* address)
         : is_one_(visit_.foreign() != nullptr && visit_.foreign()->holds(address) &&
                   visit_.foreign()->enter()) {}
+    explicit Recording(int file)
+        : is_one_(visit_.foreign() != nullptr && visit_.foreign()->holds_file(file) &&
+                  visit_.foreign()->enter()) {}
     Recording() : is_one_(visit_.foreign() != nullptr && visit_.foreign()->enter()) {}
     ~Recording() {
         if (is_one_) visit_.foreign()->leave();
@@ -99,7 +102,7 @@ void* note_mapping(void* at, int prot, int flags, int file) {
     const bool is_shared = (flags & MAP_SHARED) != 0 && (flags & MAP_ANONYMOUS) == 0;
     if (at == MAP_FAILED || !is_shared || (prot & PROT_WRITE) == 0) return at;
     const Visit visit;
-    if (visit.foreign() != nullptr) visit.foreign()->note_mapping(file);
+    if (visit.foreign() != nullptr) visit.foreign()->note_mapping(file, at);
     return at;
 }
 
@@ -114,6 +117,13 @@ void sync_pages(Foreign& foreign, const Call& call, const void* at, size_t lengt
     const auto before = reinterpret_cast<uintptr_t>(at) % page;
     const size_t pages = (before + length + page - 1) / page;
     persist(foreign, call, static_cast<const char*>(at) - before, pages * page);
+}
+
+// On Linux, fsync and fdatasync also write back the pages that were changed through a mapping.
+int note_file_sync(const Call& call, int file, int result) {
+    if (result != 0) return result;
+    if (const Recording foreign(file); foreign) foreign->sync_file(call);
+    return 0;
 }
 
 bool goes_past_caches(size_t length, unsigned flags) {
@@ -177,6 +187,7 @@ using cinnabar::crash::fence;
 using cinnabar::crash::Foreign;
 using cinnabar::crash::is_mapped;
 using cinnabar::crash::next;
+using cinnabar::crash::note_file_sync;
 using cinnabar::crash::note_mapping;
 using cinnabar::crash::persist;
 using cinnabar::crash::Recording;
@@ -233,6 +244,14 @@ int msync(void* addr, size_t len, int flags) {
     if (const Recording foreign(addr); foreign && result == 0 && (flags & MS_SYNC) != 0)
         sync_pages(*foreign, CALL(msync), addr, len);
     return result;
+}
+
+int fsync(int fd) {
+    return note_file_sync(CALL(fsync), fd, NEXT(fsync)(fd));
+}
+
+int fdatasync(int fd) {
+    return note_file_sync(CALL(fdatasync), fd, NEXT(fdatasync)(fd));
 }
 
 void* mmap(void* addr, size_t len, int prot, int flags, int fd, off_t offset) noexcept {

@@ -75,5 +75,23 @@ class Search(Mapped):
         self.assertEqual(list(Path(again).read_bytes()[:3072:512]), [1, 2, 1, 1, 2, 1])
 
 
+class MixedIo(Mapped):
+    def test_a_file_sync_makes_written_and_mapped_data_durable(self):
+        check = "[ $(byte 0) -ne 1 ] || [ $(byte 4096) -eq 7 -a $(byte 5120) -eq 8 ]"
+        for code, sync in (OK, "os.fdatasync(fd)"), (OK, "os.fsync(fd)"), (VIOLATION, "pass"), \
+                (VIOLATION, "os.fsync(os.open(sys.argv[1] + '2', os.O_CREAT))"), \
+                (OK, "view.close(); os.fsync(fd); view = mmap.mmap(fd, 8192)"):
+            with self.subTest(sync):
+                self.run_python(code, f"os.pwrite(fd, b'\\7', 4096); view[5120] = 8; {sync}; "
+                                "view[0] = 1; view.flush(0, 4096)", check, "--fixes", "0")
+
+    def test_a_side_file_gets_a_remark(self):
+        Path(self.file + ".untouched").write_text("old")
+        workload = "open(sys.argv[1] + '.side', 'w').write('x'); view[0] = 1; view.flush()"
+        remarks = self.report(OK, workload, "true")["remarks"]
+        self.assertEqual([one["where"] for one in remarks if "--dir" in one["rule"]],
+                         [f"'{self.file}.side'"])
+
+
 if __name__ == "__main__":
     unittest.main()

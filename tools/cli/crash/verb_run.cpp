@@ -28,6 +28,7 @@
 #include "run_again.hpp"
 #include "run_report.hpp"
 #include "run_workload.hpp"
+#include "side_files.hpp"
 #include "user_text.hpp"
 
 namespace cinnabar::tool {
@@ -100,14 +101,16 @@ Error no_report(const RunRequest& verb, const std::string& wrong) {
     if (wrong.empty() && !std::filesystem::exists(verb.file, ignored))
         return {
             Errc::not_found, "the workload neither created nor mapped '" + verb.file + "'", {}, {}};
-    return {Errc::not_found,
-            wrong.empty()
-                ? "the workload called neither libpmem nor msync with an address in '" + verb.file +
-                      "' (fsync, write and inline flush instructions are not traced), or it is "
-                      "statically linked, or it called _exit"
-                : wrong + ", and there is no report",
-            {},
-            {}};
+    return {
+        Errc::not_found,
+        wrong.empty()
+            ? "the workload called neither libpmem nor msync with an address in '" + verb.file +
+                  "', nor fsync after mapping it (inline flush instructions are not traced), or "
+                  "it is statically linked, or it called _exit; --dir tests programs that "
+                  "use write"
+            : wrong + ", and there is no report",
+        {},
+        {}};
 }
 
 // The image that --replay names is there, or why it is not.
@@ -297,6 +300,7 @@ ExitCode replay(const RunRequest& verb, const std::string& preload) {
 ExitCode search(const RunRequest& verb, const std::string& preload) {
     FirstRun first{preload, crash::FileBefore(verb.file), place_of_input()};
     const std::string left = text_of_file(verb.note(kMark)).value_or("");
+    const SideFiles side_files(verb.file);
     const auto begin = std::chrono::steady_clock::now();
     const auto wrong = run_workload(verb, preload);
     if (!wrong) return end_with(wrong.error(), false);
@@ -305,6 +309,8 @@ ExitCode search(const RunRequest& verb, const std::string& preload) {
     auto report = report_left(verb, *wrong);
     if (!report) return end_with(report.error(), false);
     if (const auto failed = command_failed(*report)) return no_verdict(verb, *failed);
+    const auto mapped = text_of_file(verb.note("file.txt"));
+    const auto other_files = mapped ? side_files.remark(*mapped) : std::nullopt;
     if (verb.fixes > 0 && !Interruption::has_come()) {
         first.time = std::chrono::duration_cast<std::chrono::milliseconds>(
             std::chrono::steady_clock::now() - begin);
@@ -314,6 +320,7 @@ ExitCode search(const RunRequest& verb, const std::string& preload) {
     }
     complete_pages(verb, *report);
     keep_file(verb, first.before, *report);
+    if (other_files) report->remarks.push_back(*other_files);
     remark_on_the_run(verb, left, *report);
     remark_on_a_clean_run(verb, *report);
     return deliver(verb, *report);
@@ -337,7 +344,7 @@ constexpr const char* kMore =
     "Example:\n"
     "  cinnabar crash run --file data.pool --recover-cmd ./check -- ./writer data.pool\n\n"
     "How it works:\n"
-    "There is a crash point before each fence (pmem_persist, pmem_drain) or msync of the\n"
+    "There is a crash point before each fence (pmem_persist, pmem_drain), msync or fsync of the\n"
     "workload, and at its end. At each one, this command builds crash images: copies of the file\n"
     "as a power failure could leave it. For each image it runs 'CMD IMAGE' in a shell, with the\n"
     "workload's output so far on standard input. Whatever the workload has printed counts as\n"
@@ -351,7 +358,7 @@ constexpr const char* kMore =
     "  2      CMD rejected the image. This is a violation once anything has been acknowledged.\n"
     "  other  Violation, as is a signal or a timeout.\n\n"
     "Requirements for the workload:\n"
-    "- It maps the file and makes data durable with libpmem or msync; fsync is not traced. The\n"
+    "- It maps the file and makes data durable with libpmem, msync, fsync or fdatasync. The\n"
     "  order of the stores between two such calls is not traced, so any subset may survive.\n"
     "- It is dynamically linked, stores from one thread, and ends by calling exit.\n"
     "- Only one of its programs maps the file. A second one is an error.\n"

@@ -34,7 +34,8 @@
 // (FileBefore's mark), "late.txt" that all acknowledgements came after the last crash point but the
 // end, and "child.txt" that a process forked later makes the file durable too, "opened.txt" that a
 // recovery command has opened its image, "said.txt" what the last one said that ended badly,
-// "fixed.txt" that the call was made behind which a fix stands.
+// "fixed.txt" that the call was made behind which a fix stands. "file.txt" holds the path of the
+// mapped file.
 #include <fcntl.h>
 #include <sys/file.h>
 #include <sys/stat.h>
@@ -265,6 +266,7 @@ class Preloaded {
         if (!is_whole) tell_violations();
         told_violations_ = noted_violations_;
         (void)write_file(notes_ + "/began.txt", foreign_->began_with());
+        (void)write_file(notes_ + "/file.txt", foreign_->mapped_path());
     }
 
     // On a full disk: those that are neither told so far nor in what was written last.

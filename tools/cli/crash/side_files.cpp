@@ -1,0 +1,62 @@
+#include "side_files.hpp"
+
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <filesystem>
+
+#include "crashkit/crash/file_before.hpp"
+
+namespace cinnabar::tool {
+
+namespace {
+
+constexpr size_t kSideFilesNamed = 3;
+
+bool is_open_as(int descriptor, const struct stat& file) {
+    struct stat open = {};
+    return ::fstat(descriptor, &open) == 0 && open.st_dev == file.st_dev &&
+           open.st_ino == file.st_ino;
+}
+
+}  // namespace
+
+SideFiles::SideFiles(const std::string& file) {
+    const std::filesystem::path path = crash::without_links(file);
+    std::error_code ignored;
+    directory_ = std::filesystem::is_directory(path, ignored) ? path : path.parent_path();
+    before_ = list();
+}
+
+std::map<std::string, SideFiles::Version> SideFiles::list() const {
+    std::map<std::string, Version> files;
+    std::error_code error;
+    for (std::filesystem::directory_iterator at(directory_, error), end; !error && at != end;
+         at.increment(error)) {
+        struct stat file = {};
+        if (::lstat(at->path().c_str(), &file) != 0 || !S_ISREG(file.st_mode)) continue;
+        if (is_open_as(STDOUT_FILENO, file) || is_open_as(STDERR_FILENO, file)) continue;
+        if (at->path().filename().native().starts_with("violation-")) continue;  // from --page
+        files[at->path()] = {file.st_ino, file.st_size, file.st_mtim.tv_sec, file.st_mtim.tv_nsec};
+    }
+    return files;
+}
+
+std::optional<crash::Remark> SideFiles::remark(const std::string& mapped) const {
+    std::string names;
+    size_t count = 0;
+    for (const auto& [path, version] : list()) {
+        const auto before = before_.find(path);
+        if (path == mapped || (before != before_.end() && before->second == version)) continue;
+        if (++count <= kSideFilesNamed) names += (count == 1 ? "'" : ", '") + path + "'";
+    }
+    if (count == 0) return std::nullopt;
+    if (count > kSideFilesNamed)
+        names += " and " + std::to_string(count - kSideFilesNamed) + " more";
+    return crash::Remark{
+        "other files changed during the run and are not crash-tested (--dir tests whole "
+        "directories)",
+        names, 1};
+}
+
+}  // namespace cinnabar::tool

@@ -1,0 +1,33 @@
+// Finds the files next to the mapped one that change while the workload runs. Crash images contain
+// only the mapped file, so a missing sync of such a file goes unnoticed and deserves a remark.
+#pragma once
+
+#include <sys/types.h>
+
+#include <map>
+#include <optional>
+#include <string>
+#include <tuple>
+
+#include "cinnabar/crash.hpp"
+
+namespace cinnabar::tool {
+
+class SideFiles {
+  public:
+    // Lists the directory of `file`, or `file` itself if it is a directory, before the workload.
+    explicit SideFiles(const std::string& file);
+
+    // Names the files that were created or changed since, apart from `mapped` and this process's
+    // own output. Subdirectories are not searched.
+    std::optional<crash::Remark> remark(const std::string& mapped) const;
+
+  private:
+    using Version = std::tuple<ino_t, off_t, time_t, long>;  // inode, size, modification time
+    std::map<std::string, Version> list() const;
+
+    std::string directory_;
+    std::map<std::string, Version> before_;
+};
+
+}  // namespace cinnabar::tool
