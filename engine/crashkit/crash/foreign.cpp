@@ -344,6 +344,7 @@ bool Foreign::attach(const Mapping& mapping) {
     recorder_->if_nothing_forces(
         "no libpmem call or msync made anything durable, so all stores count as unflushed; inline "
         "flush instructions are not traced: call pmem_persist instead");
+    recorder_->tear_by(sector_bytes_);
     recorder_->disown();
     recorder_->read_while([this] { return active() && usable(); });
     is_found_ = true;
@@ -389,6 +390,8 @@ void Foreign::give_up(const std::string& why) {
 }
 
 Site Foreign::place(const Call& call) {
+    // Every recorded call passes here. Only msync and fsync make a file on a disk durable.
+    if (!std::string_view(call.function).ends_with("sync")) recorder_->tear_by(sizeof(uint64_t));
     constexpr int frames_max = 24;
     std::vector<void*> frames(frames_max);
     frames.resize(static_cast<size_t>(::backtrace(frames.data(), frames_max)));

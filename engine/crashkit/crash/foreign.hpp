@@ -59,6 +59,9 @@ class Foreign {
     // Called in a process that this one forks later, where that makes something of the file
     // durable.
     void on_child(std::function<void()> call) { child_call_ = std::move(call); }
+    // Treats the file as one on a disk with such sectors, until the workload flushes, fences or
+    // copies with libpmem. Without this call, it tears by words from the start.
+    void set_sector_bytes(uint64_t bytes) { sector_bytes_ = bytes; }
     // Is the address in a shared mapping of the file? The first that is begins the recording, of
     // the first thread that makes durable what lies there, or stores it. Any thread may ask, and
     // waits for nothing that the recorded one does.
@@ -162,6 +165,7 @@ class Foreign {
     std::string began_with_;
     std::set<std::string> were_there_;  // in the folder
     std::string refusal_;
+    uint64_t sector_bytes_ = 0;
     std::function<bool()> claim_;
     std::function<void()> child_call_;
     Run& run_;

@@ -10,6 +10,10 @@ bool Postponed::add(const CrashPoint& point, const std::string& where,
     uint64_t bytes = bytes_ + sizeof(Entry) + where.size();
     for (const auto& [line, stores] : pending)
         bytes += sizeof stores + stores.units.size() * sizeof(sim::Unit);
+    if (point.by_sectors)
+        for (const auto& [proxy, states] : point.by_sectors->sectors)
+            for (const auto& [content, state] : states)
+                bytes += sizeof(sim::Unit) + (state.size() + 1) * sizeof state.front();
     if (bytes > bytes_max) return false;
     if (live_.empty()) live_.assign(live.begin(), live.end());
     Delta delta;

@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <optional>
 #include <span>
 #include <string>
 #include <unordered_set>
@@ -15,6 +16,7 @@
 
 #include "cinnabar/crash.hpp"
 #include "crashkit/sim/pending_line.hpp"
+#include "crashkit/sim/sectors.hpp"
 
 namespace cinnabar::crash {
 
@@ -26,6 +28,7 @@ struct CrashPoint {
     size_t lines_printed = 0;
     uint64_t bytes_printed = 0;
     double states_log10 = 0;
+    std::optional<sim::SectorView> by_sectors = {};  // for a file on a disk
     uint64_t tried = 0;
     std::unordered_set<uint64_t> hashes = {};  // of the images that were tried
     // The number of the violation that each verdict at this crash point belongs to.

@@ -77,7 +77,10 @@ void Recorder::noticed(std::vector<Range> changes, Site place) {
     std::vector<Range> later;
     if (is_fixed(before)) {
         const auto comes_first = [&](const Range& range) {
-            return !fix_->lines_after.contains(range.offset / kLineBytes);
+            const Range lines = whole_sectors(range);
+            const auto after = fix_->lines_after.lower_bound(lines.offset / kLineBytes);
+            return after == fix_->lines_after.end() ||
+                   *after * kLineBytes >= lines.offset + lines.length;
         };
         const auto middle = std::stable_partition(changes.begin(), changes.end(), comes_first);
         later.assign(middle, changes.end());
@@ -107,7 +110,20 @@ void Recorder::stored(uint64_t offset, size_t length, Kind kind, Site place) {
     if (is_fixed(place)) force_inserted({{offset, length}}, place);
 }
 
+Recorder::Range Recorder::whole_sectors(Range range) const {
+    if (sector_bytes_ < kLineBytes) return range;
+    const uint64_t first = range.offset / sector_bytes_;
+    const uint64_t last = (range.offset + range.length - 1) / sector_bytes_;
+    return {first * sector_bytes_, (last - first + 1) * sector_bytes_};
+}
+
+std::optional<sim::SectorView> Recorder::pending_sectors() const {
+    if (sector_bytes_ < kLineBytes) return std::nullopt;
+    return sim::by_sectors(medium_.pending(), sector_bytes_, write_starts_);
+}
+
 void Recorder::note_stored(const std::vector<Range>& ranges, Site place) {
+    write_starts_.push_back(medium_.next_sequence());
     const std::string& text = text_of(place);
     lines_stored_ = crc32c(lines_stored_, text.data(), text.size());
     for (const Range& range : ranges) {
@@ -139,7 +155,8 @@ void Recorder::store_to_medium(Range words, Kind kind, Site place) {
 
 void Recorder::force_inserted(const std::vector<Range>& ranges, Site place) {
     fix_was_made_ = is_inserting_ = true;
-    for (const Range& range : ranges) {
+    for (const Range& stored : ranges) {
+        const Range range = whole_sectors(stored);
         const std::byte* at = seen_.get() + range.offset;
         if (medium_.domain() == Domain::page)
             (void)medium_.sync(place, at, range.length);

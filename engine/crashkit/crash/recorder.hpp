@@ -26,6 +26,7 @@
 #include "cinnabar/types.hpp"
 #include "crashkit/explain/finding.hpp"
 #include "crashkit/sim/crash_medium.hpp"
+#include "crashkit/sim/sectors.hpp"
 #include "crashkit/sim/trace.hpp"
 
 namespace cinnabar::crash {
@@ -95,6 +96,11 @@ class Recorder {
     bool is_seeing() const { return !other_thread_ && (!readable_ || readable_()); }
 
     const sim::CrashMedium& medium() const { return medium_; }
+    // Sets the unit that a crash leaves whole: a multiple of the line size for a file on a disk, or
+    // less for the word-by-word model of persistent memory, which is the default.
+    void tear_by(uint64_t sector_bytes) { sector_bytes_ = sector_bytes; }
+    // The pending stores by sectors, or nothing in the word-by-word model.
+    std::optional<sim::SectorView> pending_sectors() const;
     size_t size() const { return memory_.size(); }
     // While it stays the same, a crash can leave no image that it could not leave before.
     uint64_t stores() const { return medium_.counts().stores; }
@@ -117,6 +123,7 @@ class Recorder {
     };
     void find_changes(Range range, std::vector<Range>& changes) const;
     void noticed(std::vector<Range> changes, Site place);
+    Range whole_sectors(Range range) const;
     void note_stored(const std::vector<Range>& ranges, Site place);
     void store(const std::vector<Range>& ranges, Kind kind, Site place);
     void store_to_medium(Range words, Kind kind, Site place);
@@ -143,6 +150,9 @@ class Recorder {
     bool fix_was_made_ = false;
     bool is_inserting_ = false;
     sim::Trace* trace_ = nullptr;
+    uint64_t sector_bytes_ = 0;
+    // The first sequence number of each write: of one store, or of all that one call has noticed.
+    std::vector<uint64_t> write_starts_;
     uint32_t shape_ = 0;
     uint32_t lines_stored_ = 0;
     uint32_t values_stored_ = 0;

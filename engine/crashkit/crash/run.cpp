@@ -159,14 +159,14 @@ void Run::crash_point(const std::string& where) {
     if (is_done() || std::exchange(come_then_, come) == come) return;
     report_.stopped = has_enough();  // an image is left here, that in which nothing survives
     if (report_.stopped) return;
-    pending_ = &recorder_->medium().pending();
-    live_ = recorder_->medium().live();
     point_ = {.number = point_.number + 1,
               .shape = recorder_->shape(),
               .trace_events = trace_ ? trace_->events.size() : 0,
               .lines_printed = lines_heard_,
               .bytes_printed = bytes_heard_,
-              .states_log10 = sim::states_log10(*pending_)};
+              .by_sectors = recorder_->pending_sectors()};
+    set_source(recorder_->medium().pending(), recorder_->medium().live());
+    point_.states_log10 = sim::states_log10(*pending_);
     is_exploring_ = true;
     if (look_) look_(true);
     const auto begin = Clock::now();

@@ -159,6 +159,7 @@ class Run {
     // In run_search.cpp: which images are tried, and when.
     void explore(const std::string& where);
     sim::Explored show_levels(const std::string& where, uint64_t depth);
+    void set_source(const sim::PendingLines& pending, std::span<const std::byte> live);
     bool has_time();
     void resume(Postponed::Entry& entry, std::span<const std::byte> live, uint64_t depth);
     // In run_violation.cpp: what becomes of an image that fails.

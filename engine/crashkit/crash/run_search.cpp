@@ -67,6 +67,13 @@ sim::Explored Run::show_levels(const std::string& where, uint64_t depth) {
     return explored;
 }
 
+// Sets what the images of `point_` are built from.
+void Run::set_source(const sim::PendingLines& pending, std::span<const std::byte> live) {
+    pending_ = point_.by_sectors ? &point_.by_sectors->proxies : &pending;
+    live_ = live;
+    image_->use_sectors(point_.by_sectors ? &point_.by_sectors->sectors : nullptr);
+}
+
 bool Run::has_time() {
     is_out_of_time_ = std::chrono::steady_clock::now() >= passes_->deadline;
     return !is_out_of_time_;
@@ -94,8 +101,7 @@ void Run::resume(Postponed::Entry& entry, std::span<const std::byte> live, uint6
     const auto begin = std::chrono::steady_clock::now();
     const uint64_t tried_before = entry.point.tried;
     point_ = std::move(entry.point);
-    pending_ = &entry.pending;
-    live_ = live;
+    set_source(entry.pending, live);
     if (look_) look_(true);
     explored_.repeated += show_levels(entry.where, depth).repeated;
     explored_.images += point_.tried - tried_before;

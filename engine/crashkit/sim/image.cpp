@@ -61,9 +61,27 @@ void Image::begin(std::span<const std::byte> live, const PendingLines& pending) 
     if (!work_.empty()) std::memcpy(work_.data(), image_.data(), image_.size());
     stored_.clear();
     hash_ = hash_of(image_);
+    proxies_.clear();
+    if (sectors_ != nullptr)
+        for (const auto& [line, stores] : pending) put(line, stores.durable);
+}
+
+Line Image::line(uint64_t line) const {
+    const auto proxy = proxies_.find(line);
+    return proxy == proxies_.end() ? line_at(image(), line) : proxy->second;
 }
 
 void Image::put(uint64_t line, const Line& value) {
+    if (sectors_ == nullptr || !sectors_->contains(line)) return put_plain(line, value);
+    proxies_[line] = value;
+    const auto& states = sectors_->at(line);
+    const auto state = states.find(value);
+    // The page of a violation probes a line with a content that no crash leaves.
+    if (state == states.end()) return put_plain(line, value);
+    for (const auto& [member, content] : state->second) put_plain(member, content);
+}
+
+void Image::put_plain(uint64_t line, const Line& value) {
     const Line before = line_at(image(), line);
     if (before == value) return;
     hash_ ^= hash_of(line, before) ^ hash_of(line, value);

@@ -6,11 +6,13 @@
 #include <cstddef>
 #include <cstdint>
 #include <cstdlib>
+#include <map>
 #include <memory>
 #include <span>
 #include <vector>
 
 #include "crashkit/sim/pending_line.hpp"
+#include "crashkit/sim/sectors.hpp"
 
 namespace cinnabar::sim {
 
@@ -26,8 +28,12 @@ class Image {
     // From here on: a crash of `live` in which nothing pending survived.
     void begin(std::span<const std::byte> live, const PendingLines& pending);
 
+    // From the next begin() on, the pending lines are the proxies of these sectors, which must
+    // outlive that use. With nullptr they are plain lines.
+    void use_sectors(const Sectors* sectors) { sectors_ = sectors; }
+
     void put(uint64_t line, const Line& value);
-    Line line(uint64_t line) const { return line_at(image(), line); }
+    Line line(uint64_t line) const;
 
     std::span<const std::byte> image() const { return image_; }
     // The same, for recovery to work on. Whoever stores to it says where, before undo().
@@ -43,6 +49,10 @@ class Image {
     };
     using Memory = std::unique_ptr<std::byte, Free>;
 
+    void put_plain(uint64_t line, const Line& value);
+
+    const Sectors* sectors_ = nullptr;
+    std::map<uint64_t, Line> proxies_;  // the content that was last put into each proxy
     Memory owned_image_;
     Memory owned_work_;
     std::span<std::byte> image_;

@@ -5,7 +5,7 @@ import sys
 import unittest
 from pathlib import Path
 
-from crash_run import CrashRun, IO, OK, VIOLATION
+from crash_run import CrashRun, IO, OK, USAGE, VIOLATION
 
 PROLOGUE = """
 import mmap, os, sys
@@ -91,6 +91,40 @@ class MixedIo(Mapped):
         remarks = self.report(OK, workload, "true")["remarks"]
         self.assertEqual([one["where"] for one in remarks if "--dir" in one["rule"]],
                          [f"'{self.file}.side'"])
+
+
+class Sectors(Mapped):
+    def test_a_sector_is_atomic(self):
+        for code, offset, options in (OK, 8, ()), (OK, 511, ()), (VIOLATION, 512, ()), \
+                (OK, 512, ("--sector-bytes", "4096")), (VIOLATION, 8, ("--sector-bytes", "8")):
+            with self.subTest(offset=offset, options=options):
+                self.run_python(code, f"view[0] = view[{offset}] = 1; view.flush()",
+                                f"[ $(byte 0) -eq $(byte {offset}) ]", "--fixes", "0", *options)
+
+    def test_a_sector_passes_through_its_states_in_order(self):
+        """The syncs are of another page, and the second write leaves the first line as it is."""
+        log = Path(self.images, "log")
+        workload = "view[0] = 1; view.flush(4096, 4096); view[64] = 2; view.flush(4096, 4096)"
+        self.run_python(OK, workload, f"echo $(byte 0) $(byte 64) >> {log}")
+        self.assertEqual(set(log.read_text().splitlines()), {"0 0", "1 0", "1 2"})
+
+    def test_a_fix_orders_whole_sectors_and_the_replay_keeps_their_size(self):
+        done = self.run_python(VIOLATION, "view[0] = view[64] = view[1024] = 1; view.flush()",
+                               "[ $(byte 64) -le $(byte 1024) ]", "--sector-bytes", "1024")
+        self.assertIn("offset 1024 must be durable before offset 0", done.stdout)
+        self.assertIn("between the two no violation is found", done.stdout)
+        self.assertIn(" --sector-bytes 1024 -- ", done.stdout)
+
+    def test_libpmem_flushes_tear_by_words(self):
+        workload = ("import ctypes; ctypes.CDLL('libpmem.so.1'); view[0] = view[8] = 1; "
+                    "ctypes.CDLL(None).pmem_persist(ctypes.byref(ctypes.c_char.from_buffer(view)),"
+                    " ctypes.c_size_t(16))")
+        self.run_python(VIOLATION, workload, "[ $(byte 0) -eq $(byte 8) ]", "--fixes", "0")
+
+    def test_other_sizes_are_refused(self):
+        for size in "16", "500", "8192":
+            done = self.run_python(USAGE, "", "true", "--sector-bytes", size)
+            self.assertIn("a power of two", done.stderr)
 
 
 if __name__ == "__main__":

@@ -66,6 +66,7 @@ void set_further(const Further& further) {
     set_setting("MEMORY", std::to_string(request.memory_bytes));
     set_setting("VIOLATIONS", std::to_string(request.violations));
     set_setting("RECOVERY_CRASHES", std::to_string(request.recovery_crashes));
+    set_setting("SECTOR_BYTES", std::to_string(request.sector_bytes));
     set_deadline(request.deadline());
     if (further) set_further(*further);
     const char* others = std::getenv("LD_PRELOAD");
@@ -215,7 +216,10 @@ std::chrono::steady_clock::time_point RunRequest::deadline() const {
 std::string RunRequest::command_of(const std::string& line, const std::string& image) const {
     std::string text = "cinnabar crash run --file " + quoted(file) + " --image-dir " +
                        quoted(image_folder) + " --recover-cmd " + quoted(recover_command) +
-                       " --replay " + quoted(line) + " --image " + quoted(image) + " --";
+                       " --replay " + quoted(line) + " --image " + quoted(image);
+    if (sector_bytes != RunRequest().sector_bytes)
+        text += " --sector-bytes " + std::to_string(sector_bytes);
+    text += " --";
     for (const std::string& word : workload) text += " " + quoted(word);
     return text;
 }

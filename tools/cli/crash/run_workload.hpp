@@ -35,6 +35,7 @@ struct RunRequest {
     uint64_t recovery_crashes = 40;
     uint64_t fixes = 3;
     uint64_t workload_seconds = 600;
+    uint64_t sector_bytes = 512;
     uint64_t seconds = 0;  // The time budget of the search; 0 selects the mode's default.
     std::vector<std::string> workload;
     std::chrono::steady_clock::time_point started = std::chrono::steady_clock::now();

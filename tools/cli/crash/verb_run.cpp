@@ -6,6 +6,7 @@
 #include <sys/file.h>
 
 #include <algorithm>
+#include <bit>
 #include <chrono>
 #include <filesystem>
 #include <memory>
@@ -80,6 +81,10 @@ Result<void> check(const RunRequest& verb) {
         return fail(Errc::invalid_argument,
                     "--json: '" + verb.file + "' is the workload's file; choose another name");
     if (verb.memory_bytes == 0) return fail(Errc::invalid_argument, "--memory: '0' is below 1");
+    if (const uint64_t bytes = verb.sector_bytes;
+        bytes != 8 && (bytes < 64 || bytes > 4096 || !std::has_single_bit(bytes)))
+        return fail(Errc::invalid_argument,
+                    "--sector-bytes: with --file, use 8 or a power of two from 64 to 4096");
     if (!verb.replay.empty() && resolved(verb.file) == resolved(verb.replayed_file))
         return fail(Errc::invalid_argument,
                     "--image: '" + verb.file + "' is the workload's file; choose another name");
@@ -359,7 +364,8 @@ constexpr const char* kMore =
     "  other  Violation, as is a signal or a timeout.\n\n"
     "Requirements for the workload:\n"
     "- It maps the file and makes data durable with libpmem, msync, fsync or fdatasync. The\n"
-    "  order of the stores between two such calls is not traced, so any subset may survive.\n"
+    "  order of the stores between two such calls is not traced, so any subset may survive:\n"
+    "  of 8-byte words once the workload flushes with libpmem, and of sectors otherwise.\n"
     "- It is dynamically linked, stores from one thread, and ends by calling exit.\n"
     "- Only one of its programs maps the file. A second one is an error.\n"
     "The run ends when all of the workload's processes have exited. If the workload dies, calls\n"
@@ -410,6 +416,9 @@ void add_crash_run(CLI::App& program, Chosen& chosen) {
     app->add_option("--random", verb->random_images,
                     "How many of those images are chosen at random [100]")
         ->check(number_from(0));
+    app->add_option("--sector-bytes", verb->sector_bytes,
+                    "Size of the unit that a disk writes atomically [512]")
+        ->check(number_from(1));
     app->add_option("--milliseconds", verb->milliseconds, "Timeout for one recovery [10000]")
         ->check(number_from(1));
     add_size_option(*app, "--memory", verb->memory_bytes, "Memory limit for one recovery [1G]");

@@ -19,6 +19,7 @@
 //                                acknowledged stands in the second; or nothing
 //   CINNABAR_CRASH_SEED, _IMAGES, _RANDOM, _MILLISECONDS, _MEMORY, _VIOLATIONS, _RECOVERY_CRASHES
 //                                the members of crash::Options, as numbers
+//   CINNABAR_CRASH_SECTOR_BYTES  the unit in which a file on a disk tears
 //   CINNABAR_CRASH_DEADLINE, _POSTPONED_BYTES   the members of crash::Run::Passes
 //
 // In that folder (notes.hpp): "acknowledged" holds what the workload has printed so far and is
@@ -169,6 +170,9 @@ class Preloaded {
         foreign_ = of_parent == nullptr ? new crash::Foreign(setting("FILE"), run_)
                                         : new crash::Foreign(setting("FILE"), run_, *of_parent);
         if (replay_.empty()) run_.look([this](bool recovering) { note_so_far(recovering); });
+        uint64_t sector_bytes = 0;
+        set_number("SECTOR_BYTES", sector_bytes);
+        foreign_->set_sector_bytes(sector_bytes);
         foreign_->claim_by([this] { return claim(); });
         foreign_->on_child([this] { (void)write_file(notes_ + "/child.txt", ""); });
         crash::Foreign::watch(foreign_);
