@@ -2,7 +2,8 @@
 cinnabar_room(crash
     SOURCES budget.cpp code_place.cpp desk.cpp file_before.cpp history.cpp inside.cpp no_exit.cpp
             postponed.cpp recorder.cpp recovered_image.cpp region.cpp report.cpp run.cpp
-            run_inside.cpp run_search.cpp run_violation.cpp worker.cpp worker_image.cpp workers.cpp
+            run_inside.cpp run_search.cpp run_violation.cpp source_line.cpp worker.cpp
+            worker_image.cpp workers.cpp
     USES explain)
 
 # The hook build for structures of others: whoever links it is compiled so that the kit is told of

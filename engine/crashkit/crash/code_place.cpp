@@ -1,10 +1,13 @@
 #include "crashkit/crash/code_place.hpp"
 
 #include <dlfcn.h>
+#include <link.h>
 
 #include <cinttypes>
 #include <cstdint>
 #include <cstdio>
+
+#include "crashkit/crash/source_line.hpp"
 
 namespace cinnabar::crash {
 
@@ -19,17 +22,22 @@ std::string hexadecimal(uintptr_t number) {
 }  // namespace
 
 std::string CodePlace::text() const {
-    return object.empty() ? offset : object + "+" + offset;
+    return object.empty() ? offset : object + "+" + offset + source;
 }
 
 CodePlace code_place(const void* behind) {
     const auto address = reinterpret_cast<uintptr_t>(behind) - 1;  // in the call, and its line
     Dl_info info = {};
-    if (::dladdr(reinterpret_cast<const void*>(address), &info) == 0 || info.dli_fname == nullptr)
-        return {"", hexadecimal(address), ""};
+    void* found = nullptr;
+    if (::dladdr1(reinterpret_cast<const void*>(address), &info, &found, RTLD_DL_LINKMAP) == 0 ||
+        info.dli_fname == nullptr)
+        return {"", hexadecimal(address), "", ""};
+    const auto* object = static_cast<const link_map*>(found);
+    const char* path = object->l_name[0] == '\0' ? "/proc/thread-self/exe" : object->l_name;
     CodePlace place{info.dli_fname,
                     hexadecimal(address - reinterpret_cast<uintptr_t>(info.dli_fbase)),
-                    info.dli_sname == nullptr ? "" : info.dli_sname};
+                    info.dli_sname == nullptr ? "" : info.dli_sname,
+                    source_line(path, address - object->l_addr)};
     place.object.erase(0, place.object.rfind('/') + 1);
     return place;
 }

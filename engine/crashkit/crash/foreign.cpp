@@ -59,8 +59,9 @@ std::string text_of(std::vector<void*>::const_iterator frame,
     for (; frame != end; ++frame) {
         const CodePlace one = code_place(*frame);
         const bool library = one.object.starts_with("libpmem");
-        const std::string name =
-            one.function.empty() ? one.text() : one.object + " (" + one.function + ")";
+        const std::string name = one.function.empty() || !one.source.empty()
+                                     ? one.text()
+                                     : one.object + " (" + one.function + ")";
         if (text.empty() || !library) text += (text.empty() ? " by " : ", for ") + name;
         if (!library) break;
     }

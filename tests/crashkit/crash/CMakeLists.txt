@@ -40,7 +40,11 @@ if(TARGET cinnabar_program AND NOT CINNABAR_SANITIZE)
     add_executable(redo redo.cpp)
     foreach(program ledger redo)
         target_link_libraries(${program} PRIVATE PkgConfig::PMEM cinnabar_flags)
+        target_compile_options(${program} PRIVATE -g0)    # Their reports name no source lines.
     endforeach()
+    add_executable(hash_map hash_map.cpp)
+    target_link_libraries(hash_map PRIVATE PkgConfig::PMEMOBJ cinnabar_flags)
+    target_compile_options(hash_map PRIVATE -g -O0)
     foreach(part crash_run crash_run_end crash_run_mapped crash_run_recovery)
         add_test(NAME kit.${part}
                  COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/${part}_test.py)
@@ -48,7 +52,8 @@ if(TARGET cinnabar_program AND NOT CINNABAR_SANITIZE)
     add_test(NAME kit.page
              COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/page_test.py)
     set(programs "CINNABAR_PROGRAM=$<TARGET_FILE:cinnabar_program>"
-                 "LEDGER=$<TARGET_FILE:ledger>" "REDO=$<TARGET_FILE:redo>")
+                 "LEDGER=$<TARGET_FILE:ledger>" "REDO=$<TARGET_FILE:redo>"
+                 "HASH_MAP=$<TARGET_FILE:hash_map>")
     set_tests_properties(kit.crash_run kit.crash_run_end kit.crash_run_mapped kit.crash_run_recovery
                          kit.page PROPERTIES LABELS crash TIMEOUT 120 ENVIRONMENT "${programs}")
     set_tests_properties(kit.crash_run kit.crash_run_end kit.crash_run_recovery

@@ -1,11 +1,14 @@
 """Tests of `cinnabar crash run --file` on programs that map an ordinary file."""
 import json
 import os
+import subprocess
 import sys
 import unittest
 from pathlib import Path
 
 from crash_run import CrashRun, IO, OK, USAGE, VIOLATION
+
+HASH_MAP = os.environ["HASH_MAP"]
 
 PROLOGUE = """
 import mmap, os, sys
@@ -125,6 +128,21 @@ class Sectors(Mapped):
         for size in "16", "500", "8192":
             done = self.run_python(USAGE, "", "true", "--sector-bytes", size)
             self.assertIn("a power of two", done.stderr)
+
+
+class Libpmemobj(CrashRun):
+    def violation(self, how):
+        subprocess.run([HASH_MAP, "create", self.file], check=True)
+        done = self.run_crash(VIOLATION, [HASH_MAP, how, self.file], f"{HASH_MAP} check", "--json",
+                              "-", "--fixes", "0", "--recovery-crashes", "0", "--violations", "1",
+                              images=4)
+        return json.loads(done.stdout)["violations"][0]
+
+    def test_a_call_has_its_function_file_and_line(self):
+        source = Path(__file__).with_name("hash_map.cpp").read_text().splitlines()
+        line = source.index("    pmemobj_tx_commit();") + 1
+        self.assertRegex(self.violation("unadded")["where"],
+                         rf"hash_map\+0x\w+ in insert at hash_map.cpp:{line}$")
 
 
 if __name__ == "__main__":

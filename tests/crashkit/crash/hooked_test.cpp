@@ -82,7 +82,8 @@ TEST(Hooked, EveryStoreCounts) {
 
 // What addr2line says of the place: "hooked_test.cpp:12".
 std::string line_of_code(const std::string& place) {
-    const std::string offset = place.substr(place.find('+') + 1);
+    const size_t begin = place.find('+') + 1;
+    const std::string offset = place.substr(begin, place.find(' ', begin) - begin);
     const std::string command =
         "addr2line -e " + std::filesystem::read_symlink("/proc/self/exe").string() + " " + offset;
     std::FILE* said = ::popen(command.c_str(), "r");
@@ -135,6 +136,7 @@ TEST(Hooked, APlainStoreHasAPlace) {
     if (!has_lines()) GTEST_SKIP() << "built without lines";
     EXPECT_EQ(line_of_code(one.lost), "hooked_test.cpp:" + std::to_string(line));
     EXPECT_EQ(line_of_code(one.survived), "hooked_test.cpp:" + std::to_string(line + 1));
+    EXPECT_TRUE(one.lost.ends_with(" at hooked_test.cpp:" + std::to_string(line))) << one.lost;
 }
 
 // Whatever the access is compiled to: a copy, an atomic, a store of 16 bytes.
