@@ -58,6 +58,7 @@ std::string text_of(std::vector<void*>::const_iterator frame,
     std::string text;
     for (; frame != end; ++frame) {
         const CodePlace one = code_place(*frame);
+        if (one.object.starts_with("libcinnabar_crash_preload")) continue;  // a wrapper
         const bool library = one.object.starts_with("libpmem");
         const std::string name = one.function.empty() || !one.source.empty()
                                      ? one.text()

@@ -50,6 +50,8 @@ class Foreign {
     // Other threads may be in such a call for one that was watched before; when this returns, none
     // is.
     static void wait_for_visitors();
+    // Calls `use` if a file is being recorded, and the calling thread is the recorded one.
+    static void with_recorder(const std::function<void(Recorder&)>& use);
 
     // From now on a mapping of the file is misuse, for that reason.
     void refuse(std::string why) { refusal_ = std::move(why); }

@@ -175,6 +175,10 @@ void Foreign::watch(Foreign* foreign) {
     if (Foreign* before = the_watched.exchange(foreign)) before->hooked_.reset();
 }
 
+void Foreign::with_recorder(const std::function<void(Recorder&)>& use) {
+    if (const Recording foreign; foreign) use(*foreign->recorder_);
+}
+
 void Foreign::wait_for_visitors() {
     while (visitors != visits_of_this_thread) ::usleep(100);
 }

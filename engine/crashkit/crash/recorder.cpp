@@ -52,13 +52,33 @@ Site Recorder::place(const std::string& text) {
 void Recorder::notice(Site place) {
     if (readable_ && !readable_()) return;
     if (before_notice_) before_notice_();
+    std::vector<Range> changes = all_changes();
+    if (!changes.empty()) noticed(std::move(changes), place);
+}
+
+std::vector<Recorder::Range> Recorder::all_changes() const {
     std::vector<Range> changes;
     for (uint64_t page = 0; page < memory_.size(); page += kPageBytes) {
         const size_t length = std::min(kPageBytes, memory_.size() - page);
         if (std::memcmp(seen_.get() + page, memory_.data() + page, length) != 0)
             find_changes({page, length}, changes);
     }
-    if (!changes.empty()) noticed(std::move(changes), place);
+    return changes;
+}
+
+std::vector<uint64_t> Recorder::changed_words() const {
+    std::vector<uint64_t> words;
+    if (readable_ && !readable_()) return words;
+    for (const Range& range : all_changes())
+        for (uint64_t at = range.offset; at < range.offset + range.length; at += 8)
+            if (std::memcmp(seen_.get() + at, memory_.data() + at, 8) != 0) words.push_back(at / 8);
+    return words;
+}
+
+bool Recorder::is_unadded(const explain::Finding::Store& store) const {
+    const auto later = std::ranges::upper_bound(write_starts_, store.sequence);
+    const auto write = static_cast<uint64_t>(later - write_starts_.begin()) - 1;
+    return transactions_.is_unadded(store.offset / 8, write);
 }
 
 void Recorder::stored_plainly(uint64_t offset, size_t length, Site place) {

@@ -24,6 +24,7 @@
 
 #include "cinnabar/crash.hpp"
 #include "cinnabar/types.hpp"
+#include "crashkit/crash/transactions.hpp"
 #include "crashkit/explain/finding.hpp"
 #include "crashkit/sim/crash_medium.hpp"
 #include "crashkit/sim/sectors.hpp"
@@ -58,6 +59,13 @@ class Recorder {
     void acknowledged(Site place);
     // For the trace alone: a workload of the same shape may print when it likes.
     void printed(const std::string& text);
+
+    // Calls of libpmemobj's transactions (transactions.hpp). They record no store and change no
+    // image. check_transaction() comes before each call that may add a range or end a transaction.
+    void begin_transaction() { transactions_.begin(changed_words()); }
+    void check_transaction() { transactions_.stored(changed_words(), write_starts_.size()); }
+    void add_to_transaction(uint64_t offset, uint64_t length) { transactions_.add(offset, length); }
+    bool is_unadded(const explain::Finding::Store& store) const;
 
     // What is remarked of a workload that forces nothing, where not all that forces is seen.
     void if_nothing_forces(std::string remark) { nothing_forces_ = std::move(remark); }
@@ -122,6 +130,8 @@ class Recorder {
         size_t length;
     };
     void find_changes(Range range, std::vector<Range>& changes) const;
+    std::vector<Range> all_changes() const;
+    std::vector<uint64_t> changed_words() const;
     void noticed(std::vector<Range> changes, Site place);
     Range whole_sectors(Range range) const;
     void note_stored(const std::vector<Range>& ranges, Site place);
@@ -153,6 +163,7 @@ class Recorder {
     uint64_t sector_bytes_ = 0;
     // The first sequence number of each write: of one store, or of all that one call has noticed.
     std::vector<uint64_t> write_starts_;
+    Transactions transactions_;
     uint32_t shape_ = 0;
     uint32_t lines_stored_ = 0;
     uint32_t values_stored_ = 0;

@@ -98,6 +98,11 @@ Run::Explained Run::explained(const Verdict& verdict, const std::string& where,
         violation.order = "";
         one.finding = explain::explain(one.failure, violation);
     }
+    for (const auto& store : {one.finding.lost_store, one.finding.surviving_store}) {
+        if (!store || !recorder_->is_unadded(*store)) continue;
+        violation.order += "; offset " + std::to_string(store->offset) +
+                           " was changed inside a libpmemobj transaction without being added to it";
+    }
     if (!one.finding.lost_store && one.finding.surviving_store)
         too_early_ = {*one.finding.surviving_store, violation.what};
     return one;

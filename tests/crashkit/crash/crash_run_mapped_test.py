@@ -144,6 +144,14 @@ class Libpmemobj(CrashRun):
         self.assertRegex(self.violation("unadded")["where"],
                          rf"hash_map\+0x\w+ in insert at hash_map.cpp:{line}$")
 
+    def test_a_store_that_was_not_added_to_its_transaction(self):
+        self.assertRegex(self.violation("unadded")["order"],
+                         r"; offset \d+ was changed inside a libpmemobj transaction without being "
+                         "added to it$")
+
+    def test_a_store_before_the_transaction_is_not_called_that(self):
+        self.assertNotIn("transaction", self.violation("early")["order"])
+
 
 if __name__ == "__main__":
     unittest.main()

@@ -3,9 +3,10 @@
 # own.
 set(interposer ${cinnabar_SOURCE_DIR}/engine/crashkit/crash)
 add_library(cinnabar_crash_preload MODULE crashed_command.cpp preload.cpp recovery_command.cpp
-            ${interposer}/foreign.cpp ${interposer}/interpose.cpp)
+            transactions.cpp ${interposer}/foreign.cpp ${interposer}/interpose.cpp)
 set_target_properties(cinnabar_crash_preload PROPERTIES CXX_VISIBILITY_PRESET hidden)
-target_include_directories(cinnabar_crash_preload PRIVATE ${cinnabar_SOURCE_DIR}/engine)
+target_include_directories(cinnabar_crash_preload PRIVATE ${cinnabar_SOURCE_DIR}/engine
+                           ${PMEMOBJ_INCLUDE_DIRS})
 target_link_options(cinnabar_crash_preload PRIVATE -Wl,--exclude-libs,ALL -Wl,--as-needed
                     -Wl,--no-undefined)
 target_link_libraries(cinnabar_crash_preload PRIVATE cinnabar_crash PkgConfig::PMEM cinnabar_flags
