@@ -6,7 +6,7 @@ import sys
 import unittest
 from pathlib import Path
 
-from crash_run import CrashRun, IO, OK, USAGE, VIOLATION
+from crash_run import CrashRun, IO, OK, PROGRAM, USAGE, VIOLATION
 
 HASH_MAP = os.environ["HASH_MAP"]
 
@@ -151,6 +151,35 @@ class Libpmemobj(CrashRun):
 
     def test_a_store_before_the_transaction_is_not_called_that(self):
         self.assertNotIn("transaction", self.violation("early")["order"])
+
+
+class OldReport(Mapped):
+    def fail_early(self, path, **how):
+        done = subprocess.run([PROGRAM, "crash", "run", "--file", self.file, "--image-dir",
+                               self.images + "/missing", "--recover-cmd", "true", "--json", path,
+                               "--", "true"], stderr=subprocess.DEVNULL, check=False, **how)
+        self.assertEqual(done.returncode, IO)
+
+    def test_a_run_without_a_report_removes_the_old_one_and_nothing_else(self):
+        path = Path(self.images, "report.json")
+        self.run_python(OK, "view.flush()", "true", "--json", path)
+        report = path.read_text()
+        self.run_python(IO, "", "true", "--json", path)
+        self.assertFalse(path.exists())
+
+        link = Path(self.images, "link")
+        link.symlink_to(path)
+        path.write_text(report)
+        with path.open("a") as output:
+            self.fail_early("/dev/stdout", stdout=output)
+        self.assertEqual(path.read_text(), report)
+        self.fail_early(link)
+        self.assertEqual((path.exists(), link.is_symlink()), (False, True))
+
+        for kept, text in (path, '{"schema": 1, "notes": []}'), (Path(self.file), report):
+            kept.write_text(text)
+            self.fail_early(kept)
+            self.assertEqual(kept.read_text(), text)
 
 
 if __name__ == "__main__":

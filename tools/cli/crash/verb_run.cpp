@@ -22,6 +22,7 @@
 #include "crashkit/explain/violation.hpp"
 #include "folder.hpp"
 #include "interruption.hpp"
+#include "old_report.hpp"
 #include "option_checks.hpp"
 #include "output.hpp"
 #include "pool_options.hpp"
@@ -333,6 +334,7 @@ ExitCode search(const RunRequest& verb, const std::string& preload) {
 
 ExitCode crash_run(const RunRequest& verb) {
     const Interruption interruption;
+    remove_old_report(verb);
     if (const auto valid = check(verb); !valid) return end_with(valid.error(), false);
     if (const auto ours = claim_folder(verb); !ours) return end_with(ours.error(), false);
     if (const auto ok = check_results(verb.json_file); !ok) return end_with(ok.error(), false);
@@ -435,7 +437,10 @@ void add_crash_run(CLI::App& program, Chosen& chosen) {
                     "Number of suggested fixes to try, one rerun each; 0 disables all reruns [3]")
         ->check(number_from(0));
     // Not without FILE, as elsewhere: '--' would then end the option's words, and not all options.
-    app->add_option("--json", verb->json_file, "Write the report to FILE ('-': standard output)")
+    app->add_option(
+           "--json", verb->json_file,
+           "Write the report to FILE ('-': standard output); an earlier report there is removed "
+           "first")
         ->type_name("FILE");
     app->add_option("--page", verb->page_folder, "Write an HTML page for each violation to DIR")
         ->type_name("DIR");
