@@ -386,6 +386,23 @@ constexpr const char* kMore =
     "'cinnabar-run' and 'cinnabar-before' in that directory, and deletes the violation-N.image\n"
     "and violation-N.html files of earlier runs.\n";
 
+// The options that decide which images are tried.
+void add_search_options(CLI::App& app, RunRequest& verb) {
+    app.add_option("--seed", verb.seed, "Seed for the random images [1]")->check(number_from(0));
+    app.add_option("--images", verb.images, "Maximum number of images per crash point [1000]")
+        ->check(number_from(1));
+    app.add_option("--seconds", verb.seconds,
+                   "Time budget: the search first tries a few images at every crash point, then "
+                   "more until this time has passed [60]")
+        ->check(number_from(1));
+    app.add_option("--random", verb.random_images,
+                   "How many of those images are chosen at random [100]")
+        ->check(number_from(0));
+    app.add_option("--sector-bytes", verb.sector_bytes,
+                   "Size of the unit that a disk writes atomically [512]")
+        ->check(number_from(1));
+}
+
 }  // namespace
 
 void add_crash_run(CLI::App& program, Chosen& chosen) {
@@ -408,19 +425,7 @@ void add_crash_run(CLI::App& program, Chosen& chosen) {
         ->required()
         ->check(not_empty())
         ->type_name("CMD");
-    app->add_option("--seed", verb->seed, "Seed for the random images [1]")->check(number_from(0));
-    app->add_option("--images", verb->images, "Maximum number of images per crash point [1000]")
-        ->check(number_from(1));
-    app->add_option("--seconds", verb->seconds,
-                    "Time budget: the search first tries a few images at every crash point, then "
-                    "more until this time has passed [60]")
-        ->check(number_from(1));
-    app->add_option("--random", verb->random_images,
-                    "How many of those images are chosen at random [100]")
-        ->check(number_from(0));
-    app->add_option("--sector-bytes", verb->sector_bytes,
-                    "Size of the unit that a disk writes atomically [512]")
-        ->check(number_from(1));
+    add_search_options(*app, *verb);
     app->add_option("--milliseconds", verb->milliseconds, "Timeout for one recovery [10000]")
         ->check(number_from(1));
     add_size_option(*app, "--memory", verb->memory_bytes, "Memory limit for one recovery [1G]");
@@ -437,10 +442,8 @@ void add_crash_run(CLI::App& program, Chosen& chosen) {
                     "Number of suggested fixes to try, one rerun each; 0 disables all reruns [3]")
         ->check(number_from(0));
     // Not without FILE, as elsewhere: '--' would then end the option's words, and not all options.
-    app->add_option(
-           "--json", verb->json_file,
-           "Write the report to FILE ('-': standard output); an earlier report there is removed "
-           "first")
+    app->add_option("--json", verb->json_file,
+                    "Write the report to FILE ('-': standard output), removing an earlier one")
         ->type_name("FILE");
     app->add_option("--page", verb->page_folder, "Write an HTML page for each violation to DIR")
         ->type_name("DIR");
