@@ -40,7 +40,8 @@ if(TARGET cinnabar_program AND NOT CINNABAR_SANITIZE)
     add_executable(redo redo.cpp)
     foreach(program ledger redo)
         target_link_libraries(${program} PRIVATE PkgConfig::PMEM cinnabar_flags)
-        target_compile_options(${program} PRIVATE -g0)    # Their reports name no source lines.
+        # The tests expect no source lines, and a call site for each inlined use of a helper.
+        target_compile_options(${program} PRIVATE -g0 -O2)
     endforeach()
     add_executable(hash_map hash_map.cpp)
     target_link_libraries(hash_map PRIVATE PkgConfig::PMEMOBJ cinnabar_flags)
