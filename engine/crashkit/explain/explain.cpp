@@ -64,7 +64,8 @@ void reduce(const Failure& failure, Finding& finding) {
         old[line] = stores.durable;
     }
     const auto fewest = [&](bool all_survives, const Lines& from, std::function<bool()> fails) {
-        return Reducer(failure.pending, failure.image, std::move(fails), failure.tries_max)
+        return Reducer(failure.pending, failure.image, std::move(fails), failure.tries_max,
+                       failure.describe != nullptr)
             .fewest(all_survives, from);
     };
     const auto fails = [&] { return !failure.has_enough() && !failure.wrong().empty(); };
@@ -78,7 +79,7 @@ void reduce(const Failure& failure, Finding& finding) {
     const Lines lost =
         fewest(true, old, [&] { return !failure.has_enough() && failure.wrong() == what; });
     const auto first_line = [&](const Lines& lines) {
-        const auto first = first_lost(failure.pending, lines, failure.name);
+        const auto first = first_lost(failure.pending, lines, failure.name, failure.describe);
         return first ? first->line : UINT64_MAX;
     };
     if (first_line(lost) != first_line(finding.lost)) finding.lost = lost;
@@ -98,11 +99,14 @@ void call_not_deterministic(crash::Violation& violation, Finding& finding) {
 Finding explain(const Failure& failure, crash::Violation& violation) {
     Finding finding;
     reduce(failure, finding);
-    violation.lost = lost_text(failure.pending, finding.lost, failure.name);
-    violation.survived = surviving_text(failure.pending, finding.survived, failure.name);
+    violation.lost = lost_text(failure.pending, finding.lost, failure.name, failure.describe);
+    violation.survived =
+        surviving_text(failure.pending, finding.survived, failure.name, failure.describe);
     if (failure.tries_max > 0) {
-        finding.lost_store = first_lost(failure.pending, finding.lost, failure.name);
-        finding.surviving_store = last_surviving(failure.pending, finding.survived, failure.name);
+        finding.lost_store =
+            first_lost(failure.pending, finding.lost, failure.name, failure.describe);
+        finding.surviving_store =
+            last_surviving(failure.pending, finding.survived, failure.name, failure.describe);
         violation.order = order_of(failure, finding);
     }
     Replay replay;
@@ -238,7 +242,9 @@ void try_fixes(const std::map<size_t, Fix>& fixes, uint64_t fixes_max, Domain do
         auto known = tried.find(key);
         if (known == tried.end() && tried.size() < fixes_max)
             known =
-                tried.emplace(key, run_again({fix.where, fix.lines_after, own_lines[key]})).first;
+                tried
+                    .emplace(key, run_again({fix.where, fix.lines_after, own_lines[key], fix.text}))
+                    .first;
         if (known == tried.end()) continue;
         const Result<Tried>& run = known->second;
         violations[number].fix =

@@ -38,6 +38,8 @@ struct Failure {
     std::function<std::string(const Finding::Store& lost)> until;
     // Of an image that fails whatever survives and whatever is lost. May be left out.
     std::function<std::string()> why_none_helps = {};
+    // Set by a directory test, instead of `name`.
+    Describe describe = {};
 };
 
 // Fills in what, lost, survived, order, replay of a violation whose kind, crash point and place are

@@ -83,8 +83,35 @@ Blamed survived_of(uint64_t line, const PendingLine& pending, const sim::Line& v
 
 using Find = Blamed (*)(uint64_t line, const PendingLine&, const sim::Line&);
 
+Finding::Store store_of(uint64_t line, const Blamed& blamed, const Names& name,
+                        const Describe& describe) {
+    const Unit& unit = *blamed.unit;
+    const std::string where = describe ? describe(unit, 0).call : name(unit.site);
+    return {line, blamed.offset, unit.sequence, unit.call, where, !describe};
+}
+
+// Each call is listed once, in program order, with its first part.
+std::string text_of_calls(const sim::PendingLines& pending, const Lines& lines,
+                          const Describe& describe, Find find) {
+    std::map<uint64_t, std::vector<Blamed>> calls;
+    for (const auto& [line, value] : lines)
+        if (const Blamed blamed = find(line, pending.at(line), value); blamed.unit != nullptr)
+            calls[blamed.unit->call].push_back(blamed);
+    std::string text;
+    size_t count = 0;
+    for (const auto& [call, parts] : calls) {
+        if (++count > kLinesInText)
+            return text + "; and " + std::to_string(calls.size() - kLinesInText) + " more calls";
+        const Description first = describe(*parts[0].unit, parts[0].offset % sim::kLineBytes / 8);
+        text += (text.empty() ? "" : "; ") + first.call + (first.part.empty() ? "" : ", ") +
+                first.part + (parts.size() > 1 ? " and more" : "");
+    }
+    return text;
+}
+
 std::string text_of_lines(const sim::PendingLines& pending, const Lines& lines, const Names& name,
-                          Find find) {
+                          const Describe& describe, Find find) {
+    if (describe) return text_of_calls(pending, lines, describe, find);
     std::string text;
     size_t count = 0;
     for (const auto& [line, value] : lines) {
@@ -114,42 +141,46 @@ std::set<uint64_t> lines_of_words(const std::string& words) {
 }
 
 std::optional<Finding::Store> first_lost(const sim::PendingLines& pending, const Lines& lost,
-                                         const Names& name) {
+                                         const Names& name, const Describe& describe) {
     std::optional<Finding::Store> first;
     for (const auto& [line, value] : lost) {
         const auto [unit, offset] = lost_of(line, pending.at(line), value);
         if (unit != nullptr && (!first || unit->sequence < first->sequence))
-            first = {line, offset, unit->sequence, unit->call, name(unit->site)};
+            first = store_of(line, {unit, offset}, name, describe);
     }
     return first;
 }
 
 std::optional<Finding::Store> last_surviving(const sim::PendingLines& pending,
-                                             const Lines& survived, const Names& name) {
+                                             const Lines& survived, const Names& name,
+                                             const Describe& describe) {
     std::optional<Finding::Store> last;
     for (const auto& [line, value] : survived) {
         const auto [unit, offset] = survived_of(line, pending.at(line), value);
         if (unit != nullptr && (!last || unit->sequence > last->sequence))
-            last = {line, offset, unit->sequence, unit->call, name(unit->site)};
+            last = store_of(line, {unit, offset}, name, describe);
     }
     return last;
 }
 
-std::string lost_text(const sim::PendingLines& pending, const Lines& lost, const Names& name) {
-    return text_of_lines(pending, lost, name, lost_of);
+std::string lost_text(const sim::PendingLines& pending, const Lines& lost, const Names& name,
+                      const Describe& describe) {
+    return text_of_lines(pending, lost, name, describe, lost_of);
 }
 
 std::string surviving_text(const sim::PendingLines& pending, const Lines& survived,
-                           const Names& name) {
-    return text_of_lines(pending, survived, name, survived_of);
+                           const Names& name, const Describe& describe) {
+    return text_of_lines(pending, survived, name, describe, survived_of);
 }
 
 std::string text_of(const Finding::Store& store) {
+    if (!store.has_offset) return store.where;
     return (store.where.starts_with("before ") ? "the data stored " : "") + store.where +
            " (offset " + std::to_string(store.offset) + ")";
 }
 
 std::string text_of(const Fix& fix, Domain domain) {
+    if (!fix.text.empty()) return fix.text;
     const std::string forced = domain == Domain::page   ? "a sync"
                                : domain == Domain::byte ? "a fence"
                                                         : "a flush and a fence";

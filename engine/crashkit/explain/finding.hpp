@@ -17,6 +17,14 @@ namespace cinnabar::explain {
 // What the call is called that stored from there.
 using Names = std::function<std::string(Site)>;
 
+// A directory test has no memory offsets: each word of a line selects a version of a sector, a
+// size or a name. It describes its stores itself, and a report then has no offsets.
+struct Description {
+    std::string call;  // "write to 'db' (call 12)"
+    std::string part;  // "the sector at 4096", or nothing
+};
+using Describe = std::function<Description(const sim::Unit& unit, size_t word)>;
+
 // Lines as words, from one process to another: "1 5 9", and the reverse.
 std::string words_of_lines(const std::set<uint64_t>& lines);
 std::set<uint64_t> lines_of_words(const std::string& words);
@@ -28,6 +36,18 @@ struct Fix {
     std::string where;
     std::set<uint64_t> lines_after = {};
     std::set<uint64_t> own_lines = {};
+    std::string text = {};  // If set, it replaces the wording of text_of.
+};
+
+// The row of one file or directory on the page of a directory test.
+struct FileRow {
+    struct Call {
+        bool survived = false;
+        std::string text;
+    };
+    std::string name;
+    std::string blame;        // "lost", "survived", "torn" or nothing
+    std::vector<Call> calls;  // The last calls that were not durable at the crash.
 };
 
 struct Finding {
@@ -37,6 +57,7 @@ struct Finding {
         uint64_t sequence = 0;  // in program order
         uint64_t call = 0;
         std::string where;
+        bool has_offset = true;
     };
 
     Lines lost;      // these are enough to fail, where all else that is pending survives
@@ -54,20 +75,24 @@ struct Finding {
     // depends on them: " and why.
     std::map<uint64_t, bool> depends;
     std::string not_asked;
+    // If set, the page has these rows instead of lines. The trace's changes name them.
+    std::map<uint64_t, FileRow> files;
 };
 
 // Of `lost` the store that was made first, and of `survived` the one that was made last: if the
 // first had been durable before the last was made, the image could not be.
 std::optional<Finding::Store> first_lost(const sim::PendingLines& pending, const Lines& lost,
-                                         const Names& name);
+                                         const Names& name, const Describe& describe = {});
 std::optional<Finding::Store> last_surviving(const sim::PendingLines& pending,
-                                             const Lines& survived, const Names& name);
+                                             const Lines& survived, const Names& name,
+                                             const Describe& describe = {});
 
 // "offset 72, store at list.cpp:41; offset 128, ...": a call for each line, and the first byte of
 // what it stored there that is lost, or that survives.
-std::string lost_text(const sim::PendingLines& pending, const Lines& lost, const Names& name);
+std::string lost_text(const sim::PendingLines& pending, const Lines& lost, const Names& name,
+                      const Describe& describe = {});
 std::string surviving_text(const sim::PendingLines& pending, const Lines& survived,
-                           const Names& name);
+                           const Names& name, const Describe& describe = {});
 
 // "store at list.cpp:41 (offset 64)"
 std::string text_of(const Finding::Store& store);

@@ -29,15 +29,14 @@ bool write_pages(int file, std::span<const std::byte> image) {
     return true;
 }
 
-// "violation-12" and the ending.
+}  // namespace
+
 bool is_of_violation(std::string_view name, std::string_view ending) {
     constexpr std::string_view begin = "violation-";
     if (!name.starts_with(begin) || !name.ends_with(ending)) return false;
     name = name.substr(begin.size(), name.size() - begin.size() - ending.size());
     return !name.empty() && std::ranges::all_of(name, [](char c) { return c >= '0' && c <= '9'; });
 }
-
-}  // namespace
 
 Error cannot_be_written(const std::string& path) {
     return {Errc::io, "'" + path + "' cannot be written: " + std::strerror(errno), {}, {}};

@@ -4,6 +4,7 @@
 #include <cstddef>
 #include <span>
 #include <string>
+#include <string_view>
 
 #include "cinnabar/result.hpp"
 
@@ -14,6 +15,8 @@ Result<void> write_image(const std::string& path, std::span<const std::byte> ima
 // Moves a file of a violation to where that of the number stands, which counts from 0: the path is
 // then that one, or none.
 void move_file(std::string& path, const std::string& folder, size_t number, const char* ending);
+// Whether the name is "violation-", a number and the ending.
+bool is_of_violation(std::string_view name, std::string_view ending);
 // What an earlier run has left of its violations: "violation-1.image" and so on.
 void remove_violations(const std::string& folder, const std::string& ending);
 // "'PATH' cannot be written: No space left on device", after a call that has set errno.

@@ -154,8 +154,8 @@ class Picture {
     std::string svg() const {
         const int width = crash_x_ + 30 + 8 * kCell + 16, height = bottom_ + 22;
         std::string out = "<svg" + at({{"width", width}, {"height", height}}) + " viewBox=\"0 0 " +
-                          text_of(width) + " " + text_of(height) +
-                          "\" role=\"img\" aria-label=\"cache lines over time\">\n";
+                          text_of(width) + " " + text_of(height) + "\" role=\"img\" aria-label=\"" +
+                          (of_files() ? "files" : "cache lines") + " over time\">\n";
         out += kPatterns;
         for (size_t lane = 0; lane < lanes_.size(); ++lane) out += bars(lane);
         for (size_t i = 0; i < shown_.size(); ++i)
@@ -174,6 +174,7 @@ class Picture {
         return event.kind == Trace::Kind::begin || event.kind == Trace::Kind::acknowledge ||
                event.kind == Trace::Kind::print;
     }
+    bool of_files() const { return !finding_.files.empty(); }
     const Trace::Event& event(size_t i) const { return trace_.events[shown_[i]]; }
     int x_of(size_t i) const { return kLeft + static_cast<int>(i) * step_ + step_ / 2; }
     static int y_of(size_t lane) { return kTop + static_cast<int>(lane) * kLaneHeight; }
@@ -209,19 +210,31 @@ class Picture {
         const int y = y_of(lane) + (kLaneHeight - height) / 2;
         return "<rect class=\"" + std::string(name_of(state)) + "\"" +
                at({{"x", from}, {"y", y}, {"width", to - from}, {"height", height}}) + ">" +
-               title(offset_text(lanes_[lane]) + ": " +
+               title(lane_name(lane) + ": " +
                      (state == LineState::in_flight ? "in flight" : std::string(name_of(state)))) +
                "</rect>\n";
     }
 
-    static std::string offset_text(uint64_t line) {
-        return "offset " + std::to_string(line * sim::kLineBytes);
+    std::string lane_name(size_t lane) const {
+        if (of_files()) return finding_.files.at(lanes_[lane]).name;
+        return "offset " + std::to_string(lanes_[lane] * sim::kLineBytes);
+    }
+
+    // The end of a long name is shown, from the start of a UTF-8 character.
+    std::string lane_label(size_t lane) const {
+        constexpr size_t bytes_max = 17;
+        const std::string name = lane_name(lane);
+        if (!of_files()) return name;
+        if (name.size() <= bytes_max) return escaped(name);
+        size_t begin = name.size() - bytes_max + 2;
+        while (begin < name.size() && (name[begin] & 0xC0) == 0x80) ++begin;
+        return ".." + escaped(name.substr(begin)) + title(name);
     }
 
     std::string bars(size_t lane) const {
-        std::string out =
-            "<g class=\"lane\"><text x=\"0\" y=\"" + text_of(y_of(lane) + kLaneHeight / 2 + 4) +
-            "\">" + offset_text(lanes_[lane]) + "</text>" + blame(lane) + depends(lane) + "\n";
+        std::string out = "<g class=\"lane\"><text x=\"0\" y=\"" +
+                          text_of(y_of(lane) + kLaneHeight / 2 + 4) + "\">" + lane_label(lane) +
+                          "</text>" + blame(lane) + depends(lane) + "\n";
         auto state = LineState::clean;
         int from = kLeft;
         for (size_t i = 0, next = 0; i < finding_.events; ++i) {
@@ -240,17 +253,20 @@ class Picture {
     std::string blame(size_t lane) const {
         const uint64_t line = lanes_[lane];
         const bool lost = finding_.lost.contains(line), survived = finding_.survived.contains(line);
-        if (!lost && !survived) return "";
+        const std::string text = of_files()         ? finding_.files.at(line).blame
+                                 : lost && survived ? "torn"
+                                 : lost             ? "lost"
+                                 : survived         ? "survived"
+                                                    : "";
+        if (text.empty()) return "";
         return "<text class=\"small\" text-anchor=\"end\"" +
-               at({{"x", kLeft - 8}, {"y", y_of(lane) + kLaneHeight / 2 + 4}}) + ">" +
-               (lost && survived ? "torn"
-                : lost           ? "lost"
-                                 : "survived") +
+               at({{"x", kLeft - 8}, {"y", y_of(lane) + kLaneHeight / 2 + 4}}) + ">" + text +
                "</text>";
     }
 
     // Whether the outcome depends on the line.
     std::string depends(size_t lane) const {
+        if (of_files()) return "";
         const int x = kLeft - kDiamond, y = y_of(lane) + kLaneHeight / 2;
         const auto known = finding_.depends.find(lanes_[lane]);
         if (known == finding_.depends.end())
@@ -269,8 +285,17 @@ class Picture {
         });
     }
 
+    std::string pending_calls(size_t lane) const {
+        std::string out;
+        size_t column = 0;
+        for (const FileRow::Call& call : finding_.files.at(lanes_[lane]).calls)
+            out += cell(lane, column++, call.survived ? "kept" : "lost", call.text);
+        return out;
+    }
+
     // What the crash left of the lane's line, word by word.
     std::string words(size_t lane) const {
+        if (of_files()) return pending_calls(lane);
         const uint64_t line = lanes_[lane];
         const auto pending = finding_.pending.find(line);
         if (pending == finding_.pending.end()) return "";
@@ -354,7 +379,8 @@ class Picture {
                           at({{"x1", crash_x_}, {"y1", 18}, {"x2", crash_x_}, {"y2", bottom_}}) +
                           "/><text class=\"crashed\"" + at({{"x", crash_x_ + 10}, {"y", 28}}) +
                           ">crash</text><text class=\"small\"" +
-                          at({{"x", crash_x_ + 24}, {"y", kTop - 6}}) + ">words of the line</text>";
+                          at({{"x", crash_x_ + 24}, {"y", kTop - 6}}) + ">" +
+                          (of_files() ? "last unsynced calls" : "words of the line") + "</text>";
         std::string row;
         for (size_t i = 0; i < shown_.size() && row.empty(); ++i)
             if (is_operation(event(i)))
@@ -383,9 +409,13 @@ class Picture {
     int step_ = 0, crash_x_ = 0, bottom_ = 0;
 };
 
-std::string legend() {
+std::string legend(bool of_files) {
     std::string out = "<ul class=\"legend\">\n";
-    const auto item = [&](const std::string& shape, const char* text) {
+    // An item without a text for files is not on their page.
+    const auto item = [&](const std::string& shape, const char* for_lines,
+                          const char* for_files = nullptr) {
+        const char* text = of_files ? for_files : for_lines;
+        if (text == nullptr) return;
         out += "<li><svg width=\"26\" height=\"16\" aria-hidden=\"true\">" + shape + "</svg>" +
                text + "</li>\n";
     };
@@ -393,25 +423,28 @@ std::string legend() {
         return std::string("<rect class=\"") + kind +
                "\" x=\"1\" y=\"1\" width=\"24\" height=\"14\"/>";
     };
-    item("<rect class=\"clean\" y=\"7\" width=\"26\" height=\"2\"/>", "clean: never written");
-    item(box("dirty"), "dirty: in a cache, not flushed");
+    item("<rect class=\"clean\" y=\"7\" width=\"26\" height=\"2\"/>", "clean: never written",
+         "unchanged");
+    item(box("dirty"), "dirty: in a cache, not flushed", "changed, and not synced");
     item(box("in_flight"), "in flight: waiting for a fence");
-    item(box("durable"), "durable");
-    item("<circle class=\"store\" cx=\"13\" cy=\"8\" r=\"4\"/>", "store");
+    item(box("durable"), "durable", "durable");
+    item("<circle class=\"store\" cx=\"13\" cy=\"8\" r=\"4\"/>", "store", "call that changes it");
     item("<path class=\"flush\" d=\"M8 4h10l-5 9z\"/>", "flush");
-    item("<path stroke=\"currentColor\" d=\"M13 0v16\"/>", "fence or sync");
-    item("<g class=\"operation\"><path d=\"M9 3v10l8 -5z\"/></g>", "operation begins");
+    item("<path stroke=\"currentColor\" d=\"M13 0v16\"/>", "fence or sync", "sync");
+    item("<g class=\"operation\"><path d=\"M9 3v10l8 -5z\"/></g>", "operation begins",
+         "operation begins");
     item("<g class=\"operation\"><path d=\"M8 8l4 5l7 -10\"/></g>",
-         "operation acknowledged, or output printed");
+         "operation acknowledged, or output printed", "operation acknowledged, or output printed");
     item(
         "<path stroke=\"var(--crash)\" stroke-width=\"4\" stroke-dasharray=\"9 3\" d=\"M13 "
         "0v16\"/>",
-        "crash");
-    item("<rect class=\"kept\" x=\"6\" y=\"1\" width=\"14\" height=\"14\"/>", "word survived");
+        "crash", "crash");
+    item("<rect class=\"kept\" x=\"6\" y=\"1\" width=\"14\" height=\"14\"/>", "word survived",
+         "call survived");
     item(
         "<rect class=\"lost\" x=\"6\" y=\"1\" width=\"14\" height=\"14\"/>"
         "<path class=\"lost\" d=\"M9 4l8 8m0 -8l-8 8\"/>",
-        "word lost");
+        "word lost", "call lost, wholly or in part");
     item("<rect class=\"untouched\" x=\"6\" y=\"1\" width=\"14\" height=\"14\"/>",
          "word with no pending store");
     item("<path class=\"deciding\" d=\"M8 8l5 -5l5 5l-5 5z\"/>",
@@ -441,6 +474,7 @@ std::string images_text(const crash::Violation& violation) {
 // What the crash found pending, and then the lines that were stored to last.
 std::vector<uint64_t> lanes_of(const Finding& finding, const sim::Trace& trace) {
     std::set<uint64_t> lines;
+    for (const auto& [lane, row] : finding.files) lines.insert(lane);
     for (const auto& [line, pending] : finding.pending) lines.insert(line);
     for (size_t i = finding.events; i-- > 0 && lines.size() < kLanesForStory;)
         for (const Trace::Change& change : trace.events[i].changes)
@@ -465,7 +499,8 @@ std::string page_of(const crash::Violation& violation, const Finding& finding,
         out += " " + std::to_string(picture.left_out()) + " earlier calls are not shown.";
     if (!finding.not_asked.empty())
         out += "</p>\n<p class=\"open\">Not determined: " + escaped(finding.not_asked) + ".";
-    out += "</p>\n<div class=\"time\">\n" + picture.svg() + "</div>\n" + legend() + "<dl>\n";
+    out += "</p>\n<div class=\"time\">\n" + picture.svg() + "</div>\n" +
+           legend(!finding.files.empty()) + "<dl>\n";
     out += row("Kind", std::string(crash::name_of(violation.kind)));
     out += row("Crash at", violation.where);
     out += row("Since", violation.since);

@@ -71,6 +71,19 @@ void Reducer::shrink(bool all_survives, Lines& differ, uint64_t line) {
     }
 }
 
+void Reducer::bisect(bool all_survives, Lines& differ, uint64_t line) {
+    const sim::PendingLine& pending = pending_.at(line);
+    size_t failing = 0, passing = all_survives ? pending.units.size() : 0;
+    for (sim::Line value = pending.durable; value != differ.at(line); ++failing)
+        pending.units.at(failing).apply_to(value);
+    while (std::max(failing, passing) - std::min(failing, passing) > 1) {
+        const size_t middle = (failing + passing) / 2;
+        differ[line] = pending.prefix(middle);
+        (still_fails(all_survives, differ) ? failing : passing) = middle;
+    }
+    differ[line] = pending.prefix(failing);
+}
+
 Lines Reducer::fewest(bool all_survives, const Lines& failing) {
     Lines differ;
     for (const auto& [line, value] : failing)
@@ -78,7 +91,12 @@ Lines Reducer::fewest(bool all_survives, const Lines& failing) {
     drop_lines(all_survives, differ);
     std::vector<uint64_t> lines;
     for (const auto& [line, value] : differ) lines.push_back(line);
-    for (const uint64_t line : lines) shrink(all_survives, differ, line);
+    for (const uint64_t line : lines) {
+        if (bisects_ && pending_.at(line).units.front().kind == sim::Unit::Kind::word)
+            bisect(all_survives, differ, line);
+        else
+            shrink(all_survives, differ, line);
+    }
     put(all_survives, differ);
     return differ;
 }

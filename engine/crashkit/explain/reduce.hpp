@@ -14,10 +14,15 @@ namespace cinnabar::explain {
 class Reducer {
   public:
     // `fails` says whether the image, as it stands then, fails. It is asked so often at most; what
-    // is not settled by then stays as it is.
+    // is not settled by then stays as it is. With `bisects`, a line whose stores survive only in
+    // order is reduced to the fewest stores instead of the fewest words.
     Reducer(const sim::PendingLines& pending, sim::Image& image, std::function<bool()> fails,
-            uint64_t tries_max)
-        : pending_(pending), image_(image), fails_(std::move(fails)), tries_left_(tries_max) {}
+            uint64_t tries_max, bool bisects = false)
+        : pending_(pending),
+          image_(image),
+          fails_(std::move(fails)),
+          tries_left_(tries_max),
+          bisects_(bisects) {}
 
     // Of `failing`, which names each pending line: those that have to differ from all that is
     // pending, or from nothing of it. The image stands at what came out.
@@ -30,11 +35,13 @@ class Reducer {
     bool still_fails(bool all_survives, const Lines& differ);
     void drop_lines(bool all_survives, Lines& differ);
     void shrink(bool all_survives, Lines& differ, uint64_t line);
+    void bisect(bool all_survives, Lines& differ, uint64_t line);
 
     const sim::PendingLines& pending_;
     sim::Image& image_;
     std::function<bool()> fails_;
     uint64_t tries_left_;
+    const bool bisects_;
 };
 
 }  // namespace cinnabar::explain

@@ -121,7 +121,7 @@ bool is_same_cause(const crash::Violation& one, const crash::Violation& other) {
     // Other numbers in an order are parts of the calls' names.
     const auto calls = [](const crash::Violation& violation) {
         return without_numbers(without_line(violation.order),
-                               {" offset ", "(offset ", " operation "});
+                               {" offset ", "(offset ", " operation ", "(call "});
     };
     return calls(one) == calls(other) && differ_in_data_alone(one.what, other.what);
 }
