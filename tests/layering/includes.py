@@ -12,6 +12,7 @@ LIBRARY_OF = (
     (re.compile(r"libpmem\.h$"), "PkgConfig::PMEM"),
     (re.compile(r"libpmemobj(\.h$|/|\+\+/)"), "PkgConfig::PMEMOBJ"),
     (re.compile(r"(grpc|grpcpp|google|openssl)/"), "PkgConfig::GRPC"),
+    (re.compile(r"seccomp\.h$"), "PkgConfig::SECCOMP"),
     (re.compile(r"prometheus/"), "PkgConfig::PROMETHEUS"),
 )
 INCLUDE = re.compile(r'^\s*#\s*include\s*([<"])([^>"]+)[>"]', re.MULTILINE)

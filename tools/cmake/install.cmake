@@ -6,7 +6,7 @@ include(CMakePackageConfigHelpers)
 set(folder ${CMAKE_INSTALL_LIBDIR}/cmake/cinnabar)
 get_property(rooms GLOBAL PROPERTY CINNABAR_ROOMS)
 list(REMOVE_ITEM rooms cluster trials)    # of use to this project's own programs alone
-list(REMOVE_ITEM rooms ipc metrics)       # below, for those who have their libraries
+list(REMOVE_ITEM rooms ipc metrics crash_directory)    # below, for those who have their libraries
 list(TRANSFORM rooms PREPEND cinnabar_ OUTPUT_VARIABLE libraries)
 
 install(DIRECTORY ${cinnabar_SOURCE_DIR}/engine/include/cinnabar
@@ -78,6 +78,14 @@ if(TARGET cinnabar_metrics)
     install(EXPORT cinnabar-metrics NAMESPACE cinnabar:: DESTINATION ${folder})
     cinnabar_pc(cinnabar-metrics DESCRIPTION "A node's counters for Prometheus"
                 REQUIRES cinnabar = ${PROJECT_VERSION} prometheus-cpp-pull LIBS -lcinnabar_metrics)
+endif()
+if(TARGET cinnabar_crash_directory)
+    install(TARGETS cinnabar_crash_directory EXPORT cinnabar-crash-directory
+            ARCHIVE DESTINATION ${CMAKE_INSTALL_LIBDIR})
+    install(EXPORT cinnabar-crash-directory NAMESPACE cinnabar:: DESTINATION ${folder})
+    cinnabar_pc(cinnabar-crash-directory DESCRIPTION "Crash tests of programs that write files"
+                REQUIRES cinnabar-crash = ${PROJECT_VERSION} libseccomp
+                LIBS -lcinnabar_crash_directory)
 endif()
 if(TARGET cinnabar_crash_hooks)
     # What the compiler links by default is named, behind all that takes of it, since among that

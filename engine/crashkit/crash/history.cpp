@@ -130,6 +130,7 @@ size_t History::begin(std::string what) {
     // Of what was stored until now nothing is the operation's.
     if (tell_) tell_("begin of operation " + std::to_string(operation), std::nullopt);
     operations_.push_back({std::move(what), false});
+    if (begun_) begun_(operation, operations_.back().what);
     return operation;
 }
 

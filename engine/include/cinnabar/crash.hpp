@@ -137,8 +137,10 @@ class History {
 
   private:
     friend class Run;
+    friend class FunctionSubject;
     std::vector<Operation> operations_;
     std::function<void(const std::string& event)> notice_;
+    std::function<void(size_t operation, const std::string& what)> begun_;
     std::function<void(const std::string& event, std::optional<size_t> acknowledged)> tell_;
     std::function<void(const std::string& what)> misuse_;
 };

@@ -1,0 +1,102 @@
+#include "crashkit/directory/crash_point.hpp"
+
+#include <algorithm>
+#include <map>
+#include <tuple>
+
+namespace cinnabar::crash::directory {
+
+CrashPoint::CrashPoint(const Timeline& timeline, Time time)
+    : timeline_(timeline), time_(time), durable_(timeline.recording()) {
+    select_changes();
+    make_lines();
+    newest_.resize((lines_.size() + 1) * sim::kLineBytes);
+    for (const auto& [number, line] : lines_) sim::put_line(newest_, number, line.newest());
+    memory_.resize(newest_.size());
+    image_ = sim::Image(memory_);
+    image_.begin(newest_, lines_);
+}
+
+// The data of a new file matters only while some crash can leave the file with a name.
+void CrashPoint::select_changes() {
+    const Recording& recording = timeline_.recording();
+    const std::vector<Change>& changes = recording.changes;
+    const auto count = static_cast<uint32_t>(
+        std::ranges::partition_point(
+            changes, [&](const Change& change) { return time_of(change.call) < time_; }) -
+        changes.begin());
+    std::vector<bool> is_named(recording.nodes.size());
+    std::vector<const Change*> durable;
+    for (uint32_t index = 0; index < count; ++index) {
+        if (changes[index].kind != Change::Kind::naming) continue;
+        if (timeline_.durable_at(index) < time_)
+            durable.push_back(&changes[index]);
+        else
+            is_named[changes[index].node] = true;
+    }
+    durable_.apply(durable);
+    for (const auto& [name, node] : durable_.names()) is_named[node] = true;
+    durable.clear();
+    for (uint32_t index = 0; index < count; ++index) {
+        const Change& change = changes[index];
+        if (!is_named[change.node] && !recording.is_initial(change.node)) continue;
+        if (timeline_.durable_at(index) >= time_) {
+            if (timeline_.is_possible(change)) pending_.push_back(index);
+        } else if (change.kind != Change::Kind::naming) {
+            durable.push_back(&change);
+        }
+    }
+    durable_.apply(durable);
+}
+
+void CrashPoint::make_lines() {
+    using Kind = Change::Kind;
+    std::map<std::tuple<Kind, NodeId, uint64_t>, uint32_t> numbers;
+    for (const uint32_t index : pending_) {
+        const Change& change = timeline_.recording().changes[index];
+        const bool is_sector = change.kind == Kind::sector;
+        const auto key =
+            is_sector ? std::tuple(Kind::sector, change.node, change.position / sim::kWordsPerLine)
+            : change.kind == Kind::naming ? std::tuple(Kind::naming, change.node, change.position)
+                                          : std::tuple(Kind::resize, change.node, uint64_t{0});
+        const Word word{
+            numbers.try_emplace(key, static_cast<uint32_t>(numbers.size())).first->second,
+            is_sector ? static_cast<uint32_t>(change.position % sim::kWordsPerLine) : 0};
+        words_.push_back(word);
+        std::vector<sim::Unit>& units = lines_[word.line].units;
+        if (!is_sector || units.empty() || units.back().call != change.call)
+            units.push_back(
+                {.kind = is_sector ? sim::Unit::Kind::non_temporal : sim::Unit::Kind::word,
+                 .sequence = index,
+                 .call = change.call});
+        units.back().mask |= static_cast<uint8_t>(1U << word.word);
+        units.back().value.at(word.word) = uint64_t{index} + 1;
+    }
+}
+
+sim::PendingLines CrashPoint::metadata_lines() const {
+    sim::PendingLines metadata;
+    for (const auto& line : lines_)
+        if (line.second.units.front().kind == sim::Unit::Kind::word) metadata.insert(line);
+    return metadata;
+}
+
+std::vector<bool> CrashPoint::survivors() const {
+    std::vector<bool> chosen(pending_.size());
+    for (size_t at = 0; at < pending_.size(); ++at)
+        chosen[at] = image_.line(words_[at].line).at(words_[at].word) > pending_[at];
+    timeline_.enforce_order(pending_, chosen);
+    return chosen;
+}
+
+DirectoryState CrashPoint::state() const {
+    const std::vector<bool> survives = survivors();
+    std::vector<const Change*> changes;
+    for (size_t at = 0; at < pending_.size(); ++at)
+        if (survives[at]) changes.push_back(&timeline_.recording().changes[pending_[at]]);
+    DirectoryState state = durable_;
+    state.apply(changes);
+    return state;
+}
+
+}  // namespace cinnabar::crash::directory

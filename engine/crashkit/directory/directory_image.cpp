@@ -1,0 +1,275 @@
+#include "crashkit/directory/directory_image.hpp"
+
+#include <fcntl.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cstdio>
+#include <filesystem>
+#include <iterator>
+#include <utility>
+
+#include "crashkit/directory/failures.hpp"
+#include "crashkit/directory/file_call.hpp"
+#include "crashkit/directory/paths.hpp"
+#include "pool/system.hpp"
+
+namespace cinnabar::crash::directory {
+
+namespace {
+
+constexpr uint64_t kSparedBytes = uint64_t{256} << 10;  // A smaller file is written anew.
+constexpr size_t kWriteBytes = size_t{1} << 20;
+
+void check_written(bool succeeded, const std::string& path) {
+    if (!succeeded) throw_system_error(in_quotes(path) + " cannot be written");
+}
+
+// Joins adjacent sectors into one write, and writes nothing beyond the size.
+class SectorWriter {
+  public:
+    SectorWriter(int file, uint64_t size, const std::string& path)
+        : file_(file), size_(size), path_(path) {}
+
+    void add(uint64_t offset, std::string_view bytes) {
+        if (offset != offset_ + bytes_.size() || bytes_.size() >= kWriteBytes) flush();
+        if (bytes_.empty()) offset_ = offset;
+        bytes_ += bytes.substr(0, size_ - offset);
+    }
+
+    void flush() {
+        for (std::string_view rest = bytes_; !rest.empty();) {
+            const ssize_t part =
+                ::pwrite(file_, rest.data(), rest.size(), static_cast<off_t>(offset_));
+            check_written(part > 0, path_);
+            rest.remove_prefix(static_cast<size_t>(part));
+            offset_ += static_cast<uint64_t>(part);
+        }
+        bytes_.clear();
+    }
+
+  private:
+    const int file_;
+    const uint64_t size_;
+    const std::string& path_;
+    uint64_t offset_ = 0;
+    std::string bytes_;
+};
+
+std::vector<SectorRange> merged(std::vector<SectorRange> ranges) {
+    std::ranges::sort(ranges, {}, &SectorRange::first);
+    std::vector<SectorRange> joint;
+    for (const SectorRange& range : ranges) {
+        if (!joint.empty() && range.first <= joint.back().end)
+            joint.back().end = std::max(joint.back().end, range.end);
+        else
+            joint.push_back(range);
+    }
+    return joint;
+}
+
+}  // namespace
+
+void remove_tree(const std::string& path) {
+    if (::unlink(path.c_str()) == 0 || errno == ENOENT) return;
+    if (errno == EISDIR) {
+        ::chmod(path.c_str(), S_IRWXU);
+        std::error_code ignored;
+        std::vector<std::string> entries;
+        for (const auto& entry : std::filesystem::directory_iterator(path, ignored))
+            entries.push_back(entry.path());
+        for (const std::string& entry : entries) remove_tree(entry);
+        if (::rmdir(path.c_str()) == 0) return;
+    }
+    throw_system_error(in_quotes(path) + " cannot be removed");
+}
+
+DirectoryImage::DirectoryImage(const Recording& recording, std::string root, std::string spare)
+    : recording_(recording), root_(std::move(root)), spare_(std::move(spare)), state_(recording) {}
+
+std::string DirectoryImage::path_of(NodeId node, const Copy& copy) const {
+    return copy.paths.empty() ? joined(spare_, std::to_string(node))
+                              : joined(root_, *copy.paths.begin());
+}
+
+NodeId DirectoryImage::node_at(const std::string& path) const {
+    if (path.empty()) return kRoot;
+    const auto parent = placed_.find(parent_of(path));
+    return parent == placed_.end() ? 0 : state_.node_at({parent->second, last_name_of(path)});
+}
+
+void DirectoryImage::install(DirectoryState state) {
+    // A parent sorts before its children. So no path is erased through a link that a recovery has
+    // put in the place of a directory.
+    std::set<std::string> missing;
+    for (const std::string& path : std::exchange(spoiled_, {})) {
+        if (!path.empty() && !placed_.contains(parent_of(path))) continue;
+        erase(path, false);
+        missing.insert(path);
+    }
+    std::vector<std::pair<Name, NodeId>> changed;
+    std::ranges::set_symmetric_difference(state_.names(), state.names(),
+                                          std::back_inserter(changed));
+    for (const auto& [name, node] : changed) {
+        const auto parent = copies_.find(name.first);
+        if (parent == copies_.end()) continue;
+        const std::string path = joined(*parent->second.paths.begin(), name.second);
+        erase(path, true);
+        missing.insert(path);
+    }
+    for (const DirectoryState* one : {&state_, &state})
+        for (const auto& [node, file] : one->files()) outdated_.insert(node);
+    state_ = std::move(state);
+    for (const std::string& path : missing)
+        if (const NodeId node = node_at(path); node != 0 && !placed_.contains(path))
+            create(path, node);
+    for (const NodeId node : std::exchange(outdated_, {})) update_file(node);
+}
+
+void DirectoryImage::erase(const std::string& path, bool is_intact) {
+    const auto forget = [&](std::map<std::string, NodeId>::iterator at) {
+        const auto& [below, node] = *at;
+        Copy& copy = copies_.at(node);
+        copy.paths.erase(below);
+        if (copy.paths.empty()) {
+            const bool is_spared =
+                is_intact && !spare_.empty() && copy.content &&
+                copy.content->size >= kSparedBytes &&
+                std::rename(joined(root_, below).c_str(), path_of(node, copy).c_str()) == 0;
+            if (!is_spared) {
+                if (const auto known = inodes_.find(copy.inode);
+                    known != inodes_.end() && known->second == node)
+                    inodes_.erase(known);
+                copies_.erase(node);
+            }
+        }
+        return placed_.erase(at);
+    };
+    if (const auto at = placed_.find(path); at != placed_.end()) forget(at);
+    const std::string prefix = path.empty() ? "" : path + "/";
+    for (auto at = placed_.lower_bound(prefix);
+         at != placed_.end() && at->first.starts_with(prefix);)
+        at = forget(at);
+    remove_tree(joined(root_, path));
+}
+
+void DirectoryImage::create(const std::string& path, NodeId node) {
+    const Node& facts = recording_.nodes[node];
+    const std::string real = joined(root_, path);
+    if (facts.kind == Node::Kind::file) {
+        create_file(real, node);
+    } else if (facts.kind == Node::Kind::symlink) {
+        // A link into the tested directory leads into its copy.
+        const auto inside = relative_to(recording_.root, facts.target);
+        const std::string target = inside ? joined(root_, *inside) : facts.target;
+        check_written(::symlink(target.c_str(), real.c_str()) == 0, real);
+    } else {
+        check_written(
+            ::mkdir(real.c_str(), S_IRWXU) == 0 && ::chmod(real.c_str(), facts.mode | S_IRWXU) == 0,
+            real);
+    }
+    placed_[path] = node;
+    copies_[node].paths.insert(path);
+    if (facts.kind != Node::Kind::directory) return;
+    for (const auto& [name, child] : state_.entries_of(node)) create(joined(path, name), child);
+}
+
+void DirectoryImage::create_file(const std::string& path, NodeId node) {
+    outdated_.insert(node);
+    if (const auto known = copies_.find(node); known != copies_.end()) {
+        const std::string from = path_of(node, known->second);
+        return check_written(known->second.paths.empty()
+                                 ? std::rename(from.c_str(), path.c_str()) == 0
+                                 : ::link(from.c_str(), path.c_str()) == 0,
+                             path);
+    }
+    const pool::Descriptor file(
+        ::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
+    struct stat status = {};
+    check_written(file.valid() && ::fstat(file.get(), &status) == 0, path);
+    copies_[node] = {{}, inode_of(status), std::make_shared<FileState>(), {SectorRange()}};
+    inodes_[inode_of(status)] = node;
+}
+
+void DirectoryImage::mark_differences(NodeId node, Copy& copy, const FileState& wanted) const {
+    const FileState& before = *copy.content;
+    const auto by_both = [](const Sector& sector) {
+        return std::pair(sector.number, sector.content);
+    };
+    Sectors differing;
+    std::ranges::set_symmetric_difference(before.written, wanted.written,
+                                          std::back_inserter(differing), {}, by_both, by_both);
+    for (const Sector& sector : differing) copy.stale.push_back({sector.number, sector.number + 1});
+    if (before.kept != wanted.kept && !recording_.nodes[node].sectors.empty())
+        copy.stale.push_back(
+            {std::min(before.kept, wanted.kept), std::max(before.kept, wanted.kept)});
+    if (before.size < wanted.size) copy.stale.push_back(recording_.store.range_of(before.size, 1));
+}
+
+void DirectoryImage::update_file(NodeId node) {
+    const auto known = copies_.find(node);
+    if (known == copies_.end() || known->second.paths.empty()) return;
+    Copy& copy = known->second;
+    const auto wanted = state_.file(node);
+    if (wanted != copy.content) mark_differences(node, copy, *wanted);
+    const bool is_resized = wanted->size != copy.content->size;
+    copy.content = wanted;
+    if (copy.stale.empty() && !is_resized) return;
+
+    const SectorStore& store = recording_.store;
+    const std::string path = path_of(node, copy);
+    const uint32_t mode = recording_.nodes[node].mode;
+    if ((mode & 0600) != 0600) ::chmod(path.c_str(), 0600);
+    const pool::Descriptor file(::open(path.c_str(), O_RDWR | O_NOFOLLOW | O_CLOEXEC));
+    check_written(file.valid() && ::ftruncate(file.get(), static_cast<off_t>(wanted->size)) == 0 &&
+                      ::fchmod(file.get(), mode) == 0,
+                  path);
+    SectorWriter writer(file.get(), wanted->size, path);
+    for (const SectorRange& range : merged(std::exchange(copy.stale, {}))) {
+        const Sectors sectors = state_.sectors_of(node, range);
+        store.compare(file.get(), wanted->size, range, sectors,
+                      [&](uint64_t number, std::string_view) {
+                          const auto sector = sectors_in(sectors, {number, number + 1});
+                          writer.add(number * store.sector_bytes(),
+                                     store[sector.empty() ? 0 : sector[0].content]);
+                      });
+    }
+    writer.flush();
+}
+
+void DirectoryImage::note(const FileCall& call) {
+    using Verb = FileCall::Verb;
+    const auto mark = [&](uint64_t offset, uint64_t length) {
+        const auto known = call.status ? inodes_.find(inode_of(*call.status)) : inodes_.end();
+        if (known == inodes_.end()) return;
+        copies_.at(known->second).stale.push_back(recording_.store.range_of(offset, length));
+        outdated_.insert(known->second);
+    };
+    const auto spoil = [&](const std::string& path) {
+        if (const auto inside = relative_to(root_, path)) spoiled_.insert(*inside);
+    };
+    switch (call.verb) {
+        case Verb::unmodelled: return spoil(root_);
+        case Verb::write:
+        case Verb::clone: return mark(call.offset, call.length);
+        case Verb::allocate: return mark(call.offset, UINT64_MAX);
+        case Verb::truncate: return mark(call.length, UINT64_MAX);
+        case Verb::map:  // A mapping can be moved and extended without a traced call.
+            if ((call.flags & O_ACCMODE) == O_RDWR) mark(0, UINT64_MAX);
+            return;
+        case Verb::open:
+            if ((call.flags & O_TRUNC) != 0) mark(0, UINT64_MAX);
+            if (!call.status && (call.flags & O_CREAT) != 0) spoil(call.path);
+            return;
+        case Verb::create:
+            if (!call.status) spoil(call.path);
+            return;
+        case Verb::link:
+        case Verb::rename: spoil(call.source); [[fallthrough]];
+        case Verb::remove:
+        case Verb::chmod: return spoil(call.path);
+        default: return;
+    }
+}
+
+}  // namespace cinnabar::crash::directory

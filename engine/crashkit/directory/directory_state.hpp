@@ -1,0 +1,55 @@
+// One state of a recorded directory, held as its difference from the initial state.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "crashkit/directory/recording.hpp"
+
+namespace cinnabar::crash::directory {
+
+struct FileState {
+    uint64_t size = 0;
+    uint64_t kept = 0;  // So many sectors of the initial content were never truncated away.
+    Sectors written;    // These sectors replace the initial content.
+    uint64_t hash = 0;
+};
+
+class DirectoryState {
+  public:
+    using Names = std::map<Name, NodeId>;
+    using Files = std::map<NodeId, std::shared_ptr<const FileState>>;
+
+    // The initial state. The recording outlives it.
+    explicit DirectoryState(const Recording& recording) : recording_(&recording) {}
+
+    // Applies these changes, which are in program order.
+    void apply(std::span<const Change* const> changes);
+    // Equal for states that look the same to a recovery, and almost certainly different for others.
+    uint64_t hash() const;
+
+    NodeId node_at(const Name& name) const;
+    std::map<std::string, NodeId> entries_of(NodeId directory) const;
+    std::shared_ptr<const FileState> file(NodeId node) const;
+    Sectors sectors_of(NodeId node, SectorRange range) const;
+
+    // What differs from the initial state. A name that was removed refers to node 0.
+    const Names& names() const { return names_; }
+    const Files& files() const { return files_; }
+
+  private:
+    NodeId initial_node_at(const Name& name) const;
+    void apply_to_file(NodeId node, std::span<const Change* const> changes);
+    uint64_t hash_of_node(NodeId node) const;
+    uint64_t hash_of_names(NodeId directory) const;
+
+    const Recording* recording_;
+    Names names_;
+    Files files_;
+};
+
+}  // namespace cinnabar::crash::directory

@@ -1,0 +1,216 @@
+// Runs a directory test in a process of its own, the driver, because a tracer needs a process with
+// one thread, no other children and its own signal mask. The caller relays progress and receives
+// the report.
+#include <fcntl.h>
+#include <poll.h>
+#include <sys/mman.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <array>
+#include <atomic>
+#include <bit>
+#include <cstdio>
+#include <filesystem>
+#include <memory>
+
+#include "crashkit/crash/inside.hpp"
+#include "crashkit/crash/message.hpp"
+#include "crashkit/directory/directory_image.hpp"
+#include "crashkit/directory/failures.hpp"
+#include "crashkit/directory/paths.hpp"
+#include "crashkit/directory/run.hpp"
+#include "crashkit/explain/image_file.hpp"
+#include "pool/system.hpp"
+
+namespace cinnabar::crash::directory {
+
+namespace {
+
+namespace fs = std::filesystem;
+
+constexpr std::chrono::milliseconds kProgressEvery(100);
+constexpr const char* kWorkFolder = "cinnabar-directory";
+
+// The driver sends lines of progress. An empty line is followed by the length of the result, and
+// the result.
+std::string encoded(const Result<Report>& result) {
+    MessageWriter message;
+    message.add(result ? 0 : static_cast<uint64_t>(result.error().code));
+    if (!result) return message.add(result.error().message).bytes();
+    message.add(bytes_of(*result))
+        .add(result->operations)
+        .add(result->images_repeated)
+        .add(result->workload_end);
+    for (const double number : {result->not_tried_log10, result->seconds, result->images_per_s})
+        message.add(std::bit_cast<uint64_t>(number));
+    message.add(result->remarks.size());
+    for (const Remark& remark : result->remarks) message.add(remark.rule);
+    return message.bytes();
+}
+
+Result<Report> decoded(std::string_view bytes) {
+    MessageReader message(bytes);
+    if (const uint64_t code = message.number(); code != 0)
+        return fail(static_cast<Errc>(code), message.text());
+    Report report = report_of(message.text());
+    report.operations = message.number();
+    report.images_repeated = message.number();
+    report.workload_end = message.text();
+    for (double* number : {&report.not_tried_log10, &report.seconds, &report.images_per_s})
+        *number = std::bit_cast<double>(message.number());
+    report.remarks.resize(message.number());
+    for (Remark& remark : report.remarks) remark.rule = message.text();
+    return report;
+}
+
+[[noreturn]] void be_driver(const Places& places, Subject& subject, const DirectoryOptions& options,
+                            int caller, const std::atomic<bool>& is_stopped) noexcept {
+    auto told = std::chrono::steady_clock::now();
+    const GoesOn goes_on = [&](const std::function<std::string()>& progress) {
+        if (const auto now = std::chrono::steady_clock::now(); now - told >= kProgressEvery) {
+            told = now;
+            write_all(caller, progress() + "\n");
+        }
+        return !is_stopped;
+    };
+    const auto result = caught<Report>([&] { return run_here(places, subject, options, goes_on); });
+    write_all(caller, "\n" + MessageWriter().add(encoded(result)).bytes());
+    std::fflush(nullptr);
+    ::_exit(0);
+}
+
+// Until the driver has ended. The end of the pipe does not show that, because other threads of the
+// caller may fork and so hold it open.
+Result<Report> receive(pid_t driver, int pipe, const DirectoryOptions& options,
+                       std::atomic<bool>& is_stopped) {
+    std::string received, progress = "reading the directory";
+    std::string buffer(size_t{64} << 10, '\0');
+    int status = 0;
+    for (bool has_ended = false; !has_ended;) {
+        pollfd readable{pipe, POLLIN, 0};
+        ::poll(&readable, 1, static_cast<int>(kProgressEvery.count()));
+        const int patience = (readable.revents & POLLHUP) != 0 ? 0 : WNOHANG;
+        has_ended = TEMP_FAILURE_RETRY(::waitpid(driver, &status, patience)) != 0;
+        for (ssize_t length = 0; (length = ::read(pipe, buffer.data(), buffer.size())) > 0;)
+            received.append(buffer, 0, static_cast<size_t>(length));
+        for (size_t end = 0; (end = received.find('\n')) != received.npos && end > 0;) {
+            progress = received.substr(0, end);
+            received.erase(0, end + 1);
+        }
+        if (options.on_progress && !options.on_progress(progress)) is_stopped = true;
+    }
+    const std::string result =
+        received.empty() ? "" : MessageReader(std::string_view(received).substr(1)).text();
+    if (!result.empty() && WIFEXITED(status)) return decoded(result);
+    return fail(Errc::io,
+                std::string("the process that runs the oracle ended without a report") +
+                    (WIFSIGNALED(status) ? std::string(": ") + ::strsignal(WTERMSIG(status)) : ""));
+}
+
+Result<Report> run_in_driver(const Places& places, Subject& subject,
+                             const DirectoryOptions& options) {
+    void* shared = ::mmap(nullptr, sizeof(std::atomic<bool>), PROT_READ | PROT_WRITE,
+                          MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    if (shared == MAP_FAILED) throw_system_error("cannot map memory");
+    const std::shared_ptr<std::atomic<bool>> is_stopped(
+        new (shared) std::atomic<bool>(false),
+        [](void* at) { ::munmap(at, sizeof(std::atomic<bool>)); });
+    std::array<int, 2> ends = {};
+    if (::pipe2(ends.data(), O_CLOEXEC) != 0) throw_system_error("cannot create a pipe");
+    const pool::Descriptor reading(ends[0]);
+    pool::Descriptor writing(ends[1]);
+    ::fcntl(reading.get(), F_SETFL, O_NONBLOCK);
+    std::fflush(nullptr);
+    const pid_t caller = ::getpid(), driver = ::fork();
+    if (driver < 0) throw_system_error("cannot start a process");
+    if (driver == 0) {
+        ::prctl(PR_SET_PDEATHSIG, SIGKILL);
+        if (::getppid() != caller) ::_exit(1);
+        be_driver(places, subject, options, writing.get(), *is_stopped);
+    }
+    writing = pool::Descriptor(-1);
+    return receive(driver, reading.get(), options, *is_stopped);
+}
+
+void refuse_if(bool is_wrong, const std::string& message) {
+    if (is_wrong) throw Failed(Errc::invalid_argument, message);
+}
+
+void check_options(const DirectoryOptions& options) {
+    refuse_if(!std::has_single_bit(options.sector_bytes) || options.sector_bytes < 8 ||
+                  options.sector_bytes > 65536,
+              "the sector size is " + std::to_string(options.sector_bytes) +
+                  "; it must be a power of two from 8 to 65536");
+    refuse_if(options.search.images_per_crash_point_max == 0 ||
+                  options.search.violations_max == 0 ||
+                  options.search.recovery_memory_bytes_max == 0 ||
+                  options.search.recovery_time_max.count() <= 0 ||
+                  options.workload_time_max.count() <= 0 || options.search_time_max.count() < 0,
+              "the limits on images, violations, time and memory must be positive");
+}
+
+std::string existing_directory(const std::string& path) {
+    std::error_code error;
+    const fs::path found = fs::canonical(path, error);
+    if (error || !fs::is_directory(found, error))
+        throw Failed(Errc::not_found, in_quotes(path) + " is not a directory; create it first");
+    return found;
+}
+
+std::string apart_from(const std::string& tested, const std::string& path, const char* use) {
+    std::string folder = existing_directory(path);
+    refuse_if(tested == "/" || folder == "/" || relative_to(tested, folder),
+              in_quotes(folder) + " is for " + use +
+                  ", so it must be outside the tested directory " + in_quotes(tested));
+    return folder;
+}
+
+// Removes what the last run has left there.
+void clear_images(const std::string& folder, const std::string& tested) {
+    std::vector<std::string> own{joined(folder, kWorkFolder), joined(folder, kRecordingFile)};
+    for (const auto& entry : fs::directory_iterator(folder))
+        if (explain::is_of_violation(entry.path().filename().native(), ".dir"))
+            own.push_back(entry.path());
+    for (const std::string& path : own)
+        refuse_if(relative_to(path, tested).has_value(),
+                  in_quotes(tested) +
+                      " is overwritten by each run with this image directory; "
+                      "test a copy of it, or choose another image directory");
+    for (const std::string& path : own) remove_tree(path);
+}
+
+Result<Report> run_checked(const std::string& directory, Subject& subject,
+                           DirectoryOptions options) {
+    check_options(options);
+    Places places{existing_directory(directory), ""};
+    std::string &images = options.search.image_folder, &pages = options.search.page_folder;
+    if (!pages.empty()) pages = apart_from(places.directory, pages, "pages");
+    if (images.empty()) {
+        places.work = joined(
+            apart_from(places.directory, fs::temp_directory_path(), "temporary files (TMPDIR)"),
+            std::string(kWorkFolder) + ".XXXXXX");
+        if (::mkdtemp(places.work.data()) == nullptr)
+            throw_system_error(in_quotes(places.work) + " cannot be created");
+    } else {
+        images = apart_from(places.directory, images, "crash images");
+        clear_images(images, places.directory);
+        places.work = joined(images, kWorkFolder);
+        if (::mkdir(places.work.c_str(), S_IRWXU) != 0)
+            throw_system_error(in_quotes(places.work) + " cannot be created");
+    }
+    explain::remove_violations(pages, ".html");
+    auto report = caught<Report>([&] { return run_in_driver(places, subject, options); });
+    (void)caught<void>([&] { remove_tree(places.work); });
+    return report;
+}
+
+}  // namespace
+
+Result<Report> run_subject(const std::string& directory, Subject& subject,
+                           const DirectoryOptions& options) {
+    return caught<Report>([&] { return run_checked(directory, subject, options); });
+}
+
+}  // namespace cinnabar::crash::directory

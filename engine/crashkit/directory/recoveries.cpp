@@ -1,0 +1,104 @@
+#include "crashkit/directory/recoveries.hpp"
+
+#include <sys/resource.h>
+#include <unistd.h>
+
+#include <fstream>
+
+#include "crashkit/crash/desk.hpp"
+#include "crashkit/directory/failures.hpp"
+#include "crashkit/directory/paths.hpp"
+
+namespace cinnabar::crash::directory {
+
+namespace {
+
+// The address space is not limited, because Go, Java and LMDB reserve far more than they use.
+void limit_recovery(uint64_t bytes_max) {
+    ::setpgid(0, 0);  // A signal from the terminal must not look like a failure of the recovery.
+    const rlimit no_core = {0, 0};
+    ::setrlimit(RLIMIT_CORE, &no_core);
+    std::ifstream statm("/proc/self/statm");
+    uint64_t pages = 0;
+    for (int field = 0; field < 6; ++field) statm >> pages;  // The sixth counts data and stack.
+    const rlim_t used = pages * static_cast<uint64_t>(::getpagesize());
+    if (!statm || bytes_max >= RLIM_INFINITY - used) return;
+    const rlimit data = {used + bytes_max, used + bytes_max};
+    ::setrlimit(RLIMIT_DATA, &data);
+}
+
+}  // namespace
+
+Verdict Recoveries::judge(const DirectoryState& state, std::string_view printed) {
+    Known& known =
+        known_[{state.hash(),
+                subject_.recovery_reads_output() ? std::hash<std::string_view>()(printed) : 0}];
+    if (known.first == nullptr) known.first = recover(state, printed);
+    Verdict verdict = verdict_on(*known.first, printed);
+    if (verdict.what.empty()) return verdict;
+    if (known.second == nullptr) known.second = recover(state, printed);
+    if (known.second == known.first || !verdict_on(*known.second, printed).what.empty())
+        return verdict;
+    return {ViolationKind::not_deterministic,
+            "first '" + verdict.what + "', but a second recovery of the same image succeeded"};
+}
+
+Verdict Recoveries::verdict_on(const Outcome& outcome, std::string_view printed) {
+    if (outcome.first.kind == Ending::Kind::timed_out)
+        return {ViolationKind::hung, "recovery did not finish within " +
+                                         std::to_string(options_.recovery_time_max.count()) +
+                                         " ms"};
+    if (outcome.second.size() > Desk::kTextMax)
+        return {ViolationKind::threw,
+                "the output of the recovery exceeds " + size_text(Desk::kTextMax)};
+    return subject_.judge(outcome.first, outcome.second, printed);
+}
+
+const Recoveries::Outcome* Recoveries::recover(const DirectoryState& state,
+                                               std::string_view printed) {
+    image_.install(state);
+    said_.clear();
+    const Job job{.body =
+                      [&](int output) {
+                          limit_recovery(options_.recovery_memory_bytes_max);
+                          return subject_.recover(image_.root(), printed, output);
+                      },
+                  .watched = image_.root(),
+                  .filter = {.skips_syncs = true, .stops_at_reads = !has_opened_},
+                  .time_max = options_.recovery_time_max,
+                  .goes_on = goes_on_};
+    const Ending ending = tracer_.run(job, *this);
+    if (ending.kind == Ending::Kind::stopped) throw Stopped();
+    ++count_;
+    return &*outcomes_.emplace(ending, said_).first;
+}
+
+Observer::Next Recoveries::begin(const FileCall& call) {
+    if (call.escapes_to)
+        throw Failed(Errc::invalid_argument,
+                     "the recovery was stopped before it changed " + in_quotes(*call.escapes_to) +
+                         " through a link that leads out of the directory; replace the link with "
+                         "its target");
+    const bool is_inside = relative_to(image_.root(), call.path).has_value();
+    has_opened_ = has_opened_ || is_inside;
+    if (call.verb != FileCall::Verb::write) {
+        image_.note(call);
+        return Next::ignore;
+    }
+    if (!call.status || !S_ISREG(call.status->st_mode)) return Next::ignore;
+    // The offset is read at the start, so another write must not move it meanwhile.
+    return call.function == std::string_view("splice") ? Next::follow : Next::follow_alone;
+}
+
+void Recoveries::end(const FileCall& call, std::optional<int64_t> result) {
+    if (result && *result <= 0) return;
+    FileCall written = call;
+    if (result) written.length = static_cast<uint64_t>(*result);
+    image_.note(written);
+}
+
+void Recoveries::output(std::string_view bytes) {
+    if (said_.size() <= Desk::kTextMax) said_ += bytes;
+}
+
+}  // namespace cinnabar::crash::directory

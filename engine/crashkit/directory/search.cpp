@@ -1,0 +1,259 @@
+#include "crashkit/directory/search.hpp"
+
+#include <algorithm>
+#include <numeric>
+#include <random>
+
+#include "crashkit/crash/budget.hpp"
+#include "crashkit/crash/run.hpp"
+#include "crashkit/directory/call_text.hpp"
+#include "crashkit/explain/earlier.hpp"
+#include "crashkit/explain/reduce.hpp"
+#include "crashkit/explain/violation.hpp"
+#include "crashkit/sim/explore.hpp"
+
+namespace cinnabar::crash::directory {
+
+namespace {
+
+constexpr uint64_t kImagesInSecondRound = 8;
+constexpr size_t kPromisesMax = 16;  // So many of the last acknowledgements can be named.
+
+void put_extreme(CrashPoint& point, bool all_survives) {
+    explain::Reducer(point.lines(), point.image(), {}, 0).put(all_survives, {});
+}
+
+}  // namespace
+
+Search::Search(const Timeline& timeline, Recoveries& recoveries, const Subject& subject,
+               const Options& options, uint32_t workload)
+    : timeline_(timeline),
+      recording_(timeline.recording()),
+      recoveries_(recoveries),
+      subject_(subject),
+      options_(options),
+      workload_(workload),
+      points_(timeline.crash_points().size()),
+      begin_(Clock::now()) {}
+
+void Search::run(std::chrono::milliseconds time_max) {
+    time_max_ = time_max;
+    round_ = 1;
+    for (done_in_round_ = 0; done_in_round_ < points_.size() && !has_ended(); ++done_in_round_)
+        try_extremes(done_in_round_);
+    has_stopped_ = has_stopped_ || done_in_round_ < points_.size();
+    deepening_since_ = Clock::now();
+
+    // A round that the time cuts short must not favour the start of the workload.
+    std::vector<size_t> order(points_.size());
+    std::iota(order.begin(), order.end(), size_t{0});
+    std::shuffle(order.begin(), order.end(), std::mt19937_64(options_.seed));
+    const uint64_t most = options_.images_per_crash_point_max;
+    for (uint64_t images = std::min(kImagesInSecondRound, most); !has_ended();
+         images = images > most / 4 ? most : images * 4) {
+        ++round_;
+        for (done_in_round_ = 0; done_in_round_ < order.size() && !has_ended(); ++done_in_round_)
+            deepen(order[done_in_round_], images);
+        if (images == most) return;
+    }
+}
+
+std::chrono::milliseconds Search::since(Clock::time_point begin) const {
+    return std::chrono::duration_cast<std::chrono::milliseconds>(Clock::now() - begin);
+}
+
+// Without a violation, the first round is never cut short.
+bool Search::has_ended() {
+    has_stopped_ = has_stopped_ || failing_ >= options_.violations_max || hung_ >= kHungImagesMax;
+    if (has_stopped_) return true;
+    if (!found_.empty() && since(begin_) > time_max_) return true;
+    return deepening_since_ && since(*deepening_since_) > time_max_;
+}
+
+void Search::try_extremes(size_t index) {
+    CrashPoint point(timeline_, timeline_.crash_points()[index]);
+    points_[index].states_log10 = sim::states_log10(point.lines());
+    points_[index].is_exhausted = point.lines().empty();
+    if (!visit(index, point)) return;
+    put_extreme(point, true);
+    visit(index, point);
+}
+
+// Sizes and names are explored first, with all data surviving. They are few, so a sample of all
+// lines would seldom include them.
+void Search::deepen(size_t index, uint64_t images_max) {
+    Point& known = points_[index];
+    if (known.is_exhausted || known.tried.size() >= options_.images_per_crash_point_max) return;
+    CrashPoint point(timeline_, timeline_.crash_points()[index]);
+    const auto explore = [&](const sim::PendingLines& lines) {
+        sim::ExploreOptions levels{.pair_lines_max = options_.pair_lines_max,
+                                   .cover_pairs = true,
+                                   .random_images = options_.random_images,
+                                   .seed = options_.seed + index};
+        levels.images_max = shares(sim::images_at_most(lines, levels), images_max);
+        return sim::explore(point.newest(), lines, point.image(), levels,
+                            [&] { return visit(index, point); });
+    };
+    const sim::PendingLines metadata = point.metadata_lines();
+    sim::Explored explored;
+    if (!metadata.empty() && metadata.size() < point.lines().size()) explored = explore(metadata);
+    if (!explored.stopped) explored.add(explore(point.lines()));
+    known.is_exhausted = !explored.stopped && explored.cut_short == 0;
+}
+
+std::string_view Search::printed_at(const CrashPoint& point) const {
+    return std::string_view(recording_.output).substr(0, timeline_.printed_by(point.time()));
+}
+
+bool Search::visit(size_t index, CrashPoint& point) {
+    std::unordered_set<uint64_t>& tried = points_[index].tried;
+    if (!tried.insert(point.image().hash()).second) return true;
+    const DirectoryState state = point.state();
+    const std::string_view printed = printed_at(point);
+    if (judged_.contains({state.hash(), printed.size()})) {
+        ++repeated_;
+    } else {
+        const Verdict verdict = recoveries_.judge(state, printed);
+        judged_.emplace(state.hash(), printed.size());
+        if (!verdict.what.empty()) add_failure(index, point, verdict);
+    }
+    return !has_ended() && tried.size() < options_.images_per_crash_point_max;
+}
+
+void Search::add_failure(size_t index, CrashPoint& point, const Verdict& verdict) {
+    ++failing_;
+    hung_ += verdict.kind == ViolationKind::hung ? 1 : 0;
+    if (const auto known = found_at_.find({index, verdict.what}); known != found_at_.end()) {
+        ++found_[known->second].violation.images;
+        return;
+    }
+    explain::Lines shown;
+    for (const auto& [line, stores] : point.lines()) shown[line] = point.image().line(line);
+    const std::chrono::milliseconds time_to_find = since(begin_);
+    Violation violation = unexplained(index, verdict);
+    const explain::Finding finding = explain::explain(failure_of(point, verdict.kind), violation);
+    Found one{std::move(violation), point.state(), {}, {}, {}};
+    if (finding.fix) one.change_to_sync = finding.lost_store->sequence;
+
+    auto same = std::ranges::find_if(found_, [&](const Found& other) {
+        return explain::is_same_cause(other.violation, one.violation);
+    });
+    const bool is_new = same == found_.end();
+    if (!options_.page_folder.empty() && (is_new || index < *same->crash_points.begin()))
+        one.page = page_content(timeline_, point, finding, subject_);
+    if (is_new) {
+        time_to_find_ = time_to_find;
+        same = found_.insert(same, std::move(one));
+    } else if (index < *same->crash_points.begin()) {
+        one.violation.images += same->violation.images;
+        one.crash_points = std::move(same->crash_points);
+        *same = std::move(one);
+    } else {
+        ++same->violation.images;
+    }
+    same->crash_points.insert(index);
+    same->violation.crash_points = same->crash_points.size();
+    found_at_[{index, verdict.what}] = static_cast<size_t>(same - found_.begin());
+    for (const auto& [line, value] : shown) point.image().put(line, value);
+}
+
+Violation Search::unexplained(size_t index, const Verdict& verdict) const {
+    const Time time = timeline_.crash_points()[index];
+    Violation violation;
+    violation.kind = verdict.kind;
+    violation.what = verdict.what;
+    violation.crash_point = index + 1;
+    violation.where = text_of_time(recording_, time);
+    violation.operations = static_cast<uint64_t>(
+        std::ranges::lower_bound(recording_.operations, time) - recording_.operations.begin());
+    const std::string begun =
+        violation.operations == 0 ? "" : "operation " + std::to_string(violation.operations - 1);
+    violation.since = explain::since_text(violation.crash_point, begun, false);
+    return violation;
+}
+
+explain::Failure Search::failure_of(CrashPoint& point, ViolationKind kind) {
+    const auto hung = std::make_shared<uint64_t>(0);
+    return {
+        .pending = point.lines(),
+        .image = point.image(),
+        .wrong =
+            [this, &point, kind, hung] {
+                const Verdict verdict = recoveries_.judge(point.state(), printed_at(point));
+                *hung += verdict.kind == ViolationKind::hung ? 1 : 0;
+                return verdict.kind == kind ? verdict.what : "";
+            },
+        .outcome = {},
+        .has_enough = [hung] { return *hung >= kHungImagesMax; },
+        .tries_max = explain::is_reducible(kind) ? options_.reduction_images_max : 0,
+        .name = {},
+        .workload = workload_,
+        .until =
+            [this, &point](const explain::Finding::Store&) {
+                return broken_promise(point).value_or("what was durable or acknowledged by then");
+            },
+        .why_none_helps =
+            [this, &point] {
+                const auto promise = broken_promise(point);
+                return promise
+                           ? *promise +
+                                 ", but every image fails: is the acknowledged data "
+                                 "written by then?"
+                           : "the durable state already fails, whichever unsynced calls survive";
+            },
+        .describe =
+            [this](const sim::Unit& unit, size_t word) {
+                const bool has_word = (unit.mask & 1U << word) != 0;
+                return describe_change(
+                    recording_, has_word ? CrashPoint::change_in(unit, word) : unit.sequence);
+            }};
+}
+
+// The acknowledgement without which, and without all later ones, losing everything is correct.
+std::optional<std::string> Search::broken_promise(CrashPoint& point) {
+    put_extreme(point, false);
+    const DirectoryState state = point.state();
+    std::string printed(printed_at(point));
+    size_t promises = 0;
+    for (size_t end = printed.size(); end > 0 && promises < kPromisesMax;) {
+        const size_t begin = end < 2 ? 0 : printed.rfind('\n', end - 2) + 1;
+        const std::string line = printed.substr(begin, end - begin);
+        const std::string promise = subject_.meaning_of(line.substr(0, line.find('\n'))).promise;
+        end = begin;
+        if (promise.empty()) continue;
+        ++promises;
+        printed.erase(begin, line.size());
+        if (recoveries_.judge(state, printed).what.empty()) return promise;
+    }
+    return std::nullopt;
+}
+
+Report Search::report() const {
+    Report report;
+    sim::Explored explored;
+    for (const Point& point : points_)
+        if (!point.tried.empty())
+            explored.add({.crash_points = 1,
+                          .images = point.tried.size(),
+                          .states_log10 = point.states_log10});
+    for (const Found& one : found_) report.violations.push_back(one.violation);
+    report.crash_points = explored.crash_points;
+    report.images_distinct = judged_.size();
+    report.images_repeated = repeated_;
+    report.states_log10 = explored.states_log10;
+    report.not_tried_log10 = explored.not_tried_log10();
+    report.stopped = has_stopped_;
+    report.seconds = std::chrono::duration<double>(Clock::now() - begin_).count();
+    report.images_per_s = static_cast<double>(report.images_distinct) / report.seconds;
+    return report;
+}
+
+std::string Search::progress() const {
+    using explain::count_text;
+    return "round " + std::to_string(round_) + ": " + std::to_string(done_in_round_) + " of " +
+           count_text(points_.size(), "crash point") + ", " + count_text(judged_.size(), "image") +
+           ", " + count_text(found_.size(), "violation") + ", " +
+           std::to_string(since(begin_).count() / 1000) + " s";
+}
+
+}  // namespace cinnabar::crash::directory

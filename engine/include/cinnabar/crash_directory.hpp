@@ -1,0 +1,73 @@
+// Crash tests of code that keeps its state in ordinary files: write, fsync, rename, shared
+// mappings. The workload's system calls on one directory are recorded with ptrace, and the recovery
+// runs on copies of the directory as a power failure could leave it. engine/doc/CRASH_DIRECTORY.md
+// states the fault models and the limits. Link cinnabar::crash_directory.
+//
+// Threads and processes: the calls block, and the test runs in forked copies of the calling
+// process: one for the oracle, one for the workload, and one for each recovery. None of them can
+// change a variable of the caller. Other threads of the caller must hold no lock that the test
+// needs. No process outlives the call.
+//
+// Durability: the files that these functions write are not synced.
+#pragma once
+
+#include <chrono>
+#include <cstdint>
+#include <functional>
+#include <string>
+#include <string_view>
+
+#include "cinnabar/crash.hpp"
+#include "cinnabar/result.hpp"
+
+namespace cinnabar::crash {
+
+enum class FileModel : uint8_t {
+    posix,  // Only what was synced is certain to survive.
+    ext4,   // The guarantees of ext4's ordered mode hold too.
+};
+
+struct DirectoryOptions {
+    FileModel model = FileModel::posix;
+    // The unit that a disk writes atomically: a power of two from 8 to 65536.
+    uint64_t sector_bytes = 512;
+    // Every crash point is first tested with nothing and with everything surviving. Then the search
+    // deepens for this long. Zero means half a second for each crash point, from 5 to 30 seconds.
+    std::chrono::milliseconds search_time_max{0};
+    std::chrono::milliseconds workload_time_max{600'000};
+    // The limit on the directory's initial data plus the recording, which are both held in memory.
+    uint64_t bytes_max = uint64_t{4} << 30;
+    // As for run(), but recovery_crashes_max is not used, and the memory limit counts private
+    // writable memory. Neither folder may contain the tested directory or be inside it. The image
+    // folder gets "violation-N.dir" and "cinnabar-recording", which the next run there replaces.
+    Options search = {.images_per_crash_point_max = 1000};
+    // Called in the calling thread about ten times a second, with a line for people. If it returns
+    // false, the run ends and reports what it has found, with Report::stopped set. It must not
+    // throw.
+    std::function<bool(const std::string& progress)> on_progress = {};
+};
+
+// Runs test.workload once in a traced process, and leaves the directory as the workload does. The
+// workload may start threads and programs, but only its own process may use the history, one thread
+// at a time. test.recover_file gets the path of a crashed copy, which it may change, and test.check
+// judges the digest that it returns. The directory's content at the start counts as durable.
+//
+// If the workload uses a call that is not modelled, or its recorded calls do not reproduce the
+// directory, the report has a violation of kind `misuse` and nothing is recovered. If it dies or
+// hangs, Report::workload_end says so.
+//
+// Errors: invalid_argument (a function is missing, test.recover is set, an option is out of range,
+// the directories overlap, the data exceeds bytes_max, or the recovery writes through a link out of
+// its copy); not_found (the directory does not exist, or the workload changed nothing in it); io
+// (the system forbids ptrace or seccomp, a file cannot be read or written, or the oracle died).
+Result<Report> run_directory(const std::string& directory, const Test& test,
+                             const DirectoryOptions& options = {});
+
+// Creates the directory `destination` as the crash that a violation's `replay` names left it. It is
+// built from the recording in the image folder of that run, so the workload does not run again.
+// Errors: invalid_argument (the token is malformed or belongs to another run or build);
+// already_exists (the destination); not_found (there is no recording); corrupt; io.
+Result<void> restore_directory(const std::string& image_folder, std::string_view replay,
+                               const std::string& destination);
+
+}  // namespace cinnabar::crash
