@@ -69,7 +69,7 @@ set(cost_long 1000)
 
 # Tests of the code, which also run under sanitizers.
 set(folders base format medium pool log node ipc crashkit/sim bench property commit verify/commit
-    verify/log crashkit/crash bindings fuzz)
+    verify/log crashkit/crash crashkit/directory bindings fuzz)
 if(CINNABAR_SANITIZE MATCHES fuzzer)
     set(folders fuzz)
 endif()
@@ -83,7 +83,7 @@ if(CMAKE_CROSSCOMPILING)
 endif()
 if(CINNABAR_PROCESSOR STREQUAL "aarch64")
     # These execute x86 instructions, or start an x86 kernel.
-    list(REMOVE_ITEM folders verify/log crashkit/crash dax)
+    list(REMOVE_ITEM folders verify/log crashkit/crash crashkit/directory dax)
     list(APPEND folders aarch64)
 endif()
 foreach(folder IN LISTS folders)

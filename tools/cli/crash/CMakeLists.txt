@@ -2,13 +2,14 @@
 file(RELATIVE_PATH from_programs_to_libraries
      ${CMAKE_INSTALL_FULL_BINDIR} ${CMAKE_INSTALL_FULL_LIBDIR})
 add_executable(cinnabar_crash_program main.cpp campaign_report.cpp descendants.cpp explain_log.cpp
-               old_report.cpp run_again.cpp run_report.cpp run_workload.cpp side_files.cpp
-               verb_log.cpp verb_run.cpp)
+               old_report.cpp run_again.cpp run_directory.cpp run_report.cpp run_workload.cpp
+               side_files.cpp verb_log.cpp verb_run.cpp)
 set_target_properties(cinnabar_crash_program PROPERTIES
     OUTPUT_NAME cinnabar-crash
     RUNTIME_OUTPUT_DIRECTORY $<TARGET_FILE_DIR:cinnabar_program>)
 target_link_libraries(cinnabar_crash_program
-                      PRIVATE cinnabar_format_mutants cinnabar_crash cinnabar_tool cinnabar_flags)
+                      PRIVATE cinnabar_format_mutants cinnabar_crash cinnabar_tool cinnabar_flags
+                              $<TARGET_NAME_IF_EXISTS:cinnabar_crash_directory>)
 target_include_directories(cinnabar_crash_program PRIVATE ${cinnabar_SOURCE_DIR}/engine
                            ${cinnabar_SOURCE_DIR}/tools/cli)
 # Where `run` finds what it preloads: from the program's folder, installed and built.

@@ -74,19 +74,7 @@ void set_further(const Further& further) {
              1);
     ::dup2(output, STDOUT_FILENO);
     ::prctl(PR_SET_PDEATHSIG, SIGKILL);  // where this command is killed, and can end nothing
-    std::vector<char*> words;
-    for (const std::string& word : request.workload)
-        words.push_back(const_cast<char*>(word.c_str()));
-    words.push_back(nullptr);
-    ::execvp(words[0], words.data());
-    const bool is_a_line =
-        request.workload.size() == 1 && request.workload[0].find(' ') != std::string::npos;
-    const std::string sentence =
-        "cinnabar: '" + request.workload[0] + "' cannot be run: " + std::strerror(errno) +
-        (is_a_line ? "; pass the program and its arguments separately: -- PROGRAM ARG ..." : "") +
-        "\n";
-    if (::write(STDERR_FILENO, sentence.data(), sentence.size()) < 0) ::_exit(126);
-    ::_exit(127);
+    execute(request.workload);
 }
 
 // What a process leaves that is killed over it.
@@ -187,12 +175,6 @@ std::string wait_for(Descendants& workload, const std::string& so_far_path,
     return wrong_end(*workload.status());
 }
 
-std::chrono::milliseconds duration_of(uint64_t seconds) {
-    constexpr std::chrono::hours ever(24 * 365);  // more seconds are as many as these
-    constexpr uint64_t seconds_max = std::chrono::seconds(ever).count();
-    return std::chrono::seconds(std::min(seconds, seconds_max));
-}
-
 // For a shell.
 std::string quoted(const std::string& word) {
     const char* plain = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_-+=./,:@%";
@@ -209,15 +191,40 @@ std::string quoted(const std::string& word) {
 
 }  // namespace
 
+std::chrono::milliseconds duration_of(uint64_t seconds) {
+    constexpr std::chrono::hours ever(24 * 365);  // more seconds are as many as these
+    constexpr uint64_t seconds_max = std::chrono::seconds(ever).count();
+    return std::chrono::seconds(std::min(seconds, seconds_max));
+}
+
+void execute(const std::vector<std::string>& command) {
+    std::vector<char*> words;
+    for (const std::string& word : command) words.push_back(const_cast<char*>(word.c_str()));
+    words.push_back(nullptr);
+    ::execvp(words[0], words.data());
+    const bool is_a_line = command.size() == 1 && command[0].find(' ') != std::string::npos;
+    const std::string sentence =
+        "cinnabar: '" + command[0] + "' cannot be run: " + std::strerror(errno) +
+        (is_a_line ? "; pass the program and its arguments separately: -- PROGRAM ARG ..." : "") +
+        "\n";
+    if (::write(STDERR_FILENO, sentence.data(), sentence.size()) < 0) ::_exit(126);
+    ::_exit(127);
+}
+
 std::chrono::steady_clock::time_point RunRequest::deadline() const {
     return started + duration_of(seconds == 0 ? kMappedSearchSeconds : seconds);
 }
 
-std::string RunRequest::command_of(const std::string& line, const std::string& image) const {
-    std::string text = "cinnabar crash run --file " + quoted(file) + " --image-dir " +
-                       quoted(image_folder) + " --recover-cmd " + quoted(recover_command) +
-                       " --replay " + quoted(line) + " --image " + quoted(image);
-    if (sector_bytes != RunRequest().sector_bytes)
+std::string RunRequest::command_of(const std::string& line, size_t violation) const {
+    const bool of_file = directory.empty();
+    const std::string image =
+        "violation-" + std::to_string(violation + 1) + (of_file ? ".image" : ".replayed");
+    std::string text = "cinnabar crash run " +
+                       (of_file ? "--file " + quoted(file) : "--dir " + quoted(directory)) +
+                       " --image-dir " + quoted(image_folder) + " --recover-cmd " +
+                       quoted(recover_command) + " --replay " + quoted(line) + " --image " +
+                       quoted(image);
+    if (of_file && sector_bytes != RunRequest().sector_bytes)
         text += " --sector-bytes " + std::to_string(sector_bytes);
     text += " --";
     for (const std::string& word : workload) text += " " + quoted(word);

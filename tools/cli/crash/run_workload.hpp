@@ -19,7 +19,10 @@ namespace cinnabar::tool {
 
 // What the command line asks for.
 struct RunRequest {
-    std::string file;
+    std::string file;  // Either this or the directory is set.
+    std::string directory;
+    std::string model = "posix";
+    uint64_t directory_bytes = uint64_t{4} << 30;
     std::string image_folder;
     std::string recover_command;
     std::string json_file;
@@ -50,9 +53,14 @@ struct RunRequest {
     std::string before_folder() const { return image_folder + "/cinnabar-before"; }
     // Makes the first of the two. Neither is a link to somebody else's. Errors: io.
     Result<void> make_notes() const;
-    // What gives the image of a replay line, for a shell.
-    std::string command_of(const std::string& line, const std::string& image) const;
+    // What gives the image of a replay line, for a shell. Violations are numbered from 0.
+    std::string command_of(const std::string& line, size_t violation) const;
 };
+
+// More than a year counts as a year.
+std::chrono::milliseconds duration_of(uint64_t seconds);
+// In a child: becomes the command, or says why it cannot and exits with 127.
+[[noreturn]] void execute(const std::vector<std::string>& command);
 
 // Where the object is that is preloaded. Errors: not_found.
 Result<std::string> find_preload();

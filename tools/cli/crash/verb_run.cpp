@@ -26,8 +26,10 @@
 #include "option_checks.hpp"
 #include "output.hpp"
 #include "pool_options.hpp"
+#include "preload/command_verdict.hpp"
 #include "results.hpp"
 #include "run_again.hpp"
+#include "run_directory.hpp"
 #include "run_report.hpp"
 #include "run_workload.hpp"
 #include "side_files.hpp"
@@ -36,9 +38,6 @@
 namespace cinnabar::tool {
 
 namespace {
-
-// So the preloaded object says it (preload.cpp).
-constexpr std::string_view kCannotBeRun = "the recovery command cannot be run";
 
 // A note of what the file was at the end of a run.
 constexpr const char* kMark = "left.txt";
@@ -179,8 +178,7 @@ ExitCode no_verdict(const RunRequest& verb, const std::string& failed) {
 
 // Of the violation of this number, from 0.
 std::string replay_command(const RunRequest& verb, const crash::Report& report, size_t number) {
-    return verb.command_of(report.violations[number].replay,
-                           "violation-" + std::to_string(number + 1) + ".image");
+    return verb.command_of(report.violations[number].replay, number);
 }
 
 // As people see it: the whole command in the place of the line that names an image.
@@ -213,7 +211,7 @@ ExitCode two_programs(const RunRequest& verb, const std::string& how) {
 }
 
 ExitCode no_violation(const RunRequest& verb, const std::string& wrong) {
-    if (text_of_file(verb.note("second.txt")))
+    if (verb.directory.empty() && text_of_file(verb.note("second.txt")))
         return two_programs(verb, ", and only one was traced");
     if (wrong.empty()) return end_with(ExitCode::ok, verb.json_file == "-");
     return end_with(Error{Errc::io, wrong, {}, {}}, false);
@@ -332,9 +330,26 @@ ExitCode search(const RunRequest& verb, const std::string& preload) {
     return deliver(verb, *report);
 }
 
+ExitCode crash_directory(const RunRequest& verb) {
+    if (const auto ours = claim_folder(verb); !ours) return end_with(ours.error(), false);
+    if (!verb.replay.empty()) {
+        if (const auto made = replay_directory(verb); !made) return end_with(made.error(), false);
+        say("the image is in '" + verb.replayed_file + "'");
+        return ExitCode::ok;
+    }
+    if (const auto ok = check_results(verb.json_file); !ok) return end_with(ok.error(), false);
+    const auto report = test_directory(verb);
+    return report ? deliver(verb, *report) : end_with(report.error(), false);
+}
+
 ExitCode crash_run(const RunRequest& verb) {
     const Interruption interruption;
     remove_old_report(verb);
+    if (verb.file.empty() && verb.directory.empty())
+        return end_with(
+            Error{Errc::invalid_argument, "--dir or --file is required; see --help", {}, {}},
+            false);
+    if (!verb.directory.empty()) return crash_directory(verb);
     if (const auto valid = check(verb); !valid) return end_with(valid.error(), false);
     if (const auto ours = claim_folder(verb); !ours) return end_with(ours.error(), false);
     if (const auto ok = check_results(verb.json_file); !ok) return end_with(ok.error(), false);
@@ -348,28 +363,36 @@ ExitCode crash_run(const RunRequest& verb) {
 
 // Behind the options, in --help.
 constexpr const char* kMore =
-    "Example:\n"
-    "  cinnabar crash run --file data.pool --recover-cmd ./check -- ./writer data.pool\n\n"
+    "Examples:\n"
+    "  cinnabar crash run --dir db --image-dir images --recover-cmd ./check -- ./writer db\n"
+    "  cinnabar crash run --file pool --image-dir images --recover-cmd ./check -- ./writer pool\n\n"
     "How it works:\n"
-    "There is a crash point before each fence (pmem_persist, pmem_drain), msync or fsync of the\n"
-    "workload, and at its end. At each one, this command builds crash images: copies of the file\n"
-    "as a power failure could leave it. For each image it runs 'CMD IMAGE' in a shell, with the\n"
-    "workload's output so far on standard input. Whatever the workload has printed counts as\n"
-    "acknowledged, so it must not buffer its output (fflush; python3 -u). If CMD writes to the\n"
-    "image with libpmem or msync, it is crash-tested too.\n"
-    "This command exits with 8 if it finds a violation, and with 1 if the workload only breaks\n"
-    "the requirements below, which the report calls misuse.\n\n"
+    "--dir traces the system calls of any program that writes files. --file follows one mapped\n"
+    "file down to its cache lines, for persistent memory. There is a crash point before each\n"
+    "sync or fence of the workload, and at its end. At each one, this command builds crash "
+    "images:\n"
+    "copies of the directory or file as a power failure could leave it. For each image it runs\n"
+    "'CMD IMAGE' in a shell, with the workload's output so far on standard input. Whatever the\n"
+    "workload has printed counts as acknowledged, so it must not buffer its output (fflush;\n"
+    "python3 -u).\n"
+    "This command exits with 8 if it finds a violation, and with 1 if the workload does something\n"
+    "that is not modelled, which the report calls misuse.\n\n"
     "Exit codes of CMD:\n"
     "  0      The image recovered correctly.\n"
     "  1      Violation; the output of CMD describes it.\n"
     "  2      CMD rejected the image. This is a violation once anything has been acknowledged.\n"
     "  other  Violation, as is a signal or a timeout.\n\n"
+    "With --dir:\n"
+    "The workload runs once, and the directory stays as it leaves it. Fixes and --replay use the\n"
+    "recording. Each run replaces 'cinnabar-recording' and 'violation-N.dir' in the image\n"
+    "directory. The rest of this text concerns --file.\n\n"
     "Requirements for the workload:\n"
     "- It maps the file and makes data durable with libpmem, msync, fsync or fdatasync. The\n"
     "  order of the stores between two such calls is not traced, so any subset may survive:\n"
     "  of 8-byte words once the workload flushes with libpmem, and of sectors otherwise.\n"
     "- It is dynamically linked, stores from one thread, and ends by calling exit.\n"
     "- Only one of its programs maps the file. A second one is an error.\n"
+    "If CMD writes to the image with libpmem or msync, it is crash-tested too.\n"
     "The run ends when all of the workload's processes have exited. If the workload dies, calls\n"
     "_exit or times out, the results so far are reported. A signal to this command also reports\n"
     "them, after ending the workload's processes.\n\n"
@@ -393,7 +416,7 @@ void add_search_options(CLI::App& app, RunRequest& verb) {
         ->check(number_from(1));
     app.add_option("--seconds", verb.seconds,
                    "Time budget: the search first tries a few images at every crash point, then "
-                   "more until this time has passed [60]")
+                   "more until this time has passed [--dir: 5 to 30; --file: 60]")
         ->check(number_from(1));
     app.add_option("--random", verb.random_images,
                    "How many of those images are chosen at random [100]")
@@ -409,12 +432,26 @@ void add_crash_run(CLI::App& program, Chosen& chosen) {
     auto verb = std::make_shared<RunRequest>();
     auto* app = program.add_subcommand("run",
                                        "Crash-test a program: run its recovery on the states that "
-                                       "a power failure could leave in its memory-mapped file");
+                                       "a power failure could leave in its files");
     app->footer(kMore);
-    app->add_option("--file", verb->file, "The file that the workload maps, or its directory")
-        ->required()
+    auto* directory =
+        app->add_option("--dir", verb->directory, "The directory that the workload writes to")
+            ->check(not_empty())
+            ->type_name("DIR");
+    app->add_option("--file", verb->file,
+                    "Instead of --dir: the file that the workload maps, or its directory")
+        ->excludes(directory)
         ->check(not_empty())
         ->type_name("PATH");
+    app->add_option("--model", verb->model,
+                    "What survives without a sync: nothing for certain (posix), or what ext4 keeps "
+                    "in order [posix]")
+        ->needs(directory)
+        ->transform(CLI::IsMember({"posix", "ext4"}, CLI::ignore_case).description(""))
+        ->type_name("posix|ext4");
+    add_size_option(*app, "--dir-size", verb->directory_bytes,
+                    "Limit on the data of --dir plus its recording [4G]")
+        ->needs(directory);
     app->add_option("--image-dir", verb->image_folder,
                     "Directory for crash images; failing images are kept there")
         ->required()
@@ -437,6 +474,7 @@ void add_crash_run(CLI::App& program, Chosen& chosen) {
         ->check(number_from(1));
     app->add_option("--recovery-crashes", verb->recovery_crashes,
                     "Number of recoveries that are themselves crash-tested [40]")
+        ->excludes(directory)
         ->check(number_from(0));
     app->add_option("--fixes", verb->fixes,
                     "Number of suggested fixes to try, one rerun each; 0 disables all reruns [3]")
@@ -453,7 +491,8 @@ void add_crash_run(CLI::App& program, Chosen& chosen) {
                         "names. The file and workload must be as in the original run")
             ->check(not_empty())
             ->type_name("LINE");
-    auto* image = app->add_option("--image", verb->replayed_file, "Output file for --replay")
+    auto* image = app->add_option("--image", verb->replayed_file,
+                                  "Output file, or new directory, for --replay")
                       ->type_name("FILE");
     replay->needs(image);
     image->needs(replay);
@@ -462,8 +501,8 @@ void add_crash_run(CLI::App& program, Chosen& chosen) {
         ->type_name("WORKLOAD");
     run_when_chosen(*app, chosen, [verb] {
         // The workload may go elsewhere.
-        for (std::string* path :
-             {&verb->file, &verb->image_folder, &verb->page_folder, &verb->replayed_file})
+        for (std::string* path : {&verb->file, &verb->directory, &verb->image_folder,
+                                  &verb->page_folder, &verb->replayed_file})
             if (!path->empty()) *path = std::filesystem::absolute(*path).string();
         return crash_run(*verb);
     });

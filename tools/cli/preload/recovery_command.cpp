@@ -17,6 +17,7 @@
 #include <fstream>
 
 #include "cinnabar/crash.hpp"
+#include "command_verdict.hpp"
 #include "crashkit/crash/unavailable.hpp"
 #include "crashkit/explain/violation.hpp"
 #include "notes.hpp"
@@ -25,8 +26,6 @@
 namespace cinnabar::tool {
 
 namespace {
-
-constexpr size_t kSaidMax = 4096;  // of a command's output
 
 // A command may signal its whole group ("kill 0"), of which this process is one: not while it
 // lives.
@@ -89,18 +88,6 @@ void leave(const char* name, const std::string& text) {
     std::ofstream(note(name), std::ios::binary) << text;
 }
 
-// What it says beside a verdict other than 1 may differ from run to run, and is no part of what is
-// compared.
-std::string said_beside(const std::string& before) {
-    const std::string text = text_of_file(note(kSaid)).value_or("");
-    return text.empty() ? "" : before + text;
-}
-
-std::string signal_text(int number, const std::string& said) {
-    leave(kSaid, said);
-    return "signal " + std::to_string(number) + " (" + ::strsignal(number) + ")";
-}
-
 // Leaves a note once a command has opened its image while this lives.
 class OpenedNote {
   public:
@@ -157,13 +144,9 @@ std::string run_recovery_command(const std::string& image, const std::string& ac
     int status = 0;
     if (::waitpid(child, &status, 0) != child)
         throw crash::Unavailable("cannot wait for the recovery command");
-    if (WIFSIGNALED(status)) return signal_text(WTERMSIG(status), text);
-    const int code = WEXITSTATUS(status);
-    // As the shell says it; but for -1, with which programs end.
-    if (code > 128 && code <= 128 + SIGRTMAX) return signal_text(code - 128, text);
-    if (code != 0) leave(kSaid, text);
-    const bool told = code == 1 || code == 126 || code == 127;
-    return "exit " + std::to_string(code) + (told && !text.empty() ? ": " + text : "");
+    if (status != 0) leave(kSaid, text);
+    return text_of_end(WIFSIGNALED(status),
+                       WIFSIGNALED(status) ? WTERMSIG(status) : WEXITSTATUS(status), text);
 }
 
 uint64_t bytes_of_file(const std::string& path) {
@@ -173,21 +156,8 @@ uint64_t bytes_of_file(const std::string& path) {
 
 std::string verdict_on(std::string_view end, const std::string& acknowledged,
                        uint64_t memory_bytes) {
-    if (end == "exit 0") return {};
-    if (end.starts_with("exit 1: ")) return std::string(end.substr(8));
-    if (end == "exit 1") return "the recovery command reported a violation without any output";
-    if (end == "exit 2") {
-        if (bytes_of_file(acknowledged) == 0) return {};
-        return "the recovery command rejected the image although data was already acknowledged" +
-               said_beside(": ");
-    }
-    for (const std::string_view code : {"exit 126", "exit 127"})  // the shell's own
-        if (end.starts_with(code))
-            return "the recovery command cannot be run" + std::string(end.substr(code.size()));
-    const std::string memory = end.starts_with("signal")
-                                   ? ", with " + size_text(memory_bytes) + " of memory (--memory)"
-                                   : "";
-    return "the recovery command ended with " + std::string(end) + memory + said_beside(": ");
+    return verdict_on_end(end, text_of_file(note(kSaid)).value_or(""),
+                          bytes_of_file(acknowledged) > 0, memory_bytes);
 }
 
 }  // namespace cinnabar::tool

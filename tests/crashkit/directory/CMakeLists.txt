@@ -1,0 +1,25 @@
+# Crash tests of directories.
+if(NOT TARGET cinnabar_crash_directory)
+    return()
+endif()
+
+if(TARGET cinnabar_program AND NOT CINNABAR_SANITIZE)
+    find_package(Python3 REQUIRED COMPONENTS Interpreter)
+    find_library(CINNABAR_LEVELDB leveldb REQUIRED)
+    pkg_check_modules(LMDB REQUIRED IMPORTED_TARGET lmdb)
+    add_executable(stores stores.cpp)
+    target_link_libraries(stores PRIVATE ${CINNABAR_LEVELDB} PkgConfig::LMDB cinnabar_flags)
+    add_executable(static_writer static_writer.cpp)
+    target_link_libraries(static_writer PRIVATE -static Threads::Threads cinnabar_flags)
+    add_executable(without_call without_call.cpp)
+    target_link_libraries(without_call PRIVATE PkgConfig::SECCOMP cinnabar_flags)
+    set(programs "CINNABAR_PROGRAM=$<TARGET_FILE:cinnabar_program>" "STORES=$<TARGET_FILE:stores>"
+                 "STATIC_WRITER=$<TARGET_FILE:static_writer>"
+                 "WITHOUT_CALL=$<TARGET_FILE:without_call>")
+    foreach(part real_programs command)
+        add_test(NAME directory.${part}
+                 COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/${part}_test.py)
+        set_tests_properties(directory.${part} PROPERTIES LABELS crash TIMEOUT 600
+                             COST ${cost_long} ENVIRONMENT "${programs}")
+    endforeach()
+endif()

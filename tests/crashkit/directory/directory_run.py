@@ -1,0 +1,57 @@
+"""What the tests of cinnabar crash run --dir have in common."""
+import json
+import os
+import subprocess
+import tempfile
+import unittest
+from pathlib import Path
+
+PROGRAM = os.environ["CINNABAR_PROGRAM"]
+OK, USAGE, IO, REFUSED, VIOLATION = 0, 1, 2, 7, 8
+FULL = bool(os.environ.get("CINNABAR_TEST_FULL"))
+
+# Each fileN holds "old" or "new", and "new" once its name has been printed.
+CHECK_REPLACED = """f() { for x in "$1"/file?; do case $(cat "$x") in old|new) ;;
+    *) echo "a file is neither old nor new"; exit 1;; esac; done
+    while read -r x; do [ "$(cat "$1/$x")" = new ] || { echo "a file is old"; exit 1; }; done; }; f"""
+
+
+class DirectoryRun(unittest.TestCase):
+    def setUp(self):
+        temporary = tempfile.TemporaryDirectory(prefix="cinnabar-crash-dir.")
+        self.addCleanup(temporary.cleanup)
+        self.top = Path(temporary.name).resolve()
+        self.db, self.images = self.top / "db", self.top / "images"
+        self.db.mkdir()
+        self.images.mkdir()
+
+    def words(self, workload, check, *options):
+        if isinstance(workload, str):
+            workload = ["sh", "-ec", workload]
+        return [PROGRAM, "crash", "run", "--dir", "db", "--image-dir", "images", "--json",
+                "report.json", "--recover-cmd", check, *options, "--", *workload]
+
+    def crash(self, code, workload, check, *options, prefix=(), **how):
+        """The default seed of the search is 1."""
+        done = subprocess.run([*prefix, *self.words(workload, check, *options)], cwd=self.top,
+                              capture_output=True, text=True, timeout=280, **how)
+        self.assertEqual(done.returncode, code, done.stdout + done.stderr)
+        self.assertEqual(self.processes(), [])
+        return done.stdout + done.stderr
+
+    def report(self):
+        return json.loads((self.top / "report.json").read_text())
+
+    def processes(self):
+        """Those that run in this test's directory."""
+        found = []
+        for link in Path("/proc").glob("[0-9]*/cwd"):
+            try:
+                if link.readlink().is_relative_to(self.top):
+                    found.append(link.parent.name)
+            except OSError:
+                pass
+        return found
+
+    def shell(self, command):
+        subprocess.run(["sh", "-ec", command], cwd=self.top, check=True, stdout=subprocess.DEVNULL)

@@ -1,0 +1,117 @@
+"""cinnabar crash run --dir on Debian's SQLite, LevelDB, git and LMDB, and on a static program.
+
+With CINNABAR_TEST_FULL all options are the defaults. Otherwise a search that must find nothing is
+shortened. Each test prints the time of its verdict.
+"""
+import os
+import sys
+import time
+import unittest
+
+from directory_run import CHECK_REPLACED, FULL, OK, VIOLATION, DirectoryRun
+
+STORES, STATIC_WRITER = os.environ["STORES"], os.environ["STATIC_WRITER"]
+
+CHECK_SQLITE = """f() { n=$(wc -l); said=$(sqlite3 "$1/db" "pragma integrity_check;
+    select count(*) >= $n from t" 2>&1 | tr '\\n' ' ')
+    [ "$said" = "ok 0 " ] && said="an acknowledged commit is lost"
+    [ "$said" = "ok 1 " ] || { echo "$said"; exit 1; }; }; f"""
+
+
+class RealPrograms(DirectoryRun):
+    def verdict(self, code, workload, check, *options, **how):
+        if code == OK and not FULL:
+            options += ("--seconds", "1")
+        begin = time.monotonic()
+        text = self.crash(code, workload, check, *options, **how)
+        report = self.report()
+        print(f"{self.id().split('.')[-1]}: {time.monotonic() - begin:.1f} s, "
+              f"{report['crash_points']} crash points, {report['images_distinct']} images, "
+              f"{len(report['violations'])} violations", file=sys.stderr)
+        if code == OK:
+            self.assertEqual(report["remarks"], [])
+            self.assertGreater(report["images_distinct"], report["crash_points"])
+        return text
+
+    def sqlite(self, code, journal, synchronous):
+        self.shell(f"sqlite3 db/db 'pragma journal_mode={journal}; create table t(x)'")
+        script = f"pragma synchronous={synchronous};\n" + "".join(
+            f"insert into t values({row});\nselect 'commit {row}';\n" for row in (1, 2))
+        return self.verdict(code, ["sqlite3", "db/db"], CHECK_SQLITE, input=script)
+
+    def test_sqlite_full_loses_a_commit(self):
+        self.sqlite(VIOLATION, "delete", "full")
+        first = self.report()["violations"][0]
+        self.assertEqual(first["what"], "an acknowledged commit is lost")
+        self.assertRegex(first["lost"], r"^unlink of 'db-journal' \(call \d+\)$")
+        self.assertIn("must be durable before 'commit 1' is printed", first["order"])
+        self.assertIn("with an fsync of 'db/' after unlinking 'db-journal' no violation is found",
+                      first["fix"])
+
+    def test_sqlite_extra_is_clean(self):
+        self.sqlite(OK, "delete", "extra")
+
+    def test_sqlite_wal_is_clean(self):
+        self.sqlite(OK, "wal", "full")
+
+    def test_leveldb_loses_puts_before_a_synced_one(self):
+        self.shell(f"{STORES} leveldb create - db")
+        self.verdict(VIOLATION, [STORES, "leveldb", "write", "-", "db"], f"{STORES} leveldb check -")
+        self.assertTrue(any("the synced put survives" in one["what"] and ".log' (call" in one["lost"]
+                            for one in self.report()["violations"]), self.report())
+
+    def test_git_commit_fails_fsck(self):
+        git = "git -C db -c user.name=test -c user.email=test@example.org"
+        self.shell(f"git init -q db; echo 1 > db/a; {git} add a; {git} commit -qm one; "
+                   f"echo 2 > db/a; {git} add a")
+        environment = {**os.environ, "GIT_CONFIG_GLOBAL": os.devnull}
+        self.verdict(VIOLATION, f"{git} commit -qm two",
+                     'f() { git -C "$1" fsck --no-dangling || exit 1; }; f', env=environment)
+        self.assertTrue(any("'.git/objects/" in one["lost"] for one in self.report()["violations"]),
+                        self.report())
+
+    def lmdb(self, code, flag):
+        self.shell(f"{STORES} lmdb create {flag} db")
+        return self.verdict(code, [STORES, "lmdb", "write", flag, "db"],
+                            f"{STORES} lmdb check {flag}")
+
+    def test_lmdb_is_clean(self):
+        self.lmdb(OK, "-")
+
+    def test_lmdb_writemap_is_clean(self):
+        self.lmdb(OK, "writemap")
+
+    def test_lmdb_nosync_is_found(self):
+        self.assertIn("write to 'data.mdb'", self.lmdb(VIOLATION, "nosync"))
+
+    def replace(self, code, sync, *options):
+        self.shell("printf old > db/file0")
+        return self.verdict(code, f"cd db; printf new > tmp; {sync}; mv tmp file0; sync .; "
+                            "echo file0", CHECK_REPLACED, *options)
+
+    def test_rename_with_fsync_is_clean(self):
+        self.replace(OK, "sync tmp")
+
+    def test_rename_without_fsync_is_found(self):
+        text = self.replace(VIOLATION, "true")
+        self.assertIn("order: write to 'tmp' (call 2) must be durable before rename of 'tmp' to "
+                      "'file0' (call 3)\n", text)
+        self.assertIn("with an fsync of 'tmp' after writing it no violation is found", text)
+
+    def test_rename_without_fsync_is_clean_on_ext4(self):
+        self.replace(OK, "true", "--model", "ext4")
+
+    def static(self, code, threads, sync):
+        self.shell("; ".join(f"printf old > db/file{number}" for number in range(threads)))
+        return self.verdict(code, [STATIC_WRITER, str(threads), sync, "db"], CHECK_REPLACED)
+
+    def test_static_program_is_traced(self):
+        self.assertIn("write to 'file0.tmp'", self.static(VIOLATION, 1, "nosync"))
+
+    def test_threads_are_traced(self):
+        self.static(OK, 4, "fsync")
+        self.assertRegex(self.static(VIOLATION, 4, "nosync"), r"write to 'file\d.tmp'")
+
+
+if __name__ == "__main__":
+    unittest.main()

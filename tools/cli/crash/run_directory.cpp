@@ -1,0 +1,123 @@
+#include "run_directory.hpp"
+
+#ifdef CINNABAR_WITH_CRASH_DIRECTORY
+
+#include <sys/mman.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <chrono>
+
+#include "crashkit/crash/printable.hpp"
+#include "crashkit/directory/failures.hpp"
+#include "crashkit/directory/subject.hpp"
+#include "force/force_bench.hpp"
+#include "interruption.hpp"
+#include "preload/command_verdict.hpp"
+
+namespace cinnabar::tool {
+
+namespace {
+
+namespace directory = crash::directory;
+
+class CommandSubject final : public directory::Subject {
+  public:
+    explicit CommandSubject(const RunRequest& request) : request_(request) {}
+
+    int work(int output) override {
+        ::dup2(output, STDOUT_FILENO);
+        execute(request_.workload);
+    }
+
+    int recover(const std::string& image, std::string_view printed, int output) override {
+        const int input = ::memfd_create("cinnabar-acknowledged", MFD_CLOEXEC);
+        ::dup2(output, STDOUT_FILENO);
+        ::dup2(output, STDERR_FILENO);
+        directory::write_all(input, printed);
+        if (::lseek(input, 0, SEEK_SET) != 0 || ::dup2(input, STDIN_FILENO) < 0) return 126;
+        execute({"/bin/sh", "-c", request_.recover_command + " \"$1\"", "sh", image});
+    }
+
+    bool recovery_reads_output() const override { return true; }
+
+    directory::Verdict judge(directory::Ending ending, const std::string& said,
+                             std::string_view printed) override {
+        std::string text = said.substr(0, kSaidMax);
+        while (text.ends_with('\n')) text.pop_back();
+        const bool is_signal = ending.kind == directory::Ending::Kind::signalled;
+        const std::string what = verdict_on_end(text_of_end(is_signal, ending.number, text), text,
+                                                !printed.empty(), request_.memory_bytes);
+        if (what.starts_with(kCannotBeRun))
+            throw directory::Failed(Errc::invalid_argument,
+                                    "--recover-cmd '" + request_.recover_command + "': " + what);
+        return {crash::ViolationKind::wrong, what};
+    }
+
+    directory::OutputLine meaning_of(std::string_view line) const override {
+        constexpr size_t bytes_max = 400;
+        const std::string text = crash::printable(line.substr(0, bytes_max));
+        return {sim::Trace::Kind::print, text, "'" + text + "' is printed, and so acknowledged"};
+    }
+
+    void complete(std::string_view, crash::Report&) const override {}
+
+    std::string replay_text(const std::string& token, size_t index) const override {
+        return request_.command_of(token, index);
+    }
+
+  private:
+    const RunRequest& request_;
+};
+
+}  // namespace
+
+Result<crash::Report> test_directory(const RunRequest& request) {
+    bench::TerminalProgress progress;
+    const crash::DirectoryOptions options{
+        .model = request.model == "ext4" ? crash::FileModel::ext4 : crash::FileModel::posix,
+        .sector_bytes = request.sector_bytes,
+        .search_time_max = duration_of(request.seconds),
+        .workload_time_max = duration_of(request.workload_seconds),
+        .bytes_max = request.directory_bytes,
+        .search = {.seed = request.seed,
+                   .images_per_crash_point_max = request.images,
+                   .random_images = request.random_images,
+                   .recovery_time_max = std::chrono::milliseconds(
+                       std::min<uint64_t>(request.milliseconds, INT64_MAX)),
+                   .recovery_memory_bytes_max = request.memory_bytes,
+                   .violations_max = request.violations,
+                   .fixes_max = request.fixes,
+                   .image_folder = request.image_folder,
+                   .page_folder = request.page_folder},
+        .on_progress = [&](const std::string& text) {
+            progress.by_now(text);
+            return !Interruption::has_come();
+        }};
+    CommandSubject subject(request);
+    return directory::run_subject(request.directory, subject, options);
+}
+
+Result<void> replay_directory(const RunRequest& request) {
+    return crash::restore_directory(request.image_folder, request.replay, request.replayed_file);
+}
+
+}  // namespace cinnabar::tool
+
+#else
+
+namespace cinnabar::tool {
+
+Result<crash::Report> test_directory(const RunRequest&) {
+    return fail(Errc::not_found,
+                "--dir: this program was built without libseccomp; install libseccomp-dev and "
+                "build it again");
+}
+
+Result<void> replay_directory(const RunRequest& request) {
+    return fail(test_directory(request).error());
+}
+
+}  // namespace cinnabar::tool
+
+#endif
