@@ -74,10 +74,13 @@ void CrashPoint::make_lines() {
     }
 }
 
-sim::PendingLines CrashPoint::metadata_lines() const {
+sim::PendingLines CrashPoint::metadata_lines(bool with_sizes) const {
     sim::PendingLines metadata;
-    for (const auto& line : lines_)
-        if (line.second.units.front().kind == sim::Unit::Kind::word) metadata.insert(line);
+    for (const auto& line : lines_) {
+        const Change::Kind kind = timeline_.recording().changes[line.second.units[0].sequence].kind;
+        if (kind == Change::Kind::naming || (with_sizes && kind != Change::Kind::sector))
+            metadata.insert(line);
+    }
     return metadata;
 }
 
@@ -87,6 +90,20 @@ std::vector<bool> CrashPoint::survivors() const {
         chosen[at] = image_.line(words_[at].line).at(words_[at].word) > pending_[at];
     timeline_.enforce_order(pending_, chosen);
     return chosen;
+}
+
+bool CrashPoint::loses(size_t change) const {
+    const auto at = std::ranges::lower_bound(pending_, change);
+    return at != pending_.end() && *at == change &&
+           !survivors()[static_cast<size_t>(at - pending_.begin())];
+}
+
+void CrashPoint::deselect_dependents() {
+    const std::vector<bool> survives = survivors();
+    for (size_t at = 0; at < pending_.size(); ++at)
+        if (!survives[at] &&
+            timeline_.recording().changes[pending_[at]].kind == Change::Kind::naming)
+            image_.put(words_[at].line, {});
 }
 
 DirectoryState CrashPoint::state() const {

@@ -29,8 +29,8 @@ class CrashPoint {
 
     Time time() const { return time_; }
     const sim::PendingLines& lines() const { return lines_; }
-    // The lines of sizes and directory operations alone.
-    sim::PendingLines metadata_lines() const;
+    // Only the lines of directory operations, or those of sizes too.
+    sim::PendingLines metadata_lines(bool with_sizes) const;
     // The image in which everything survives.
     std::span<const std::byte> newest() const { return newest_; }
     sim::Image& image() { return image_; }
@@ -39,6 +39,10 @@ class CrashPoint {
     const std::vector<uint32_t>& pending() const { return pending_; }
     std::vector<bool> survivors() const;
     DirectoryState state() const;
+    bool loses(size_t change) const;
+    // Deselects the directory operations that are lost only because an earlier one is. The state
+    // stays the same, and a reduction can then blame the later operation alone.
+    void deselect_dependents();
 
     // The index of the change that a store has written into this word.
     static size_t change_in(const sim::Unit& unit, size_t word) { return unit.value[word] - 1; }

@@ -103,7 +103,10 @@ void DirectoryImage::install(DirectoryState state) {
     // put in the place of a directory.
     std::set<std::string> missing;
     for (const std::string& path : std::exchange(spoiled_, {})) {
-        if (!path.empty() && !placed_.contains(parent_of(path))) continue;
+        const auto parent = placed_.find(parent_of(path));
+        if (!path.empty() && (parent == placed_.end() ||
+                              recording_.nodes[parent->second].kind != Node::Kind::directory))
+            continue;
         erase(path, false);
         missing.insert(path);
     }

@@ -29,13 +29,13 @@ void limit_recovery(uint64_t bytes_max) {
 
 }  // namespace
 
-Verdict Recoveries::judge(const DirectoryState& state, std::string_view printed) {
+Verdict Recoveries::judge(const DirectoryState& state, std::string_view printed, bool confirms) {
     Known& known =
         known_[{state.hash(),
                 subject_.recovery_reads_output() ? std::hash<std::string_view>()(printed) : 0}];
     if (known.first == nullptr) known.first = recover(state, printed);
     Verdict verdict = verdict_on(*known.first, printed);
-    if (verdict.what.empty()) return verdict;
+    if (verdict.what.empty() || !confirms) return verdict;
     if (known.second == nullptr) known.second = recover(state, printed);
     if (known.second == known.first || !verdict_on(*known.second, printed).what.empty())
         return verdict;

@@ -25,8 +25,8 @@ class Recoveries final : private Observer {
                const Options& options, const std::function<bool()>& goes_on)
         : tracer_(tracer), subject_(subject), image_(image), options_(options), goes_on_(goes_on) {}
 
-    // A failure is confirmed by a second recovery. Throws Failed and Stopped.
-    Verdict judge(const DirectoryState& state, std::string_view printed);
+    // With `confirms`, a failure is confirmed by a second recovery. Throws Failed and Stopped.
+    Verdict judge(const DirectoryState& state, std::string_view printed, bool confirms = false);
 
     uint64_t count() const { return count_; }
     bool has_opened_an_image() const { return has_opened_; }

@@ -19,8 +19,6 @@ namespace cinnabar::crash::directory {
 
 namespace {
 
-using namespace std::chrono_literals;
-
 class DirectoryRun {
   public:
     DirectoryRun(const Places& places, Subject& subject, const DirectoryOptions& options,
@@ -106,18 +104,13 @@ class DirectoryRun {
         Recoveries recoveries(tracer_, subject_, image, options_.search, goes_on_);
         find_operations();
         const Timeline timeline(recording_, options_.model);
-        const auto points = static_cast<int64_t>(timeline.crash_points().size());
-        const std::chrono::milliseconds time_max =
-            options_.search_time_max > 0ms
-                ? options_.search_time_max
-                : std::clamp<std::chrono::milliseconds>(points * 500ms, 5s, 30s);
         Search search(timeline, recoveries, subject_, options_.search,
                       checksum_of(recording_, options_.model));
         progress_ = [&] { return search.progress(); };
         std::optional<Remark> cut_short;
         bool is_complete = false;
         try {
-            search.run(time_max);
+            search.run(options_.search_time_max);
             is_complete = true;
         } catch (const Stopped&) {
         } catch (const Failed& failure) {
@@ -127,8 +120,7 @@ class DirectoryRun {
         report_ = search.report();
         report_.stopped = report_.stopped || !is_complete;
         if (cut_short) report_.remarks.push_back(*cut_short);
-        if (is_complete)
-            try_fixes(search, recoveries, std::max(time_max / 4, 2 * search.time_to_find()));
+        if (is_complete) try_fixes(search, recoveries);
         report_.operations = recording_.operations.size();
         report_.recoveries = recoveries.count();
         add_remarks(recoveries);
@@ -136,14 +128,13 @@ class DirectoryRun {
     }
 
     // A fix is tried on the recording, so the workload does not run again.
-    void try_fixes(const Search& search, Recoveries& recoveries,
-                   std::chrono::milliseconds time_max) {
+    void try_fixes(const Search& search, Recoveries& recoveries) {
         std::map<size_t, explain::Fix> fixes;
         std::map<std::string, std::vector<Sync>> syncs;
         for (size_t index = 0; index < search.found().size(); ++index) {
-            const auto change = search.found()[index].change_to_sync;
-            if (!change) continue;
-            SyncFix fix = fix_for(recording_, *change);
+            const Search::Found& found = search.found()[index];
+            if (!found.has_fix) continue;
+            SyncFix fix = fix_for(recording_, found.lost_change.value());
             fixes[index] = {.where = fix.text, .text = fix.text};
             syncs[fix.text] = std::move(fix.syncs);
         }
@@ -153,7 +144,7 @@ class DirectoryRun {
             const Timeline timeline(recording_, options_.model, syncs.at(fix.text));
             Search again(timeline, recoveries, subject_, without_pages, 0);
             progress_ = [&] { return "with a fix, " + again.progress(); };
-            again.run(time_max);
+            again.run(search.time_for_a_fix());
             const Report left = again.report();
             return explain::Tried{.left = left.violations,
                                   .same_lines = UINT64_MAX,

@@ -17,6 +17,7 @@ namespace cinnabar::crash::directory {
 namespace {
 
 constexpr uint64_t kImagesInSecondRound = 8;
+constexpr std::chrono::milliseconds kShortestByDefault(5'000), kLongestByDefault(30'000);
 constexpr size_t kPromisesMax = 16;  // So many of the last acknowledgements can be named.
 
 void put_extreme(CrashPoint& point, bool all_survives) {
@@ -37,11 +38,14 @@ Search::Search(const Timeline& timeline, Recoveries& recoveries, const Subject& 
       begin_(Clock::now()) {}
 
 void Search::run(std::chrono::milliseconds time_max) {
-    time_max_ = time_max;
+    time_max_ = time_max.count() > 0 ? time_max : kLongestByDefault;
     round_ = 1;
     for (done_in_round_ = 0; done_in_round_ < points_.size() && !has_ended(); ++done_in_round_)
         try_extremes(done_in_round_);
     has_stopped_ = has_stopped_ || done_in_round_ < points_.size();
+    if (time_max.count() == 0)
+        time_max_ =
+            std::clamp(10 * (since(begin_) - explaining_), kShortestByDefault, kLongestByDefault);
     deepening_since_ = Clock::now();
 
     // A round that the time cuts short must not favour the start of the workload.
@@ -62,11 +66,12 @@ std::chrono::milliseconds Search::since(Clock::time_point begin) const {
     return std::chrono::duration_cast<std::chrono::milliseconds>(Clock::now() - begin);
 }
 
-// Without a violation, the first round is never cut short.
+// Without a violation, the first round is never cut short. Reductions have time of their own.
 bool Search::has_ended() {
     has_stopped_ = has_stopped_ || failing_ >= options_.violations_max || hung_ >= kHungImagesMax;
     if (has_stopped_) return true;
-    if (!found_.empty() && since(begin_) > time_max_) return true;
+    if (!found_.empty())
+        return since(begin_) - explaining_ > time_max_ || explaining_ > 2 * time_max_;
     return deepening_since_ && since(*deepening_since_) > time_max_;
 }
 
@@ -79,8 +84,8 @@ void Search::try_extremes(size_t index) {
     visit(index, point);
 }
 
-// Sizes and names are explored first, with all data surviving. They are few, so a sample of all
-// lines would seldom include them.
+// Names are explored first, with everything else surviving, and then names and sizes. They are few,
+// so a sample of all lines would seldom include them.
 void Search::deepen(size_t index, uint64_t images_max) {
     Point& known = points_[index];
     if (known.is_exhausted || known.tried.size() >= options_.images_per_crash_point_max) return;
@@ -94,9 +99,14 @@ void Search::deepen(size_t index, uint64_t images_max) {
         return sim::explore(point.newest(), lines, point.image(), levels,
                             [&] { return visit(index, point); });
     };
-    const sim::PendingLines metadata = point.metadata_lines();
     sim::Explored explored;
-    if (!metadata.empty() && metadata.size() < point.lines().size()) explored = explore(metadata);
+    size_t lines_before = 0;
+    for (const bool with_sizes : {false, true}) {
+        const sim::PendingLines lines = point.metadata_lines(with_sizes);
+        if (!explored.stopped && lines.size() > lines_before && lines.size() < point.lines().size())
+            explored.add(explore(lines));
+        lines_before = lines.size();
+    }
     if (!explored.stopped) explored.add(explore(point.lines()));
     known.is_exhausted = !explored.stopped && explored.cut_short == 0;
 }
@@ -113,48 +123,56 @@ bool Search::visit(size_t index, CrashPoint& point) {
     if (judged_.contains({state.hash(), printed.size()})) {
         ++repeated_;
     } else {
-        const Verdict verdict = recoveries_.judge(state, printed);
+        const Verdict verdict = recoveries_.judge(state, printed, true);
         judged_.emplace(state.hash(), printed.size());
         if (!verdict.what.empty()) add_failure(index, point, verdict);
     }
     return !has_ended() && tried.size() < options_.images_per_crash_point_max;
 }
 
+// A reduction takes hundreds of recoveries. It is skipped for an image that fails like a known
+// violation, unless it comes earlier or lacks that violation's cause.
 void Search::add_failure(size_t index, CrashPoint& point, const Verdict& verdict) {
     ++failing_;
     hung_ += verdict.kind == ViolationKind::hung ? 1 : 0;
-    if (const auto known = found_at_.find({index, verdict.what}); known != found_at_.end()) {
-        ++found_[known->second].violation.images;
-        return;
-    }
-    explain::Lines shown;
-    for (const auto& [line, stores] : point.lines()) shown[line] = point.image().line(line);
-    const std::chrono::milliseconds time_to_find = since(begin_);
-    Violation violation = unexplained(index, verdict);
-    const explain::Finding finding = explain::explain(failure_of(point, verdict.kind), violation);
-    Found one{std::move(violation), point.state(), {}, {}, {}};
-    if (finding.fix) one.change_to_sync = finding.lost_store->sequence;
-
-    auto same = std::ranges::find_if(found_, [&](const Found& other) {
-        return explain::is_same_cause(other.violation, one.violation);
+    auto same = std::ranges::find_if(found_, [&](const Found& known) {
+        return known.violation.kind == verdict.kind && *known.crash_points.begin() <= index &&
+               explain::differ_in_data_alone(known.violation.what, verdict.what) &&
+               (!known.lost_change || point.loses(*known.lost_change));
     });
-    const bool is_new = same == found_.end();
-    if (!options_.page_folder.empty() && (is_new || index < *same->crash_points.begin()))
-        one.page = page_content(timeline_, point, finding, subject_);
-    if (is_new) {
-        time_to_find_ = time_to_find;
-        same = found_.insert(same, std::move(one));
-    } else if (index < *same->crash_points.begin()) {
-        one.violation.images += same->violation.images;
-        one.crash_points = std::move(same->crash_points);
-        *same = std::move(one);
-    } else {
-        ++same->violation.images;
+    if (same == found_.end()) {
+        const std::chrono::milliseconds searched = since(begin_) - explaining_;
+        Found one = explained(index, point, verdict);
+        explaining_ = since(begin_) - searched;
+        same = std::ranges::find_if(found_, [&](const Found& known) {
+            return explain::is_same_cause(known.violation, one.violation);
+        });
+        if (same == found_.end()) {
+            time_to_find_ = searched;
+            same = found_.insert(same, std::move(one));
+        } else if (index < *same->crash_points.begin()) {
+            one.violation.images = same->violation.images;
+            one.crash_points = std::move(same->crash_points);
+            *same = std::move(one);
+        }
     }
+    ++same->violation.images;
     same->crash_points.insert(index);
     same->violation.crash_points = same->crash_points.size();
-    found_at_[{index, verdict.what}] = static_cast<size_t>(same - found_.begin());
+}
+
+// The explorer's image is the same afterwards.
+Search::Found Search::explained(size_t index, CrashPoint& point, const Verdict& verdict) {
+    explain::Lines shown;
+    for (const auto& [line, stores] : point.lines()) shown[line] = point.image().line(line);
+    point.deselect_dependents();
+    Violation violation = unexplained(index, verdict);
+    const explain::Finding finding = explain::explain(failure_of(point, verdict.kind), violation);
+    Found one{std::move(violation), point.state(), {}, finding.fix.has_value(), {}, {}};
+    if (finding.lost_store) one.lost_change = finding.lost_store->sequence;
+    if (!options_.page_folder.empty()) one.page = page_content(timeline_, point, finding, subject_);
     for (const auto& [line, value] : shown) point.image().put(line, value);
+    return one;
 }
 
 Violation Search::unexplained(size_t index, const Verdict& verdict) const {
@@ -162,6 +180,7 @@ Violation Search::unexplained(size_t index, const Verdict& verdict) const {
     Violation violation;
     violation.kind = verdict.kind;
     violation.what = verdict.what;
+    violation.images = 0;
     violation.crash_point = index + 1;
     violation.where = text_of_time(recording_, time);
     violation.operations = static_cast<uint64_t>(

@@ -3,10 +3,9 @@
 // until all levels of the explorer are exhausted or the time is over.
 #pragma once
 
+#include <algorithm>
 #include <chrono>
 #include <cstdint>
-#include <functional>
-#include <map>
 #include <optional>
 #include <set>
 #include <string>
@@ -27,7 +26,8 @@ class Search {
     struct Found {
         Violation violation;
         DirectoryState state;
-        std::optional<size_t> change_to_sync;
+        std::optional<size_t> lost_change;
+        bool has_fix = false;  // A sync of that change may help.
         std::optional<PageContent> page;
         std::set<size_t> crash_points;
     };
@@ -36,14 +36,16 @@ class Search {
     Search(const Timeline& timeline, Recoveries& recoveries, const Subject& subject,
            const Options& options, uint32_t workload);
 
-    // If it throws, what it has found until then remains.
+    // A time of zero selects the default. If it throws, what it has found until then remains.
     void run(std::chrono::milliseconds time_max);
 
     const std::vector<Found>& found() const { return found_; }
     Report report() const;
     std::string progress() const;
-    // How long it took to find the last new violation.
-    std::chrono::milliseconds time_to_find() const { return time_to_find_; }
+    // Enough time for a search with a fix to get further than this one needed.
+    std::chrono::milliseconds time_for_a_fix() const {
+        return std::max({time_max_ / 4, 2 * time_to_find_, std::chrono::milliseconds(1)});
+    }
 
   private:
     using Clock = std::chrono::steady_clock;
@@ -61,6 +63,7 @@ class Search {
 
     std::string_view printed_at(const CrashPoint& point) const;
     void add_failure(size_t index, CrashPoint& point, const Verdict& verdict);
+    Found explained(size_t index, CrashPoint& point, const Verdict& verdict);
     explain::Failure failure_of(CrashPoint& point, ViolationKind kind);
     Violation unexplained(size_t index, const Verdict& verdict) const;
     std::optional<std::string> broken_promise(CrashPoint& point);
@@ -75,7 +78,6 @@ class Search {
     std::vector<Point> points_;
     std::set<std::pair<uint64_t, uint64_t>> judged_;  // states, and the length of the output
     std::vector<Found> found_;
-    std::map<std::pair<size_t, std::string>, size_t> found_at_;  // by crash point and message
     uint64_t repeated_ = 0;
     uint64_t failing_ = 0;
     uint64_t hung_ = 0;
@@ -85,6 +87,7 @@ class Search {
     Clock::time_point begin_;
     std::optional<Clock::time_point> deepening_since_;
     std::chrono::milliseconds time_max_{0};
+    std::chrono::milliseconds explaining_{0};
     std::chrono::milliseconds time_to_find_{0};
 };
 

@@ -32,7 +32,7 @@ struct DirectoryOptions {
     // The unit that a disk writes atomically: a power of two from 8 to 65536.
     uint64_t sector_bytes = 512;
     // Every crash point is first tested with nothing and with everything surviving. Then the search
-    // deepens for this long. Zero means half a second for each crash point, from 5 to 30 seconds.
+    // deepens for this long. Zero means ten times as long as that took, from 5 to 30 seconds.
     std::chrono::milliseconds search_time_max{0};
     std::chrono::milliseconds workload_time_max{600'000};
     // The limit on the directory's initial data plus the recording, which are both held in memory.
