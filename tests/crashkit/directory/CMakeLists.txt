@@ -2,6 +2,8 @@
 if(NOT TARGET cinnabar_crash_directory)
     return()
 endif()
+cinnabar_test(directory SOURCES library_test.cpp model_test.cpp random_test.cpp
+              LIBRARIES crash_directory LABELS crash UNOPTIMISED)
 
 if(TARGET cinnabar_program AND NOT CINNABAR_SANITIZE)
     find_package(Python3 REQUIRED COMPONENTS Interpreter)

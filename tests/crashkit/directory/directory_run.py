@@ -8,7 +8,7 @@ from pathlib import Path
 
 PROGRAM = os.environ["CINNABAR_PROGRAM"]
 OK, USAGE, IO, REFUSED, VIOLATION = 0, 1, 2, 7, 8
-FULL = bool(os.environ.get("CINNABAR_TEST_FULL"))
+FULL = os.environ.get("CINNABAR_TEST_FULL") == "1"
 
 # Each fileN holds "old" or "new", and "new" once its name has been printed.
 CHECK_REPLACED = """f() { for x in "$1"/file?; do case $(cat "$x") in old|new) ;;
