@@ -21,6 +21,11 @@ if(TARGET example_crash_test)
              COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/crash_test_test
                      $<TARGET_FILE:example_crash_test>)
 endif()
+if(TARGET example_crash_directory)
+    add_test(NAME examples.crash_directory
+             COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/crash_directory_test
+                     $<TARGET_FILE:example_crash_directory>)
+endif()
 if(TARGET example_crash_test_hooked)
     target_compile_options(example_crash_test_hooked PRIVATE -g)    # The test runs addr2line.
     add_test(NAME examples.crash_test_hooked

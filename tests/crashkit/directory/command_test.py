@@ -7,6 +7,7 @@ import subprocess
 import sys
 import time
 import unittest
+from pathlib import Path
 
 from directory_run import CHECK_REPLACED, IO, OK, PROGRAM, REFUSED, USAGE, VIOLATION, DirectoryRun
 
@@ -18,6 +19,16 @@ class Command(DirectoryRun):
     def setUp(self):
         super().setUp()
         (self.db / "file0").write_text("old")
+
+    def test_the_example_of_the_manual(self):
+        manual = (Path(__file__).parents[3] / "engine/doc/CRASH_DIRECTORY.md").read_text()
+        commands = manual.split("<!-- command: sqlite -->\n```sh\n")[1].split("```")[0]
+        shown = manual.split("<!-- output: sqlite -->\n```text\n")[1].split("...\n")[0]
+        self.images.rmdir()
+        done = subprocess.run(commands.replace("cinnabar", PROGRAM), shell=True, cwd=self.top,
+                              capture_output=True, text=True)
+        self.assertEqual(done.returncode, VIOLATION, done.stderr)
+        self.assertEqual(done.stdout[:len(shown)], shown)
 
     def test_the_replay_line_rebuilds_the_image_without_the_workload(self):
         text = self.crash(VIOLATION, UNSYNCED, CHECK_REPLACED)

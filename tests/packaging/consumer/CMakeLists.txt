@@ -3,7 +3,7 @@ cmake_minimum_required(VERSION 3.25)
 project(consumer LANGUAGES CXX)
 set(WANTED "" CACHE STRING "Version of cinnabar to ask for")
 
-find_package(cinnabar ${WANTED} REQUIRED OPTIONAL_COMPONENTS ipc metrics postgres)
+find_package(cinnabar ${WANTED} REQUIRED OPTIONAL_COMPONENTS ipc metrics postgres crash_directory)
 add_executable(consumer main.cpp)
 target_link_libraries(consumer PRIVATE cinnabar::cinnabar)
 
@@ -20,6 +20,11 @@ endif()
 if(TARGET cinnabar::postgres)
     add_executable(postgres_consumer postgres.cpp)
     target_link_libraries(postgres_consumer PRIVATE cinnabar::postgres)
+endif()
+
+if(TARGET cinnabar::crash_directory)
+    add_executable(directory_consumer directory.cpp)
+    target_link_libraries(directory_consumer PRIVATE cinnabar::crash_directory)
 endif()
 
 # A crash test, with libpmem's functions taken over.
