@@ -16,7 +16,7 @@ namespace cinnabar::crash::directory {
 
 namespace {
 
-constexpr uint64_t kImagesInSecondRound = 8;
+constexpr uint64_t kImagesInThirdRound = 8;
 constexpr std::chrono::milliseconds kShortestByDefault(5'000), kLongestByDefault(30'000);
 constexpr size_t kPromisesMax = 16;  // So many of the last acknowledgements can be named.
 
@@ -39,10 +39,14 @@ Search::Search(const Timeline& timeline, Recoveries& recoveries, const Subject& 
 
 void Search::run(std::chrono::milliseconds time_max) {
     time_max_ = time_max.count() > 0 ? time_max : kLongestByDefault;
-    round_ = 1;
-    for (done_in_round_ = 0; done_in_round_ < points_.size() && !has_ended(); ++done_in_round_)
-        try_extremes(done_in_round_);
-    has_stopped_ = has_stopped_ || done_in_round_ < points_.size();
+    // Consecutive images differ little if the two extremes have separate rounds.
+    for (const bool all_survives : {false, true}) {
+        ++round_;
+        for (done_in_round_ = 0; done_in_round_ < points_.size() && !has_ended(); ++done_in_round_)
+            try_extreme(done_in_round_, all_survives);
+        has_stopped_ = has_stopped_ || done_in_round_ < points_.size();
+        if (options_.images_per_crash_point_max == 1) return;
+    }
     if (time_max.count() == 0)
         time_max_ =
             std::clamp(10 * (since(begin_) - explaining_), kShortestByDefault, kLongestByDefault);
@@ -53,7 +57,7 @@ void Search::run(std::chrono::milliseconds time_max) {
     std::iota(order.begin(), order.end(), size_t{0});
     std::shuffle(order.begin(), order.end(), std::mt19937_64(options_.seed));
     const uint64_t most = options_.images_per_crash_point_max;
-    for (uint64_t images = std::min(kImagesInSecondRound, most); !has_ended();
+    for (uint64_t images = std::min(kImagesInThirdRound, most); !has_ended();
          images = images > most / 4 ? most : images * 4) {
         ++round_;
         for (done_in_round_ = 0; done_in_round_ < order.size() && !has_ended(); ++done_in_round_)
@@ -66,7 +70,7 @@ std::chrono::milliseconds Search::since(Clock::time_point begin) const {
     return std::chrono::duration_cast<std::chrono::milliseconds>(Clock::now() - begin);
 }
 
-// Without a violation, the first round is never cut short. Reductions have time of their own.
+// Without a violation, the first two rounds are never cut short. Reductions have time of their own.
 bool Search::has_ended() {
     has_stopped_ = has_stopped_ || failing_ >= options_.violations_max || hung_ >= kHungImagesMax;
     if (has_stopped_) return true;
@@ -75,12 +79,15 @@ bool Search::has_ended() {
     return deepening_since_ && since(*deepening_since_) > time_max_;
 }
 
-void Search::try_extremes(size_t index) {
+void Search::try_extreme(size_t index, bool all_survives) {
+    Point& known = points_[index];
+    if (known.is_exhausted) return;
     CrashPoint point(timeline_, timeline_.crash_points()[index]);
-    points_[index].states_log10 = sim::states_log10(point.lines());
-    points_[index].is_exhausted = point.lines().empty();
-    if (!visit(index, point)) return;
-    put_extreme(point, true);
+    if (all_survives)
+        put_extreme(point, true);
+    else
+        known.states_log10 = sim::states_log10(point.lines());
+    known.is_exhausted = point.lines().empty();
     visit(index, point);
 }
 

@@ -1,4 +1,4 @@
-// Searches the crash points of one timeline. The first round tests every point with nothing and
+// Searches the crash points of one timeline. The first two rounds test every point with nothing and
 // with everything surviving. Each further round allows four times as many images for each point,
 // until all levels of the explorer are exhausted or the time is over.
 #pragma once
@@ -55,7 +55,7 @@ class Search {
         bool is_exhausted = false;
     };
 
-    void try_extremes(size_t index);
+    void try_extreme(size_t index, bool all_survives);
     void deepen(size_t index, uint64_t images_max);
     bool visit(size_t index, CrashPoint& point);
     bool has_ended();
