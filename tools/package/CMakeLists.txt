@@ -45,8 +45,8 @@ deb(PYTHON python3-cinnabar-log python "Python 3" "The package cinnabar_log.")
 
 set(CPACK_DEBIAN_DEV_PACKAGE_DEPENDS "libcinnabar0 (= ${PROJECT_VERSION}), libexpected-dev, \
 libpmem-dev, libpmemobj-dev, pkgconf | pkg-config")
-set(CPACK_DEBIAN_DEV_PACKAGE_SUGGESTS "libgrpc++-dev, libpq-dev, libprotobuf-dev, libssl-dev, \
-prometheus-cpp-dev, protobuf-compiler-grpc")
+set(CPACK_DEBIAN_DEV_PACKAGE_SUGGESTS "libgrpc++-dev, libpq-dev, libprotobuf-dev, \
+libseccomp-dev, libssl-dev, prometheus-cpp-dev, protobuf-compiler-grpc")
 math(EXPR next "${CINNABAR_PYTHON_MINOR} + 1")
 set(CPACK_DEBIAN_PYTHON_PACKAGE_DEPENDS
     "python3 (>= 3.${CINNABAR_PYTHON_MINOR}~), python3 (<< 3.${next})")

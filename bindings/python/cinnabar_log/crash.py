@@ -2,6 +2,7 @@
 
 A workload stores to a Region, flushes and fences. Your recovery is shown the images that a crash
 could leave, and gives a digest of each: text, a line for each record. An oracle judges that.
+run_directory does the same for code that writes ordinary files.
 
 Recoveries run in copies of this process, so they may crash or hang, and change no variable here.
 Other threads should be at rest meanwhile: a lock that one holds stays locked in the copies.
@@ -11,6 +12,7 @@ import dataclasses
 import json
 import mmap
 import os
+import pathlib
 import sys
 import traceback
 from collections.abc import Callable, Coroutine, Generator, Iterator
@@ -18,9 +20,10 @@ from typing import Any, Literal, NamedTuple, get_args
 
 from . import _native
 from ._common import Buffer, Closing, Path, choice, milliseconds
-from .errors import InvalidArgument
+from .errors import Error, InvalidArgument
 
 Domain = Literal["byte", "cache_line", "page"]
+FileModel = Literal["posix", "ext4"]
 ReadyOracle = Literal["prefix_of_appends", "acknowledged_subset", "atomic_records"]
 
 
@@ -114,6 +117,7 @@ class Report:
 
 Workload = Callable[[History], object]
 Recovery = Callable[[memoryview], str | bytes]
+DirectoryRecovery = Callable[[pathlib.Path], str | bytes]
 #: Of a digest and the operations so far: what is wrong, or None. It may also assert.
 Oracle = Callable[[str, list[Operation]], str | None]
 
@@ -128,37 +132,45 @@ def _decoded(text: bytes) -> str:
     return text.decode(errors="surrogateescape")
 
 
-@contextlib.contextmanager
-def _for_c(workload: Workload, recover: Recovery,
-           check: ReadyOracle | Oracle) -> Iterator[tuple[object, ...]]:
-    """What they raise is a violation; but Ctrl-C and its like end the run, and are raised."""
-    stops: list[BaseException] = []
+def _guarded(function: Callable[..., str | bytes],
+             stops: list[BaseException] | None = None) -> Callable[..., tuple[int, bytes]]:
+    """Turns an exception into a status and a text. `stops` collects Ctrl-C and its like."""
+    def call(*arguments: object) -> tuple[int, bytes]:
+        try:
+            return (-1, b"stopped") if stops else (0, _encoded(function(*arguments)))
+        except BaseException as raised:
+            if stops is not None and not isinstance(raised, Exception):
+                stops.append(raised)
+            last = traceback.extract_tb(raised.__traceback__)[-1]
+            return -1, _encoded(f"{raised!r} at {os.path.basename(last.filename)}:{last.lineno}")
+    return call
 
-    def guarded(function: Callable[..., str | bytes]) -> Callable[..., tuple[int, bytes]]:
-        def call(*arguments: object) -> tuple[int, bytes]:
-            try:
-                return (-1, b"stopped") if stops else (0, _encoded(function(*arguments)))
-            except BaseException as raised:
-                if not isinstance(raised, Exception) and function is not recover:
-                    stops.append(raised)
-                last = traceback.extract_tb(raised.__traceback__)[-1]
-                return -1, _encoded(
-                    f"{raised!r} at {os.path.basename(last.filename)}:{last.lineno}")
-        return call
 
-    def work(history: _native.Handle) -> str:
-        if isinstance(workload(History(history)), (Generator, Coroutine)):
-            raise TypeError("a workload must be a plain function: this one did not run")
-        return ""
+def _work(workload: Workload, history: History) -> str:
+    if isinstance(workload(history), (Generator, Coroutine)):
+        raise TypeError("a workload must be a plain function: this one did not run")
+    return ""
 
+
+def _oracle(check: ReadyOracle | Oracle, stops: list[BaseException] | None = None) -> object:
     def judge(digest: bytes, operations: list[tuple[bytes, bool]]) -> str:
         assert callable(check)
         wrong = check(_decoded(digest), [Operation(_decoded(w), a) for w, a in operations])
         return "" if wrong is None else wrong
 
+    if callable(check):
+        return _guarded(judge, stops)
+    return choice("check", check, get_args(ReadyOracle))
+
+
+@contextlib.contextmanager
+def _for_c(workload: Workload, recover: Recovery,
+           check: ReadyOracle | Oracle) -> Iterator[tuple[object, ...]]:
+    """What they raise is a violation; but Ctrl-C and its like end the run, and are raised."""
+    stops: list[BaseException] = []
     try:
-        yield (guarded(work), guarded(recover),
-               guarded(judge) if callable(check) else choice("check", check, get_args(ReadyOracle)))
+        yield (_guarded(lambda handle: _work(workload, History(handle)), stops), _guarded(recover),
+               _oracle(check, stops))
     finally:
         if stops:
             raise stops[0]
@@ -181,3 +193,74 @@ def image_of(region: Region, workload: Workload, recover: Recovery, replay: str)
     """The image that a violation's "replay" names, to recover it under a debugger."""
     with _for_c(workload, recover, "prefix_of_appends") as functions:
         return _native.crash_image(region._handle, functions, replay, region._size)
+
+
+class _DirectoryHistory(History):
+    """The history of a traced workload, which reports to the tracer."""
+
+    def __init__(self, begin: Callable[[bytes], int], acknowledge: Callable[[int], None]) -> None:
+        self._begin, self._acknowledge = begin, acknowledge
+
+    def begin(self, what: str) -> int:
+        return self._begin(_encoded(what))
+
+    def acknowledge(self, operation: int) -> None:
+        self._acknowledge(operation)
+
+
+def _flush_output() -> None:
+    """A forked process would repeat the buffered output that it inherits, and lose its own."""
+    for stream in sys.stdout, sys.stderr:
+        with contextlib.suppress(AttributeError, OSError, ValueError):
+            stream.flush()
+
+
+def _require_directory_tester() -> None:
+    if not hasattr(_native, "crash_run_directory"):
+        raise Error("this build of cinnabar_log has no directory crash tester; install libseccomp "
+                    "(Debian: libseccomp-dev) and build it again")
+
+
+def run_directory(directory: Path, workload: Workload, recover: DirectoryRecovery,
+                  check: ReadyOracle | Oracle = "prefix_of_appends", *, model: FileModel = "posix",
+                  sector_bytes: int = 512, seconds: float | None = None, seed: int = 1,
+                  images_per_crash_point_max: int = 1000, violations_max: int = 10,
+                  workload_time_max: float = 600, recovery_time_max: float = 10,
+                  image_folder: Path = "", page_folder: Path = "") -> Report:
+    """Tests code that keeps its state in ordinary files in `directory`.
+
+    The workload runs once, and its system calls are recorded. It may start threads and programs,
+    but only its own process may use the history. It must open its files itself. `recover` gets the
+    path of a crashed copy, which it may change, and returns a digest. The workload, the recovery
+    and the oracle run in forked processes, and an exception that they raise is a violation.
+
+    Every crash point is tested, and then the search deepens for `seconds` (by default 5 to 30).
+    The folders must exist outside `directory`. They get each violation's crashed copy and page.
+    Raises Error if the workload dies or exceeds its time. Ctrl-C ends the run. Other Python threads
+    do not run during the call."""
+    _require_directory_tester()
+
+    def work(begin: Callable[[bytes], int], acknowledge: Callable[[int], None]) -> str:
+        try:
+            return _work(workload, _DirectoryHistory(begin, acknowledge))
+        finally:
+            _flush_output()
+
+    functions = (_guarded(work), _guarded(lambda copy: recover(pathlib.Path(os.fsdecode(copy)))),
+                 _oracle(check))
+    _flush_output()
+    text, data, workload_end = _native.crash_run_directory(
+        os.fsencode(directory), functions, choice("model", model, get_args(FileModel)),
+        sector_bytes, 0 if seconds is None else milliseconds(seconds),
+        milliseconds(workload_time_max), seed, images_per_crash_point_max, violations_max,
+        milliseconds(recovery_time_max), os.fsencode(image_folder), os.fsencode(page_folder))
+    if workload_end:  # An empty list of violations would look like a pass.
+        raise Error(f"{workload_end}\n{text}")
+    return Report(text, json.loads(data))
+
+
+def restore_directory(image_folder: Path, replay: str, destination: Path) -> None:
+    """Creates `destination` as the crashed copy that a violation's "replay" names. It is built from
+    the recording in that run's image folder, so the workload does not run again."""
+    _require_directory_tester()
+    _native.crash_restore_directory(os.fsencode(image_folder), replay, os.fsencode(destination))

@@ -110,6 +110,9 @@ PYBIND11_MODULE(_native, module) {
     for (const auto add : {add_log, add_storage, add_stream, add_record_writer, add_reader,
                            add_participant, add_checkpoint, add_node, add_crash})
         add(module);
+#ifdef CINNABAR_WITH_CRASH_DIRECTORY
+    add_crash_directory(module);
+#endif
 }
 
 }  // namespace cinnabar::python

@@ -23,6 +23,7 @@ void add_participant(py::module_& module);
 void add_checkpoint(py::module_& module);
 void add_node(py::module_& module);
 void add_crash(py::module_& module);
+void add_crash_directory(py::module_& module);
 
 // A call that copies more than this releases the GIL.
 inline constexpr size_t kBytesWithGil = size_t{1} << 20;
