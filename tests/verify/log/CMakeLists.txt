@@ -6,6 +6,11 @@ cinnabar_test(crash SOURCES append_test.cpp campaign_test.cpp explained_test.cpp
                             trap_test.cpp trap_threads_test.cpp wake_up_test.cpp
               LIBRARIES format_mutants LABELS crash TIMEOUT 300
               FULL Explained.ARecoveryThatDoesNotEnd)
+# The engine on real files, under the directory crash tester.
+if(TARGET cinnabar_crash_directory AND NOT CINNABAR_SANITIZE)
+    cinnabar_test(disk SOURCES disk_test.cpp LIBRARIES crash_directory cinnabar::cinnabar
+                  LABELS crash TIMEOUT 600)
+endif()
 # In the hook build. hooks_twin is plain code in the same program.
 cinnabar_hooked_test(hooks SOURCES hooked_engine_test.cpp hooks_test.cpp lazy_log_test.cpp
                      LIBRARIES hooks_twin LABELS crash
