@@ -61,7 +61,7 @@ bool are_alike(const std::string& one_path, const std::string& other_path) {
 }  // namespace
 
 std::string directory_name(const Recording& recording, const std::string& path) {
-    return joined(last_name_of(recording.root), path) + "/";
+    return (path.empty() ? last_name_of(recording.root) : path) + "/";
 }
 
 std::string text_of_call(const Recording& recording, size_t call) {

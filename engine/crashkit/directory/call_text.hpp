@@ -18,7 +18,7 @@ std::string text_of_time(const Recording& recording, Time time);
 explain::Description describe_change(const Recording& recording, size_t change);
 // The line that a print call wrote, without its line break.
 std::string_view line_printed_by(const Recording& recording, size_t call);
-// "db/" or "db/objects/" for a path below the tested directory "db".
+// "objects/" for a path below the tested directory, and "db/" for that directory itself.
 std::string directory_name(const Recording& recording, const std::string& path);
 
 struct SyncFix {
