@@ -22,7 +22,7 @@ ROUNDS = 3
 CHECK = 'f() { sqlite3 "$1/db" "select count(*) from t"; }; f'
 # MiB in the database that the workload changes, and the number of other files.
 SIZES = {"small": (0, 0), "10,000 files": (0, 10_000), "1 GiB database": (1024, 0)}
-COMMITS = (30, 300, 3000)
+COMMITS = (10, 100, 1000)
 
 
 def prepare(folder: Path, mebibytes: int, files: int) -> None:
@@ -54,7 +54,8 @@ def table(title: str, cases: dict[str, Callable[[], float]]) -> None:
     medians = {name: statistics.median(one[name] for one in rounds) for name in cases}
     print(title)
     for name, median in medians.items():
-        print(f"  {name:16} {median:8.1f} {median / next(iter(medians.values())):6.2f} x", flush=True)
+        ratio = median / next(iter(medians.values()))
+        print(f"  {name:16} {median:8.1f} {ratio:6.2f} x", flush=True)
 
 
 def main(program: str, parent: str) -> None:

@@ -20,7 +20,7 @@ CrashPoint::CrashPoint(const Timeline& timeline, Time time)
 // The data of a new file matters only while some crash can leave the file with a name.
 void CrashPoint::select_changes() {
     const Recording& recording = timeline_.recording();
-    const std::vector<Change>& changes = recording.changes;
+    const auto& changes = recording.changes;
     const auto count = static_cast<uint32_t>(
         std::ranges::partition_point(
             changes, [&](const Change& change) { return time_of(change.call) < time_; }) -

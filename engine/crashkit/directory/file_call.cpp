@@ -2,8 +2,10 @@
 
 #include <fcntl.h>
 #include <linux/fs.h>
+#include <linux/seccomp.h>
 #include <seccomp.h>
 #include <sys/mman.h>
+#include <sys/prctl.h>
 #include <sys/sysmacros.h>
 #include <sys/uio.h>
 #include <unistd.h>
@@ -18,6 +20,7 @@
 #include <fstream>
 #include <memory>
 
+#include "crashkit/directory/failures.hpp"
 #include "crashkit/directory/paths.hpp"
 #include "pool/system.hpp"
 
@@ -264,10 +267,10 @@ class Decoder {
 
 }  // namespace
 
-int install_filter(const FilterOptions& options) {
+Filter::Filter(const FilterOptions& options) {
     const std::unique_ptr<void, void (*)(void*)> filter(::seccomp_init(SCMP_ACT_ALLOW),
                                                         ::seccomp_release);
-    if (!filter) return ENOSYS;
+    if (!filter) throw Failed(Errc::io, "the system forbids seccomp filters");
     int result =
         ::seccomp_attr_set(filter.get(), SCMP_FLTATR_ACT_BADARCH, SCMP_ACT_TRACE(kForeignTag));
     for (uint32_t tag = 0; tag < kSignatures.size() && result == 0; ++tag) {
@@ -284,7 +287,23 @@ int install_filter(const FilterOptions& options) {
             if (result == 0)
                 result = ::seccomp_rule_add_array(filter.get(), action, number, 1, &condition);
     }
-    return -(result == 0 ? ::seccomp_load(filter.get()) : result);
+    const pool::Descriptor file(::memfd_create("cinnabar-filter", MFD_CLOEXEC));
+    if (result == 0) result = ::seccomp_export_bpf(filter.get(), file.get());
+    if (result != 0)
+        throw Failed(Errc::io,
+                     std::string("cannot compile a seccomp filter: ") + std::strerror(-result));
+    program_.resize(BPF_MAXINSNS);
+    const ssize_t bytes =
+        ::pread(file.get(), program_.data(), program_.size() * sizeof(sock_filter), 0);
+    if (bytes <= 0) throw_system_error("cannot compile a seccomp filter");
+    program_.resize(static_cast<size_t>(bytes) / sizeof(sock_filter));
+}
+
+int Filter::install() const {
+    const sock_fprog program{static_cast<uint16_t>(program_.size()),
+                             const_cast<sock_filter*>(program_.data())};
+    if (::prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) != 0) return errno;
+    return ::prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &program) == 0 ? 0 : errno;
 }
 
 std::optional<FileCall> decode(pid_t thread, uint32_t tag, std::span<const uint64_t, 6> arguments,

@@ -2,6 +2,7 @@
 // arguments in one form.
 #pragma once
 
+#include <linux/filter.h>
 #include <sys/stat.h>
 #include <sys/types.h>
 
@@ -59,8 +60,17 @@ struct FilterOptions {
     bool stops_at_reads = false;  // Opening a file only to read it stops too.
 };
 
-// Installs the filter in the calling process. Returns 0 or an error number.
-int install_filter(const FilterOptions& options);
+// A compiled seccomp filter.
+class Filter {
+  public:
+    explicit Filter(const FilterOptions& options);  // Throws Failed.
+
+    // Installs it in the calling process. Returns 0 or an error number.
+    int install() const;
+
+  private:
+    std::vector<sock_filter> program_;
+};
 
 // `tag` is the filter's data for the call at which the thread has stopped. Returns nothing if the
 // call concerns no file, or is going to fail.

@@ -107,7 +107,7 @@ struct Recording {
     std::vector<Node> nodes{1};
     NodeId initial_nodes = 0;
     std::vector<Call> calls;
-    std::vector<Change> changes;
+    UnforkedVector<Change> changes;
     std::vector<Naming> namings;
     std::vector<Sync> syncs;  // in order of time
     std::string output;

@@ -64,7 +64,7 @@ const Recoveries::Outcome* Recoveries::recover(const DirectoryState& state,
                           return subject_.recover(image_.root(), printed, output);
                       },
                   .watched = image_.root(),
-                  .filter = {.skips_syncs = true, .stops_at_reads = !has_opened_},
+                  .filter = has_opened_ ? filter_ : filter_with_reads_,
                   .time_max = options_.recovery_time_max,
                   .goes_on = goes_on_};
     const Ending ending = tracer_.run(job, *this);

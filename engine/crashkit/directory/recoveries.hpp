@@ -50,6 +50,8 @@ class Recoveries final : private Observer {
     DirectoryImage& image_;
     const Options& options_;
     const std::function<bool()>& goes_on_;
+    const Filter filter_{{.skips_syncs = true}};
+    const Filter filter_with_reads_{{.skips_syncs = true, .stops_at_reads = true}};
     std::set<Outcome> outcomes_;
     std::map<std::pair<uint64_t, uint64_t>, Known> known_;  // by the hashes of state and output
     std::string said_;

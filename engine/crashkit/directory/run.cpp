@@ -1,5 +1,6 @@
 #include "crashkit/directory/run.hpp"
 
+#include <malloc.h>
 #include <sys/stat.h>
 
 #include <algorithm>
@@ -62,7 +63,7 @@ class DirectoryRun {
         const Ending ending =
             tracer_.run({.body = [this](int output) { return subject_.work(output); },
                          .watched = recording_.root,
-                         .filter = {},
+                         .filter = Filter({}),
                          .time_max = options_.workload_time_max,
                          .waits_for_descendants = true,
                          .goes_on = goes_on_},
@@ -103,6 +104,8 @@ class DirectoryRun {
         DirectoryImage image(recording_, joined(places_.work, "image"), spare);
         Recoveries recoveries(tracer_, subject_, image, options_.search, goes_on_);
         find_operations();
+        // Each recovery is a fork, which copies the page tables of whatever the heap retains.
+        ::malloc_trim(0);
         const Timeline timeline(recording_, options_.model);
         Search search(timeline, recoveries, subject_, options_.search,
                       checksum_of(recording_, options_.model));

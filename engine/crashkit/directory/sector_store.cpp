@@ -1,11 +1,9 @@
 #include "crashkit/directory/sector_store.hpp"
 
-#include <sys/mman.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <memory_resource>
-#include <new>
 #include <unordered_map>
 
 #include "crashkit/directory/failures.hpp"
@@ -32,22 +30,20 @@ void read_padded(int file, uint64_t offset, std::string& buffer) {
 }  // namespace
 
 struct SectorStore::Memory {
-    class NotInherited final : public std::pmr::memory_resource {
+    class UnforkedPages final : public std::pmr::memory_resource {
         void* do_allocate(size_t bytes, size_t) override {
-            void* at = ::mmap(nullptr, bytes, PROT_READ | PROT_WRITE,
-                              MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
-            if (at == MAP_FAILED) throw std::bad_alloc();
-            ::madvise(at, bytes, MADV_DONTFORK);
-            return at;
+            return Unforked<char>().allocate(bytes);
         }
-        void do_deallocate(void* at, size_t bytes, size_t) override { ::munmap(at, bytes); }
+        void do_deallocate(void* at, size_t bytes, size_t) override {
+            Unforked<char>().deallocate(static_cast<char*>(at), bytes);
+        }
         bool do_is_equal(const memory_resource& other) const noexcept override {
             return this == &other;
         }
     };
 
-    NotInherited pages;
-    std::pmr::monotonic_buffer_resource arena{kReadBytes, &pages};
+    UnforkedPages pages;
+    std::pmr::monotonic_buffer_resource arena{Unforked<char>::kMappedBytes, &pages};
     std::pmr::unordered_map<std::string_view, ContentId> ids{&arena};
 };
 

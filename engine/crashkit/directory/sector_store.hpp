@@ -11,6 +11,8 @@
 #include <string_view>
 #include <vector>
 
+#include "crashkit/directory/unforked.hpp"
+
 namespace cinnabar::crash::directory {
 
 using ContentId = uint32_t;  // Zero is a sector of zeros.
@@ -21,7 +23,7 @@ struct Sector {
 
     friend bool operator==(const Sector&, const Sector&) = default;
 };
-using Sectors = std::vector<Sector>;
+using Sectors = UnforkedVector<Sector>;
 
 // The sectors from `first` up to, and excluding, `end`.
 struct SectorRange {
@@ -33,8 +35,7 @@ struct SectorRange {
 
 std::span<const Sector> sectors_in(std::span<const Sector> sectors, SectorRange range);
 
-// A forked child does not inherit the contents, so that a fork is cheap however many there are. The
-// child must neither use nor destroy the store.
+// A forked child must neither use nor destroy it.
 class SectorStore {
   public:
     explicit SectorStore(uint64_t sector_bytes);
@@ -61,7 +62,7 @@ class SectorStore {
 
     std::vector<char> zeros_;
     std::unique_ptr<Memory> memory_;
-    std::vector<std::string_view> contents_;
+    UnforkedVector<std::string_view> contents_;
 };
 
 }  // namespace cinnabar::crash::directory

@@ -110,7 +110,7 @@ class Session {
     [[noreturn]] void be_child(int tracer, const sigset_t& mask) const {
         int error = 0;
         if (::recv(tracer, &error, sizeof error, MSG_WAITALL) <= 0) ::_exit(125);
-        error = install_filter(job_.filter);
+        error = job_.filter.install();
         ::send(tracer, &error, sizeof error, MSG_NOSIGNAL);
         if (error != 0) ::_exit(125);
         ::close(tracer);

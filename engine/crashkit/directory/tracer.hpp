@@ -42,7 +42,7 @@ struct Job {
     // Runs in the child, with the descriptor for its output, and returns the exit code.
     std::function<int(int output)> body;
     std::string watched;  // the directory
-    FilterOptions filter;
+    const Filter& filter;
     std::chrono::milliseconds time_max{0};
     // Otherwise the descendants are killed when the first process ends.
     bool waits_for_descendants = false;

@@ -82,18 +82,18 @@ class Command(DirectoryRun):
                               ("touch db/new", "new' is unexpected"),
                               ("rm db/file0", "file0' is missing")):
             self.shell("rm -f go done db/*; printf old > db/file0; mkfifo go done")
-            with subprocess.Popen(["sh", "-c", f"read x < go; {change}; echo > done"], cwd=self.top):
+            with subprocess.Popen(f"read x < go; {change}; echo > done", shell=True, cwd=self.top):
                 text = self.crash(USAGE, "echo 1 > db/own; echo > go; read x < done", "true")
             self.assertIn("do not reproduce the directory", text)
             self.assertIn(words, text)
 
     def test_a_call_that_is_not_modelled_is_never_a_pass(self):
         # io_uring_setup has the number 425 on every architecture.
-        program = ("import ctypes, sys; "
-                   "sys.exit(ctypes.CDLL(None).syscall(425, 1, ctypes.create_string_buffer(120)) < 0)")
-        if subprocess.run([sys.executable, "-c", program]).returncode != 0:
+        program = [sys.executable, "-c", "import ctypes as c, sys; "
+                   "sys.exit(c.CDLL(None).syscall(425, 1, c.create_string_buffer(120)) < 0)"]
+        if subprocess.run(program).returncode != 0:
             self.skipTest("this system has no io_uring")
-        self.assertIn("uses io_uring_setup", self.crash(USAGE, [sys.executable, "-c", program], "true"))
+        self.assertIn("uses io_uring_setup", self.crash(USAGE, program, "true"))
 
     def test_a_file_that_is_moved_in_is_never_a_pass(self):
         self.assertIn("test a directory that contains both",
@@ -118,8 +118,8 @@ class Command(DirectoryRun):
             for workload, check in (("touch began; setsid sleep 100", "true"),
                                     ("date +%N > db/f", "touch began; sleep 100;")):
                 (self.top / "began").unlink(missing_ok=True)
-                with subprocess.Popen(self.words(workload, check, "--milliseconds", "100000"), cwd=self.top,
-                                      stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as run:
+                words = self.words(workload, check, "--milliseconds", "100000")
+                with subprocess.Popen(words, cwd=self.top, stdout=subprocess.DEVNULL) as run:
                     self.wait_until((self.top / "began").exists)
                     run.send_signal(number)
                 self.assertEqual(run.returncode, -number)
@@ -159,22 +159,26 @@ class Command(DirectoryRun):
         self.assertIn("the recording of the workload exceed 1 MiB",
                       self.crash(USAGE, "cat /dev/urandom > db/big", "true", "--dir-size", "1M"))
         self.shell("head -c 2M /dev/urandom > db/big")
-        self.assertIn("holds more than 1 MiB", self.crash(USAGE, SYNCED, "true", "--dir-size", "1M"))
+        self.assertIn("holds more than 1 MiB",
+                      self.crash(USAGE, SYNCED, "true", "--dir-size", "1M"))
         self.assertEqual((self.db / "file0").read_text(), "old")
 
     def test_large_and_sparse_files_keep_their_content_when_they_move(self):
         self.shell("head -c 1M /dev/urandom > big; cp big db/a; truncate -s 100G db/sparse")
         self.crash(OK, "cd db; mv a b; mv b c; echo 1 >> sparse",
-                   'f() { cmp "$1"/[abc] big || exit 1; for x in "$1"/[abc]; do echo >> "$x"; done; }; f')
+                   'f() { cmp "$1"/[abc] big || exit 1; '
+                   'for x in "$1"/[abc]; do echo >> "$x"; done; }; f')
         self.assertGreater(self.report()["recoveries"], 3)
 
     def test_it_needs_no_root(self):
-        prefix = ["setpriv", "--reuid=65534", "--regid=65534", "--clear-groups"] * (os.getuid() == 0)
+        prefix = ["setpriv", "--reuid=65534", "--regid=65534", "--clear-groups"]
+        prefix *= os.getuid() == 0
         # The build directory may be closed to other users.
         self.shell(f"mkdir bin; cp {PROGRAM} {PROGRAM}-crash bin; chmod -R a+rwX .")
         words = self.words(UNSYNCED + "; chmod 444 file0", 'g() { f "$1"; mkdir -p "$1/d/e"; '
                            'chmod 0 "$1/d"; }; ' + CHECK_REPLACED.removesuffix("f") + "g")
-        done = subprocess.run([*prefix, "bin/cinnabar", *words[1:]], cwd=self.top, capture_output=True, text=True)
+        done = subprocess.run([*prefix, "bin/cinnabar", *words[1:]], cwd=self.top,
+                              capture_output=True, text=True)
         self.assertEqual(done.returncode, VIOLATION, done.stderr)
         self.assertIn("after writing it no violation is found", done.stdout)
 

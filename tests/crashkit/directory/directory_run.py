@@ -13,7 +13,8 @@ FULL = os.environ.get("CINNABAR_TEST_FULL") == "1"
 # Each fileN holds "old" or "new", and "new" once its name has been printed.
 CHECK_REPLACED = """f() { for x in "$1"/file?; do case $(cat "$x") in old|new) ;;
     *) echo "a file is neither old nor new"; exit 1;; esac; done
-    while read -r x; do [ "$(cat "$1/$x")" = new ] || { echo "a file is old"; exit 1; }; done; }; f"""
+    while read -r x; do [ "$(cat "$1/$x")" = new ] || { echo "a file is old"; exit 1; }
+    done; }; f"""
 
 
 class DirectoryRun(unittest.TestCase):

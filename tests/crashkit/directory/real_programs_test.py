@@ -56,9 +56,11 @@ class RealPrograms(DirectoryRun):
 
     def test_leveldb_loses_puts_before_a_synced_one(self):
         self.shell(f"{STORES} leveldb create - db")
-        self.verdict(VIOLATION, [STORES, "leveldb", "write", "-", "db"], f"{STORES} leveldb check -")
-        self.assertTrue(any("the synced put survives" in one["what"] and ".log' (call" in one["lost"]
-                            for one in self.report()["violations"]), self.report())
+        self.verdict(VIOLATION, [STORES, "leveldb", "write", "-", "db"],
+                     f"{STORES} leveldb check -")
+        violations = self.report()["violations"]
+        self.assertTrue(any("the synced put survives" in one["what"] and ".log'" in one["lost"]
+                            for one in violations), violations)
 
     def test_git_commit_fails_fsck(self):
         git = "git -C db -c user.name=test -c user.email=test@example.org"

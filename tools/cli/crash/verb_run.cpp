@@ -426,6 +426,29 @@ void add_search_options(CLI::App& app, RunRequest& verb) {
         ->check(number_from(1));
 }
 
+// What is tested. Returns the option --dir.
+CLI::Option* add_target_options(CLI::App& app, RunRequest& verb) {
+    auto* directory =
+        app.add_option("--dir", verb.directory, "The directory that the workload writes to")
+            ->check(not_empty())
+            ->type_name("DIR");
+    app.add_option("--file", verb.file,
+                   "Instead of --dir: the file that the workload maps, or its directory")
+        ->excludes(directory)
+        ->check(not_empty())
+        ->type_name("PATH");
+    app.add_option("--model", verb.model,
+                   "What survives without a sync: nothing for certain (posix), or what ext4 keeps "
+                   "in order [posix]")
+        ->needs(directory)
+        ->transform(CLI::IsMember({"posix", "ext4"}, CLI::ignore_case).description(""))
+        ->type_name("posix|ext4");
+    add_size_option(app, "--dir-size", verb.directory_bytes,
+                    "Limit on the data of --dir plus its recording [4G]")
+        ->needs(directory);
+    return directory;
+}
+
 }  // namespace
 
 void add_crash_run(CLI::App& program, Chosen& chosen) {
@@ -434,24 +457,7 @@ void add_crash_run(CLI::App& program, Chosen& chosen) {
                                        "Crash-test a program: run its recovery on the states that "
                                        "a power failure could leave in its files");
     app->footer(kMore);
-    auto* directory =
-        app->add_option("--dir", verb->directory, "The directory that the workload writes to")
-            ->check(not_empty())
-            ->type_name("DIR");
-    app->add_option("--file", verb->file,
-                    "Instead of --dir: the file that the workload maps, or its directory")
-        ->excludes(directory)
-        ->check(not_empty())
-        ->type_name("PATH");
-    app->add_option("--model", verb->model,
-                    "What survives without a sync: nothing for certain (posix), or what ext4 keeps "
-                    "in order [posix]")
-        ->needs(directory)
-        ->transform(CLI::IsMember({"posix", "ext4"}, CLI::ignore_case).description(""))
-        ->type_name("posix|ext4");
-    add_size_option(*app, "--dir-size", verb->directory_bytes,
-                    "Limit on the data of --dir plus its recording [4G]")
-        ->needs(directory);
+    CLI::Option* const directory = add_target_options(*app, *verb);
     app->add_option("--image-dir", verb->image_folder,
                     "Directory for crash images; failing images are kept there")
         ->required()
