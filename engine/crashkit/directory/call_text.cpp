@@ -68,7 +68,7 @@ std::string text_of_call(const Recording& recording, size_t call) {
     const Call& made = recording.calls[call];
     std::string text;
     if (made.action == Call::Action::print)
-        text = "the next operation";
+        text = "the next output";
     else if (made.action != Call::Action::sync)
         text = wording_of(recording, made).noun + paths_of(made);
     else if (made.node == 0)

@@ -11,6 +11,7 @@
 
 #include "crashkit/directory/failures.hpp"
 #include "crashkit/directory/file_call.hpp"
+#include "crashkit/directory/links.hpp"
 #include "crashkit/directory/paths.hpp"
 #include "pool/system.hpp"
 
@@ -163,8 +164,12 @@ void DirectoryImage::create(const std::string& path, NodeId node) {
         create_file(real, node);
     } else if (facts.kind == Node::Kind::symlink) {
         // A link into the tested directory leads into its copy.
-        const auto inside = relative_to(recording_.root, facts.target);
-        const std::string target = inside ? joined(root_, *inside) : facts.target;
+        const auto absolute = absolute_target(recording_.root, path, facts.target);
+        const auto inside = relative_to(recording_.root, absolute.value_or(""));
+        const bool is_kept = !absolute || (!inside && facts.target.starts_with('/'));
+        const std::string target = is_kept  ? facts.target
+                                   : inside ? joined(root_, *inside)
+                                            : *absolute;
         check_written(::symlink(target.c_str(), real.c_str()) == 0, real);
     } else {
         check_written(
@@ -270,7 +275,9 @@ void DirectoryImage::note(const FileCall& call) {
         case Verb::link:
         case Verb::rename: spoil(call.source); [[fallthrough]];
         case Verb::remove:
-        case Verb::chmod: return spoil(call.path);
+        case Verb::chmod:
+            mark(0, 1);  // An update restores the permissions, which other links share.
+            return spoil(call.path);
         default: return;
     }
 }

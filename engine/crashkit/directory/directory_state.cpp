@@ -92,6 +92,15 @@ void DirectoryState::apply_to_file(NodeId node, std::span<const Change* const> c
             const uint64_t end = store.count_for(change->position);
             std::erase_if(written, [&](const Sector& sector) { return sector.number >= end; });
             cut = std::min(cut, end);
+            if (const uint64_t length = change->position % store.sector_bytes(); length != 0) {
+                const auto last =
+                    std::ranges::find(written.rbegin(), written.rend(), end - 1, &Sector::number);
+                const Sectors old = sectors_of(node, {end - 1, cut});
+                const ContentId content = last != written.rend() ? last->content
+                                          : old.empty()          ? 0
+                                                                 : old[0].content;
+                written.push_back({end - 1, store.truncated(content, length)});
+            }
         }
         state.size = change->position;
     }

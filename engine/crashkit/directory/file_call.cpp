@@ -6,8 +6,10 @@
 #include <seccomp.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
+#include <sys/socket.h>
 #include <sys/sysmacros.h>
 #include <sys/uio.h>
+#include <sys/un.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -15,6 +17,7 @@
 #include <cerrno>
 #include <cinttypes>
 #include <climits>
+#include <cstddef>
 #include <cstdio>
 #include <cstring>
 #include <fstream>
@@ -33,6 +36,7 @@ using Verb = FileCall::Verb;
 // Each letter of `arguments` gives the meaning of one argument:
 //   d  the descriptor of the file, or of the directory that `p` is relative to
 //   p  the path; P if a link at its end is followed
+//   u  the address of a socket
 //   a  s  the directory descriptor and the path of the source
 //   o  the offset; O if it is a pointer to the offset
 //   l  the length
@@ -72,6 +76,7 @@ constexpr auto kSignatures = std::to_array<Signature>({
     {"mknodat", Verb::create, "dp"},
     {"symlink", Verb::create, ".p"},
     {"symlinkat", Verb::create, ".dp"},
+    {"bind", Verb::create, ".u"},
     {"link", Verb::link, "sp"},
     {"linkat", Verb::link, "asdpf"},
     {"rename", Verb::rename, "sp"},
@@ -92,7 +97,7 @@ constexpr uint64_t kNoAppend = 0x20;  // RWF_NOAPPEND, since Linux 6.9
 constexpr int kLinksMax = 40;         // as in the kernel
 
 // The call stops if one of the conditions holds, or always if there is none.
-std::vector<scmp_arg_cmp> conditions_of(const Signature& call, const FilterOptions& options) {
+std::vector<scmp_arg_cmp> conditions_of(const Signature& call, Traced traced) {
     const auto masked = [](size_t argument, uint64_t mask, uint64_t value) {
         return scmp_arg_cmp{static_cast<unsigned>(argument), SCMP_CMP_MASKED_EQ, mask, value};
     };
@@ -102,7 +107,7 @@ std::vector<scmp_arg_cmp> conditions_of(const Signature& call, const FilterOptio
         return {masked(1, UINT32_MAX, FICLONE), masked(1, UINT32_MAX, FICLONERANGE)};
     std::vector<scmp_arg_cmp> conditions;
     const size_t flags = call.arguments.find('f');
-    if (call.verb == Verb::open && flags != call.arguments.npos && !options.stops_at_reads)
+    if (call.verb == Verb::open && flags != call.arguments.npos && traced == Traced::workload)
         for (const uint64_t bit : std::array<uint64_t, 4>{O_WRONLY, O_RDWR, O_CREAT, O_TRUNC})
             conditions.push_back(masked(flags, bit, bit));
     return conditions;
@@ -130,7 +135,9 @@ class Decoder {
         if (const auto how = argument('F')) call_.flags = word_at(*how).value_or(0);
         if (call_.function == std::string_view("creat")) call_.flags = O_WRONLY | O_CREAT | O_TRUNC;
         bool is_valid = true;
-        if (argument('p') || argument('P'))
+        if (const auto address = argument('u'); address && !is_socket_file(*address))
+            return std::nullopt;
+        if (argument('p') || argument('P') || argument('u'))
             is_valid = read_paths();
         else if (argument('d'))
             is_valid = read_descriptor();
@@ -171,9 +178,16 @@ class Decoder {
         return text;
     }
 
+    bool is_socket_file(uint64_t address) const {
+        sockaddr_un socket = {};
+        return read_memory(address, &socket, offsetof(sockaddr_un, sun_path) + 1) &&
+               socket.sun_family == AF_UNIX && socket.sun_path[0] != '\0';
+    }
+
     // Resolves the path as the kernel does for that thread. The last component need not exist.
     std::optional<std::string> resolve(char directory, char path, bool follows_last) {
-        const auto text = text_at(argument(path).value_or(0));
+        const auto text = text_at(argument('u') ? *argument('u') + offsetof(sockaddr_un, sun_path)
+                                                : argument(path).value_or(0));
         if (!text) return std::nullopt;
         const int at = static_cast<int>(argument(directory).value_or(uint64_t(AT_FDCWD)));
         const std::string process = process_path(call_.thread);
@@ -218,10 +232,6 @@ class Decoder {
         if (!path) return false;
         call_.path = call_.handle = *path;
         if (struct stat status = {}; ::lstat(path->c_str(), &status) == 0) call_.status = status;
-        const bool only_reads =
-            call_.verb == Verb::open && (call_.flags & (O_ACCMODE | O_CREAT | O_TRUNC)) == O_RDONLY;
-        if (only_reads || (call_.status && S_ISCHR(call_.status->st_mode)))
-            call_.escapes_to.reset();
         return true;
     }
 
@@ -267,7 +277,7 @@ class Decoder {
 
 }  // namespace
 
-Filter::Filter(const FilterOptions& options) {
+Filter::Filter(Traced traced) {
     const std::unique_ptr<void, void (*)(void*)> filter(::seccomp_init(SCMP_ACT_ALLOW),
                                                         ::seccomp_release);
     if (!filter) throw Failed(Errc::io, "the system forbids seccomp filters");
@@ -279,8 +289,8 @@ Filter::Filter(const FilterOptions& options) {
         if (number < 0) continue;  // This architecture does not have it.
         const bool is_sync = call.verb >= Verb::sync_file && call.verb <= Verb::sync_all;
         const uint32_t action =
-            is_sync && options.skips_syncs ? SCMP_ACT_ERRNO(0U) : SCMP_ACT_TRACE(tag);
-        const std::vector<scmp_arg_cmp> conditions = conditions_of(call, options);
+            is_sync && traced == Traced::recovery ? SCMP_ACT_ERRNO(0U) : SCMP_ACT_TRACE(tag);
+        const std::vector<scmp_arg_cmp> conditions = conditions_of(call, traced);
         if (conditions.empty())
             result = ::seccomp_rule_add_array(filter.get(), action, number, 0, nullptr);
         for (const scmp_arg_cmp& condition : conditions)

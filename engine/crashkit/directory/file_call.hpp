@@ -55,15 +55,13 @@ struct FileCall {
     uint64_t flags = 0;
 };
 
-struct FilterOptions {
-    bool skips_syncs = false;     // They succeed at once, without stopping.
-    bool stops_at_reads = false;  // Opening a file only to read it stops too.
-};
+// A recovery also stops when it opens a file to read it, and its syncs succeed without effect.
+enum class Traced : uint8_t { workload, recovery };
 
 // A compiled seccomp filter.
 class Filter {
   public:
-    explicit Filter(const FilterOptions& options);  // Throws Failed.
+    explicit Filter(Traced traced);  // Throws Failed.
 
     // Installs it in the calling process. Returns 0 or an error number.
     int install() const;

@@ -7,6 +7,7 @@
 #include <cstdio>
 
 #include "crashkit/directory/failures.hpp"
+#include "crashkit/directory/links.hpp"
 #include "crashkit/directory/paths.hpp"
 
 namespace cinnabar::crash::directory {
@@ -96,9 +97,8 @@ CallRecorder::LiveFile& CallRecorder::live(NodeId node) {
 
 Observer::Next CallRecorder::begin(const FileCall& call) {
     using Verb = FileCall::Verb;
-    if (call.escapes_to)
-        throw NotModelled("the workload was stopped before it changed " +
-                          in_quotes(*call.escapes_to) +
+    if (const auto outside = escape_of(call, recording_.outward_links))
+        throw NotModelled("the workload was stopped before it changed " + in_quotes(*outside) +
                           " through a link that leads out of the directory; replace the link "
                           "with its target, or test a directory that contains both");
     const NodeId node = find(call.path, call.status);
@@ -276,6 +276,9 @@ void CallRecorder::end_on_names(const FileCall& call, NodeId node) {
                           "its data is durable; test a directory that contains both");
     if (call.verb == Verb::rename) return end_rename(call, node);
     if (!name || node == 0) return;
+    if (const Node& made = recording_.nodes[node]; made.kind == Node::Kind::symlink)
+        note_if_outward(recording_.root, *relative_to(recording_.root, call.path), made.target,
+                        recording_.outward_links);
     record_naming(node, {{{*name, node}}});
     add_call(creates ? Action::create : Action::link, node, call.path, call.source);
 }
@@ -306,20 +309,22 @@ void CallRecorder::find_stores() {
 }
 
 void CallRecorder::read_back(NodeId node, int file, SectorRange range, bool is_write) {
-    const SectorStore& store = recording_.store;
+    SectorStore& store = recording_.store;
     LiveFile& state = live(node);
     const auto size = static_cast<uint64_t>(status_of(file).st_size);
-    // A truncation leaves its last sector as it was. The kernel zeroes the rest of that sector,
-    // which is recorded when the file grows over it.
-    const uint64_t last = state.size / store.sector_bytes();
-    if (size > state.size && !range.contains(last))
-        record_sectors(node, file, size, {last, last + 1});
     record_sectors(node, file, size, range);
     if (size > state.size && is_write) {
         record_growth(node, state.size, size);
     } else if (size != state.size) {
         add_change({.kind = Change::Kind::resize, .node = node, .position = size});
         state.sectors.erase(state.sectors.lower_bound(store.count_for(size)), state.sectors.end());
+        // The truncation itself zeroes the rest of its last sector.
+        if (const auto last = state.sectors.find(size / store.sector_bytes());
+            last != state.sectors.end()) {
+            std::string bytes(store[last->second].substr(0, size % store.sector_bytes()));
+            bytes.resize(store.sector_bytes());
+            last->second = store.add(bytes);
+        }
     }
     state.size = size;
 }
@@ -396,6 +401,8 @@ void CallRecorder::check_size() const {
 
 // Each line is a call of its own.
 void CallRecorder::output(std::string_view bytes) {
+    if (recording_.output.empty() || recording_.output.back() == '\n')
+        recording_.outputs.push_back(time_of(recording_.calls.size()));
     while (!bytes.empty()) {
         const std::string_view line =
             bytes.substr(0, std::min(bytes.find('\n'), bytes.size() - 1) + 1);

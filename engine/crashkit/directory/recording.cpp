@@ -22,7 +22,7 @@ void each_field(T& value, Each& each) {
     using Plain = std::remove_const_t<T>;
     if constexpr (std::is_same_v<Plain, Recording>)
         each(value.root, value.nodes, value.initial_nodes, value.changes, value.namings,
-             value.syncs, value.calls, value.operations);
+             value.syncs, value.calls, value.outputs);
     else if constexpr (std::is_same_v<Plain, Call>)
         each(value.action, value.printed);
     else if constexpr (std::is_same_v<Plain, Node>)

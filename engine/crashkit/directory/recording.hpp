@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <map>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -111,7 +112,9 @@ struct Recording {
     std::vector<Naming> namings;
     std::vector<Sync> syncs;  // in order of time
     std::string output;
-    std::vector<Time> operations;  // when the operations of a history begin
+    std::vector<Time> outputs;            // when a write of output begins a new line
+    std::set<std::string> outward_links;  // the targets of links that lead out of the directory
+    std::vector<Time> operations;         // when the operations of a history begin
 };
 
 // Identifies a recording and the model under which it was searched.

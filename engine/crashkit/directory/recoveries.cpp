@@ -3,10 +3,12 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <fstream>
 
 #include "crashkit/crash/desk.hpp"
 #include "crashkit/directory/failures.hpp"
+#include "crashkit/directory/links.hpp"
 #include "crashkit/directory/paths.hpp"
 
 namespace cinnabar::crash::directory {
@@ -33,14 +35,32 @@ Verdict Recoveries::judge(const DirectoryState& state, std::string_view printed,
     Known& known =
         known_[{state.hash(),
                 subject_.recovery_reads_output() ? std::hash<std::string_view>()(printed) : 0}];
-    if (known.first == nullptr) known.first = recover(state, printed);
+    const bool is_new = known.first == nullptr;
+    if (is_new) known.first = recover(state, printed);
     Verdict verdict = verdict_on(*known.first, printed);
+    if (verdict.is_refusal && !starts_with_data()) {
+        refusals_ += is_new ? 1 : 0;
+        return {};
+    }
     if (verdict.what.empty() || !confirms) return verdict;
     if (known.second == nullptr) known.second = recover(state, printed);
     if (known.second == known.first || !verdict_on(*known.second, printed).what.empty())
         return verdict;
     return {ViolationKind::not_deterministic,
             "first '" + verdict.what + "', but a second recovery of the same image succeeded"};
+}
+
+// Whether the directory held data before the workload, and the recovery accepts that. Such data is
+// as good as acknowledged.
+bool Recoveries::starts_with_data() {
+    if (starts_with_data_) return *starts_with_data_;
+    starts_with_data_ = false;
+    if (std::ranges::any_of(recording_.nodes, [](const Node& node) { return node.size > 0; })) {
+        const Verdict verdict = verdict_on(*recover(DirectoryState(recording_), ""), "");
+        refusals_ += verdict.is_refusal ? 1 : 0;
+        starts_with_data_ = verdict.what.empty();
+    }
+    return *starts_with_data_;
 }
 
 Verdict Recoveries::verdict_on(const Outcome& outcome, std::string_view printed) {
@@ -64,7 +84,7 @@ const Recoveries::Outcome* Recoveries::recover(const DirectoryState& state,
                           return subject_.recover(image_.root(), printed, output);
                       },
                   .watched = image_.root(),
-                  .filter = has_opened_ ? filter_ : filter_with_reads_,
+                  .filter = filter_,
                   .time_max = options_.recovery_time_max,
                   .goes_on = goes_on_};
     const Ending ending = tracer_.run(job, *this);
@@ -73,14 +93,26 @@ const Recoveries::Outcome* Recoveries::recover(const DirectoryState& state,
     return &*outcomes_.emplace(ending, said_).first;
 }
 
-Observer::Next Recoveries::begin(const FileCall& call) {
-    if (call.escapes_to)
+void Recoveries::check_access(const FileCall& call) {
+    if (const auto changed = changed_below(call, recording_.root))
         throw Failed(Errc::invalid_argument,
-                     "the recovery was stopped before it changed " + in_quotes(*call.escapes_to) +
+                     "the recovery was stopped before it changed " + in_quotes(*changed) +
+                         " in the tested directory; it must use the path that it is given, and no "
+                         "absolute path that is stored in its files");
+    if (const auto outside = escape_of(call, recording_.outward_links))
+        throw Failed(Errc::invalid_argument,
+                     "the recovery was stopped before it changed " + in_quotes(*outside) +
                          " through a link that leads out of the directory; replace the link with "
                          "its target");
-    const bool is_inside = relative_to(image_.root(), call.path).has_value();
-    has_opened_ = has_opened_ || is_inside;
+    has_opened_ = has_opened_ || relative_to(image_.root(), call.path);
+    const auto original = relative_to(recording_.root, call.path);
+    if (original && !original_opened_ && call.status && S_ISREG(call.status->st_mode) &&
+        std::ranges::count(recording_.calls, *original, &Call::path) > 0)
+        original_opened_ = original;
+}
+
+Observer::Next Recoveries::begin(const FileCall& call) {
+    check_access(call);
     if (call.verb != FileCall::Verb::write) {
         image_.note(call);
         return Next::ignore;

@@ -63,7 +63,7 @@ class DirectoryRun {
         const Ending ending =
             tracer_.run({.body = [this](int output) { return subject_.work(output); },
                          .watched = recording_.root,
-                         .filter = Filter({}),
+                         .filter = Filter(Traced::workload),
                          .time_max = options_.workload_time_max,
                          .waits_for_descendants = true,
                          .goes_on = goes_on_},
@@ -88,7 +88,6 @@ class DirectoryRun {
         return "the workload was interrupted";
     }
 
-    // A crash just before an operation begins is judged without that operation.
     void find_operations() {
         for (size_t call = 0; call < recording_.calls.size(); ++call)
             if (recording_.calls[call].action == Call::Action::print &&
@@ -102,7 +101,7 @@ class DirectoryRun {
         if (::mkdir(spare.c_str(), S_IRWXU) != 0)
             throw_system_error(in_quotes(spare) + " cannot be created");
         DirectoryImage image(recording_, joined(places_.work, "image"), spare);
-        Recoveries recoveries(tracer_, subject_, image, options_.search, goes_on_);
+        Recoveries recoveries(recording_, tracer_, subject_, image, options_.search, goes_on_);
         find_operations();
         // Each recovery is a fork, which copies the page tables of whatever the heap retains.
         ::malloc_trim(0);
@@ -166,7 +165,22 @@ class DirectoryRun {
 
     // A clean result means little if the recovery had nothing to look at or to compare with.
     void add_remarks(const Recoveries& recoveries) {
+        if (const auto& path = recoveries.original_opened())
+            report_.remarks.push_back({"the recovery reads " + in_quotes(*path) +
+                                           " in the tested directory instead of its image: is an "
+                                           "absolute path stored somewhere?",
+                                       "", 1});
         if (!report_.clean() || recoveries.count() == 0) return;
+        if (recoveries.refusals() == recoveries.count() && !report_.stopped)
+            throw Failed(Errc::invalid_argument,
+                         "the recovery command refused every image with exit code 2, so nothing "
+                         "was checked; run it on the directory to see why");
+        if (recoveries.refusals() > 0)
+            report_.remarks.push_back(
+                {"the recovery command refused " +
+                     explain::count_text(recoveries.refusals(), "image") +
+                     " with exit code 2, which is accepted before the first output",
+                 "", 1});
         if (!recoveries.has_opened_an_image())
             report_.remarks.push_back(
                 {"the recovery never opened a file of its image: does it use "

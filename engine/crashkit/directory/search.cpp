@@ -1,6 +1,7 @@
 #include "crashkit/directory/search.hpp"
 
 #include <algorithm>
+#include <cmath>
 #include <numeric>
 #include <random>
 
@@ -266,8 +267,13 @@ Report Search::report() const {
     report.crash_points = explored.crash_points;
     report.images_distinct = judged_.size();
     report.images_repeated = repeated_;
-    report.states_log10 = explored.states_log10;
     report.not_tried_log10 = explored.not_tried_log10();
+    // Combinations that were tried and gave the same directory count as one.
+    const auto tried = static_cast<double>(report.images_distinct + report.crash_points);
+    report.states_log10 =
+        report.not_tried_log10 > 15
+            ? explored.states_log10
+            : std::log10(std::max(1.0, std::pow(10, report.not_tried_log10) - 1 + tried));
     report.stopped = has_stopped_;
     report.seconds = std::chrono::duration<double>(Clock::now() - begin_).count();
     report.images_per_s = static_cast<double>(report.images_distinct) / report.seconds;

@@ -6,6 +6,7 @@
 #include <memory_resource>
 #include <unordered_map>
 
+#include "base/check.hpp"
 #include "crashkit/directory/failures.hpp"
 
 namespace cinnabar::crash::directory {
@@ -69,6 +70,18 @@ SectorRange SectorStore::range_of(uint64_t offset, uint64_t length) const {
 }
 
 ContentId SectorStore::add(std::string_view sector) {
+    CNB_CHECK(added_ == contents_.size());
+    const ContentId id = intern(sector);
+    added_ = contents_.size();
+    return id;
+}
+
+ContentId SectorStore::truncated(ContentId content, size_t length) const {
+    return intern(
+        std::string(contents_[content].substr(0, length)).append(sector_bytes() - length, '\0'));
+}
+
+ContentId SectorStore::intern(std::string_view sector) const {
     if (sector == contents_[0]) return 0;
     if (const auto known = memory_->ids.find(sector); known != memory_->ids.end())
         return known->second;

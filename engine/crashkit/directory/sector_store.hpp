@@ -49,7 +49,10 @@ class SectorStore {
 
     ContentId add(std::string_view sector);
     std::string_view operator[](ContentId content) const { return contents_[content]; }
-    size_t size() const { return contents_.size(); }
+    size_t size() const { return added_; }
+    // The content with zeros from byte `length` on. A crash state can need one that was never
+    // recorded, and size() does not count those. Nothing may be added after this call.
+    ContentId truncated(ContentId content, size_t length) const;
 
     // Reads the range of an open file of `size` bytes, and calls `differs` with each sector that
     // is not as `expected` says, padded with zeros. It skips holes. Throws Failed.
@@ -60,9 +63,12 @@ class SectorStore {
   private:
     struct Memory;
 
+    ContentId intern(std::string_view sector) const;
+
     std::vector<char> zeros_;
     std::unique_ptr<Memory> memory_;
-    UnforkedVector<std::string_view> contents_;
+    mutable UnforkedVector<std::string_view> contents_;
+    size_t added_ = 1;
 };
 
 }  // namespace cinnabar::crash::directory

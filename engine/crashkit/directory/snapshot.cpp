@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "crashkit/directory/failures.hpp"
+#include "crashkit/directory/links.hpp"
 #include "crashkit/directory/paths.hpp"
 #include "pool/system.hpp"
 
@@ -130,6 +131,9 @@ std::map<Inode, NodeId> read_initial_state(Recording& recording, uint64_t bytes_
     }
     recording.initial_nodes = static_cast<NodeId>(nodes.size());
     for (NodeId id = kRoot; id < nodes.size(); ++id) {
+        if (nodes[id].kind == Node::Kind::symlink)
+            note_if_outward(recording.root, *relative_to(recording.root, paths[id]),
+                            nodes[id].target, recording.outward_links);
         if (nodes[id].size == 0) continue;
         recording.store.compare(
             open_to_read(paths[id]).get(), nodes[id].size, {}, {},

@@ -77,9 +77,10 @@ class Timeline::Durability {
         }
     }
 
-    // No crash can show the earlier sizes, or the data that a durable truncation has cut off.
+    // No crash can show the earlier sizes, or the data that a durable truncation has cut off. The
+    // sector that it cuts through is written with it.
     void take_superseded(const Change& resize, uint32_t index) {
-        const uint64_t end = recording_.store.count_for(resize.position);
+        const uint64_t end = resize.position / recording_.store.sector_bytes();
         take(resize.node, index, [&](const Change& change) {
             return change.kind == Change::Kind::sector ? change.position >= end
                                                        : change.kind != Change::Kind::naming;
@@ -144,10 +145,11 @@ void Timeline::find_predecessors() {
     }
 }
 
-// Whatever a crash can leave at some moment, it can still leave just before the next sync. The
-// points before a rename or removal add no states, but their states are then tried sooner.
+// Whatever a crash can leave at some moment, it can still leave just before the next sync or
+// output. The points before a rename or removal add no states, but their states are then tried
+// sooner.
 void Timeline::find_crash_points(std::span<const Sync> syncs) {
-    std::set<Time> candidates(recording_.operations.begin(), recording_.operations.end());
+    std::set<Time> candidates(recording_.outputs.begin(), recording_.outputs.end());
     for (const Sync& sync : syncs) candidates.insert(sync.time);
     for (size_t call = 0; call < recording_.calls.size(); ++call)
         if (const auto action = recording_.calls[call].action;

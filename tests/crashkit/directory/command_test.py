@@ -68,13 +68,39 @@ class Command(DirectoryRun):
         self.assertIn("buffered", self.crash(OK, UNSYNCED + "; printf '1\\n2\\n'", "ls"))
 
     def test_exit_codes_of_the_recovery(self):
-        self.crash(OK, UNSYNCED, "exit 2;")
+        self.assertIn("refused every image", self.crash(USAGE, UNSYNCED, "exit 2;"))
         self.assertIn("rejected the image", self.crash(VIOLATION, SYNCED, "exit 2;"))
         self.assertIn("ended with signal 11", self.crash(VIOLATION, SYNCED, "kill -SEGV $$;"))
         self.assertIn("cannot be run", self.crash(USAGE, SYNCED, "./missing"))
         self.assertFalse((self.top / "report.json").exists())
         self.crash(OK, SYNCED, "sleep 100 & true")
         self.assertIn("(hung)", self.crash(VIOLATION, SYNCED, "sleep 100;", "--milliseconds", "20"))
+
+    def test_only_a_new_directory_may_be_refused(self):
+        check = 'f() { grep -qs "old\\|new" "$1/file0" || exit 2; }; f'
+        self.assertIn("it accepts the data that the directory started with",
+                      self.crash(VIOLATION, "printf new > db/file0; sync db/file0", check))
+        self.shell("rm db/file0")
+        self.assertIn("refused 3 images", self.crash(OK, "printf new > db/file0", check))
+
+    def test_a_later_line_does_not_hide_a_violation(self):
+        check = 'f() { [ "$(tail -1)" != stored ] || [ -s "$1/key" ]; }; f'
+        self.crash(VIOLATION, "echo 1 > db/key; echo stored; echo deleting; rm db/key", check)
+
+    def test_the_recovery_may_not_use_the_tested_directory(self):
+        text = self.crash(USAGE, SYNCED, f"echo bad >> {self.db}/file0;")
+        self.assertIn("it must use the path that it is given", text)
+        self.assertEqual((self.db / "file0").read_text(), "new")
+        self.assertIn("the recovery reads 'file0' in the tested directory",
+                      self.crash(OK, SYNCED, "cat db/file0; ls"))
+
+    def test_sockets_and_permissions_of_a_recovery_are_undone(self):
+        self.shell("ln db/file0 db/link; chmod 644 db/link")
+        (self.top / "check.py").write_text(
+            "import os, socket, sys\nos.chdir(sys.argv[1])\n"
+            "socket.socket(socket.AF_UNIX).bind('socket')\n"
+            "assert os.stat('link').st_mode & 0o777 == 0o644\nos.chmod('file0', 0o600)\n")
+        self.crash(OK, "echo 1 > db/other", f"{sys.executable} check.py")
 
     def test_a_change_from_outside_is_never_a_pass(self):
         for change, words in (("printf bad > db/file0", "file0' differs in the sector at 0"),
@@ -134,6 +160,8 @@ class Command(DirectoryRun):
     def test_nothing_is_written_through_a_link_that_leads_out(self):
         self.shell(f"mkdir outside; printf mine > outside/f; ln -s {self.top}/outside db/out")
         for workload, check in (("echo 1 > db/out/f", "true"), ("rm db/out/f", "true"),
+                                ("echo 1 > $(realpath db/out/f)", "true"),
+                                ("echo 1 > db/h", 'f() { cd "$1/out"; rm f; }; f'),
                                 ("echo 1 > db/g", 'f() { echo 1 > "$1/out/f"; }; f')):
             self.assertIn("leads out of the directory", self.crash(USAGE, workload, check))
         # The tool itself follows no link, even one that a recovery puts in a directory's place.
@@ -141,10 +169,12 @@ class Command(DirectoryRun):
                    f'f() {{ rm -rf "$1/d"; ln -s {self.top}/outside "$1/d"; }}; f')
         self.assertEqual((self.top / "outside/f").read_text(), "mine")
 
-    def test_an_absolute_link_into_the_directory_leads_into_the_copy(self):
-        (self.db / "link").symlink_to(self.db / "file0")
-        self.crash(OK, SYNCED, 'f() { printf bad > "$1/link"; grep -q bad "$1/file0"; }; f')
-        self.assertEqual((self.db / "file0").read_text(), "new")
+    def test_a_link_into_the_directory_leads_into_the_copy(self):
+        (self.top / "alias").symlink_to("db")
+        for target in (self.db / "file0", self.top / "alias/file0", "../db/file0"):
+            self.shell(f"ln -sf {target} db/link")
+            self.crash(OK, SYNCED, 'f() { printf bad > "$1/link"; grep -q bad "$1/file0"; }; f')
+            self.assertEqual((self.db / "file0").read_text(), "new")
 
     def test_directories_that_overlap_are_refused(self):
         self.images.rmdir()

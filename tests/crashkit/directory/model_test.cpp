@@ -138,6 +138,25 @@ TEST_F(Posix, TruncatedDataDoesNotReturnAfterASync) {
               States{"f=aa........"});
 }
 
+TEST_F(Posix, TruncatedDataDoesNotReturnInALaterAppend) {
+    given("f", "goodOLD");
+    EXPECT_EQ(states_of([] {
+                  must(::truncate("f", 4));
+                  sync_path("f");
+                  put(open_file("f", O_APPEND), "new");
+              }),
+              (States{"f=good", "f=good...", "f=goodnew"}));
+}
+
+TEST_F(Posix, ATruncationMayOvertakeAnOverwrite) {
+    given("f", "older");
+    EXPECT_EQ(states_of([] {
+                  put(open_file("f"), "new");
+                  must(::truncate("f", 3));
+              }),
+              (States{"f=older", "f=newer", "f=old", "f=new"}));
+}
+
 TEST_F(Posix, FallocateExtendsAndPunches) {
     given("f", "aaaaaaaa");
     EXPECT_EQ(

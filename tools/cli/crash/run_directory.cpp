@@ -46,6 +46,12 @@ class CommandSubject final : public directory::Subject {
         std::string text = said.substr(0, kSaidMax);
         while (text.ends_with('\n')) text.pop_back();
         const bool is_signal = ending.kind == directory::Ending::Kind::signalled;
+        if (!is_signal && ending.number == 2 && printed.empty())
+            return {crash::ViolationKind::wrong,
+                    "the recovery command rejected the image, although it accepts the data that "
+                    "the directory started with" +
+                        (text.empty() ? "" : ": " + text),
+                    true};
         const std::string what = verdict_on_end(text_of_end(is_signal, ending.number, text), text,
                                                 !printed.empty(), request_.memory_bytes);
         if (what.starts_with(kCannotBeRun))
