@@ -235,12 +235,10 @@ void DirectoryImage::update_file(NodeId node) {
     SectorWriter writer(file.get(), wanted->size, path);
     for (const SectorRange& range : merged(std::exchange(copy.stale, {}))) {
         const Sectors sectors = state_.sectors_of(node, range);
-        store.compare(file.get(), wanted->size, range, sectors,
-                      [&](uint64_t number, std::string_view) {
-                          const auto sector = sectors_in(sectors, {number, number + 1});
-                          writer.add(number * store.sector_bytes(),
-                                     store[sector.empty() ? 0 : sector[0].content]);
-                      });
+        store.compare(
+            file.get(), wanted->size, range, sectors, [&](uint64_t number, std::string_view) {
+                writer.add(number * store.sector_bytes(), store[content_in(sectors, number)]);
+            });
     }
     writer.flush();
 }

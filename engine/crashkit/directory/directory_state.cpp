@@ -13,18 +13,6 @@ uint64_t combined(uint64_t hash, uint64_t value) {
     return std::hash<std::string_view>()({reinterpret_cast<const char*>(&both), sizeof both});
 }
 
-// Both are sorted. Of several sectors with one number, the last of `newer` is taken.
-Sectors overlaid(std::span<const Sector> older, std::span<const Sector> newer) {
-    Sectors all;
-    all.reserve(older.size() + newer.size());
-    std::ranges::merge(older, newer, std::back_inserter(all), {}, &Sector::number, &Sector::number);
-    const auto same_number = [](const Sector& one, const Sector& other) {
-        return one.number == other.number;
-    };
-    all.erase(all.begin(), std::unique(all.rbegin(), all.rend(), same_number).base());
-    return all;
-}
-
 }  // namespace
 
 NodeId DirectoryState::initial_node_at(const Name& name) const {
@@ -95,10 +83,9 @@ void DirectoryState::apply_to_file(NodeId node, std::span<const Change* const> c
             if (const uint64_t length = change->position % store.sector_bytes(); length != 0) {
                 const auto last =
                     std::ranges::find(written.rbegin(), written.rend(), end - 1, &Sector::number);
-                const Sectors old = sectors_of(node, {end - 1, cut});
-                const ContentId content = last != written.rend() ? last->content
-                                          : old.empty()          ? 0
-                                                                 : old[0].content;
+                const ContentId content =
+                    last != written.rend() ? last->content
+                                           : content_in(sectors_of(node, {end - 1, cut}), end - 1);
                 written.push_back({end - 1, store.truncated(content, length)});
             }
         }
@@ -112,8 +99,7 @@ void DirectoryState::apply_to_file(NodeId node, std::span<const Change* const> c
     // Equal contents get equal representations, so that they get equal hashes.
     const auto initial = sectors_in(recording_->nodes[node].sectors, {0, state.kept});
     std::erase_if(state.written, [&](const Sector& sector) {
-        const auto old = sectors_in(initial, {sector.number, sector.number + 1});
-        return sector.content == (old.empty() ? 0 : old[0].content);
+        return sector.content == content_in(initial, sector.number);
     });
     if (state.size == recording_->nodes[node].size && state.kept == end && state.written.empty()) {
         files_.erase(node);

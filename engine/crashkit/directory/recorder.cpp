@@ -87,12 +87,18 @@ NodeId CallRecorder::add_node(const std::string& path, const struct stat& status
 
 CallRecorder::LiveFile& CallRecorder::live(NodeId node) {
     const auto [at, is_new] = files_.try_emplace(node);
-    if (!is_new) return at->second;
-    LiveFile& file = at->second;
-    file.size = recording_.nodes[node].size;
-    for (const Sector& sector : recording_.nodes[node].sectors)
-        file.sectors.emplace_hint(file.sectors.end(), sector.number, sector.content);
-    return file;
+    if (is_new) at->second.size = recording_.nodes[node].size;
+    return at->second;
+}
+
+Sectors CallRecorder::live_sectors(NodeId node, SectorRange range) {
+    const LiveFile& file = live(node);
+    Sectors written;
+    for (auto at = file.sectors.lower_bound(range.first);
+         at != file.sectors.end() && at->first < range.end; ++at)
+        written.push_back({at->first, at->second});
+    const SectorRange kept{range.first, std::min(range.end, file.kept)};
+    return overlaid(sectors_in(recording_.nodes[node].sectors, kept), written);
 }
 
 Observer::Next CallRecorder::begin(const FileCall& call) {
@@ -318,13 +324,13 @@ void CallRecorder::read_back(NodeId node, int file, SectorRange range, bool is_w
     } else if (size != state.size) {
         add_change({.kind = Change::Kind::resize, .node = node, .position = size});
         state.sectors.erase(state.sectors.lower_bound(store.count_for(size)), state.sectors.end());
+        state.kept = std::min(state.kept, store.count_for(size));
         // The truncation itself zeroes the rest of its last sector.
-        if (const auto last = state.sectors.find(size / store.sector_bytes());
-            last != state.sectors.end()) {
-            std::string bytes(store[last->second].substr(0, size % store.sector_bytes()));
-            bytes.resize(store.sector_bytes());
-            last->second = store.add(bytes);
-        }
+        const uint64_t last = size / store.sector_bytes();
+        std::string bytes(store[content_in(live_sectors(node, {last, last + 1}), last)].substr(
+            0, size % store.sector_bytes()));
+        bytes.resize(store.sector_bytes());
+        state.sectors[last] = store.add(bytes);
     }
     state.size = size;
 }
@@ -332,15 +338,11 @@ void CallRecorder::read_back(NodeId node, int file, SectorRange range, bool is_w
 void CallRecorder::record_sectors(NodeId node, int file, uint64_t size, SectorRange range) {
     SectorStore& store = recording_.store;
     LiveFile& state = live(node);
-    Sectors before;
-    for (auto at = state.sectors.lower_bound(range.first);
-         at != state.sectors.end() && at->first < range.end; ++at)
-        before.push_back({at->first, at->second});
+    const Sectors before = live_sectors(node, range);
     store.compare(file, size, range, before, [&](uint64_t number, std::string_view bytes) {
-        ContentId& content = state.sectors[number];
         const bool appends = size > state.size && (number + 1) * store.sector_bytes() > state.size;
-        const bool allocates = appends || content == 0;
-        content = store.add(bytes);
+        const bool allocates = appends || content_in(before, number) == 0;
+        const ContentId content = state.sectors[number] = store.add(bytes);
         add_change({Change::Kind::sector, appends, allocates, 0, node, content, number});
     });
 }

@@ -34,6 +34,7 @@ class CallRecorder final : public Observer {
     // A file as the page cache has it.
     struct LiveFile {
         uint64_t size = 0;
+        uint64_t kept = UINT64_MAX;  // as in FileState
         std::map<uint64_t, ContentId> sectors;
     };
     struct InFlight {
@@ -46,6 +47,7 @@ class CallRecorder final : public Observer {
     NodeId find(const std::string& path, const std::optional<struct stat>& status) const;
     NodeId add_node(const std::string& path, const struct stat& status);
     LiveFile& live(NodeId node);
+    Sectors live_sectors(NodeId node, SectorRange range);
 
     Next begin_on_file(const FileCall& call, NodeId node);
     void end_on_file(const FileCall& call, InFlight flight, uint64_t length);

@@ -1,6 +1,5 @@
 #include "crashkit/directory/run.hpp"
 
-#include <malloc.h>
 #include <sys/stat.h>
 
 #include <algorithm>
@@ -103,8 +102,6 @@ class DirectoryRun {
         DirectoryImage image(recording_, joined(places_.work, "image"), spare);
         Recoveries recoveries(recording_, tracer_, subject_, image, options_.search, goes_on_);
         find_operations();
-        // Each recovery is a fork, which copies the page tables of whatever the heap retains.
-        ::malloc_trim(0);
         const Timeline timeline(recording_, options_.model);
         Search search(timeline, recoveries, subject_, options_.search,
                       checksum_of(recording_, options_.model));

@@ -53,6 +53,22 @@ std::span<const Sector> sectors_in(std::span<const Sector> sectors, SectorRange 
     return {first, std::ranges::lower_bound(first, sectors.end(), range.end, {}, &Sector::number)};
 }
 
+Sectors overlaid(std::span<const Sector> older, std::span<const Sector> newer) {
+    Sectors all;
+    all.reserve(older.size() + newer.size());
+    std::ranges::merge(older, newer, std::back_inserter(all), {}, &Sector::number, &Sector::number);
+    const auto same_number = [](const Sector& one, const Sector& other) {
+        return one.number == other.number;
+    };
+    all.erase(all.begin(), std::unique(all.rbegin(), all.rend(), same_number).base());
+    return all;
+}
+
+ContentId content_in(std::span<const Sector> sectors, uint64_t number) {
+    const auto found = sectors_in(sectors, {number, number + 1});
+    return found.empty() ? 0 : found[0].content;
+}
+
 SectorStore::SectorStore(uint64_t sector_bytes)
     : zeros_(sector_bytes),
       memory_(std::make_unique<Memory>()),

@@ -34,6 +34,9 @@ struct SectorRange {
 };
 
 std::span<const Sector> sectors_in(std::span<const Sector> sectors, SectorRange range);
+ContentId content_in(std::span<const Sector> sectors, uint64_t number);
+// Both are sorted. Of several sectors with one number, the last of `newer` is taken.
+Sectors overlaid(std::span<const Sector> older, std::span<const Sector> newer);
 
 // A forked child must neither use nor destroy it.
 class SectorStore {
