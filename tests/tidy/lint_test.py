@@ -10,10 +10,16 @@ LINT = pathlib.Path(__file__).resolve().parents[2] / "tools/lint"
 PROJECT = """cmake_minimum_required(VERSION 3.25)
 project(small CXX)
 add_custom_target(cinnabar_generated_sources)
-add_library(small engine/old.cpp)
+file(GLOB batched engine/batched_*.cpp)
+add_library(small engine/old.cpp ${batched})
 """
 NULL_AS_ZERO = "inline int* none() { return 0; }\n"
 UNTYPED = "def same(value):\n    return value\n"
+
+
+def failed(done):
+    return {line.removeprefix("FAILED: ") for line in done.stdout.splitlines()
+            if line.startswith("FAILED: ")}
 
 
 class Lint(unittest.TestCase):
@@ -44,12 +50,22 @@ class Lint(unittest.TestCase):
                     "tests/unused_test.py": "import os\n", "tests/untyped_test.py": UNTYPED,
                     "tools/untyped.py": UNTYPED, "tools/script": "#!/bin/bash\nrm $1\n"})
         done = self.lint()
-        failed = {line.removeprefix("FAILED: ") for line in done.stdout.splitlines()
-                  if line.startswith("FAILED: ")}
-        self.assertEqual(failed, {"clang-tidy engine/alone.hpp", "clang-tidy engine/pair.cpp",
-                                  "clang-tidy tests/new_test.cpp", "flake8 tests/unused_test.py",
-                                  "mypy tools/untyped.py", "shellcheck tools/script"}, done)
+        self.assertEqual(failed(done), {
+            "clang-tidy engine/alone.hpp", "clang-tidy engine/pair.cpp",
+            "clang-tidy tests/new_test.cpp", "flake8 tests/unused_test.py",
+            "mypy tools/untyped.py", "shellcheck tools/script"}, done)
         self.assertEqual(done.returncode, 1)
+
+    def test_checking_the_files_of_a_target_as_one_loses_no_finding(self):
+        clean = {"engine/batched_a.cpp": "int first() { return 1; }\n",
+                 "engine/batched_b.cpp": '#include "old.hpp"\n', "engine/alone.hpp": ""}
+        self.write(clean)
+        self.assertEqual(self.lint().stdout, "lint: 3 checks, 0 with findings\n")
+        for name, text in (("engine/alone.hpp", NULL_AS_ZERO),
+                           ("engine/batched_b.cpp", "int f() { int* p = nullptr; return *p; }\n"),
+                           ("engine/batched_b.cpp", "namespace n { int f(); }\nusing n::f;\n")):
+            self.write({**clean, name: text})
+            self.assertEqual(failed(self.lint()), {f"clang-tidy {name}"}, text)
 
     def test_without_findings_the_exit_code_is_zero(self):
         self.write({"tests/untyped_test.py": UNTYPED})
