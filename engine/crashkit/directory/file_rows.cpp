@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <map>
-#include <ranges>
 
 #include "crashkit/directory/call_text.hpp"
 #include "crashkit/directory/paths.hpp"
@@ -64,8 +63,8 @@ Rows choose_rows(const Recording& recording, const CrashPoint& point,
                 {is_whole, text_of_call(recording, call) +
                                (is_whole ? ": survived" : ": lost, wholly or in part")});
     }
-    for (const Change& change : recording.changes | std::views::reverse)
-        if (time_of(change.call) < point.time()) add_row(recording, change, rows);
+    for (auto change = recording.changes.rbegin(); change != recording.changes.rend(); ++change)
+        if (time_of(change->call) < point.time()) add_row(recording, *change, rows);
     return rows;
 }
 

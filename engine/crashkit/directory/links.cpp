@@ -35,7 +35,10 @@ std::optional<std::string> absolute_target(const std::string& root, const std::s
     std::string done = has_left ? "" : joined(root, parent_of(path));
     for (const std::filesystem::path& name : std::filesystem::path(target).relative_path()) {
         if (name.empty() || name == ".") continue;
-        done = name == ".." ? parent_of(done) : done + "/" + name.native();
+        if (name == "..")
+            done = parent_of(done);
+        else
+            done.append("/").append(name.native());
         if (relative_to(root, done)) continue;
         has_left = true;
         std::error_code error;

@@ -56,6 +56,7 @@ struct Ending {
     Kind kind = Kind::exited;
     int number = 0;  // the exit code or the signal of the first process
 
+    // NOLINTNEXTLINE(modernize-use-nullptr): clang-tidy 14 takes the implicit 0 for a pointer.
     friend auto operator<=>(const Ending&, const Ending&) = default;
 };
 

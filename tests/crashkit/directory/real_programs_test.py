@@ -19,6 +19,8 @@ CHECK_SQLITE = """f() { n=$(wc -l); said=$(sqlite3 "$1/db" "pragma integrity_che
 
 
 class RealPrograms(DirectoryRun):
+    may_print_last = False
+
     def verdict(self, code, workload, check, *options, **how):
         if code == OK and not FULL:
             options += ("--seconds", "1")
@@ -29,7 +31,8 @@ class RealPrograms(DirectoryRun):
               f"{report['crash_points']} crash points, {report['images_distinct']} images, "
               f"{len(report['violations'])} violations", file=sys.stderr)
         if code == OK:
-            self.assertEqual(report["remarks"], [])
+            self.assertEqual([remark for remark in report["remarks"]
+                              if not (self.may_print_last and "buffered" in remark["rule"])], [])
             self.assertGreater(report["images_distinct"], report["crash_points"])
         return text
 
@@ -111,6 +114,7 @@ class RealPrograms(DirectoryRun):
         self.assertIn("write to 'file0.tmp'", self.static(VIOLATION, 1, "nosync"))
 
     def test_threads_are_traced(self):
+        self.may_print_last = True  # The threads may all finish before any of them prints.
         self.static(OK, 4, "fsync")
         self.assertRegex(self.static(VIOLATION, 4, "nosync"), r"write to 'file\d.tmp'")
 
