@@ -30,9 +30,9 @@ void open_node(HeldNode& node, const char* path, const cnb_node_options& stated)
         const auto one = Pin<HeldParticipant>(handle)->value;
         if (one->is_taken.exchange(true))
             refuse(CNB_E_INVALID_ARGUMENT,
-                   "participant '" + one->name() +
+                   "participant '" + one->service().name() +
                        "' has already been used by a node: create a new one");
-        options.services.push_back(node.participants.emplace_back(one).get());
+        options.services.push_back(&node.participants.emplace_back(one)->service());
     }
     node.value =
         must(path != nullptr ? Node::open(path, options) : Node::open_without_log(options));

@@ -59,13 +59,13 @@ std::vector<Tid> open_tids(const cnb_tid* open, size_t count) {
     return tids;
 }
 
-cnb_node* node_of(const Participant& participant) {
-    if (cnb_node* const node = participant.node) return node;
-    refuse(CNB_E_FAILED,
-           "participant '" + participant.name() + "' is not part of an open node yet");
-}
-
 }  // namespace
+
+cnb_node* node_of(Member& member) {
+    if (cnb_node* const node = member.node) return node;
+    refuse(CNB_E_FAILED,
+           "participant '" + member.service().name() + "' is not part of an open node yet");
+}
 
 Tid tid_from(const cnb_tid& tid) {
     if (tid.incarnation > UINT32_MAX) refuse_argument("tid", "is not a valid transaction id");
@@ -145,18 +145,16 @@ int32_t cnb_participant_open(const cnb_participant_options* options,
 int32_t cnb_participant_enter(cnb_participant* participant, cnb_tid tid, cnb_work** work) {
     return guarded([&] {
         cnb_work*& place = place_for(work);
-        const Pin<HeldParticipant> held(participant);
-        const Pin<HeldNode> node(node_of(*held->value));
-        make_handle<HeldWork>(place, held->value->node, must(held->value->enter(tid_from(tid))));
+        const InNode<Participant> held(participant);
+        make_handle<HeldWork>(place, held->node, must(held->enter(tid_from(tid))));
     });
 }
 
 int32_t cnb_participant_checkpoint(cnb_participant* participant, const void* state, size_t length,
                                    const cnb_tid* open, size_t open_count) {
     return guarded([&] {
-        const Pin<HeldParticipant> held(participant);
-        const Pin<HeldNode> node(node_of(*held->value));
-        must(held->value->checkpoint(bytes_of(state, length), open_tids(open, open_count)));
+        const InNode<Participant> held(participant);
+        must(held->checkpoint(bytes_of(state, length), open_tids(open, open_count)));
     });
 }
 
@@ -164,11 +162,9 @@ int32_t cnb_participant_begin_checkpoint(cnb_participant* participant, const cnb
                                          size_t open_count, cnb_checkpoint_writer** writer) {
     return guarded([&] {
         cnb_checkpoint_writer*& place = place_for(writer);
-        const Pin<HeldParticipant> held(participant);
-        const Pin<HeldNode> node(node_of(*held->value));
+        const InNode<Participant> held(participant);
         make_handle<HeldCheckpointWriter>(
-            place, held->value->node,
-            must(held->value->begin_checkpoint(open_tids(open, open_count))));
+            place, held->node, must(held->begin_checkpoint(open_tids(open, open_count))));
     });
 }
 
@@ -187,12 +183,13 @@ int32_t cnb_participant_read_back(cnb_participant* participant,
                                   void* context) {
     return guarded([&] {
         const Pin<HeldParticipant> held(participant);
+        const Participant& reader = member_as<Participant>(*held->value);
         const BeingTold* const told = BeingTold::innermost;
         given(look, "look");
-        if (told == nullptr || told->participant != held->value.get())
+        if (told == nullptr || told->participant != &reader)
             refuse(CNB_E_INVALID_ARGUMENT,
                    "a participant can read back records only from its own 'end' callback");
-        must(held->value->read_back(told->tid, [&](const Written& one) {
+        must(reader.read_back(told->tid, [&](const Written& one) {
             const cnb_written written = written_for_c(one, sizeof written);
             look(context, &written);
         }));

@@ -110,6 +110,7 @@ class Transaction {
     bool is_mismatch() const { return termination_.is_mismatch(); }
     bool needs_operator() const { return termination_.needs_operator() && !is_decided(); }
     bool has_called(NodeId node) const { return calls_.has_called(node); }
+    bool has_callees() const { return calls_.has_callees(); }
     bool has_service(ServiceId id) const { return services_.contains(id); }
     bool is_asked(ServiceId id, uint32_t question) const {
         return services_.is_asked(id, question);

@@ -305,6 +305,7 @@ std::string encode(const TaggedCall& tagged) {
         static_cast<uint64_t>(std::max<int64_t>(tagged.call.time_left.count(), 0)));
     out.set_session(tagged.session);
     out.set_key(tagged.call.key);
+    out.set_began_us(tagged.call.began_us);
     return out.SerializeAsString();
 }
 
@@ -318,7 +319,8 @@ std::optional<TaggedCall> decode_call(std::string_view bytes) {
                         .number = stated.number(),
                         .coordinator = in.coordinator(stated.coordinator())},
                        in.time_left(stated.time_left_ms()),
-                       stated.key()},
+                       stated.key(),
+                       stated.began_us()},
                       stated.session()};
     if (!in.is_right() || stated.number() == 0) return {};
     return tagged;

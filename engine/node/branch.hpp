@@ -69,7 +69,9 @@ struct Branch {
     std::optional<Time> since = {};  // Empty if the transaction was recovered from the log.
     NodeId client = {};              // The node whose call brought the transaction here.
     uint64_t key = 0;                // See Transport::draw_key.
-    bool is_standing = false;        // It holds the client's resources until the session ends.
+    // When it began at another node, in microseconds of that node's calendar clock. 0: unknown.
+    uint64_t began_us = 0;
+    bool is_standing = false;  // It holds the client's resources until the session ends.
     // It holds resources of an earlier incarnation, which the protocol does not know of.
     bool has_inherited_resources = false;
     std::string operator_reason = {};

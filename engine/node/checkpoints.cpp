@@ -64,6 +64,16 @@ Uncovered find_uncovered(TransactionTable& table, ServiceId service, std::span<c
     return uncovered;
 }
 
+// The transactions whose outcome a participant has yet to apply.
+std::vector<Tid> being_notified(TransactionTable& table, ServiceId service) {
+    std::vector<Tid> tids;
+    for (const Branch& branch : table.branches())
+        if (const commit::Transaction* transaction = table.find(branch.tid))
+            for (const ServiceId busy : transaction->busy_services())
+                if (busy == service) tids.push_back(branch.tid);
+    return tids;
+}
+
 // Relocates the movable records if it can. The header lists the transactions whose records stay.
 Result<CheckpointPlan> plan_checkpoint(NodePool& pool, ServiceId service,
                                        const Uncovered& uncovered) {
@@ -130,6 +140,31 @@ Result<std::unique_ptr<OpenCheckpoint>> Checkpoints::begin(ServiceId service,
     return plan(service, open).map([&](CheckpointPlan planned) {
         return fix_point(service, std::move(planned));
     });
+}
+
+Result<void> Checkpoints::check_unpinned() {
+    const NodePool& pool = log_.pool();
+    const Log& log = pool.log();
+    if (log.pool_bytes() < log.max_pool_bytes() || log.segments_free() > log.segments_total() / 2)
+        return {};
+    std::lock_guard lock(mutex_);
+    for (const ServiceId service : participants_.ids()) {
+        Uncovered uncovered = find_uncovered(table_, service, being_notified(table_, service));
+        std::vector<Lsn>& records = uncovered.pinned.records;
+        const Uncovered::Group& movable = uncovered.movable;
+        if (!has_space_for_copies(pool, movable.relocation_bytes))
+            records.insert(records.end(), movable.records.begin(), movable.records.end());
+        const auto lowest = lowest_location(pool.stream(), records);
+        if (!lowest) continue;  // The checkpoint will report it.
+        const Lsn from = std::min(*lowest, uncovered.first_enlistment);
+        if (participants_.keeps_records(service) && from < pool.stream().oldest_end() &&
+            pool.stream().oldest_end() < log_.appended())
+            return fail(Errc::pinned, "a transaction of service '" +
+                                          participants_.find(service)->name() +
+                                          "' holds the log back, because it is stuck or is too "
+                                          "large for the pool");
+    }
+    return {};
 }
 
 // The caller holds the mutex, so that no enlistment ends and no outcome is logged meanwhile.

@@ -37,6 +37,9 @@ class Checkpoints {
     // These implement Service::checkpoint and Service::begin_checkpoint.
     Result<void> write(ServiceId service, Bytes state, std::span<const Tid> open);
     Result<std::unique_ptr<OpenCheckpoint>> begin(ServiceId service, std::span<const Tid> open);
+    // Fails with `pinned` if a transaction keeps checkpoints from freeing a pool that is half full
+    // and cannot grow. Writers must then pause, or a large checkpoint may never fit again.
+    Result<void> check_unpinned();
 
   private:
     friend class OpenCheckpoint;

@@ -73,6 +73,7 @@ Manager::Manager(const NodeOptions& options, Setup setup)
       threads_(std::move(setup.threads)),
       executor_(*setup.surroundings.executor),
       transport_(*setup.surroundings.transport),
+      space_(std::move(setup.space)),
       reporter_(options_),
       tids_(setup.life),
       outcomes_(setup.life.node),
@@ -125,6 +126,10 @@ Result<void> Manager::start() {
     }
     if (auto done = recover_resources(participants_, table_); !done) return done;
 
+    space_->set([this] {
+        return checkpoints_.check_unpinned().and_then(
+            [this] { return participants_.checkpoint_for_space(); });
+    });
     // The protocol asks for the outcomes that it lacks, and resends the unacknowledged ones.
     open_gates();
     Actions actions;
@@ -139,6 +144,7 @@ void Manager::open_gates() {
 }
 
 Manager::~Manager() {
+    space_->set(nullptr);
     for (const auto& gate : gates_.all()) gate->close();
     threads_.reset();  // This runs the tasks that are due, while all parts still exist.
     for (const Branch& branch : table_.branches()) {

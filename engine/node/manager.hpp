@@ -37,6 +37,7 @@
 #include "node/peer_table.hpp"
 #include "node/records.hpp"
 #include "node/reporter.hpp"
+#include "node/space_reclaimer.hpp"
 #include "node/stepper.hpp"
 #include "node/tid_allocator.hpp"
 #include "node/timer_queue.hpp"
@@ -69,6 +70,7 @@ struct Call {
     commit::CallTag tag;
     std::chrono::milliseconds time_left{0};  // Until the transaction's deadline.
     uint64_t key = 0;
+    uint64_t began_us = 0;  // See Branch::began_us.
 };
 
 class Manager {
@@ -78,6 +80,8 @@ class Manager {
         std::unique_ptr<Executor> threads = {};  // The executor, if the manager is to own it.
         NodeLife life = {};
         std::optional<NodePool> pool = {};
+        // The log's callback for low space refers to it, and is made before the manager.
+        std::shared_ptr<SpaceReclaimer> space = std::make_shared<SpaceReclaimer>();
     };
     struct ServiceAccess;  // Defined in participants.cpp.
 
@@ -116,6 +120,8 @@ class Manager {
     void leave(const Tid& tid, ServiceId service, std::vector<Lsn>&& records, uint64_t bytes);
     void doom(const Tid& tid);
     void answer(const commit::VoteGiven& vote);
+    // Implements Work::seniority (peers.cpp).
+    Seniority seniority(const Tid& tid);
 
     // --- For the transport (peers.cpp) ---
 
@@ -185,6 +191,7 @@ class Manager {
     Participants& participants() { return participants_; }
     ParticipantLog& participant_log() { return participant_log_; }
     Checkpoints& checkpoints() { return checkpoints_; }
+    SpaceReclaimer& space() { return *space_; }
 
   private:
     // The caller must not hold the mutex.
@@ -198,6 +205,7 @@ class Manager {
     Result<void> decide(const Tid& tid, const commit::Event& decision, const std::string& reason);
     // The caller holds the mutex of the transaction's shard.
     void take_vote(commit::VoteGiven vote, Actions& actions);
+    uint64_t began_us_of(const Branch& branch) const;
     // The caller may hold the mutex.
     void run_elsewhere(Actions&& actions);
 
@@ -207,7 +215,10 @@ class Manager {
     Executor& executor_;
     Transport& transport_;
     const Time opened_ = executor_.now();
+    const std::chrono::system_clock::time_point opened_on_calendar_ =
+        std::chrono::system_clock::now();
     Sharded<std::shared_ptr<Gate>> gates_;
+    const std::shared_ptr<SpaceReclaimer> space_;
 
     NodeMutex mutex_;
 

@@ -48,6 +48,9 @@ Result<void> Work::force() {
 void Work::doom() {
     if (!manager_->is_forked()) manager_->doom(tid_);
 }
+Seniority Work::seniority() const {
+    return manager_->is_forked() ? Seniority{} : manager_->seniority(tid_);
+}
 
 // --- Service ------------------------------------------------------------------------------------
 Service::Service(std::string name, ServiceClass role, Keeps keeps)
@@ -64,6 +67,13 @@ Result<void> Service::recover(Replay& replay) {
 }
 std::optional<Vote> Service::vote(const Question&) {
     return keeps_ == Keeps::records ? Vote::recoverable : Vote::volatile_state;
+}
+
+Result<void> Service::checkpoint_for_space() {
+    return {};
+}
+Result<void> Service::await_space() {
+    return check_node().and_then([this] { return manager_->space().run_if_due(); });
 }
 
 Result<void> Service::check_node() const {

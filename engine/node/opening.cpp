@@ -82,19 +82,31 @@ OpenOptions with_deferred_low_space(OpenOptions options, Executor& executor) {
     return options;
 }
 
+// The participants are asked for checkpoints, whatever the program's own callback does.
+OpenOptions with_reclaimer(OpenOptions options, const std::shared_ptr<SpaceReclaimer>& space,
+                           Executor& executor) {
+    options.on_low_space = [program = std::move(options.on_low_space), space,
+                            &executor](const LowSpace& low) {
+        if (space->mark_due()) executor.run_soon([space] { (void)space->run_if_due(); });
+        if (program) program(low);
+    };
+    return options;
+}
+
 }  // namespace
 
 OpenedManager open_manager(const std::filesystem::path& path, const NodeOptions& options,
                            const Surroundings& surroundings) {
     Manager::Setup setup = setup_for(surroundings);
     Executor& executor = *setup.surroundings.executor;
-    const OpenOptions log_options = with_deferred_low_space(options.log, executor);
+    const OpenOptions log_options =
+        with_reclaimer(with_deferred_low_space(options.log, executor), setup.space, executor);
     auto log = Log::open(path, log_options);
     if (!log) return fail(std::move(log.error()));
     const std::optional<LowSpace> low = log->report().low_space;
     auto pool = claim_pool(std::move(*log), options, surroundings);
     auto manager = start_on_pool(std::move(pool), options, std::move(setup));
-    if (manager && low && log_options.on_low_space)
+    if (manager && low)
         executor.run_at(executor.now() + kLowSpaceAfterOpen,
                         [notify = log_options.on_low_space, low] { notify(*low); });
     return manager;

@@ -20,6 +20,9 @@ struct Manager::ServiceAccess {
             Question(gate, prepare.tid, prepare.service, prepare.request, prepare.is_early));
     }
     static void end(Service& service, const Tid& tid, Ending how) { service.end(tid, how); }
+    static Result<void> checkpoint_for_space(Service& service) {
+        return service.checkpoint_for_space();
+    }
     static Result<void> recover(Service& service, Replaying& replaying) {
         Replay replay(replaying);
         return service.recover(replay);
@@ -178,6 +181,32 @@ void Participants::notify(const Actions::Notify& notification) const {
                         text_of(notification.tid) + " is " +
                         std::string(name_of(notification.how)));
     }
+}
+
+// A full log takes only a checkpoint that frees its oldest segment. The other participants get a
+// second try when that one has made room.
+Result<void> Participants::checkpoint_for_space() const {
+    const auto checkpoint = [](Service& service) -> Result<void> {
+        try {
+            return Access::checkpoint_for_space(service);
+        } catch (...) {
+            return fail(Errc::failed, describe_exception(service));
+        }
+    };
+    std::vector<std::pair<Service*, Result<void>>> results;
+    for (Service* service : by_id_)
+        if (service != nullptr && Access::keeps_records(*service))
+            results.emplace_back(service, checkpoint(*service));
+    Result<void> last;
+    for (auto& [service, done] : results) {
+        if (!done && done.error().code == Errc::full) done = checkpoint(*service);
+        if (done) continue;
+        if (done.error().code != Errc::full)
+            reporter_.alarm("the checkpoint of service '" + service->name() +
+                            "' failed: " + done.error().message);
+        last = done;
+    }
+    return last;
 }
 
 Result<void> Participants::recover(ServiceId id, Replaying& replaying) const {

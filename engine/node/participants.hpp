@@ -62,6 +62,8 @@ class Participants {
                                           bool may_defer) const;
     // Delivers an outcome. An exception raises an alarm.
     void notify(const Actions::Notify& notification) const;
+    // Calls Service::checkpoint_for_space of every participant, and returns the last error.
+    Result<void> checkpoint_for_space() const;
     // Calls Service::recover. Errors: what it returns; failed (it threw).
     Result<void> recover(ServiceId id, Replaying& replaying) const;
 

@@ -8,6 +8,10 @@ namespace cinnabar::node {
 
 namespace {
 
+constexpr std::chrono::microseconds kMicrosecond{1};
+// Later times, which only a faulty peer can state, would overflow the clock's type.
+constexpr uint64_t kBeganUsMax = std::chrono::system_clock::duration::max() / kMicrosecond;
+
 // The node at which a transaction began draws its key, when the key is first needed.
 uint64_t key_of(Branch& branch, const NodeLife& self, Transport& transport) {
     if (branch.key == 0 && branch.tid.birth == self) branch.key = transport.draw_key();
@@ -32,7 +36,27 @@ Result<Call> Manager::make_call(const Tid& tid, const NodeLife& callee, bool can
     const auto answer = stepper_.step(commit::MakeCall{tid, callee, can_coordinate}, none);
     if (answer.refusal) return fail(error_of(tid, *answer.refusal, table_));
     Branch& branch = table_.branch(tid);
-    return Call{answer.tag, timers_.time_left(branch.timers), key_of(branch, life(), transport_)};
+    return Call{answer.tag, timers_.time_left(branch.timers), key_of(branch, life(), transport_),
+                began_us_of(branch)};
+}
+
+// The calendar clock is read only once, so that setting it cannot reorder this node's transactions.
+uint64_t Manager::began_us_of(const Branch& branch) const {
+    if (branch.tid.birth != life() || !branch.since) return branch.began_us;
+    const auto began = opened_on_calendar_ + (*branch.since - opened_);
+    return static_cast<uint64_t>(began.time_since_epoch() / kMicrosecond);
+}
+
+Seniority Manager::seniority(const Tid& tid) {
+    std::lock_guard lock(mutex_.of(tid));
+    const commit::Transaction* transaction = table_.find(tid);
+    Seniority seniority{.began = {},
+                        .is_distributed = tid.birth != life() ||
+                                          (transaction != nullptr && transaction->has_callees())};
+    const uint64_t began_us = began_us_of(table_.branch(tid));
+    if (began_us != 0 && began_us <= kBeganUsMax)
+        seniority.began.emplace(static_cast<int64_t>(began_us) * kMicrosecond);
+    return seniority;
 }
 
 bool Manager::has_called(const Tid& tid, NodeId node) {
@@ -82,6 +106,7 @@ Result<void> Manager::admit(const Call& call) {
     if (is_new) {
         branch.client = client;
         branch.key = call.key;
+        branch.began_us = call.began_us;
     }
     adopt_deadline(branch, executor_.now(), call.time_left, timers_);
     return {};

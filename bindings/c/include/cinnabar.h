@@ -38,7 +38,7 @@ extern "C" {
 
 // --- versions, errors, handles ------------------------------------------------------------------
 
-#define CNB_ABI_VERSION 4
+#define CNB_ABI_VERSION 5
 // Of the library that runs: it has all that a header of this version or an earlier one names.
 uint32_t cnb_abi_version(void);
 const char* cnb_version(void);  // "0.1.0"
@@ -415,6 +415,51 @@ int32_t cnb_replay_next_checkpoint_piece(cnb_replay* replay, cnb_bytes* piece);
 int32_t cnb_question_append(cnb_question* question, const void* data, size_t length, uint16_t kind,
                             uint64_t* lsn);
 int32_t cnb_question_answer(cnb_question* question, int32_t vote);
+
+// --- logged state (cinnabar/logged_state.hpp; since ABI version 5) ------------------------------
+
+typedef struct cnb_snapshot cnb_snapshot;  // of the callback `save` and its thread
+
+typedef struct cnb_fields {
+    const cnb_bytes* fields;
+    size_t count;
+} cnb_fields;
+
+// KeyRange: the key `first`; the keys from it up to, but without, `limit`; all keys from it on; or
+// all keys that start with it.
+enum { CNB_KEYS_ONE, CNB_KEYS_BETWEEN, CNB_KEYS_FROM, CNB_KEYS_PREFIX };
+typedef struct cnb_keys {
+    cnb_bytes first, limit;
+    uint32_t extent;  // CNB_KEYS_ONE, ...
+} cnb_keys;
+enum { CNB_LOCK_SHARED, CNB_LOCK_EXCLUSIVE };
+
+// The callbacks run one at a time, in any thread. Of this library they may call only
+// cnb_snapshot_add. A negative result has the effect of an exception in C++.
+typedef struct cnb_state_options {
+    size_t size;
+    const char* name;  // required
+    // LoggedState::apply; required.
+    int32_t (*apply)(void* context, const cnb_bytes* fields, size_t count);
+    // LoggedState::save, which calls cnb_snapshot_add for each record; required.
+    int32_t (*save)(void* context, cnb_snapshot* snapshot);
+    // LoggedState::load. NULL: the same as `apply`.
+    int32_t (*load)(void* context, const cnb_bytes* fields, size_t count);
+    void* context;
+} cnb_state_options;
+
+// Makes a participant for cnb_node_open. It takes the calls below, and not cnb_participant_*.
+int32_t cnb_state_open(const cnb_state_options* options, cnb_participant** state);
+// LoggedState::lock, read, write and write_checkpoint
+int32_t cnb_state_lock(cnb_participant* state, cnb_tid tid, const cnb_keys* keys, uint32_t mode);
+int32_t cnb_state_read(cnb_participant* state, cnb_tid tid, const cnb_keys* keys,
+                       void (*look)(void* context, const cnb_fields* own, size_t count),
+                       void* context);
+int32_t cnb_state_write(cnb_participant* state, cnb_tid tid, const cnb_keys* keys,
+                        const cnb_bytes* fields, size_t count);
+int32_t cnb_state_checkpoint(cnb_participant* state);
+// Adds a record to the checkpoint. If the log refuses it, the checkpoint fails after `save`.
+int32_t cnb_snapshot_add(cnb_snapshot* snapshot, const cnb_bytes* fields, size_t count);
 
 // --- nodes and transactions (cinnabar/node.hpp) -------------------------------------------------
 

@@ -12,14 +12,15 @@ from .log import Log, Options, copy, create, repair, restore, salvage, set_mirro
 from .node import Node, Transaction
 from .participant import (CheckpointReader, CheckpointWriter, Outcome, Participant, Question, Tid,
                           Vote, Work, Written)
+from .state import Fields, KeyPrefix, KeyRange, LoggedState
 from .stream import Pieces, Reader, Record, RecordWriter, Reservation, State, Stream
 
 __version__ = _native.version()
 __all__ = [
     "Aborted", "AlreadyExists", "BelowLowWater", "CheckpointReader", "CheckpointWriter", "Closed",
-    "Corrupt", "Discarded", "Error", "Full", "Gap", "InvalidArgument", "Locked", "Log",
-    "MirrorLost", "MirrorMismatch", "Node", "NotFound", "Options", "Outcome", "Participant",
-    "Pieces", "Question", "Reader", "Record", "RecordWriter", "Reservation", "State", "Stream",
-    "Tid", "TimedOut", "Transaction", "Undecided", "Vote", "Work", "Written", "copy", "create",
-    "repair", "restore", "salvage", "set_mirror",
+    "Corrupt", "Discarded", "Error", "Fields", "Full", "Gap", "InvalidArgument", "KeyPrefix",
+    "KeyRange", "Locked", "Log", "LoggedState", "MirrorLost", "MirrorMismatch", "Node", "NotFound",
+    "Options", "Outcome", "Participant", "Pieces", "Question", "Reader", "Record", "RecordWriter",
+    "Reservation", "State", "Stream", "Tid", "TimedOut", "Transaction", "Undecided", "Vote", "Work",
+    "Written", "copy", "create", "repair", "restore", "salvage", "set_mirror",
 ]

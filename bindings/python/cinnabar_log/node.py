@@ -12,6 +12,7 @@ from .errors import Aborted, Closed, Error, InvalidArgument
 from .log import Options
 from .participant import (CheckpointReader, Outcome, Participant, Question, Role, Tid, Vote,
                           written_of)
+from .state import LoggedState, StateCallbacks
 
 _logger = logging.getLogger("cinnabar_log")
 _FAILED = -1
@@ -75,6 +76,11 @@ class _Callbacks:
         self.has_recovered = False
         self.raised: BaseException | None = None  # by that
 
+    def open(self) -> _native.Handle:
+        one = self.participant
+        return _native.participant_open(one.name, choice("role", one.role, get_args(Role)),
+                                        one.keeps_records, self)
+
     def recover(self, replay: _native.Handle) -> int:
         self.has_recovered = True
         records = map(written_of, iter(lambda: _native.replay_next(replay), None))
@@ -114,21 +120,21 @@ class Node(Closing):
     waits for commits that run, until their deadline at most, and aborts the rest. The interpreter's
     exit closes it."""
 
-    def __init__(self, path: Path | None, participants: Iterable[Participant] = (), *, id: int = 1,
-                 deadline: float = 60, restored: bool = False,
+    def __init__(self, path: Path | None, participants: Iterable[Participant | LoggedState] = (), *,
+                 id: int = 1, deadline: float = 60, restored: bool = False,
                  options: Options = Options()) -> None:
         if id == 0:
             raise InvalidArgument("a node id must be at least 1")
         self._owned: MutableMapping[Tid, Transaction] = weakref.WeakValueDictionary()
-        taken: dict[_native.Handle, _Callbacks] = {}
+        taken: dict[_native.Handle, _Callbacks | StateCallbacks] = {}
         try:
             for one in participants:
                 if one._cinnabar_handle:
                     raise InvalidArgument(f"'{one.name}' was used by a node: create a new one")
-                callbacks = _Callbacks(one, self._owned)
-                one._cinnabar_handle = _native.participant_open(
-                    one.name, choice("role", one.role, get_args(Role)), one.keeps_records,
-                    callbacks)
+                callbacks: _Callbacks | StateCallbacks = (
+                    StateCallbacks(one) if isinstance(one, LoggedState)
+                    else _Callbacks(one, self._owned))
+                one._cinnabar_handle = callbacks.open()
                 taken[one._cinnabar_handle] = callbacks
             self._participants = tuple(taken)
             super().__init__(_native.node_open(
@@ -140,6 +146,9 @@ class Node(Closing):
                 if not callbacks.has_recovered:
                     callbacks.participant._cinnabar_handle = None
             raise next((one.raised for one in taken.values() if one.raised), failure)
+        for callbacks in taken.values():
+            if isinstance(callbacks, StateCallbacks):
+                callbacks.is_recovering = False
         weakref.finalize(self, _close, self._handle, self._participants)
 
     def close(self) -> None:

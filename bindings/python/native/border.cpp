@@ -108,7 +108,7 @@ PYBIND11_MODULE(_native, module) {
     py::class_<Handle>(module, "Handle").def("close", &Handle::close);
     module.def("version", cnb_version);
     for (const auto add : {add_log, add_storage, add_stream, add_record_writer, add_reader,
-                           add_participant, add_checkpoint, add_node, add_crash})
+                           add_participant, add_checkpoint, add_state, add_node, add_crash})
         add(module);
 #ifdef CINNABAR_WITH_CRASH_DIRECTORY
     add_crash_directory(module);

@@ -50,6 +50,16 @@ class Replaying;
 struct Branch;
 }  // namespace node
 
+// What a lock manager needs to know of a transaction to prevent deadlocks between nodes.
+struct Seniority {
+    // When it began, by the clock of the node at which it began. All nodes have the same value. It
+    // is empty if this node recovered the transaction, or received it by a hand-over or from a node
+    // of release 0.1.0.
+    std::optional<std::chrono::system_clock::time_point> began;
+    // It began at another node or has called one, so it may hold locks elsewhere.
+    bool is_distributed = false;
+};
+
 // What a service does for a transaction, from Service::enter to the end of this object. As long as
 // it stands, the transaction does not commit, and the service hears of no end.
 class [[nodiscard]] Work {
@@ -70,6 +80,7 @@ class [[nodiscard]] Work {
     // From here on the transaction can only abort. Its owner may go on, to report the error, and
     // hears it when he commits.
     void doom();
+    Seniority seniority() const;
 
   private:
     friend class node::Manager;
@@ -207,6 +218,18 @@ class Service {
     // It has ended: undo, or make visible, before this returns. Not told: the class stateless, and
     // who voted read_only; nor who voted abort, and keeps no records. What it throws is an alarm.
     virtual void end(const Tid& tid, Ending how) = 0;
+    // The log is low on space, and the service may write a checkpoint. A thread of the node calls
+    // this, or a thread in await_space(). Calls do not overlap. An exception, or an error other
+    // than `full`, raises an alarm. By default it does nothing.
+    virtual Result<void> checkpoint_for_space();
+
+    // If the node has found the log low on space, returns when checkpoint_for_space() has run for
+    // all services. Otherwise it only reads a flag. A writer that calls this before it appends
+    // cannot outrun the checkpoints. Hold no Work, and no lock that a checkpoint takes. Do not
+    // call it within a checkpoint. Errors: those of the checkpoints; failed (it is in no node);
+    // pinned (a transaction that is stuck or very large keeps checkpoints from freeing the log: do
+    // not append, or there may be no room for the next checkpoint; call this again).
+    Result<void> await_space();
 
     // The service takes part in the transaction from here on, and works for it until the Work ends.
     // Errors: ended (it is about to end), not_found (it has ended, or never was here), failed (the

@@ -11,6 +11,7 @@ ADDED_IN_4 = """
     reader_next_piece reader_next_within reader_previous reader_wait record_writer_finish
     record_writer_write replay_checkpoint_bytes replay_next_checkpoint_piece stream_begin_record
     stream_oldest stream_truncate_after log_get_mirror log_repair log_set_mirror""".split()
+ADDED_IN_5 = "snapshot_add state_checkpoint state_lock state_open state_read state_write".split()
 
 
 @pytest.fixture
@@ -28,7 +29,8 @@ def test_the_library_shows_what_the_header_names_and_no_more(header, source, lib
     assert sorted(re.findall(r"cnb_\w+", (source / "bindings/c/cinnabar.map").read_text())) == named
     shown = subprocess.check_output(["nm", "-Dj", "--defined-only", library._name], text=True)
     added = {"cnb_stream_append_batch": 2} | {f"cnb_{name}": 4 for name in ADDED_IN_4}
-    assert set(shown.split()) == {"CINNABAR_1", "CINNABAR_2", "CINNABAR_4",
+    added |= {f"cnb_{name}": 5 for name in ADDED_IN_5}
+    assert set(shown.split()) == {"CINNABAR_1", "CINNABAR_2", "CINNABAR_4", "CINNABAR_5",
                                   *(f"{name}@@CINNABAR_{added.get(name, 1)}" for name in named)}
 
 

@@ -1,0 +1,97 @@
+// LoggedState. Its calls may wait for a lock, or for a thread that is in a callback.
+#include "border.hpp"
+
+namespace cinnabar::python {
+
+namespace {
+
+using StatedTid = std::tuple<uint64_t, uint64_t, uint64_t>;
+using StatedKeys = std::tuple<std::string, std::string, uint32_t>;
+
+cnb_bytes view_of(const std::string& bytes) {
+    return {bytes.data(), bytes.size()};
+}
+
+cnb_keys c_keys(const StatedKeys& keys) {
+    return {view_of(std::get<0>(keys)), view_of(std::get<1>(keys)), std::get<2>(keys)};
+}
+
+std::vector<cnb_bytes> c_fields(const std::vector<std::string>& record) {
+    std::vector<cnb_bytes> fields;
+    fields.reserve(record.size());
+    for (const std::string& field : record) fields.push_back(view_of(field));
+    return fields;
+}
+
+py::tuple record_of(const cnb_bytes* fields, size_t count) {
+    py::tuple record(count);
+    for (size_t i = 0; i < count; ++i) record[i] = bytes_of(fields[i]);
+    return record;
+}
+
+int32_t deliver(void* context, const char* method, const cnb_bytes* fields, size_t count) {
+    return called_back([&] {
+        return call_python(object_at(context).attr("deliver"), method, record_of(fields, count))
+            .cast<int32_t>();
+    });
+}
+int32_t apply_record(void* context, const cnb_bytes* fields, size_t count) {
+    return deliver(context, "apply", fields, count);
+}
+int32_t load_record(void* context, const cnb_bytes* fields, size_t count) {
+    return deliver(context, "load", fields, count);
+}
+int32_t save_state(void* context, cnb_snapshot* snapshot) {
+    return called_back([&] {
+        return call_python(object_at(context).attr("save"), Handle::make(snapshot)), CNB_OK;
+    });
+}
+void look_at_state(void* context, const cnb_fields* own, size_t count) {
+    called_back([&] {
+        py::list records;
+        for (size_t i = 0; i < count; ++i) records.append(record_of(own[i].fields, own[i].count));
+        return call_python(object_at(context), records), CNB_OK;
+    });
+}
+
+}  // namespace
+
+void add_state(py::module_& module) {
+    module.def("state_open", [](const std::string& name, const py::object& callbacks) {
+        const cnb_state_options options{.size = sizeof options,
+                                        .name = c_text(name),
+                                        .apply = apply_record,
+                                        .save = save_state,
+                                        .load = load_record,
+                                        .context = callbacks.ptr()};
+        cnb_participant* state = nullptr;
+        check(cnb_state_open(&options, &state));
+        return Handle::make(state, callbacks);
+    });
+    module.def("state_lock", [](const Handle& state, const StatedTid& tid, const StatedKeys& keys,
+                                uint32_t mode) {
+        const cnb_keys range = c_keys(keys);
+        blocking(cnb_state_lock, state, std::make_from_tuple<cnb_tid>(tid), &range, mode);
+    });
+    module.def("state_read", [](const Handle& state, const StatedTid& tid, const StatedKeys& keys,
+                                const py::object& look) {
+        const cnb_keys range = c_keys(keys);
+        blocking(cnb_state_read, state, std::make_from_tuple<cnb_tid>(tid), &range, &look_at_state,
+                 look.ptr());
+    });
+    module.def("state_write", [](const Handle& state, const StatedTid& tid, const StatedKeys& keys,
+                                 const std::vector<std::string>& record) {
+        const cnb_keys range = c_keys(keys);
+        const std::vector<cnb_bytes> fields = c_fields(record);
+        blocking(cnb_state_write, state, std::make_from_tuple<cnb_tid>(tid), &range, fields.data(),
+                 fields.size());
+    });
+    module.def("state_checkpoint",
+               [](const Handle& state) { blocking(cnb_state_checkpoint, state); });
+    module.def("snapshot_add", [](const Handle& snapshot, const std::vector<std::string>& record) {
+        const std::vector<cnb_bytes> fields = c_fields(record);
+        check(cnb_snapshot_add(snapshot, fields.data(), fields.size()));
+    });
+}
+
+}  // namespace cinnabar::python

@@ -1,0 +1,87 @@
+// Strict two-phase locking on keys and ranges of keys, for the authors of participants.
+// LoggedState (logged_state.hpp) has a lock table built in.
+//
+// Deadlocks. All lock tables of a process share one waits-for graph. A request that closes a cycle
+// in it aborts the youngest transaction of the cycle at once. A cycle through several processes is
+// broken by age (wait-die): a transaction that spans nodes waits for an older one only for the
+// table's `patience`, and then aborts. Cycles through other locks, such as PostgreSQL's, end at a
+// deadline. So do those of a local transaction that calls a node while it waits in another thread.
+//
+// Threads. Any thread may call any method. The tables of a process share one mutex.
+// Durability. Locks are in memory. The participant logs them, and calls restore() in its recovery.
+#pragma once
+
+#include <chrono>
+#include <concepts>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "cinnabar/node.hpp"
+
+namespace cinnabar {
+
+enum class LockMode : uint8_t { shared, exclusive };
+
+// The keys from `begin` up to, but without, `end`. Keys are compared as unsigned bytes. A lock on a
+// range covers keys that do not exist yet.
+struct KeyRange {
+    std::string begin;
+    std::optional<std::string> end;  // Empty: there is no upper bound.
+
+    KeyRange(std::string first, std::optional<std::string> limit)
+        : begin(std::move(first)), end(std::move(limit)) {}
+    // A single key.
+    template <std::convertible_to<std::string_view> Key>
+    KeyRange(const Key& key)  // NOLINT(google-explicit-constructor)
+        : begin(std::string_view(key)), end(begin + '\0') {}
+    // All keys that start with `prefix`.
+    static KeyRange with_prefix(std::string_view prefix);
+
+    friend bool operator==(const KeyRange&, const KeyRange&) = default;
+};
+
+struct Lock {
+    KeyRange keys;
+    LockMode mode = LockMode::exclusive;
+
+    friend bool operator==(const Lock&, const Lock&) = default;
+};
+
+// It belongs to one participant. No call may be running when it is destroyed.
+class LockTable {
+  public:
+    // Enlists the participant: pass a function that calls its Service::enter.
+    using Enter = std::function<Result<Work>(const Tid&)>;
+    static constexpr std::chrono::milliseconds kPatience{100};
+
+    explicit LockTable(Enter enter, std::chrono::milliseconds patience = kPatience);
+    ~LockTable();
+
+    // Waits for the lock, and returns an enlistment in the transaction. Requests are granted in the
+    // order of their arrival, but a transaction that others may be waiting for does not queue.
+    // Hold no Work of the transaction: it would keep a deadline from ending the wait.
+    // Errors: as Service::enter; invalid_argument (the range ends before it begins); aborted (the
+    // transaction is the victim of a deadlock, or ended while it waited). A victim is doomed, and
+    // keeps its locks until its owner aborts it.
+    Result<Work> acquire(const Tid& tid, const Lock& lock);
+    // Takes a lock again in Service::recover, for a transaction that is in doubt. It never waits.
+    void restore(const Tid& tid, const Lock& lock);
+    // Releases the transaction's locks and ends its waits. Call it in Service::end, after the
+    // transaction's changes are visible.
+    void release(const Tid& tid);
+    // The transaction's locks in the order in which it got them, without the first `skip`. A
+    // request that earlier locks covered is not listed.
+    std::vector<Lock> held(const Tid& tid, size_t skip = 0) const;
+    // The number of requests that are waiting.
+    size_t waiting() const;
+
+  private:
+    class Table;
+    std::unique_ptr<Table> table_;
+};
+
+}  // namespace cinnabar

@@ -1,0 +1,107 @@
+// The granted locks of one table, indexed by key.
+//
+// The key space is cut into intervals, in each of which every key has the same holders. An
+// operation takes logarithmic time, plus the number of intervals that its range overlaps.
+#pragma once
+
+#include <algorithm>
+#include <iterator>
+#include <map>
+#include <string>
+#include <vector>
+
+#include "cinnabar/locks.hpp"
+
+namespace cinnabar::services {
+
+inline bool is_empty(const KeyRange& keys) {
+    return keys.end && *keys.end <= keys.begin;
+}
+
+inline bool conflict(LockMode one, LockMode other) {
+    return one == LockMode::exclusive || other == LockMode::exclusive;
+}
+
+inline bool conflict(const Lock& one, const Lock& other) {
+    return conflict(one.mode, other.mode) && (!one.keys.end || other.keys.begin < *one.keys.end) &&
+           (!other.keys.end || one.keys.begin < *other.keys.end);
+}
+
+// No range that is passed to it is empty.
+class GrantedLocks {
+  public:
+    // Calls `visit` with the holders of conflicting locks, some of them repeatedly, until it
+    // returns true. Returns whether it did.
+    template <class Visit>
+    bool any_conflict(const Lock& lock, const Visit& visit) const {
+        return any_interval(lock.keys, [&](const Holders& holders) {
+            return std::ranges::any_of(holders, [&](const Holder& holder) {
+                return conflict(holder.mode, lock.mode) && visit(holder.tid);
+            });
+        });
+    }
+
+    bool covers(const Tid& tid, const Lock& lock) const {
+        return !any_interval(lock.keys, [&](const Holders& holders) {
+            const auto own = std::ranges::find(holders, tid, &Holder::tid);
+            return own == holders.end() || own->mode < lock.mode;
+        });
+    }
+
+    void add(const Tid& tid, const Lock& lock) {
+        const auto first = split_at(lock.keys.begin);
+        const auto last = lock.keys.end ? split_at(*lock.keys.end) : intervals_.end();
+        for (auto interval = first; interval != last; ++interval) {
+            Holders& holders = interval->second;
+            const auto own = std::ranges::find(holders, tid, &Holder::tid);
+            if (own == holders.end())
+                holders.push_back({tid, lock.mode});
+            else
+                own->mode = std::max(own->mode, lock.mode);
+        }
+    }
+
+    // The transaction also loses adjacent keys, so remove all of its ranges together.
+    void remove(const Tid& tid, const KeyRange& keys) {
+        auto interval = std::prev(intervals_.upper_bound(keys.begin));
+        for (bool is_inside = true; is_inside && interval != intervals_.end();) {
+            is_inside = !keys.end || interval->first < *keys.end;
+            if (is_inside)
+                std::erase_if(interval->second, [&](const Holder& one) { return one.tid == tid; });
+            const bool is_redundant =
+                interval != intervals_.begin() && std::prev(interval)->second == interval->second;
+            interval = is_redundant ? intervals_.erase(interval) : std::next(interval);
+        }
+    }
+
+    size_t intervals() const { return intervals_.size(); }
+
+  private:
+    struct Holder {
+        Tid tid;
+        LockMode mode;
+        friend bool operator==(const Holder&, const Holder&) = default;
+    };
+    using Holders = std::vector<Holder>;
+    // An interval reaches from its key to the next one. The first key is always the empty string.
+    using Intervals = std::map<std::string, Holders>;
+
+    template <class Test>
+    bool any_interval(const KeyRange& keys, const Test& test) const {
+        for (auto interval = std::prev(intervals_.upper_bound(keys.begin));
+             interval != intervals_.end() && (!keys.end || interval->first < *keys.end); ++interval)
+            if (test(interval->second)) return true;
+        return false;
+    }
+
+    Intervals::iterator split_at(const std::string& key) {
+        const auto next = intervals_.upper_bound(key);
+        const auto containing = std::prev(next);
+        if (containing->first == key) return containing;
+        return intervals_.emplace_hint(next, key, containing->second);
+    }
+
+    Intervals intervals_ = {{"", {}}};
+};
+
+}  // namespace cinnabar::services

@@ -1,0 +1,123 @@
+#include "services/state_format.hpp"
+
+#include <utility>
+
+namespace cinnabar::services {
+
+namespace {
+
+// The flags of a lock. Without kSingleKey and kBounded, its range has no upper bound.
+constexpr char kExclusive = 1, kSingleKey = 2, kBounded = 4;
+
+bool is_single_key(const KeyRange& keys) {
+    return keys.end && keys.end->size() == keys.begin.size() + 1 && keys.end->back() == '\0' &&
+           keys.end->starts_with(keys.begin);
+}
+
+void put_lock(std::string& out, const Lock& lock) {
+    const char extent = is_single_key(lock.keys) ? kSingleKey : lock.keys.end ? kBounded : '\0';
+    const auto flags =
+        static_cast<char>(extent | (lock.mode == LockMode::exclusive ? kExclusive : 0));
+    put_string(out, {&flags, 1});
+    put_string(out, lock.keys.begin);
+    if (extent == kBounded) put_string(out, *lock.keys.end);
+}
+
+std::optional<Lock> take_lock(std::string_view& in) {
+    const auto flags = take_string(in);
+    const auto begin = take_string(in);
+    if (!flags || flags->size() != 1 || !begin) return {};
+    const LockMode mode =
+        (flags->front() & kExclusive) != 0 ? LockMode::exclusive : LockMode::shared;
+    const int extent = flags->front() & ~kExclusive;
+    if (extent == kSingleKey) return Lock{*begin, mode};
+    if (extent == 0) return Lock{{std::string(*begin), std::nullopt}, mode};
+    const auto end = take_string(in);
+    if (extent != kBounded || !end) return {};
+    return Lock{{std::string(*begin), std::string(*end)}, mode};
+}
+
+}  // namespace
+
+void put_string(std::string& out, std::string_view text) {
+    size_t length = text.size();
+    for (; length >= 0x80; length >>= 7) out += static_cast<char>(length | 0x80);
+    out += static_cast<char>(length);
+    out += text;
+}
+
+std::optional<std::string_view> take_string(std::string_view& in) {
+    constexpr size_t kLengthBytesMax = 9;
+    uint64_t length = 0;
+    for (size_t at = 0; at < in.size() && at < kLengthBytesMax; ++at) {
+        const auto byte = static_cast<unsigned char>(in[at]);
+        length |= uint64_t{byte & 0x7FU} << (7 * at);
+        if (byte >= 0x80) continue;
+        if (length > in.size() - at - 1) break;
+        const std::string_view text = in.substr(at + 1, length);
+        in.remove_prefix(at + 1 + length);
+        return text;
+    }
+    return {};
+}
+
+void put_fields(std::string& out, const Fields& fields) {
+    for (const std::string& field : fields) put_string(out, field);
+}
+
+std::optional<Fields> parse_fields(std::string_view in) {
+    Fields fields;
+    while (const auto field = take_string(in)) fields.emplace_back(*field);
+    if (!in.empty()) return {};
+    return fields;
+}
+
+std::string encode_record(std::span<const Lock> locks, const Fields& fields) {
+    std::string encoded_locks;
+    for (const Lock& lock : locks) put_lock(encoded_locks, lock);
+    std::string out;
+    put_string(out, encoded_locks);
+    put_fields(out, fields);
+    return out;
+}
+
+std::optional<StateRecord> parse_record(std::string_view in) {
+    auto locks = take_string(in);
+    auto fields = parse_fields(in);
+    if (!locks || !fields) return {};
+    StateRecord record{{}, std::move(*fields)};
+    while (!locks->empty()) {
+        auto lock = take_lock(*locks);
+        if (!lock) return {};
+        record.locks.push_back(std::move(*lock));
+    }
+    return record;
+}
+
+Result<void> read_checkpoint(Replay& replay, const std::function<void(const Fields&)>& load,
+                             const Error& malformed) {
+    if (!replay.checkpoint_bytes()) return {};
+    bool has_magic = false;
+    std::string buffer;
+    for (;;) {
+        const Result<Bytes> piece = replay.next_checkpoint_piece();
+        if (!piece) return fail(piece.error());
+        if (piece->empty()) break;
+        buffer += as_text(*piece);
+        std::string_view rest = buffer;
+        while (const auto entry = take_string(rest)) {
+            if (!std::exchange(has_magic, true)) {
+                if (*entry != kStateMagic) return fail(malformed);
+                continue;
+            }
+            const auto fields = parse_fields(*entry);
+            if (!fields) return fail(malformed);
+            load(*fields);
+        }
+        buffer.erase(0, buffer.size() - rest.size());
+    }
+    if (!has_magic || !buffer.empty()) return fail(malformed);
+    return {};
+}
+
+}  // namespace cinnabar::services

@@ -1,0 +1,225 @@
+// The lock table, in a participant that has nothing else.
+#include "cinnabar/locks.hpp"
+
+#include <array>
+#include <random>
+#include <set>
+
+#include "fixture.hpp"
+#include "services/granted_locks.hpp"
+
+namespace cinnabar::services_test {
+namespace {
+
+constexpr LockMode kShared = LockMode::shared, kExclusive = LockMode::exclusive;
+using Request = std::future<Result<void>>;
+
+class Locker final : public Service {
+  public:
+    explicit Locker(std::string name)
+        : Service(std::move(name), ServiceClass::two_phase),
+          table([this](const Tid& tid) { return enter(tid); }, milliseconds(5)) {}
+
+    Result<void> lock(const Tid& tid, const KeyRange& keys, LockMode mode = kExclusive) {
+        return table.acquire(tid, {keys, mode}).map([](const Work&) {});
+    }
+    // Returns when the request is in the queue, or has been answered.
+    Request start(const Tid& tid, const KeyRange& keys, LockMode mode = kExclusive) {
+        const size_t before = table.waiting();
+        Request request =
+            std::async(std::launch::async, [=, this] { return lock(tid, keys, mode); });
+        EXPECT_TRUE(soon([&] { return table.waiting() > before || is_answered(request); }));
+        return request;
+    }
+    static bool is_answered(const Request& request) {
+        return request.wait_for(milliseconds(0)) == std::future_status::ready;
+    }
+
+    LockTable table;
+
+  private:
+    void end(const Tid& tid, Ending) override { table.release(tid); }
+};
+
+class Locks : public node_test::NodeTest {
+  protected:
+    void SetUp() override {
+        NodeTest::SetUp();
+        callee_.emplace(path_, node_options({&one_, &other_}));
+    }
+    void TearDown() override {
+        callee_.reset();
+        EXPECT_EQ(alarms_, "");
+        NodeTest::TearDown();
+    }
+    Transaction begin(milliseconds deadline = std::chrono::hours(1)) {
+        return callee_->node->begin(deadline);
+    }
+
+    Locker one_{"one"}, other_{"other"};
+    std::optional<Callee> callee_;
+};
+INSTANTIATE_TEST_SUITE_P(Services, Locks, testing::Values(log_test::kCacheLine),
+                         log_test::medium_name);
+
+TEST_P(Locks, ReadersShareAndAWriterWaitsForAllOfThem) {
+    Transaction first = begin(), second = begin(), writer = begin();
+    must(one_.lock(first.tid(), "key", kShared));
+    must(one_.lock(second.tid(), "key", kShared));
+    Request request = one_.start(writer.tid(), "key");
+    must(first.commit());
+    EXPECT_EQ(one_.table.waiting(), 1U);
+    second.abort();
+    must(request.get());
+    EXPECT_EQ(one_.table.held(writer.tid()), std::vector<Lock>({{"key", kExclusive}}));
+    EXPECT_TRUE(one_.table.held(first.tid()).empty());
+}
+
+TEST_P(Locks, ALaterReaderDoesNotOvertakeAWaitingWriter) {
+    Transaction holder = begin(), writer = begin(), reader = begin();
+    must(one_.lock(holder.tid(), "key", kShared));
+    Request write = one_.start(writer.tid(), "key");
+    Request read = one_.start(reader.tid(), "key", kShared);
+    EXPECT_EQ(one_.table.waiting(), 2U);
+    holder.abort();
+    must(write.get());
+    EXPECT_EQ(one_.table.waiting(), 1U);
+    writer.abort();
+    must(read.get());
+}
+
+TEST_P(Locks, AHolderIsNotQueuedAfterThoseThatWaitForIt) {
+    Transaction holder = begin(), scan = begin();
+    must(one_.lock(holder.tid(), "a", kShared));
+    Request request = one_.start(scan.tid(), {"a", "z"});
+    must(one_.lock(holder.tid(), "a"));
+    must(one_.lock(holder.tid(), "b"));
+    must(holder.commit());
+    must(request.get());
+}
+
+TEST_P(Locks, ARangeCoversItsKeysAndNoOthers) {
+    Transaction scan = begin();
+    must(one_.lock(scan.tid(), KeyRange::with_prefix("b\xff"), kShared));
+    for (const auto& [key, is_covered] : std::map<std::string, bool>{
+             {"", false}, {"b", false}, {"b\xff", true}, {"b\xff\xff", true}, {"c", false}}) {
+        Transaction writer = begin();
+        Request request = one_.start(writer.tid(), key);
+        EXPECT_EQ(one_.table.waiting(), is_covered ? 1U : 0U) << key;
+        writer.abort();
+        EXPECT_EQ(code_of(request.get()), is_covered ? Errc::aborted : Errc{}) << key;
+    }
+    EXPECT_EQ(KeyRange::with_prefix(""), KeyRange("", std::nullopt));
+    EXPECT_EQ(code_of(one_.lock(scan.tid(), {"b", "a"})), Errc::invalid_argument);
+    must(one_.lock(scan.tid(), {"b", "b"}));
+    must(one_.lock(scan.tid(), "b\xff!", kShared));
+    EXPECT_EQ(one_.table.held(scan.tid()).size(), 1U);
+}
+
+// The deadlines are an hour, so only detection can end these tests.
+TEST_P(Locks, TheYoungerAbortsWhicheverClosesACycleOverTwoTables) {
+    for (const bool older_closes : {false, true}) {
+        Transaction older = begin(), younger = begin();
+        must(one_.lock(older.tid(), "key"));
+        must(other_.lock(younger.tid(), "key"));
+        Request of_older, of_younger;
+        if (older_closes) of_younger = one_.start(younger.tid(), "key");
+        of_older = other_.start(older.tid(), "key");
+        if (!older_closes) of_younger = one_.start(younger.tid(), "key");
+        const Result<void> refused = of_younger.get();
+        ASSERT_EQ(code_of(refused), Errc::aborted);
+        EXPECT_TRUE(contains(refused.error().message, "deadlock")) << refused.error().message;
+        EXPECT_EQ(code_of(younger.commit()), Errc::aborted);
+        must(of_older.get());
+        must(older.commit());
+    }
+}
+
+TEST_P(Locks, OfTwoReadersThatUpgradeTheYoungerAborts) {
+    Transaction older = begin(), younger = begin();
+    must(one_.lock(younger.tid(), "key", kShared));
+    must(one_.lock(older.tid(), "key", kShared));
+    Request upgrade = one_.start(older.tid(), "key");
+    EXPECT_EQ(code_of(one_.lock(younger.tid(), "key")), Errc::aborted);
+    younger.abort();
+    must(upgrade.get());
+}
+
+TEST_P(Locks, ADeadlineEndsAWait) {
+    Transaction holder = begin();
+    must(one_.lock(holder.tid(), "key"));
+    Transaction waiter = begin(milliseconds(50));
+    EXPECT_FALSE(one_.lock(waiter.tid(), "key"));
+    EXPECT_EQ(code_of(waiter.commit()), Errc::aborted);
+    EXPECT_EQ(one_.table.waiting(), 0U);
+}
+
+TEST_P(Locks, ADistributedTransactionWaitsOnlyForYoungerOnes) {
+    const Tid middle = callee_->admit(1, 200).tag.tid;
+    must(one_.lock(middle, "key"));
+    const Result<void> refused = one_.lock(callee_->admit(2, 300).tag.tid, "key");
+    ASSERT_EQ(code_of(refused), Errc::aborted);
+    EXPECT_TRUE(contains(refused.error().message, text_of(middle))) << refused.error().message;
+    EXPECT_EQ(code_of(one_.lock(callee_->admit(3, 0).tag.tid, "key")), Errc::aborted);
+    Transaction caller = begin();
+    callee_->call_out(caller.tid());
+    EXPECT_EQ(code_of(one_.lock(caller.tid(), "key")), Errc::aborted);
+
+    Transaction local = begin();
+    Request of_older = one_.start(callee_->admit(4, 100).tag.tid, "key", kShared);
+    Request of_local = one_.start(local.tid(), "key", kShared);
+    EXPECT_EQ(of_older.wait_for(milliseconds(50)), std::future_status::timeout);
+    EXPECT_FALSE(Locker::is_answered(of_local));
+    callee_->decide(middle, Outcome::aborted);
+    must(of_older.get());
+    must(of_local.get());
+}
+
+// The older one may be waiting at another node for the waiter.
+TEST_P(Locks, WaitingForAnOlderOneThroughALocalOneCountsToo) {
+    const Tid older = callee_->admit(1, 100).tag.tid;
+    Transaction local = begin();
+    must(one_.lock(older, "key"));
+    must(other_.lock(local.tid(), "key"));
+    Request of_waiter = other_.start(callee_->admit(2, 200).tag.tid, "key");
+    EXPECT_EQ(of_waiter.wait_for(milliseconds(20)), std::future_status::timeout);
+    Request of_local = one_.start(local.tid(), "key");
+    EXPECT_EQ(code_of(of_waiter.get()), Errc::aborted);
+    callee_->decide(older, Outcome::aborted);
+    must(of_local.get());
+}
+
+TEST(GrantedLocks, AgreeWithAListOfLocks) {
+    const uint64_t seed = number_from("CINNABAR_SEED", 1);
+    std::printf("CINNABAR_SEED=%lu\n", seed);
+    std::mt19937_64 random(seed);
+    const auto key = [&] {
+        return std::string(random() % 3, static_cast<char>('a' + random() % 4));
+    };
+    services::GrantedLocks granted;
+    std::map<Tid, std::vector<Lock>> model;
+    const auto release = [&](const Tid& tid) {
+        for (const Lock& lock : std::exchange(model[tid], {})) granted.remove(tid, lock.keys);
+    };
+    for (int step = 0; step < 5000; ++step) {
+        const Tid tid{{{1}, 1}, 1 + random() % 5};
+        const std::array<KeyRange, 3> shapes{{key(), {key(), key()}, {key(), std::nullopt}}};
+        const Lock lock{shapes[random() % 3], random() % 4 == 0 ? kExclusive : kShared};
+        if (random() % 4 == 0) release(tid);
+        if (services::is_empty(lock.keys)) continue;
+        std::set<Tid> found, expected;
+        granted.any_conflict(lock, [&](const Tid& holder) { return found.insert(holder), false; });
+        for (const auto& [holder, locks] : model)
+            for (const Lock& held : locks)
+                if (services::conflict(held, lock)) expected.insert(holder);
+        ASSERT_EQ(found, expected) << "step " << step;
+        granted.add(tid, lock);
+        model[tid].push_back(lock);
+        ASSERT_TRUE(granted.covers(tid, lock));
+    }
+    for (const auto& [tid, locks] : model) release(tid);
+    EXPECT_EQ(granted.intervals(), 1U);
+}
+
+}  // namespace
+}  // namespace cinnabar::services_test
