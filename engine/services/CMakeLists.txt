@@ -1,3 +1,5 @@
 # Ready-made participants. They use only the public headers.
-cinnabar_room(services SOURCES locks.cpp logged_state.cpp state_format.cpp
+cinnabar_room(services
+    SOURCES locks.cpp logged_state.cpp state_format.cpp retry.cpp
+            files.cpp file_view.cpp original_files.cpp staging.cpp folder.cpp
     USES node LIBRARIES Threads::Threads)

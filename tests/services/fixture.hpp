@@ -85,6 +85,10 @@ class Callee {
         manager_->leave(call.tag, EarlyVote::always);
         return manager_->machine().find(call.tag.tid)->is_prepared();
     }
+    bool prepare(const Tid& tid) {
+        manager_->receive(kCaller, commit::Prepare{tid, kCaller});
+        return manager_->machine().find(tid)->is_prepared();
+    }
     void decide(const Tid& tid, Outcome outcome) {
         manager_->receive(kCaller, commit::Ended{tid, outcome, {}});
     }

@@ -31,7 +31,7 @@ ONLY_IN = (
     (r"\b(msync|fsync|fdatasync)\s*\(",
      ("engine/medium", "engine/pool", "engine/crashkit/crash", "bench", "tests", "tools",
       "bindings/examples/file_server.cpp", "bindings/pmemlog/byte_log.cpp",
-      "bindings/pmemlog/prepared_file.cpp"),
+      "bindings/pmemlog/prepared_file.cpp", "engine/services/folder.cpp"),
      "pages are written back by engine/medium and engine/pool; the interposer has its own msync"),
     (r"\b(memset|memmove|bzero)\s*\(",
      ("engine/base", "engine/format", "engine/medium", "engine/pool", "engine/crashkit/sim",

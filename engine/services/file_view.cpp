@@ -1,0 +1,372 @@
+#include "services/file_view.hpp"
+
+#include <fcntl.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <climits>
+#include <set>
+
+namespace cinnabar::services {
+
+namespace {
+
+using Type = std::filesystem::file_type;
+
+[[noreturn]] void throw_invalid(std::string_view path, const char* problem) {
+    throw_error(Errc::invalid_argument, in_quotes(path.substr(0, PATH_MAX)) + " " + problem);
+}
+
+std::deque<std::string> names_of(std::string_view path) {
+    if (path.size() >= PATH_MAX) throw_invalid(path, "is longer than 4095 bytes");
+    if (path.find('\0') != std::string_view::npos) throw_invalid(path, "contains a zero byte");
+    if (path.starts_with('/'))
+        throw_invalid(path, "is absolute, but must be relative to the folder");
+    std::deque<std::string> names;
+    for (const std::filesystem::path& name : std::filesystem::path(path)) {
+        if (name.native().size() > NAME_MAX) throw_invalid(path, "has a name of over 255 bytes");
+        if (!name.empty() && name != ".") names.push_back(name);
+    }
+    return names;
+}
+
+FileStatus status_of(const struct statx& file) {
+    const Type type = S_ISREG(file.stx_mode)   ? Type::regular
+                      : S_ISDIR(file.stx_mode) ? Type::directory
+                      : S_ISLNK(file.stx_mode) ? Type::symlink
+                                               : Type::unknown;
+    return {
+        type, file.stx_mode & 07777U, file.stx_uid, type == Type::regular ? file.stx_size : 0, {}};
+}
+
+KeyRange key_of(const std::string& path) {
+    return parent_path(path) + '\0' + last_name(path);
+}
+
+// Starting the write-back early lets the syncs at the vote share one commit of the journal.
+void start_write_back(const OpenFile& file) {
+    ::sync_file_range(file.descriptor(), 0, 0, SYNC_FILE_RANGE_WRITE);
+}
+
+}  // namespace
+
+FileView::FileView(const OpenFile& folder, Staging& staging, TakeLock take_lock)
+    : originals_(folder), staging_(staging), take_lock_(std::move(take_lock)) {
+    entries_.push_back({status_of(folder.status().value())});
+}
+
+// --- Paths --------------------------------------------------------------------------------------
+
+FileView::Place FileView::child(const Place& directory, const std::string& name, LockMode mode) {
+    Entry& parent = *directory.entry;
+    std::string path = child_path(directory.path, name);
+    if (path == TransactionalFiles::kStagingName) throw_invalid(path, "is reserved");
+    take_lock_({key_of(path), mode});
+    auto known = parent.children.find(name);
+    if (known == parent.children.end()) {
+        const std::string origin = child_path(parent.origin, name);
+        const auto found = parent.number == 0 ? originals_.look_up(origin) : std::nullopt;
+        Entry* entry = nullptr;
+        if (found) {
+            FileStatus status = status_of(*found);
+            if (status.type == Type::symlink) status.target = originals_.link_target(origin);
+            entry = &entries_.emplace_back(Entry{status, found->stx_gid, 0, origin, &parent});
+        }
+        known = parent.children.emplace(name, entry).first;
+    }
+    return {&parent, std::move(path), known->second};
+}
+
+FileView::Place FileView::resolve(std::string_view path, bool follow, LockMode mode) {
+    constexpr int kLinksMax = 40;
+    std::deque<std::string> names = names_of(path);
+    if (std::ranges::find(names, "..") != names.end()) throw_invalid(path, "contains '..'");
+    std::vector<Place> places{{nullptr, "", &entries_.front()}};
+    for (int links = 0; !names.empty();) {
+        const std::string name = std::move(names.front());
+        names.pop_front();
+        if (places.back().entry == nullptr || !places.back().entry->is_directory())
+            throw_error(Errc::not_found, "there is no directory " + in_quotes(places.back().path));
+        if (name == "..") {
+            places.pop_back();
+            if (places.empty()) throw_invalid(path, "leads out of the folder by a symbolic link");
+            continue;
+        }
+        Place place = child(places.back(), name, names.empty() ? mode : LockMode::shared);
+        if (place.entry == nullptr || place.entry->status.type != Type::symlink ||
+            (names.empty() && !follow)) {
+            places.push_back(std::move(place));
+            continue;
+        }
+        const std::string& target = place.entry->status.target;
+        if (target.starts_with('/')) throw_invalid(path, "leads through an absolute symbolic link");
+        if (++links > kLinksMax) throw_invalid(path, "leads through over 40 symbolic links");
+        const std::deque<std::string> more = names_of(target);
+        names.insert(names.begin(), more.begin(), more.end());
+    }
+    if (mode == LockMode::exclusive) {
+        if (places.back().parent == nullptr) throw_invalid(path, "is the folder itself");
+        take_lock_({key_of(places.back().path), mode});  // A link may have ended in "." or "..".
+    }
+    return places.back();
+}
+
+FileView::Place FileView::resolve_existing(std::string_view path, bool follow, LockMode mode) {
+    Place place = resolve(path, follow, mode);
+    if (place.entry == nullptr) throw_error(Errc::not_found, in_quotes(path) + " does not exist");
+    return place;
+}
+
+FileView::Place FileView::resolve_file(std::string_view path, LockMode mode) {
+    Place place = resolve_existing(path, true, mode);
+    if (place.entry->status.type != Type::regular) throw_invalid(path, "is not a regular file");
+    return place;
+}
+
+FileView::Place FileView::resolve_new(std::string_view path) {
+    Place place = resolve(path, false, LockMode::exclusive);
+    if (place.entry != nullptr) throw_error(Errc::already_exists, in_quotes(path) + " exists");
+    require_changeable(place);
+    return place;
+}
+
+// --- Reading ------------------------------------------------------------------------------------
+
+FileStatus FileView::status(std::string_view path, bool follow) {
+    return resolve_existing(path, follow, LockMode::shared).entry->status;
+}
+
+std::vector<std::string> FileView::names_in(const Place& directory) {
+    take_lock_({KeyRange::with_prefix(directory.path + '\0'), LockMode::shared});
+    std::set<std::string> names;
+    if (directory.entry->number == 0)
+        for (const std::string& name : originals_.names(directory.entry->origin))
+            names.insert(name);
+    for (const auto& [name, entry] : directory.entry->children) {
+        if (entry == nullptr)
+            names.erase(name);
+        else
+            names.insert(name);
+    }
+    if (directory.parent == nullptr) names.erase(std::string(TransactionalFiles::kStagingName));
+    return {names.begin(), names.end()};
+}
+
+std::vector<std::string> FileView::list(std::string_view path) {
+    const Place place = resolve_existing(path, true, LockMode::shared);
+    if (!place.entry->is_directory()) throw_invalid(path, "is not a directory");
+    return names_in(place);
+}
+
+std::string FileView::read(std::string_view path, uint64_t offset, uint64_t length) {
+    const Entry& entry = *resolve_file(path, LockMode::shared).entry;
+    if (entry.number != 0) return open_staged(entry, O_RDONLY).read(offset, length);
+    const OpenFile file = originals_.open(entry.origin);
+    std::string bytes = file.read(offset, length);
+    originals_.verify(entry.origin, file);
+    return bytes;
+}
+
+// --- Changing -----------------------------------------------------------------------------------
+
+// Checks that the name can be added, or that its entry can be taken away.
+void FileView::require_changeable(const Place& place) {
+    if (place.parent->number == 0)
+        originals_.require_access(place.parent->origin, R_OK | W_OK | X_OK);
+    if (place.entry == nullptr) return;
+    if (place.entry->status.type == Type::unknown) throw_invalid(place.path, "is a special file");
+    if (place.entry->number == 0) originals_.require_removable(place.entry->origin);
+}
+
+void FileView::put(const Place& place, Entry* entry) {
+    place.parent->children[last_name(place.path)] = entry;
+}
+
+OpenFile FileView::open_staged(const Entry& entry, int flags) {
+    return staging_.directory().open(std::to_string(entry.number), flags);
+}
+
+FileView::Entry& FileView::adopt_staged(uint64_t number) {
+    const struct statx staged = staging_.directory().status(std::to_string(number)).value();
+    return entries_.emplace_back(Entry{status_of(staged), staged.stx_gid, number});
+}
+
+// The new file is empty, and has the mode and owner of the one that it is to replace. It gets that
+// mode only at the vote, because the transaction must be able to read and write it.
+FileView::Entry& FileView::stage_file(const Place& place) {
+    require_changeable(place);
+    const Entry* const old = place.entry;
+    if (old != nullptr && old->number == 0 && !old->is_mode_changed)
+        originals_.require_access(old->origin, W_OK);
+    const uint64_t number = ++last_number_;
+    const OpenFile file =
+        staging_.directory().open(std::to_string(number), O_WRONLY | O_CREAT | O_EXCL);
+    Entry& entry = adopt_staged(number);
+    if (old == nullptr) return entry;
+    entry.status.mode = old->status.mode;
+    entry.is_mode_changed = true;
+    if (::fchown(file.descriptor(), old->status.owner, old->group) == 0) {
+        entry.status.owner = old->status.owner;
+        entry.group = old->group;
+    } else {
+        entry.status.mode &= ~uint32_t{S_ISUID | S_ISGID};
+    }
+    return entry;
+}
+
+void FileView::write(std::string_view path, std::string_view content, bool must_be_new) {
+    const Place place = must_be_new ? resolve_new(path) : resolve(path, true, LockMode::exclusive);
+    if (place.entry != nullptr && place.entry->status.type != Type::regular)
+        throw_invalid(path, "is not a regular file");
+    const bool is_staged = place.entry != nullptr && place.entry->number != 0;
+    Entry& entry = is_staged ? *place.entry : stage_file(place);
+    open_staged(entry, O_WRONLY | (is_staged ? O_TRUNC : 0)).write(0, content);
+    entry.status.bytes = content.size();
+    put(place, &entry);
+}
+
+void FileView::write_at(std::string_view path, uint64_t offset, std::string_view bytes) {
+    constexpr uint64_t kPieceBytes = 1 << 20;
+    if (offset > INT64_MAX - bytes.size()) throw_invalid(path, "cannot have that offset");
+    const Place place = resolve_file(path, LockMode::exclusive);
+    Entry* entry = place.entry;
+    if (entry->number == 0) {
+        const OpenFile original = originals_.open(entry->origin);
+        entry = &stage_file(place);
+        entry->status.bytes = place.entry->status.bytes;
+        const OpenFile copy = open_staged(*entry, O_WRONLY);
+        for (uint64_t at = 0; at < entry->status.bytes; at += kPieceBytes)
+            copy.write(at, original.read(at, kPieceBytes));
+        originals_.verify(place.entry->origin, original);
+        put(place, entry);
+    }
+    open_staged(*entry, O_WRONLY).write(offset, bytes);
+    if (!bytes.empty()) entry->status.bytes = std::max(entry->status.bytes, offset + bytes.size());
+}
+
+void FileView::make_directory(std::string_view path) {
+    const Place place = resolve_new(path);
+    const OpenFile staging = staging_.directory();
+    checked(::mkdirat(staging.descriptor(), std::to_string(++last_number_).c_str(), 0777), "create",
+            path);
+    put(place, &adopt_staged(last_number_));
+}
+
+void FileView::make_symlink(std::string_view target, std::string_view path) {
+    if (target.empty() || target.size() >= PATH_MAX || target.find('\0') != std::string_view::npos)
+        throw_invalid(target, "cannot be the target of a symbolic link");
+    const Place place = resolve_new(path);
+    const OpenFile staging = staging_.directory();
+    checked(::symlinkat(std::string(target).c_str(), staging.descriptor(),
+                        std::to_string(++last_number_).c_str()),
+            "create", path);
+    Entry& entry = adopt_staged(last_number_);
+    entry.status.target = target;
+    put(place, &entry);
+}
+
+void FileView::rename(std::string_view from, std::string_view to) {
+    const Place source = resolve_existing(from, false, LockMode::exclusive);
+    const Place target = resolve(to, false, LockMode::exclusive);
+    if (source.entry == target.entry) return;
+    if (target.path.starts_with(source.path + '/')) throw_invalid(from, "cannot move into itself");
+    if (target.entry != nullptr && target.entry->is_directory() != source.entry->is_directory())
+        throw_invalid(to, "exists, and only a directory can replace a directory");
+    if (target.entry != nullptr && target.entry->is_directory() && !names_in(target).empty())
+        throw_error(Errc::already_exists, "the directory " + in_quotes(to) + " is not empty");
+    require_changeable(source);
+    require_changeable(target);
+    if (source.entry->is_directory() && source.entry->number == 0)
+        originals_.require_movable_directory(source.entry->origin);
+    put(source, nullptr);
+    put(target, source.entry);
+}
+
+void FileView::remove(std::string_view path) {
+    const Place place = resolve_existing(path, false, LockMode::exclusive);
+    if (place.entry->is_directory() && !names_in(place).empty())
+        throw_error(Errc::already_exists, "the directory " + in_quotes(path) + " is not empty");
+    require_changeable(place);
+    put(place, nullptr);
+}
+
+void FileView::chmod(std::string_view path, uint32_t mode) {
+    Entry& entry = *resolve_existing(path, true, LockMode::exclusive).entry;
+    if (entry.status.type == Type::unknown) throw_invalid(path, "is a special file");
+    if (mode > 07777) throw_invalid(path, "cannot have a mode above 07777");
+    if (entry.is_directory() && (mode & 0500) != 0500)
+        throw_invalid(path, "must stay readable and searchable for its owner");
+    if (entry.number == 0) originals_.require_owner(entry.origin);
+    entry.status.mode = mode;
+    entry.is_mode_changed = true;
+}
+
+// --- The plan -----------------------------------------------------------------------------------
+
+struct FileView::Planning {
+    std::map<const Entry*, uint64_t> kept;  // Originals, and for renamed ones their numbers.
+    std::vector<const Entry*> staged_files;
+    std::vector<Step> attaches, chmods;
+};
+
+void FileView::plan_entries(const Entry& directory, const std::string& path, Planning& planning) {
+    for (const auto& [name, entry] : directory.children) {
+        if (entry == nullptr) continue;
+        const std::string place = child_path(path, name);
+        uint64_t number = entry->number;
+        if (number == 0) {
+            if (entry->origin_parent != &directory || last_name(entry->origin) != name)
+                number = ++last_number_;
+            planning.kept[entry] = number;
+        }
+        if (number != 0) planning.attaches.push_back({Step::Kind::attach, place, number});
+        plan_entries(*entry, place, planning);
+        if (entry->number != 0 && entry->status.type == Type::regular)
+            planning.staged_files.push_back(entry);
+        else if (entry->is_mode_changed)
+            planning.chmods.push_back({Step::Kind::chmod, place, entry->status.mode});
+    }
+}
+
+std::vector<Step> FileView::prepare() {
+    using Kind = Step::Kind;
+    Planning planning;
+    plan_entries(entries_.front(), "", planning);
+
+    // An entry is looked up after its parent, so the reverse order is deepest first.
+    std::vector<Step> steps;
+    for (auto entry = entries_.rbegin(); entry != entries_.rend(); ++entry) {
+        if (entry->origin_parent == nullptr) continue;
+        const bool is_directory = entry->is_directory();
+        if (const auto kept = planning.kept.find(&*entry); kept != planning.kept.end()) {
+            if (kept->second != 0)
+                steps.push_back({is_directory ? Kind::detach_directory : Kind::detach_file,
+                                 entry->origin, kept->second});
+            continue;
+        }
+        // A file that another replaces is not removed first, so its name is never missing.
+        const Entry* const successor = entry->origin_parent->children.at(last_name(entry->origin));
+        if (is_directory || successor == nullptr || successor->is_directory())
+            steps.push_back(
+                {is_directory ? Kind::remove_directory : Kind::remove_file, entry->origin});
+    }
+    steps.insert(steps.end(), planning.attaches.begin(), planning.attaches.end());
+    steps.insert(steps.end(), planning.chmods.begin(), planning.chmods.end());
+
+    // The files go in groups, because an open descriptor must outlast a change to a mode like 0.
+    constexpr size_t kOpenFilesMax = 128;
+    std::vector<OpenFile> files;
+    for (const Entry* entry : planning.staged_files) {
+        const OpenFile& file = files.emplace_back(open_staged(*entry, O_RDONLY));
+        if (entry->is_mode_changed)
+            checked(::fchmod(file.descriptor(), entry->status.mode), "set the mode of",
+                    file.path());
+        start_write_back(file);
+        if (files.size() == kOpenFilesMax || entry == planning.staged_files.back())
+            for (const OpenFile& written : std::exchange(files, {})) written.sync();  // Rule 1.
+    }
+    originals_.verify_all();
+    return steps;
+}
+
+}  // namespace cinnabar::services

@@ -1,0 +1,83 @@
+// The folder as one transaction sees it: a tree of the entries that it has looked up or changed.
+//
+// An entry is an original or is staged. Changing the content of an original replaces it by a staged
+// entry. The plan of the commit is the difference between the tree and the originals' places.
+//
+// Each name on a path is locked, shared unless it is changed. A lock's key is the directory's path,
+// a zero byte and the name, so a listing can lock the names of one directory as a range.
+// The methods are those of TransactionalFiles, but throw. One thread at a time.
+#pragma once
+
+#include <deque>
+#include <functional>
+#include <map>
+#include <string>
+#include <vector>
+
+#include "cinnabar/files.hpp"
+#include "services/original_files.hpp"
+#include "services/staging.hpp"
+
+namespace cinnabar::services {
+
+class FileView {
+  public:
+    using TakeLock = std::function<void(const Lock&)>;
+    FileView(const OpenFile& folder, Staging& staging, TakeLock take_lock);
+
+    FileStatus status(std::string_view path, bool follow);
+    std::vector<std::string> list(std::string_view path);
+    std::string read(std::string_view path, uint64_t offset, uint64_t length);
+    void write(std::string_view path, std::string_view content, bool must_be_new);
+    void write_at(std::string_view path, uint64_t offset, std::string_view bytes);
+    void make_directory(std::string_view path);
+    void make_symlink(std::string_view target, std::string_view path);
+    void rename(std::string_view from, std::string_view to);
+    void remove(std::string_view path);
+    void chmod(std::string_view path, uint32_t mode);
+
+    // Syncs the staged files, checks the originals, and returns the steps of the commit.
+    std::vector<Step> prepare();
+
+  private:
+    struct Entry {
+        FileStatus status;
+        uint32_t group = 0;
+        uint64_t number = 0;  // Its name in the staging directory; 0 for an original.
+        // Where an original is in the folder.
+        std::string origin = {};
+        const Entry* origin_parent = nullptr;
+        bool is_mode_changed = false;
+        std::map<std::string, Entry*> children = {};  // Null: the name does not exist.
+
+        bool is_directory() const { return status.type == std::filesystem::file_type::directory; }
+    };
+    // A name in a directory, which may not exist. The folder itself has no parent.
+    struct Place {
+        Entry* parent;
+        std::string path;
+        Entry* entry;
+    };
+    struct Planning;
+
+    Place resolve(std::string_view path, bool follow, LockMode mode);
+    Place child(const Place& directory, const std::string& name, LockMode mode);
+    Place resolve_existing(std::string_view path, bool follow, LockMode mode);
+    Place resolve_file(std::string_view path, LockMode mode);
+    Place resolve_new(std::string_view path);
+    std::vector<std::string> names_in(const Place& directory);
+    void require_changeable(const Place& place);
+    Entry& adopt_staged(uint64_t number);
+    Entry& stage_file(const Place& place);
+    OpenFile open_staged(const Entry& entry, int flags);
+    static void put(const Place& place, Entry* entry);
+    void plan_entries(const Entry& directory, const std::string& path, Planning& planning);
+
+    OriginalFiles originals_;
+    Staging& staging_;
+    const TakeLock take_lock_;
+    std::deque<Entry> entries_;  // The first is the folder.
+    uint64_t last_number_ = 0;
+};
+
+}  // namespace cinnabar::services

@@ -1,0 +1,337 @@
+#include "cinnabar/files.hpp"
+
+#include <fcntl.h>
+#include <sys/file.h>
+
+#include <algorithm>
+#include <atomic>
+#include <cerrno>
+#include <map>
+#include <mutex>
+#include <new>
+#include <set>
+#include <stdexcept>
+
+#include "services/file_view.hpp"
+#include "services/state_format.hpp"
+
+namespace cinnabar {
+
+namespace {
+
+using services::FileView;
+using services::OpenFile;
+
+// The plan is in the staging directory, so the record only ties the outcome to the transaction.
+constexpr uint16_t kFilesRecord = 0x4601;
+
+template <class Call>
+auto caught(const Call& call) -> Result<decltype(call())> {
+    try {
+        if constexpr (std::is_void_v<decltype(call())>)
+            return call(), Result<void>();
+        else
+            return call();
+    } catch (Error& error) {
+        return fail(std::move(error));
+    } catch (const std::bad_alloc&) {
+        return fail(Errc::no_memory, "there is no memory for the call: read large files in pieces");
+    }
+}
+
+template <class T>
+T value_of(Result<T>&& result) {
+    if (!result) services::throw_error(result.error().code, std::move(result.error().message));
+    if constexpr (!std::is_void_v<T>) return std::move(*result);
+}
+
+bool leaves_transaction_usable(Errc code) {
+    return code == Errc::invalid_argument || code == Errc::not_found ||
+           code == Errc::already_exists || code == Errc::permission;
+}
+
+}  // namespace
+
+// The transactions that have used the participant, from their first call until their changes are
+// in the folder or discarded.
+class TransactionalFiles::Transactions {
+  public:
+    Transactions(TransactionalFiles& owner, std::filesystem::path path)
+        : owner_(owner),
+          path_(std::move(path)),
+          locks_([this](const Tid& tid) { return owner_.enter(tid); }) {}
+
+    // Calls `use` with the transaction's state.
+    template <class Use>
+    auto call(const Tid& tid, const Use& use) {
+        auto result = caught([&] {
+            value_of(finish_commits());
+            const std::shared_ptr<State> state = enlist(tid);
+            std::lock_guard guard(state->mutex);
+            if (state->is_closed)
+                services::throw_error(Errc::ended, "transaction " + text_of(tid) +
+                                                       " has begun to commit, or has aborted");
+            return use(*state);
+        });
+        if (!result && !leaves_transaction_usable(result.error().code))
+            if (auto work = owner_.enter(tid)) work->doom();
+        return result;
+    }
+
+    void recover(Replay& replay);
+    Vote vote(const Question& question);
+    void end(const Tid& tid, Ending how);
+    Result<void> finish_commits();
+    Result<void> checkpoint();
+
+    struct State {
+        State(Transactions& all, const Tid& tid)
+            : staging(*all.folder_, *all.area_, text_of(tid)),
+              view(*all.folder_, staging, [&all, tid](const Lock& lock) {
+                  (void)value_of(all.locks_.acquire(tid, lock));
+              }) {}
+
+        std::mutex
+            mutex;  // It guards the members below, and is held while a call waits for a lock.
+        services::Staging staging;
+        FileView view;
+        std::vector<std::function<void()>> actions;
+        bool is_closed = false;  // It takes no more calls.
+        std::atomic<Vote> vote = Vote::none;
+    };
+
+  private:
+    void open_folder();
+    std::shared_ptr<State> enlist(const Tid& tid);
+    std::shared_ptr<State> find(const Tid& tid);
+    Vote prepare(const Question& question, State& state);
+
+    TransactionalFiles& owner_;
+    const std::filesystem::path path_;
+    std::optional<OpenFile> folder_, area_;
+    LockTable locks_;
+    std::mutex mutex_;  // It guards the two maps.
+    std::map<Tid, std::shared_ptr<State>> open_;
+    std::map<Tid, std::shared_ptr<State>> unfinished_;  // They have committed.
+};
+
+auto TransactionalFiles::Transactions::enlist(const Tid& tid) -> std::shared_ptr<State> {
+    const Work work = value_of(owner_.enter(tid));
+    std::lock_guard guard(mutex_);
+    auto known = open_.find(tid);
+    if (known == open_.end()) known = open_.emplace(tid, std::make_shared<State>(*this, tid)).first;
+    return known->second;
+}
+
+auto TransactionalFiles::Transactions::find(const Tid& tid) -> std::shared_ptr<State> {
+    std::lock_guard guard(mutex_);
+    const auto known = open_.find(tid);
+    return known == open_.end() ? nullptr : known->second;
+}
+
+// --- The commit ---------------------------------------------------------------------------------
+
+// There is no early vote, because the originals are checked and the plan is written only once.
+Vote TransactionalFiles::Transactions::vote(const Question& question) {
+    if (question.is_early()) return Vote::none;
+    const std::shared_ptr<State> state = find(question.tid());
+    if (!state) return Vote::abort;
+    if (state->vote != Vote::none) return state->vote;
+    const std::unique_lock guard(state->mutex, std::try_to_lock);
+    if (!guard) return Vote::abort;
+    state->is_closed = true;
+    const Result<Vote> vote = caught([&] { return prepare(question, *state); });
+    state->vote = vote.value_or(Vote::abort);
+    // The node raises an alarm for an exception. A conflict needs none.
+    if (!vote && vote.error().code != Errc::aborted) throw std::runtime_error(vote.error().message);
+    return state->vote;
+}
+
+Vote TransactionalFiles::Transactions::prepare(const Question& question, State& state) {
+    const std::vector<services::Step> steps = state.view.prepare();
+    if (steps.empty()) return Vote::volatile_state;
+    state.staging.prepare(steps, locks_.held(question.tid()));
+    (void)owner_.await_space();
+    value_of(question.append(services::as_bytes(services::kPlanMagic), kFilesRecord));
+    return Vote::recoverable;
+}
+
+void TransactionalFiles::Transactions::end(const Tid& tid, Ending how) {
+    const bool has_committed = how == Ending::committed;
+    if (!has_committed) locks_.release(tid);  // This ends a call that waits with the mutex.
+    const std::shared_ptr<State> state = find(tid);
+    if (!state) return;
+    std::unique_lock guard(state->mutex);
+    state->is_closed = true;
+    const Result<void> done =
+        caught([&] { has_committed ? state->staging.commit() : state->staging.discard(); });
+    guard.unlock();
+    {
+        std::lock_guard maps(mutex_);
+        open_.erase(tid);
+        if (has_committed && !done) unfinished_.emplace(tid, state);
+    }
+    if (!done) throw std::runtime_error(done.error().message);
+    if (!has_committed) return;
+    locks_.release(tid);
+    for (const auto& action : state->actions) action();
+}
+
+Result<void> TransactionalFiles::Transactions::finish_commits() {
+    for (;;) {
+        std::unique_lock guard(mutex_);
+        if (unfinished_.empty()) return {};
+        const Tid tid = unfinished_.begin()->first;
+        const std::shared_ptr<State> state = unfinished_.begin()->second;
+        if (Result<void> done = caught([&] { state->staging.commit(); }); !done)
+            return fail(done.error().code, "transaction " + text_of(tid) +
+                                               " has committed, but is not wholly in the folder "
+                                               "yet: " +
+                                               done.error().message);
+        unfinished_.erase(tid);
+        guard.unlock();
+        locks_.release(tid);
+        try {
+            for (const auto& action : state->actions) action();
+        } catch (...) {
+            return fail(Errc::failed,
+                        "a deferred action of transaction " + text_of(tid) + " threw");
+        }
+    }
+}
+
+// --- Checkpoints and recovery -------------------------------------------------------------------
+
+// The folder is the state. An unfinished commit needs no record once it has its sign `begun`, but
+// that sign may not be durable.
+Result<void> TransactionalFiles::Transactions::checkpoint() {
+    std::lock_guard guard(mutex_);
+    if (!unfinished_.empty())
+        return fail(Errc::failed, "a commit is not wholly in the folder: call finish_commits");
+    std::vector<Tid> open;
+    open.reserve(open_.size());
+    for (const auto& [tid, state] : open_) open.push_back(tid);
+    return owner_.checkpoint(services::as_bytes(services::kPlanMagic), open);
+}
+
+void TransactionalFiles::Transactions::open_folder() {
+    const std::string name(kStagingName);
+    const int descriptor = services::checked(
+        ::open(path_.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC), "open", path_.native());
+    folder_.emplace(descriptor, path_.native());
+    if (::mkdirat(descriptor, name.c_str(), 0700) != 0 && errno != EEXIST)
+        services::throw_errno("create a directory in", path_.native());
+    area_ = folder_->open(name, O_RDONLY | O_DIRECTORY);
+    if (::flock(area_->descriptor(), LOCK_EX | LOCK_NB) != 0)
+        services::throw_error(Errc::locked, services::in_quotes(path_.native()) +
+                                                " is used by another participant: close that one");
+    folder_->sync();
+}
+
+void TransactionalFiles::Transactions::recover(Replay& replay) {
+    const auto require_own = [&](bool is_own) {
+        if (!is_own)
+            services::throw_error(Errc::unsupported_version,
+                                  "the log's data of participant '" + owner_.name() +
+                                      "' is not that of transactional files: choose another name");
+    };
+    if (replay.checkpoint_bytes())
+        require_own(services::as_text(value_of(replay.next_checkpoint_piece())) ==
+                    services::kPlanMagic);
+    open_folder();
+    const std::vector<std::string> names = area_->names();
+    std::set<Tid> committed;
+    while (const std::optional<Written> written = value_of(replay.next())) {
+        require_own(written->kind == kFilesRecord);
+        const Tid& tid = written->tid;
+        if (written->outcome == Outcome::committed &&
+            std::ranges::binary_search(names, text_of(tid)))
+            committed.insert(tid);
+        if (written->outcome != Outcome::undecided) continue;
+        const auto state = open_[tid] = std::make_shared<State>(*this, tid);
+        state->is_closed = true;
+        state->vote = Vote::recoverable;
+        for (const Lock& lock : state->staging.locks()) locks_.restore(tid, lock);
+    }
+    for (const std::string& name : names) {
+        const std::optional<Tid> tid = parse_tid(name);
+        if (!tid || open_.contains(*tid)) continue;
+        services::Staging staging(*folder_, *area_, name);
+        if (committed.contains(*tid) || staging.has_begun())
+            staging.commit();
+        else
+            staging.discard();
+    }
+}
+
+// --- The interface ------------------------------------------------------------------------------
+
+TransactionalFiles::TransactionalFiles(std::string name, std::filesystem::path folder)
+    : Service(std::move(name), ServiceClass::two_phase, Keeps::records),
+      transactions_(std::make_unique<Transactions>(*this, std::move(folder))) {}
+TransactionalFiles::~TransactionalFiles() = default;
+
+Result<FileStatus> TransactionalFiles::status(const Tid& tid, std::string_view path) {
+    return transactions_->call(tid, [&](auto& own) { return own.view.status(path, true); });
+}
+Result<FileStatus> TransactionalFiles::link_status(const Tid& tid, std::string_view path) {
+    return transactions_->call(tid, [&](auto& own) { return own.view.status(path, false); });
+}
+Result<std::vector<std::string>> TransactionalFiles::list(const Tid& tid, std::string_view path) {
+    return transactions_->call(tid, [&](auto& own) { return own.view.list(path); });
+}
+Result<std::string> TransactionalFiles::read(const Tid& tid, std::string_view path, uint64_t offset,
+                                             uint64_t length) {
+    return transactions_->call(tid, [&](auto& own) { return own.view.read(path, offset, length); });
+}
+Result<void> TransactionalFiles::create(const Tid& tid, std::string_view path,
+                                        std::string_view content) {
+    return transactions_->call(tid, [&](auto& own) { own.view.write(path, content, true); });
+}
+Result<void> TransactionalFiles::write(const Tid& tid, std::string_view path,
+                                       std::string_view content) {
+    return transactions_->call(tid, [&](auto& own) { own.view.write(path, content, false); });
+}
+Result<void> TransactionalFiles::write_at(const Tid& tid, std::string_view path, uint64_t offset,
+                                          std::string_view bytes) {
+    return transactions_->call(tid, [&](auto& own) { own.view.write_at(path, offset, bytes); });
+}
+Result<void> TransactionalFiles::make_directory(const Tid& tid, std::string_view path) {
+    return transactions_->call(tid, [&](auto& own) { own.view.make_directory(path); });
+}
+Result<void> TransactionalFiles::make_symlink(const Tid& tid, std::string_view target,
+                                              std::string_view path) {
+    return transactions_->call(tid, [&](auto& own) { own.view.make_symlink(target, path); });
+}
+Result<void> TransactionalFiles::rename(const Tid& tid, std::string_view from,
+                                        std::string_view to) {
+    return transactions_->call(tid, [&](auto& own) { own.view.rename(from, to); });
+}
+Result<void> TransactionalFiles::remove(const Tid& tid, std::string_view path) {
+    return transactions_->call(tid, [&](auto& own) { own.view.remove(path); });
+}
+Result<void> TransactionalFiles::chmod(const Tid& tid, std::string_view path, uint32_t mode) {
+    return transactions_->call(tid, [&](auto& own) { own.view.chmod(path, mode); });
+}
+Result<void> TransactionalFiles::defer(const Tid& tid, std::function<void()> action) {
+    if (!action) return fail(Errc::invalid_argument, "the deferred action is empty");
+    return transactions_->call(tid, [&](auto& own) { own.actions.push_back(std::move(action)); });
+}
+Result<void> TransactionalFiles::finish_commits() {
+    return transactions_->finish_commits();
+}
+
+Result<void> TransactionalFiles::recover(Replay& replay) {
+    return caught([&] { transactions_->recover(replay); });
+}
+std::optional<Vote> TransactionalFiles::vote(const Question& question) {
+    return transactions_->vote(question);
+}
+void TransactionalFiles::end(const Tid& tid, Ending how) {
+    transactions_->end(tid, how);
+}
+Result<void> TransactionalFiles::checkpoint_for_space() {
+    return transactions_->checkpoint();
+}
+
+}  // namespace cinnabar

@@ -1,0 +1,158 @@
+#include "services/folder.hpp"
+
+#include <dirent.h>
+#include <fcntl.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <cstdio>
+#include <memory>
+#include <system_error>
+
+namespace cinnabar::services {
+
+namespace {
+
+Errc code_of_errno(int number) {
+    switch (number) {
+        case ENOENT:
+        case ENOTDIR: return Errc::not_found;
+        case EEXIST:
+        case ENOTEMPTY: return Errc::already_exists;
+        case EACCES:
+        case EPERM:
+        case EROFS: return Errc::permission;
+        case ENOSPC:
+        case EDQUOT: return Errc::disk_full;
+        case EMFILE:
+        case ENFILE: return Errc::no_resource;
+        default: return Errc::io;
+    }
+}
+
+}  // namespace
+
+void throw_error(Errc code, std::string message) {
+    throw Error{code, std::move(message), std::nullopt, std::nullopt};
+}
+
+void throw_errno(std::string_view action, std::string_view path) {
+    const int number = errno;
+    throw_error(code_of_errno(number), "cannot " + std::string(action) + " " + in_quotes(path) +
+                                           ": " + std::generic_category().message(number));
+}
+
+std::string in_quotes(std::string_view path) {
+    std::string text = "'";
+    for (const char letter : path) {
+        char escaped[8] = {letter};
+        if (static_cast<unsigned char>(letter) < ' ' || letter == '\x7f')
+            std::snprintf(escaped, sizeof escaped, "\\x%02x", static_cast<unsigned char>(letter));
+        text += escaped;
+    }
+    return text + "'";
+}
+
+std::string child_path(const std::string& directory, std::string_view name) {
+    return directory + (directory.empty() || name.empty() ? "" : "/") + std::string(name);
+}
+
+std::string parent_path(const std::string& path) {
+    const size_t slash = path.rfind('/');
+    return slash == std::string::npos ? "" : path.substr(0, slash);
+}
+
+std::string last_name(const std::string& path) {
+    return path.substr(path.rfind('/') + 1);
+}
+
+OpenFile& OpenFile::operator=(OpenFile&& other) noexcept {
+    std::swap(descriptor_, other.descriptor_);
+    path_.swap(other.path_);
+    return *this;
+}
+
+OpenFile::~OpenFile() {
+    if (descriptor_ >= 0) ::close(descriptor_);
+}
+
+void OpenFile::sync() const {
+    checked(::fsync(descriptor_), "sync", path_);
+}
+
+std::optional<struct statx> OpenFile::status(const std::string& name) const {
+    struct statx found = {};
+    if (::statx(descriptor_, name.c_str(), AT_SYMLINK_NOFOLLOW | AT_EMPTY_PATH | AT_NO_AUTOMOUNT,
+                STATX_BASIC_STATS, &found) == 0)
+        return found;
+    if (errno != ENOENT) throw_errno("look up", child_path(path_, name));
+    return {};
+}
+
+std::string OpenFile::read(uint64_t offset, uint64_t length) const {
+    const uint64_t size = status().value().stx_size;
+    std::string bytes(std::min(length, size - std::min(size, offset)), '\0');
+    for (size_t done = 0; done < bytes.size();) {
+        const ssize_t count = ::pread(descriptor_, bytes.data() + done, bytes.size() - done,
+                                      static_cast<off_t>(offset + done));
+        if (count == 0) bytes.resize(done);
+        if (count >= 0 || errno != EINTR)
+            done += static_cast<size_t>(checked(count, "read", path_));
+    }
+    return bytes;
+}
+
+void OpenFile::write(uint64_t offset, std::string_view bytes) const {
+    for (size_t done = 0; done < bytes.size();) {
+        const ssize_t count = ::pwrite(descriptor_, bytes.data() + done, bytes.size() - done,
+                                       static_cast<off_t>(offset + done));
+        if (count >= 0 || errno != EINTR)
+            done += static_cast<size_t>(checked(count, "write", path_));
+    }
+}
+
+// O_NONBLOCK keeps a FIFO that was swapped in from blocking the call.
+OpenFile OpenFile::open(const std::string& name, int flags) const {
+    std::string path = child_path(path_, name);
+    const int opened = ::openat(descriptor_, name.empty() ? "." : name.c_str(),
+                                flags | O_NOFOLLOW | O_CLOEXEC | O_NONBLOCK | O_NOCTTY, 0666);
+    checked(opened, "open", path);
+    return {opened, std::move(path)};
+}
+
+std::optional<OpenFile> OpenFile::find_directory(const std::string& path) const {
+    std::optional<OpenFile> directory;
+    for (size_t begin = 0; begin <= path.size();) {
+        const size_t end = std::min(path.find('/', begin), path.size());
+        const std::string name = path.empty() ? "." : path.substr(begin, end - begin);
+        std::string shown = child_path(path_, path.substr(0, end));
+        const int next = ::openat(directory ? directory->descriptor_ : descriptor_, name.c_str(),
+                                  O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+        if (next < 0 && (errno == ENOENT || errno == ENOTDIR || errno == ELOOP)) return {};
+        checked(next, "open", shown);
+        directory.emplace(next, std::move(shown));
+        begin = end + 1;
+    }
+    return directory;
+}
+
+std::vector<std::string> OpenFile::names() const {
+    OpenFile own = open("", O_RDONLY | O_DIRECTORY);
+    const std::unique_ptr<DIR, int (*)(DIR*)> stream(::fdopendir(own.descriptor_), ::closedir);
+    if (!stream) throw_errno("list", path_);
+    own.descriptor_ = -1;
+    std::vector<std::string> names;
+    for (;;) {
+        errno = 0;
+        const dirent* const entry = ::readdir(stream.get());
+        if (entry == nullptr) break;
+        const std::string_view name = entry->d_name;
+        if (name != "." && name != "..") names.emplace_back(name);
+    }
+    if (errno != 0) throw_errno("list", path_);
+    std::ranges::sort(names);
+    return names;
+}
+
+}  // namespace cinnabar::services

@@ -1,0 +1,224 @@
+#include "services/staging.hpp"
+
+#include <fcntl.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <charconv>
+#include <cstdio>
+#include <filesystem>
+#include <map>
+
+#include "services/state_format.hpp"
+
+namespace cinnabar::services {
+
+namespace {
+
+using Kind = Step::Kind;
+
+struct Plan {
+    std::vector<Lock> locks;
+    std::vector<Step> steps;
+};
+
+bool stays_in_folder(const std::filesystem::path& path) {
+    return !path.empty() && path.is_relative() && path.native().find('\0') == std::string::npos &&
+           std::none_of(path.begin(), path.end(), [](const auto& name) { return name == ".."; });
+}
+
+Plan read_plan(const OpenFile& staging) {
+    const auto refuse = [&] {
+        throw_error(Errc::corrupt,
+                    in_quotes(child_path(staging.path(), "plan")) +
+                        " is damaged or of a later release: restore it from a backup");
+    };
+    auto record = parse_record(staging.open("plan", O_RDONLY).read());
+    if (!record || record->fields.size() % 3 != 1 || record->fields[0] != kPlanMagic) refuse();
+    Plan plan{std::move(record->locks), {}};
+    for (size_t at = 1; at < record->fields.size(); at += 3) {
+        const std::string &kind = record->fields[at], &number = record->fields[at + 2];
+        Step step{static_cast<Kind>(kind[0]), record->fields[at + 1]};
+        const auto parsed =
+            std::from_chars(number.data(), number.data() + number.size(), step.number);
+        if (kind.size() != 1 || kind.find_first_of("rRdDac") != 0 || parsed.ec != std::errc() ||
+            !stays_in_folder(step.path))
+            refuse();
+        plan.steps.push_back(std::move(step));
+    }
+    return plan;
+}
+
+// Runs the steps of a plan, and syncs the directories that they change.
+class Applier {
+  public:
+    Applier(const OpenFile& folder, const OpenFile& staging) : folder_(folder), staging_(staging) {}
+
+    // A missing entry was taken out by an earlier attempt.
+    void detach(const Step& step) {
+        if (step.kind == Kind::detach_directory ||
+            (step.kind == Kind::remove_directory && has_moved_))
+            sync();  // Rule 2.
+        const OpenFile* const parent = parent_of(step.path);
+        if (parent == nullptr) return;
+        const std::string name = last_name(step.path), staged = std::to_string(step.number);
+        int result = 0;
+        if (step.kind == Kind::remove_file || step.kind == Kind::remove_directory) {
+            result = ::unlinkat(parent->descriptor(), name.c_str(),
+                                step.kind == Kind::remove_directory ? AT_REMOVEDIR : 0);
+        } else {
+            has_moved_ = true;
+            if (!staging_.status(staged))
+                result = ::renameat(parent->descriptor(), name.c_str(), staging_.descriptor(),
+                                    staged.c_str());
+        }
+        // A directory stays if another program has put something into it since the vote.
+        if (result < 0 && errno != ENOENT && errno != ENOTEMPTY)
+            throw_errno("remove", child_path(folder_.path(), step.path));
+    }
+
+    void attach(const Step& step) {
+        const OpenFile* const parent = parent_of(step.path);
+        const std::string staged = std::to_string(step.number);
+        has_moved_ = true;
+        if (!staging_.status(staged)) return;
+        const std::string shown = child_path(folder_.path(), step.path);
+        if (parent == nullptr)
+            throw_error(Errc::not_found,
+                        "the directory of " + in_quotes(shown) + " is gone: create it again");
+        checked(::renameat(staging_.descriptor(), staged.c_str(), parent->descriptor(),
+                           last_name(step.path).c_str()),
+                "create", shown);
+    }
+
+    void chmod(const Step& step) const {
+        const auto parent = folder_.find_directory(parent_path(step.path));
+        const std::string name = last_name(step.path);
+        const auto found = parent ? parent->status(name) : std::nullopt;
+        if (!found || S_ISLNK(found->stx_mode)) return;
+        const std::string shown = child_path(folder_.path(), step.path);
+        checked(::fchmodat(parent->descriptor(), name.c_str(), static_cast<mode_t>(step.number),
+                           AT_SYMLINK_NOFOLLOW),
+                "change the mode of", shown);
+        if ((step.number & S_IRUSR) != 0)
+            parent->open(name, O_RDONLY).sync();
+        else
+            checked(::syncfs(folder_.descriptor()), "sync", shown);
+    }
+
+    // A rename is certain to be durable when both of its directories have been synced.
+    void sync() {
+        for (const auto& [path, directory] : changed_) directory.sync();
+        if (has_moved_) staging_.sync();
+        changed_.clear();
+        has_moved_ = false;
+    }
+
+  private:
+    // An earlier attempt may have made a change without syncing it, so the directory is synced even
+    // if the step has nothing left to do.
+    const OpenFile* parent_of(const std::string& path) {
+        constexpr size_t kOpenDirectoriesMax = 64;
+        const std::string parent = parent_path(path);
+        if (const auto known = changed_.find(parent); known != changed_.end())
+            return &known->second;
+        if (changed_.size() == kOpenDirectoriesMax) sync();
+        const auto directory = folder_.find_directory(parent);
+        if (!directory) return nullptr;
+        return &changed_.emplace(parent, directory->open("", O_RDONLY)).first->second;
+    }
+
+    const OpenFile& folder_;
+    const OpenFile& staging_;
+    std::map<std::string, OpenFile> changed_;
+    bool has_moved_ = false;
+};
+
+void apply_plan(const OpenFile& folder, const OpenFile& staging) {
+    const std::vector<Step> steps = read_plan(staging).steps;
+    const auto second_phase = std::ranges::find_if(steps, [](const Step& step) {
+        return step.kind == Kind::attach || step.kind == Kind::chmod;
+    });
+    Applier applier(folder, staging);
+    staging.open("begun", O_WRONLY | O_CREAT);
+    if (second_phase != steps.begin()) {
+        if (!staging.status("detached")) {
+            for (auto step = steps.begin(); step != second_phase; ++step) applier.detach(*step);
+            applier.sync();
+            staging.open("detached", O_WRONLY | O_CREAT);
+        }
+        staging.sync();  // Rule 3.
+    }
+    for (auto step = second_phase; step != steps.end(); ++step) {
+        if (step->kind == Kind::attach)
+            applier.attach(*step);
+        else
+            applier.chmod(*step);
+    }
+    applier.sync();  // Rule 4.
+    checked(::unlinkat(staging.descriptor(), "plan", 0), "remove the plan in", staging.path());
+}
+
+}  // namespace
+
+std::optional<OpenFile> Staging::find() const {
+    if (!area_.status(name_)) return {};
+    return area_.open(name_, O_RDONLY | O_DIRECTORY);
+}
+
+OpenFile Staging::directory() {
+    if (!is_created_)
+        checked(::mkdirat(area_.descriptor(), name_.c_str(), 0700), "create a directory in",
+                area_.path());
+    is_created_ = true;
+    return area_.open(name_, O_RDONLY | O_DIRECTORY);
+}
+
+void Staging::prepare(const std::vector<Step>& steps, const std::vector<Lock>& locks) {
+    Fields fields{std::string(kPlanMagic)};
+    for (const Step& step : steps)
+        fields.insert(fields.end(), {std::string(1, static_cast<char>(step.kind)), step.path,
+                                     std::to_string(step.number)});
+    const OpenFile staging = directory();
+    const OpenFile plan = staging.open("plan", O_WRONLY | O_CREAT | O_EXCL);
+    plan.write(0, encode_record(locks, fields));
+    plan.sync();  // Rule 1.
+    staging.sync();
+    area_.sync();
+}
+
+bool Staging::has_begun() const {
+    const auto staging = find();
+    return staging && staging->status("begun");
+}
+
+std::vector<Lock> Staging::locks() const {
+    const auto staging = find();
+    if (!staging || !staging->status("plan"))
+        throw_error(Errc::corrupt,
+                    "transaction " + name_ + " is in doubt, and its plan is not in " +
+                        in_quotes(area_.path()) + ": open the folder that the pool was used with");
+    return read_plan(*staging).locks;
+}
+
+void Staging::commit() {
+    const auto staging = find();
+    if (!staging) return;
+    if (staging->status("plan")) apply_plan(folder_, *staging);
+    staging->sync();  // Rule 5.
+    discard();
+}
+
+// It never descends, so it cannot delete a directory that has content. What it cannot remove is
+// harmless, and is tried again at the next start.
+void Staging::discard() {
+    const auto staging = find();
+    if (!staging) return;
+    for (const std::string& name : staging->names())
+        if (::unlinkat(staging->descriptor(), name.c_str(), 0) != 0)
+            ::unlinkat(staging->descriptor(), name.c_str(), AT_REMOVEDIR);
+    ::unlinkat(area_.descriptor(), name_.c_str(), AT_REMOVEDIR);
+}
+
+}  // namespace cinnabar::services
