@@ -191,27 +191,40 @@ FileView::Entry& FileView::adopt_staged(uint64_t number) {
     return entries_.emplace_back(Entry{status_of(staged), staged.stx_gid, number});
 }
 
-// The new file is empty, and has the mode and owner of the one that it is to replace. It gets that
-// mode only at the vote, because the transaction must be able to read and write it.
-FileView::Entry& FileView::stage_file(const Place& place) {
-    require_changeable(place);
-    const Entry* const old = place.entry;
-    if (old != nullptr && old->number == 0 && !old->is_mode_changed)
-        originals_.require_access(old->origin, W_OK);
+// The new file is empty, and has the mode and owner of `like`, if there is one. It gets that mode
+// only at the vote, because the transaction must be able to read and write it.
+FileView::Entry& FileView::stage_file(const Entry* like) {
     const uint64_t number = ++last_number_;
     const OpenFile file =
         staging_.directory().open(std::to_string(number), O_WRONLY | O_CREAT | O_EXCL);
     Entry& entry = adopt_staged(number);
-    if (old == nullptr) return entry;
-    entry.status.mode = old->status.mode;
+    if (like == nullptr) return entry;
+    entry.status.mode = like->status.mode;
     entry.is_mode_changed = true;
-    if (::fchown(file.descriptor(), old->status.owner, old->group) == 0) {
-        entry.status.owner = old->status.owner;
-        entry.group = old->group;
+    if (::fchown(file.descriptor(), like->status.owner, like->group) == 0) {
+        entry.status.owner = like->status.owner;
+        entry.group = like->group;
     } else {
         entry.status.mode &= ~uint32_t{S_ISUID | S_ISGID};
     }
     return entry;
+}
+
+FileView::Entry& FileView::stage_replacement(const Place& place) {
+    require_changeable(place);
+    if (place.entry != nullptr && !place.entry->is_mode_changed)
+        originals_.require_access(place.entry->origin, W_OK);
+    return stage_file(place.entry);
+}
+
+OpenFile FileView::copy_content(const OpenFile& source, Entry& entry) {
+    constexpr uint64_t kPieceBytes = 1 << 20;
+    OpenFile copy = open_staged(entry, O_WRONLY);
+    for (std::string piece; !(piece = source.read(entry.status.bytes, kPieceBytes)).empty();) {
+        copy.write(entry.status.bytes, piece);
+        entry.status.bytes += piece.size();
+    }
+    return copy;
 }
 
 void FileView::write(std::string_view path, std::string_view content, bool must_be_new) {
@@ -219,29 +232,39 @@ void FileView::write(std::string_view path, std::string_view content, bool must_
     if (place.entry != nullptr && place.entry->status.type != Type::regular)
         throw_invalid(path, "is not a regular file");
     const bool is_staged = place.entry != nullptr && place.entry->number != 0;
-    Entry& entry = is_staged ? *place.entry : stage_file(place);
+    Entry& entry = is_staged ? *place.entry : stage_replacement(place);
     open_staged(entry, O_WRONLY | (is_staged ? O_TRUNC : 0)).write(0, content);
     entry.status.bytes = content.size();
     put(place, &entry);
 }
 
 void FileView::write_at(std::string_view path, uint64_t offset, std::string_view bytes) {
-    constexpr uint64_t kPieceBytes = 1 << 20;
     if (offset > INT64_MAX - bytes.size()) throw_invalid(path, "cannot have that offset");
     const Place place = resolve_file(path, LockMode::exclusive);
     Entry* entry = place.entry;
     if (entry->number == 0) {
         const OpenFile original = originals_.open(entry->origin);
-        entry = &stage_file(place);
-        entry->status.bytes = place.entry->status.bytes;
-        const OpenFile copy = open_staged(*entry, O_WRONLY);
-        for (uint64_t at = 0; at < entry->status.bytes; at += kPieceBytes)
-            copy.write(at, original.read(at, kPieceBytes));
+        entry = &stage_replacement(place);
+        copy_content(original, *entry);
         originals_.verify(place.entry->origin, original);
         put(place, entry);
     }
     open_staged(*entry, O_WRONLY).write(offset, bytes);
     if (!bytes.empty()) entry->status.bytes = std::max(entry->status.bytes, offset + bytes.size());
+}
+
+void FileView::copy_in(const OpenFile& source, std::string_view path) {
+    const struct statx found = source.status().value();
+    const Entry like{status_of(found), found.stx_gid};
+    if (like.status.type != Type::regular) throw_invalid(source.path(), "is not a regular file");
+    const Place place = resolve(path, false, LockMode::exclusive);
+    if (place.entry != nullptr && place.entry->is_directory())
+        throw_invalid(path, "is a directory");
+    require_changeable(place);
+    Entry& entry = stage_file(&like);
+    const timespec times[] = {{0, UTIME_OMIT}, {found.stx_mtime.tv_sec, found.stx_mtime.tv_nsec}};
+    checked(::futimens(copy_content(source, entry).descriptor(), times), "set the time of", path);
+    put(place, &entry);
 }
 
 void FileView::make_directory(std::string_view path) {
@@ -353,7 +376,7 @@ std::vector<Step> FileView::prepare() {
     steps.insert(steps.end(), planning.attaches.begin(), planning.attaches.end());
     steps.insert(steps.end(), planning.chmods.begin(), planning.chmods.end());
 
-    // The files go in groups, because an open descriptor must outlast a change to a mode like 0.
+    // A file stays open until it is synced, because its new mode may not allow opening it again.
     constexpr size_t kOpenFilesMax = 128;
     std::vector<OpenFile> files;
     for (const Entry* entry : planning.staged_files) {

@@ -30,6 +30,7 @@ class FileView {
     std::string read(std::string_view path, uint64_t offset, uint64_t length);
     void write(std::string_view path, std::string_view content, bool must_be_new);
     void write_at(std::string_view path, uint64_t offset, std::string_view bytes);
+    void copy_in(const OpenFile& source, std::string_view path);
     void make_directory(std::string_view path);
     void make_symlink(std::string_view target, std::string_view path);
     void rename(std::string_view from, std::string_view to);
@@ -68,7 +69,9 @@ class FileView {
     std::vector<std::string> names_in(const Place& directory);
     void require_changeable(const Place& place);
     Entry& adopt_staged(uint64_t number);
-    Entry& stage_file(const Place& place);
+    Entry& stage_file(const Entry* like);
+    Entry& stage_replacement(const Place& place);
+    OpenFile copy_content(const OpenFile& source, Entry& entry);
     OpenFile open_staged(const Entry& entry, int flags);
     static void put(const Place& place, Entry* entry);
     void plan_entries(const Entry& directory, const std::string& path, Planning& planning);

@@ -2,6 +2,7 @@
 
 #include <fcntl.h>
 #include <sys/file.h>
+#include <sys/random.h>
 
 #include <algorithm>
 #include <atomic>
@@ -86,7 +87,7 @@ class TransactionalFiles::Transactions {
 
     struct State {
         State(Transactions& all, const Tid& tid)
-            : staging(*all.folder_, *all.area_, text_of(tid)),
+            : staging(*all.folder_, *all.area_, all.staging_name(tid)),
               view(*all.folder_, staging, [&all, tid](const Lock& lock) {
                   (void)value_of(all.locks_.acquire(tid, lock));
               }) {}
@@ -101,7 +102,10 @@ class TransactionalFiles::Transactions {
     };
 
   private:
+    std::string staging_name(const Tid& tid) const { return id_ + '-' + text_of(tid); }
     void open_folder();
+    void recover_id(Replay& replay);
+    void require_own_format(bool is_own) const;
     std::shared_ptr<State> enlist(const Tid& tid);
     std::shared_ptr<State> find(const Tid& tid);
     Vote prepare(const Question& question, State& state);
@@ -109,6 +113,10 @@ class TransactionalFiles::Transactions {
     TransactionalFiles& owner_;
     const std::filesystem::path path_;
     std::optional<OpenFile> folder_, area_;
+    // It tells this participant's staging directories from those of another pool. It is stored in
+    // the checkpoint, before the first plan is written.
+    std::string id_;
+    std::atomic<bool> is_id_logged_ = false;
     LockTable locks_;
     std::mutex mutex_;  // It guards the two maps.
     std::map<Tid, std::shared_ptr<State>> open_;
@@ -150,8 +158,9 @@ Vote TransactionalFiles::Transactions::vote(const Question& question) {
 Vote TransactionalFiles::Transactions::prepare(const Question& question, State& state) {
     const std::vector<services::Step> steps = state.view.prepare();
     if (steps.empty()) return Vote::volatile_state;
-    state.staging.prepare(steps, locks_.held(question.tid()));
     (void)owner_.await_space();
+    if (!is_id_logged_) value_of(checkpoint());
+    state.staging.prepare(steps, locks_.held(question.tid()));
     value_of(question.append(services::as_bytes(services::kPlanMagic), kFilesRecord));
     return Vote::recoverable;
 }
@@ -211,7 +220,8 @@ Result<void> TransactionalFiles::Transactions::checkpoint() {
     std::vector<Tid> open;
     open.reserve(open_.size());
     for (const auto& [tid, state] : open_) open.push_back(tid);
-    return owner_.checkpoint(services::as_bytes(services::kPlanMagic), open);
+    return owner_.checkpoint(services::as_bytes(std::string(services::kPlanMagic) + id_), open)
+        .map([this] { is_id_logged_ = true; });
 }
 
 void TransactionalFiles::Transactions::open_folder() {
@@ -228,25 +238,37 @@ void TransactionalFiles::Transactions::open_folder() {
     folder_->sync();
 }
 
+void TransactionalFiles::Transactions::require_own_format(bool is_own) const {
+    if (!is_own)
+        services::throw_error(Errc::unsupported_version,
+                              "the log's data of participant '" + owner_.name() +
+                                  "' is not that of transactional files: choose another name");
+}
+
+void TransactionalFiles::Transactions::recover_id(Replay& replay) {
+    is_id_logged_ = replay.checkpoint_bytes().has_value();
+    if (is_id_logged_) {
+        const std::string_view state = services::as_text(value_of(replay.next_checkpoint_piece()));
+        require_own_format(state.starts_with(services::kPlanMagic));
+        id_ = state.substr(services::kPlanMagic.size());
+    } else {
+        uint64_t random = 0;
+        services::checked(::getrandom(&random, sizeof random, 0), "draw an id for", path_.native());
+        id_ = std::to_string(random);
+    }
+}
+
 void TransactionalFiles::Transactions::recover(Replay& replay) {
-    const auto require_own = [&](bool is_own) {
-        if (!is_own)
-            services::throw_error(Errc::unsupported_version,
-                                  "the log's data of participant '" + owner_.name() +
-                                      "' is not that of transactional files: choose another name");
-    };
-    if (replay.checkpoint_bytes())
-        require_own(services::as_text(value_of(replay.next_checkpoint_piece())) ==
-                    services::kPlanMagic);
+    recover_id(replay);
     open_folder();
     const std::vector<std::string> names = area_->names();
-    std::set<Tid> committed;
+    std::set<std::string> committed;
     while (const std::optional<Written> written = value_of(replay.next())) {
-        require_own(written->kind == kFilesRecord);
+        require_own_format(written->kind == kFilesRecord);
         const Tid& tid = written->tid;
-        if (written->outcome == Outcome::committed &&
-            std::ranges::binary_search(names, text_of(tid)))
-            committed.insert(tid);
+        const std::string name = staging_name(tid);
+        if (written->outcome == Outcome::committed && std::ranges::binary_search(names, name))
+            committed.insert(name);
         if (written->outcome != Outcome::undecided) continue;
         const auto state = open_[tid] = std::make_shared<State>(*this, tid);
         state->is_closed = true;
@@ -254,13 +276,20 @@ void TransactionalFiles::Transactions::recover(Replay& replay) {
         for (const Lock& lock : state->staging.locks()) locks_.restore(tid, lock);
     }
     for (const std::string& name : names) {
-        const std::optional<Tid> tid = parse_tid(name);
-        if (!tid || open_.contains(*tid)) continue;
+        const std::optional<Tid> tid = parse_tid(name.substr(name.find('-') + 1));
+        const bool is_own = tid && name == staging_name(*tid);
+        if (!tid || (is_own && open_.contains(*tid))) continue;
         services::Staging staging(*folder_, *area_, name);
-        if (committed.contains(*tid) || staging.has_begun())
+        if (committed.contains(name) || staging.has_begun())
             staging.commit();
-        else
+        else if (is_own || !staging.has_plan())
             staging.discard();
+        else
+            services::throw_error(
+                Errc::undecided,
+                services::in_quotes(area_->path() + '/' + name) +
+                    " is a prepared transaction of another pool or participant, and may have "
+                    "committed: open that one, or delete this directory to abort it");
     }
 }
 
@@ -295,6 +324,13 @@ Result<void> TransactionalFiles::write(const Tid& tid, std::string_view path,
 Result<void> TransactionalFiles::write_at(const Tid& tid, std::string_view path, uint64_t offset,
                                           std::string_view bytes) {
     return transactions_->call(tid, [&](auto& own) { own.view.write_at(path, offset, bytes); });
+}
+Result<void> TransactionalFiles::copy_in(const Tid& tid, const std::filesystem::path& source,
+                                         std::string_view path) {
+    return transactions_->call(tid, [&](auto& own) {
+        const int opened = ::open(source.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY);
+        own.view.copy_in({services::checked(opened, "open", source.native()), source}, path);
+    });
 }
 Result<void> TransactionalFiles::make_directory(const Tid& tid, std::string_view path) {
     return transactions_->call(tid, [&](auto& own) { own.view.make_directory(path); });

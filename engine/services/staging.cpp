@@ -188,18 +188,22 @@ void Staging::prepare(const std::vector<Step>& steps, const std::vector<Lock>& l
     area_.sync();
 }
 
+bool Staging::has_plan() const {
+    const auto staging = find();
+    return staging && staging->status("plan");
+}
+
 bool Staging::has_begun() const {
     const auto staging = find();
     return staging && staging->status("begun");
 }
 
 std::vector<Lock> Staging::locks() const {
-    const auto staging = find();
-    if (!staging || !staging->status("plan"))
-        throw_error(Errc::corrupt,
-                    "transaction " + name_ + " is in doubt, and its plan is not in " +
-                        in_quotes(area_.path()) + ": open the folder that the pool was used with");
-    return read_plan(*staging).locks;
+    if (!has_plan())
+        throw_error(Errc::corrupt, in_quotes(child_path(area_.path(), name_)) +
+                                       " lacks the plan of a transaction that is in doubt: open "
+                                       "the folder that the pool was used with");
+    return read_plan(find().value()).locks;
 }
 
 void Staging::commit() {

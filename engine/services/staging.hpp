@@ -1,6 +1,6 @@
 // The staging directory of one transaction, and the commit that empties it into the folder.
 //
-// It is .cinnabar-files/TID, and holds:
+// It is .cinnabar-files/ID-TID, where ID is drawn once for each participant of a pool. It holds:
 //   1, 2, ...  new files, links and empty directories; during the commit also renamed entries
 //   plan       a record of state_format.hpp: the locks; kPlanMagic, and three fields for each Step
 //   begun      a sign that the transaction has committed, in case the pool is lost
@@ -56,6 +56,7 @@ class Staging {
     // synced their content.
     void prepare(const std::vector<Step>& steps, const std::vector<Lock>& locks);
 
+    bool has_plan() const;
     bool has_begun() const;
     // The locks of a prepared transaction.
     std::vector<Lock> locks() const;

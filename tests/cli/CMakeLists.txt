@@ -53,13 +53,17 @@ if(TARGET cinnabar_program)
     target_link_libraries(failing_msync PRIVATE cinnabar_flags)
     add_library(blind_to_holes MODULE blind_to_holes.cpp)
     target_link_libraries(blind_to_holes PRIVATE cinnabar_flags)
-    foreach(name archive bad_input bench bench_page byte_class crash damage gaps large_records
-                 live_pool mirror round_trip salvage sentences simulate system user_text verbs)
+    foreach(name archive atomic bad_input bench bench_page byte_class crash damage gaps
+                 large_records live_pool mirror round_trip salvage sentences simulate system
+                 user_text verbs)
         add_test(NAME integration.${name}
                  COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/${name}_test.py)
         set(programs "CINNABAR_PROGRAM=$<TARGET_FILE:cinnabar_program>"
                      "BLIND_TO_HOLES=$<TARGET_FILE:blind_to_holes>"
                      "FAILING_MSYNC=$<TARGET_FILE:failing_msync>")
+        if(TARGET without_call)
+            list(APPEND programs "WITHOUT_CALL=$<TARGET_FILE:without_call>")
+        endif()
         set_tests_properties(integration.${name} PROPERTIES
             LABELS integration TIMEOUT 900 ENVIRONMENT "${programs}")
     endforeach()

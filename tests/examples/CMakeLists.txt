@@ -11,6 +11,10 @@ if(TARGET example_first_transaction)
              COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/first_transaction_test
                      $<TARGET_FILE:example_first_transaction>)
 endif()
+if(TARGET example_add_user)
+    add_test(NAME examples.add_user
+             COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/add_user_test $<TARGET_FILE:example_add_user>)
+endif()
 if(TARGET example_window_server)
     add_test(NAME examples.windows
              COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/windows_test $<TARGET_FILE:example_window_server>

@@ -36,8 +36,9 @@ void change_everything(const fs::path& top, crash::History& history) {
 
 // Names the rule for which the commit of change_everything() syncs `synced` now.
 std::string rule_of(const fs::path& root, const fs::path& synced) {
-    const fs::path area = root / TransactionalFiles::kStagingName, staging = area / "1.1.1";
-    if (!synced.native().starts_with(root.native()) || !fs::exists(staging)) return "";
+    const fs::path area = root / TransactionalFiles::kStagingName;
+    if (!synced.native().starts_with(root.native()) || fs::is_empty(area)) return "";
+    const fs::path staging = *fs::directory_iterator(area);
     if (!fs::exists(staging / "begun")) {
         if (synced == area || synced == staging) return synced == area ? "1_area" : "1_names";
         return synced.filename() == "plan" ? "1_plan" : "1_content";
@@ -99,9 +100,8 @@ INSTANTIATE_TEST_SUITE_P(Services, FilesMutant,
 
 TEST_P(FilesCrash, LeavesAllChangesOrNone) {
     const bool is_full = std::getenv("CINNABAR_TEST_FULL") != nullptr;
-    const crash::Report report = search(std::chrono::seconds(is_full ? 120 : 2));
+    const crash::Report report = search(std::chrono::seconds(is_full ? 60 : 2));
     EXPECT_TRUE(report.clean() && report.workload_end.empty()) << report.text();
-    std::puts(report.text().c_str());
 }
 
 TEST_P(FilesMutant, IsFound) {

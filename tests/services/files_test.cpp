@@ -262,6 +262,9 @@ TEST_P(Files, ATransactionInDoubtKeepsItsLocksAndItsDataOverARestart) {
         must(files_->write(call.tag.tid, "a", "new"));
         ASSERT_FALSE(callee_->reply_with_early_vote(call));
         ASSERT_TRUE(callee_->prepare(call.tag.tid));
+        const fs::path own_pool = std::exchange(path_, make_pool(static_cast<int>(outcome)));
+        EXPECT_THROW(reopen(), std::runtime_error);  // Another pool cannot know the outcome.
+        path_ = own_pool;
         reopen();
         EXPECT_FALSE(files_->write(node().begin(milliseconds(20)).tid(), "a", "other"));
         callee_->decide(call.tag.tid, outcome);

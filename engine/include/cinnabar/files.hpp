@@ -49,9 +49,10 @@ class TransactionalFiles final : public Service {
     static constexpr std::string_view kStagingName = ".cinnabar-files";
 
     // Node::open opens the folder, and finishes interrupted commits. It fails with not_found (the
-    // folder does not exist), locked (another object of this class has it open), permission,
-    // disk_full, io, corrupt (the staged data of a transaction is damaged or gone), or
-    // unsupported_version (the log's records of this name are of another kind of participant).
+    // folder does not exist), locked (another object of this class has it open), undecided (it has
+    // a prepared transaction of another pool or name), permission, disk_full, io, corrupt (staged
+    // data is damaged or gone), or unsupported_version (the log's records of this name are of
+    // another kind of participant).
     TransactionalFiles(std::string name, std::filesystem::path folder);
     ~TransactionalFiles() override;
 
@@ -71,6 +72,10 @@ class TransactionalFiles final : public Service {
     // Changes or extends an existing file. The first such call of a transaction copies the file.
     Result<void> write_at(const Tid& tid, std::string_view path, uint64_t offset,
                           std::string_view bytes);
+    // Puts a copy of a regular file, which may be anywhere, at the path. It replaces a file or link
+    // there. The copy has the source's mode and modification time, and if possible its owner.
+    Result<void> copy_in(const Tid& tid, const std::filesystem::path& source,
+                         std::string_view path);
     Result<void> make_directory(const Tid& tid, std::string_view path);
     Result<void> make_symlink(const Tid& tid, std::string_view target, std::string_view path);
     // As rename(2): it replaces a file by a file, or an empty directory by a directory.

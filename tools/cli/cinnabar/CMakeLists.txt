@@ -7,7 +7,7 @@ add_library(cinnabar_tool STATIC
     record_input.cpp record_output.cpp usage.cpp user_text.cpp values.cpp verb_accept_shutdown.cpp
     verb_append.cpp verb_archive.cpp verb_check.cpp verb_copy.cpp verb_create.cpp verb_dump.cpp
     verb_grow.cpp verb_import.cpp verb_info.cpp verb_mirror.cpp verb_release.cpp verb_service.cpp
-    verb_stream.cpp verb_truncate.cpp
+    verb_stream.cpp verb_truncate.cpp verb_atomic.cpp private_view.cpp view_changes.cpp
     $<$<TARGET_EXISTS:cinnabar_bench_force>:results.cpp>
     $<$<TARGET_EXISTS:cinnabar_bench_force>:verb_bench.cpp>)
 target_include_directories(cinnabar_tool PUBLIC ${CMAKE_CURRENT_SOURCE_DIR}

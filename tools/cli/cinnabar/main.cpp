@@ -32,6 +32,7 @@ int run(int argc, char** argv) {
                            add_check, add_release, add_truncate, add_grow, add_archive, add_mirror,
                            add_copy, add_restore, add_salvage, add_import, add_accept_shutdown})
         add(program, chosen);
+    add_atomic(program, chosen, argc, argv);
 #if CINNABAR_TOOL_BENCH
     add_bench(program, chosen);
 #endif

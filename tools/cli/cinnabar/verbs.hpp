@@ -30,6 +30,8 @@ void add_salvage(CLI::App& program, Chosen& chosen);
 void add_accept_shutdown(CLI::App& program, Chosen& chosen);
 void add_import(CLI::App& program, Chosen& chosen);
 void add_bench(CLI::App& program, Chosen& chosen);
+// If this verb is chosen, it takes "--" and its command off the end of the arguments.
+void add_atomic(CLI::App& program, Chosen& chosen, int& argc, char** argv);
 
 // Some verbs are programs of their own (tools/cli/crash, tools/cli/simulate, tools/cli/node), which
 // stand beside this one: so this one holds nothing of the simulator, nor of gRPC.

@@ -1,0 +1,178 @@
+"""cinnabar atomic, with each kind of private view that this system allows."""
+import fcntl
+import json
+import os
+import pathlib
+import shutil
+import signal
+import subprocess
+import unittest
+
+from program import IO, LOCKED, OK, PROGRAM, REFUSED, TIMEOUT_S, USAGE, ProgramTest
+
+WITHOUT_CALL = os.environ.get("WITHOUT_CALL")
+MAKEFILE = """install:
+\tinstall -D -m 755 Makefile $(PREFIX)/bin/tool
+\trm -r $(PREFIX)/old
+\t$(LAST_STEP)
+"""
+EVERY_CHANGE = """echo more >> kept/appended; chmod 600 kept/private; : >> kept/opened
+    rm -r old; mkdir old; echo 1 > old/fresh; rm -r gone; rm was_file; mkdir -p was_file/inner
+    rm -r was_directory; ln -s kept was_directory; ln -sfn old link; mv moved elsewhere
+    printf X | dd of=kept/same_time conv=notrunc status=none; touch -d @5 kept/same_time
+    touch -d @1000 'new,:\x1b'; mkdir ro; touch ro/file; chmod 555 ro; ls -A > listing"""
+
+
+def tree(root):
+    """Everything that a commit carries, but for the times."""
+    return {str(path.relative_to(root)): (
+        os.readlink(path) if path.is_symlink() else path.is_file() and path.read_bytes(),
+        path.lstat().st_mode) for path in root.rglob("*")}
+
+
+class Atomic(ProgramTest):
+    prefix, options = (), ()
+
+    def setUp(self):
+        super().setUp()
+        self.top = pathlib.Path(self.folder)
+        self.dir = self.top / "the, dir"
+        for name in ("kept/appended kept/private kept/opened kept/same_time old/a/b gone/c "
+                     "was_file was_directory/d moved/e").split():
+            (self.dir / name).parent.mkdir(parents=True, exist_ok=True)
+            (self.dir / name).write_text(name)
+            os.utime(self.dir / name, (5, 5))
+        (self.dir / "link").symlink_to("kept")
+        self.before = tree(self.dir)
+
+    def words(self, script, *options):
+        return [*self.prefix, PROGRAM, "atomic", *self.options, *options, ".",
+                *(("--", "sh", "-ec", script) if script else ())]
+
+    def atomic(self, code, script, *options, before=(), **how):
+        done = subprocess.run([*before, *self.words(script, *options)], cwd=self.dir, text=True,
+                              capture_output=True, timeout=TIMEOUT_S, **how)
+        self.assertEqual(done.returncode, code, done.stderr)
+        return done
+
+    def start(self, script):
+        """Runs the script, and holds the command open until its input ends."""
+        running = self.enterContext(subprocess.Popen(
+            self.words(script + "; echo ready; exec cat"), cwd=self.dir, stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE, stderr=subprocess.PIPE))
+        self.assertEqual(running.stdout.readline(), b"ready\n")
+        return running
+
+    def test_the_result_is_that_of_running_the_command_directly(self):
+        twin = shutil.copytree(self.dir, self.top / "twin", symlinks=True)
+        subprocess.run(["sh", "-ec", EVERY_CHANGE], cwd=twin, check=True)
+        listed = self.atomic(OK, EVERY_CHANGE + "; echo noise", "--dry-run").stdout.splitlines()
+        self.assertEqual(tree(self.dir), self.before)
+        self.assertLessEqual({"changed kept/appended", "removed old/a/", r"added new,:\x1b"},
+                             set(listed))
+        self.assertFalse({"noise", "changed kept/opened", "changed kept/"} & set(listed))
+        report = json.loads(self.atomic(OK, EVERY_CHANGE, "--json").stdout)
+        self.assertEqual((report["committed"], len(report["changes"])), (True, len(listed)))
+        self.assertEqual(tree(self.dir), tree(twin), report["view"])
+        self.assertEqual((self.dir / "new,:\x1b").stat().st_mtime, 1000)
+
+    def test_a_failed_make_install_leaves_nothing(self):
+        (self.top / "Makefile").write_text(MAKEFILE)
+        install = f"""make -C {self.top} PREFIX="'$CINNABAR_VIEW'" LAST_STEP="""
+        self.assertIn("exited with 2; nothing", self.atomic(REFUSED, install + "false").stderr)
+        self.assertIn("killed", self.atomic(REFUSED, "rm -r old; kill -9 $$").stderr)
+        self.assertIn("special file 'pipe'", self.atomic(USAGE, "rm -r old; mkfifo pipe").stderr)
+        self.assertEqual(tree(self.dir), self.before)
+        self.atomic(OK, install + "true")
+        self.assertTrue(os.access(self.dir / "bin/tool", os.X_OK))
+        self.assertFalse((self.dir / "old").exists())
+
+    def test_no_change_of_another_program_is_lost(self):
+        for outside, is_conflict in ("kept/appended", True), ("kept/unrelated", False):
+            running = self.start("echo inside >> kept/appended")
+            self.assertNotIn("inside", (self.dir / "kept/appended").read_text())
+            self.atomic(LOCKED, "true")
+            (self.dir / outside).write_text("outside")
+            said = running.communicate(timeout=TIMEOUT_S)[1]
+            self.assertEqual((self.dir / outside).read_text(), "outside")
+            view = json.loads(self.atomic(OK, "true", "--json").stdout)["view"]
+            self.assertEqual(running.returncode,
+                             REFUSED if is_conflict or view != "overlay" else OK, said)
+
+    def test_a_signal_leaves_nothing(self):
+        for number in signal.SIGTERM, signal.SIGKILL:
+            running = self.start("rm -r old")
+            running.send_signal(number)
+            self.assertEqual(running.wait(TIMEOUT_S), -number)
+            self.assertEqual(running.stdout.read(), b"")  # The command has ended too.
+            if number == signal.SIGKILL:
+                self.atomic(OK, None, "--recover")
+            self.assertEqual(tree(self.dir), self.before)
+
+    def test_the_next_run_finishes_a_commit_that_was_killed(self):
+        self.atomic(-signal.SIGKILL, "rm -r old; echo 1 > new",
+                    env={**os.environ, "CINNABAR_CRASH_AT": "forced"})
+        self.assertFalse((self.dir / "new").exists())
+        self.assertIn("interrupted", self.atomic(OK, "test -e new; test ! -e old").stderr)
+
+    @unittest.skipUnless(WITHOUT_CALL, "needs libseccomp")
+    def test_recover_finishes_a_commit_that_was_half_applied(self):
+        said = self.atomic(IO, "rm -r old; echo 1 > new", before=(WITHOUT_CALL, "renameat")).stderr
+        self.assertIn("use --recover", said)
+        self.assertFalse((self.dir / "old").exists() or (self.dir / "new").exists())
+        self.atomic(OK, None, "--recover")
+        self.assertEqual((self.dir / "new").read_text(), "1\n")
+        self.assertFalse((self.dir / ".cinnabar-files").exists())
+
+
+class WithCopy(Atomic):
+    options = ("--copy",)
+
+
+@unittest.skipUnless(WITHOUT_CALL, "needs libseccomp")
+class WithoutMounts(Atomic):
+    prefix = WITHOUT_CALL, "unshare"
+
+    def test_a_path_to_the_real_folder_is_refused(self):
+        self.assertIn("names the folder", self.atomic(USAGE, f"rm -r '{self.dir}/old'").stderr)
+        self.assertEqual(tree(self.dir), self.before)
+
+
+class Usage(ProgramTest):
+    def test_wrong_arguments_are_named(self):
+        for code, said, words in ((USAGE, b"either a command", [self.folder]),
+                                  (USAGE, b"either", ["--recover", self.folder, "--", "true"]),
+                                  (IO, b"No such file", [self.pool, "--", "true"]),
+                                  (IO, b"Not a directory", [PROGRAM, "--", "true"]),
+                                  (IO, b"cannot run 'no-such'", [self.folder, "--", "no-such"])):
+            self.assertIn(said, self.expect(code, "atomic", *words).stderr)
+        self.assertEqual(os.listdir(self.folder), [])
+
+    def test_the_folder_of_a_running_participant_is_left_alone(self):
+        staging = pathlib.Path(self.folder, ".cinnabar-files")
+        staging.mkdir()
+        descriptor = os.open(staging, os.O_RDONLY)
+        self.addCleanup(os.close, descriptor)
+        fcntl.flock(descriptor, fcntl.LOCK_EX)
+        self.expect(LOCKED, "atomic", self.folder, "--", "true")
+        self.assertEqual(os.listdir(staging), [])
+
+    def test_the_arguments_reach_the_command_unchanged(self):
+        words = ["--json", "", " a ", "[b,c]", "--", "-h"]
+        self.assertEqual(self.ok("atomic", self.folder, "--", "printf", "<%s>", *words).decode(),
+                         "".join(f"<{word}>" for word in words))
+
+    @unittest.skipUnless(os.getuid() == 0, "needs root to change the user")
+    def test_it_works_for_an_ordinary_user(self):
+        os.chown(self.folder, 65534, 65534)
+        program = shutil.copy(PROGRAM, self.folder)
+        script = "mkdir d; ./cinnabar atomic d -- sh -ec '" + (
+            "cd $CINNABAR_VIEW; mkdir ro; echo 1 > ro/f; chmod 444 ro/f; chmod 555 ro'")
+        subprocess.run(["sh", "-ec", script], cwd=os.path.dirname(program), user=65534, group=65534,
+                       extra_groups=[], check=True, timeout=TIMEOUT_S)
+        self.assertEqual(tree(pathlib.Path(self.folder, "d")),
+                         {"ro": (False, 0o40555), "ro/f": (b"1\n", 0o100444)})
+
+
+if __name__ == "__main__":
+    unittest.main()
