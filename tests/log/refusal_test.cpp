@@ -147,7 +147,9 @@ TEST_P(Refusal, ALimitOfTheFilesSizeLeavesNothing) {
 TEST_P(Refusal, APlaceThatCannotBeMapped) {
     for (const char* path : {"/proc/cinnabar-pool", "/sys/cinnabar-pool"})
         expect_create_refused(path, Errc::cannot_map, "mapped");
-    expect_refused("/proc/version", Errc::cannot_map, "mapped");
+    // The tests for both media may run at once, and each open locks its file.
+    expect_refused(GetParam().emulate == Emulate::no ? "/proc/version" : "/proc/cmdline",
+                   Errc::cannot_map, "mapped");
 }
 
 TEST_P(Refusal, APoolThatIsOpenNamesItsProcess) {
