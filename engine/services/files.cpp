@@ -9,7 +9,6 @@
 #include <cerrno>
 #include <map>
 #include <mutex>
-#include <new>
 #include <set>
 #include <stdexcept>
 
@@ -20,31 +19,13 @@ namespace cinnabar {
 
 namespace {
 
+using services::caught;
 using services::FileView;
 using services::OpenFile;
+using services::value_of;
 
 // The plan is in the staging directory, so the record only ties the outcome to the transaction.
 constexpr uint16_t kFilesRecord = 0x4601;
-
-template <class Call>
-auto caught(const Call& call) -> Result<decltype(call())> {
-    try {
-        if constexpr (std::is_void_v<decltype(call())>)
-            return call(), Result<void>();
-        else
-            return call();
-    } catch (Error& error) {
-        return fail(std::move(error));
-    } catch (const std::bad_alloc&) {
-        return fail(Errc::no_memory, "there is no memory for the call: read large files in pieces");
-    }
-}
-
-template <class T>
-T value_of(Result<T>&& result) {
-    if (!result) services::throw_error(result.error().code, std::move(result.error().message));
-    if constexpr (!std::is_void_v<T>) return std::move(*result);
-}
 
 bool leaves_transaction_usable(Errc code) {
     return code == Errc::invalid_argument || code == Errc::not_found ||

@@ -33,10 +33,6 @@ Errc code_of_errno(int number) {
 
 }  // namespace
 
-void throw_error(Errc code, std::string message) {
-    throw Error{code, std::move(message), std::nullopt, std::nullopt};
-}
-
 void throw_errno(std::string_view action, std::string_view path) {
     const int number = errno;
     throw_error(code_of_errno(number), "cannot " + std::string(action) + " " + in_quotes(path) +

@@ -1,7 +1,6 @@
 // System calls within one folder. No symbolic link is followed, so no path can lead out of it.
 //
-// Paths are relative and normalised, and the empty path is the folder. These functions, and the
-// classes built on them, throw an Error. TransactionalFiles turns it into a Result.
+// Paths are relative and normalised, and the empty path is the folder. Errors are thrown.
 #pragma once
 
 #include <sys/stat.h>
@@ -12,11 +11,10 @@
 #include <utility>
 #include <vector>
 
-#include "cinnabar/result.hpp"
+#include "services/errors.hpp"
 
 namespace cinnabar::services {
 
-[[noreturn]] void throw_error(Errc code, std::string message);
 // Throws the error that errno stands for: "cannot ACTION 'PATH': reason".
 [[noreturn]] void throw_errno(std::string_view action, std::string_view path);
 // Returns the result of a system call, unless it has failed.

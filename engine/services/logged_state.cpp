@@ -1,17 +1,14 @@
 #include "cinnabar/logged_state.hpp"
 
 #include <exception>
-#include <thread>
 #include <utility>
 
+#include "services/log_space.hpp"
 #include "services/state_format.hpp"
 
 namespace cinnabar {
 
 namespace {
-
-// A write that finds no space is tried again after pauses that double, for about 4 s in all.
-constexpr std::chrono::milliseconds kFirstPause{1}, kLastPause{2048};
 
 // Marks a thread that runs the subclass's code, and so holds a participant's mutex.
 class InSubclass {
@@ -78,19 +75,8 @@ Result<void> LoggedState::read(const Tid& tid, const KeyRange& keys, const Look&
 
 Result<void> LoggedState::write(const Tid& tid, const KeyRange& keys, Fields record) {
     if (auto allowed = InSubclass::refuse(); !allowed) return allowed;
-    Result<void> done;
-    for (auto pause = kFirstPause;; pause *= 2) {
-        const Result<void> room = await_space();
-        if (!room && room.error().code == Errc::pinned) {
-            done = fail(Errc::full, room.error().message);
-        } else {
-            done = try_write(tid, keys, record);
-            if (done || done.error().code != Errc::full) break;
-            done.error().message += ", but checkpoints made no room: grow the pool (cinnabar grow)";
-        }
-        if (pause > kLastPause) break;
-        std::this_thread::sleep_for(pause);
-    }
+    Result<void> done = services::append_with_space([this] { return await_space(); },
+                                                    [&] { return try_write(tid, keys, record); });
     if (!done)
         if (auto work = enter(tid)) work->doom();
     return done;

@@ -1,0 +1,31 @@
+// How a participant appends to a log that may be short of space.
+#pragma once
+
+#include <chrono>
+#include <thread>
+
+#include "cinnabar/result.hpp"
+
+namespace cinnabar::services {
+
+// Calls Service::await_space and then `append`. While there is no room, it repeats both after
+// pauses that double, for about 4 s in all. A failed `append` must leave no Work open.
+template <class AwaitSpace, class Append>
+Result<void> append_with_space(const AwaitSpace& await_space, const Append& append) {
+    constexpr std::chrono::milliseconds kFirstPause{1}, kLastPause{2048};
+    for (auto pause = kFirstPause;; pause *= 2) {
+        const Result<void> room = await_space();
+        const bool is_pinned = !room && room.error().code == Errc::pinned;
+        Result<void> done = is_pinned ? fail(Errc::full, room.error().message) : append();
+        if (done || done.error().code != Errc::full) return done;
+        if (pause > kLastPause) {
+            if (!is_pinned)
+                done.error().message +=
+                    ", but checkpoints made no room: grow the pool (cinnabar grow)";
+            return done;
+        }
+        std::this_thread::sleep_for(pause);
+    }
+}
+
+}  // namespace cinnabar::services

@@ -1,0 +1,363 @@
+#include "services/memory_core.hpp"
+
+#include <utility>
+
+#include "services/log_space.hpp"
+#include "services/state_format.hpp"
+
+namespace cinnabar::services {
+
+namespace {
+
+// Both kinds of record are a list of changes.
+constexpr uint16_t kRedoRecord = 0x4D01, kUndoRecord = 0x4D02;
+constexpr size_t kLazyBytesMax = 1 << 20;
+
+// Keys compare as bytes, so an address is written with its highest byte first.
+Lock lock_of(uint64_t address, uint64_t bytes, LockMode mode) {
+    const auto key = [](uint64_t number) {
+        std::string text;
+        put_number(text, __builtin_bswap64(number));
+        return text;
+    };
+    return {{key(address), key(address + bytes)}, mode};
+}
+
+std::string_view chars_of(std::span<char> bytes) {
+    return {bytes.data(), bytes.size()};
+}
+
+}  // namespace
+
+Memory::Memory(RecoverableMemory& owner, MemoryOptions options)
+    : owner_(owner),
+      options_(std::move(options)),
+      locks_([this](const Tid& tid) { return owner_.enter(tid); }) {}
+
+std::span<std::byte> Memory::region(size_t index) const {
+    if (!regions_ || index >= regions_->count()) return {};
+    return std::as_writable_bytes(regions_->view(index));
+}
+
+void Memory::require_intact() const {
+    if (has_failed_)
+        throw_error(Errc::failed,
+                    "a region of '" + owner_.name() + "' could not be synced: open the node again");
+}
+
+// After a failed sync the kernel may have dropped the pages, and report success for the next one.
+template <class Sync>
+void Memory::sync_or_fail(const Sync& sync) {
+    try {
+        sync();
+    } catch (const Error&) {
+        has_failed_ = true;
+        throw;
+    }
+}
+
+std::shared_ptr<MemoryTransaction> Memory::find(const Tid& tid) {
+    std::lock_guard guard(mutex_);
+    const auto known = open_.find(tid);
+    return known == open_.end() ? nullptr : known->second;
+}
+
+// --- Edits --------------------------------------------------------------------------------------
+
+MemoryEdit Memory::edit(const Tid& tid, Restore restore, bool is_lazy) {
+    require_intact();
+    if (!has_truncated_) prepare_first_edit();
+    if (must_await_space_) (void)owner_.await_space();
+    Work work = value_of(owner_.enter(tid));
+    std::lock_guard guard(mutex_);
+    std::shared_ptr<MemoryTransaction>& transaction = open_[tid];
+    if (!transaction) transaction = std::make_shared<MemoryTransaction>();
+    if (transaction->is_being_edited.exchange(true))
+        throw_error(Errc::working,
+                    "transaction " + text_of(tid) + " has an edit: finish that first");
+    transaction->undo.emplace_back();
+    return {*this, tid,
+            std::make_unique<EditState>(EditState{transaction, std::move(work), restore, is_lazy})};
+}
+
+void Memory::lock(const Tid& tid, EditState& edit, uint64_t address, size_t bytes, LockMode mode) {
+    if (!options_.lock_ranges) return;
+    edit.work.reset();
+    edit.work.emplace(value_of(locks_.acquire(tid, lock_of(address, bytes, mode))));
+}
+
+void Memory::append(const Tid& tid, EditState& edit, std::string_view list, uint16_t kind) {
+    const auto attempt = [&]() -> Result<void> {
+        if (!edit.work) edit.work.emplace(value_of(owner_.enter(tid)));
+        const Result<Lsn> lsn = edit.work->append(as_bytes(list), kind);
+        if (lsn) return {};
+        edit.work.reset();
+        return fail(lsn.error());
+    };
+    Result<void> done = attempt();
+    if (!done && done.error().code == Errc::full)
+        done = append_with_space([this] { return owner_.await_space(); }, attempt);
+    value_of(std::move(done));
+    edit.transaction->has_records = true;
+}
+
+void Memory::declare(const Tid& tid, EditState& edit, const void* pointer, size_t bytes) {
+    const uint64_t address = regions_->address_of(pointer, bytes);
+    if (bytes == 0) return;
+    lock(tid, edit, address, bytes, LockMode::exclusive);
+    MemoryTransaction& transaction = *edit.transaction;
+    if (edit.restore == Restore::from_file && !options_.in_place) {
+        transaction.without_undo.add(address, address + bytes);
+    } else {
+        std::string& undo = transaction.undo.back();
+        const size_t known = undo.size();
+        edit.declared.for_each_gap(address, address + bytes, [&](uint64_t begin, uint64_t end) {
+            put_change(undo, begin, chars_of(regions_->in_view(begin, end - begin)));
+        });
+        if (options_.in_place && undo.size() > known) {
+            append(tid, edit, std::string_view(undo).substr(known), kUndoRecord);
+            value_of(edit.work->force());  // Rule 3.
+        }
+    }
+    edit.declared.add(address, address + bytes);
+    if (checker_) checker_->open(tid, address, address + bytes);
+}
+
+void Memory::lock_for_reading(const Tid& tid, EditState& edit, const void* pointer, size_t bytes) {
+    lock(tid, edit, regions_->address_of(pointer, bytes), bytes, LockMode::shared);
+    edit.transaction->has_read_locks = true;
+}
+
+void Memory::finish(const Tid& tid, EditState& edit) {
+    if (checker_) checker_->check();
+    if (options_.in_place) {
+        sync_or_fail([&] {  // Rule 4.
+            for (const auto& [begin, end] : edit.declared.ranges())
+                regions_->flush(begin, end - begin);
+            regions_->drain();
+        });
+    } else {
+        std::string redo;
+        for (const auto& [begin, end] : edit.declared.ranges())
+            put_change(redo, begin, chars_of(regions_->in_view(begin, end - begin)));
+        if (!edit.is_lazy && has_lazy_commits_) flush();  // Rule 2.
+        if (!edit.is_lazy && !redo.empty()) append(tid, edit, redo, kRedoRecord);
+        std::string& all = edit.transaction->redo;
+        all = all.empty() ? std::move(redo) : std::move(all) + redo;
+    }
+    edit.transaction->is_being_edited = false;
+}
+
+// An edit that waits holds no Work, so a commit can come meanwhile. is_being_edited aborts it.
+void Memory::abandon(const Tid& tid, EditState& edit) {
+    if (edit.work) return edit.work->doom();
+    if (auto work = owner_.enter(tid)) work->doom();
+}
+
+// --- The commit ---------------------------------------------------------------------------------
+
+// A restart would lose read locks, so a transaction that has some does not vote early.
+Vote Memory::vote(const Question& question) {
+    const std::shared_ptr<MemoryTransaction> transaction = find(question.tid());
+    if (!transaction || transaction->is_being_edited || has_failed_) return Vote::abort;
+    if (question.is_early() && transaction->has_read_locks) return Vote::none;
+    return transaction->has_records ? Vote::recoverable : Vote::volatile_state;
+}
+
+void Memory::end(const Tid& tid, Ending how) {
+    if (how != Ending::committed)
+        if (const auto transaction = find(tid)) undo(*transaction);
+    if (checker_) checker_->close(tid);
+    {
+        std::lock_guard guard(mutex_);
+        const auto own = open_.extract(tid);
+        if (own && how == Ending::committed) {
+            const MemoryTransaction& transaction = *own.mapped();
+            (transaction.has_records ? epoch_ : lazy_) += transaction.redo;
+            lazy_.erase(0, transaction.flushed_lazy_bytes);
+            has_lazy_commits_ = !lazy_.empty();
+            if (epoch_.size() >= epoch_bytes_max_ && !must_await_space_) must_await_space_ = true;
+        }
+    }
+    if (options_.lock_ranges) locks_.release(tid);
+}
+
+void Memory::undo(const MemoryTransaction& transaction) {
+    for (auto list = transaction.undo.rbegin(); list != transaction.undo.rend(); ++list)
+        for_each_change(*list, [&](uint64_t address, std::string_view old) {
+            old.copy(regions_->in_view(address, old.size()).data(), old.size());
+        });
+    if (!transaction.without_undo.ranges().empty()) restore_from_files(transaction.without_undo);
+}
+
+// The committed value of a byte is its last one in the file, the epoch and the lazy commits.
+void Memory::restore_from_files(const RangeSet& ranges) {
+    const std::scoped_lock guard(truncation_mutex_, mutex_);
+    for (const auto& [begin, end] : ranges.ranges())
+        std::ranges::copy(regions_->in_file(begin, end - begin),
+                          regions_->in_view(begin, end - begin).data());
+    const auto restore = [&](uint64_t address, std::string_view bytes) {
+        auto range = ranges.ranges().upper_bound(address);
+        if (range != ranges.ranges().begin()) --range;
+        for (; range != ranges.ranges().end() && range->first < address + bytes.size(); ++range) {
+            const uint64_t begin = std::max(address, range->first);
+            const uint64_t end = std::min(address + bytes.size(), range->second);
+            if (begin < end)
+                bytes.copy(regions_->in_view(begin, end - begin).data(), end - begin,
+                           begin - address);
+        }
+    };
+    for_each_change(epoch_, restore);
+    for_each_change(lazy_, restore);
+}
+
+// --- Lazy commits -------------------------------------------------------------------------------
+
+void Memory::commit_lazily(Node& node, const RecoverableMemory::Body& body, Restore restore) {
+    node_ = &node;
+    if (std::unique_lock guard(mutex_); lazy_.size() > kLazyBytesMax) guard.unlock(), flush();
+    Transaction transaction = node.begin();
+    {
+        MemoryEdit changes = edit(transaction.tid(), restore, true);
+        value_of(body(changes));
+        if (changes.state_) value_of(changes.finish());
+    }
+    value_of(transaction.commit());
+}
+
+void Memory::flush() {
+    std::lock_guard one_at_a_time(flush_mutex_);
+    if (!has_lazy_commits_) return;
+    Transaction transaction = node_.load()->begin();
+    MemoryEdit changes = edit(transaction.tid(), Restore::from_copy, true);
+    MemoryTransaction& own = *changes.state_->transaction;
+    {
+        std::lock_guard guard(mutex_);
+        own.redo = merge_changes(lazy_);
+        own.flushed_lazy_bytes = lazy_.size();
+    }
+    append(transaction.tid(), *changes.state_, own.redo, kRedoRecord);
+    own.is_being_edited = false;
+    changes.state_.reset();
+    value_of(transaction.commit());
+}
+
+// --- Truncation and recovery --------------------------------------------------------------------
+
+// This lists new files in a checkpoint, and then marks them as taken. It also releases the records
+// of earlier runs, which may have used the other mode.
+void Memory::prepare_first_edit() {
+    std::lock_guard guard(truncation_mutex_);
+    if (has_truncated_) return;
+    if (regions_ && !regions_->is_listed()) truncate_locked();
+    truncate_locked();
+    has_truncated_ = true;
+}
+
+void Memory::truncate() {
+    std::lock_guard guard(truncation_mutex_);
+    truncate_locked();
+}
+
+// The node starts this when about half of the pool is free. Writers wait for it only if they would
+// otherwise fill the log: when the epoch outgrows the last one by a quarter before it starts, or
+// reaches half of that size while it runs.
+void Memory::truncate_locked() {
+    require_intact();
+    std::unique_lock guard(mutex_);
+    std::vector<Tid> open;
+    open.reserve(open_.size());
+    for (const auto& [tid, transaction] : open_) open.push_back(tid);
+    CheckpointWriter checkpoint = value_of(owner_.begin_checkpoint(open));
+    const std::string committed = std::exchange(epoch_, {});
+    epoch_bytes_max_ = committed.size() / 2;
+    must_await_space_ = false;
+    guard.unlock();
+
+    const Result<void> done = caught([&] {
+        for_each_change(committed, [&](uint64_t address, std::string_view bytes) {
+            bytes.copy(regions_->in_file(address, bytes.size()).data(), bytes.size());
+        });
+        std::string state;
+        sync_or_fail([&] { state = regions_->sync(); });  // Rule 1.
+        value_of(checkpoint.write(as_bytes(state)));
+        value_of(checkpoint.finish());
+        regions_->confirm();
+    });
+    guard.lock();
+    epoch_bytes_max_ = committed.size() + committed.size() / 4;
+    must_await_space_ = false;
+    if (!done) throw Error(done.error());
+}
+
+// The private mappings are untouched until the end, so they show what is written to the files.
+void Memory::recover(Replay& replay) {
+    const auto require_own = [&](bool is_own) {
+        if (!is_own)
+            throw_error(Errc::unsupported_version,
+                        "the log's data of participant '" + owner_.name() +
+                            "' is not that of a recoverable memory: choose another name");
+    };
+    std::optional<std::string_view> state;
+    if (replay.checkpoint()) state = as_text(*replay.checkpoint());
+    require_own(state ? state->starts_with(kRegionMagic) : !replay.checkpoint_bytes());
+    std::optional<Written> written = value_of(replay.next());
+    require_own(state || !written);
+    regions_.emplace(options_, state);
+
+    std::vector<std::pair<Outcome, std::string>> undo_records;
+    for (; written; written = value_of(replay.next())) {
+        const std::string_view list = as_text(written->payload);
+        require_own(written->kind == kRedoRecord || written->kind == kUndoRecord);
+        if (written->outcome == Outcome::undecided) recover_in_doubt(*written);
+        if (written->kind == kUndoRecord) undo_records.emplace_back(written->outcome, list);
+        if (written->kind == kRedoRecord && written->outcome == Outcome::committed)
+            for_each_change(list, [&](uint64_t address, std::string_view bytes) {
+                bytes.copy(regions_->in_file(address, bytes.size()).data(), bytes.size());
+            });
+    }
+    recover_undo(undo_records);
+    if (options_.check_stores) checker_.emplace(*regions_);
+    // A transaction in doubt shows its new values, as it did before the restart.
+    for (const auto& [tid, transaction] : open_) {
+        for_each_change(transaction->redo, [&](uint64_t address, std::string_view bytes) {
+            bytes.copy(regions_->in_view(address, bytes.size()).data(), bytes.size());
+        });
+        if (checker_)
+            for (const auto& [begin, end] : transaction->without_undo.ranges())
+                checker_->open(tid, begin, end);
+        if (options_.in_place) transaction->without_undo = {};
+    }
+}
+
+void Memory::recover_in_doubt(const Written& written) {
+    if ((written.kind == kUndoRecord) != options_.in_place)
+        throw_error(Errc::invalid_argument, "transaction " + text_of(written.tid) +
+                                                " is in doubt, so in_place cannot be changed yet");
+    std::shared_ptr<MemoryTransaction>& transaction = open_[written.tid];
+    if (!transaction) transaction = std::make_shared<MemoryTransaction>();
+    transaction->has_records = true;
+    const std::string_view list = as_text(written.payload);
+    (options_.in_place ? transaction->undo.emplace_back() : transaction->redo) += list;
+    for_each_change(list, [&](uint64_t address, std::string_view bytes) {
+        transaction->without_undo.add(address, address + bytes.size());
+        if (options_.lock_ranges)
+            locks_.restore(written.tid, lock_of(address, bytes.size(), LockMode::exclusive));
+    });
+}
+
+// An abort may have been undone long ago, so a byte that a later transaction has kept is skipped.
+// The first truncation makes the result durable, and until then the records remain.
+void Memory::recover_undo(const std::vector<std::pair<Outcome, std::string>>& records) {
+    RangeSet kept;
+    for (auto record = records.rbegin(); record != records.rend(); ++record)
+        for_each_change(record->second, [&](uint64_t address, std::string_view old) {
+            if (record->first != Outcome::aborted) return kept.add(address, address + old.size());
+            kept.for_each_gap(address, address + old.size(), [&](uint64_t begin, uint64_t end) {
+                old.copy(regions_->in_file(begin, end - begin).data(), end - begin,
+                         begin - address);
+            });
+        });
+}
+
+}  // namespace cinnabar::services

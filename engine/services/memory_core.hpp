@@ -1,0 +1,99 @@
+// The transactions of a RecoverableMemory. Errors are thrown.
+//
+// With redo logging, an edit logs its new values, and a commit adds them to the *epoch*. Truncation
+// copies the epoch to the files, so they get only committed and durable values. Recovery copies the
+// logged commits to the files, and can be repeated. In place, an edit logs the old values instead,
+// and recovery undoes the transactions that did not commit. An abort need not be durable, because
+// its records stay until a truncation. The ordering rules are:
+//   1. The files are durable before the checkpoint that releases their records.
+//   2. Lazy commits are logged before any later ordinary one.
+//   3. In place, an old value is durable before the declaration returns.
+//   4. In place, the new values are durable before the vote.
+#pragma once
+
+#include <atomic>
+#include <mutex>
+#include <optional>
+#include <string>
+#include <unordered_map>
+#include <vector>
+
+#include "cinnabar/locks.hpp"
+#include "cinnabar/memory.hpp"
+#include "services/memory_changes.hpp"
+#include "services/regions.hpp"
+#include "services/store_checker.hpp"
+
+namespace cinnabar::services {
+
+// An edit uses it only while it holds a Work, so never during the vote or the end.
+struct MemoryTransaction {
+    std::string redo;               // The new values of its finished edits.
+    std::vector<std::string> undo;  // Lists of old values, to be restored from the last one on.
+    RangeSet without_undo;
+    size_t flushed_lazy_bytes = 0;  // For the transaction of a flush().
+    bool has_records = false;
+    bool has_read_locks = false;
+    std::atomic<bool> is_being_edited = false;
+};
+
+struct EditState {
+    std::shared_ptr<MemoryTransaction> transaction;
+    std::optional<Work> work;  // Empty while it waits for a lock or for space.
+    Restore restore = Restore::from_copy;
+    bool is_lazy = false;
+    RangeSet declared = {};
+};
+
+class Memory {
+  public:
+    Memory(RecoverableMemory& owner, MemoryOptions options);
+
+    std::span<std::byte> region(size_t index) const;
+    MemoryEdit edit(const Tid& tid, Restore restore, bool is_lazy);
+    void declare(const Tid& tid, EditState& edit, const void* pointer, size_t bytes);
+    void lock_for_reading(const Tid& tid, EditState& edit, const void* pointer, size_t bytes);
+    void finish(const Tid& tid, EditState& edit);
+    void abandon(const Tid& tid, EditState& edit);
+
+    void commit_lazily(Node& node, const RecoverableMemory::Body& body, Restore restore);
+    void flush();
+    void truncate();
+
+    void recover(Replay& replay);
+    Vote vote(const Question& question);
+    void end(const Tid& tid, Ending how);
+
+  private:
+    void require_intact() const;
+    template <class Sync>
+    void sync_or_fail(const Sync& sync);
+    std::shared_ptr<MemoryTransaction> find(const Tid& tid);
+    void prepare_first_edit();
+    void truncate_locked();
+    void lock(const Tid& tid, EditState& edit, uint64_t address, size_t bytes, LockMode mode);
+    void append(const Tid& tid, EditState& edit, std::string_view list, uint16_t kind);
+    void undo(const MemoryTransaction& transaction);
+    void restore_from_files(const RangeSet& ranges);
+    void recover_in_doubt(const Written& written);
+    void recover_undo(const std::vector<std::pair<Outcome, std::string>>& records);
+
+    RecoverableMemory& owner_;
+    const MemoryOptions options_;
+    LockTable locks_;
+    std::optional<Regions> regions_;
+    std::optional<StoreChecker> checker_;
+    std::atomic<bool> has_truncated_ = false, has_failed_ = false;
+    std::atomic<bool> has_lazy_commits_ = false, must_await_space_ = false;
+    std::atomic<Node*> node_ = nullptr;  // Known from the first lazy commit on.
+
+    // They are taken in this order.
+    std::mutex flush_mutex_, truncation_mutex_;
+    std::mutex mutex_;  // It guards the members below.
+    std::unordered_map<Tid, std::shared_ptr<MemoryTransaction>> open_;
+    std::string epoch_;           // The new values of the logged commits that are not in the files.
+    std::string lazy_;            // Those of the lazy commits that are not logged.
+    size_t epoch_bytes_max_ = 0;  // From this size on, writers call Service::await_space.
+};
+
+}  // namespace cinnabar::services

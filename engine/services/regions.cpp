@@ -1,0 +1,205 @@
+#include "services/regions.hpp"
+
+#include <fcntl.h>
+#include <libpmem.h>
+#include <sys/file.h>
+#include <sys/mman.h>
+#include <sys/random.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <cstdio>
+
+#include "services/memory_changes.hpp"
+
+namespace cinnabar::services {
+
+namespace {
+
+// It is a multiple of every page size.
+constexpr uint64_t kRegionHeaderBytes = 64 << 10;
+constexpr uint64_t kRegionBytesMax = uint64_t{1} << 46;
+constexpr uint64_t kOffsetMask = (uint64_t{1} << kRegionShift) - 1;
+
+std::string region_header(uint64_t id, uint64_t bytes, uint64_t generation) {
+    std::string header(kRegionMagic);
+    for (const uint64_t number : {id, bytes, generation}) put_number(header, number);
+    return header;
+}
+
+// The blocks are allocated now, because a full disk would later kill the program with SIGBUS.
+void create_region_file(const RegionOptions& region) {
+    const std::filesystem::path parent = region.path.parent_path() / ".";
+    const OpenFile directory(checked(::open(parent.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC),
+                                     "open", parent.native()),
+                             region.path.parent_path());
+    const std::string name = region.path.filename(), draft = name + ".cinnabar-creating";
+    uint64_t id = 0;
+    checked(::getrandom(&id, sizeof id, 0), "draw an id for", name);
+    const OpenFile file = directory.open(draft, O_WRONLY | O_CREAT | O_TRUNC);
+    const Result<void> made = caught([&] {
+        errno = ::posix_fallocate(file.descriptor(), 0,
+                                  static_cast<off_t>(kRegionHeaderBytes + region.bytes));
+        if (errno != 0) throw_errno("allocate", region.path.native());
+        file.write(0, region_header(id, region.bytes, 0));
+        file.sync();
+        checked(::linkat(directory.descriptor(), draft.c_str(), directory.descriptor(),
+                         name.c_str(), 0),
+                "create", region.path.native());
+    });
+    ::unlinkat(directory.descriptor(), draft.c_str(), 0);
+    if (!made) throw Error(made.error());
+}
+
+void sync_name_of(const std::filesystem::path& path) {
+    const std::filesystem::path parent = path.parent_path() / ".";
+    OpenFile(checked(::open(parent.c_str(), O_RDONLY | O_CLOEXEC), "open", parent.native()), parent)
+        .sync();
+}
+
+}  // namespace
+
+void Regions::Unmap::operator()(char* address) const {
+    ::munmap(address, bytes);
+}
+
+Regions::Regions(const MemoryOptions& options, std::optional<std::string_view> checkpoint) {
+    std::string_view listings = checkpoint ? checkpoint->substr(kRegionMagic.size()) : "";
+    if (options.regions.empty() || options.regions.size() > 1024 ||
+        options.regions.size() < listings.size() / sizeof(Listing))
+        throw_error(Errc::invalid_argument,
+                    "a recoverable memory needs 1 to 1024 regions, and all that its pool has had");
+    for (const RegionOptions& region : options.regions) {
+        std::optional<Listing> listed;
+        if (!listings.empty()) listed = Listing{take_number(listings), take_number(listings)};
+        map(files_.emplace_back(open_file(region, listed)), region.bytes, options);
+    }
+}
+
+Regions::File Regions::open_file(const RegionOptions& region,
+                                 const std::optional<Listing>& listed) const {
+    const auto refuse = [&](Errc code, const std::string& why) {
+        throw_error(code, "the region " + in_quotes(region.path.native()) + " " + why);
+    };
+    if (region.bytes == 0 || region.bytes > kRegionBytesMax)
+        refuse(Errc::invalid_argument, "must have from 1 byte to 64 TiB");
+    if (::access(region.path.c_str(), F_OK) != 0 && errno == ENOENT) {
+        if (listed) refuse(Errc::not_found, "is missing: put the file back, or correct the path");
+        create_region_file(region);
+    }
+    File opened{{checked(::open(region.path.c_str(), O_RDWR | O_CLOEXEC | O_NONBLOCK), "open",
+                         region.path.native()),
+                 region.path}};
+    const struct statx status = opened.file.status().value();
+    const std::string header =
+        S_ISREG(status.stx_mode) ? opened.file.read(0, region_header(0, 0, 0).size()) : "";
+    const bool is_cut = header.size() < region_header(0, 0, 0).size();
+    if (!header.starts_with(kRegionMagic) || is_cut)
+        refuse(
+            listed && is_cut ? Errc::truncated : Errc::wrong_layout,
+            "lacks a region's header: name a file that does not exist, or put the right one back");
+    std::string_view numbers = std::string_view(header).substr(kRegionMagic.size());
+    const uint64_t id = take_number(numbers), bytes = take_number(numbers);
+    const uint64_t generation = take_number(numbers);
+    for (const File& earlier : files_)
+        if (earlier.listing.id == id) refuse(Errc::invalid_argument, "is named twice");
+    if (::flock(opened.file.descriptor(), LOCK_EX | LOCK_NB) != 0)
+        refuse(Errc::locked, "is in use: close the other RecoverableMemory");
+    if (listed ? listed->id != id : generation != 0)
+        refuse(Errc::wrong_layout, "belongs to another pool, or to another place in the list");
+    if (listed && generation - listed->generation > 1)
+        refuse(Errc::wrong_layout, "is older or newer than its pool: restore both from one backup");
+    if (bytes != region.bytes)
+        refuse(Errc::invalid_argument, "has " + std::to_string(bytes) + " bytes: state that size");
+    if (status.stx_size < kRegionHeaderBytes + bytes)
+        refuse(Errc::truncated, "is shorter than its header says: restore it with its pool");
+    if (!listed) sync_name_of(region.path);
+    opened.listing = listed.value_or(Listing{id, 0});
+    opened.is_listed = listed.has_value();
+    return opened;
+}
+
+void Regions::map(File& opened, uint64_t bytes, const MemoryOptions& options) {
+    const auto try_map = [&](int flags) {
+        void* const address = ::mmap(nullptr, bytes, PROT_READ | PROT_WRITE, flags,
+                                     opened.file.descriptor(), kRegionHeaderBytes);
+        return Mapping(address == MAP_FAILED ? nullptr : static_cast<char*>(address), {bytes});
+    };
+    // Only a file on persistent memory can be mapped with MAP_SYNC.
+    if (options.in_place) opened.shared = try_map(MAP_SHARED_VALIDATE | MAP_SYNC);
+    opened.is_persistent_memory = opened.shared || options.emulate != Emulate::no;
+    if (!opened.shared) opened.shared = try_map(MAP_SHARED);
+    if (!options.in_place) opened.copy = try_map(MAP_PRIVATE | MAP_NORESERVE);
+    if (!opened.shared || (!options.in_place && !opened.copy))
+        throw_error(Errc::cannot_map,
+                    "cannot map the region " + in_quotes(opened.file.path()) +
+                        ": its file system or the address space does not allow it");
+    opened.view = {options.in_place ? opened.shared.get() : opened.copy.get(), bytes};
+}
+
+uint64_t Regions::address_of(const void* pointer, size_t bytes) const {
+    for (size_t index = 0; index < files_.size(); ++index) {
+        const std::span<char> view = files_[index].view;
+        const uint64_t offset =
+            reinterpret_cast<uintptr_t>(pointer) - reinterpret_cast<uintptr_t>(view.data());
+        if (offset <= view.size() && bytes <= view.size() - offset)
+            return index << kRegionShift | offset;
+    }
+    char text[100];
+    std::snprintf(text, sizeof text, "the %zu bytes at %p are not within one region", bytes,
+                  pointer);
+    throw_error(Errc::invalid_argument, text);
+}
+
+const Regions::File& Regions::file_of(uint64_t address, uint64_t bytes) const {
+    const uint64_t index = address >> kRegionShift;
+    if (index >= files_.size() || (address & kOffsetMask) + bytes > files_[index].view.size())
+        throw_error(Errc::corrupt, "a record of the memory is outside of its regions");
+    return files_[index];
+}
+
+std::span<char> Regions::in_view(uint64_t address, uint64_t bytes) const {
+    return file_of(address, bytes).view.subspan(address & kOffsetMask, bytes);
+}
+
+std::span<char> Regions::in_file(uint64_t address, uint64_t bytes) const {
+    return {file_of(address, bytes).shared.get() + (address & kOffsetMask), bytes};
+}
+
+void Regions::flush(uint64_t address, uint64_t bytes) const {
+    const File& opened = file_of(address, bytes);
+    const char* const first = opened.shared.get() + (address & kOffsetMask);
+    if (opened.is_persistent_memory)
+        ::pmem_flush(first, bytes);
+    else
+        checked(::pmem_msync(first, bytes), "sync", opened.file.path());
+}
+
+void Regions::drain() const {
+    ::pmem_drain();
+}
+
+bool Regions::is_listed() const {
+    return std::ranges::all_of(files_, &File::is_listed);
+}
+
+std::string Regions::sync() {
+    std::string state(kRegionMagic);
+    for (const File& opened : files_) {
+        opened.file.write(
+            0, region_header(opened.listing.id, opened.view.size(), opened.next_generation()));
+        opened.file.sync();
+        put_number(state, opened.listing.id);
+        put_number(state, opened.next_generation());
+    }
+    return state;
+}
+
+void Regions::confirm() {
+    for (File& opened : files_) {
+        opened.listing.generation = opened.next_generation();
+        opened.is_listed = true;
+    }
+}
+
+}  // namespace cinnabar::services

@@ -1,0 +1,319 @@
+// RecoverableMemory and its heap, without power failures. Most tests run in both modes.
+#include <array>
+#include <random>
+
+#include "cinnabar/retry.hpp"
+#include "files_fixture.hpp"
+#include "memory_fixture.hpp"
+#include "services/memory_changes.hpp"
+
+namespace cinnabar::services_test {
+namespace {
+
+// The page medium uses redo logging, and emulated persistent memory the in-place mode.
+class Memory : public node_test::NodeTest {
+  protected:
+    void SetUp() override {
+        NodeTest::SetUp();
+        options_ = two_regions(folder_, is_in_place());
+        options_.emulate = GetParam().emulate;
+        reopen();
+    }
+    void TearDown() override {
+        close();
+        NodeTest::TearDown();
+    }
+    static bool is_in_place() { return GetParam().emulate != Emulate::no; }
+    void close() {
+        callee_.reset();
+        memory_.reset();
+    }
+    void reopen() {
+        close();
+        memory_.emplace("memory", options_);
+        callee_.emplace(path_, node_options({&*memory_}));
+    }
+    // Recovers copies of the files, as a kill at this moment would leave them.
+    std::string text_after_kill(size_t bytes = 4) {
+        const fs::path copy = folder_ / "copy";
+        fs::remove_all(copy);
+        fs::create_directory(copy);
+        for (const char* name : {"first", "second", "pool"})
+            fs::copy_file(folder_ / name, copy / name);
+        RecoverableMemory memory("memory", two_regions(copy, is_in_place()));
+        open_node({&memory}, copy / "pool");
+        return text_in(memory, bytes);
+    }
+    Errc error_of_open(const MemoryOptions& options, const fs::path& pool) {
+        close();
+        RecoverableMemory memory("memory", options);
+        return code_of(Node::open(pool, node_options({&memory})));
+    }
+    Node& node() { return *callee_->node; }
+    void commit(size_t offset, std::string_view text) {
+        commit_in_both(node(), *memory_, offset, text);
+    }
+
+    MemoryOptions options_;
+    std::optional<RecoverableMemory> memory_;
+    std::optional<Callee> callee_;
+};
+class RedoMemory : public Memory {};
+INSTANTIATE_TEST_SUITE_P(Services, Memory, log_test::kBoth, log_test::medium_name);
+INSTANTIATE_TEST_SUITE_P(Services, RedoMemory, testing::Values(log_test::kPage),
+                         log_test::medium_name);
+
+TEST_P(Memory, RandomTransactionsLeaveWhatTheCommittedOnesStored) {
+    const uint64_t seed = number_from("CINNABAR_SEED", 1);
+    std::printf("CINNABAR_SEED=%lu\n", seed);
+    std::mt19937_64 random(seed);
+    constexpr size_t kBytes = 60;
+    std::string model(kBytes, '.');
+    for (int round = 0; round < 150; ++round) {
+        std::string changed = model;
+        const auto any_stores = [&](MemoryEdit& edit) {
+            for (uint64_t count = random() % 4; count > 0; --count) {
+                const std::string text(1 + random() % 10, static_cast<char>('a' + random() % 26));
+                const size_t offset = random() % 50;
+                must(store_in_both(*memory_, edit, offset, text));
+                changed.replace(offset, text.size(), text);
+            }
+            return Result<void>();
+        };
+        const auto any_restore = [&] {
+            return random() % 2 ? Restore::from_copy : Restore::from_file;
+        };
+        if (random() % 4 == 0) {
+            must(memory_->commit_lazily(node(), any_stores, any_restore()));
+            model = changed;
+            continue;
+        }
+        Transaction transaction = node().begin();
+        for (uint64_t edits = 1 + random() % 2; edits > 0; --edits) {
+            MemoryEdit edit = must(memory_->edit(transaction.tid(), any_restore()));
+            must(any_stores(edit));
+            must(edit.finish());
+            if (random() % 8 == 0) must(memory_->truncate());
+        }
+        if (round % 10 == 0) {
+            ASSERT_EQ(text_after_kill(kBytes), model) << "round " << round;
+        }
+        if (random() % 2 == 0) must(transaction.commit()), model = changed;
+        transaction.abort();
+        if (round % 50 == 7) options_.in_place = !options_.in_place, reopen();
+        ASSERT_EQ(text_in(*memory_, kBytes), model) << "round " << round;
+    }
+    EXPECT_EQ(alarms_, "");
+}
+
+TEST_P(Memory, ADeadlineUndoesNothingUntilTheEditHasEnded) {
+    commit(0, "old");
+    Transaction transaction = node().begin(milliseconds(2000));
+    MemoryEdit edit = must(memory_->edit(transaction.tid()));
+    must(store_in_both(*memory_, edit, 0, "new"));
+    EXPECT_EQ(code_of(memory_->edit(transaction.tid())), Errc::working);
+    EXPECT_TRUE(soon([&] { return node().transactions().at(0).outcome == Outcome::aborted; }));
+    EXPECT_EQ(text_in(*memory_), "new.");
+    edit.abandon();
+    EXPECT_EQ(code_of(edit.finish()), Errc::ended);
+    commit(2, "!");  // It waits for the lock.
+    EXPECT_EQ(text_in(*memory_), "ol!.");
+}
+
+TEST_P(Memory, ARangeOutsideOrAnUnfinishedEditAborts) {
+    const int outside = 0;
+    const std::span<std::byte> region = memory_->region();
+    for (const auto& [address, bytes] : std::vector<std::pair<const void*, size_t>>{
+             {&outside, 4}, {&region.back(), 2}, {region.data(), SIZE_MAX}, {nullptr, 0}}) {
+        Transaction transaction = node().begin();
+        {
+            MemoryEdit edit = must(memory_->edit(transaction.tid()));
+            must(store_in_both(*memory_, edit, 0, "new"));
+            if (address != nullptr) {
+                EXPECT_EQ(code_of(edit.declare(address, bytes)), Errc::invalid_argument);
+            }
+        }
+        EXPECT_EQ(code_of(transaction.commit()), Errc::aborted);
+        EXPECT_EQ(text_in(*memory_), "....");
+    }
+}
+
+TEST_P(Memory, AnUndeclaredStoreIsReportedWithItsAddress) {
+    options_.check_stores = true;
+    reopen();
+    commit(0, "a");
+    Transaction other = node().begin(), careless = node().begin();
+    edit_both(*memory_, other.tid(), 1, "b");
+    MemoryEdit edit = must(memory_->edit(careless.tid()));
+    must(store_in_both(*memory_, edit, 2, "c"));
+    memory_->region(1)[3] = std::byte{'d'};
+    std::ostringstream expected;
+    expected << &memory_->region(1)[3] << " (region 1, offset 3)";
+    EXPECT_PRED2(contains, edit.finish().error().message, expected.str());
+    EXPECT_EQ(code_of(careless.commit()), Errc::aborted);
+    must(other.commit());
+    commit(2, "e");
+    EXPECT_EQ(text_in(*memory_), "abe.");
+}
+
+TEST_P(Memory, ATransactionInDoubtHasItsLocksAfterARestart) {
+    commit(0, "old");
+    for (const Outcome outcome : {Outcome::aborted, Outcome::committed}) {
+        const node::Call call = callee_->admit(static_cast<uint64_t>(outcome));
+        edit_both(*memory_, call.tag.tid, 0, "new");
+        ASSERT_TRUE(callee_->reply_with_early_vote(call));
+        MemoryOptions other_mode = options_;
+        other_mode.in_place = !other_mode.in_place;
+        EXPECT_EQ(error_of_open(other_mode, path_), Errc::invalid_argument);
+        reopen();
+        commit(3, "!");
+        reopen();
+        EXPECT_THROW(edit_both(*memory_, node().begin(milliseconds(20)).tid(), 2, "x"),
+                     std::runtime_error);
+        callee_->decide(call.tag.tid, outcome);
+        EXPECT_EQ(text_in(*memory_), outcome == Outcome::committed ? "new!" : "old!");
+        EXPECT_EQ(text_after_kill(), text_in(*memory_));
+    }
+}
+
+TEST_P(Memory, ThreadsCountInAFixedPoolWhileItIsTruncated) {
+    const auto count = [&](const Tid& tid) -> Result<void> {
+        MemoryEdit edit = must(memory_->edit(tid));
+        for (const size_t index : {tid.sequence % 2, 1 - tid.sequence % 2}) {  // It can deadlock.
+            if (auto done = edit.declare(memory_->region(index).data(), 8000); !done) return done;
+            ++*reinterpret_cast<uint32_t*>(memory_->region(index).data());
+        }
+        return edit.finish();
+    };
+    std::vector<std::future<void>> threads(4);
+    for (auto& thread : threads)
+        thread = std::async(std::launch::async, [&] {
+            for (int i = 0; i < 150; ++i) must(run_transaction(node(), count));
+        });
+    for (auto& thread : threads) thread.get();
+    reopen();
+    EXPECT_EQ(*reinterpret_cast<uint32_t*>(memory_->region().data()), 600U);
+    EXPECT_EQ(text_in(*memory_).size(), 4U);
+    EXPECT_EQ(alarms_, "");
+}
+
+TEST_P(RedoMemory, LazyCommitsAreLoggedTogetherAndLostTogether) {
+    commit(0, "old");
+    const auto log_end = [&] {
+        return const_cast<Log*>(node().log())->stream("transactions")->appended();
+    };
+    const auto store_lazily = [&](const std::string& text) {
+        must(memory_->commit_lazily(
+            node(), [&](MemoryEdit& edit) { return store_in_both(*memory_, edit, 0, text); }));
+    };
+    const Lsn before = log_end();
+    for (int i = 100; i < 200; ++i) store_lazily(std::to_string(i));
+    EXPECT_EQ(log_end(), before);
+    must(memory_->truncate());
+    EXPECT_EQ(text_after_kill(), "old.");
+    const Lsn truncated = log_end();
+    must(memory_->flush());
+    EXPECT_LE(log_end().value - truncated.value, 256U);
+    EXPECT_EQ(text_after_kill(), "199.");
+    store_lazily("new");
+    commit(3, "!");
+    EXPECT_EQ(text_after_kill(), "new!");
+}
+
+TEST(MemoryChanges, OverlappingAndAdjacentOnesMerge) {
+    std::string list, merged;
+    services::put_change(list, 12, "cc");
+    services::put_change(list, 20, "far");
+    services::put_change(list, 10, "aa");
+    services::put_change(list, 11, "bb");
+    services::put_change(merged, 10, "abbc");
+    services::put_change(merged, 20, "far");
+    EXPECT_EQ(services::merge_changes(list), merged);
+    EXPECT_EQ(merged.substr(0, 20), std::string("\12\0\0\0\0\0\0\0\4\0\0\0\0\0\0\0abbc", 20));
+}
+
+TEST_P(RedoMemory, AWrongFileIsRefusedAndNothingIsLost) {
+    commit(0, "old");
+    const fs::path first = folder_ / "first", stale = folder_ / "stale", other = folder_ / "other";
+    fs::copy_file(first, stale);
+    must(memory_->truncate());
+    commit(0, "new");
+    RecoverableMemory twice("memory", options_);
+    EXPECT_EQ(code_of(Node::open(make_pool(3), node_options({&twice}))), Errc::locked);
+    const auto with_first = [&](const fs::path& path, uint64_t bytes = kRegionBytes) {
+        MemoryOptions options = options_;
+        options.regions[0] = {path, bytes};
+        return error_of_open(options, path_);
+    };
+    EXPECT_EQ(with_first(other), Errc::not_found);
+    EXPECT_EQ(with_first(stale), Errc::wrong_layout);
+    EXPECT_EQ(with_first(folder_ / "second"), Errc::wrong_layout);
+    EXPECT_EQ(with_first(first, 1), Errc::invalid_argument);
+    fs::copy_file(first, other);
+    fs::resize_file(other, kRegionBytes);
+    EXPECT_EQ(with_first(other), Errc::truncated);
+    EXPECT_EQ(error_of_open({.regions = {{first, kRegionBytes}}}, path_), Errc::invalid_argument);
+    const fs::path pool = make_pool(2);
+    EXPECT_EQ(error_of_open(options_, pool), Errc::wrong_layout);
+    put_file(other, "a document");
+    EXPECT_EQ(error_of_open({.regions = {{other, 9}}}, pool), Errc::wrong_layout);
+    EXPECT_EQ(error_of_open({.regions = {{folder_ / "a", 9}, {folder_ / "./a", 9}}}, pool),
+              Errc::invalid_argument);
+    options_.regions.push_back({folder_ / "third", 1});
+    reopen();
+    EXPECT_EQ(text_in(*memory_), "new.");
+}
+
+struct Link {
+    OffsetPointer<Link> next;
+    int value;
+};
+
+TEST_P(Memory, AListOnTheHeapSurvivesAndAnAbortLeavesTheHeapAsItWas) {
+    options_.check_stores = true;
+    const auto with_heap = [&](bool commits, const auto& body) {
+        Transaction transaction = node().begin();
+        MemoryEdit edit = must(memory_->edit(transaction.tid()));
+        const RecoverableHeap heap(memory_->region());
+        body(heap, edit, *static_cast<Link*>(must(heap.root(edit, sizeof(Link)))));
+        if (edit.finish() && commits) must(transaction.commit());
+    };
+    for (int value = 1; value <= 3; ++value)
+        with_heap(true, [&](const RecoverableHeap& heap, MemoryEdit& edit, Link& root) {
+            auto* const link = static_cast<Link*>(must(heap.allocate(edit, sizeof(Link))));
+            *link = {root.next, value};
+            must(edit.declare(root));
+            root.next = link;
+        });
+    reopen();
+    const std::string before = text_in(*memory_, kRegionBytes);
+    with_heap(false, [&](const RecoverableHeap& heap, MemoryEdit& edit, Link& root) {
+        EXPECT_EQ(root.next->value * 100 + root.next->next->next->value, 301);
+        EXPECT_FALSE(root.next->next->next->next);
+        must(heap.free(edit, root.next.get()));
+        EXPECT_NE(must(heap.allocate(edit, sizeof(Link))), root.next.get());
+        EXPECT_EQ(root.next->value, 3);
+        EXPECT_PRED2(contains, heap.free(edit, root.next.get()).error().message, "double free");
+    });
+    for (const int wrong : {0, 1, 2})
+        with_heap(true, [&](const RecoverableHeap& heap, MemoryEdit& edit, Link& root) {
+            const std::array<const void*, 3> pointers{&root, &root.next->value, &before};
+            EXPECT_EQ(code_of(heap.free(edit, pointers.at(wrong))), Errc::invalid_argument);
+        });
+    with_heap(true, [&](const RecoverableHeap& heap, MemoryEdit& edit, Link&) {
+        EXPECT_EQ(code_of(heap.allocate(edit, SIZE_MAX)), Errc::no_memory);
+    });
+    EXPECT_TRUE(text_in(*memory_, kRegionBytes) == before);
+
+    // Freed blocks are used again: together these are far larger than the region.
+    for (size_t bytes = 9000; bytes < 9050; ++bytes)
+        with_heap(true, [&](const RecoverableHeap& heap, MemoryEdit& edit, Link&) {
+            auto* const block = static_cast<char*>(must(heap.allocate(edit, bytes)));
+            EXPECT_EQ(std::string(block, bytes), std::string(bytes, '\0'));
+            std::fill_n(block, bytes, 'x');
+            must(heap.free(edit, block));
+        });
+}
+
+}  // namespace
+}  // namespace cinnabar::services_test
