@@ -1,9 +1,10 @@
 # The benchmarks. cinnabar_bench_force is the library behind `cinnabar bench`: the program links it
 # and calls bench_worker_main or recovery_writer_main when it finds itself started as one of these.
-# libpmemlog and liburing are rivals that may be missing.
+# libpmemlog, liburing and SQLite are rivals that may be missing.
 find_package(nlohmann_json 3.11 REQUIRED)
 pkg_check_modules(PMEMLOG QUIET IMPORTED_TARGET GLOBAL libpmemlog)
 pkg_check_modules(URING QUIET IMPORTED_TARGET GLOBAL liburing>=2.0)
+pkg_check_modules(SQLITE QUIET IMPORTED_TARGET GLOBAL sqlite3)
 include(force/page.cmake)
 
 add_library(cinnabar_bench_force STATIC
@@ -34,6 +35,13 @@ target_link_libraries(cinnabar_bench_force
             $<$<TARGET_EXISTS:cinnabar_log>:cinnabar::log> cinnabar::node
             $<$<TARGET_EXISTS:PkgConfig::PMEMLOG>:PkgConfig::PMEMLOG>
             $<$<TARGET_EXISTS:PkgConfig::URING>:PkgConfig::URING>)
+
+add_library(cinnabar_bench_memory STATIC memory/banks.cpp memory/memory_bench.cpp)
+target_compile_definitions(cinnabar_bench_memory PRIVATE
+    CINNABAR_BENCH_SQLITE=$<BOOL:${SQLITE_FOUND}>)
+target_link_libraries(cinnabar_bench_memory PUBLIC cinnabar_bench_force
+    PRIVATE cinnabar_flags cinnabar::services PkgConfig::PMEMOBJ
+            $<$<TARGET_EXISTS:PkgConfig::SQLITE>:PkgConfig::SQLITE>)
 
 if(TARGET cinnabar_ipc)
     add_subdirectory(nodes)

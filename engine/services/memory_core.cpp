@@ -12,6 +12,7 @@ namespace {
 // Both kinds of record are a list of changes.
 constexpr uint16_t kRedoRecord = 0x4D01, kUndoRecord = 0x4D02;
 constexpr size_t kLazyBytesMax = 1 << 20;
+constexpr size_t kUsualListBytes = 1000;  // A small transaction then needs no reallocation.
 
 // Keys compare as bytes, so an address is written with its highest byte first.
 Lock lock_of(uint64_t address, uint64_t bytes, LockMode mode) {
@@ -75,7 +76,7 @@ MemoryEdit Memory::edit(const Tid& tid, Restore restore, bool is_lazy) {
     if (transaction->is_being_edited.exchange(true))
         throw_error(Errc::working,
                     "transaction " + text_of(tid) + " has an edit: finish that first");
-    transaction->undo.emplace_back();
+    transaction->undo.emplace_back().reserve(kUsualListBytes);
     return {*this, tid,
             std::make_unique<EditState>(EditState{transaction, std::move(work), restore, is_lazy})};
 }
@@ -138,6 +139,7 @@ void Memory::finish(const Tid& tid, EditState& edit) {
         });
     } else {
         std::string redo;
+        redo.reserve(kUsualListBytes);
         for (const auto& [begin, end] : edit.declared.ranges())
             put_change(redo, begin, chars_of(regions_->in_view(begin, end - begin)));
         if (!edit.is_lazy && has_lazy_commits_) flush();  // Rule 2.

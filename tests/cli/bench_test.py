@@ -118,6 +118,16 @@ class BenchTest(ProgramTest):
         refused = self.expect(USAGE, "bench", "commit", "--threads", "8,0")
         self.assertIn(b"threads 0 is not between 1 and 256", refused.stderr)
 
+    def test_recoverable_memory_and_files_beside_their_baselines(self):
+        done = self.ok_json("bench", "memory", "--quick", "--directory", self.folder,
+                            "--disk-directory", self.folder)
+        self.assertTrue(done["verified"])
+        self.assertEqual(len(done["results"]), 11, done["notes"])
+        for row in done["results"]:
+            self.assertGreater(min(row["per_s"], row["baseline_per_s"], row["ratio"]["median"]), 0)
+        self.assertEqual(os.listdir(self.folder), [])
+        self.expect(IO, "bench", "memory", "--directory", "/nowhere")
+
     def test_a_run_that_fails_touches_no_file_of_results(self):
         kept = os.path.join(self.folder, "kept")
         with open(kept, "w", encoding="utf-8") as file:

@@ -14,6 +14,8 @@ endif()
 if(TARGET example_add_user)
     add_test(NAME examples.add_user
              COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/add_user_test $<TARGET_FILE:example_add_user>)
+    add_test(NAME examples.guest_book
+             COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/guest_book_test $<TARGET_FILE:example_guest_book>)
 endif()
 if(TARGET example_window_server)
     add_test(NAME examples.windows

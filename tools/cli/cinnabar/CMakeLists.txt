@@ -18,7 +18,8 @@ target_compile_definitions(cinnabar_tool PUBLIC
 target_link_libraries(cinnabar_tool
     PUBLIC cinnabar::cinnabar CLI11::CLI11 nlohmann_json::nlohmann_json
            $<$<TARGET_EXISTS:cinnabar_bench_force>:cinnabar_bench_force>
-    PRIVATE cinnabar_byte_log cinnabar_flags)
+    PRIVATE cinnabar_byte_log cinnabar_flags
+            $<$<TARGET_EXISTS:cinnabar_bench_memory>:cinnabar_bench_memory>)
 
 add_executable(cinnabar_program main.cpp)
 set_target_properties(cinnabar_program PROPERTIES OUTPUT_NAME cinnabar)

@@ -8,6 +8,7 @@
 #include "commit/commit_bench.hpp"
 #include "force/force_bench.hpp"
 #include "force/html.hpp"
+#include "memory/memory_bench.hpp"
 #include "option_checks.hpp"
 #include "output.hpp"
 #include "pool_options.hpp"
@@ -247,6 +248,33 @@ void add_commit(CLI::App& group, Chosen& chosen) {
     run_when_chosen(*app, chosen, [verb] { return bench_commit(*verb); });
 }
 
+ExitCode bench_memory(bench::MemoryBenchOptions options, const std::string& json_file) {
+    if (auto ok = check_results(json_file); !ok) return end_with(ok.error(), false);
+    options.program = "/proc/self/exe";
+    const auto report = [&] {
+        bench::TerminalProgress progress;
+        return bench::run_memory_bench(options, progress);
+    }();
+    if (!report) return end_with(report.error(), json_file == "-");
+    return deliver(*report, json_file, "the balances were wrong after a recovery");
+}
+
+void add_memory(CLI::App& group, Chosen& chosen) {
+    auto* app = group.add_subcommand(
+        "memory", "Measure recoverable memory and transactional files: about 90 s");
+    auto options = std::make_shared<bench::MemoryBenchOptions>();
+    auto json_file = std::make_shared<std::string>();
+    app->add_flag("--quick", options->quick, "Fewer and shorter rounds");
+    app->add_option("--directory", options->directory,
+                    "Directory in which persistent memory is emulated [/dev/shm, if it has room]")
+        ->type_name("DIR");
+    app->add_option("--disk-directory", options->disk_directory,
+                    "Directory on a disk [the first of $TMPDIR, /var/tmp, /tmp with enough space]")
+        ->type_name("DIR");
+    add_results_option(*app, *json_file);
+    run_when_chosen(*app, chosen, [=] { return bench_memory(*options, *json_file); });
+}
+
 }  // namespace
 
 void add_bench(CLI::App& program, Chosen& chosen) {
@@ -255,6 +283,7 @@ void add_bench(CLI::App& program, Chosen& chosen) {
     add_force(*group, chosen);
     add_recovery(*group, chosen);
     add_commit(*group, chosen);
+    add_memory(*group, chosen);
 }
 
 }  // namespace cinnabar::tool
