@@ -6,8 +6,8 @@ add_library(cinnabar_handles STATIC errors.cpp handles.cpp)
 target_include_directories(cinnabar_handles PUBLIC include)
 target_link_libraries(cinnabar_handles PUBLIC cinnabar::base PRIVATE cinnabar_flags)
 
-add_library(cinnabar_c_static STATIC crash.cpp log.cpp node.cpp participant.cpp reports.cpp
-            state.cpp stream.cpp)
+add_library(cinnabar_c_static STATIC crash.cpp log.cpp memory.cpp node.cpp participant.cpp
+            reports.cpp state.cpp stream.cpp)
 set_target_properties(cinnabar_handles cinnabar_c_static PROPERTIES POSITION_INDEPENDENT_CODE ON)
 target_compile_definitions(cinnabar_c_static PRIVATE CINNABAR_VERSION="${PROJECT_VERSION}")
 target_link_libraries(cinnabar_c_static PUBLIC cinnabar_handles

@@ -66,6 +66,7 @@ class InNode {
   public:
     explicit InNode(cnb_participant* handle)
         : held_(handle), member_(member_as<Type>(*held_->value)), node_(node_of(member_)) {}
+    Node& node() const { return *node_->value; }
     Type* operator->() const { return &member_; }
 
   private:

@@ -461,6 +461,56 @@ int32_t cnb_state_checkpoint(cnb_participant* state);
 // Adds a record to the checkpoint. If the log refuses it, the checkpoint fails after `save`.
 int32_t cnb_snapshot_add(cnb_snapshot* snapshot, const cnb_bytes* fields, size_t count);
 
+// --- recoverable memory (cinnabar/memory.hpp; since ABI version 5) ------------------------------
+
+// One thread at a time; made from the node. Closing an unfinished one dooms its transaction.
+typedef struct cnb_edit cnb_edit;
+
+typedef struct cnb_memory_region {
+    const char* path;
+    uint64_t bytes;
+} cnb_memory_region;
+
+enum { CNB_MEMORY_IN_PLACE = 1, CNB_MEMORY_NO_LOCKS = 2, CNB_MEMORY_CHECK_STORES = 4 };
+enum { CNB_EDIT_NO_RESTORE = 1 };  // Restore::from_file
+
+typedef struct cnb_memory_options {
+    size_t size;
+    const char* name;  // required
+    const cnb_memory_region* regions;
+    size_t region_count;
+    uint32_t flags;    // CNB_MEMORY_*
+    uint32_t emulate;  // CNB_EMULATE_*
+} cnb_memory_options;
+
+// Makes a participant for cnb_node_open. It takes the calls below, and not cnb_participant_*.
+int32_t cnb_memory_open(const cnb_memory_options* options, cnb_participant** memory);
+// RecoverableMemory::region. It stays mapped until the participant and its node are both closed.
+int32_t cnb_memory_get_region(cnb_participant* memory, uint32_t region, void** data,
+                              size_t* length);
+// RecoverableMemory::edit. Close the edit, also after it has finished.
+int32_t cnb_memory_edit(cnb_participant* memory, cnb_tid tid, uint32_t flags, cnb_edit** edit);
+// RecoverableMemory::commit_lazily. A negative result of `body` gives CNB_E_ABORTED.
+int32_t cnb_memory_commit_lazily(cnb_participant* memory, uint32_t flags,
+                                 int32_t (*body)(void* context, cnb_edit* edit), void* context);
+// RecoverableMemory::flush and truncate
+int32_t cnb_memory_flush(cnb_participant* memory);
+int32_t cnb_memory_truncate(cnb_participant* memory);
+
+// MemoryEdit::declare, lock_for_reading and finish
+int32_t cnb_edit_declare(cnb_edit* edit, const void* address, size_t length);
+int32_t cnb_edit_lock_for_reading(cnb_edit* edit, const void* address, size_t length);
+int32_t cnb_edit_finish(cnb_edit* edit);
+// These declare or lock a range, and copy it. `data` must not overlap it.
+int32_t cnb_edit_write(cnb_edit* edit, uint32_t region, uint64_t offset, const void* data,
+                       size_t length);
+int32_t cnb_edit_read(cnb_edit* edit, uint32_t region, uint64_t offset, void* data, size_t length);
+// RecoverableHeap::root, allocate and free. A block is named by its offset in the region, which can
+// be stored as a pointer. No block has the offset 0.
+int32_t cnb_edit_root(cnb_edit* edit, uint32_t region, size_t length, uint64_t* offset);
+int32_t cnb_edit_allocate(cnb_edit* edit, uint32_t region, size_t length, uint64_t* offset);
+int32_t cnb_edit_free(cnb_edit* edit, uint32_t region, uint64_t offset);
+
 // --- nodes and transactions (cinnabar/node.hpp) -------------------------------------------------
 
 typedef struct cnb_node cnb_node;

@@ -9,6 +9,7 @@ from .errors import (Aborted, AlreadyExists, BelowLowWater, Closed, Corrupt, Dis
                      Gap, InvalidArgument, Locked, MirrorLost, MirrorMismatch, NotFound, TimedOut,
                      Undecided)
 from .log import Log, Options, copy, create, repair, restore, salvage, set_mirror
+from .memory import Edit, RecoverableMemory
 from .node import Node, Transaction
 from .participant import (CheckpointReader, CheckpointWriter, Outcome, Participant, Question, Tid,
                           Vote, Work, Written)
@@ -18,9 +19,10 @@ from .stream import Pieces, Reader, Record, RecordWriter, Reservation, State, St
 __version__ = _native.version()
 __all__ = [
     "Aborted", "AlreadyExists", "BelowLowWater", "CheckpointReader", "CheckpointWriter", "Closed",
-    "Corrupt", "Discarded", "Error", "Fields", "Full", "Gap", "InvalidArgument", "KeyPrefix",
-    "KeyRange", "Locked", "Log", "LoggedState", "MirrorLost", "MirrorMismatch", "Node", "NotFound",
-    "Options", "Outcome", "Participant", "Pieces", "Question", "Reader", "Record", "RecordWriter",
-    "Reservation", "State", "Stream", "Tid", "TimedOut", "Transaction", "Undecided", "Vote", "Work",
-    "Written", "copy", "create", "repair", "restore", "salvage", "set_mirror",
+    "Corrupt", "Discarded", "Edit", "Error", "Fields", "Full", "Gap", "InvalidArgument",
+    "KeyPrefix", "KeyRange", "Locked", "Log", "LoggedState", "MirrorLost", "MirrorMismatch", "Node",
+    "NotFound", "Options", "Outcome", "Participant", "Pieces", "Question", "Reader", "Record",
+    "RecordWriter", "RecoverableMemory", "Reservation", "State", "Stream", "Tid", "TimedOut",
+    "Transaction", "Undecided", "Vote", "Work", "Written", "copy", "create", "repair", "restore",
+    "salvage", "set_mirror",
 ]

@@ -10,6 +10,7 @@ from . import _native
 from ._common import Closing, Path, choice, milliseconds
 from .errors import Aborted, Closed, Error, InvalidArgument
 from .log import Options
+from .memory import MemoryOpener, RecoverableMemory
 from .participant import (CheckpointReader, Outcome, Participant, Question, Role, Tid, Vote,
                           written_of)
 from .state import LoggedState, StateCallbacks
@@ -120,19 +121,21 @@ class Node(Closing):
     waits for commits that run, until their deadline at most, and aborts the rest. The interpreter's
     exit closes it."""
 
-    def __init__(self, path: Path | None, participants: Iterable[Participant | LoggedState] = (), *,
+    def __init__(self, path: Path | None,
+                 participants: Iterable[Participant | LoggedState | RecoverableMemory] = (), *,
                  id: int = 1, deadline: float = 60, restored: bool = False,
                  options: Options = Options()) -> None:
         if id == 0:
             raise InvalidArgument("a node id must be at least 1")
         self._owned: MutableMapping[Tid, Transaction] = weakref.WeakValueDictionary()
-        taken: dict[_native.Handle, _Callbacks | StateCallbacks] = {}
+        taken: dict[_native.Handle, _Callbacks | StateCallbacks | MemoryOpener] = {}
         try:
             for one in participants:
                 if one._cinnabar_handle:
                     raise InvalidArgument(f"'{one.name}' was used by a node: create a new one")
-                callbacks: _Callbacks | StateCallbacks = (
+                callbacks: _Callbacks | StateCallbacks | MemoryOpener = (
                     StateCallbacks(one) if isinstance(one, LoggedState)
+                    else MemoryOpener(one) if isinstance(one, RecoverableMemory)
                     else _Callbacks(one, self._owned))
                 one._cinnabar_handle = callbacks.open()
                 taken[one._cinnabar_handle] = callbacks

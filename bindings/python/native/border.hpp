@@ -22,6 +22,7 @@ void add_reader(py::module_& module);
 void add_participant(py::module_& module);
 void add_checkpoint(py::module_& module);
 void add_state(py::module_& module);
+void add_memory(py::module_& module);
 void add_node(py::module_& module);
 void add_crash(py::module_& module);
 void add_crash_directory(py::module_& module);

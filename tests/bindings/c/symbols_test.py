@@ -11,7 +11,11 @@ ADDED_IN_4 = """
     reader_next_piece reader_next_within reader_previous reader_wait record_writer_finish
     record_writer_write replay_checkpoint_bytes replay_next_checkpoint_piece stream_begin_record
     stream_oldest stream_truncate_after log_get_mirror log_repair log_set_mirror""".split()
-ADDED_IN_5 = "snapshot_add state_checkpoint state_lock state_open state_read state_write".split()
+ADDED_IN_5 = """
+    edit_allocate edit_declare edit_finish edit_free edit_lock_for_reading edit_read
+    edit_root edit_write memory_commit_lazily memory_edit memory_flush memory_get_region
+    memory_open memory_truncate snapshot_add state_checkpoint state_lock state_open
+    state_read state_write""".split()
 
 
 @pytest.fixture
