@@ -42,6 +42,11 @@ struct HeldEdit final : Object {
     explicit HeldEdit(std::pair<const RecoverableMemory*, MemoryEdit*> lent)
         : memory(*lent.first), edit(*lent.second) {}
 
+    HeldEdit(const HeldEdit&) = delete;
+    ~HeldEdit() override {
+        if (owned) owned->abandon();
+    }
+
     std::span<std::byte> range(uint32_t region, uint64_t offset, size_t length) const {
         const std::span<std::byte> all = memory.region(region);
         if (!all.empty() && offset <= all.size() && length <= all.size() - offset)

@@ -201,12 +201,14 @@ FileView::Entry& FileView::stage_file(const Entry* like) {
     if (like == nullptr) return entry;
     entry.status.mode = like->status.mode;
     entry.is_mode_changed = true;
-    if (::fchown(file.descriptor(), like->status.owner, like->group) == 0) {
+    if (::fchown(file.descriptor(), like->status.owner, static_cast<gid_t>(-1)) == 0)
         entry.status.owner = like->status.owner;
+    else
+        entry.status.mode &= ~uint32_t{S_ISUID};
+    if (::fchown(file.descriptor(), static_cast<uid_t>(-1), like->group) == 0)
         entry.group = like->group;
-    } else {
-        entry.status.mode &= ~uint32_t{S_ISUID | S_ISGID};
-    }
+    else
+        entry.status.mode &= ~uint32_t{S_ISGID};
     return entry;
 }
 
@@ -221,9 +223,13 @@ OpenFile FileView::copy_content(const OpenFile& source, Entry& entry) {
     constexpr uint64_t kPieceBytes = 1 << 20;
     OpenFile copy = open_staged(entry, O_WRONLY);
     for (std::string piece; !(piece = source.read(entry.status.bytes, kPieceBytes)).empty();) {
-        copy.write(entry.status.bytes, piece);
+        // A sparse file keeps its large holes.
+        if (piece.size() < kPieceBytes || piece.find_first_not_of('\0') != std::string::npos)
+            copy.write(entry.status.bytes, piece);
         entry.status.bytes += piece.size();
     }
+    checked(::ftruncate(copy.descriptor(), static_cast<off_t>(entry.status.bytes)), "write",
+            copy.path());
     return copy;
 }
 
@@ -358,10 +364,11 @@ std::vector<Step> FileView::prepare() {
 
     // An entry is looked up after its parent, so the reverse order is deepest first.
     std::vector<Step> steps;
-    for (auto entry = entries_.rbegin(); entry != entries_.rend(); ++entry) {
+    for (size_t index = entries_.size(); index-- > 0;) {
+        const Entry* const entry = &entries_[index];
         if (entry->origin_parent == nullptr) continue;
         const bool is_directory = entry->is_directory();
-        if (const auto kept = planning.kept.find(&*entry); kept != planning.kept.end()) {
+        if (const auto kept = planning.kept.find(entry); kept != planning.kept.end()) {
             if (kept->second != 0)
                 steps.push_back({is_directory ? Kind::detach_directory : Kind::detach_file,
                                  entry->origin, kept->second});

@@ -56,8 +56,11 @@ constexpr uint32_t tag_of(uint64_t block, bool is_free) {
 // One call of the heap. Errors are thrown.
 class HeapCall {
   public:
-    HeapCall(std::span<std::byte> region, MemoryEdit& edit)
-        : region_(region), edit_(edit), header_(reinterpret_cast<HeapHeader*>(region.data())) {
+    HeapCall(std::span<std::byte> region, MemoryEdit& edit, const Tid& tid)
+        : region_(region),
+          edit_(edit),
+          tid_(tid),
+          header_(reinterpret_cast<HeapHeader*>(region.data())) {
         if (region.size() < kHeapBytesMin)
             throw_error(Errc::invalid_argument, "a heap needs an open region of at least 4 KiB");
     }
@@ -123,8 +126,7 @@ class HeapCall {
         if (state == HeapState{}) state = {kHeapMagic, kFirstBlock, 0, {}};
         if (state.magic != kHeapMagic || state.frontier > region_.size())
             throw_error(Errc::invalid_argument, "the region holds other data than a heap");
-        const Tid& tid = edit_.tid();
-        const uint64_t own[] = {tid.birth.node.value, tid.birth.incarnation, tid.sequence};
+        const uint64_t own[] = {tid_.birth.node.value, tid_.birth.incarnation, tid_.sequence};
         if (std::ranges::equal(own, state.freer)) return state;
         std::ranges::copy(own, state.freer);
         while (const uint64_t block = state.freed) {
@@ -161,13 +163,14 @@ class HeapCall {
 
     std::span<std::byte> region_;
     MemoryEdit& edit_;
+    const Tid& tid_;
     HeapHeader* header_;
 };
 
 template <class Call>
-auto call_heap(std::span<std::byte> region, MemoryEdit& edit, const Call& call) {
+auto call_heap(std::span<std::byte> region, MemoryEdit& edit, const Tid& tid, const Call& call) {
     auto result = services::caught([&] {
-        HeapCall heap(region, edit);
+        HeapCall heap(region, edit, tid);
         return call(heap);
     });
     if (!result) edit.abandon();
@@ -177,16 +180,16 @@ auto call_heap(std::span<std::byte> region, MemoryEdit& edit, const Call& call) 
 }  // namespace
 
 Result<void*> RecoverableHeap::root(MemoryEdit& edit, size_t bytes) const {
-    return call_heap(region_, edit, [&](HeapCall& heap) { return heap.root(bytes); });
+    return call_heap(region_, edit, edit.tid_, [&](HeapCall& heap) { return heap.root(bytes); });
 }
 Result<void*> RecoverableHeap::allocate(MemoryEdit& edit, size_t bytes) const {
-    return call_heap(region_, edit, [&](HeapCall& heap) -> void* {
+    return call_heap(region_, edit, edit.tid_, [&](HeapCall& heap) -> void* {
         return heap.payload_of(heap.allocate(bytes));
     });
 }
 Result<void> RecoverableHeap::free(MemoryEdit& edit, const void* block) const {
     if (block == nullptr) return {};
-    return call_heap(region_, edit, [&](HeapCall& heap) { heap.free(block); });
+    return call_heap(region_, edit, edit.tid_, [&](HeapCall& heap) { heap.free(block); });
 }
 
 }  // namespace cinnabar

@@ -11,6 +11,7 @@ MemoryEdit::MemoryEdit(services::Memory& memory, const Tid& tid,
     : memory_(&memory), tid_(tid), state_(std::move(state)) {}
 MemoryEdit::MemoryEdit(MemoryEdit&&) noexcept = default;
 MemoryEdit::~MemoryEdit() {
+    if (state_ && std::uncaught_exceptions() == state_->exceptions_at_start) (void)finish();
     abandon();
 }
 

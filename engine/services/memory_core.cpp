@@ -11,7 +11,8 @@ namespace {
 
 // Both kinds of record are a list of changes.
 constexpr uint16_t kRedoRecord = 0x4D01, kUndoRecord = 0x4D02;
-constexpr size_t kLazyBytesMax = 1 << 20;
+// Lazy commits are flushed beyond this size, and a larger one is made an ordinary commit.
+constexpr size_t kLazyBytesMax = 256 << 10;
 constexpr size_t kUsualListBytes = 1000;  // A small transaction then needs no reallocation.
 
 // Keys compare as bytes, so an address is written with its highest byte first.
@@ -142,11 +143,13 @@ void Memory::finish(const Tid& tid, EditState& edit) {
         redo.reserve(kUsualListBytes);
         for (const auto& [begin, end] : edit.declared.ranges())
             put_change(redo, begin, chars_of(regions_->in_view(begin, end - begin)));
+        if (redo.size() > kLazyBytesMax) edit.is_lazy = false;
         if (!edit.is_lazy && has_lazy_commits_) flush();  // Rule 2.
         if (!edit.is_lazy && !redo.empty()) append(tid, edit, redo, kRedoRecord);
         std::string& all = edit.transaction->redo;
         all = all.empty() ? std::move(redo) : std::move(all) + redo;
     }
+    if (checker_) checker_->seal(tid);
     edit.transaction->is_being_edited = false;
 }
 
@@ -167,8 +170,10 @@ Vote Memory::vote(const Question& question) {
 }
 
 void Memory::end(const Tid& tid, Ending how) {
-    if (how != Ending::committed)
+    if (how != Ending::committed) {
+        if (checker_) checker_->reopen(tid);
         if (const auto transaction = find(tid)) undo(*transaction);
+    }
     if (checker_) checker_->close(tid);
     {
         std::lock_guard guard(mutex_);
@@ -185,8 +190,8 @@ void Memory::end(const Tid& tid, Ending how) {
 }
 
 void Memory::undo(const MemoryTransaction& transaction) {
-    for (auto list = transaction.undo.rbegin(); list != transaction.undo.rend(); ++list)
-        for_each_change(*list, [&](uint64_t address, std::string_view old) {
+    for (size_t edit = transaction.undo.size(); edit-- > 0;)
+        for_each_change(transaction.undo[edit], [&](uint64_t address, std::string_view old) {
             old.copy(regions_->in_view(address, old.size()).data(), old.size());
         });
     if (!transaction.without_undo.ranges().empty()) restore_from_files(transaction.without_undo);
@@ -246,12 +251,13 @@ void Memory::flush() {
 
 // --- Truncation and recovery --------------------------------------------------------------------
 
-// This lists new files in a checkpoint, and then marks them as taken. It also releases the records
-// of earlier runs, which may have used the other mode.
+// The first truncation lists new files, and releases the records of earlier runs, which may have
+// used the other mode. The second marks the files as taken. It also puts them two generations ahead
+// of any earlier copy of the pool, which is then refused.
 void Memory::prepare_first_edit() {
     std::lock_guard guard(truncation_mutex_);
     if (has_truncated_) return;
-    if (regions_ && !regions_->is_listed()) truncate_locked();
+    truncate_locked();
     truncate_locked();
     has_truncated_ = true;
 }
@@ -352,9 +358,10 @@ void Memory::recover_in_doubt(const Written& written) {
 // The first truncation makes the result durable, and until then the records remain.
 void Memory::recover_undo(const std::vector<std::pair<Outcome, std::string>>& records) {
     RangeSet kept;
-    for (auto record = records.rbegin(); record != records.rend(); ++record)
-        for_each_change(record->second, [&](uint64_t address, std::string_view old) {
-            if (record->first != Outcome::aborted) return kept.add(address, address + old.size());
+    for (size_t index = records.size(); index-- > 0;)
+        for_each_change(records[index].second, [&](uint64_t address, std::string_view old) {
+            if (records[index].first != Outcome::aborted)
+                return kept.add(address, address + old.size());
             kept.for_each_gap(address, address + old.size(), [&](uint64_t begin, uint64_t end) {
                 old.copy(regions_->in_file(begin, end - begin).data(), end - begin,
                          begin - address);

@@ -12,6 +12,7 @@
 #pragma once
 
 #include <atomic>
+#include <exception>
 #include <mutex>
 #include <optional>
 #include <string>
@@ -43,6 +44,7 @@ struct EditState {
     Restore restore = Restore::from_copy;
     bool is_lazy = false;
     RangeSet declared = {};
+    int exceptions_at_start = std::uncaught_exceptions();
 };
 
 class Memory {

@@ -179,10 +179,6 @@ void Regions::drain() const {
     ::pmem_drain();
 }
 
-bool Regions::is_listed() const {
-    return std::ranges::all_of(files_, &File::is_listed);
-}
-
 std::string Regions::sync() {
     std::string state(kRegionMagic);
     for (const File& opened : files_) {

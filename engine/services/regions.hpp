@@ -39,7 +39,6 @@ class Regions {
     void drain() const;
 
     // These are for one truncation at a time.
-    bool is_listed() const;
     // Makes the files durable, and returns the state for the next checkpoint.
     std::string sync();
     // That checkpoint is durable.

@@ -20,12 +20,26 @@ void StoreChecker::open(const Tid& tid, uint64_t begin, uint64_t end) {
     open_[tid].add(begin, end);
 }
 
-void StoreChecker::close(const Tid& tid) {
+void StoreChecker::seal(const Tid& tid) {
     std::lock_guard guard(mutex_);
     if (const auto own = open_.extract(tid))
-        for (const auto& [begin, end] : own.mapped().ranges())
+        for (const auto& [begin, end] : own.mapped().ranges()) {
             std::ranges::copy(regions_.in_view(begin, end - begin),
                               in_copy(begin, end - begin).data());
+            sealed_[tid].add(begin, end);
+        }
+}
+
+void StoreChecker::reopen(const Tid& tid) {
+    std::lock_guard guard(mutex_);
+    if (const auto own = sealed_.extract(tid))
+        for (const auto& [begin, end] : own.mapped().ranges()) open_[tid].add(begin, end);
+}
+
+void StoreChecker::close(const Tid& tid) {
+    seal(tid);
+    std::lock_guard guard(mutex_);
+    sealed_.erase(tid);
 }
 
 void StoreChecker::check() {

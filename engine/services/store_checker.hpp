@@ -18,7 +18,11 @@ class StoreChecker {
 
     // The transaction may change the range from now on.
     void open(const Tid& tid, uint64_t begin, uint64_t end);
-    // Accepts what the ranges of the transaction hold now, and no further change.
+    // Accepts what its open ranges hold now, and no further change.
+    void seal(const Tid& tid);
+    // Opens its sealed ranges again, for an abort.
+    void reopen(const Tid& tid);
+    // Seals its ranges, and forgets the transaction.
     void close(const Tid& tid);
     // Undoes all other changes, and throws invalid_argument with the address of the first.
     void check();
@@ -29,7 +33,7 @@ class StoreChecker {
     const Regions& regions_;
     std::mutex mutex_;
     std::vector<std::string> copies_;
-    std::map<Tid, RangeSet> open_;
+    std::map<Tid, RangeSet> open_, sealed_;
 };
 
 }  // namespace cinnabar::services

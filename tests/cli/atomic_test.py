@@ -99,6 +99,20 @@ class Atomic(ProgramTest):
             self.assertEqual(running.returncode,
                              REFUSED if is_conflict or view != "overlay" else OK, said)
 
+    def test_a_rename_by_another_program_is_a_conflict(self):
+        shutil.copytree(self.dir / "kept", self.top / "next")
+        for outside in "mv kept ../before; mv ../next kept", "mv kept/appended kept/renamed":
+            running = self.start("echo inside >> kept/appended")
+            subprocess.run(["sh", "-ec", outside], cwd=self.dir, check=True)
+            running.communicate(timeout=TIMEOUT_S)
+            self.assertEqual(running.returncode, REFUSED, outside)
+
+    def test_holes_are_kept_and_the_mode_of_the_folder_is_refused(self):
+        self.assertIn("folder itself", self.atomic(USAGE, "chmod 711 .").stderr)
+        self.atomic(OK, "truncate -s 20M sparse")
+        status = (self.dir / "sparse").stat()
+        self.assertEqual((status.st_size, status.st_blocks), (20 << 20, 0))
+
     def test_a_signal_leaves_nothing(self):
         for number in signal.SIGTERM, signal.SIGKILL:
             running = self.start("rm -r old")
@@ -162,16 +176,36 @@ class Usage(ProgramTest):
         self.assertEqual(self.ok("atomic", self.folder, "--", "printf", "<%s>", *words).decode(),
                          "".join(f"<{word}>" for word in words))
 
-    @unittest.skipUnless(os.getuid() == 0, "needs root to change the user")
-    def test_it_works_for_an_ordinary_user(self):
-        os.chown(self.folder, 65534, 65534)
-        program = shutil.copy(PROGRAM, self.folder)
-        script = "mkdir d; ./cinnabar atomic d -- sh -ec '" + (
-            "cd $CINNABAR_VIEW; mkdir ro; echo 1 > ro/f; chmod 444 ro/f; chmod 555 ro'")
-        subprocess.run(["sh", "-ec", script], cwd=os.path.dirname(program), user=65534, group=65534,
-                       extra_groups=[], check=True, timeout=TIMEOUT_S)
-        self.assertEqual(tree(pathlib.Path(self.folder, "d")),
-                         {"ro": (False, 0o40555), "ro/f": (b"1\n", 0o100444)})
+
+@unittest.skipUnless(os.getuid() == 0, "needs root to change the user")
+class OrdinaryUser(ProgramTest):
+    def setUp(self):
+        super().setUp()
+        self.program = shutil.copy(PROGRAM, self.folder)
+        self.dir = pathlib.Path(self.folder, "d")
+        self.dir.mkdir()
+        for path in self.folder, self.dir:
+            os.chown(path, 65534, 65534)
+
+    def atomic(self, script, *options):
+        return subprocess.run([self.program, "atomic", *options, ".", "--", "sh", "-ec", script],
+                              cwd=self.dir, user=65534, group=65534, extra_groups=[4321],
+                              timeout=TIMEOUT_S).returncode
+
+    def test_an_unreadable_result_is_not_taken_for_a_removal(self):
+        self.assertEqual(self.atomic("mkdir ro; echo 1 > ro/f; chmod 444 ro/f; chmod 555 ro"), OK)
+        for script in "chmod 644 ro/f .", "chmod 644 ro/f ro":
+            for options in (), ("--copy",):
+                self.assertNotEqual(self.atomic(script, *options), OK)
+        self.assertEqual(tree(self.dir), {"ro": (False, 0o40555), "ro/f": (b"1\n", 0o100444)})
+
+    def test_the_file_of_another_user_keeps_its_group(self):
+        shared = self.dir / "shared"
+        shared.touch()
+        os.chown(shared, 1234, 4321)
+        shared.chmod(0o660)
+        self.assertEqual(self.atomic("echo 1 >> shared", "--copy"), OK)
+        self.assertEqual((shared.read_text(), shared.stat().st_gid), ("1\n", 4321))
 
 
 if __name__ == "__main__":

@@ -120,22 +120,27 @@ TEST_P(Memory, ADeadlineUndoesNothingUntilTheEditHasEnded) {
     EXPECT_EQ(text_in(*memory_), "ol!.");
 }
 
-TEST_P(Memory, ARangeOutsideOrAnUnfinishedEditAborts) {
+TEST_P(Memory, ARangeOutsideOrAnExceptionAbortsAndLeavingTheScopeFinishes) {
     const int outside = 0;
     const std::span<std::byte> region = memory_->region();
     for (const auto& [address, bytes] : std::vector<std::pair<const void*, size_t>>{
              {&outside, 4}, {&region.back(), 2}, {region.data(), SIZE_MAX}, {nullptr, 0}}) {
         Transaction transaction = node().begin();
-        {
+        try {
             MemoryEdit edit = must(memory_->edit(transaction.tid()));
             must(store_in_both(*memory_, edit, 0, "new"));
-            if (address != nullptr) {
-                EXPECT_EQ(code_of(edit.declare(address, bytes)), Errc::invalid_argument);
-            }
+            if (address == nullptr) throw std::logic_error("from the program");
+            EXPECT_EQ(code_of(edit.declare(address, bytes)), Errc::invalid_argument);
+        } catch (const std::logic_error&) {
         }
         EXPECT_EQ(code_of(transaction.commit()), Errc::aborted);
         EXPECT_EQ(text_in(*memory_), "....");
     }
+    must(run_transaction(node(), [&](const Tid& tid) {
+        MemoryEdit edit = must(memory_->edit(tid));
+        return store_in_both(*memory_, edit, 0, "new");
+    }));
+    EXPECT_EQ(text_after_kill(), "new.");
 }
 
 TEST_P(Memory, AnUndeclaredStoreIsReportedWithItsAddress) {
@@ -154,6 +159,14 @@ TEST_P(Memory, AnUndeclaredStoreIsReportedWithItsAddress) {
     must(other.commit());
     commit(2, "e");
     EXPECT_EQ(text_in(*memory_), "abe.");
+
+    Transaction late = node().begin();
+    edit_both(*memory_, late.tid(), 0, "f");
+    memory_->region(0)[0] = std::byte{'g'};
+    EXPECT_EQ(code_of(must(memory_->edit(late.tid())).finish()), Errc::invalid_argument);
+    late.abort();
+    commit(3, "h");
+    EXPECT_EQ(text_in(*memory_), "abeh");
 }
 
 TEST_P(Memory, ATransactionInDoubtHasItsLocksAfterARestart) {
@@ -218,6 +231,25 @@ TEST_P(RedoMemory, LazyCommitsAreLoggedTogetherAndLostTogether) {
     store_lazily("new");
     commit(3, "!");
     EXPECT_EQ(text_after_kill(), "new!");
+}
+
+TEST_P(RedoMemory, ALazyCommitThatTheLogCannotHoldFailsByItself) {
+    options_.regions.push_back({folder_ / "large", 4 << 20});
+    reopen();
+    const auto declare_all = [&](MemoryEdit& edit) {
+        return edit.declare(memory_->region(2).data(), 4 << 20);
+    };
+    EXPECT_EQ(code_of(memory_->commit_lazily(node(), declare_all)), Errc::full);
+    commit(0, "next");
+}
+
+TEST_P(Memory, APoolFromBeforeTheLastRunIsRefused) {
+    commit(0, "old");
+    close();
+    const fs::path backup = as_killed();
+    reopen();
+    commit(0, "new");
+    EXPECT_EQ(error_of_open(options_, backup), Errc::wrong_layout);
 }
 
 TEST(MemoryChanges, OverlappingAndAdjacentOnesMerge) {

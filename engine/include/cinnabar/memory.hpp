@@ -57,16 +57,15 @@ enum class Restore : uint8_t {
     from_file,  // LRVM's no_restore: there is no copy, and an abort is slow. in_place ignores it.
 };
 
-// The time during which a transaction may use the memory. Meanwhile it can neither commit nor be
-// undone, so a deadline cannot take the memory away. After any error the transaction is doomed:
-// stop using the memory at once.
+// The time during which a transaction may use the memory. It is not undone between the calls of an
+// edit, so a deadline cannot take the memory away from a thread that is storing. After any error
+// the transaction is doomed, and may be undone already: stop using the memory at once.
 class [[nodiscard]] MemoryEdit {
   public:
     MemoryEdit(MemoryEdit&&) noexcept;
     MemoryEdit& operator=(MemoryEdit&&) = delete;
-    ~MemoryEdit();  // It calls abandon().
-
-    const Tid& tid() const { return tid_; }
+    // It calls finish(), or abandon() during an exception. Only an explicit call shows the error.
+    ~MemoryEdit();
 
     // Locks the range exclusively, and allows stores to it until finish(). Overlapping and adjacent
     // ranges are merged. Errors: invalid_argument (the range is not within one region); ended (the
@@ -86,6 +85,7 @@ class [[nodiscard]] MemoryEdit {
     void abandon();
 
   private:
+    friend class RecoverableHeap;
     friend class services::Memory;
     MemoryEdit(services::Memory& memory, const Tid& tid,
                std::unique_ptr<services::EditState> state);
@@ -119,8 +119,9 @@ class RecoverableMemory final : public Service {
 
     // Runs `body` in a transaction of its own, and commits without forcing the log. The commit is
     // durable after flush(), or the next MemoryEdit::finish() of an ordinary transaction. A crash
-    // or a close before that loses whole transactions, the newest first. With in_place, the commit
-    // is an ordinary one. Errors: those of `body`, edit(), finish() and Transaction::commit.
+    // or a close before that loses whole transactions, the newest first. With in_place, or for more
+    // than 256 KiB, the commit is an ordinary one. Errors: those of `body`, edit(), finish() and
+    // Transaction::commit.
     Result<void> commit_lazily(Node& node, const Body& body, Restore restore = Restore::from_copy);
     // Makes the lazy commits durable, as one record. Errors: as Work::append, Transaction::commit.
     Result<void> flush();

@@ -28,7 +28,8 @@ Result<void> run_transaction(Node& node, const TransactionBody& body,
 class CommitOrder {
   public:
     // As run_transaction(), but it commits only after the calls for all earlier positions have
-    // returned, whatever their results. It waits for ever for a position that is never run.
+    // returned, whatever their results. A failure or an exception also waits for its turn, so all
+    // later calls wait for ever if a position is never run.
     // A transaction that has waited 100 ms for its turn may hold a lock that an earlier one needs.
     // It is then aborted, and run again in its turn.
     // Errors: also invalid_argument (the position has been used).

@@ -44,7 +44,9 @@ void remove_tree(const fs::path& path) {
 }
 
 void copy_attributes(const struct stat& from, const fs::path& to) {
-    [[maybe_unused]] const int only_root_can = ::lchown(to.c_str(), from.st_uid, from.st_gid);
+    [[maybe_unused]] const bool has_group =
+        ::lchown(to.c_str(), from.st_uid, from.st_gid) == 0 ||
+        ::lchown(to.c_str(), static_cast<uid_t>(-1), from.st_gid) == 0;
     if (!S_ISLNK(from.st_mode)) fs::permissions(to, static_cast<fs::perms>(from.st_mode & 07777));
     const timespec times[] = {from.st_atim, from.st_mtim};
     ::utimensat(AT_FDCWD, to.c_str(), times, AT_SYMLINK_NOFOLLOW);

@@ -5,6 +5,8 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <cerrno>
+#include <cstring>
 #include <ctime>
 #include <fstream>
 #include <optional>
@@ -43,6 +45,13 @@ class Transfer {
           tid_(tid) {}
 
     std::vector<FileChange> run() {
+        if (std::filesystem::status(result_).permissions() !=
+            std::filesystem::status(folder_).permissions())
+            throw Error{
+                Errc::invalid_argument,
+                "the mode of the folder itself was changed, which cannot be committed: name "
+                "its parent as the folder",
+                std::nullopt, std::nullopt};
         transfer_directory("", !is_overlay_, true);
         return std::move(changes_);
     }
@@ -50,6 +59,9 @@ class Transfer {
   private:
     // `directory` is empty or ends with a slash. A complete one has all the names of the view.
     void transfer_directory(const std::string& directory, bool is_complete, bool has_existed) {
+        // A directory that was swapped for another has a new change time, and so has its parent.
+        if (has_existed && (!is_overlay_ || (!directory.empty() && has_changed(directory + ".."))))
+            require_unchanged(directory);
         std::set<std::string> names;
         for (const auto& entry : std::filesystem::directory_iterator(result_ / directory))
             names.insert(entry.path().filename());
@@ -62,8 +74,9 @@ class Transfer {
 
     void transfer(const std::string& path, bool is_complete, bool parent_has_existed) {
         struct stat now = {};
-        const bool exists = ::lstat((result_ / path).c_str(), &now) == 0 &&
-                            !(is_overlay_ && S_ISCHR(now.st_mode) && now.st_rdev == 0);
+        const bool is_there = ::lstat((result_ / path).c_str(), &now) == 0;
+        if (!is_there && errno != ENOENT) throw_unreadable(path);
+        const bool exists = is_there && !(is_overlay_ && S_ISCHR(now.st_mode) && now.st_rdev == 0);
         std::optional<FileStatus> old = find(path);
         if (!exists) {
             // A copy lacks the special files.
@@ -76,8 +89,8 @@ class Transfer {
                 Errc::invalid_argument,
                 "the command left the special file '" + path + "', which cannot be committed",
                 std::nullopt, std::nullopt};
-        // In a copy, a file that another program has removed looks as if the command had added it.
-        if (!old && !is_overlay_ && parent_has_existed) require_unchanged(path + "/..");
+        // A file that another program has removed would look as if the command had added it.
+        if (!old && parent_has_existed) require_unchanged(path + "/..");
         if (old && old->type != type) remove(path, *std::exchange(old, std::nullopt));
         if (type == FileType::directory) return transfer_subdirectory(path, now, old, is_complete);
 
@@ -101,7 +114,10 @@ class Transfer {
         const FileStatus made = or_throw(files_.link_status(tid_, path));
         if (made.mode != mode) or_throw(files_.chmod(tid_, path, mode));
         char opaque = 0;
-        ::lgetxattr((result_ / path).c_str(), "user.overlay.opaque", &opaque, 1);
+        if (is_overlay_ &&
+            ::lgetxattr((result_ / path).c_str(), "user.overlay.opaque", &opaque, 1) < 0 &&
+            errno != ENODATA)
+            throw_unreadable(path);
         transfer_directory(path + '/', is_complete || opaque == 'y', old.has_value());
     }
 
@@ -142,11 +158,23 @@ class Transfer {
         return true;
     }
 
+    [[noreturn]] static void throw_unreadable(const std::string& path) {
+        const int number = errno;
+        throw Error{Errc::io,
+                    "cannot examine '" + path + "' in the private view: " + std::strerror(number),
+                    std::nullopt, std::nullopt};
+    }
+
+    bool has_changed(const std::string& path) const {
+        struct stat old = {};
+        return ::lstat((folder_ / path).lexically_normal().c_str(), &old) != 0 ||
+               time_point_of(old.st_ctim) > start_;
+    }
+
     // The transaction has looked the path up before, so it detects any later change itself.
     void require_unchanged(const std::string& path) const {
+        if (!has_changed(path)) return;
         const std::filesystem::path real = (folder_ / path).lexically_normal();
-        struct stat old = {};
-        if (::lstat(real.c_str(), &old) == 0 && time_point_of(old.st_ctim) <= start_) return;
         throw Error{Errc::aborted,
                     "'" + real.string() +
                         "' was changed outside the private view while the command ran; nothing was "
