@@ -84,9 +84,9 @@ class State final : public LoggedState, public Member {
 
 extern "C" {
 
-int32_t cnb_state_open(const cnb_state_options* options, cnb_participant** participant) {
+int32_t cnb_state_open(const cnb_state_options* options, cnb_participant** state) {
     return guarded([&] {
-        cnb_participant*& place = place_for(participant);
+        cnb_participant*& place = place_for(state);
         make_handle<HeldParticipant>(place, nullptr, std::make_shared<State>(options_of(options)));
     });
 }

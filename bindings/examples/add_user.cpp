@@ -5,10 +5,10 @@
 #include <cinnabar/retry.hpp>
 #include <cstdio>
 
-using namespace cinnabar;
+using namespace cinnabar;  // NOLINT(google-build-using-namespace)
 
 Result<void> add_user(const std::string& folder, const std::string& user) {
-    const auto created = Log::create(folder + ".pool", {.pool_bytes = 16 << 20});
+    auto created = Log::create(folder + ".pool", {.pool_bytes = 16 << 20});
     if (!created && created.error().code != Errc::already_exists) return created;
 
     TransactionalFiles files("files", folder);

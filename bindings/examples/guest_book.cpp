@@ -5,7 +5,7 @@
 #include <cinnabar/retry.hpp>
 #include <cstdio>
 
-using namespace cinnabar;
+using namespace cinnabar;  // NOLINT(google-build-using-namespace)
 
 struct Guest {
     OffsetPointer<Guest> previous;

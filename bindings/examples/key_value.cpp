@@ -4,7 +4,7 @@
 #include <cstdio>
 #include <map>
 
-using namespace cinnabar;
+using namespace cinnabar;  // NOLINT(google-build-using-namespace)
 
 class Store : public LoggedState {
   public:

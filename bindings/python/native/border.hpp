@@ -7,6 +7,7 @@
 
 #include <memory>
 #include <string>
+#include <tuple>
 
 #include "cinnabar.h"
 
@@ -132,6 +133,11 @@ size_t write_to(const Handle& writer, py::handle data) {
     const Buffer bytes(data);
     blocking(kWrite, writer, bytes.data(), bytes.size());
     return bytes.size();
+}
+
+using Tid = std::tuple<uint64_t, uint64_t, uint64_t>;
+inline cnb_tid c_tid(const Tid& tid) {
+    return {std::get<0>(tid), std::get<1>(tid), std::get<2>(tid)};
 }
 
 // Raises where C would read less.

@@ -34,13 +34,11 @@ uint64_t find_block(const Handle& edit, uint32_t region, size_t length) {
 
 void add_memory(py::module_& module) {
     module.def("memory_open", open_memory);
-    module.def(
-        "memory_edit", [](const Handle& memory, const std::tuple<uint64_t, uint64_t, uint64_t>& tid,
-                          uint32_t flags) {
-            cnb_edit* edit = nullptr;
-            blocking(cnb_memory_edit, memory, std::make_from_tuple<cnb_tid>(tid), flags, &edit);
-            return Handle::make(edit);
-        });
+    module.def("memory_edit", [](const Handle& memory, const Tid& tid, uint32_t flags) {
+        cnb_edit* edit = nullptr;
+        blocking(cnb_memory_edit, memory, c_tid(tid), flags, &edit);
+        return Handle::make(edit);
+    });
     module.def("memory_commit_lazily",
                [](const Handle& memory, uint32_t flags, const py::object& body) {
                    blocking(cnb_memory_commit_lazily, memory, flags, &run_lazy_body, body.ptr());

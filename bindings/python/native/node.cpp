@@ -7,11 +7,6 @@ namespace cinnabar::python {
 
 namespace {
 
-using Tid = std::tuple<uint64_t, uint64_t, uint64_t>;
-
-cnb_tid c_tid(const Tid& tid) {
-    return std::make_from_tuple<cnb_tid>(tid);
-}
 std::vector<cnb_tid> c_tids(const std::vector<Tid>& tids) {
     std::vector<cnb_tid> all(tids.size());
     std::ranges::transform(tids, all.begin(), c_tid);

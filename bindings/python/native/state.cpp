@@ -5,7 +5,6 @@ namespace cinnabar::python {
 
 namespace {
 
-using StatedTid = std::tuple<uint64_t, uint64_t, uint64_t>;
 using StatedKeys = std::tuple<std::string, std::string, uint32_t>;
 
 cnb_bytes view_of(const std::string& bytes) {
@@ -68,23 +67,21 @@ void add_state(py::module_& module) {
         check(cnb_state_open(&options, &state));
         return Handle::make(state, callbacks);
     });
-    module.def("state_lock", [](const Handle& state, const StatedTid& tid, const StatedKeys& keys,
-                                uint32_t mode) {
-        const cnb_keys range = c_keys(keys);
-        blocking(cnb_state_lock, state, std::make_from_tuple<cnb_tid>(tid), &range, mode);
-    });
-    module.def("state_read", [](const Handle& state, const StatedTid& tid, const StatedKeys& keys,
+    module.def("state_lock",
+               [](const Handle& state, const Tid& tid, const StatedKeys& keys, uint32_t mode) {
+                   const cnb_keys range = c_keys(keys);
+                   blocking(cnb_state_lock, state, c_tid(tid), &range, mode);
+               });
+    module.def("state_read", [](const Handle& state, const Tid& tid, const StatedKeys& keys,
                                 const py::object& look) {
         const cnb_keys range = c_keys(keys);
-        blocking(cnb_state_read, state, std::make_from_tuple<cnb_tid>(tid), &range, &look_at_state,
-                 look.ptr());
+        blocking(cnb_state_read, state, c_tid(tid), &range, &look_at_state, look.ptr());
     });
-    module.def("state_write", [](const Handle& state, const StatedTid& tid, const StatedKeys& keys,
+    module.def("state_write", [](const Handle& state, const Tid& tid, const StatedKeys& keys,
                                  const std::vector<std::string>& record) {
         const cnb_keys range = c_keys(keys);
         const std::vector<cnb_bytes> fields = c_fields(record);
-        blocking(cnb_state_write, state, std::make_from_tuple<cnb_tid>(tid), &range, fields.data(),
-                 fields.size());
+        blocking(cnb_state_write, state, c_tid(tid), &range, fields.data(), fields.size());
     });
     module.def("state_checkpoint",
                [](const Handle& state) { blocking(cnb_state_checkpoint, state); });
