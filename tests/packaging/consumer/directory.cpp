@@ -9,8 +9,9 @@ int main() {
     std::filesystem::create_directory("tested");
     const crash::Test test{.workload =
                                [](crash::History& history) {
+                                   const size_t operation = history.begin("file");
                                    std::ofstream("tested/file").flush();
-                                   history.acknowledge(history.begin("file"));
+                                   history.acknowledge(operation);
                                },
                            .recover_file =
                                [](const std::string& image) {
