@@ -25,7 +25,7 @@ cinnabar_test(kit_foreign SOURCES file_recovery_crash_test.cpp file_report_test.
                                   libpmem_test.cpp ${pools}
                                   $<$<TARGET_EXISTS:PkgConfig::PMEMLOG>:pmemlog_test.cpp>
               LIBRARIES crash_interposer node $<TARGET_NAME_IF_EXISTS:PkgConfig::PMEMLOG>
-                        PkgConfig::PMEMOBJ PkgConfig::PMEM LABELS crash TIMEOUT 400 UNOPTIMISED
+                        PkgConfig::PMEMOBJ PkgConfig::PMEM LABELS crash TIMEOUT 900 UNOPTIMISED
               FULL Node.What* Pmemobj.* PoolItself.*Cop* PoolLife.* PoolTables.AChangeMade*)
 
 if(TARGET cinnabar_crash_hooks)

@@ -67,7 +67,7 @@ TEST(PoolCreation, LeavesAnEmptyPoolOrNone) {
                     return std::string();
                 return std::string(digest);
             }};
-    crash::Options options = bounded();
+    crash::Options options = bounded(kImagesOfPools);
     options.image_folder = folder.path();
     const crash::Report report = crash::run_file(folder.path(), test, options).value();
     expect_clean(report);
