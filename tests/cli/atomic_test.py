@@ -113,6 +113,13 @@ class Atomic(ProgramTest):
         status = (self.dir / "sparse").stat()
         self.assertEqual((status.st_size, status.st_blocks), (20 << 20, 0))
 
+    def test_an_entry_that_cannot_be_examined_is_not_dropped(self):
+        """The path fits into PATH_MAX, but not after the name of the view."""
+        name = "n" * 250
+        script = f"for i in $(seq 16); do mkdir {name}; cd -P {name}; done; : > {'f' * 70}"
+        self.assertIn("cannot examine", self.atomic(IO, script).stderr)
+        self.assertEqual(tree(self.dir), self.before)
+
     def test_a_signal_leaves_nothing(self):
         for number in signal.SIGTERM, signal.SIGKILL:
             running = self.start("rm -r old")

@@ -1,5 +1,6 @@
 #include "private_view.hpp"
 
+#include <dirent.h>
 #include <fcntl.h>
 #include <sched.h>
 #include <sys/mount.h>
@@ -12,6 +13,7 @@
 #include <cerrno>
 #include <csignal>
 #include <cstring>
+#include <memory>
 #include <optional>
 
 #include "cinnabar/files.hpp"
@@ -34,13 +36,22 @@ bool is_within(const fs::path& path, const fs::path& folder) {
            folder.end();
 }
 
-// overlayfs, and many commands, leave directories that their owner may not enter or change.
-void remove_tree(const fs::path& path) {
-    if (fs::is_directory(fs::symlink_status(path))) {
-        fs::permissions(path, fs::perms::owner_all);
-        for (const fs::directory_entry& entry : fs::directory_iterator(path)) remove_tree(entry);
-    }
-    fs::remove(path);
+// overlayfs, and many commands, leave directories that their owner may not enter or change. It
+// descends by descriptors, because a path in the view may be longer than PATH_MAX.
+void remove_tree(const fs::path& name, int parent = AT_FDCWD) {
+    if (::unlinkat(parent, name.c_str(), 0) == 0 || errno == ENOENT) return;
+    if (errno != EISDIR) throw_system_error("cannot remove '" + name.string() + "'", errno);
+    ::fchmodat(parent, name.c_str(), 0700, 0);
+    const int opened =
+        ::openat(parent, name.c_str(), O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    const std::unique_ptr<DIR, int (*)(DIR*)> entries(opened < 0 ? nullptr : ::fdopendir(opened),
+                                                      ::closedir);
+    if (!entries) throw_system_error("cannot list '" + name.string() + "'", errno);
+    while (const dirent* const entry = ::readdir(entries.get()))
+        if (const std::string_view child = entry->d_name; child != "." && child != "..")
+            remove_tree(child, opened);
+    if (::unlinkat(parent, name.c_str(), AT_REMOVEDIR) != 0)
+        throw_system_error("cannot remove '" + name.string() + "'", errno);
 }
 
 void copy_attributes(const struct stat& from, const fs::path& to) {
@@ -180,8 +191,8 @@ PrivateView::PrivateView(fs::path folder)
 PrivateView::~PrivateView() {
     try {
         remove_tree(scratch_);
-    } catch (const std::exception& error) {
-        say(std::string("the private view was not removed: ") + error.what());
+    } catch (const Error& error) {
+        say("the private view '" + scratch_.string() + "' was not removed: " + error.message);
     }
 }
 
