@@ -149,6 +149,7 @@ Result<void> Checkpoints::check_unpinned() {
         return {};
     std::lock_guard lock(mutex_);
     for (const ServiceId service : participants_.ids()) {
+        if (!participants_.keeps_records(service)) continue;
         Uncovered uncovered = find_uncovered(table_, service, being_notified(table_, service));
         std::vector<Lsn>& records = uncovered.pinned.records;
         const Uncovered::Group& movable = uncovered.movable;
@@ -157,8 +158,7 @@ Result<void> Checkpoints::check_unpinned() {
         const auto lowest = lowest_location(pool.stream(), records);
         if (!lowest) continue;  // The checkpoint will report it.
         const Lsn from = std::min(*lowest, uncovered.first_enlistment);
-        if (participants_.keeps_records(service) && from < pool.stream().oldest_end() &&
-            pool.stream().oldest_end() < log_.appended())
+        if (from < pool.stream().oldest_end() && pool.stream().oldest_end() < log_.appended())
             return fail(Errc::pinned, "a transaction of service '" +
                                           participants_.find(service)->name() +
                                           "' holds the log back, because it is stuck or is too "
