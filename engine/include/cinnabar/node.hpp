@@ -220,7 +220,8 @@ class Service {
     virtual void end(const Tid& tid, Ending how) = 0;
     // The log is low on space, and the service may write a checkpoint. A thread of the node calls
     // this, or a thread in await_space(). Calls do not overlap. An exception, or an error other
-    // than `full`, raises an alarm. By default it does nothing.
+    // than `full`, raises an alarm. By default it does nothing. It is called only for services that
+    // keep records, and is put off while await_space() would fail with `pinned`.
     virtual Result<void> checkpoint_for_space();
 
     // If the node has found the log low on space, returns when checkpoint_for_space() has run for
