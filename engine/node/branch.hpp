@@ -82,6 +82,8 @@ struct Branch {
     bool is_adopted = false;  // It was handed over to this process, which may not know that yet.
     std::optional<End> end = {};                  // The outcome, once it is durable.
     std::function<void(const End&)> on_end = {};  // Set while the owner waits for the outcome.
+    // Meanwhile, this may point to where the owner receives Question::explain_abort.
+    std::unique_ptr<Error>* abort_reason = nullptr;
 
     // Adds the participation if it does not exist yet.
     Participation& participation_of(ServiceId service) {

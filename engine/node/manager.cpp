@@ -317,7 +317,8 @@ Branch& Manager::begin(std::optional<std::chrono::milliseconds> deadline) {
     return branch;
 }
 
-Result<void> Manager::finish(Branch& branch, bool commit, std::function<void(const End&)> then) {
+Result<void> Manager::finish(Branch& branch, bool commit, std::function<void(const End&)> then,
+                             std::unique_ptr<Error>* abort_reason) {
     Actions actions;
     const Tid tid = branch.tid;
     std::optional<End> end;
@@ -334,6 +335,7 @@ Result<void> Manager::finish(Branch& branch, bool commit, std::function<void(con
         // An abort is refused once another node has been asked to commit. The owner stops waiting.
         if (!end && !commit && refusal && table_.is_undecided(tid))
             end = {Outcome::undecided, {Reason::unknown, life().node}};
+        branch.abort_reason = abort_reason;
         if (end)
             table_.release_owner(branch);
         else
@@ -344,9 +346,10 @@ Result<void> Manager::finish(Branch& branch, bool commit, std::function<void(con
     return {};
 }
 
-Result<End> Manager::finish(Branch& branch, bool commit) {
+Result<End> Manager::finish(Branch& branch, bool commit, std::unique_ptr<Error>* abort_reason) {
     OutcomeWaiter waiter;
-    auto requested = finish(branch, commit, [&](const End& end) { waiter.set(end); });
+    const auto wake = [&](const End& end) { waiter.set(end); };
+    auto requested = finish(branch, commit, wake, abort_reason);
     if (!requested) return fail(std::move(requested.error()));
     return waiter.wait();
 }
@@ -413,6 +416,27 @@ void Manager::answer(const commit::VoteGiven& vote) {
         take_vote(vote, actions);
     }
     run(std::move(actions));
+}
+
+// The log gets the same two records as for a local commit by the protocol. If the second one is
+// refused, abort is presumed. The mutex keeps a checkpoint's point from falling between them.
+Result<Lsn> Manager::append_committed(ServiceId service, Bytes record, uint16_t kind) {
+    const Tid tid = tids_.next();
+    std::lock_guard lock(mutex_.of(tid));
+    auto lsn = participant_log_.append(tid, service, record, kind).and_then([&](Lsn) {
+        return log_.append_commit(tid);
+    });
+    if (lsn) stats_.of(tid).count_outcome(Outcome::committed);
+    return lsn;
+}
+
+void Manager::explain_abort(const Tid& tid, Error reason) {
+    if (reason.code == Errc::undecided || reason.code == Errc::working) reason.code = Errc::aborted;
+    reason.message.insert(0, "transaction " + text_of(tid) + " has aborted: ");
+    std::lock_guard lock(mutex_.of(tid));
+    const Branch* const branch = table_.find_branch(tid);
+    if (branch != nullptr && branch->abort_reason != nullptr && !*branch->abort_reason)
+        *branch->abort_reason = std::make_unique<Error>(std::move(reason));
 }
 
 }  // namespace cinnabar::node

@@ -97,10 +97,11 @@ class Manager {
     // The branch stays valid until the owner has received the outcome.
     Branch& begin(std::optional<std::chrono::milliseconds> deadline);
     // Requests a commit or an abort. Calls `then` once, in the thread that learns the outcome.
-    // Errors: working.
-    Result<void> finish(Branch& branch, bool commit, std::function<void(const End&)> then);
+    // Until then, a participant may set `*abort_reason`. Errors: working.
+    Result<void> finish(Branch& branch, bool commit, std::function<void(const End&)> then,
+                        std::unique_ptr<Error>* abort_reason = nullptr);
     // The same, but waits for the outcome.
-    Result<End> finish(Branch& branch, bool commit);
+    Result<End> finish(Branch& branch, bool commit, std::unique_ptr<Error>* abort_reason = nullptr);
     // Makes another process the owner. This node votes on its own work, so its process may exit.
     // The message is not acknowledged: if it is lost, the transaction ends at its deadline.
     // Errors: working (an enlistment or a call is open), ended, not_found, invalid_argument (`to`
@@ -115,11 +116,14 @@ class Manager {
 
     // --- For participants (manager.cpp) ---
 
-    // These implement Service::enter, ~Work, Work::doom and Question::answer.
+    // These implement Service::enter, ~Work, Work::doom, and the calls of Question.
     Result<Work> enter(const Service& service, const Tid& tid);
     void leave(const Tid& tid, ServiceId service, std::vector<Lsn>&& records, uint64_t bytes);
     void doom(const Tid& tid);
     void answer(const commit::VoteGiven& vote);
+    void explain_abort(const Tid& tid, Error reason);
+    // Implements Service::append_committed.
+    Result<Lsn> append_committed(ServiceId service, Bytes record, uint16_t kind);
     // Implements Work::seniority (peers.cpp).
     Seniority seniority(const Tid& tid);
 

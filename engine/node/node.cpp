@@ -73,7 +73,18 @@ Result<void> Service::checkpoint_for_space() {
     return {};
 }
 Result<void> Service::await_space() {
-    return check_node().and_then([this] { return manager_->space().run_if_due(); });
+    return check_node().and_then([this] { return manager_->space().await(); });
+}
+bool Service::is_space_awaited() const {
+    return manager_ != nullptr && manager_->space().is_awaited();
+}
+Result<Lsn> Service::append_committed(Bytes record, uint16_t kind) {
+    return check_node().and_then([&] { return manager_->append_committed(id_, record, kind); });
+}
+Result<void> Service::force(Lsn lsn) {
+    if (keeps_ != Keeps::records)
+        return fail(Errc::invalid_argument, "service '" + name_ + "' keeps no records to force");
+    return check_node().and_then([&] { return manager_->node_log().force(lsn); });
 }
 
 Result<void> Service::check_node() const {
@@ -116,6 +127,9 @@ void Question::answer(Vote vote) const {
         manager.answer({.tid = tid_, .service = service_, .question = number_, .vote = vote});
     });
 }
+void Question::explain_abort(Error reason) const {
+    gate_->pass([&](node::Manager& manager) { manager.explain_abort(tid_, std::move(reason)); });
+}
 
 // --- Transaction --------------------------------------------------------------------------------
 Transaction::Transaction(node::Manager& manager, node::Branch* branch)
@@ -124,7 +138,8 @@ Transaction::Transaction(Transaction&& other) noexcept
     : manager_(other.manager_),
       branch_(std::exchange(other.branch_, nullptr)),
       tid_(other.tid_),
-      end_(other.end_) {}
+      end_(other.end_),
+      abort_reason_(std::move(other.abort_reason_)) {}
 Transaction& Transaction::operator=(Transaction&& other) noexcept {
     if (this == &other) return *this;
     abort();
@@ -132,6 +147,7 @@ Transaction& Transaction::operator=(Transaction&& other) noexcept {
     branch_ = std::exchange(other.branch_, nullptr);
     tid_ = other.tid_;
     end_ = other.end_;
+    abort_reason_ = std::move(other.abort_reason_);
     return *this;
 }
 Transaction::~Transaction() {
@@ -141,12 +157,13 @@ Transaction::~Transaction() {
 Result<void> Transaction::commit() {
     if (manager_->is_forked()) return fail(forked());
     if (branch_ != nullptr) {
-        const auto end = manager_->finish(*branch_, true);
+        const auto end = manager_->finish(*branch_, true, &abort_reason_);
         if (!end) return fail(end.error());
         branch_ = nullptr;
         end_ = *end;
     }
     if (end_.outcome == Outcome::committed) return {};
+    if (end_.outcome == Outcome::aborted && abort_reason_) return fail(*abort_reason_);
     return fail(node::error_of(tid_, end_, manager_->life().node, manager_->participants()));
 }
 void Transaction::abort() {

@@ -86,6 +86,11 @@ std::optional<Lsn> NodeLog::append(const commit::Record& record) {
     return *lsn;
 }
 
+Result<Lsn> NodeLog::append_commit(const Tid& tid) {
+    const commit::Record record = commit::Decided{tid, Outcome::committed, {}};
+    return append_own(tid, kind_of(record), encode(record));
+}
+
 void NodeLog::append_reason(const Tid& tid, const std::string& reason) {
     if (has_pool()) (void)append_own(tid, kReason, encode(GivenReason{tid, reason}));
 }

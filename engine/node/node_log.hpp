@@ -67,6 +67,8 @@ class NodeLog {
     // Prepared record, it reserves space for the outcome: a prepared participant must be able to
     // log the outcome when the log is full.
     std::optional<Lsn> append(const commit::Record& record);
+    // The commit record of a transaction that the protocol does not know.
+    Result<Lsn> append_commit(const Tid& tid);
     // Appends an operator's reason for a decision, if there is a log and it has space.
     void append_reason(const Tid& tid, const std::string& reason);
     // Drops the live record and the reserved space of a transaction that has been forgotten.

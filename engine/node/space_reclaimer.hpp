@@ -39,7 +39,18 @@ class SpaceReclaimer {
         return result_;
     }
 
+    // The same for a writer, which counts as waiting meanwhile.
+    Result<void> await() {
+        if (!is_due_ && !is_pinned_) return {};
+        ++waiting_writers_;
+        Result<void> done = run_if_due();
+        --waiting_writers_;
+        return done;
+    }
+    bool is_awaited() const { return waiting_writers_ != 0; }
+
   private:
+    std::atomic<uint32_t> waiting_writers_ = 0;
     std::atomic<bool> is_due_ = false;
     std::atomic<bool> is_pinned_ = false;
     std::mutex mutex_;

@@ -146,6 +146,10 @@ class Question {
     // vote the transaction ends in this call: hold no lock that end() takes. A question that is
     // never answered keeps the log from its first record on.
     void answer(Vote vote) const;
+    // Gives the reason for the vote `abort` that follows. If the owner waits in Transaction::commit
+    // at this node, that call fails with this code and message. The first reason counts. The codes
+    // `undecided` and `working` would mislead the owner, and become `aborted`.
+    void explain_abort(Error reason) const;
 
   private:
     friend class node::Manager;
@@ -231,6 +235,16 @@ class Service {
     // pinned (a transaction that is stuck or very large keeps checkpoints from freeing the log: do
     // not append, or there may be no room for the next checkpoint; call this again).
     Result<void> await_space();
+    // True while a thread is held up in await_space(). A checkpoint that paces itself should hurry.
+    bool is_space_awaited() const;
+
+    // One-phase commit, for a change that concerns only this participant: logs the record as a
+    // committed transaction of its own, without vote() and end(). It is durable after force() of
+    // the result. Call it and apply the record under the lock that checkpoint() describes, and show
+    // the change to other transactions only after the force. Errors: as Work::append.
+    Result<Lsn> append_committed(Bytes record, uint16_t kind = 0);
+    // Errors: as Stream::force; invalid_argument (the service keeps no records).
+    Result<void> force(Lsn lsn);
 
     // The service takes part in the transaction from here on, and works for it until the Work ends.
     // Errors: ended (it is about to end), not_found (it has ended, or never was here), failed (the
@@ -304,6 +318,7 @@ class Transaction {
     // log has failed, or the coordinator did not answer before the deadline: Node::outcome reports
     // the outcome later; or the coordinator cannot know it: see engine/doc/LIMITS.md). It is also
     // undecided if etcd did not answer before the deadline, and after a move or a hand-over.
+    // A participant may replace `aborted` by its cause (Question::explain_abort).
     Result<void> commit();
     // Undoes everything, unless it has ended.
     void abort();
@@ -319,6 +334,7 @@ class Transaction {
     node::Branch* branch_;  // nothing: it has ended, as `end_` says
     Tid tid_;
     End end_;
+    std::unique_ptr<Error> abort_reason_;
 };
 
 // As long as it stands, the thread works for the transaction, and whatever it calls finds the Tid
