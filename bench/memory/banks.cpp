@@ -118,13 +118,21 @@ MemoryBank::MemoryBank(std::string stem, MemoryOptions options, uint32_t account
     reopen();
 }
 
-void MemoryBank::transfer(std::optional<uint32_t> branch) {
-    Transaction transaction = node_->begin();
-    MemoryEdit edit = or_throw(memory_->edit(transaction.tid()));
+Result<void> MemoryBank::change(MemoryEdit& edit, std::optional<uint32_t> branch) {
     clerks_[branch.value_or(kBranches)].transfer(
         memory_->region().data(), accounts_, branch.value_or(0),
         [&](const void* record, size_t bytes) { or_throw(edit.declare(record, bytes)); });
-    or_throw(edit.finish());
+    return edit.finish();
+}
+
+void MemoryBank::transfer(std::optional<uint32_t> branch) {
+    or_throw(memory_->commit_alone(*node_, [&](MemoryEdit& edit) { return change(edit, branch); }));
+}
+
+void MemoryBank::transfer_as_participant() {
+    Transaction transaction = node_->begin();
+    MemoryEdit edit = or_throw(memory_->edit(transaction.tid()));
+    or_throw(change(edit, {}));
     or_throw(transaction.commit());
 }
 

@@ -34,12 +34,16 @@ class MemoryBank {
 
     // Threads that name different branches change different ranges. A single one need not name any.
     void transfer(std::optional<uint32_t> branch = {});
+    // In a transaction that other participants could join.
+    void transfer_as_participant();
     void truncate() { or_throw(memory_->truncate()); }
     // Closes and recovers the bank, and returns the seconds that opening took.
     double reopen();
     bool is_balanced() const;
 
   private:
+    Result<void> change(MemoryEdit& edit, std::optional<uint32_t> branch);
+
     const std::string stem_;
     MemoryOptions options_;
     const uint32_t accounts_;

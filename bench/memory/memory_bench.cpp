@@ -90,7 +90,7 @@ class MemoryRun {
     // The baseline runs first in each round. The first round warms up, and does not count.
     void compare(const std::string& name, const Rate& ours, const std::string& baseline,
                  const Rate& theirs) {
-        constexpr double kRows = 11;
+        constexpr double kRows = 13;
         progress_.at(static_cast<double>(report_.rows.size()) / kRows, name);
         std::vector<double> rates, baseline_rates;
         for (int round = 0; round <= (options_.quick ? 3 : 9); ++round) {
@@ -125,18 +125,16 @@ class MemoryRun {
             MemoryBank bank(
                 own.path() + "/bank",
                 {.in_place = in_place, .emulate = Emulate::cache_line, .lock_ranges = locks});
-            compare(std::string("emulated, ") + name, transfers(bank), "libpmemobj", baseline);
+            if (!in_place && !locks)
+                compare("emulated, one phase", transfers(bank), "libpmemobj", baseline);
+            compare(std::string("emulated, ") + name,
+                    timed([&] { bank.transfer_as_participant(); }), "libpmemobj", baseline);
             verify(bank);
         }
     }
 
-    void on_disk(const std::string& folder) {
-        MemoryBank bank(folder + "/bank", {}), large(folder + "/large", {}, 10 * kAccounts);
-        if (const auto sqlite = sqlite_bank(folder + "/sqlite"))
-            compare("disk, 1 thread", transfers(bank), "SQLite, WAL, FULL", timed(sqlite));
-        else
-            report_.notes.emplace_back("this build lacks SQLite (libsqlite3-dev)");
-        const Rate all_branches = [&] {
+    Rate in_all_branches(MemoryBank& bank) const {
+        return [this, &bank] {
             std::vector<std::future<double>> threads;
             for (uint32_t branch = 0; branch < kBranches; ++branch)
                 threads.push_back(std::async(std::launch::async,
@@ -145,7 +143,19 @@ class MemoryRun {
             for (auto& thread : threads) sum += thread.get();
             return sum;
         };
-        compare("disk, 32 threads", all_branches, "1 thread", transfers(bank));
+    }
+
+    void on_disk(const std::string& folder) {
+        MemoryBank bank(folder + "/bank", {}), large(folder + "/large", {}, 10 * kAccounts);
+        if (const auto sqlite = sqlite_bank(folder + "/sqlite"))
+            compare("disk, 1 thread", transfers(bank), "SQLite, WAL, FULL", timed(sqlite));
+        else
+            report_.notes.emplace_back("this build lacks SQLite (libsqlite3-dev)");
+        compare("disk, 32 threads", in_all_branches(bank), "1 thread", transfers(bank));
+        MemoryBank unlocked(folder + "/unlocked", {.lock_ranges = false});
+        compare("disk, 32 threads, one phase", in_all_branches(unlocked), "1 thread",
+                transfers(unlocked));
+        verify(unlocked);
         compare(
             "disk, during truncation", [&] { return during_truncation(bank); }, "without",
             transfers(bank));

@@ -66,6 +66,21 @@ struct HeldEdit final : Object {
     MemoryEdit& edit;
 };
 
+int32_t commit_body(decltype(&RecoverableMemory::commit_alone) commit, cnb_participant* memory,
+                    uint32_t flags, int32_t (*body)(void* context, cnb_edit* edit), void* context) {
+    return guarded([&] {
+        const InNode<MemoryMember> held(memory);
+        given(body, "body");
+        const auto run = [&](MemoryEdit& edit) -> Result<void> {
+            const Lent<HeldEdit, cnb_edit> lent(std::pair(&std::as_const(held->memory), &edit));
+            const InCallback inside(InCallback::a_node);
+            if (body(context, lent.get()) >= 0) return {};
+            return fail(Errc::aborted, "the body of the transaction has failed");
+        };
+        must((held->memory.*commit)(held.node(), run, restore_from(flags)));
+    });
+}
+
 }  // namespace
 
 extern "C" {
@@ -97,19 +112,14 @@ int32_t cnb_memory_edit(cnb_participant* memory, cnb_tid tid, uint32_t flags, cn
     });
 }
 
+int32_t cnb_memory_commit_alone(cnb_participant* memory, uint32_t flags,
+                                int32_t (*body)(void* context, cnb_edit* edit), void* context) {
+    return commit_body(&RecoverableMemory::commit_alone, memory, flags, body, context);
+}
+
 int32_t cnb_memory_commit_lazily(cnb_participant* memory, uint32_t flags,
                                  int32_t (*body)(void* context, cnb_edit* edit), void* context) {
-    return guarded([&] {
-        const InNode<MemoryMember> held(memory);
-        given(body, "body");
-        const auto run = [&](MemoryEdit& edit) -> Result<void> {
-            const Lent<HeldEdit, cnb_edit> lent(std::pair(&std::as_const(held->memory), &edit));
-            const InCallback inside(InCallback::a_node);
-            if (body(context, lent.get()) >= 0) return {};
-            return fail(Errc::aborted, "the body of the lazy commit has failed");
-        };
-        must(held->memory.commit_lazily(held.node(), run, restore_from(flags)));
-    });
+    return commit_body(&RecoverableMemory::commit_lazily, memory, flags, body, context);
 }
 
 int32_t cnb_memory_flush(cnb_participant* memory) {

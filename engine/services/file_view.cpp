@@ -186,37 +186,40 @@ OpenFile FileView::open_staged(const Entry& entry, int flags) {
     return staging_.directory().open(std::to_string(entry.number), flags);
 }
 
-FileView::Entry& FileView::adopt_staged(uint64_t number) {
-    const struct statx staged = staging_.directory().status(std::to_string(number)).value();
+FileView::Entry& FileView::adopt_staged(const OpenFile& staging, uint64_t number) {
+    const struct statx staged = staging.status(std::to_string(number)).value();
     return entries_.emplace_back(Entry{status_of(staged), staged.stx_gid, number});
 }
 
-// The new file is empty, and has the mode and owner of `like`, if there is one. It gets that mode
-// only at the vote, because the transaction must be able to read and write it.
-FileView::Entry& FileView::stage_file(const Entry* like) {
+// The new file has the mode and owner of `like`, if there is one. It gets that mode only at the
+// vote, because the transaction must be able to read and write it.
+FileView::Entry& FileView::stage_file(const Entry* like, std::string_view content) {
     const uint64_t number = ++last_number_;
-    const OpenFile file =
-        staging_.directory().open(std::to_string(number), O_WRONLY | O_CREAT | O_EXCL);
-    Entry& entry = adopt_staged(number);
+    const OpenFile staging = staging_.directory();
+    const OpenFile file = staging.open(std::to_string(number), O_WRONLY | O_CREAT | O_EXCL);
+    file.write(0, content);
+    Entry& entry = adopt_staged(staging, number);
     if (like == nullptr) return entry;
+    entry.is_mode_changed = entry.status.mode != like->status.mode;
     entry.status.mode = like->status.mode;
-    entry.is_mode_changed = true;
-    if (::fchown(file.descriptor(), like->status.owner, static_cast<gid_t>(-1)) == 0)
+    if (entry.status.owner == like->status.owner ||
+        ::fchown(file.descriptor(), like->status.owner, static_cast<gid_t>(-1)) == 0)
         entry.status.owner = like->status.owner;
     else
         entry.status.mode &= ~uint32_t{S_ISUID};
-    if (::fchown(file.descriptor(), static_cast<uid_t>(-1), like->group) == 0)
+    if (entry.group == like->group ||
+        ::fchown(file.descriptor(), static_cast<uid_t>(-1), like->group) == 0)
         entry.group = like->group;
     else
         entry.status.mode &= ~uint32_t{S_ISGID};
     return entry;
 }
 
-FileView::Entry& FileView::stage_replacement(const Place& place) {
+FileView::Entry& FileView::stage_replacement(const Place& place, std::string_view content) {
     require_changeable(place);
     if (place.entry != nullptr && !place.entry->is_mode_changed)
         originals_.require_access(place.entry->origin, W_OK);
-    return stage_file(place.entry);
+    return stage_file(place.entry, content);
 }
 
 OpenFile FileView::copy_content(const OpenFile& source, Entry& entry) {
@@ -237,11 +240,10 @@ void FileView::write(std::string_view path, std::string_view content, bool must_
     const Place place = must_be_new ? resolve_new(path) : resolve(path, true, LockMode::exclusive);
     if (place.entry != nullptr && place.entry->status.type != Type::regular)
         throw_invalid(path, "is not a regular file");
-    const bool is_staged = place.entry != nullptr && place.entry->number != 0;
-    Entry& entry = is_staged ? *place.entry : stage_replacement(place);
-    open_staged(entry, O_WRONLY | (is_staged ? O_TRUNC : 0)).write(0, content);
-    entry.status.bytes = content.size();
-    put(place, &entry);
+    if (place.entry == nullptr || place.entry->number == 0)
+        return put(place, &stage_replacement(place, content));
+    open_staged(*place.entry, O_WRONLY | O_TRUNC).write(0, content);
+    place.entry->status.bytes = content.size();
 }
 
 void FileView::write_at(std::string_view path, uint64_t offset, std::string_view bytes) {
@@ -250,7 +252,7 @@ void FileView::write_at(std::string_view path, uint64_t offset, std::string_view
     Entry* entry = place.entry;
     if (entry->number == 0) {
         const OpenFile original = originals_.open(entry->origin);
-        entry = &stage_replacement(place);
+        entry = &stage_replacement(place, {});
         copy_content(original, *entry);
         originals_.verify(place.entry->origin, original);
         put(place, entry);
@@ -267,7 +269,7 @@ void FileView::copy_in(const OpenFile& source, std::string_view path) {
     if (place.entry != nullptr && place.entry->is_directory())
         throw_invalid(path, "is a directory");
     require_changeable(place);
-    Entry& entry = stage_file(&like);
+    Entry& entry = stage_file(&like, {});
     const timespec times[] = {{0, UTIME_OMIT}, {found.stx_mtime.tv_sec, found.stx_mtime.tv_nsec}};
     checked(::futimens(copy_content(source, entry).descriptor(), times), "set the time of", path);
     put(place, &entry);
@@ -278,7 +280,7 @@ void FileView::make_directory(std::string_view path) {
     const OpenFile staging = staging_.directory();
     checked(::mkdirat(staging.descriptor(), std::to_string(++last_number_).c_str(), 0777), "create",
             path);
-    put(place, &adopt_staged(last_number_));
+    put(place, &adopt_staged(staging, last_number_));
 }
 
 void FileView::make_symlink(std::string_view target, std::string_view path) {
@@ -289,7 +291,7 @@ void FileView::make_symlink(std::string_view target, std::string_view path) {
     checked(::symlinkat(std::string(target).c_str(), staging.descriptor(),
                         std::to_string(++last_number_).c_str()),
             "create", path);
-    Entry& entry = adopt_staged(last_number_);
+    Entry& entry = adopt_staged(staging, last_number_);
     entry.status.target = target;
     put(place, &entry);
 }
@@ -385,15 +387,18 @@ std::vector<Step> FileView::prepare() {
 
     // A file stays open until it is synced, because its new mode may not allow opening it again.
     constexpr size_t kOpenFilesMax = 128;
+    std::optional<OpenFile> staging;
     std::vector<OpenFile> files;
     for (const Entry* entry : planning.staged_files) {
-        const OpenFile& file = files.emplace_back(open_staged(*entry, O_RDONLY));
+        if (!staging) staging = staging_.directory();
+        const OpenFile& file =
+            files.emplace_back(staging->open(std::to_string(entry->number), O_RDONLY));
         if (entry->is_mode_changed)
             checked(::fchmod(file.descriptor(), entry->status.mode), "set the mode of",
                     file.path());
         start_write_back(file);
         if (files.size() == kOpenFilesMax || entry == planning.staged_files.back())
-            for (const OpenFile& written : std::exchange(files, {})) written.sync();  // Rule 1.
+            sync_all(std::exchange(files, {}));  // Rule 1.
     }
     originals_.verify_all();
     return steps;

@@ -68,9 +68,9 @@ class FileView {
     Place resolve_new(std::string_view path);
     std::vector<std::string> names_in(const Place& directory);
     void require_changeable(const Place& place);
-    Entry& adopt_staged(uint64_t number);
-    Entry& stage_file(const Entry* like);
-    Entry& stage_replacement(const Place& place);
+    Entry& adopt_staged(const OpenFile& staging, uint64_t number);
+    Entry& stage_file(const Entry* like, std::string_view content);
+    Entry& stage_replacement(const Place& place, std::string_view content);
     OpenFile copy_content(const OpenFile& source, Entry& entry);
     OpenFile open_staged(const Entry& entry, int flags);
     static void put(const Place& place, Entry* entry);

@@ -13,6 +13,7 @@
 #include <stdexcept>
 
 #include "services/file_view.hpp"
+#include "services/log_space.hpp"
 #include "services/state_format.hpp"
 
 namespace cinnabar {
@@ -131,7 +132,8 @@ Vote TransactionalFiles::Transactions::vote(const Question& question) {
     state->is_closed = true;
     const Result<Vote> vote = caught([&] { return prepare(question, *state); });
     state->vote = vote.value_or(Vote::abort);
-    // The node raises an alarm for an exception. A conflict needs none.
+    if (!vote) question.explain_abort(vote.error());
+    // An exception raises an alarm, since the owner may be at another node. A conflict needs none.
     if (!vote && vote.error().code != Errc::aborted) throw std::runtime_error(vote.error().message);
     return state->vote;
 }
@@ -142,7 +144,10 @@ Vote TransactionalFiles::Transactions::prepare(const Question& question, State& 
     (void)owner_.await_space();
     if (!is_id_logged_) value_of(checkpoint());
     state.staging.prepare(steps, locks_.held(question.tid()));
-    value_of(question.append(services::as_bytes(services::kPlanMagic), kFilesRecord));
+    const Bytes record = services::as_bytes(services::kPlanMagic);
+    value_of(services::retry_while_full(
+        [this] { return owner_.await_space(); },
+        [&] { return question.append(record, kFilesRecord).map([](Lsn) {}); }));
     return Vote::recoverable;
 }
 

@@ -5,8 +5,10 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <atomic>
 #include <cerrno>
 #include <cstdio>
+#include <future>
 #include <memory>
 #include <system_error>
 
@@ -65,12 +67,13 @@ std::string last_name(const std::string& path) {
 
 OpenFile& OpenFile::operator=(OpenFile&& other) noexcept {
     std::swap(descriptor_, other.descriptor_);
+    std::swap(is_borrowed_, other.is_borrowed_);
     path_.swap(other.path_);
     return *this;
 }
 
 OpenFile::~OpenFile() {
-    if (descriptor_ >= 0) ::close(descriptor_);
+    if (descriptor_ >= 0 && !is_borrowed_) ::close(descriptor_);
 }
 
 void OpenFile::sync() const {
@@ -119,9 +122,10 @@ OpenFile OpenFile::open(const std::string& name, int flags) const {
 
 std::optional<OpenFile> OpenFile::find_directory(const std::string& path) const {
     std::optional<OpenFile> directory;
-    for (size_t begin = 0; begin <= path.size();) {
+    if (path.empty()) directory.emplace(descriptor_, path_).is_borrowed_ = true;
+    for (size_t begin = 0; begin < path.size();) {
         const size_t end = std::min(path.find('/', begin), path.size());
-        const std::string name = path.empty() ? "." : path.substr(begin, end - begin);
+        const std::string name = path.substr(begin, end - begin);
         std::string shown = child_path(path_, path.substr(0, end));
         const int next = ::openat(directory ? directory->descriptor_ : descriptor_, name.c_str(),
                                   O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
@@ -149,6 +153,20 @@ std::vector<std::string> OpenFile::names() const {
     if (errno != 0) throw_errno("list", path_);
     std::ranges::sort(names);
     return names;
+}
+
+void sync_all(const std::vector<OpenFile>& files) {
+    constexpr size_t kThreadsMax = 8, kFilesPerThreadMin = 8;
+    std::atomic<size_t> next = 0;
+    const auto work = [&] {
+        for (size_t index = next++; index < files.size(); index = next++) files[index].sync();
+    };
+    // With the default policy, a task is deferred if no thread can be started.
+    std::vector<std::future<void>> helpers;
+    while (helpers.size() + 1 < std::min(kThreadsMax, files.size() / kFilesPerThreadMin))
+        helpers.push_back(std::async(work));
+    work();
+    for (std::future<void>& helper : helpers) helper.get();
 }
 
 }  // namespace cinnabar::services

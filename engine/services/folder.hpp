@@ -35,7 +35,9 @@ class OpenFile {
   public:
     OpenFile(int descriptor, std::string path) : descriptor_(descriptor), path_(std::move(path)) {}
     OpenFile(OpenFile&& other) noexcept
-        : descriptor_(std::exchange(other.descriptor_, -1)), path_(std::move(other.path_)) {}
+        : descriptor_(std::exchange(other.descriptor_, -1)),
+          is_borrowed_(other.is_borrowed_),
+          path_(std::move(other.path_)) {}
     OpenFile& operator=(OpenFile&& other) noexcept;
     ~OpenFile();
 
@@ -52,13 +54,17 @@ class OpenFile {
     // For a directory.
     OpenFile open(const std::string& name, int flags) const;
     // Returns nothing if a part of the path is missing or is not a directory. The result can be
-    // used only to look names up.
+    // used only to look names up, and must not outlive this object.
     std::optional<OpenFile> find_directory(const std::string& path) const;
     std::vector<std::string> names() const;
 
   private:
     int descriptor_;
+    bool is_borrowed_ = false;  // Another object closes the descriptor.
     std::string path_;
 };
+
+// Many files are shared among several threads, so that their syncs can share the disk's flushes.
+void sync_all(const std::vector<OpenFile>& files);
 
 }  // namespace cinnabar::services

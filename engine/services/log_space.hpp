@@ -28,4 +28,12 @@ Result<void> append_with_space(const AwaitSpace& await_space, const Append& appe
     }
 }
 
+// The same for a writer that has waited already. It waits again only if the log is full.
+template <class AwaitSpace, class Append>
+Result<void> retry_while_full(const AwaitSpace& await_space, const Append& append) {
+    Result<void> done = append();
+    if (done || done.error().code != Errc::full) return done;
+    return append_with_space(await_space, append);
+}
+
 }  // namespace cinnabar::services

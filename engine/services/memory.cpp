@@ -50,8 +50,11 @@ std::span<std::byte> RecoverableMemory::region(size_t index) const {
 Result<MemoryEdit> RecoverableMemory::edit(const Tid& tid, Restore restore) {
     return services::caught([&] { return memory_->edit(tid, restore, false); });
 }
+Result<void> RecoverableMemory::commit_alone(Node& node, const Body& body, Restore restore) {
+    return services::caught([&] { memory_->commit_alone(node, body, restore, false); });
+}
 Result<void> RecoverableMemory::commit_lazily(Node& node, const Body& body, Restore restore) {
-    return services::caught([&] { memory_->commit_lazily(node, body, restore); });
+    return services::caught([&] { memory_->commit_alone(node, body, restore, true); });
 }
 Result<void> RecoverableMemory::flush() {
     return services::caught([&] { memory_->flush(); });

@@ -71,9 +71,8 @@ inline uint64_t take_number(std::string_view& in) {
 }
 
 inline void put_change(std::string& list, uint64_t address, std::string_view bytes) {
-    put_number(list, address);
-    put_number(list, bytes.size());
-    list += bytes;
+    const uint64_t header[] = {address, bytes.size()};
+    list.append(reinterpret_cast<const char*>(header), sizeof header).append(bytes);
 }
 
 // Calls `visit` with each address and its bytes.

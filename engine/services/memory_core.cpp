@@ -1,5 +1,7 @@
 #include "services/memory_core.hpp"
 
+#include <chrono>
+#include <thread>
 #include <utility>
 
 #include "services/log_space.hpp"
@@ -52,7 +54,7 @@ template <class Sync>
 void Memory::sync_or_fail(const Sync& sync) {
     try {
         sync();
-    } catch (const Error&) {
+    } catch (...) {
         has_failed_ = true;
         throw;
     }
@@ -66,10 +68,14 @@ std::shared_ptr<MemoryTransaction> Memory::find(const Tid& tid) {
 
 // --- Edits --------------------------------------------------------------------------------------
 
-MemoryEdit Memory::edit(const Tid& tid, Restore restore, bool is_lazy) {
+void Memory::prepare_edit() {
     require_intact();
     if (!has_truncated_) prepare_first_edit();
     if (must_await_space_) (void)owner_.await_space();
+}
+
+MemoryEdit Memory::edit(const Tid& tid, Restore restore, bool is_lazy) {
+    prepare_edit();
     Work work = value_of(owner_.enter(tid));
     std::lock_guard guard(mutex_);
     std::shared_ptr<MemoryTransaction>& transaction = open_[tid];
@@ -88,18 +94,19 @@ void Memory::lock(const Tid& tid, EditState& edit, uint64_t address, size_t byte
     edit.work.emplace(value_of(locks_.acquire(tid, lock_of(address, bytes, mode))));
 }
 
+template <class Append>
+void Memory::retry_while_full(const Append& append) {
+    value_of(services::retry_while_full([this] { return owner_.await_space(); }, append));
+}
+
 void Memory::append(const Tid& tid, EditState& edit, std::string_view list, uint16_t kind) {
-    const auto attempt = [&]() -> Result<void> {
+    retry_while_full([&]() -> Result<void> {
         if (!edit.work) edit.work.emplace(value_of(owner_.enter(tid)));
         const Result<Lsn> lsn = edit.work->append(as_bytes(list), kind);
         if (lsn) return {};
         edit.work.reset();
         return fail(lsn.error());
-    };
-    Result<void> done = attempt();
-    if (!done && done.error().code == Errc::full)
-        done = append_with_space([this] { return owner_.await_space(); }, attempt);
-    value_of(std::move(done));
+    });
     edit.transaction->has_records = true;
 }
 
@@ -145,7 +152,8 @@ void Memory::finish(const Tid& tid, EditState& edit) {
             put_change(redo, begin, chars_of(regions_->in_view(begin, end - begin)));
         if (redo.size() > kLazyBytesMax) edit.is_lazy = false;
         if (!edit.is_lazy && has_lazy_commits_) flush();  // Rule 2.
-        if (!edit.is_lazy && !redo.empty()) append(tid, edit, redo, kRedoRecord);
+        if (!edit.is_lazy && !edit.is_one_phase && !redo.empty())
+            append(tid, edit, redo, kRedoRecord);
         std::string& all = edit.transaction->redo;
         all = all.empty() ? std::move(redo) : std::move(all) + redo;
     }
@@ -155,6 +163,7 @@ void Memory::finish(const Tid& tid, EditState& edit) {
 
 // An edit that waits holds no Work, so a commit can come meanwhile. is_being_edited aborts it.
 void Memory::abandon(const Tid& tid, EditState& edit) {
+    if (edit.is_one_phase) return;
     if (edit.work) return edit.work->doom();
     if (auto work = owner_.enter(tid)) work->doom();
 }
@@ -178,15 +187,21 @@ void Memory::end(const Tid& tid, Ending how) {
     {
         std::lock_guard guard(mutex_);
         const auto own = open_.extract(tid);
-        if (own && how == Ending::committed) {
-            const MemoryTransaction& transaction = *own.mapped();
-            (transaction.has_records ? epoch_ : lazy_) += transaction.redo;
-            lazy_.erase(0, transaction.flushed_lazy_bytes);
-            has_lazy_commits_ = !lazy_.empty();
-            if (epoch_.size() >= epoch_bytes_max_ && !must_await_space_) must_await_space_ = true;
-        }
+        if (own && how == Ending::committed)
+            add_commit(own.mapped()->redo, own.mapped()->has_records);
     }
     if (options_.lock_ranges) locks_.release(tid);
+}
+
+// The caller holds the mutex.
+void Memory::add_commit(std::string_view redo, bool is_logged) {
+    (is_logged ? epoch_ : lazy_) += redo;
+    // The epoch is larger than the cache, and the next commit would wait for these lines.
+    const size_t next_end = std::min(epoch_.size() + kUsualListBytes, epoch_.capacity());
+    for (size_t at = epoch_.size(); at < next_end; at += 64)
+        __builtin_prefetch(epoch_.data() + at, 1);
+    if (!lazy_.empty() && !has_lazy_commits_) has_lazy_commits_ = true;
+    if (epoch_.size() >= epoch_bytes_max_ && !must_await_space_) must_await_space_ = true;
 }
 
 void Memory::undo(const MemoryTransaction& transaction) {
@@ -199,7 +214,7 @@ void Memory::undo(const MemoryTransaction& transaction) {
 
 // The committed value of a byte is its last one in the file, the epoch and the lazy commits.
 void Memory::restore_from_files(const RangeSet& ranges) {
-    const std::scoped_lock guard(truncation_mutex_, mutex_);
+    const std::scoped_lock guard(files_mutex_, mutex_);
     for (const auto& [begin, end] : ranges.ranges())
         std::ranges::copy(regions_->in_file(begin, end - begin),
                           regions_->in_view(begin, end - begin).data());
@@ -218,35 +233,82 @@ void Memory::restore_from_files(const RangeSet& ranges) {
     for_each_change(lazy_, restore);
 }
 
-// --- Lazy commits -------------------------------------------------------------------------------
+// --- Transactions without other participants ----------------------------------------------------
 
-void Memory::commit_lazily(Node& node, const RecoverableMemory::Body& body, Restore restore) {
-    node_ = &node;
-    if (std::unique_lock guard(mutex_); lazy_.size() > kLazyBytesMax) guard.unlock(), flush();
+void Memory::commit_alone(Node& node, const RecoverableMemory::Body& body, Restore restore,
+                          bool is_lazy) {
+    if (is_lazy)
+        if (std::unique_lock guard(mutex_); lazy_.size() > kLazyBytesMax) guard.unlock(), flush();
+    if (!options_.lock_ranges && !options_.in_place && !checker_) {
+        // The heap tells transactions apart by their Tids. No node has the id 0.
+        const Tid tid{{NodeId{0}, node.life().incarnation}, ++one_phase_transactions_};
+        return commit_in_one_phase(tid, body, restore, is_lazy);
+    }
     Transaction transaction = node.begin();
     {
-        MemoryEdit changes = edit(transaction.tid(), restore, true);
+        MemoryEdit changes = edit(transaction.tid(), restore, is_lazy);
         value_of(body(changes));
         if (changes.state_) value_of(changes.finish());
     }
     value_of(transaction.commit());
 }
 
+void Memory::commit_in_one_phase(const Tid& tid, const RecoverableMemory::Body& body,
+                                 Restore restore, bool is_lazy) {
+    prepare_edit();
+    const auto own = std::make_shared<MemoryTransaction>();
+    own->is_being_edited.store(true, std::memory_order_relaxed);
+    own->undo.emplace_back().reserve(kUsualListBytes);
+    Lsn commit;
+    try {
+        MemoryEdit changes(*this, tid,
+                           std::make_unique<EditState>(EditState{own, {}, restore, is_lazy, true}));
+        value_of(body(changes));
+        if (changes.state_) value_of(changes.finish());
+        if (own->is_being_edited)
+            throw_error(Errc::aborted, "the transaction has aborted: its edit was abandoned");
+        if (own->redo.size() <= (is_lazy ? kLazyBytesMax : 0)) {
+            std::lock_guard guard(mutex_);
+            return add_commit(own->redo, false);
+        }
+        retry_while_full([&] {
+            std::lock_guard guard(mutex_);
+            return log_commit(own->redo).map([&](Lsn lsn) { commit = lsn; });
+        });
+    } catch (...) {
+        undo(*own);
+        throw;
+    }
+    if (const Result<void> forced = owner_.force(commit); !forced)
+        throw_error(Errc::undecided,
+                    "the transaction may or may not have committed: " + forced.error().message);
+}
+
+// The caller holds the mutex. Nothing may fail after the append.
+Result<Lsn> Memory::log_commit(std::string_view redo) {
+    epoch_.reserve(epoch_.size() + redo.size());
+    return owner_.append_committed(as_bytes(redo), kRedoRecord).map([&](Lsn lsn) {
+        add_commit(redo, true);
+        return last_one_phase_commit_.emplace(lsn);
+    });
+}
+
 void Memory::flush() {
     std::lock_guard one_at_a_time(flush_mutex_);
+    require_intact();
     if (!has_lazy_commits_) return;
-    Transaction transaction = node_.load()->begin();
-    MemoryEdit changes = edit(transaction.tid(), Restore::from_copy, true);
-    MemoryTransaction& own = *changes.state_->transaction;
-    {
+    if (must_await_space_) (void)owner_.await_space();
+    Lsn commit;
+    retry_while_full([&] {
         std::lock_guard guard(mutex_);
-        own.redo = merge_changes(lazy_);
-        own.flushed_lazy_bytes = lazy_.size();
-    }
-    append(transaction.tid(), *changes.state_, own.redo, kRedoRecord);
-    own.is_being_edited = false;
-    changes.state_.reset();
-    value_of(transaction.commit());
+        return log_commit(merge_changes(lazy_)).map([&](Lsn lsn) {
+            commit = lsn;
+            lazy_.clear();
+        });
+    });
+    value_of(owner_.force(commit));
+    std::lock_guard guard(mutex_);
+    has_lazy_commits_ = !lazy_.empty();
 }
 
 // --- Truncation and recovery --------------------------------------------------------------------
@@ -272,22 +334,29 @@ void Memory::truncate() {
 // reaches half of that size while it runs.
 void Memory::truncate_locked() {
     require_intact();
+    std::unique_lock storing(files_mutex_);
     std::unique_lock guard(mutex_);
     std::vector<Tid> open;
     open.reserve(open_.size());
     for (const auto& [tid, transaction] : open_) open.push_back(tid);
     CheckpointWriter checkpoint = value_of(owner_.begin_checkpoint(open));
-    const std::string committed = std::exchange(epoch_, {});
+    old_epoch_.swap(epoch_);
+    epoch_.clear();
+    const std::string_view committed = old_epoch_;
+    const std::optional<Lsn> last_commit = last_one_phase_commit_;
     epoch_bytes_max_ = committed.size() / 2;
     must_await_space_ = false;
     guard.unlock();
 
     const Result<void> done = caught([&] {
-        for_each_change(committed, [&](uint64_t address, std::string_view bytes) {
-            bytes.copy(regions_->in_file(address, bytes.size()).data(), bytes.size());
-        });
         std::string state;
-        sync_or_fail([&] { state = regions_->sync(); });  // Rule 1.
+        sync_or_fail([&] {
+            if (last_commit) value_of(owner_.force(*last_commit));  // Rule 5.
+            const std::vector<uint64_t> pages = regions_->store_in_files(committed);
+            storing.unlock();
+            write_back_slowly(pages);
+            state = regions_->sync();  // Rule 1.
+        });
         value_of(checkpoint.write(as_bytes(state)));
         value_of(checkpoint.finish());
         regions_->confirm();
@@ -296,6 +365,22 @@ void Memory::truncate_locked() {
     epoch_bytes_max_ = committed.size() + committed.size() / 4;
     must_await_space_ = false;
     if (!done) throw Error(done.error());
+}
+
+// One sync of all pages would hold up the log's forces on the same disk. So while transactions
+// commit, pages are written back a few at a time, with pauses that leave the disk to the log.
+void Memory::write_back_slowly(std::span<const uint64_t> pages) {
+    constexpr size_t kPagesAtOnce = 64;
+    constexpr int kPauseFactor = 5;
+    size_t seen_bytes = 0;
+    for (std::span rest(pages); rest.size() > kPagesAtOnce && !owner_.is_space_awaited();
+         rest = rest.subspan(kPagesAtOnce)) {
+        const auto start = std::chrono::steady_clock::now();
+        regions_->write_back(rest.first(kPagesAtOnce));
+        std::this_thread::sleep_for(kPauseFactor * (std::chrono::steady_clock::now() - start));
+        std::lock_guard guard(mutex_);
+        if (std::exchange(seen_bytes, epoch_.size()) == epoch_.size()) return;
+    }
 }
 
 // The private mappings are untouched until the end, so they show what is written to the files.

@@ -9,6 +9,7 @@
 //   2. Lazy commits are logged before any later ordinary one.
 //   3. In place, an old value is durable before the declaration returns.
 //   4. In place, the new values are durable before the vote.
+//   5. A one-phase commit joins the epoch before its force, so truncation forces the log first.
 #pragma once
 
 #include <atomic>
@@ -32,7 +33,6 @@ struct MemoryTransaction {
     std::string redo;               // The new values of its finished edits.
     std::vector<std::string> undo;  // Lists of old values, to be restored from the last one on.
     RangeSet without_undo;
-    size_t flushed_lazy_bytes = 0;  // For the transaction of a flush().
     bool has_records = false;
     bool has_read_locks = false;
     std::atomic<bool> is_being_edited = false;
@@ -43,6 +43,7 @@ struct EditState {
     std::optional<Work> work;  // Empty while it waits for a lock or for space.
     Restore restore = Restore::from_copy;
     bool is_lazy = false;
+    bool is_one_phase = false;  // The node does not know the transaction, so there is no Work.
     RangeSet declared = {};
     int exceptions_at_start = std::uncaught_exceptions();
 };
@@ -58,7 +59,8 @@ class Memory {
     void finish(const Tid& tid, EditState& edit);
     void abandon(const Tid& tid, EditState& edit);
 
-    void commit_lazily(Node& node, const RecoverableMemory::Body& body, Restore restore);
+    void commit_alone(Node& node, const RecoverableMemory::Body& body, Restore restore,
+                      bool is_lazy);
     void flush();
     void truncate();
 
@@ -71,7 +73,15 @@ class Memory {
     template <class Sync>
     void sync_or_fail(const Sync& sync);
     std::shared_ptr<MemoryTransaction> find(const Tid& tid);
+    void prepare_edit();
     void prepare_first_edit();
+    void commit_in_one_phase(const Tid& tid, const RecoverableMemory::Body& body, Restore restore,
+                             bool is_lazy);
+    template <class Append>
+    void retry_while_full(const Append& append);
+    Result<Lsn> log_commit(std::string_view redo);
+    void add_commit(std::string_view redo, bool is_logged);
+    void write_back_slowly(std::span<const uint64_t> pages);
     void truncate_locked();
     void lock(const Tid& tid, EditState& edit, uint64_t address, size_t bytes, LockMode mode);
     void append(const Tid& tid, EditState& edit, std::string_view list, uint16_t kind);
@@ -87,14 +97,19 @@ class Memory {
     std::optional<StoreChecker> checker_;
     std::atomic<bool> has_truncated_ = false, has_failed_ = false;
     std::atomic<bool> has_lazy_commits_ = false, must_await_space_ = false;
-    std::atomic<Node*> node_ = nullptr;  // Known from the first lazy commit on.
+    std::atomic<uint64_t> one_phase_transactions_ = 0;
+    // The epoch that is being truncated. It keeps its capacity, which spares the next epoch but one
+    // its page faults. truncation_mutex_ guards it.
+    std::string old_epoch_;
 
     // They are taken in this order.
     std::mutex flush_mutex_, truncation_mutex_;
-    std::mutex mutex_;  // It guards the members below.
+    std::mutex files_mutex_;  // It is held while commits are in neither the epoch nor the files.
+    std::mutex mutex_;        // It guards the members below.
     std::unordered_map<Tid, std::shared_ptr<MemoryTransaction>> open_;
-    std::string epoch_;           // The new values of the logged commits that are not in the files.
-    std::string lazy_;            // Those of the lazy commits that are not logged.
+    std::string epoch_;  // The new values of the logged commits that are not in the files.
+    std::string lazy_;   // Those of the lazy commits that are not logged.
+    std::optional<Lsn> last_one_phase_commit_;
     size_t epoch_bytes_max_ = 0;  // From this size on, writers call Service::await_space.
 };
 

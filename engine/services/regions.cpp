@@ -9,6 +9,7 @@
 
 #include <cerrno>
 #include <cstdio>
+#include <unordered_set>
 
 #include "services/memory_changes.hpp"
 
@@ -177,6 +178,35 @@ void Regions::flush(uint64_t address, uint64_t bytes) const {
 
 void Regions::drain() const {
     ::pmem_drain();
+}
+
+std::vector<uint64_t> Regions::store_in_files(std::string_view changes) const {
+    constexpr uint64_t kPageBytes = 4096;
+    std::unordered_set<uint64_t> changed;
+    for_each_change(changes, [&](uint64_t address, std::string_view bytes) {
+        bytes.copy(in_file(address, bytes.size()).data(), bytes.size());
+        for (uint64_t page = address - address % kPageBytes; page < address + bytes.size();
+             page += kPageBytes)
+            changed.insert(page);
+    });
+    std::vector<uint64_t> pages;
+    for (const uint64_t page : changed) {
+        // On real persistent memory, sync() flushes these pages. Emulation must cost the same.
+        if (file_of(page, 1).is_persistent_memory)
+            ::pmem_flush(in_file(page, 1).data(), kPageBytes);
+        else
+            pages.push_back(page);
+    }
+    std::ranges::sort(pages);
+    return pages;
+}
+
+void Regions::write_back(std::span<const uint64_t> pages) const {
+    for (auto first = pages.begin(); first != pages.end();) {
+        const auto next_file = std::upper_bound(first, pages.end(), *first | kOffsetMask);
+        flush(*first, next_file[-1] + 1 - *first);
+        first = next_file;
+    }
 }
 
 std::string Regions::sync() {

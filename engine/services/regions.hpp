@@ -39,6 +39,10 @@ class Regions {
     void drain() const;
 
     // These are for one truncation at a time.
+    // Copies a list of changes to the files. Returns the sorted addresses of the pages that are
+    // left for write_back() or sync().
+    std::vector<uint64_t> store_in_files(std::string_view changes) const;
+    void write_back(std::span<const uint64_t> pages) const;
     // Makes the files durable, and returns the state for the next checkpoint.
     std::string sync();
     // That checkpoint is durable.

@@ -1,10 +1,21 @@
 # The ready-made participants.
 cinnabar_test(services SOURCES locks_test.cpp logged_state_test.cpp files_test.cpp memory_test.cpp
-              LIBRARIES services UNOPTIMISED FULL "*Mutant.*")
+              golden_test.cpp LIBRARIES services UNOPTIMISED FULL "*Mutant.*")
+target_compile_definitions(test_services PRIVATE
+    GOLDEN_SERVICES="${cinnabar_SOURCE_DIR}/tests/golden/services-1.tar.xz")
 target_link_options(test_services PRIVATE LINKER:--wrap=fsync,--wrap=renameat)
 if(TARGET cinnabar_crash_directory AND NOT CINNABAR_SANITIZE)
     target_sources(test_services PRIVATE power_failure_test.cpp files_crash_test.cpp
                    memory_crash_test.cpp)
-    target_link_options(test_services PRIVATE LINKER:--wrap=msync,--wrap=pmem_msync)
+    set(append_committed
+        _ZN8cinnabar7Service16append_committedESt4spanIKSt4byteLm18446744073709551615EEt)
+    set(force _ZN8cinnabar7Service5forceENS_3LsnE)
+    target_compile_definitions(test_services PRIVATE APPEND_COMMITTED="${append_committed}"
+                               FORCE="${force}")
+    target_link_options(test_services PRIVATE LINKER:--wrap=msync,--wrap=pmem_msync
+                        LINKER:--wrap=${append_committed},--wrap=${force})
     target_link_libraries(test_services PRIVATE cinnabar::crash_directory)
+    cinnabar_test(services_in_place SOURCES cache_line_crash_test.cpp
+                  LIBRARIES services crash_interposer UNOPTIMISED)
+    target_link_options(test_services_in_place PRIVATE LINKER:--wrap=pmem_flush,--wrap=pmem_drain)
 endif()

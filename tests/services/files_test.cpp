@@ -1,10 +1,14 @@
 // TransactionalFiles, without power failures.
 #include <fcntl.h>
+#include <sched.h>
+#include <sys/mount.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
 
 #include <csignal>
+#include <mutex>
 #include <random>
+#include <set>
 
 #include "files_fixture.hpp"
 
@@ -149,6 +153,22 @@ TEST_P(Files, RandomTransactionsDoWhatTheKernelDoes) {
     EXPECT_EQ(alarms_, "");
 }
 
+TEST_P(Files, EachOfManyFilesIsSynced) {
+    Transaction transaction = node().begin();
+    for (int i = 0; i < 200; ++i) must(files_->write(transaction.tid(), std::to_string(i), "x"));
+    std::mutex mutex;
+    std::set<fs::path> synced;
+    skips_fsync = [&](const fs::path& path) {
+        const std::lock_guard guard(mutex);
+        if (fs::is_regular_file(path) && path.filename() != "plan") synced.insert(path);
+        return true;
+    };
+    const Result<void> done = transaction.commit();
+    skips_fsync = nullptr;
+    must(done);
+    EXPECT_EQ(synced.size(), 200U);
+}
+
 TEST_P(Files, AChangeFromOutsideToWhatWasReadAborts) {
     const std::map<std::string, std::function<void()>> changes{
         {"content", [&] { put_file(root_ / "d/read", "2"); }},
@@ -254,6 +274,40 @@ TEST_P(Files, ACommitThatAFullDiskInterruptsIsFinishedLater) {
         EXPECT_EQ(must(files_->read(node().begin().tid(), "a")), by);
         EXPECT_TRUE(is_staging_empty());
     }
+}
+
+// The tmpfs has room for ever more pages or inodes, so each step in turn is the first to fail.
+TEST_P(Files, ADiskThatReallyFillsGivesDiskFullAndLeavesAllOrNothing) {
+    if (::unshare(CLONE_NEWNS) != 0 || ::mount("", "/", "", MS_REC | MS_PRIVATE, nullptr) != 0)
+        GTEST_SKIP() << "this process may not mount a file system";
+    ASSERT_EQ(::mount("", root_.c_str(), "tmpfs", 0, "size=1m,nr_inodes=100"), 0);
+    reopen();
+    const auto limit = [&](const std::string& option) {
+        return ::mount("", root_.c_str(), "", MS_REMOUNT, option.c_str()) == 0;
+    };
+    std::set<std::string> failed_steps;
+    for (int room = 0; room < 24; ++room) {
+        for (const char* name : {"a", "b"}) put_file(root_ / name, "old");
+        if (!limit((room % 2 ? "nr_blocks=" : "nr_inodes=") + std::to_string(1 + room / 2)))
+            continue;
+        Transaction transaction = node().begin();
+        std::string step = "write";
+        const Result<void> done =
+            files_->write(transaction.tid(), "a", "new")
+                .and_then([&] { return files_->write(transaction.tid(), "b", "new"); })
+                .and_then([&] { return step = "vote", transaction.commit(); })
+                .and_then([&] { return step = "apply", files_->finish_commits(); });
+        EXPECT_TRUE(done || done.error().code == Errc::disk_full) << done.error().message;
+        failed_steps.insert(done ? "none" : step);
+        EXPECT_EQ(transaction.commit().has_value(), step == "apply");
+        ASSERT_TRUE(limit("size=1m,nr_inodes=100"));
+        must(files_->finish_commits());
+        EXPECT_EQ(listing_of(root_), step == "apply" ? "a=new b=new" : "a=old b=old");
+        EXPECT_TRUE(soon([&] { return is_staging_empty(); }));
+    }
+    EXPECT_EQ(failed_steps, (std::set<std::string>{"write", "vote", "apply", "none"}));
+    EXPECT_PRED2(contains, std::exchange(alarms_, ""), "No space left");
+    ::umount2(root_.c_str(), MNT_DETACH);
 }
 
 TEST_P(Files, ATransactionInDoubtKeepsItsLocksAndItsDataOverARestart) {

@@ -1,12 +1,14 @@
 // Power fails at every point of commits, an abort and a truncation of RecoverableMemory. Each
-// mutant skips the syncs of one ordering rule of engine/services/memory_core.hpp.
+// mutant breaks one ordering rule of engine/services/memory_core.hpp.
 #include "cinnabar/crash_directory.hpp"
 #include "files_fixture.hpp"
 #include "memory_fixture.hpp"
 
 namespace {
 bool skips_log_force = false, skips_region_flush = false;
-}
+bool drops_lazy_commits = false, skips_next_force = false;
+std::function<void()> before_next_force;
+}  // namespace
 
 // NOLINTBEGIN(bugprone-reserved-identifier,readability-identifier-naming)
 extern "C" {
@@ -23,11 +25,30 @@ int __wrap_pmem_msync(const void* address, size_t bytes) {
 // NOLINTEND(bugprone-reserved-identifier,readability-identifier-naming)
 
 namespace cinnabar::services_test {
+
+// The linker wraps these two methods of Service.
+Result<Lsn> real_append_committed(Service* self, Bytes record,
+                                  uint16_t kind) __asm__("__real_" APPEND_COMMITTED);
+Result<Lsn> append_committed(Service* self, Bytes record,
+                             uint16_t kind) __asm__("__wrap_" APPEND_COMMITTED);
+Result<void> real_force(Service* self, Lsn lsn) __asm__("__real_" FORCE);
+Result<void> force(Service* self, Lsn lsn) __asm__("__wrap_" FORCE);
+
+Result<Lsn> append_committed(Service* self, Bytes record, uint16_t kind) {
+    return real_append_committed(self, drops_lazy_commits ? Bytes() : record, kind);
+}
+Result<void> force(Service* self, Lsn lsn) {
+    if (before_next_force) std::exchange(before_next_force, {})();
+    return std::exchange(skips_next_force, false) ? Result<void>() : real_force(self, lsn);
+}
+
 namespace {
 
 struct OpenMemory {
     OpenMemory(const fs::path& folder, bool in_place)
-        : memory("memory", two_regions(folder, in_place)),
+        : memory("memory", {.regions = two_regions(folder, in_place).regions,
+                            .in_place = in_place,
+                            .lock_ranges = false}),
           node(must(Node::open(folder / "pool", {.services = {&memory}}))) {}
     RecoverableMemory memory;
     std::unique_ptr<Node> node;
@@ -57,7 +78,24 @@ void run_transactions(OpenMemory& open, const std::string& variant, crash::Histo
     history.begin("2221");
     must(open.memory.commit_lazily(
         *open.node, [&](MemoryEdit& lazy) { return store_in_both(open.memory, lazy, 0, "222"); }));
+    drops_lazy_commits = variant == "redo_rule_2";
     commit("3", "3221");
+}
+
+// A truncation comes between the append and the force of the first commit.
+void run_in_one_phase(OpenMemory& open, const std::string& variant, crash::History& history) {
+    before_next_force = [&] {
+        skips_next_force = variant == "one_phase_rule_5";
+        must(open.memory.truncate());
+    };
+    for (const char* text : {"1111", "2222"}) {
+        const size_t operation = history.begin(text);
+        must(open.memory.commit_alone(*open.node, [&](MemoryEdit& edit) {
+            return store_in_both(open.memory, edit, 0, text);
+        }));
+        history.acknowledge(operation);
+        skips_next_force = variant == "one_phase_force";
+    }
 }
 
 class MemoryCrash : public testing::TestWithParam<const char*> {
@@ -74,7 +112,8 @@ class MemoryCrash : public testing::TestWithParam<const char*> {
                 [&](crash::History& history) {
                     OpenMemory open(folder_, in_place);
                     (void)must(open.memory.edit(open.node->begin().tid()));
-                    run_transactions(open, variant, history);
+                    (variant.starts_with("one_phase") ? run_in_one_phase : run_transactions)(
+                        open, variant, history);
                 },
             .recover_file =
                 [&](const std::string& copy) { return text_in(OpenMemory(copy, in_place).memory); },
@@ -94,10 +133,11 @@ class MemoryMutant : public MemoryCrash {};
 std::string name_of_variant(const testing::TestParamInfo<const char*>& variant) {
     return variant.param;
 }
-INSTANTIATE_TEST_SUITE_P(Services, MemoryCrash, testing::Values("redo", "in_place"),
+INSTANTIATE_TEST_SUITE_P(Services, MemoryCrash, testing::Values("redo", "in_place", "one_phase"),
                          name_of_variant);
 INSTANTIATE_TEST_SUITE_P(Services, MemoryMutant,
-                         testing::Values("redo_rule_1", "in_place_rule_3", "in_place_rule_4"),
+                         testing::Values("redo_rule_1", "redo_rule_2", "in_place_rule_3",
+                                         "in_place_rule_4", "one_phase_rule_5", "one_phase_force"),
                          name_of_variant);
 
 TEST_P(MemoryCrash, LeavesTheStateAfterSomeCommit) {

@@ -88,6 +88,14 @@ TEST_P(Memory, RandomTransactionsLeaveWhatTheCommittedOnesStored) {
             model = changed;
             continue;
         }
+        if (random() % 4 == 0) {
+            const bool commits = random() % 2 == 0;
+            const auto body = [&](MemoryEdit& edit) {
+                return any_stores(edit).map([&] { commits ? void() : edit.abandon(); });
+            };
+            ASSERT_EQ(memory_->commit_alone(node(), body, any_restore()).has_value(), commits);
+            changed = model = commits ? changed : model;
+        }
         Transaction transaction = node().begin();
         for (uint64_t edits = 1 + random() % 2; edits > 0; --edits) {
             MemoryEdit edit = must(memory_->edit(transaction.tid(), any_restore()));
@@ -101,6 +109,7 @@ TEST_P(Memory, RandomTransactionsLeaveWhatTheCommittedOnesStored) {
         if (random() % 2 == 0) must(transaction.commit()), model = changed;
         transaction.abort();
         if (round % 50 == 7) options_.in_place = !options_.in_place, reopen();
+        if (round % 20 == 3) options_.lock_ranges = !options_.lock_ranges, reopen();
         ASSERT_EQ(text_in(*memory_, kBytes), model) << "round " << round;
     }
     EXPECT_EQ(alarms_, "");
@@ -207,6 +216,38 @@ TEST_P(Memory, ThreadsCountInAFixedPoolWhileItIsTruncated) {
     reopen();
     EXPECT_EQ(*reinterpret_cast<uint32_t*>(memory_->region().data()), 600U);
     EXPECT_EQ(text_in(*memory_).size(), 4U);
+    EXPECT_EQ(alarms_, "");
+}
+
+// Each truncation has so many pages that it is paced.
+TEST_P(RedoMemory, ThreadsCommitInOnePhaseWhileTheLogIsTruncated) {
+    options_.lock_ranges = false;
+    options_.regions.push_back({folder_ / "large", 1 << 20});
+    reopen();
+    const auto count_in_every_page = [&](MemoryEdit& edit, size_t offset) {
+        for (const size_t index : {0, 2})
+            for (size_t at = offset; at < memory_->region(index).size(); at += 4096) {
+                must(edit.declare(memory_->region(index)[at]));
+                ++reinterpret_cast<uint8_t&>(memory_->region(index)[at]);
+            }
+        return edit.finish();
+    };
+    std::vector<std::future<void>> threads(4);
+    for (size_t own = 0; own < threads.size(); ++own)
+        threads[own] = std::async(std::launch::async, [&, own] {
+            const auto body = [&](MemoryEdit& edit) { return count_in_every_page(edit, own); };
+            for (int i = 0; i < 250; ++i)
+                must(i % 3 == 1 ? memory_->commit_lazily(node(), body)
+                                : memory_->commit_alone(node(), body));
+        });
+    for (auto& thread : threads) thread.get();
+    const auto throwing = [&](MemoryEdit& edit) -> Result<void> {
+        must(count_in_every_page(edit, 0));
+        throw std::logic_error("from the program");
+    };
+    EXPECT_THROW((void)memory_->commit_alone(node(), throwing), std::logic_error);
+    for (int run = 0; run < 2; ++run, reopen())
+        EXPECT_EQ(std::ranges::count(memory_->region(2), std::byte{250}), 4 * 256);
     EXPECT_EQ(alarms_, "");
 }
 

@@ -490,7 +490,10 @@ int32_t cnb_memory_get_region(cnb_participant* memory, uint32_t region, void** d
                               size_t* length);
 // RecoverableMemory::edit. Close the edit, also after it has finished.
 int32_t cnb_memory_edit(cnb_participant* memory, cnb_tid tid, uint32_t flags, cnb_edit** edit);
-// RecoverableMemory::commit_lazily. A negative result of `body` gives CNB_E_ABORTED.
+// RecoverableMemory::commit_alone and commit_lazily. A negative result of `body` gives
+// CNB_E_ABORTED.
+int32_t cnb_memory_commit_alone(cnb_participant* memory, uint32_t flags,
+                                int32_t (*body)(void* context, cnb_edit* edit), void* context);
 int32_t cnb_memory_commit_lazily(cnb_participant* memory, uint32_t flags,
                                  int32_t (*body)(void* context, cnb_edit* edit), void* context);
 // RecoverableMemory::flush and truncate

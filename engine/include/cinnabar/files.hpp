@@ -21,6 +21,9 @@
 //   aborted           a deadlock, or a change by another program; run_transaction() retries
 //   disk_full, io, no_resource, no_memory
 //   ended, failed     as Service::enter; also the errors of finish_commits()
+// Transaction::commit can fail with the same errors, or with `full` if the log has had no room for
+// about 4 s. The transaction has then aborted. An owner at another node gets `aborted`, and an
+// alarm at this node names the cause.
 #pragma once
 
 #include <cstdint>

@@ -41,7 +41,7 @@ struct MemoryOptions {
     // Stores go straight to the files, and only their old values are logged. Each declaration
     // forces the log, so this suits persistent memory, where a transaction makes no system call.
     bool in_place = false;
-    // For in_place: treats the regions as persistent memory. Nothing survives a power failure.
+    // Treats the regions as persistent memory. Nothing survives a power failure.
     Emulate emulate = Emulate::no;
     // Declarations take locks. Without them, the program must keep transactions from using a byte
     // that another one has declared, until that one has ended.
@@ -117,17 +117,22 @@ class RecoverableMemory final : public Service {
     // which the first edit of each run calls.
     Result<MemoryEdit> edit(const Tid& tid, Restore restore = Restore::from_copy);
 
-    // Runs `body` in a transaction of its own, and commits without forcing the log. The commit is
-    // durable after flush(), or the next MemoryEdit::finish() of an ordinary transaction. A crash
-    // or a close before that loses whole transactions, the newest first. With in_place, or for more
-    // than 256 KiB, the commit is an ordinary one. Errors: those of `body`, edit(), finish() and
-    // Transaction::commit.
+    // Runs `body` in a transaction without other participants, and commits it durably. An error or
+    // exception of `body` aborts it. If lock_ranges, in_place and check_stores are all off, this
+    // bypasses the commit protocol: it is much faster on persistent memory, and has no deadline.
+    // A lock of the program's own must be held around the whole call, not only within `body`.
+    // Errors: those of `body`, edit(), finish() and Transaction::commit.
+    Result<void> commit_alone(Node& node, const Body& body, Restore restore = Restore::from_copy);
+    // The same, but without forcing the log. The commit is durable after flush(), or the next
+    // MemoryEdit::finish() of a transaction that is not lazy. A crash or a close before that loses
+    // whole transactions, the newest first. With in_place, or for over 256 KiB, it is not lazy.
     Result<void> commit_lazily(Node& node, const Body& body, Restore restore = Restore::from_copy);
-    // Makes the lazy commits durable, as one record. Errors: as Work::append, Transaction::commit.
+    // Makes the lazy commits durable, as one record. Errors: as Work::append and Work::force.
     Result<void> flush();
 
     // Writes the durable commits to the files, and releases the log. Transactions go on meanwhile.
-    // The node calls it when the log is low on space. Errors: as CheckpointWriter::finish.
+    // The node calls it when the log is low on space. While transactions commit, it pauses between
+    // its writes. Errors: as CheckpointWriter::finish.
     Result<void> truncate();
 
   private:
@@ -172,7 +177,8 @@ class OffsetPointer {
 };
 
 // An allocator that takes a whole region, which starts as zeros. It has no state outside of the
-// region. A transaction that allocates or frees locks the heap until it ends.
+// region. A transaction that allocates or frees locks the heap until it ends. Without
+// MemoryOptions::lock_ranges it cannot, so the program must run such transactions one at a time.
 //
 // Errors: as MemoryEdit::declare, and they also doom the transaction; invalid_argument (the region
 // is no heap, or is under 4 KiB); corrupt (a store has overwritten the heap's own data).

@@ -22,6 +22,12 @@ static cnb_node* open_memory(cnb_participant** memory, char** region) {
     return node;
 }
 
+static int32_t count_run(void* counter, cnb_edit* edit) {
+    OK(cnb_edit_declare(edit, counter, 1));
+    ++*(char*)counter;
+    return 0;
+}
+
 int main(void) {
     make_pool("pool");
     for (int run = 0; run < 3; ++run) {
@@ -46,6 +52,8 @@ int main(void) {
             EXPECT(strstr(cnb_error_message(), "offset 1"));
             FAILS(ABORTED, cnb_transaction_commit(transaction));
         }
+        OK(cnb_memory_commit_alone(memory, 0, count_run, region + 2));
+        EXPECT(region[2] == run + 1);
         OK(cnb_close(node));
         OK(cnb_close(memory));
     }

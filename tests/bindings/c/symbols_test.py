@@ -13,7 +13,8 @@ ADDED_IN_4 = """
     stream_oldest stream_truncate_after log_get_mirror log_repair log_set_mirror""".split()
 ADDED_IN_5 = """
     edit_allocate edit_declare edit_finish edit_free edit_lock_for_reading edit_read
-    edit_root edit_write memory_commit_lazily memory_edit memory_flush memory_get_region
+    edit_root edit_write memory_commit_alone
+    memory_commit_lazily memory_edit memory_flush memory_get_region
     memory_open memory_truncate snapshot_add state_checkpoint state_lock state_open
     state_read state_write""".split()
 
