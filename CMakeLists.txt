@@ -11,6 +11,7 @@ option(CINNABAR_BUILD_TOOLS "Build the command-line program" ${PROJECT_IS_TOP_LE
 option(CINNABAR_BUILD_EXAMPLES "Build the examples" ${PROJECT_IS_TOP_LEVEL})
 option(CINNABAR_BUILD_BINDINGS "Build the C ABI and libpmemlog's calls" ${PROJECT_IS_TOP_LEVEL})
 option(CINNABAR_WITH_PYTHON "Build the Python package with these" ${PROJECT_IS_TOP_LEVEL})
+option(CINNABAR_WITH_ROCKSDB "Build the RocksDB plugin with these, if RocksDB is found" ON)
 option(CINNABAR_WITH_GRPC "Build calls that carry transactions" ${PROJECT_IS_TOP_LEVEL})
 option(CINNABAR_INSTALL "Generate the install rules" ${PROJECT_IS_TOP_LEVEL})
 option(CINNABAR_PROGRAM_ALONE "Build the helpers of cinnabar_program only with `all`" OFF)
@@ -24,7 +25,7 @@ if(PROJECT_IS_TOP_LEVEL AND NOT CMAKE_BUILD_TYPE AND NOT CMAKE_CONFIGURATION_TYP
 endif()
 
 include(GNUInstallDirs)
-set(CMAKE_INSTALL_DEFAULT_COMPONENT_NAME dev)    # the others: runtime, tools, python
+set(CMAKE_INSTALL_DEFAULT_COMPONENT_NAME dev)    # the others: runtime, tools, python, rocksdb
 find_package(PkgConfig REQUIRED)    # here, since several folders call it
 set(CMAKE_CXX_STANDARD 20)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)

@@ -1,141 +1,81 @@
-// Files that change together or not at all, here and at its mirrors, whoever crashes. New content
-// goes into a temporary file, the log says what that is to be called, and the commit renames it.
-// Nothing here cleans up: the temporary file is a breadcrumb.
+// Files that change together or not at all, here and at its mirrors, whichever process crashes.
+// TransactionalFiles does the locking, logging and recovery.
 //
 //   file_server NODE FOLDER ADDRESS [MIRROR ...]      its pool is FOLDER.pool
 //
 // With CINNABAR_METRICS=HOST:PORT in the environment, it serves Prometheus metrics there.
-#include <fcntl.h>
-#include <unistd.h>
-
+#include <cinnabar/files.hpp>
 #include <cinnabar/grpc.hpp>
 #include <cinnabar/metrics.hpp>
 #include <cstdio>
 #include <cstdlib>
-#include <fstream>
 #include <mutex>
+#include <set>
 
+#include "file_server_upgrade.hpp"
 #include "files.grpc.pb.h"
 #include "security.hpp"
 
-using namespace cinnabar;
+using namespace cinnabar;  // NOLINT(google-build-using-namespace): as in the other servers.
 namespace fs = std::filesystem;
 
-bool make_durable(const fs::path& path) {
-    const int descriptor = ::open(path.c_str(), O_RDONLY | O_CLOEXEC);
-    const bool is_done = ::fsync(descriptor) == 0;
-    ::close(descriptor);
-    return is_done;
-}
-
-class Folder final : public Service {
+// Keeps a transaction from committing, whatever its owner does.
+class Veto final : public Service {
   public:
-    explicit Folder(fs::path path)
-        : Service("files", ServiceClass::two_phase, Keeps::records), path_(std::move(path)) {}
-
-    Result<void> write(Node& node, const Tid& tid, const std::string& name,
-                       const std::string& content) {
-        if (name.empty() || name.size() > 200 || name.starts_with('.') ||
-            name.starts_with("cinnabar.") || name.find('/') != name.npos ||
-            name.find('\0') != name.npos || fs::is_directory(path_ / name))
-            return fail(Errc::invalid_argument, "invalid file name '" + name + "'");
-        auto work = enter(tid);
-        if (!work) return fail(work.error());
-        const auto draft = Breadcrumbs(node, tid).temporary_file(path_);
-        if (!draft) return fail(draft.error());
-        if (!(std::ofstream(draft->what) << content << std::flush) || !make_durable(draft->what) ||
-            !make_durable(path_))
-            return fail(Errc::io, "cannot write '" + draft->what + "'");
-        std::lock_guard lock(mutex_);
-        if (drafts_.contains(name))
-            return fail(Errc::locked, "'" + name + "' is being written: try again later");
-        const std::string record = name + draft->what;  // which begins with '/'
-        const auto lsn = work->append(std::as_bytes(std::span(record)));
-        if (!lsn) return fail(lsn.error());
-        drafts_[name] = {tid, draft->what};
-        return {};
-    }
-
-    // A mirror lacks the file: whatever the client does now, nothing commits.
+    Veto() : Service("veto", ServiceClass::stateless) {}
     void doom(const Tid& tid) {
         if (auto work = enter(tid)) work->doom();
     }
 
-    // What has committed stands in the folder: the checkpoint has no state.
-    void release_log() {
-        std::lock_guard lock(mutex_);
-        std::vector<Tid> open;
-        for (const auto& [name, draft] : drafts_) open.push_back(draft.tid);
-        (void)checkpoint({}, open);  // if it fails, writers hear that the log is full
-    }
-
   private:
-    struct Draft {
-        Tid tid;
-        fs::path path;
-    };
-
-    Result<void> recover(Replay& replay) override {
-        for (;;) {
-            const auto next = replay.next();
-            if (!next) return fail(next.error());
-            if (!*next) return {};
-            const Written& written = **next;
-            const std::string record(reinterpret_cast<const char*>(written.payload.data()),
-                                     written.payload.size());
-            const std::string name = record.substr(0, record.find('/'));
-            const fs::path draft = record.substr(name.size());
-            if (written.outcome == Outcome::committed) publish(name, draft);
-            if (written.outcome == Outcome::undecided) drafts_[name] = {written.tid, draft};
-        }
-    }
-
-    void end(const Tid& tid, Ending how) override {
-        std::lock_guard lock(mutex_);
-        for (const auto& [name, draft] : drafts_)
-            if (draft.tid == tid && how == Ending::committed) publish(name, draft.path);
-        std::erase_if(drafts_, [&](const auto& one) { return one.second.tid == tid; });
-    }
-
-    // Perhaps for the second time. A commit cannot be refused any more: the next life tries again.
-    void publish(const std::string& name, const fs::path& draft) const {
-        if ((::rename(draft.c_str(), (path_ / name).c_str()) == 0 || errno == ENOENT) &&
-            make_durable(path_))
-            return;
-        std::perror(name.c_str());
-        std::_Exit(1);
-    }
-
-    const fs::path path_;
-    std::mutex mutex_;
-    std::map<std::string, Draft> drafts_;  // by the name that each will have; also its lock
+    void end(const Tid&, Ending) override {}
 };
 
 class Files final : public files::Files::Service {
   public:
     Files(const fs::path& path, std::vector<std::string> others)
-        : folder(path), mirrors(std::move(others)) {}
+        : folder("folder", path), old(path), mirrors(std::move(others)) {}
 
     grpc::Status Write(grpc::ServerContext* context, const files::File* file,
                        files::Written* written) override {
         const auto tid = node->current(*context);
         if (!tid) return status_of(tid.error());
-        const auto done = folder.write(node->node(), *tid, file->name(), file->content());
+        const std::string& name = file->name();
+        if (name.starts_with('.') || name.starts_with("cinnabar.") || name.find('/') != name.npos)
+            return {grpc::ABORTED, "invalid file name '" + name + "'"};
+        if (old.is_in_doubt(name))
+            return {grpc::ABORTED, "'" + name + "' is being written: try again later"};
+        if (const std::lock_guard guard(mutex_); !writing_.emplace(*tid, name).second)
+            return {grpc::ABORTED, "'" + name + "' is being written: do the mirrors form a cycle?"};
+        grpc::Status status = write_everywhere(*tid, *file, written);
+        const std::lock_guard guard(mutex_);
+        writing_.erase({*tid, name});
+        return status;
+    }
+
+    TransactionalFiles folder;
+    Veto veto;
+    OldTransactions old;
+    const std::vector<std::string> mirrors;
+    GrpcNode* node = nullptr;
+
+  private:
+    grpc::Status write_everywhere(const Tid& tid, const files::File& file,
+                                  files::Written* written) {
+        const auto done = folder.write(tid, file.name(), file.content());
         if (!done) return status_of(done.error());
-        const Attachment attached(*tid);  // the mirrors take part by being called
+        const Attachment attached(tid);  // the mirrors take part by being called
         for (const std::string& mirror : mirrors) {
             (void)node->wait_for(mirror, std::chrono::seconds(2));  // else the call says so
             grpc::ClientContext call;
-            auto status =
-                files::Files::NewStub(node->channel(mirror))->Write(&call, *file, written);
-            if (!status.ok()) return folder.doom(*tid), status;
+            auto status = files::Files::NewStub(node->channel(mirror))->Write(&call, file, written);
+            if (!status.ok()) return veto.doom(tid), status;  // A mirror lacks the file.
         }
         return grpc::Status::OK;
     }
 
-    Folder folder;
-    const std::vector<std::string> mirrors;
-    GrpcNode* node = nullptr;
+    std::mutex mutex_;
+    std::set<std::pair<Tid, std::string>> writing_;  // These are the calls in progress.
 };
 
 int main(int argc, char** argv) {
@@ -145,11 +85,10 @@ int main(int argc, char** argv) {
     const auto made = Log::create(pool, {.pool_bytes = 16 << 20, .segment_bytes = 256 << 10});
     if (!made && made.error().code != Errc::already_exists)
         return std::puts(made.error().message.c_str()), 1;
-    fs::create_directory(argv[2]);
+    std::error_code reported_at_open;
+    fs::create_directory(argv[2], reported_at_open);
     Files files(argv[2], {argv + 4, argv + argc});
-    NodeOptions options{.id = *id, .services = {&files.folder}};
-    options.log.low_space_segments = 16;
-    options.log.on_low_space = [&](const LowSpace&) { files.folder.release_log(); };
+    NodeOptions options{.id = *id, .services = {&files.folder, &files.veto, &files.old}};
     options.on_alarm = [](const std::string& what) { std::fprintf(stderr, "%s\n", what.c_str()); };
     auto node = GrpcNode::open(pool, options, with_security({.peers = files.mirrors}));
     if (!node) return std::puts(node.error().message.c_str()), 1;

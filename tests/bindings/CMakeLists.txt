@@ -1,5 +1,8 @@
 # The C ABI, from programs in C11; and with pytest its symbols, the Python package, and the calls of
-# libpmemlog beside the real ones. PostgreSQL as a participant has a folder of its own.
+# libpmemlog beside the real ones. PostgreSQL and RocksDB have folders of their own.
+if(TARGET cinnabar_rocksdb)
+    add_subdirectory(rocksdb)
+endif()
 if(TARGET cinnabar_postgres)
     add_subdirectory(postgres)
 endif()

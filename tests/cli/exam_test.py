@@ -13,7 +13,7 @@ class Exam(NodesTest):
         self.servers = {2: self.file_server(2), 3: self.file_server(3)}
 
     def breadcrumbs(self):
-        return glob.glob("**/cinnabar.*", recursive=True)
+        return glob.glob("**/cinnabar.*", recursive=True) + glob.glob("*/.cinnabar-files/*")
 
     def test_a_window_and_files_at_two_servers_in_one_transaction(self):
         editor, _ = self.edit(2, 2, 3)
@@ -48,6 +48,15 @@ class Exam(NodesTest):
         self.assertEqual(self.said("w").count("closed"), 2)
         self.assertEqual(self.ok("txn", "outcome", tid, *self.at(1)), b"aborted\n")
 
+    def test_servers_that_mirror_each_other_refuse_the_write(self):
+        self.file_server(4, 5)
+        self.file_server(5, 4)
+        editor = self.editor(4, 4)
+        editor.communicate(b"red\n\n", timeout=20)
+        self.assertEqual(editor.returncode, 1)
+        self.settle(4, 5)
+        self.assertEqual([self.files(4), self.files(5)], [{}, {}])
+
     def test_a_client_that_stands_still_is_lost_by_keepalive(self):
         editor, _ = self.edit(2, 2, 3)
         editor.send_signal(signal.SIGSTOP)
@@ -68,8 +77,13 @@ class Exam(NodesTest):
         self.assertEqual([self.files(2), self.files(3)], [{}, {}])
 
     def test_a_call_to_a_server_that_dies_fails_and_is_reported_in_a_window(self):
-        self.file_server(1, crash_at="noted")
-        self.editor(2, 2, 1).communicate(b"red\n", timeout=20)
+        server = self.file_server(1, "absent")  # It waits for this mirror within the call.
+        editor = self.editor(2, 2, 1)
+        editor.stdin.write(b"red\n")
+        self.soon(lambda: glob.glob("files1/.cinnabar-files/*") or editor.poll())
+        self.kill(server)
+        editor.wait(20)
+        self.file_server(1)
         self.assertNotIn("is written", self.said("editor"))
         self.settle(2, "w")
         self.assertIn("closed 'not saved at unix:1'", self.said("w"))

@@ -76,7 +76,9 @@ class NodesTest(ProgramTest):
         return editor, self.said("editor").split()[0]
 
     def files(self, node):
-        return {path.name: path.read_text() for path in pathlib.Path(f"files{node}").iterdir()}
+        """The committed and the staged files."""
+        return {path.name: path.read_text() for path in pathlib.Path(f"files{node}").rglob("*")
+                if path.is_file()}
 
     def at(self, name):
         return "--node", f"unix:{name}", "--plain-text"

@@ -97,8 +97,7 @@ class InDoubt(NodesTest):
         self.refused(LOCKED, f"process {self.servers[2].pid}", "txn", "list", *pool,
                      "--lock-timeout", "50")
         self.kill(self.servers[2])
-        self.assertIn("holds temporary_file", self.text("show", *pool))
-        self.refused(REFUSED, "resolve it first", "txn", "forget", "--service", "files", *pool)
+        self.refused(REFUSED, "resolve it first", "txn", "forget", "--service", "folder", *pool)
         self.ok(*self.resolve("commit"), *pool)
         self.assertIn("ticket 7", self.text("show", *pool))
         self.file_server(2)

@@ -42,11 +42,13 @@ deb(RUNTIME libcinnabar0 libs "C library" "The C ABI, and a library with the cal
 deb(DEV libcinnabar-dev libdevel "development files" "Headers and libraries for C and C++.")
 deb(TOOLS cinnabar utils "command line" "Benchmarks, crash tests, and tools for pools and nodes.")
 deb(PYTHON python3-cinnabar-log python "Python 3" "The package cinnabar_log.")
+deb(ROCKSDB libcinnabar-rocksdb0 libs "RocksDB plugin" "It keeps the WAL of RocksDB in a pool.")
 
 set(CPACK_DEBIAN_DEV_PACKAGE_DEPENDS "libcinnabar0 (= ${PROJECT_VERSION}), libexpected-dev, \
 libpmem-dev, libpmemobj-dev, pkgconf | pkg-config")
 set(CPACK_DEBIAN_DEV_PACKAGE_SUGGESTS "libgrpc++-dev, libpq-dev, libprotobuf-dev, \
-libseccomp-dev, libssl-dev, prometheus-cpp-dev, protobuf-compiler-grpc")
+libseccomp-dev, libssl-dev, prometheus-cpp-dev, protobuf-compiler-grpc, libcinnabar-rocksdb0, \
+librocksdb-dev")
 math(EXPR next "${CINNABAR_PYTHON_MINOR} + 1")
 set(CPACK_DEBIAN_PYTHON_PACKAGE_DEPENDS
     "python3 (>= 3.${CINNABAR_PYTHON_MINOR}~), python3 (<< 3.${next})")
@@ -64,6 +66,14 @@ set(CPACK_PACKAGE_CONTACT "the cinnabar authors <authors@cinnabar.invalid>" CACH
 set(CPACK_GENERATOR DEB)
 set(CPACK_DEB_COMPONENT_INSTALL ON)
 set(CPACK_COMPONENTS_ALL runtime dev tools python)
+if(TARGET cinnabar_rocksdb)
+    list(APPEND CPACK_COMPONENTS_ALL rocksdb)
+    set(CPACK_DEBIAN_ROCKSDB_PACKAGE_RECOMMENDS cinnabar)
+    file(WRITE ${CMAKE_CURRENT_BINARY_DIR}/rocksdb/shlibs
+         "libcinnabar_rocksdb 0 libcinnabar-rocksdb0 (>= ${PROJECT_VERSION})\n")
+    set(CPACK_DEBIAN_ROCKSDB_PACKAGE_CONTROL_EXTRA
+        ${CMAKE_CURRENT_BINARY_DIR}/rocksdb/shlibs ${CMAKE_CURRENT_BINARY_DIR}/triggers)
+endif()
 set(CPACK_PACKAGE_DESCRIPTION_SUMMARY "")
 set(CPACK_DEBIAN_PACKAGE_SOURCE cinnabar)
 set(CPACK_DEBIAN_FILE_NAME DEB-DEFAULT)

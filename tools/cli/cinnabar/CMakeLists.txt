@@ -8,6 +8,7 @@ add_library(cinnabar_tool STATIC
     verb_append.cpp verb_archive.cpp verb_check.cpp verb_copy.cpp verb_create.cpp verb_dump.cpp
     verb_grow.cpp verb_import.cpp verb_info.cpp verb_mirror.cpp verb_release.cpp verb_service.cpp
     verb_stream.cpp verb_truncate.cpp verb_atomic.cpp private_view.cpp view_changes.cpp
+    verb_export.cpp
     $<$<TARGET_EXISTS:cinnabar_bench_force>:results.cpp>
     $<$<TARGET_EXISTS:cinnabar_bench_force>:verb_bench.cpp>)
 target_include_directories(cinnabar_tool PUBLIC ${CMAKE_CURRENT_SOURCE_DIR}
@@ -18,7 +19,7 @@ target_compile_definitions(cinnabar_tool PUBLIC
 target_link_libraries(cinnabar_tool
     PUBLIC cinnabar::cinnabar CLI11::CLI11 nlohmann_json::nlohmann_json
            $<$<TARGET_EXISTS:cinnabar_bench_force>:cinnabar_bench_force>
-    PRIVATE cinnabar_byte_log cinnabar_flags
+    PRIVATE cinnabar_byte_log cinnabar_wal_pool cinnabar_flags
             $<$<TARGET_EXISTS:cinnabar_bench_memory>:cinnabar_bench_memory>)
 
 add_executable(cinnabar_program main.cpp)

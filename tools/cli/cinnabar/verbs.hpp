@@ -29,6 +29,7 @@ void add_restore(CLI::App& program, Chosen& chosen);
 void add_salvage(CLI::App& program, Chosen& chosen);
 void add_accept_shutdown(CLI::App& program, Chosen& chosen);
 void add_import(CLI::App& program, Chosen& chosen);
+void add_export(CLI::App& program, Chosen& chosen);
 void add_bench(CLI::App& program, Chosen& chosen);
 // If this verb is chosen, it takes "--" and its command off the end of the arguments.
 void add_atomic(CLI::App& program, Chosen& chosen, int& argc, char** argv);

@@ -1,0 +1,91 @@
+"""Runs db_bench with and without the RocksDB plugin, and prints the ratios of their rates.
+
+    rocksdb_wal.py PLUGIN DISK_DIRECTORY [--rounds N] [--cases REGEX]
+
+Each round runs both on a new database, in alternating order. Values have 256 bytes.
+"""
+import argparse
+import os
+import re
+import statistics
+import subprocess
+import tempfile
+import time
+from dataclasses import dataclass
+
+DB_BENCH = "db_bench --db={disk}/db --value_size=256 --seed=1 --benchmarks=fillrandom"
+POOL = "--fs_uri=cinnabar://{disk}/pool"
+EMULATED = "--fs_uri=cinnabar://{memory}/pool?emulate=cache_line"
+SYNCED = "--sync=1 --duration=2"
+UNSYNCED = "--num=1000000"
+# A put takes 295 bytes of the WAL.
+WAL_OF_256_MB = "--num=868000 --write_buffer_size=1000000000"
+
+
+@dataclass
+class Case:
+    name: str
+    workload: str
+    ours: str
+    stock: str = ""
+
+
+CASES = [Case("disk, 1 thread", SYNCED, POOL),
+         Case("disk, 8 threads", SYNCED + " --threads=8", POOL),
+         Case("emulated, against the disk", SYNCED, EMULATED),
+         Case("the same with keys in order", "--sync=1 --benchmarks=fillseq",
+              EMULATED + " --num=250000", "--num=8000"),
+         Case("no WAL, against the disk", SYNCED, "--sync=0 --disable_wal"),
+         Case("emulated, against tmpfs", SYNCED, EMULATED, "--wal_dir={memory}/wal"),
+         Case("unsynced, new pool", UNSYNCED, POOL),
+         Case("recovery of 256 MB", WAL_OF_256_MB, POOL)]
+
+
+def rate(case: Case, flags: str, plugin: str, directory: str) -> float:
+    """Returns the puts a second, or the recoveries a second."""
+    with tempfile.TemporaryDirectory(dir=directory) as disk, \
+            tempfile.TemporaryDirectory(dir="/dev/shm") as memory:
+        words = f"{DB_BENCH} {case.workload} {flags}"
+
+        def run(*more: str) -> str:
+            os.sync()
+            command = [word.format(disk=disk, memory=memory) for word in words.split()]
+            done = subprocess.run([*command, *more], env={**os.environ, "LD_PRELOAD": plugin},
+                                  capture_output=True, text=True)
+            if done.returncode != 0:
+                raise SystemExit(done.stderr[-1000:])
+            return done.stdout
+
+        output = run()
+        if case.workload != WAL_OF_256_MB:
+            return float(re.findall(r"op (\d+) ops/sec", output)[0])
+        os.sync()
+        start = time.monotonic()
+        run("--use_existing_db", "--benchmarks=levelstats")
+        return 1 / (time.monotonic() - start)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(usage=__doc__)
+    parser.add_argument("plugin")
+    parser.add_argument("directory")
+    parser.add_argument("--rounds", type=int, default=7)
+    parser.add_argument("--cases", default="")
+    given = parser.parse_args()
+    print(f"{'case':28} {'per s':>10} {'stock':>10}  ratio (least to most)")
+    for case in (case for case in CASES if re.search(given.cases, case.name)):
+        ours: list[float] = []
+        stock: list[float] = []
+        sides = [(ours, case.ours, os.path.abspath(given.plugin)), (stock, case.stock, "")]
+        for _ in range(given.rounds):
+            sides.reverse()
+            for rates, flags, plugin in sides:
+                rates.append(rate(case, flags, plugin, given.directory))
+        ratios = [one / other for one, other in zip(ours, stock)]
+        print(f"{case.name:28} {statistics.median(ours):10.2f} {statistics.median(stock):10.2f}  "
+              f"{statistics.median(ratios):.2f} ({min(ratios):.2f} to {max(ratios):.2f})",
+              flush=True)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,24 @@
+// Counts its runs in a RocksDB database whose write-ahead log is in a pool.
+#include <rocksdb/db.h>
+
+#include <cinnabar/rocksdb.hpp>
+#include <cstdio>
+
+int main() {
+    std::unique_ptr<rocksdb::Env> env;
+    rocksdb::Status status = cinnabar::new_rocksdb_env("cinnabar://counter.pool", &env);
+    rocksdb::Options options;
+    options.env = env.get();
+    options.create_if_missing = true;
+    rocksdb::DB* opened = nullptr;
+    if (status.ok()) status = rocksdb::DB::Open(options, "counter.db", &opened);
+    const std::unique_ptr<rocksdb::DB> database(opened);
+
+    std::string runs;
+    if (status.ok()) status = database->Get({}, "runs", &runs);
+    rocksdb::WriteOptions synced;
+    synced.sync = true;
+    if (status.ok() || status.IsNotFound()) status = database->Put(synced, "runs", runs += '|');
+    std::puts(status.ok() ? runs.c_str() : status.ToString().c_str());
+    return status.ok() ? 0 : 1;
+}

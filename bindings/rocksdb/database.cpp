@@ -1,0 +1,176 @@
+#include "database.hpp"
+
+#include <algorithm>
+#include <set>
+
+namespace cinnabar::rocks {
+
+namespace {
+
+namespace fs = std::filesystem;
+
+bool has_wal_file(const Path& folder) {
+    return std::any_of(fs::directory_iterator(folder), {}, is_wal_name);
+}
+
+// With the wrong wal_dir, RocksDB would ignore the live files, and their space would be released.
+void check_wal_folder(WalPool& pool, const Path& pool_path, const Owner& owner,
+                      const Path& folder) {
+    if (owner.accepts(kNoToken) || !pool.has_writes()) return;
+    const bool is_elsewhere =
+        !is_same(owner.wal_folder, folder) && pool.has_writes_of(owner.wal_folder);
+    const bool is_copy = !is_same(owner.pool, pool_path) && pool.has_writes_of(folder);
+    if (!has_wal_file(folder) || (is_elsewhere && !is_copy))
+        refuse(Errc::invalid_argument,
+               shown(folder) + " lacks the database's live WAL files, which were in " +
+                   shown(owner.wal_folder) + ": name their directory as wal_dir");
+}
+
+std::map<Path, uint64_t> replace_placeholders(WalPool& pool, const Path& folder) {
+    std::map<Path, uint64_t> sizes;
+    for (const auto& [file, wal] : Placeholder::all_in(folder))
+        sizes[file] = copy_out(pool, wal, file, file);
+    return sizes;
+}
+
+}  // namespace
+
+Database::Database(const PoolOptions& options, const Path& folder)
+    : pool_path_(fs::absolute(options.path)),
+      folder_(fs::absolute(folder)),
+      current_(folder_ / "CURRENT"),
+      token_(CurrentFile::read(current_).token) {
+    const bool exists = fs::exists(pool_path_);
+    if (token_ != kNoToken && (!exists || fs::is_empty(pool_path_)))
+        refuse(Errc::not_found,
+               "the pool " + shown(pool_path_) + (exists ? " is empty: " : " does not exist: ") +
+                   shown(current_) + " names the one that has this database's WAL");
+    if (!exists) unwrap(Log::create(pool_path_, options.create));
+    pool_ = std::make_shared<WalPool>(options, WalPool::Access::write);
+    owner_ = pool_->last_owner();
+    // If CURRENT was lost, the placeholders prove whose pool it is. RepairDB then gets its writes.
+    if (token_ == kNoToken && is_same(owner_.pool, pool_path_) &&
+        is_same(owner_.database, folder_) && pool_->has_writes_of(owner_.wal_folder))
+        disown();
+    pool_->checked_owner(folder_, token_);
+    if (token_ != kNoToken && is_same(owner_.pool, pool_path_) &&
+        !is_same(owner_.database, folder_) &&
+        CurrentFile::read(owner_.database / "CURRENT").token == token_)
+        refuse(Errc::invalid_argument, shown(folder_) + " is a copy of the database " +
+                                           shown(owner_.database) +
+                                           ": open it with a copy of the pool");
+}
+
+// A killed process may have left changes of the directories that are not durable yet.
+void Database::claim(const Path& wal_folder) {
+    check_wal_folder(*pool_, pool_path_, owner_, wal_folder);
+    std::set<uint64_t> live;
+    for (const auto& [file, wal] : Placeholder::all_in(wal_folder)) {
+        // The pool may have lost the first record of an empty file.
+        if (pool_->size_of(wal) == 0)
+            replace_file(file, file, "");
+        else
+            live.insert(wal.id);
+    }
+    for (const Path& folder : {folder_, wal_folder}) {
+        sync_folder(folder);
+        // RocksDB does not sync the name of a new directory. Its parent need not be readable.
+        if (token_ == kNoToken) (void)attempt([&] { sync_folder(folder / ".."); });
+    }
+    // The writes of a destroyed database go first: with a token, they would count as missing.
+    pool_->release([&](uint64_t id) { return !live.contains(id); });
+    owner_ = {owner_.pool_id != 0 ? owner_.pool_id : draw_number(), owner_.tokens, pool_path_,
+              folder_, is_same(wal_folder, folder_) ? folder_ : fs::absolute(wal_folder)};
+    set_token(draw_number());
+    is_claimed_ = true;
+}
+
+// Rule 1.
+void Database::set_token(uint64_t token) {
+    owner_.tokens = {token_, token};
+    pool_->set_owner(owner_);
+    replace_file(current_, current_,
+                 CurrentFile{CurrentFile::read(current_).original, token}.text(pool_path_));
+    owner_.tokens[0] = token_ = token;
+    pool_->set_owner(owner_);
+}
+
+std::optional<Placeholder> Database::create_wal(const Path& file) {
+    std::unique_lock lock(mutex_);
+    if (!is_claimed_) claim(folder_of(file));  // Rule 2.
+    const std::optional<Placeholder> wal = pool_->create(owner_.pool_id);
+    lock.unlock();
+    if (!wal) return {};
+    Result<void> written = attempt([&] { replace_file(file, current_, wal->text()); });  // Rule 3.
+    if (!written && !fs::exists(file)) release_wal(file, *wal);
+    unwrap(std::move(written));
+    return wal;
+}
+
+void Database::release_wal(const Path& file, const Placeholder& wal) {
+    if (std::lock_guard lock(mutex_); is_claimed_ && !is_same(folder_of(file), owner_.wal_folder))
+        return;
+    sync_folder(folder_of(file));  // Rule 3.
+    pool_->release([&](uint64_t id) { return id == wal.id; });
+}
+
+void Database::close() {
+    std::lock_guard lock(mutex_);
+    if (is_claimed_ && CurrentFile::read(current_).token == token_) set_token(draw_number());
+}
+
+void Database::disown() {
+    std::lock_guard lock(mutex_);
+    const bool is_separate = owner_.wal_folder != owner_.database;
+    if (!is_separate || is_same(owner_.pool, pool_path_)) {  // Rule 2.
+        const Path& wal_folder = is_separate ? owner_.wal_folder : folder_;
+        if (fs::exists(wal_folder)) replace_placeholders(*pool_, wal_folder);
+    }
+    owner_.tokens = {token_, kNoToken};
+    pool_->set_owner(owner_);
+}
+
+std::map<Path, uint64_t> Database::export_wals(const Path& wal_folder) {
+    std::lock_guard lock(mutex_);
+    claim(wal_folder);
+    auto sizes = replace_placeholders(*pool_, wal_folder);  // Rule 2.
+    set_token(kNoToken);
+    pool_->release([](uint64_t) { return true; });
+    return sizes;
+}
+
+uint64_t copy_out(WalPool& pool, const Placeholder& wal, const Path& from, const Path& to) {
+    WalCursor cursor{wal};
+    replace_file(to, from, [&] { return pool.read(cursor); });
+    return cursor.offset;
+}
+
+Exported export_database(const Path& pool, const Path& folder, const Path& wal_folder,
+                         bool salvage) {
+    const Path path = folder / "CURRENT";
+    const CurrentFile current = CurrentFile::read(path);
+    if (current.original.empty())
+        refuse(Errc::not_found,
+               shown(folder) + " is not a RocksDB database: it has no file CURRENT");
+    const StdioFile lock = lock_database(folder);
+    if (current.token == kNoToken && Placeholder::all_in(wal_folder).empty()) return {};
+    if (!has_wal_file(wal_folder))
+        refuse(Errc::not_found, shown(wal_folder) +
+                                    " has no WAL file: name the database's wal_dir with --wal-dir, "
+                                    "or open the database once with the plugin");
+    if (salvage) {
+        if (WalPool damaged({pool}, WalPool::Access::salvage); damaged.corruption()) {
+            // The record of the owner may be the corrupt one.
+            if (!damaged.has_writes_of(wal_folder))
+                check_wal_folder(damaged, pool, damaged.checked_owner(folder, current.token),
+                                 wal_folder);
+            Exported exported{replace_placeholders(damaged, wal_folder), damaged.corruption()};
+            sync_folder(wal_folder);
+            replace_file(path, path, current.original);
+            return exported;
+        }
+    }
+    return {Database({pool}, folder).export_wals(wal_folder), {}};
+}
+
+}  // namespace cinnabar::rocks

@@ -1,0 +1,78 @@
+#include "markers.hpp"
+
+#include <random>
+#include <sstream>
+
+namespace cinnabar::rocks {
+
+namespace {
+
+constexpr std::string_view kPlaceholderMark("\205\304\265\325\015\000\001cinnabar-wal-", 20);
+constexpr std::string_view kCurrentMark = "cinnabar-pool-";
+
+// `text` begins with the format's version.
+void parse_numbers(const std::string& text, std::initializer_list<uint64_t*> numbers,
+                   const Path& file) {
+    std::istringstream words(text);
+    words.imbue(std::locale::classic());
+    int version = 0;
+    words >> version;
+    for (uint64_t* number : numbers) words >> *number;
+    if (version != 1 || words.get() != '\n')
+        refuse(Errc::corrupt, shown(file) + " is corrupt, or was written by a later release");
+}
+
+}  // namespace
+
+bool is_wal_name(const Path& file) {
+    return file.extension() == ".log" &&
+           file.stem().native().find_first_not_of("0123456789") == std::string::npos;
+}
+
+std::optional<Placeholder> Placeholder::read(const Path& file) {
+    const auto text = is_wal_name(file) ? read_head(file) : std::nullopt;
+    if (!text || !text->starts_with(kPlaceholderMark)) return {};
+    Placeholder found;
+    parse_numbers(text->substr(kPlaceholderMark.size()),
+                  {&found.pool_id, &found.id, &found.created.value, &found.durable.value}, file);
+    return found;
+}
+
+std::map<Path, Placeholder> Placeholder::all_in(const Path& folder) {
+    std::map<Path, Placeholder> all;
+    for (const Path& file : std::filesystem::directory_iterator(folder))
+        if (const auto found = read(file)) all[file] = *found;
+    return all;
+}
+
+std::string Placeholder::text() const {
+    return std::string(kPlaceholderMark) + "1 " + std::to_string(pool_id) + ' ' +
+           std::to_string(id) + ' ' + std::to_string(created.value) + ' ' +
+           std::to_string(durable.value) +
+           "\nThe content of this WAL file is in the pool that the database's file CURRENT "
+           "names.\n";
+}
+
+CurrentFile CurrentFile::read(const Path& file) {
+    const std::string text = read_head(file).value_or("");
+    const size_t mark = text.find(kCurrentMark);
+    CurrentFile found{text.substr(0, mark)};
+    if (mark != std::string::npos)
+        parse_numbers(text.substr(mark + kCurrentMark.size()), {&found.token}, file);
+    return found;
+}
+
+std::string CurrentFile::text(const Path& pool) const {
+    if (token == kNoToken) return original;
+    return original + std::string(kCurrentMark) + "1 " + std::to_string(token) +
+           "\nThe write-ahead log of this database is in the cinnabar pool " + shown(pool) +
+           ".\nOpen the database with libcinnabar_rocksdb, or run cinnabar export-rocksdb first.\n"
+           "Editing this file, or a repair without the plugin, loses the writes in the pool.";
+}
+
+uint64_t draw_number() {
+    std::random_device random;
+    return std::uniform_int_distribution<uint64_t>(1)(random);
+}
+
+}  // namespace cinnabar::rocks

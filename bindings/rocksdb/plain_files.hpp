@@ -1,0 +1,54 @@
+// Ordinary files of a database. Within the adapter a failure is a thrown Error.
+#pragma once
+
+#include <cstdio>
+#include <filesystem>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "cinnabar/result.hpp"
+
+namespace cinnabar::rocks {
+
+using Path = std::filesystem::path;
+using StdioFile = std::unique_ptr<FILE, int (*)(FILE*)>;
+
+[[noreturn]] void refuse(Errc code, std::string message);
+
+template <class T>
+T unwrap(Result<T>&& result) {
+    if (!result) throw Error(std::move(result.error()));
+    if constexpr (!std::is_void_v<T>) return std::move(*result);
+}
+
+// Turns what `call` throws into a result.
+template <class Call>
+Result<void> attempt(const Call& call) {
+    try {
+        call();
+        return {};
+    } catch (const Error& error) {
+        return fail(error);
+    } catch (const std::exception& error) {
+        return fail(Errc::io, error.what());
+    }
+}
+
+std::string shown(const Path& path);
+Path folder_of(const Path& file);
+// False if either does not exist.
+bool is_same(const Path& one, const Path& other);
+
+// The first 16 KiB of a file, or nothing if there is no such file.
+std::optional<std::string> read_head(const Path& path);
+// Writes the pieces that `next` returns, up to an empty one. The file is replaced atomically and
+// durably, and gets the mode and, if permitted, the owner of the file `like`.
+void replace_file(const Path& path, const Path& like, const std::function<std::string()>& next);
+void replace_file(const Path& path, const Path& like, std::string content);
+void sync_folder(const Path& path);
+// Takes the lock that RocksDB holds on an open database, until the result is destroyed.
+StdioFile lock_database(const Path& folder);
+
+}  // namespace cinnabar::rocks

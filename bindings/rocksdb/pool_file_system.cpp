@@ -1,0 +1,258 @@
+#include "pool_file_system.hpp"
+
+#include <fstream>
+#include <utility>
+
+#include "database.hpp"
+#include "wal_files.hpp"
+
+namespace cinnabar::rocks {
+
+namespace {
+
+using rocksdb::FileOptions;
+using File = const std::string&;
+using Io = const IOOptions&;
+using Debug = IODebugContext*;
+using Writable = std::unique_ptr<rocksdb::FSWritableFile>;
+
+std::optional<CurrentFile> marked_current(const Path& file) {
+    if (file.filename() != "CURRENT") return {};
+    const CurrentFile current = CurrentFile::read(file);
+    return current.token == kNoToken ? std::nullopt : std::optional(current);
+}
+
+// An idle iterator must not hold the pool's space. So a reader whose file has been archived
+// meanwhile goes on in the archive.
+std::string read_wal(WalPool& pool, WalCursor& cursor, const Path& file) {
+    try {
+        return pool.read(cursor);
+    } catch (const Error& error) {
+        std::ifstream archived(folder_of(file) / "archive" / file.filename());
+        if (error.code != Errc::below_low_water || !archived) throw;
+        archived.exceptions(std::ios::badbit);
+        std::string piece(64 << 10, '\0');
+        archived.seekg(static_cast<std::streamoff>(cursor.offset))
+            .read(piece.data(), std::ssize(piece));
+        piece.resize(static_cast<size_t>(archived.gcount()));
+        cursor.offset += piece.size();
+        return piece;
+    }
+}
+
+// A writable database is known by the lock that RocksDB takes on it. Without one, the pool is
+// opened read-only when it is needed.
+class PoolFileSystem final : public rocksdb::FileSystemWrapper {
+  public:
+    explicit PoolFileSystem(PoolOptions options)
+        : FileSystemWrapper(Default()), settings_(std::move(options)) {}
+
+    const char* Name() const override { return "CinnabarFileSystem"; }
+
+    // --- The database ---
+
+    IOStatus LockFile(File name, Io io, rocksdb::FileLock** lock, Debug debug) override {
+        IOStatus status = target()->LockFile(name, io, lock, debug);
+        if (!status.ok() || Path(name).filename() != "LOCK") return status;
+        status = guarded([&] {
+            std::lock_guard guard(mutex_);
+            if (database_)
+                refuse(Errc::locked,
+                       "the pool " + shown(settings_.path) + " is in use by the database " +
+                           shown(database_->folder()) + ": give each database its own");
+            read_only_.reset();
+            database_ = std::make_shared<Database>(settings_, folder_of(name));
+            lock_ = *lock;
+            wal_folder_.clear();
+            return IOStatus::OK();
+        });
+        if (!status.ok()) target()->UnlockFile(std::exchange(*lock, nullptr), io, debug);
+        return status;
+    }
+
+    IOStatus UnlockFile(rocksdb::FileLock* lock, Io io, Debug debug) override {
+        if (std::lock_guard guard(mutex_); database_ && lock == lock_)
+            (void)attempt([&] { std::exchange(database_, nullptr)->close(); });
+        return target()->UnlockFile(lock, io, debug);
+    }
+
+    // RocksDB calls this before it creates a WAL. Checkpoints and backups use such names elsewhere.
+    FileOptions OptimizeForLogWrite(const FileOptions& file,
+                                    const rocksdb::DBOptions& options) const override {
+        if (std::lock_guard guard(mutex_); database_ && wal_folder_.empty())
+            wal_folder_ = options.wal_dir.empty() ? database_->folder() : Path(options.wal_dir);
+        return target()->OptimizeForLogWrite(file, options);
+    }
+
+    // --- Writing and deleting ---
+
+    IOStatus NewWritableFile(File name, const FileOptions& options, Writable* file,
+                             Debug debug) override {
+        return guarded([&] {
+            const auto open = database();
+            const auto wal = open && is_live_wal(name) ? open->create_wal(name) : std::nullopt;
+            if (!wal) return target()->NewWritableFile(name, options, file, debug);
+            *file = std::make_unique<WalWriter>(open->pool(), *wal, options);
+            return IOStatus::OK();
+        });
+    }
+
+    // The pool reuses its own space.
+    IOStatus ReuseWritableFile(File name, File old, const FileOptions& options, Writable* file,
+                               Debug debug) override {
+        if (!is_live_wal(name)) return target()->ReuseWritableFile(name, old, options, file, debug);
+        const IOStatus deleted = DeleteFile(old, options.io_options, debug);
+        return deleted.ok() ? NewWritableFile(name, options, file, debug) : deleted;
+    }
+
+    IOStatus DeleteFile(File name, Io io, Debug debug) override {
+        return guarded([&] {
+            const auto open = database();
+            if (marked_current(name)) {
+                // A restore takes no lock, and must also work if the pool is lost.
+                if (!open) (void)attempt([&] { Database(settings_, folder_of(name)).disown(); });
+                if (open && is_same(open->folder(), folder_of(name))) open->disown();
+            }
+            const auto wal = Placeholder::read(name);
+            IOStatus status = target()->DeleteFile(name, io, debug);
+            if (status.ok() && wal && open) open->release_wal(name, *wal);
+            return status;
+        });
+    }
+
+    IOStatus RenameFile(File from, File to, Io io, Debug debug) override {
+        return guarded([&] {
+            // Some tools of RocksDB replace CURRENT without the database's lock.
+            if (auto current = marked_current(to)) {
+                current->original = CurrentFile::read(from).original;
+                replace_file(from, from, current->text(settings_.path));
+            }
+            const auto wal = Placeholder::read(from);
+            if (!wal || is_same(from, to)) return target()->RenameFile(from, to, io, debug);
+            if (to.ends_with(".trash"))  // SstFileManager deletes it later.
+                replace_file(to, from, "");
+            else
+                copy_out(*pool(), *wal, from, to);
+            return DeleteFile(from, io, debug);
+        });
+    }
+
+    // --- Reading ---
+
+    IOStatus NewSequentialFile(File name, const FileOptions& options,
+                               std::unique_ptr<rocksdb::FSSequentialFile>* file,
+                               Debug debug) override {
+        return guarded([&] {
+            if (const auto current = marked_current(name)) {
+                check_owner(name);
+                *file = std::make_unique<PieceReader>(
+                    [text = current->original]() mutable { return std::exchange(text, {}); });
+            } else if (const auto wal = Placeholder::read(name)) {
+                pool()->size_of(*wal);  // RocksDB would take a later error for the end of the log.
+                *file =
+                    std::make_unique<PieceReader>([this, name, cursor = WalCursor{*wal}]() mutable {
+                        return read_wal(*pool(), cursor, name);
+                    });
+            } else {
+                return target()->NewSequentialFile(name, options, file, debug);
+            }
+            return IOStatus::OK();
+        });
+    }
+
+    IOStatus GetFileSize(File name, Io io, uint64_t* size, Debug debug) override {
+        return guarded([&] {
+            if (const auto current = marked_current(name))
+                *size = current->original.size();
+            else if (const auto wal = Placeholder::read(name))
+                *size = pool()->size_of(*wal);
+            else
+                return target()->GetFileSize(name, io, size, debug);
+            return IOStatus::OK();
+        });
+    }
+
+    IOStatus GetChildrenFileAttributes(File folder, Io io,
+                                       std::vector<rocksdb::FileAttributes>* files,
+                                       Debug debug) override {
+        // NOLINTNEXTLINE(bugprone-parent-virtual-call): this version calls our GetFileSize.
+        return FileSystem::GetChildrenFileAttributes(folder, io, files, debug);
+    }
+
+    // --- Calls that would act on the placeholder itself ---
+
+    // A checkpoint then copies the file.
+    IOStatus LinkFile(File from, File to, Io io, Debug debug) override {
+        return unless_in_pool(from, "LinkFile",
+                              [&] { return target()->LinkFile(from, to, io, debug); });
+    }
+    // Recovery tries this only to trim preallocated space.
+    IOStatus ReopenWritableFile(File name, const FileOptions& options, Writable* file,
+                                Debug debug) override {
+        return unless_in_pool(name, "ReopenWritableFile", [&] {
+            return target()->ReopenWritableFile(name, options, file, debug);
+        });
+    }
+    IOStatus NewRandomAccessFile(File name, const FileOptions& options,
+                                 std::unique_ptr<rocksdb::FSRandomAccessFile>* file,
+                                 Debug debug) override {
+        return unless_in_pool(name, "NewRandomAccessFile", [&] {
+            return target()->NewRandomAccessFile(name, options, file, debug);
+        });
+    }
+    IOStatus Truncate(File name, size_t size, Io io, Debug debug) override {
+        return unless_in_pool(name, "Truncate",
+                              [&] { return target()->Truncate(name, size, io, debug); });
+    }
+
+  private:
+    static IOStatus unless_in_pool(File name, const std::string& call,
+                                   const std::function<IOStatus()>& pass) {
+        bool is_in_pool = false;
+        const auto read = attempt([&] { is_in_pool = Placeholder::read(name).has_value(); });
+        if (!read) return io_status_of(read.error());
+        if (!is_in_pool) return pass();
+        return IOStatus::NotSupported(call + " of a WAL file in a cinnabar pool", name);
+    }
+
+    // A writer in another process may change the token meanwhile.
+    void check_owner(const Path& current) {
+        for (;;) {
+            const uint64_t token = CurrentFile::read(current).token;
+            const auto checked = attempt([&] { pool()->checked_owner(folder_of(current), token); });
+            if (checked) return;
+            if (checked.error().code != Errc::below_low_water &&
+                CurrentFile::read(current).token == token)
+                throw Error(checked.error());
+        }
+    }
+    std::shared_ptr<Database> database() const {
+        std::lock_guard guard(mutex_);
+        return database_;
+    }
+    bool is_live_wal(const Path& file) const {
+        std::lock_guard guard(mutex_);
+        return is_wal_name(file) && is_same(folder_of(file), wal_folder_);
+    }
+    std::shared_ptr<WalPool> pool() {
+        std::lock_guard guard(mutex_);
+        if (database_) return database_->pool();
+        if (!read_only_) read_only_ = std::make_shared<WalPool>(settings_, WalPool::Access::read);
+        return read_only_;
+    }
+
+    const PoolOptions settings_;
+    mutable std::mutex mutex_;  // It guards the members below.
+    std::shared_ptr<Database> database_;
+    const rocksdb::FileLock* lock_ = nullptr;
+    mutable Path wal_folder_;
+    std::shared_ptr<WalPool> read_only_;
+};
+
+}  // namespace
+
+std::unique_ptr<rocksdb::FileSystem> new_pool_file_system(PoolOptions options) {
+    return std::make_unique<PoolFileSystem>(std::move(options));
+}
+
+}  // namespace cinnabar::rocks

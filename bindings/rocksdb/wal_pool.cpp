@@ -1,0 +1,242 @@
+#include "wal_pool.hpp"
+
+#include <algorithm>
+#include <cstring>
+
+namespace cinnabar::rocks {
+
+namespace {
+
+constexpr std::string_view kOwnerStream = "rocksdb-owner", kWalStream = "rocksdb-wal";
+
+struct OwnerHead {
+    uint64_t pool_id;
+    std::array<uint64_t, 2> tokens;
+};
+
+// Copies the start of a record to `head`, and returns the rest.
+template <class Head>
+std::string_view split(const Record& record, Head& head) {
+    if (record.payload.size() < sizeof head || record.kind != 0)
+        refuse(Errc::corrupt, "the pool's record at LSN " + std::to_string(record.lsn.value) +
+                                  " was not written by this release of the RocksDB plugin");
+    std::memcpy(&head, record.payload.data(), sizeof head);
+    return {reinterpret_cast<const char*>(record.payload.data()) + sizeof head,
+            record.payload.size() - sizeof head};
+}
+
+template <class Head>
+Result<Lsn> append_joined(Stream& stream, const Head& head, std::string_view rest,
+                          const AppendOptions& options = {.durability = Durability::lazy}) {
+    const Bytes pieces[] = {std::as_bytes(std::span(&head, 1)), std::as_bytes(std::span(rest))};
+    return stream.append(pieces, options);
+}
+
+Log open_log(const PoolOptions& options, WalPool::Access access) {
+    OpenOptions open;
+    open.read_only = access != WalPool::Access::write;
+    open.emulate = options.emulate;
+    Log log = unwrap(Log::open(options.path, open));
+    for (const StreamInfo& stream : log.streams())
+        if (stream.name != kOwnerStream && stream.name != kWalStream)
+            refuse(Errc::invalid_argument, "the pool " + shown(options.path) +
+                                               " belongs to another program: name a new file");
+    if (access == WalPool::Access::salvage && log.report().has_writer)
+        refuse(Errc::locked, "the pool " + shown(options.path) + " is in use: close its database");
+    return log;
+}
+
+}  // namespace
+
+WalPool::WalPool(const PoolOptions& options, Access access)
+    : path_(options.path),
+      access_(access),
+      log_(open_log(options, access)),
+      owners_(open_stream(kOwnerStream, Reserve::yes)),
+      wals_(open_stream(kWalStream, Reserve::no)) {
+    const Result<void> scanned = attempt([&] {
+        scan();
+        if (!log_.report().clean())
+            refuse(Errc::corrupt, "the pool " + shown(path_) + " is corrupt");
+    });
+    if (scanned) return;
+    corruption_ = scanned.error();
+    if (access != Access::salvage ||
+        (corruption_->code != Errc::corrupt && corruption_->code != Errc::gap))
+        throw Error(*corruption_);
+}
+
+Stream WalPool::open_stream(std::string_view name, Reserve reserve) {
+    auto stream = log_.stream(name);
+    if (access_ != Access::write) return unwrap(std::move(stream));
+    Stream opened = stream ? *stream : unwrap(log_.add_stream(name, Writers::many, reserve));
+    if (service_of(opened).value == 0) unwrap(log_.add_service(name, name));
+    return opened;
+}
+
+ServiceId WalPool::service_of(const Stream& stream) const {
+    for (const ServiceInfo& service : log_.services())
+        if (service.name == stream.name()) return service.service;
+    return {};
+}
+
+// --- The owner ----------------------------------------------------------------------------------
+
+Owner WalPool::last_owner() const {
+    Owner owner;
+    Reader reader = unwrap(owners_.read());
+    while (const auto record = unwrap(reader.next())) {
+        OwnerHead head = {};
+        std::string_view paths = split(*record, head);
+        owner = {head.pool_id, head.tokens};
+        for (Path* path : {&owner.pool, &owner.database, &owner.wal_folder}) {
+            *path = paths.substr(0, paths.find('\0'));
+            paths.remove_prefix(std::min(paths.size(), path->native().size() + 1));
+        }
+    }
+    return owner;
+}
+
+Owner WalPool::checked_owner(const Path& database, uint64_t token) const {
+    Owner owner = last_owner();
+    if (owner.accepts(token)) return owner;
+    const std::string pool = "the pool " + shown(path_);
+    if (token == kNoToken && is_same(owner.database, database))
+        refuse(Errc::invalid_argument,
+               pool +
+                   " belongs to another database, which was in this same directory: if it was "
+                   "deleted, delete the pool too; if it was repaired without the plugin, copy "
+                   "lost/*.log back, and repair it with the plugin");
+    if (token == kNoToken)
+        refuse(Errc::invalid_argument,
+               pool + " belongs to another database, which was at " + shown(owner.database) +
+                   ": name a new pool, or delete this one if that database is gone");
+    refuse(Errc::invalid_argument,
+           pool + " belongs to another database than " + shown(database) +
+               ", or to an older or newer copy of it: its file CURRENT names the right pool");
+}
+
+void WalPool::set_owner(const Owner& owner) {
+    const ServiceId service = service_of(owners_);
+    const std::string paths = owner.pool.native() + '\0' + owner.database.native() + '\0' +
+                              owner.wal_folder.native() + '\0';
+    const Lsn lsn = unwrap(append_joined(owners_, OwnerHead{owner.pool_id, owner.tokens}, paths,
+                                         {.service = service, .checkpoint = true}));
+    unwrap(log_.release(service, lsn));
+}
+
+// --- Reading ------------------------------------------------------------------------------------
+
+// A read-only pool repeats this to follow the writer, which may release the log meanwhile.
+void WalPool::scan() {
+    for (;;) {
+        Result<void> done = attempt([&] {
+            const Lsn oldest = wals_.low_water();
+            std::erase_if(files_, [&](const auto& file) { return file.second.created < oldest; });
+            Reader reader = unwrap(wals_.read(std::max(scanned_, oldest), Frontier::published));
+            while (const auto record = unwrap(reader.next())) {
+                uint64_t id = 0;
+                const size_t bytes = split(*record, id).size();
+                if (bytes == 0) files_[id] = {record->lsn};
+                if (const auto file = files_.find(id); file != files_.end())
+                    file->second.bytes += bytes;
+                scanned_ = reader.position();
+            }
+        });
+        if (done || done.error().code != Errc::below_low_water) return unwrap(std::move(done));
+    }
+}
+
+bool WalPool::has_writes() {
+    std::lock_guard lock(mutex_);
+    return std::ranges::any_of(files_, [](const auto& file) { return file.second.bytes > 0; });
+}
+
+bool WalPool::has_writes_of(const Path& folder) {
+    if (!std::filesystem::exists(folder)) return false;
+    std::lock_guard lock(mutex_);
+    for (const auto& [path, wal] : Placeholder::all_in(folder))
+        if (files_.contains(wal.id) && files_[wal.id].bytes > 0) return true;
+    return false;
+}
+
+uint64_t WalPool::size_of(const Placeholder& wal) {
+    std::lock_guard lock(mutex_);
+    if (access_ == Access::read) scan();
+    if (const auto file = files_.find(wal.id); file != files_.end()) return file->second.bytes;
+    // A reader may find no owner record: it can be corrupt, or the writer may be replacing it.
+    uint64_t pool_id = 0;
+    (void)attempt([&] { pool_id = last_owner().pool_id; });
+    if (wal.pool_id != pool_id && (pool_id != 0 || access_ == Access::write))
+        refuse(Errc::invalid_argument, "a WAL file belongs to another pool than " + shown(path_) +
+                                           ": check the paths of the pool and of wal_dir");
+    if (wal.created < wals_.low_water())
+        refuse(Errc::below_low_water, "the WAL file has been deleted from the pool " +
+                                          shown(path_) +
+                                          "; if the database is a copy, it is older than the pool");
+    if (wal.durable > wals_.published() && !corruption_)
+        refuse(Errc::invalid_argument,
+               "the pool " + shown(path_) +
+                   " is older than its database: restore both from one backup");
+    return 0;  // None of it was durable.
+}
+
+std::string WalPool::read(WalCursor& cursor) {
+    constexpr uint64_t kPieceBytes = 64 << 10;
+    const uint64_t size = size_of(cursor.wal);
+    if (size < cursor.offset) refuse(Errc::below_low_water, "the WAL file has been deleted");
+    const uint64_t wanted = std::min(size - cursor.offset, kPieceBytes);
+    std::string piece;
+    if (wanted == 0) return piece;
+    piece.reserve(wanted + wanted / 4);
+    Reader reader = unwrap(wals_.read(cursor.next, Frontier::published));
+    while (piece.size() < wanted) {
+        uint64_t id = 0;
+        const std::string_view bytes = split(unwrap(reader.next()).value(), id);
+        if (id == cursor.wal.id) piece += bytes;
+    }
+    cursor.offset += piece.size();
+    cursor.next = reader.position();
+    return piece;
+}
+
+// --- Writing ------------------------------------------------------------------------------------
+
+std::optional<Placeholder> WalPool::create(uint64_t pool_id) {
+    if (log_.segments_free() <= log_.segments_kept_back()) return {};
+    const uint64_t id = draw_number();
+    std::lock_guard lock(mutex_);
+    Result<Lsn> lsn = append_joined(wals_, id, {});
+    if (!lsn && lsn.error().code == Errc::full) return {};
+    const Lsn created = files_.emplace(id, Wal{unwrap(std::move(lsn))}).first->second.created;
+    return Placeholder{pool_id, id, created, wals_.durable()};
+}
+
+Lsn WalPool::append(uint64_t id, std::string_view bytes) {
+    std::lock_guard lock(mutex_);
+    Result<Lsn> lsn = append_joined(wals_, id, bytes);
+    if (!lsn && lsn.error().code == Errc::full)
+        refuse(Errc::full,
+               "the pool " + shown(path_) + " is full at " + size_text(log_.pool_bytes()) +
+                   (log_.pool_bytes() < log_.max_pool_bytes() ? ", and cannot grow enough"
+                                                              : ", its maximum size") +
+                   ": reopen the database, and lower max_total_wal_size or run cinnabar grow");
+    if (const auto file = files_.find(id); lsn && file != files_.end())
+        file->second.bytes += bytes.size();
+    return unwrap(std::move(lsn));
+}
+
+void WalPool::release(const std::function<bool(uint64_t id)>& is_deleted) {
+    std::lock_guard one_at_a_time(release_mutex_);
+    std::unique_lock lock(mutex_);
+    Lsn to = wals_.published();
+    for (const auto& [id, file] : files_)
+        if (!is_deleted(id)) to = std::min(to, file.created);
+    lock.unlock();
+    if (to > wals_.durable()) force(Lsn{to.value - 1});
+    if (to > wals_.low_water()) unwrap(log_.release(service_of(wals_), to));
+    lock.lock();
+    std::erase_if(files_, [&](const auto& file) { return is_deleted(file.first); });
+}
+
+}  // namespace cinnabar::rocks

@@ -1,0 +1,215 @@
+"""The RocksDB plugin, preloaded into programs that do not know of it."""
+import os
+import pathlib
+import random
+import shlex
+import shutil
+import subprocess
+import tarfile
+import time
+import unittest
+
+from program import (CORRUPT, GAPS, IO, IS_FULL_SUITE, LOCKED, PROGRAM, USAGE, ProgramTest,
+                     full_suite_only)
+
+CLIENT = os.environ["CLIENT"]
+PLUGIN = ["env", "LD_PRELOAD=" + os.environ["PLUGIN"]]
+URI = "--fs_uri=cinnabar://data/pool?size_mb=16"
+GOLDEN = pathlib.Path(__file__).resolve().parents[2] / "golden/rocksdb-1.tar.xz"
+VIOLATION = 8
+
+
+def mutant(name):
+    return ["env", "LD_PRELOAD=" + os.environ["MUTANT_PLUGIN"], "MUTANT=" + name]
+
+
+class PluginTest(ProgramTest):
+    def setUp(self):
+        super().setUp()
+        self.addCleanup(os.chdir, os.getcwd())
+        os.chdir(self.folder)
+        os.mkdir("data")
+
+    def call(self, *words, code=0, given=""):
+        done = subprocess.run(words, input=given, text=True, errors="replace",
+                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+        self.assertEqual(done.returncode, code, done.stdout)
+        return done.stdout
+
+    def ldb(self, *words, **options):
+        return self.call(*PLUGIN, "ldb", URI, "--db=data/db", *words, **options)
+
+    def stock(self, *words, **options):
+        return self.call("ldb", "--db=data/db", *words, **options)
+
+    def writer(self, flush_every, sync_every):
+        return subprocess.Popen([*PLUGIN, CLIENT, "write", "100000", str(flush_every),
+                                 str(sync_every), "data"], stdout=subprocess.PIPE, text=True)
+
+    def crash_run(self, *workload, code=0):
+        seconds = "120" if code else "25" if IS_FULL_SUITE else "1"
+        os.mkdir("images")
+        check = shlex.join([*PLUGIN, CLIENT, "check-stock"])
+        return self.call(PROGRAM, "crash", "run", "--dir", "data", "--recover-cmd", check,
+                         "--image-dir", "images", "--memory", "100G", "--seconds", seconds,
+                         "--violations", "1", "--fixes", "0", "--", *workload, code=code)
+
+
+class Tools(PluginTest):
+    def test_db_bench_fills_a_growing_pool_and_starts_again(self):
+        for threads in (1, 4):
+            self.call(*PLUGIN, "db_bench", URI, "--db=data/db", "--benchmarks=fillsync,fillseq",
+                      "--num=2000", "--value_size=5000", f"--threads={threads}")
+        self.assertGreater(os.path.getsize("data/pool"), 40_000_000)
+        self.assertIn("Keys in range: 2000", self.ldb("dump", "--count_only"))
+        self.ok("check", "data/pool")
+
+    def test_a_database_moves_onto_the_plugin_and_back(self):
+        self.stock("--create_if_missing", "put", "a", "1")
+        self.ldb("put", "b", "2")
+        self.assertIn("CURRENT", self.stock("--create_if_missing", "put", "c", "3", code=1))
+        self.assertIn("CURRENT", self.stock("scan", code=1))
+        self.assertIn("export-rocksdb", pathlib.Path("data/db/CURRENT").read_text())
+        self.assertEqual(self.ldb("scan"), "a : 1\nb : 2\n")
+        self.expect(IO, "export-rocksdb", "data/absent", "data/db")
+        self.expect(IO, "export-rocksdb", "data/pool", "data")
+        self.expect(IO, "export-rocksdb", "data/pool", "data/db", "--wal-dir", ".")
+        self.ok("create", "other")
+        self.expect(USAGE, "export-rocksdb", "other", "data/db")
+        for files in (1, 0):
+            self.assertEqual(len(self.ok_json("export-rocksdb", "data/pool", "data/db")["files"]),
+                             files)
+        self.stock("put", "c", "3")
+        self.ldb("put", "d", "4")
+        self.assertEqual(self.ldb("scan"), "a : 1\nb : 2\nc : 3\nd : 4\n")
+
+    def test_a_tool_that_takes_no_lock_keeps_the_guard(self):
+        for key in "ab":
+            self.ldb("--create_if_missing", "put", key, "1")
+        (table,) = pathlib.Path("data/db").glob("*.sst")
+        self.ldb("unsafe_remove_sst_file", str(int(table.stem)))
+        self.assertIn("CURRENT", self.stock("scan", code=1))
+        self.assertEqual(self.ldb("scan"), "b : 1\n")
+
+    def test_a_repair_without_the_plugin_can_be_made_good(self):
+        self.ldb("--create_if_missing", "put", "a", "1")
+        self.stock("repair")
+        self.assertIn("copy lost/*.log back", self.ldb("put", "b", "2", code=1))
+        for placeholder in pathlib.Path("data/db/lost").glob("*.log"):
+            shutil.copy(placeholder, "data/db")
+        self.ldb("repair")
+        self.assertEqual(self.ldb("scan"), "a : 1\n")
+
+    def test_a_pool_that_was_cut_short_is_salvaged_first(self):
+        self.ldb("--create_if_missing", "put", "a", "1")
+        os.truncate("data/pool", 12 << 20)
+        self.assertIn("Corruption: cinnabar", self.ldb("scan", code=1))
+        self.run_program("salvage", "data/pool", "whole")
+        os.truncate("data/pool", 0)
+        self.assertIn("is empty: ", self.ldb("put", "b", "2", code=1))
+        self.ok("export-rocksdb", "whole", "data/db")
+        self.assertEqual(self.stock("scan"), "a : 1\n")
+
+    def test_a_corrupt_owner_record_costs_no_write(self):
+        self.ldb("--create_if_missing", "put", "a", "1")
+        self.pool = "data/pool"
+        self.patch(self.file_bytes().rindex(b"data/db"), b"x")
+        self.expect(GAPS, "export-rocksdb", "data/pool", "data/db", "--salvage")
+        self.assertEqual(self.stock("scan"), "a : 1\n")
+
+    def test_another_process_can_read_but_not_export(self):
+        with self.writer(10**9, 1) as writer:
+            try:
+                writer.stdout.readline()
+                self.assertEqual(self.ldb("get", "0"), "a\n")
+                self.expect(LOCKED, "export-rocksdb", "data/pool", "data/db")
+                self.expect(LOCKED, "export-rocksdb", "data/pool", "data/db", "--salvage")
+                self.ok("copy", "data/pool", "copy")
+                self.expect(LOCKED, "export-rocksdb", "copy", "data/db")
+            finally:
+                writer.kill()
+
+    def test_a_corrupt_pool_is_refused_and_can_be_salvaged(self):
+        self.call(*PLUGIN, CLIENT, "write", "20", "100", "1", "data")
+        self.pool = "data/pool"
+        self.patch(self.file_bytes().index(b"k" * 100), b"x")
+        for words in (["scan"], ["put", "a", "1"]):
+            self.assertIn("Corruption: cinnabar", self.ldb(*words, code=1))
+        self.expect(CORRUPT, "export-rocksdb", "data/pool", "data/db")
+        self.expect(GAPS, "export-rocksdb", "data/pool", "data/db", "--salvage")
+        self.assertIn("Keys in range: 10", self.stock("dump", "--count_only"))
+
+    def test_a_wrong_version_or_option_is_refused(self):
+        put = "--db=data/db", "--create_if_missing", "put", "a", "1"
+        both = f"{PLUGIN[1]} {os.environ['OTHER_VERSION']}"
+        self.assertIn("but the program has 99.",
+                      self.call("env", both, CLIENT, "check", "data", code=1))
+        self.assertIn("unknown option 'x'", self.call(*PLUGIN, "ldb", URI + "&x", *put, code=1))
+        self.assertEqual(os.listdir("data"), [])
+
+    def test_the_golden_database_opens_whole(self):
+        with tarfile.open(GOLDEN) as archive:
+            archive.extractall("data")
+        self.call(*PLUGIN, CLIENT, "check", "data", given="49")
+
+
+class Kills(PluginTest):
+    def test_every_acknowledged_key_survives_200_kills(self):
+        seed = int(os.environ.get("CINNABAR_SEED", 1))
+        print(f"CINNABAR_SEED={seed}")
+        dice = random.Random(seed)
+        last = -1
+        for _ in range(200):
+            with self.writer(dice.choice([5, 50]), dice.choice([1, 10**9])) as writer:
+                # One kill in four does not wait for the recovery.
+                lines = writer.stdout.readline() if dice.random() < 0.75 else ""
+                time.sleep(dice.uniform(0, 0.005 if lines else 0.06))
+                writer.kill()
+                numbers = [int(line) for line in (lines + writer.stdout.read()).split()]
+            self.assertEqual(writer.returncode, -9)
+            if numbers:  # A writer continues after the keys that it finds.
+                self.assertGreater(numbers[0], last)
+                last = numbers[-1]
+        self.call(*PLUGIN, CLIENT, "check", "data", given=str(last))
+
+
+class PowerFailures(PluginTest):
+    def test_creation_writes_a_flush_and_an_export_are_clean(self):
+        write = shlex.join([*PLUGIN, CLIENT, "write", "3", "2", "1", "data"])
+        export = shlex.join([PROGRAM, "export-rocksdb", "data/pool", "data/db"])
+        print(self.crash_run("sh", "-ec", f"{write}; {export}"))
+
+    def test_a_new_database_takes_the_pool_of_a_destroyed_one(self):
+        self.call(*PLUGIN, CLIENT, "write", "2", "9", "1", "data")
+        self.call(*PLUGIN, CLIENT, "destroy", "data")
+        print(self.crash_run(*PLUGIN, CLIENT, "write", "1", "9", "1", "data"))
+
+    @full_suite_only
+    def test_recovery_and_unsynced_writes_are_clean(self):
+        self.call(*PLUGIN, CLIENT, "write", "2", "9", "1", "data")
+        write = shlex.join([*PLUGIN, CLIENT, "write", "4", "4", "99", "data"])
+        print(self.crash_run("sh", "-ec", f"echo 1; {write} > /dev/null"))
+
+
+class Mutants(PluginTest):
+    def check_found(self, name, message):
+        self.call(*PLUGIN, CLIENT, "check", "data")
+        report = self.crash_run(*mutant(name), CLIENT, "write", "2", "2", "1", "data",
+                                code=VIOLATION)
+        self.assertIn(message, report)
+
+    def test_a_plugin_that_skips_the_force(self):
+        self.check_found("force", "an acknowledged key is lost")
+
+    def test_a_token_that_is_not_durable(self):
+        self.check_found("current", "belongs to another database")
+
+    def test_a_placeholder_that_is_not_durable(self):
+        self.check_found("placeholder", "an acknowledged key is lost")
+
+    def test_a_release_before_the_deletion_is_durable(self):
+        self.check_found("deletion", "has been deleted from the pool")
+
+
+if __name__ == "__main__":
+    unittest.main()
