@@ -147,9 +147,8 @@ TEST_P(Refusal, ALimitOfTheFilesSizeLeavesNothing) {
 TEST_P(Refusal, APlaceThatCannotBeMapped) {
     for (const char* path : {"/proc/cinnabar-pool", "/sys/cinnabar-pool"})
         expect_create_refused(path, Errc::cannot_map, "mapped");
-    // The tests for both media may run at once, and each open locks its file.
-    expect_refused(GetParam().emulate == Emulate::no ? "/proc/version" : "/proc/cmdline",
-                   Errc::cannot_map, "mapped");
+    // An open locks its file, so a file that other tests can open too could give `locked`.
+    expect_refused("/proc/self/status", Errc::cannot_map, "mapped");
 }
 
 TEST_P(Refusal, APoolThatIsOpenNamesItsProcess) {

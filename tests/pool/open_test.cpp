@@ -86,7 +86,8 @@ TEST_P(Open, RefusesAnotherLayout) {
 }
 
 TEST_P(Open, RefusesFileSystemsOfTheKernel) {
-    EXPECT_EQ(open_error("/proc/version").code, Errc::cannot_map);
+    // An open locks its file, so a file that other tests can open too could give `locked`.
+    EXPECT_EQ(open_error("/proc/self/status").code, Errc::cannot_map);
     EXPECT_EQ(open_error("/sys/kernel/notes").code, Errc::cannot_map);
 }
 
