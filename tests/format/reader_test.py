@@ -246,12 +246,19 @@ class RecycledTables(OnePool):
 
     words = "11 2048 cache_line 1 0 close close close"
 
+    def setUp(self):
+        """The maker's threads race, so a few of its pools lack what this test needs."""
+        for _ in range(20):
+            super().setUp()
+            stream, = self.pool.streams
+            linked = {one.ordinal for one in self.pool.segments if one.stream == stream.number}
+            has_hole = len(linked) < max(linked) + 1 - min(linked)
+            if has_hole and min(linked) * self.pool.span < stream.mark:
+                return
+        self.fail("no pool had a hole and a released segment that is still linked")
+
     def test_the_marks_lost(self):
         """Everything that is needed is still given out, and perhaps some of what is not."""
-        stream, = self.pool.streams
-        linked = {one.ordinal for one in self.pool.segments if one.stream == stream.number}
-        self.assertLess(len(linked), max(linked) + 1 - min(linked), "there is a hole")
-        self.assertLess(min(linked) * self.pool.span, stream.mark)
         sound = self.both(self.patched())["streams"][0]["records"]
         patches = [(self.catalogue + MARKS_AT + LINE * one.row, bytes(LINE))
                    for one in self.pool.services]
