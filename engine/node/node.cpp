@@ -78,6 +78,9 @@ Result<void> Service::await_space() {
 bool Service::is_space_awaited() const {
     return manager_ != nullptr && manager_->space().is_awaited();
 }
+bool Service::is_log_pinned() const {
+    return manager_ != nullptr && manager_->space().is_pinned();
+}
 Result<Lsn> Service::append_committed(Bytes record, uint16_t kind) {
     return check_node().and_then([&] { return manager_->append_committed(id_, record, kind); });
 }

@@ -48,6 +48,7 @@ class SpaceReclaimer {
         return done;
     }
     bool is_awaited() const { return waiting_writers_ != 0; }
+    bool is_pinned() const { return is_pinned_; }
 
   private:
     std::atomic<uint32_t> waiting_writers_ = 0;

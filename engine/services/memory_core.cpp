@@ -72,6 +72,10 @@ void Memory::prepare_edit() {
     require_intact();
     if (!has_truncated_) prepare_first_edit();
     if (must_await_space_) (void)owner_.await_space();
+    // What is left of a pinned log is needed for the checkpoints that will free it.
+    if (owner_.is_log_pinned())
+        value_of(append_with_space([this] { return owner_.await_space(); },
+                                   [] { return Result<void>(); }));
 }
 
 MemoryEdit Memory::edit(const Tid& tid, Restore restore, bool is_lazy) {

@@ -60,6 +60,18 @@ inline void put_and_commit(Node& node, Store& store, const std::string& key,
     must(transaction.commit());
 }
 
+// A participant that holds up the end of one transaction until the test releases it.
+struct SlowToEnd final : Service {
+    SlowToEnd() : Service("slow", ServiceClass::two_phase) {}
+    using Service::await_space;
+    using Service::enter;
+    void end(const Tid&, Ending) override {
+        entered.set_value();
+        released.get_future().wait();
+    }
+    std::promise<void> entered, released;
+};
+
 // Node 1, which node 2 calls. Node 2 says only what the test makes it say.
 class Callee {
   public:

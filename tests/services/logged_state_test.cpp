@@ -80,16 +80,6 @@ TEST_P(State, AnotherParticipantsWritesCauseACheckpointToo) {
     EXPECT_TRUE(soon([&] { return store_.saves > 0; }));
 }
 
-struct SlowToEnd final : Service {
-    SlowToEnd() : Service("slow", ServiceClass::two_phase) {}
-    using Service::enter;
-    void end(const Tid&, Ending) override {
-        entered.set_value();
-        released.get_future().wait();
-    }
-    std::promise<void> entered, released;
-};
-
 // The state is too large for the restart reserve, so a log that filled up would stay full.
 TEST_P(State, AStuckCommitOrAHugeTransactionDoesNotFillTheLogForGood) {
     SlowToEnd slow;

@@ -284,6 +284,34 @@ TEST_P(RedoMemory, ALazyCommitThatTheLogCannotHoldFailsByItself) {
     commit(0, "next");
 }
 
+// The store's state is too large for the restart reserve, so a log that filled up would stay full.
+TEST_P(RedoMemory, EditsLeaveRoomForCheckpointsWhileACommitIsStuck) {
+    close();
+    SlowToEnd slow;
+    Store large("large");
+    RecoverableMemory memory("memory", options_);
+    const auto own = open_node({&slow, &large, &memory}, path_);
+    put_and_commit(*own, large, "key", std::string(300'000, 'x'));
+    const auto fill = [&]() -> std::string {
+        const auto body = [&](MemoryEdit& edit) { return edit.declare(&memory.region()[0], 9000); };
+        for (int i = 0; i < 2000; ++i) {
+            if (auto done = memory.commit_alone(*own, body); !done) return done.error().message;
+            (void)slow.await_space();  // The node's own thread could be late.
+        }
+        return "it never failed";
+    };
+    Transaction first = own->begin();
+    (void)must(slow.enter(first.tid()));
+    must(large.put(first.tid(), "a", "1"));
+    auto stuck = std::async(std::launch::async, [&] { must(first.commit()); });
+    slow.entered.get_future().wait();
+    EXPECT_PRED2(contains, fill(), "service 'large' holds the log back");
+    EXPECT_GT(own->log()->segments_free(), own->log()->segments_total() / 4);
+    slow.released.set_value();
+    stuck.get();
+    EXPECT_EQ(fill(), "it never failed");
+}
+
 TEST_P(Memory, APoolFromBeforeTheLastRunIsRefused) {
     commit(0, "old");
     close();

@@ -114,7 +114,8 @@ class RecoverableMemory final : public Service {
     std::span<std::byte> region(size_t index = 0) const;
 
     // Errors: as Service::enter; working (the transaction has an edit already); as truncate(),
-    // which the first edit of each run calls.
+    // which the first edit of each run calls; full (for about 4 s, a stuck or very large
+    // transaction has kept checkpoints from freeing the log).
     Result<MemoryEdit> edit(const Tid& tid, Restore restore = Restore::from_copy);
 
     // Runs `body` in a transaction without other participants, and commits it durably. An error or

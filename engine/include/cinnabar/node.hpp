@@ -237,6 +237,9 @@ class Service {
     Result<void> await_space();
     // True while a thread is held up in await_space(). A checkpoint that paces itself should hurry.
     bool is_space_awaited() const;
+    // True if the last search for space ended with `pinned`. It never waits, so a writer that calls
+    // await_space() only now and then can ask this before every append.
+    bool is_log_pinned() const;
 
     // One-phase commit, for a change that concerns only this participant: logs the record as a
     // committed transaction of its own, without vote() and end(). It is durable after force() of
