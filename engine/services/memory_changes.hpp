@@ -11,6 +11,7 @@
 #include <cstring>
 #include <iterator>
 #include <map>
+#include <memory_resource>
 #include <string>
 #include <string_view>
 
@@ -25,7 +26,10 @@ inline constexpr unsigned kRegionShift = 48;
 // Disjoint ranges, of which no two are adjacent.
 class RangeSet {
   public:
-    using Ranges = std::map<uint64_t, uint64_t>;  // From the begin of each to its end.
+    using Ranges = std::pmr::map<uint64_t, uint64_t>;  // From the begin of each to its end.
+
+    RangeSet() = default;
+    explicit RangeSet(std::pmr::memory_resource* memory) : ranges_(memory) {}
 
     // Calls `visit` with the begin and end of each part of the range that is not in the set.
     template <class Visit>
@@ -38,8 +42,10 @@ class RangeSet {
         if (begin < end) visit(begin, end);
     }
 
+    // A range that is in the set already takes no memory, even from a resource that frees nothing.
     void add(uint64_t begin, uint64_t end) {
         auto range = first_touching(begin);
+        if (range != ranges_.end() && range->first <= begin && end <= range->second) return;
         for (; range != ranges_.end() && range->first <= end; range = ranges_.erase(range)) {
             begin = std::min(begin, range->first);
             end = std::max(end, range->second);

@@ -16,6 +16,7 @@ constexpr uint16_t kRedoRecord = 0x4D01, kUndoRecord = 0x4D02;
 // Lazy commits are flushed beyond this size, and a larger one is made an ordinary commit.
 constexpr size_t kLazyBytesMax = 256 << 10;
 constexpr size_t kUsualListBytes = 1000;  // A small transaction then needs no reallocation.
+constexpr size_t kSpareBytesMax = 64 << 10;
 
 // Keys compare as bytes, so an address is written with its highest byte first.
 Lock lock_of(uint64_t address, uint64_t bytes, LockMode mode) {
@@ -89,7 +90,7 @@ MemoryEdit Memory::edit(const Tid& tid, Restore restore, bool is_lazy) {
                     "transaction " + text_of(tid) + " has an edit: finish that first");
     transaction->undo.emplace_back().reserve(kUsualListBytes);
     return {*this, tid,
-            std::make_unique<EditState>(EditState{transaction, std::move(work), restore, is_lazy})};
+            std::make_unique<EditState>(transaction, std::move(work), restore, is_lazy)};
 }
 
 void Memory::lock(const Tid& tid, EditState& edit, uint64_t address, size_t bytes, LockMode mode) {
@@ -150,16 +151,16 @@ void Memory::finish(const Tid& tid, EditState& edit) {
             regions_->drain();
         });
     } else {
-        std::string redo;
-        redo.reserve(kUsualListBytes);
+        std::string& all = edit.transaction->redo;
+        const size_t earlier_bytes = all.size();
+        all.reserve(kUsualListBytes);
         for (const auto& [begin, end] : edit.declared.ranges())
-            put_change(redo, begin, chars_of(regions_->in_view(begin, end - begin)));
+            put_change(all, begin, chars_of(regions_->in_view(begin, end - begin)));
+        const std::string_view redo = std::string_view(all).substr(earlier_bytes);
         if (redo.size() > kLazyBytesMax) edit.is_lazy = false;
         if (!edit.is_lazy && has_lazy_commits_) flush();  // Rule 2.
         if (!edit.is_lazy && !edit.is_one_phase && !redo.empty())
             append(tid, edit, redo, kRedoRecord);
-        std::string& all = edit.transaction->redo;
-        all = all.empty() ? std::move(redo) : std::move(all) + redo;
     }
     if (checker_) checker_->seal(tid);
     edit.transaction->is_being_edited = false;
@@ -260,24 +261,26 @@ void Memory::commit_alone(Node& node, const RecoverableMemory::Body& body, Resto
 void Memory::commit_in_one_phase(const Tid& tid, const RecoverableMemory::Body& body,
                                  Restore restore, bool is_lazy) {
     prepare_edit();
-    const auto own = std::make_shared<MemoryTransaction>();
-    own->is_being_edited.store(true, std::memory_order_relaxed);
-    own->undo.emplace_back().reserve(kUsualListBytes);
+    std::shared_ptr<MemoryTransaction> own = begin_one_phase();
     Lsn commit;
     try {
         MemoryEdit changes(*this, tid,
-                           std::make_unique<EditState>(EditState{own, {}, restore, is_lazy, true}));
+                           std::make_unique<EditState>(own, std::nullopt, restore, is_lazy));
         value_of(body(changes));
         if (changes.state_) value_of(changes.finish());
         if (own->is_being_edited)
             throw_error(Errc::aborted, "the transaction has aborted: its edit was abandoned");
         if (own->redo.size() <= (is_lazy ? kLazyBytesMax : 0)) {
             std::lock_guard guard(mutex_);
-            return add_commit(own->redo, false);
+            add_commit(own->redo, false);
+            return keep_as_spare(own);
         }
         retry_while_full([&] {
             std::lock_guard guard(mutex_);
-            return log_commit(own->redo).map([&](Lsn lsn) { commit = lsn; });
+            return log_commit(own->redo).map([&](Lsn lsn) {
+                commit = lsn;
+                keep_as_spare(own);
+            });
         });
     } catch (...) {
         undo(*own);
@@ -286,6 +289,27 @@ void Memory::commit_in_one_phase(const Tid& tid, const RecoverableMemory::Body& 
     if (const Result<void> forced = owner_.force(commit); !forced)
         throw_error(Errc::undecided,
                     "the transaction may or may not have committed: " + forced.error().message);
+}
+
+std::shared_ptr<MemoryTransaction> Memory::begin_one_phase() {
+    std::unique_lock guard(mutex_);
+    std::shared_ptr<MemoryTransaction> own = std::move(spare_);
+    guard.unlock();
+    if (!own) {
+        own = std::make_shared<MemoryTransaction>();
+        own->undo.emplace_back().reserve(kUsualListBytes);
+    }
+    own->redo.clear();
+    own->undo.back().clear();
+    own->without_undo = {};
+    own->is_being_edited.store(true, std::memory_order_relaxed);
+    return own;
+}
+
+// The caller holds the mutex. Large buffers are freed instead.
+void Memory::keep_as_spare(std::shared_ptr<MemoryTransaction>& ended) {
+    if (ended->redo.capacity() + ended->undo.back().capacity() <= kSpareBytesMax)
+        spare_.swap(ended);
 }
 
 // The caller holds the mutex. Nothing may fail after the append.

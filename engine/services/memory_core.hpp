@@ -12,8 +12,10 @@
 //   5. A one-phase commit joins the epoch before its force, so truncation forces the log first.
 #pragma once
 
+#include <array>
 #include <atomic>
 #include <exception>
+#include <memory_resource>
 #include <mutex>
 #include <optional>
 #include <string>
@@ -39,12 +41,22 @@ struct MemoryTransaction {
 };
 
 struct EditState {
+    EditState(std::shared_ptr<MemoryTransaction> edited, std::optional<Work> entered, Restore how,
+              bool lazy)
+        : transaction(std::move(edited)),
+          work(std::move(entered)),
+          restore(how),
+          is_lazy(lazy),
+          is_one_phase(!work) {}
+
     std::shared_ptr<MemoryTransaction> transaction;
     std::optional<Work> work;  // Empty while it waits for a lock or for space.
-    Restore restore = Restore::from_copy;
-    bool is_lazy = false;
-    bool is_one_phase = false;  // The node does not know the transaction, so there is no Work.
-    RangeSet declared = {};
+    Restore restore;
+    bool is_lazy;
+    bool is_one_phase;  // The node does not know the transaction, so there is no Work.
+    std::array<std::byte, 384> first_ranges = {};  // A small edit allocates none of its ranges.
+    std::pmr::monotonic_buffer_resource range_memory{first_ranges.data(), first_ranges.size()};
+    RangeSet declared{&range_memory};
     int exceptions_at_start = std::uncaught_exceptions();
 };
 
@@ -77,6 +89,8 @@ class Memory {
     void prepare_first_edit();
     void commit_in_one_phase(const Tid& tid, const RecoverableMemory::Body& body, Restore restore,
                              bool is_lazy);
+    std::shared_ptr<MemoryTransaction> begin_one_phase();
+    void keep_as_spare(std::shared_ptr<MemoryTransaction>& ended);
     template <class Append>
     void retry_while_full(const Append& append);
     Result<Lsn> log_commit(std::string_view redo);
@@ -110,6 +124,7 @@ class Memory {
     std::string epoch_;  // The new values of the logged commits that are not in the files.
     std::string lazy_;   // Those of the lazy commits that are not logged.
     std::optional<Lsn> last_one_phase_commit_;
+    std::shared_ptr<MemoryTransaction> spare_;  // The next one-phase commit reuses its buffers.
     size_t epoch_bytes_max_ = 0;  // From this size on, writers call Service::await_space.
 };
 
