@@ -10,14 +10,14 @@ namespace cinnabar::commit {
 
 namespace {
 
-std::string quoted(std::string_view name) {
+std::string in_quotes(std::string_view name) {
     return json_string(std::string(name));
 }
 
 constexpr std::string_view kStages[] = {"working", "voting", "voted"};
 
 std::string json_of_life(const NodeLife& life) {
-    return quoted(text_of(life));
+    return in_quotes(text_of(life));
 }
 
 std::string json_of(const Edge& edge) {
@@ -26,7 +26,7 @@ std::string json_of(const Edge& edge) {
 
 std::string json_of(const Cause& cause) {
     return JsonObject()
-        .raw("reason", quoted(name_of(cause.reason)))
+        .raw("reason", in_quotes(name_of(cause.reason)))
         .add("node", cause.node.value)
         .add("service", uint64_t{cause.service.value})
         .text();
@@ -36,7 +36,7 @@ std::string json_of(const Report& report) {
     return JsonObject()
         .add("node", text_of(report.node))
         .add("serial", uint64_t{report.serial})
-        .raw("vote", quoted(name_of(report.vote)))
+        .raw("vote", in_quotes(name_of(report.vote)))
         .add("released", uint64_t{report.released})
         .add("anew", uint64_t{report.anew})
         .add("told", uint64_t{report.told})
@@ -92,8 +92,8 @@ void Enlistments::dump(JsonObject& json) const {
     const auto entry = [](const Entry& one) {
         return JsonObject()
             .add("service", uint64_t{one.id.value})
-            .raw("role", quoted(name_of(one.role)))
-            .raw("vote", quoted(name_of(one.vote)))
+            .raw("role", in_quotes(name_of(one.role)))
+            .raw("vote", in_quotes(name_of(one.vote)))
             .add("working", uint64_t{one.handlers})
             .add("question", uint64_t{one.request})
             .add("voided", uint64_t{one.stale})
@@ -150,9 +150,9 @@ std::string Transaction::dump() const {
     JsonObject json;
     json.add("tid", text_of(tid_));
     roles_.dump(json);
-    json.raw("stage", quoted(kStages[static_cast<size_t>(participant_.stage())]))
-        .raw("vote", quoted(name_of(participant_.vote())))
-        .raw("outcome", quoted(name_of(outcome())))
+    json.raw("stage", in_quotes(kStages[static_cast<size_t>(participant_.stage())]))
+        .raw("vote", in_quotes(name_of(participant_.vote())))
+        .raw("outcome", in_quotes(name_of(outcome())))
         .raw("cause", json_of(cause()))
         .raw("doom", json_of(doom()))
         .add("expired", uint64_t{expired_})
@@ -164,7 +164,7 @@ std::string Transaction::dump() const {
     json.raw("reports",
              json_array(calls_.reports(), [](const Report& one) { return json_of(one); }));
     coordinator_.dump_phase_one(json);
-    json.raw("ending", quoted(name_of(ending_))).add("outcome_lsn", decision_.lsn.value);
+    json.raw("ending", in_quotes(name_of(ending_))).add("outcome_lsn", decision_.lsn.value);
     coordinator_.dump_phase_two(json);
     termination_.dump(json);
     return json.text();
@@ -182,7 +182,7 @@ std::string DecisionRegister::dump() const {
         return JsonObject()
             .add("tid", text_of(one.first))
             .add("coordinator", text_of(one.second.coordinator))
-            .raw("outcome", quoted(name_of(one.second.outcome)))
+            .raw("outcome", in_quotes(name_of(one.second.outcome)))
             .raw("owed",
                  json_array(one.second.owed, [](const Debt& debt) { return json_of(debt); }))
             .text();

@@ -4,6 +4,7 @@
 #include <cstdlib>
 #include <fstream>
 #include <string>
+#include <thread>
 
 #include "branches.hpp"
 
@@ -32,9 +33,12 @@ class CertifiedTest : public IpcTest {
             " -keyout " + file + ".key -out " + file + ".csr");
         std::ofstream(folder_ / (file + ".ext"))
             << "subjectAltName=URI:cinnabar://" << name << ",DNS:localhost\n";
+        // OpenSSL 3.5 refuses a negative number of days. With none, the certificate is valid only
+        // in the present second.
         run("x509 -req -in " + file + ".csr -CA " + authority + ".pem -CAkey " + authority +
             ".key -CAcreateserial -days " + std::to_string(days) + " -extfile " + file +
             ".ext -out " + file + ".pem");
+        if (days == 0) std::this_thread::sleep_for(std::chrono::milliseconds(1100));
         return {file_at("authority.pem"), file_at(file + ".pem"), file_at(file + ".key")};
     }
     std::string file_at(const std::string& name) const { return (folder_ / name).string(); }

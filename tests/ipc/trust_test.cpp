@@ -73,7 +73,7 @@ TEST_P(Trust, AnExpiredCertificateOpensNoConnection) {
             ->WaitForConnected(std::chrono::system_clock::now() + milliseconds(ms));
     };
     EXPECT_TRUE(connects(sign("client", "client"), 20'000));
-    EXPECT_FALSE(connects(sign("old", "client", "authority", -1), 700));
+    EXPECT_FALSE(connects(sign("old", "client", "authority", 0), 700));
 }
 
 TEST_P(Trust, ANodeSpeaksForItselfAlone) {
@@ -210,7 +210,7 @@ TEST_P(Trust, WhatCannotBeIsSaid) {
         "cannot read 'no authority.pem'"));
     for (const char* address : {"127.invalid:1", "ipv4:127.0.0.1:1,[::2]:1"})
         EXPECT_NE(said({.peers = {address}, .plain_text = true}), "");
-    const Certificates old = sign("old", "client", "authority", -1), right = sign("new", "client");
+    const Certificates old = sign("old", "client", "authority", 0), right = sign("new", "client");
     for (const auto& [files, why] :
          {std::pair(old, "has expired"),
           {{right.authority, right.certificate, old.key}, "does not match the private key"},

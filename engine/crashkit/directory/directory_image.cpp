@@ -244,7 +244,6 @@ void DirectoryImage::update_file(NodeId node) {
 }
 
 void DirectoryImage::note(const FileCall& call) {
-    using Verb = FileCall::Verb;
     const auto mark = [&](uint64_t offset, uint64_t length) {
         const auto known = call.status ? inodes_.find(inode_of(*call.status)) : inodes_.end();
         if (known == inodes_.end()) return;

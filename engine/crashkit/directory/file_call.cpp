@@ -31,8 +31,6 @@ namespace cinnabar::crash::directory {
 
 namespace {
 
-using Verb = FileCall::Verb;
-
 // Each letter of `arguments` gives the meaning of one argument:
 //   d  the descriptor of the file, or of the directory that `p` is relative to
 //   p  the path; P if a link at its end is followed

@@ -54,6 +54,7 @@ struct FileCall {
     // The flags of open, also for a write or a mapping; or those of renameat2 or fallocate.
     uint64_t flags = 0;
 };
+using Verb = FileCall::Verb;
 
 // A recovery also stops when it opens a file to read it, and its syncs succeed without effect.
 enum class Traced : uint8_t { workload, recovery };

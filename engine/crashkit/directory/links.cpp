@@ -11,7 +11,6 @@ namespace cinnabar::crash::directory {
 namespace {
 
 bool changes_files(const FileCall& call) {
-    using Verb = FileCall::Verb;
     if (call.status && !S_ISREG(call.status->st_mode) && !S_ISDIR(call.status->st_mode) &&
         call.verb != Verb::remove && call.verb != Verb::rename)
         return false;

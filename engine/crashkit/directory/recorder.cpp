@@ -102,7 +102,6 @@ Sectors CallRecorder::live_sectors(NodeId node, SectorRange range) {
 }
 
 Observer::Next CallRecorder::begin(const FileCall& call) {
-    using Verb = FileCall::Verb;
     if (const auto outside = escape_of(call, recording_.outward_links))
         throw NotModelled("the workload was stopped before it changed " + in_quotes(*outside) +
                           " through a link that leads out of the directory; replace the link "
@@ -149,7 +148,6 @@ Observer::Next CallRecorder::begin(const FileCall& call) {
 }
 
 Observer::Next CallRecorder::begin_on_file(const FileCall& call, NodeId node) {
-    using Verb = FileCall::Verb;
     if (node == 0 || !call.status || !S_ISREG(call.status->st_mode)) return Next::ignore;
     // Even a read-only mapping can be made writable later, if its descriptor is writable.
     if (call.verb == Verb::map && ((call.flags & O_ACCMODE) != O_RDWR || mapped_.contains(node)))
@@ -167,7 +165,6 @@ Observer::Next CallRecorder::begin_on_file(const FileCall& call, NodeId node) {
 }
 
 void CallRecorder::end(const FileCall& call, std::optional<int64_t> result) {
-    using Verb = FileCall::Verb;
     InFlight flight = std::move(in_flight_.at(call.thread));
     if (result && *result < 0) {
         // A failed fallocate may have extended the file.
@@ -207,7 +204,6 @@ void CallRecorder::end(const FileCall& call, std::optional<int64_t> result) {
 }
 
 void CallRecorder::end_on_file(const FileCall& call, InFlight flight, uint64_t length) {
-    using Verb = FileCall::Verb;
     const bool is_write = call.verb == Verb::write;
     const SectorRange range =
         length == 0 ? SectorRange{0, 0} : recording_.store.range_of(call.offset, length);
@@ -232,7 +228,6 @@ void CallRecorder::end_open(const FileCall& call, InFlight flight, std::optional
 }
 
 void CallRecorder::end_sync(const FileCall& call, const InFlight& flight) {
-    using Verb = FileCall::Verb;
     const auto add = [&](Sync::Kind kind, NodeId node, const std::string& path, SectorRange range) {
         recording_.syncs.push_back(
             {kind, time_of(recording_.calls.size()), flight.covers, node, range});
@@ -254,7 +249,6 @@ void CallRecorder::end_sync(const FileCall& call, const InFlight& flight) {
 
 // `node` is the file that is linked, renamed or removed.
 void CallRecorder::end_on_names(const FileCall& call, NodeId node) {
-    using Verb = FileCall::Verb;
     if ((node == kRoot && call.verb != Verb::link) || call.path == recording_.root)
         throw NotModelled(
             "the workload removes or renames the tested directory itself; test its "

@@ -42,7 +42,7 @@ TEST_F(Postgres, ARefusedPrepareAbortsAndSaysWhy) {
 
     server->sql("BEGIN; PREPARE TRANSACTION 'takes the slot'");
     EXPECT_EQ(error_of(program.commit("no slot")).code, Errc::aborted);
-    EXPECT_TRUE(contains(program.alarms.text(), "Increase max_prepared_transactions"));
+    EXPECT_TRUE(contains(program.alarms.text(), "prepared transactions reached; Increase "));
     server->sql("ROLLBACK PREPARED 'takes the slot'");
     must(program.commit("good"));
     EXPECT_EQ(items(), "good");

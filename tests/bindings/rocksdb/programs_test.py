@@ -34,7 +34,7 @@ class PluginTest(ProgramTest):
         done = subprocess.run(words, input=given, text=True, errors="replace",
                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
         self.assertEqual(done.returncode, code, done.stdout)
-        return done.stdout
+        return done.stdout.replace(" ==> ", " : ")  # The separator of `ldb scan` has changed.
 
     def ldb(self, *words, **options):
         return self.call(*PLUGIN, "ldb", URI, "--db=data/db", *words, **options)
@@ -156,7 +156,7 @@ class Tools(PluginTest):
 class Kills(PluginTest):
     def test_every_acknowledged_key_survives_200_kills(self):
         seed = int(os.environ.get("CINNABAR_SEED", 1))
-        print(f"CINNABAR_SEED={seed}")
+        print(f"CINNABAR_SEED={seed}", flush=True)
         dice = random.Random(seed)
         last = -1
         for _ in range(200):

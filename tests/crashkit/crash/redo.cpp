@@ -10,6 +10,7 @@
 #include <libpmem.h>
 #include <unistd.h>
 
+#include <cstdint>
 #include <cstdio>
 #include <cstdlib>
 #include <string>

@@ -300,10 +300,14 @@ bool append_faults(StreamCoreBase& stream, std::span<const Bytes> pieces, Durabi
     action.sa_handler = [](int) { siglongjmp(after_fault, 1); };
     sigaction(SIGSEGV, &action, &before);
     volatile bool faulted = true;
-    if (sigsetjmp(after_fault, 1) == 0) {
+    // Its variables stay out of the frame that the jump returns to.
+    const auto append = [&]() __attribute__((noinline)) {
         uint64_t size = 0;
         for (const Bytes& piece : pieces) size += piece.size();
         (void)stream.append(pieces, size, {.durability = durability});
+    };
+    if (sigsetjmp(after_fault, 1) == 0) {
+        append();
         faulted = false;
     }
     sigaction(SIGSEGV, &before, nullptr);

@@ -176,7 +176,7 @@ std::string wait_for(Descendants& workload, const std::string& so_far_path,
 }
 
 // For a shell.
-std::string quoted(const std::string& word) {
+std::string shell_word(const std::string& word) {
     const char* plain = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_-+=./,:@%";
     if (!word.empty() && word.find_first_not_of(plain) == word.npos) return word;
     std::string out = "'";
@@ -220,14 +220,14 @@ std::string RunRequest::command_of(const std::string& line, size_t violation) co
     const std::string image =
         "violation-" + std::to_string(violation + 1) + (of_file ? ".image" : ".replayed");
     std::string text = "cinnabar crash run " +
-                       (of_file ? "--file " + quoted(file) : "--dir " + quoted(directory)) +
-                       " --image-dir " + quoted(image_folder) + " --recover-cmd " +
-                       quoted(recover_command) + " --replay " + quoted(line) + " --image " +
-                       quoted(image);
+                       (of_file ? "--file " + shell_word(file) : "--dir " + shell_word(directory)) +
+                       " --image-dir " + shell_word(image_folder) + " --recover-cmd " +
+                       shell_word(recover_command) + " --replay " + shell_word(line) + " --image " +
+                       shell_word(image);
     if (of_file && sector_bytes != RunRequest().sector_bytes)
         text += " --sector-bytes " + std::to_string(sector_bytes);
     text += " --";
-    for (const std::string& word : workload) text += " " + quoted(word);
+    for (const std::string& word : workload) text += " " + shell_word(word);
     return text;
 }
 
