@@ -1,8 +1,7 @@
 // The crash kit. It keeps the GIL: its workers are copies of this process, in which no other thread
 // may be in the middle of the interpreter.
-#include <unistd.h>
-
 #include "border.hpp"
+#include "fork_notice.hpp"
 
 namespace cinnabar::python {
 
@@ -11,7 +10,7 @@ namespace {
 struct CrashTest {
     py::function workload, recover;
     py::object oracle;  // a function, or the number of a ready one
-    pid_t process = ::getpid();
+    ForkNotice fork_notice = {};
 };
 
 // Each function of the package gives a result and a text.
@@ -29,8 +28,7 @@ int32_t run_workload(void* context, cnb_history* history, cnb_text* why) {
 
 int32_t recover_image(void* context, void* image, size_t length, cnb_text* digest) {
     auto& test = *static_cast<CrashTest*>(context);
-    // The GIL would be handed to threads that are not in this process.
-    if (std::exchange(test.process, ::getpid()) != ::getpid()) PyOS_AfterFork_Child();
+    test.fork_notice.give();
     return called_back([&] {
         return tell(call_python(test.recover,
                                 py::memoryview::from_memory(image, static_cast<ssize_t>(length))),

@@ -9,6 +9,7 @@
 #include <stdexcept>
 
 #include "border.hpp"
+#include "fork_notice.hpp"
 
 namespace cinnabar::python {
 
@@ -26,14 +27,10 @@ class ForkedCaller {
         return text;
     }
 
-    // Comes before any use of the interpreter, which would hand the GIL to threads that do not
-    // exist in this process.
-    void notice_fork() {
-        if (std::exchange(process_, ::getpid()) != ::getpid()) PyOS_AfterFork_Child();
-    }
+    void notice_fork() { fork_notice_.give(); }
 
   private:
-    pid_t process_ = ::getpid();
+    ForkNotice fork_notice_;
 };
 
 [[noreturn]] void raise_error(const Error& error) {

@@ -85,3 +85,24 @@ def test_beside_another_thread(region):
             assert crash.run(region, workload_of(region), recover).violations == []
     finally:
         over.set()
+
+
+def test_a_recovery_imports_although_another_thread_held_the_import_lock(region):
+    import _imp
+    held, over = threading.Event(), threading.Event()
+    holder = threading.Thread(
+        target=lambda: (_imp.acquire_lock(), held.set(), over.wait(60), _imp.release_lock()))
+
+    def importing(image):
+        __import__("colorsys")
+        return recover(image)
+
+    assert crash.run(region, workload_of(region), importing).violations == []
+    holder.start()
+    held.wait()
+    try:
+        assert crash.run(region, workload_of(region), importing).violations == []
+        assert holder.is_alive()
+    finally:
+        over.set()
+        holder.join()
