@@ -59,6 +59,7 @@ std::optional<FoundCatalogue> find_catalogue(Bytes file) {
 
 std::optional<FoundCatalogue> search_catalogue(int descriptor) {
     std::vector<std::byte> start;
+    start.reserve(kCatalogueEndMax + format::kPageBytes);
     for (ssize_t got = 1; got != 0 && start.size() < kCatalogueEndMax;) {
         const size_t at = start.size();
         start.resize(at + format::kPageBytes);

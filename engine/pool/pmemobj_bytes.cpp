@@ -177,19 +177,19 @@ int extend_heap(int file, uint64_t file_bytes) {
     return 0;
 }
 
-std::optional<ByteRange> find_damaged_log(std::span<const std::byte, kLanes * kLaneBytes> lanes,
+std::optional<ByteRange> find_damaged_log(Bytes lanes, uint64_t file_offset,
                                           uint64_t catalogue_offset) {
     for (uint64_t lane = 0; lane < lanes.size(); lane += kLaneBytes) {
         for (const LogPlace& place : kLogs)
             if (!is_sound(load<LogHeader>(lanes, lane + place.offset), place))
-                return ByteRange{kLanesOffset + lane + place.offset, sizeof(LogHeader)};
+                return ByteRange{file_offset + lane + place.offset, sizeof(LogHeader)};
         for (const LogPlace& redo : std::span(kLogs).first(2)) {
             const uint64_t entries = lane + redo.offset + sizeof(LogHeader);
             if (const auto at = find_damaged_entry(lanes.subspan(entries, redo.capacity_bytes)))
-                return ByteRange{kLanesOffset + entries + *at, sizeof(uint64_t)};
+                return ByteRange{file_offset + entries + *at, sizeof(uint64_t)};
         }
         if (!is_sound(load<UndoEntry>(lanes, lane + kUndoEntryOffset), catalogue_offset))
-            return ByteRange{kLanesOffset + lane + kUndoEntryOffset, sizeof(UndoEntry)};
+            return ByteRange{file_offset + lane + kUndoEntryOffset, sizeof(UndoEntry)};
     }
     return std::nullopt;
 }

@@ -34,8 +34,8 @@ inline constexpr ByteRange kSummedHeapHeader{kLanesOffset + kLanes * kLaneBytes,
 inline constexpr uint64_t kChunkBytes = 256 << 10;
 inline constexpr uint64_t kChunksPerZone = 65528;
 
-// The first words of `lanes` (all of them, as they lie in the file) that cannot be.
-std::optional<ByteRange> find_damaged_log(std::span<const std::byte, kLanes * kLaneBytes> lanes,
+// Returns the first invalid words in `lanes`, which are whole lanes read from `file_offset`.
+std::optional<ByteRange> find_damaged_log(Bytes lanes, uint64_t file_offset,
                                           uint64_t catalogue_offset);
 
 // Reads bytes of the file.

@@ -295,12 +295,16 @@ Result<void> Prober::check_lanes(const PmemobjDescriptor& descriptor) {
         descriptor.heap_offset < kLanesOffset + kLanes * kLaneBytes)
         return corrupt(kDescriptorOffset + offsetof(PmemobjDescriptor, lanes_offset), 24,
                        "the offset of libpmemobj's transaction logs");
-    using Lanes = std::array<std::byte, kLanes * kLaneBytes>;
-    const auto lanes = std::make_unique<Lanes>();
-    if (auto done = read(kLanesOffset, lanes->data(), lanes->size()); !done) return done;
-    if (const auto damaged = find_damaged_log(*lanes, found_.catalogue_offset))
-        return corrupt(damaged->offset_bytes, damaged->length_bytes,
-                       "one of libpmemobj's transaction logs");
+    // A buffer for all lanes would cost each open 768 page faults.
+    constexpr uint64_t kPieceLanes = 16;
+    static_assert(kLanes % kPieceLanes == 0);
+    std::vector<std::byte> piece(kPieceLanes * kLaneBytes);
+    for (uint64_t at = kLanesOffset; at < kLanesOffset + kLanes * kLaneBytes; at += piece.size()) {
+        if (auto done = read(at, piece.data(), piece.size()); !done) return done;
+        if (const auto damaged = find_damaged_log(piece, at, found_.catalogue_offset))
+            return corrupt(damaged->offset_bytes, damaged->length_bytes,
+                           "one of libpmemobj's transaction logs");
+    }
     return {};
 }
 

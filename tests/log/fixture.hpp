@@ -55,7 +55,10 @@ Errc code_of(const Result<T>& result) {
 inline std::vector<std::byte> pattern(uint64_t number, size_t length) {
     std::vector<std::byte> bytes(length);
     std::mt19937_64 random(number + 1);
-    for (std::byte& byte : bytes) byte = static_cast<std::byte>(random());
+    for (size_t at = 0; at < length; at += sizeof(uint64_t)) {
+        const uint64_t word = random();
+        std::memcpy(&bytes[at], &word, std::min(sizeof word, length - at));
+    }
     if (length >= sizeof number) std::memcpy(bytes.data(), &number, sizeof number);
     return bytes;
 }

@@ -17,7 +17,7 @@ def errors(model, *definitions):
             os.path.join(HERE, model))
         run(os.environ["COMPILER"], "-x", "c", "-w", "-DSAFETY", "-DNOREDUCE", "-o", "pan",
             "pan.c")
-        told = run(os.path.join(folder, "pan"), "-m1000000")
+        told = run(os.path.join(folder, "pan"), "-m1000000", "-w20")
     if "max search depth too small" in told:
         raise AssertionError("not every state was searched:\n" + told)
     states = int(re.search(r"(\d+) states, stored", told).group(1))

@@ -9,6 +9,7 @@
 #include <thread>
 
 #include "fixture.hpp"
+#include "full_suite.hpp"
 #include "pool/pool_lock.hpp"
 #include "pool/raw_pool.hpp"
 
@@ -172,7 +173,10 @@ TEST_P(Lock, HoldsTheWriterByteAndLeavesTheNextForReaders) {
     Pool pool = open();
     bytes_of(path_);  // Closing another descriptor would drop a process-associated lock.
     EXPECT_FALSE(lock_byte(file, kWriterLockByte));
-    EXPECT_TRUE(lock_byte(file, kWriterLockByte + 2));
+    Descriptor inspector(::open(path_.c_str(), O_RDWR | O_CLOEXEC));
+    EXPECT_TRUE(lock_byte(inspector, kWriterLockByte + 2));
+    // While this byte is held, each open below is refused only after kOpeningPatience.
+    if (!is_full_suite()) inspector = Descriptor(-1);
     EXPECT_TRUE(pool.close());
     EXPECT_TRUE(lock_byte(file, kWriterLockByte));
     EXPECT_EQ(open_error().code, Errc::locked);

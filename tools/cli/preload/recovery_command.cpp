@@ -92,22 +92,21 @@ void leave(const char* name, const std::string& text) {
 class OpenedNote {
   public:
     explicit OpenedNote(const std::string& image) {
-        if (is_left_) return;
+        // Closing an inotify descriptor takes milliseconds, and each image has a new process.
+        if (::access(note(kOpened).c_str(), F_OK) == 0) return;
         file_ = ::inotify_init1(IN_NONBLOCK | IN_CLOEXEC);
         ::inotify_add_watch(file_, image.c_str(), IN_OPEN);
     }
     ~OpenedNote() {
         if (file_ < 0) return;
         std::array<char, 4096> events = {};
-        is_left_ = ::read(file_, events.data(), events.size()) > 0;
-        if (is_left_) leave(kOpened, "");
+        if (::read(file_, events.data(), events.size()) > 0) leave(kOpened, "");
         ::close(file_);
     }
     OpenedNote(const OpenedNote&) = delete;
     OpenedNote& operator=(const OpenedNote&) = delete;
 
   private:
-    inline static bool is_left_ = false;
     int file_ = -1;
 };
 
