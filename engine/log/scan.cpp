@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "base/shared_word.hpp"
+#include "log/header_pages.hpp"
 #include "pool/tables.hpp"
 
 namespace cinnabar::log {
@@ -265,18 +266,14 @@ void judge_end(const PoolScan& pool, const pool::Space& space, const StreamScan&
 
 void read_segments(const pool::Space& space, const ParallelFor& parallel_for, PoolScan& pool) {
     pool.segments.resize(space.segments.size());
-    // The kernel maps 64 KiB around each header that is read. These pages are given up again, so
-    // that the resident memory does not grow with the pool.
+    HeaderPages pages(space, pool.segments);
     constexpr uint64_t kGroupBytes = uint64_t{4} << 20;
     const size_t group = std::max<size_t>(kGroupBytes / space.segment_bytes, 16);
     parallel_for((space.segments.size() + group - 1) / group, [&](size_t n) {
         const size_t end = std::min((n + 1) * group, space.segments.size());
         for (size_t i = n * group; i < end; ++i)
             pool.segments[i] = read_segment(space, static_cast<uint32_t>(i));
-        const auto [low, high] =
-            std::ranges::minmax(std::span(space.segments).subspan(n * group, end - n * group));
-        if (space.unmap_pages != nullptr)
-            space.unmap_pages(low, static_cast<uint64_t>(high - low) + space.segment_bytes);
+        pages.unmap(n * group, end);
     });
     for (uint32_t i = 0; i < pool.segments.size(); ++i) {
         const SegmentReading& reading = pool.segments[i];
