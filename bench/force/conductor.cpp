@@ -274,6 +274,7 @@ class Conductor {
             return;
         }
         if (!ready) return fail_cell(competitor, cell, ready.error());
+        competitor.taken = (*ready)->taken;
         competitor.row = empty_row(competitor, cell);
     }
 

@@ -202,9 +202,8 @@ void print_rows_meant(const ForceBenchReport& report, std::ostream& out) {
 void print_words(const ForceBenchReport& report, std::ostream& out) {
     const Environment& e = report.environment;
     out << "\nThe floor is the minimum that a force needs from the hardware: the same padded bytes "
-           "written\nwith non-temporal stores, and one fence per force. It has no checksums and no "
-           "recovery. Where\n"
-           "cached stores are cheaper, a ratio below 1 can be real.\n"
+           "written\nwith the fastest copy for that size, and one fence per force. It has no "
+           "checksums and no\nrecovery.\n"
            "Times are per record as seen by one thread, the median over the rounds; the ratio is "
            "the median\nof the per-round ratios. Percentiles come from separate runs that time "
            "each force until it is\n"

@@ -148,7 +148,11 @@ class Worker {
         Result<void> done;
         switch (order.verb) {
             case Verb::open: done = open(order, reply); break;
-            case Verb::configure: done = configure(order); break;
+            case Verb::configure:
+                done = configure(order);
+                if (done) engine_->describe_cell(taken_);
+                reply.taken = taken_;
+                break;
             case Verb::slice: done = slice(order, reply); break;
             case Verb::verify: done = verify(); break;
             case Verb::quit: break;
@@ -165,7 +169,7 @@ class Worker {
         auto taken =
             engine_->open({order.path.data(), order.area_bytes, order.emulate, order.modelled});
         if (!taken) return fail(taken.error());
-        reply.taken = *taken;
+        reply.taken = taken_ = *taken;
         return {};
     }
 
@@ -200,6 +204,7 @@ class Worker {
     Clock clock_ = Clock::calibrated();
     Records records_;
     bool on_disk_ = false;
+    Taken taken_;
     std::unique_ptr<Engine> engine_;
     std::unique_ptr<Crew> crew_;
 };

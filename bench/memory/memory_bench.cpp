@@ -83,6 +83,9 @@ class MemoryRun {
             with_files(disk.path());
             with_atomic(disk.path());
         }
+        if (options_.quick)
+            report_.notes.emplace_back(
+                "NOISY: a quick run has three short rounds; run without --quick to compare ratios");
         return std::move(report_);
     }
 
@@ -117,6 +120,7 @@ class MemoryRun {
 
     void in_memory(const std::string& folder) {
         const PmemobjBank pmemobj(folder + "/pmemobj");
+        pmemobj.rate(std::chrono::milliseconds(200));  // It touches its pages.
         const Rate baseline = [&] { return pmemobj.rate(slice_); };
         for (const auto& [name, in_place, locks] : {std::tuple("in place", true, false),
                                                     {"redo", false, false},
@@ -125,6 +129,8 @@ class MemoryRun {
             MemoryBank bank(
                 own.path() + "/bank",
                 {.in_place = in_place, .emulate = Emulate::cache_line, .lock_ranges = locks});
+            // Until the log has wrapped, each of its pages and of the region's costs a fault.
+            for (int i = 0; i < 70'000; ++i) bank.transfer();
             if (!in_place && !locks)
                 compare("emulated, one phase", transfers(bank), "libpmemobj", baseline);
             compare(std::string("emulated, ") + name,

@@ -112,6 +112,8 @@ class Engine {
     virtual Result<Taken> open(const Setup& setup) = 0;
     // Starts a cell on an empty log. The records outlive the cell.
     virtual Result<void> configure(const Cell& cell, const Records& records) = 0;
+    // Amends the result of `open`, if the engine chooses its method for each cell.
+    virtual void describe_cell(Taken&) const {}
     // Called before each slice, its clock not yet started, no thread running: makes space.
     virtual Result<void> prepare() = 0;
     virtual SliceResult run(unsigned thread, const Slice& slice, const Clock& clock,

@@ -1,17 +1,10 @@
-// The floor: what a force asks of the hardware. The padded bytes of a frame (32 bytes of header,
-// the record, zeros up to a line) stored non-temporally in sequence, and one fence per force. No
-// checksum, no shared tail, no recovery. (On some processors small frames are cheaper still through
-// the caches with a flush; the yardstick stays the same everywhere.)
-// g++ 12's own 512-bit intrinsics read a value that they leave undefined on purpose.
-#pragma GCC diagnostic ignored "-Wuninitialized"
-#pragma GCC diagnostic ignored "-Wmaybe-uninitialized"
-#if defined(__x86_64__)
-#include <immintrin.h>
-#endif
+// The floor: what a force asks of the hardware. It stores the padded bytes of frames in sequence,
+// with one fence for each force, and has no checksum, shared tail or recovery. Before each cell it
+// times every copy that the processor has, and takes the fastest.
 #include <libpmem.h>
 
-#include <cstring>
-
+#include "force/statistics.hpp"
+#include "rivals/floor_copies.hpp"
 #include "rivals/lane_engine.hpp"
 #include "rivals/mapping.hpp"
 #include "rivals/registry.hpp"
@@ -20,125 +13,27 @@ namespace cinnabar::bench {
 
 namespace {
 
-constexpr uint32_t kHeader = 32;
-constexpr uint32_t kLine = 64;
-constexpr Framing kFraming{kHeader, kLine};
-
-// The header's words stand for those of a real frame; the first is the record's index.
-using Header = std::array<uint64_t, 4>;
-using StoreFrame = void (*)(std::byte* to, const Header& header, const std::byte* from,
-                            size_t length);
-
-#if defined(__x86_64__)
-
-__attribute__((target("avx512f,avx512bw,avx512vl"))) void store_frame_512(std::byte* to,
-                                                                          const Header& header,
-                                                                          const std::byte* from,
-                                                                          size_t length) {
-    const __m256i head =
-        _mm256_set_epi64x(static_cast<long long>(header[3]), static_cast<long long>(header[2]),
-                          static_cast<long long>(header[1]), static_cast<long long>(header[0]));
-    const size_t beside = std::min<size_t>(length, kLine - kHeader);
-    const auto beside_mask = static_cast<__mmask32>((uint64_t{1} << beside) - 1);
-    const __m256i first = _mm256_maskz_loadu_epi8(beside_mask, from);
-    _mm512_stream_si512(reinterpret_cast<__m512i*>(to),
-                        _mm512_inserti64x4(_mm512_zextsi256_si512(head), first, 1));
-    to += kLine;
-    from += beside;
-    length -= beside;
-    for (; length >= kLine; length -= kLine, from += kLine, to += kLine) {
-        _mm512_stream_si512(reinterpret_cast<__m512i*>(to), _mm512_loadu_si512(from));
-    }
-    if (length == 0) return;
-    const auto mask = static_cast<__mmask64>((uint64_t{1} << length) - 1);
-    _mm512_stream_si512(reinterpret_cast<__m512i*>(to), _mm512_maskz_loadu_epi8(mask, from));
-}
-
-void stream_line(std::byte* to, const std::byte* from) {
-    for (size_t i = 0; i < kLine; i += 16) {
-        _mm_stream_si128(reinterpret_cast<__m128i*>(to + i),
-                         _mm_loadu_si128(reinterpret_cast<const __m128i*>(from + i)));
-    }
-}
-
-void store_frame_128(std::byte* to, const Header& header, const std::byte* from, size_t length) {
-    alignas(kLine) std::byte line[kLine] = {};
-    const size_t beside = std::min<size_t>(length, kLine - kHeader);
-    std::memcpy(line, header.data(), kHeader);
-    std::memcpy(line + kHeader, from, beside);
-    stream_line(to, line);
-    to += kLine;
-    from += beside;
-    length -= beside;
-    for (; length >= kLine; length -= kLine, from += kLine, to += kLine) stream_line(to, from);
-    if (length == 0) return;
-    std::memset(line, 0, kLine);
-    std::memcpy(line, from, length);
-    stream_line(to, line);
-}
-
-bool has_avx512() {
-    return __builtin_cpu_supports("avx512f") && __builtin_cpu_supports("avx512bw") &&
-           __builtin_cpu_supports("avx512vl");
-}
-
-StoreFrame best_store() {
-    return has_avx512() ? store_frame_512 : store_frame_128;
-}
-
-void fence() {
-    _mm_sfence();
-}
-
-const char* instructions() {
-    return has_avx512() ? "64-byte non-temporal stores, sfence"
-                        : "16-byte non-temporal stores, sfence";
-}
-
-#else
-
-// No ARM store bypasses the caches, so the floor there is a copy and a flush.
-void store_and_flush(std::byte* to, const Header& header, const std::byte* from, size_t length) {
-    const uint64_t bytes = kFraming.framed(length);
-    std::memcpy(to, header.data(), kHeader);
-    std::memcpy(to + kHeader, from, length);
-    std::memset(to + kHeader + length, 0, bytes - kHeader - length);
-    pmem_flush(to, bytes);
-}
-
-StoreFrame best_store() {
-    return store_and_flush;
-}
-
-void fence() {
-    asm volatile("dsb sy" ::: "memory");
-}
-
-const char* instructions() {
-    return "cached stores, pmem_flush, dsb";
-}
-
-#endif
+constexpr uint32_t kLine = kFloorFraming.align_bytes;
 
 class FloorWorker {
   public:
-    FloorWorker(std::byte* area, Lane lane, ModelledLatency modelled, const Clock* clock)
-        : area_(area), lane_(lane), modelled_(modelled), clock_(clock), store_(best_store()) {}
+    FloorWorker(std::byte* area, Lane lane, ModelledLatency modelled, const Clock* clock,
+                FloorCopy copy)
+        : area_(area), lane_(lane), modelled_(modelled), clock_(clock), copy_(copy) {}
 
     void append(Bytes record, bool force) {
-        const uint64_t bytes = kFraming.framed(record.size());
+        const uint64_t bytes = kFloorFraming.framed(record.size());
         std::byte* to = area_ + lane_.take(bytes);
-        store_(to, Header{lane_.next_index(), record.size(), bytes_, 1}, record.data(),
-               record.size());
+        copy_.store(to, kHeader, record);
         bytes_ += bytes;
         if (!force) return;
-        fence();
+        floor_fence();
         ++fences_;
         if (modelled_.any()) [[unlikely]]
             wait_modelled();
     }
 
-    uint64_t fits(uint64_t bytes) const { return lane_.left() / kFraming.framed(bytes); }
+    uint64_t fits(uint64_t bytes) const { return lane_.left() / kFloorFraming.framed(bytes); }
     const std::optional<Error>& error() const { return error_; }
     Work work() const {
         Work work;
@@ -150,6 +45,8 @@ class FloorWorker {
     Lane& lane() { return lane_; }
 
   private:
+    static constexpr FloorHeader kHeader = {1, 2, 3, 4};
+
     void wait_modelled() {
         const uint64_t lines = (bytes_ - modelled_bytes_) / kLine;
         modelled_bytes_ = bytes_;
@@ -163,7 +60,7 @@ class FloorWorker {
     Lane lane_;
     ModelledLatency modelled_;
     const Clock* clock_;
-    StoreFrame store_;
+    FloorCopy copy_;
     uint64_t bytes_ = 0;
     uint64_t modelled_bytes_ = 0;
     uint64_t fences_ = 0;
@@ -172,7 +69,7 @@ class FloorWorker {
 
 class FloorEngine final : public LaneEngine<FloorWorker> {
   public:
-    FloorEngine() : LaneEngine(kFraming) {}
+    FloorEngine() : LaneEngine(kFloorFraming) {}
 
     Result<Taken> open(const Setup& setup) override {
         file_.own(setup.path);
@@ -186,13 +83,39 @@ class FloorEngine final : public LaneEngine<FloorWorker> {
         taken.domain = pmem_has_auto_flush() == 1 ? Domain::byte : Domain::cache_line;
         taken.emulated = !mapping_.is_pmem();
         taken.counts = Counts::counted;
-        taken.say(instructions());
+        taken.say(copy_.name);
         return taken;
     }
+    void describe_cell(Taken& taken) const override { taken.say(copy_.name); }
 
   protected:
     Result<FloorWorker> make_worker(Lane lane) override {
-        return FloorWorker(mapping_.data(), lane, modelled_, &clock_);
+        return FloorWorker(mapping_.data(), lane, modelled_, &clock_, copy_);
+    }
+    // One thread runs the copies in turns, each further on in the area.
+    Result<void> start_area() override {
+        constexpr int kRounds = 15;
+        constexpr Slice kTurn = {.length_ns = 400'000};
+        const uint64_t group =
+            kFloorFraming.framed(records_->bytes_max()) * cell_.records_per_force;
+        auto lane = lane_of(area_bytes_, 0, 1, group);
+        if (!lane) return fail(lane.error());
+        const std::vector<FloorCopy> copies = floor_copies();
+        std::vector<std::vector<double>> times(copies.size());
+        Cursor cursor(*records_, 0);
+        Histogram unused;
+        for (int round = 0; round < kRounds; ++round)
+            for (size_t i = 0; i < copies.size(); ++i) {
+                lane->make_room();
+                FloorWorker worker(mapping_.data(), *lane, {}, &clock_, copies[i]);
+                const auto done = run_slice<false>(worker, cursor, kTurn, cell_, clock_, unused);
+                times[i].push_back(done.thread_ns / static_cast<double>(done.work.records));
+                *lane = worker.lane();
+            }
+        const auto fastest = std::ranges::min_element(
+            times, {}, [](const auto& rounds) { return quartiles(rounds).median; });
+        copy_ = copies[static_cast<size_t>(fastest - times.begin())];
+        return {};
     }
     Result<const std::byte*> reopen() override { return reopen_mapping(mapping_, file_.path()); }
 
@@ -201,6 +124,7 @@ class FloorEngine final : public LaneEngine<FloorWorker> {
     Mapping mapping_;
     ModelledLatency modelled_;
     Clock clock_;
+    FloorCopy copy_ = floor_copies().front();
 };
 
 }  // namespace

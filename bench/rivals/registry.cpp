@@ -23,7 +23,7 @@ const std::vector<EngineInfo>& engines() {
     //   name, on_disk, ours, models, beside_mib, absent, what
     static const std::vector<EngineInfo> all = {
         {"floor", false, true, true, 0, nullptr,
-         "the hardware minimum for a force: non-temporal stores and one fence; not a log"},
+         "the hardware minimum for a force: the fastest copy and one fence; not a log"},
         {"cinnabar", false, true, true, kLogBeside_mib, kLogAbsent,
          "this log, one stream per thread; forced records use non-temporal stores"},
         {"cinnabar_cached", false, true, true, kLogBeside_mib, kLogAbsent,

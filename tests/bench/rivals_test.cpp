@@ -10,6 +10,7 @@
 #include <iterator>
 
 #include "rivals/engine.hpp"
+#include "rivals/floor_copies.hpp"
 #include "rivals/lane.hpp"
 #include "rivals/walk.hpp"
 
@@ -203,6 +204,24 @@ TEST(Floor, PadsWithZerosAndKeepsToItsFrame) {
         EXPECT_EQ(fill.find_first_not_of('\0'), std::string_view::npos) << bytes;
         EXPECT_EQ(std::memcmp(file.data() + frame + 32, records.at(0, 1).data(), bytes), 0);
     }
+}
+
+TEST(Floor, EveryCopyStoresExactlyTheFrame) {
+    const Records records(fixed_sizes(1000), 1);
+    const FloorHeader header = {5, 6, 7, 8};
+    for (const FloorCopy& copy : floor_copies())
+        for (size_t bytes = kRecordBytesMin; bytes <= 1000; ++bytes) {
+            const Bytes record = records.at(0, 0).first(bytes);
+            alignas(64) std::array<std::byte, 1280> stored, expected;
+            stored.fill(std::byte{0xEE});
+            expected = stored;
+            std::memset(&expected[64], 0, kFloorFraming.framed(bytes));
+            std::memcpy(&expected[64], header.data(), sizeof header);
+            std::memcpy(&expected[64 + sizeof header], record.data(), bytes);
+            copy.store(&stored[64], header, record);
+            floor_fence();
+            ASSERT_TRUE(stored == expected) << copy.name << ", " << bytes << " bytes";
+        }
 }
 
 TEST(Lane, StartsOverWhenTheEndWouldBePassed) {

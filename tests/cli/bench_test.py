@@ -122,7 +122,9 @@ class BenchTest(ProgramTest):
         done = self.ok_json("bench", "memory", "--quick", "--directory", self.folder,
                             "--disk-directory", self.folder)
         self.assertTrue(done["verified"])
-        self.assertEqual(len(done["results"]), 13, done["notes"])
+        lacks_sqlite = any("lacks SQLite" in note for note in done["notes"])
+        self.assertEqual(len(done["results"]), 13 - lacks_sqlite, done["notes"])
+        self.assertIn("NOISY", done["notes"][-1])
         for row in done["results"]:
             self.assertGreater(min(row["per_s"], row["baseline_per_s"], row["ratio"]["median"]), 0)
         self.assertEqual(os.listdir(self.folder), [])

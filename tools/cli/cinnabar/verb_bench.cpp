@@ -264,7 +264,7 @@ void add_memory(CLI::App& group, Chosen& chosen) {
         "memory", "Measure recoverable memory and transactional files: about 90 s");
     auto options = std::make_shared<bench::MemoryBenchOptions>();
     auto json_file = std::make_shared<std::string>();
-    app->add_flag("--quick", options->quick, "Fewer and shorter rounds");
+    app->add_flag("--quick", options->quick, "Fewer and shorter rounds, with noisy ratios");
     app->add_option("--directory", options->directory,
                     "Directory in which persistent memory is emulated [/dev/shm, if it has room]")
         ->type_name("DIR");
