@@ -1,55 +1,14 @@
 """cinnabar serve with etcd: the coordinator is killed, and the file servers finish without it."""
 import os
 import pathlib
-import random
-import subprocess
-import tempfile
 import unittest
-import unittest.mock
 
-from nodes import CONFIG, NodesTest
+from etcd_nodes import EtcdNodesTest
+from nodes import CONFIG
 from program import IO, PROGRAM, USAGE
 
 
-class EtcdTest(NodesTest):
-    def setUp(self):
-        super().setUp()
-        # A random loopback address lets tests run side by side.
-        self.host = "127." + ".".join(str(random.randint(1, 254)) for _ in range(3))
-        self.endpoint = f"http://{self.host}:23790"
-        self.config = f'{CONFIG}[etcd]\nendpoints = ["{self.endpoint}"]\ntimeout_ms = 10000\n'
-        self.data = self.enterContext(tempfile.TemporaryDirectory(prefix="cinnabar-etcd."))
-        self.enterContext(unittest.mock.patch.dict(os.environ, CINNABAR_ETCD=self.endpoint))
-
-    def start_etcd(self):
-        peer = f"http://{self.host}:23800"
-        self.etcd = self.start(
-            "etcd", "setpriv", "--pdeathsig=KILL", "env", "-i", "ETCD_UNSUPPORTED_ARCH=arm64",
-            "etcd", f"--data-dir={self.data}", f"--listen-client-urls={self.endpoint}",
-            f"--advertise-client-urls={self.endpoint}", f"--listen-peer-urls={peer}",
-            f"--initial-advertise-peer-urls={peer}", f"--initial-cluster=default={peer}")
-        self.soon(lambda: "cinnabar/" not in self.keys("none"))
-
-    def keys(self, folder):
-        """Returns the keys as one text, which names the prefix if etcd does not answer."""
-        done = subprocess.run(["env", "-i", "etcdctl", f"--endpoints={self.endpoint}", "get",
-                               "--prefix", "--keys-only", f"cinnabar/{folder}/"],
-                              capture_output=True, text=True)
-        return done.stdout.strip() if done.returncode == 0 else "cinnabar/?"
-
-    def prepare(self, **options):
-        self.start_etcd()
-        self.windows()
-        self.servers = {2: self.file_server(2), 3: self.file_server(3)}
-        self.coordinator = self.serve(self.config, **options)
-        self.owner, self.tid = self.edit(9, 2, 3)
-
-    def commit_and_lose_coordinator(self, place):
-        self.prepare(crash_at=place)
-        self.owner.stdin.write(b"\n")
-        self.coordinator.wait(20)
-        self.settle(2, 3)
-
+class EtcdTest(EtcdNodesTest):
     def test_a_stored_commit_is_finished_and_an_empty_pool_takes_over(self):
         self.commit_and_lose_coordinator("sent decide")
         self.assertEqual([self.files(2), self.files(3)], [{"ore": "red\n"}] * 2)

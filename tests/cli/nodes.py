@@ -13,6 +13,8 @@ CONFIG = 'id = 9\npool = "9.pool"\nlisten = "unix:9"\nplain_text = true\n'
 
 
 class NodesTest(ProgramTest):
+    program, examples = PROGRAM, EXAMPLES
+
     def setUp(self):
         super().setUp()
         self.addCleanup(os.chdir, os.getcwd())
@@ -47,7 +49,7 @@ class NodesTest(ProgramTest):
 
     def serve(self, config=CONFIG, **options):
         pathlib.Path("9.toml").write_text(config)
-        process = self.start(9, PROGRAM, "serve", "--config", "9.toml", "--json", **options)
+        process = self.start(9, self.program, "serve", "--config", "9.toml", "--json", **options)
         self.hears(9, "}\n")
         self.served = json.loads(next(line for line in self.said(9).splitlines() if line[0] == "{"))
         return process
@@ -58,14 +60,14 @@ class NodesTest(ProgramTest):
         return process
 
     def windows(self):
-        return self.server("w", f"{EXAMPLES}/example_window_server", "unix:w")
+        return self.server("w", f"{self.examples}/example_window_server", "unix:w")
 
     def file_server(self, node, *mirrors, **options):
-        return self.server(node, f"{EXAMPLES}/example_file_server", str(node), f"files{node}",
+        return self.server(node, f"{self.examples}/example_file_server", str(node), f"files{node}",
                            f"unix:{node}", *(f"unix:{one}" for one in mirrors), **options)
 
     def editor(self, coordinator, *servers):
-        return self.start("editor", f"{EXAMPLES}/example_editor", "ore",
+        return self.start("editor", f"{self.examples}/example_editor", "ore",
                           *(f"unix:{one}" for one in (coordinator, "w", *servers)))
 
     def edit(self, *nodes, text=b"red"):

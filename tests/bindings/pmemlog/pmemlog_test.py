@@ -3,6 +3,7 @@ import concurrent.futures
 import fcntl
 import itertools
 import json
+import lzma
 import os
 import pathlib
 import random
@@ -45,6 +46,14 @@ def test_both_answer_alike(real, ours, words):
     assert os.stat("new").st_mode == os.stat("old").st_mode
     assert cinnabar("check", "new").returncode == 0
     assert sorted(os.listdir()) == ["new", "old"]
+
+
+def test_the_golden_log_opens_whole(real, ours):
+    golden = pathlib.Path(__file__).parents[2] / "golden/pmemlog-1.pool.xz"
+    pathlib.Path("new").write_bytes(lzma.decompress(golden.read_bytes()))
+    real("old", f"{CREATE} append:9 rewind append:5 append:300000 appendv:3:4")
+    words = "open nbyte tell walk append:7 close open walk"
+    assert ours("new", words) == real("old", words)
 
 
 def test_both_answer_alike_at_random(real, ours):
