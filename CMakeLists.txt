@@ -1,18 +1,26 @@
 # The whole of cinnabar: options, flags of our own code, and the folders.
 cmake_minimum_required(VERSION 3.25)
-project(cinnabar VERSION 0.1.0 LANGUAGES CXX
+project(cinnabar VERSION 0.3.0 LANGUAGES CXX
         DESCRIPTION "A transactional log engine on storage-class memory")
 
 include(tools/cmake/processor.cmake)
 
-option(CINNABAR_BUILD_TESTS "Build the tests" ${PROJECT_IS_TOP_LEVEL})
-option(CINNABAR_BUILD_BENCH "Build the benchmarks" ${PROJECT_IS_TOP_LEVEL})
-option(CINNABAR_BUILD_TOOLS "Build the command-line program" ${PROJECT_IS_TOP_LEVEL})
+# These parts are ON, OFF, or AUTO: built if their dependencies are found.
+if(PROJECT_IS_TOP_LEVEL)
+    set(wanted AUTO)
+else()
+    set(wanted OFF)
+endif()
+set(CINNABAR_BUILD_TESTS ${wanted} CACHE STRING "Build the tests")
+set(CINNABAR_BUILD_BENCH ${wanted} CACHE STRING "Build the benchmarks")
+set(CINNABAR_BUILD_TOOLS ${wanted} CACHE STRING "Build the command-line program")
+set(CINNABAR_BUILD_BINDINGS ${wanted} CACHE STRING "Build the C ABI and libpmemlog's calls")
+set(CINNABAR_WITH_PYTHON ${wanted} CACHE STRING "Build the Python package with the bindings")
+set(CINNABAR_WITH_GRPC ${wanted} CACHE STRING "Build calls that carry transactions")
+set(CINNABAR_WITH_LIBPMEMOBJCPP AUTO CACHE STRING "Use libpmemobj++, and not libpmemobj's C API")
+
 option(CINNABAR_BUILD_EXAMPLES "Build the examples" ${PROJECT_IS_TOP_LEVEL})
-option(CINNABAR_BUILD_BINDINGS "Build the C ABI and libpmemlog's calls" ${PROJECT_IS_TOP_LEVEL})
-option(CINNABAR_WITH_PYTHON "Build the Python package with these" ${PROJECT_IS_TOP_LEVEL})
-option(CINNABAR_WITH_ROCKSDB "Build the RocksDB plugin with these, if RocksDB is found" ON)
-option(CINNABAR_WITH_GRPC "Build calls that carry transactions" ${PROJECT_IS_TOP_LEVEL})
+option(CINNABAR_WITH_ROCKSDB "Build the RocksDB plugin with the bindings, if RocksDB is found" ON)
 option(CINNABAR_INSTALL "Generate the install rules" ${PROJECT_IS_TOP_LEVEL})
 option(CINNABAR_PROGRAM_ALONE "Build the helpers of cinnabar_program only with `all`" OFF)
 option(CINNABAR_WERROR "Treat warnings as errors" OFF)
@@ -26,15 +34,21 @@ endif()
 
 include(GNUInstallDirs)
 set(CMAKE_INSTALL_DEFAULT_COMPONENT_NAME dev)    # the others: runtime, tools, python, rocksdb
-find_package(PkgConfig REQUIRED)    # here, since several folders call it
 set(CMAKE_CXX_STANDARD 20)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
 set(CMAKE_CXX_EXTENSIONS OFF)
+include(tools/cmake/dependencies.cmake)
+if(PROJECT_IS_TOP_LEVEL)
+    include(tools/cmake/ccache.cmake)
+endif()
 
 # Flags of our own code alone; consumers never inherit them.
 add_library(cinnabar_flags INTERFACE)
 target_compile_options(cinnabar_flags INTERFACE -Wall -Wextra -Wshadow -Wconversion
     $<$<BOOL:${CINNABAR_WERROR}>:-Werror>)
+# For tests and examples that spend their time in the libraries. They compile in half the time.
+add_library(cinnabar_unoptimised INTERFACE)
+target_compile_options(cinnabar_unoptimised INTERFACE -O0 -U_FORTIFY_SOURCE)
 if(CINNABAR_SANITIZE)
     add_compile_options(-fsanitize=${CINNABAR_SANITIZE} -fno-omit-frame-pointer
                         -fno-sanitize-recover=all)

@@ -1,10 +1,6 @@
 # The benchmarks. cinnabar_bench_force is the library behind `cinnabar bench`: the program links it
 # and calls bench_worker_main or recovery_writer_main when it finds itself started as one of these.
 # libpmemlog, liburing and SQLite are rivals that may be missing.
-find_package(nlohmann_json 3.11 REQUIRED)
-pkg_check_modules(PMEMLOG QUIET IMPORTED_TARGET GLOBAL libpmemlog)
-pkg_check_modules(URING QUIET IMPORTED_TARGET GLOBAL liburing>=2.0)
-pkg_check_modules(SQLITE QUIET IMPORTED_TARGET GLOBAL sqlite3)
 include(force/page.cmake)
 
 add_library(cinnabar_bench_force STATIC

@@ -1,20 +1,5 @@
 # The rooms. Which may use which stands in tools/cmake/rooms.cmake; tests/layering proves it.
-#
-# Imported targets are made global: a static library hands its own libraries on to whoever links
-# it, also in a project that embeds this one.
-set(CMAKE_FIND_PACKAGE_TARGETS_GLOBAL ON)
-find_package(tl-expected REQUIRED)
-find_package(Threads REQUIRED)
-pkg_check_modules(PMEM REQUIRED IMPORTED_TARGET GLOBAL libpmem>=1.12)
-pkg_check_modules(PMEMOBJ REQUIRED IMPORTED_TARGET GLOBAL libpmemobj>=1.12)
-
-if(CINNABAR_WITH_GRPC)
-    find_program(CINNABAR_PROTOC protoc REQUIRED)
-    find_program(CINNABAR_GRPC_PLUGIN grpc_cpp_plugin REQUIRED)
-    pkg_check_modules(GRPC REQUIRED IMPORTED_TARGET GLOBAL grpc++>=1.51 protobuf>=3.21 openssl>=3)
-    include(${cinnabar_SOURCE_DIR}/tools/cmake/proto.cmake)
-endif()
-
+include(${cinnabar_SOURCE_DIR}/tools/cmake/proto.cmake)
 include(${cinnabar_SOURCE_DIR}/tools/cmake/rooms.cmake)
 
 # cinnabar_room(NAME SOURCES file ... [USES room ...] [LIBRARIES target ...])

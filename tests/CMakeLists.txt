@@ -1,7 +1,11 @@
 # All tests. One ctest entry per GoogleTest case, so that a failure has a name and every case a
 # process of its own; the cases are listed when ctest starts, never during the build.
-find_package(GTest REQUIRED)
 include(GoogleTest)
+
+add_library(test_program OBJECT test_program.cpp)
+target_link_libraries(test_program PRIVATE cinnabar_flags)
+target_compile_definitions(test_program PRIVATE SOURCE_TREE="${cinnabar_SOURCE_DIR}"
+                                                BUILD_TREE="${cinnabar_BINARY_DIR}")
 
 # cinnabar_test(NAME SOURCES file ... LIBRARIES room-or-target ... [LABELS label] [TIMEOUT seconds]
 #               [FULL pattern ...] [UNOPTIMISED])
@@ -27,9 +31,11 @@ function(cinnabar_test NAME)
     add_executable(test_${NAME} ${TEST_SOURCES})
     target_include_directories(test_${NAME} PRIVATE ${cinnabar_SOURCE_DIR}/engine
                                ${cinnabar_SOURCE_DIR}/engine/include ${cinnabar_SOURCE_DIR}/tests)
-    target_link_libraries(test_${NAME} PRIVATE ${libraries} cinnabar_flags GTest::gtest_main)
+    target_link_libraries(test_${NAME} PRIVATE ${libraries} cinnabar_flags test_program
+                          GTest::gtest_main)
     if(TEST_UNOPTIMISED)
-        target_compile_options(test_${NAME} PRIVATE -O0 -U_FORTIFY_SOURCE)
+        target_link_libraries(test_${NAME} PRIVATE cinnabar_unoptimised)
+        set_target_properties(test_${NAME} PROPERTIES UNITY_BUILD_BATCH_SIZE 20)
     endif()
     set(properties TIMEOUT ${TEST_TIMEOUT})
     if(TEST_LABELS)
@@ -75,7 +81,7 @@ if(CINNABAR_SANITIZE MATCHES fuzzer)
 endif()
 if(NOT CINNABAR_SANITIZE)
     # Tests of the house and of whole programs.
-    list(APPEND folders model cli dax golden examples layering packaging tidy)
+    list(APPEND folders model cli dax golden examples layering packaging release tidy)
 endif()
 if(CMAKE_CROSSCOMPILING)
     # The other tests start programs, or need more libraries than tools/aarch64 unpacks.

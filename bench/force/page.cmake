@@ -1,7 +1,5 @@
 # Writes force_page.inc: page.html.in with Chart.js and its licence in it, as a C++ string literal.
 # Without Chart.js the string is empty, and `cinnabar bench force --html` reports that.
-find_file(CINNABAR_CHART_JS chart.min.js PATHS /usr/share/javascript/chart.js NO_DEFAULT_PATH
-          DOC "Chart.js 3 for the page of `cinnabar bench force --html`; OFF builds without it")
 set(page "")
 if(CINNABAR_CHART_JS)
     set(template ${CMAKE_CURRENT_LIST_DIR}/page.html.in)
@@ -12,7 +10,5 @@ if(CINNABAR_CHART_JS)
     file(READ ${licence} CHART_JS_LICENCE)
     file(READ ${template} page)
     string(CONFIGURE "${page}" page @ONLY)
-else()
-    message(STATUS "Chart.js was not found: `cinnabar bench force --html` is not available")
 endif()
 file(CONFIGURE OUTPUT generated/force_page.inc CONTENT "R\"force_page(@page@)force_page\"\n" @ONLY)

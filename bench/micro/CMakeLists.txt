@@ -1,5 +1,3 @@
-find_package(benchmark REQUIRED)
-
 add_executable(cinnabar_micro crc32c_bench.cpp store_frame_bench.cpp)
 target_link_libraries(cinnabar_micro PRIVATE cinnabar_flags cinnabar::medium
                       benchmark::benchmark_main)

@@ -1,6 +1,5 @@
 # libcinnabar.so.0: the C ABI, with all of the engine within it. The other bindings stand on the
 # same code, as static libraries.
-find_package(nlohmann_json 3.11 REQUIRED)
 
 add_library(cinnabar_handles STATIC errors.cpp handles.cpp)
 target_include_directories(cinnabar_handles PUBLIC include)

@@ -24,6 +24,7 @@ endif()
 if(TARGET cinnabar_ipc AND TARGET cinnabar_metrics)
     cinnabar_proto(example_proto ${CMAKE_CURRENT_SOURCE_DIR} files.proto windows.proto
                    word_count.proto)
+    target_link_libraries(example_proto PUBLIC cinnabar_unoptimised)
     foreach(file editor.cpp file_server.cpp hand_over.cpp window_client.cpp window_server.cpp
                  word_count_master.cpp word_count_worker.cpp)
         cmake_path(GET file STEM name)

@@ -1,6 +1,5 @@
 # PostgreSQL as a participant. The library is built only where libpq is installed.
-pkg_check_modules(LIBPQ QUIET IMPORTED_TARGET GLOBAL libpq>=14)
-if(NOT TARGET PkgConfig::LIBPQ OR CMAKE_CROSSCOMPILING)
+if(NOT LIBPQ_FOUND)
     return()
 endif()
 

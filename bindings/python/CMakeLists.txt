@@ -1,10 +1,5 @@
 # The package cinnabar_log, in this folder of the build: for the system's Python, unless
 # Python_EXECUTABLE names another. The module has the C ABI within it, and needs no libcinnabar.
-if(NOT Python_ROOT_DIR)
-    set(Python_ROOT_DIR /usr)
-endif()
-find_package(Python 3.11 REQUIRED COMPONENTS Interpreter Development.Module)
-find_package(pybind11 2.10 REQUIRED CONFIG)
 set(CINNABAR_PYTHON ${Python_EXECUTABLE} CACHE INTERNAL "")
 set(CINNABAR_PYTHON_MINOR ${Python_VERSION_MINOR} CACHE INTERNAL "")
 set(CINNABAR_PYTHON_DIR lib/python3/dist-packages CACHE STRING

@@ -19,6 +19,7 @@ class BuildWithCMake(build_ext):
         subprocess.run(["cmake", "-S", SOURCE, "-B", self.build_temp, "-G", "Ninja",
                         "-DCMAKE_BUILD_TYPE=Release", "-DCMAKE_UNITY_BUILD=ON",
                         f"-DPython_EXECUTABLE={sys.executable}",
+                        "-DCINNABAR_BUILD_BINDINGS=ON", "-DCINNABAR_WITH_PYTHON=ON",
                         *(f"-DCINNABAR_{option}=OFF" for option in without),
                         *shlex.split(os.environ.get("CMAKE_ARGS", ""))], check=True)
         subprocess.run(["cmake", "--build", self.build_temp, "-t", "cinnabar_python"], check=True)

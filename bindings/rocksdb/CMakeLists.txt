@@ -5,9 +5,7 @@ set_target_properties(cinnabar_wal_pool PROPERTIES POSITION_INDEPENDENT_CODE ON)
 target_include_directories(cinnabar_wal_pool INTERFACE ..)
 target_link_libraries(cinnabar_wal_pool PUBLIC cinnabar::log PRIVATE cinnabar_flags)
 
-pkg_check_modules(LIBROCKSDB QUIET rocksdb>=7.8)
-if(NOT CINNABAR_BUILD_BINDINGS OR NOT CINNABAR_WITH_ROCKSDB OR NOT LIBROCKSDB_FOUND OR
-   CMAKE_CROSSCOMPILING)
+if(NOT CINNABAR_BUILD_BINDINGS OR NOT CINNABAR_WITH_ROCKSDB OR NOT LIBROCKSDB_FOUND)
     return()
 endif()
 

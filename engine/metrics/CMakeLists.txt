@@ -1,6 +1,5 @@
 # A node's counters for Prometheus. The library is built only where prometheus-cpp is installed.
-pkg_check_modules(PROMETHEUS QUIET IMPORTED_TARGET GLOBAL prometheus-cpp-pull)
-if(NOT TARGET PkgConfig::PROMETHEUS OR CMAKE_CROSSCOMPILING)
+if(NOT PROMETHEUS_FOUND)
     return()
 endif()
 cinnabar_room(metrics SOURCES metrics.cpp USES node LIBRARIES PkgConfig::PROMETHEUS)

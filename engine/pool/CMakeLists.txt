@@ -1,20 +1,3 @@
-# libpmemobj++ is header-only and used in this folder alone.
-set(headers "${CINNABAR_LIBPMEMOBJCPP_DIR}")
-if(headers)
-    if(NOT EXISTS "${headers}/libpmemobj++/pool.hpp")
-        message(FATAL_ERROR "CINNABAR_LIBPMEMOBJCPP_DIR=${headers} does not hold "
-                            "libpmemobj++/pool.hpp")
-    endif()
-else()
-    pkg_check_modules(LIBPMEMOBJCPP QUIET libpmemobj++>=1.12)
-    if(NOT LIBPMEMOBJCPP_FOUND)
-        message(FATAL_ERROR "The headers of libpmemobj++ (1.12 or newer) are missing. Run "
-                            "tools/setup, or set CINNABAR_LIBPMEMOBJCPP_DIR to the folder that "
-                            "holds libpmemobj++/pool.hpp.")
-    endif()
-    pkg_get_variable(headers libpmemobj++ includedir)
-endif()
-
 cinnabar_room(pool
     SOURCES blocks.cpp bus_error.cpp create.cpp file_watch.cpp find_catalogue.cpp fork_cleanup.cpp
             pmemobj_bytes.cpp pmemobj_header.cpp pool.cpp pool_lock.cpp pool_mapping.cpp
@@ -23,4 +6,13 @@ cinnabar_room(pool
             compare_copies.cpp mirror.cpp mirror_files.cpp mirror_setup.cpp pairing.cpp
     USES format medium
     LIBRARIES PkgConfig::PMEMOBJ)
-target_include_directories(cinnabar_pool SYSTEM PRIVATE "${headers}")
+
+if(CINNABAR_WITH_LIBPMEMOBJCPP)
+    target_sources(cinnabar_pool PRIVATE object_pool.cpp)
+    target_include_directories(cinnabar_pool SYSTEM PRIVATE "${LIBPMEMOBJCPP_HEADERS}")
+else()
+    target_sources(cinnabar_pool PRIVATE object_pool_c_api.cpp)
+endif()
+# The tests link the C API's object ahead of this library, in place of the library's own.
+set_source_files_properties(object_pool.cpp object_pool_c_api.cpp
+                            PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)

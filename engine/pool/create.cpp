@@ -1,5 +1,6 @@
 // Pool::create: a whole pool file under a name of its own, then renamed.
 #include <fcntl.h>
+#include <libpmemobj.h>
 #include <sys/random.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
@@ -18,10 +19,10 @@
 #include "pool/find_catalogue.hpp"
 #include "pool/fork_cleanup.hpp"
 #include "pool/growth.hpp"
+#include "pool/object_pool.hpp"
 #include "pool/pmemobj_bytes.hpp"
 #include "pool/pool.hpp"
 #include "pool/pool_mapping.hpp"
-#include "pool/root.hpp"
 #include "pool/superblock.hpp"
 #include "pool/system.hpp"
 
@@ -70,7 +71,7 @@ class OpenPool {
   public:
     OpenPool(const std::filesystem::path& path, uint64_t pool_bytes) {
         const ForkBarrier barrier;
-        pool_ = pmem::obj::pool<Root>::create(path.string(), kLayoutName, pool_bytes, kMode);
+        pool_ = ObjectPool::create(path, pool_bytes, kMode);
         cleanup_.emplace([this, pool_bytes] { revoke_mapping(pool_.handle(), pool_bytes); });
     }
     OpenPool(const OpenPool&) = delete;
@@ -78,18 +79,14 @@ class OpenPool {
     ~OpenPool() {
         const ForkBarrier barrier;
         cleanup_.reset();
-        try {
-            pool_.close();
-        } catch (const std::exception&) {
-            // It is closed already: there is nothing left to undo.
-        }
+        pool_.close();
     }
 
-    pmem::obj::pool<Root>& operator*() { return pool_; }
-    pmem::obj::pool<Root>* operator->() { return &pool_; }
+    ObjectPool& operator*() { return pool_; }
+    ObjectPool* operator->() { return &pool_; }
 
   private:
-    pmem::obj::pool<Root> pool_;
+    ObjectPool pool_;
     std::optional<ForkCleanup> cleanup_;
 };
 
@@ -172,12 +169,12 @@ bool allocate_largest(PMEMobjpool* handle, PMEMoid* id, const CreateOptions& opt
 }
 
 // Allocates extents until the pool is full, and returns where segments lie.
-std::array<format::Extent, kExtentsMax> allocate_extents(pmem::obj::pool<Root>& pool, Root& root,
+std::array<format::Extent, kExtentsMax> allocate_extents(ObjectPool& pool, Root& root,
                                                          const CreateOptions& options) {
     std::array<format::Extent, kExtentsMax> extents = {};
     const uint64_t alignment = extent_alignment(options.segment_bytes);
     for (size_t i = 0; i < kExtentsMax; ++i) {
-        PMEMoid* id = root.extents[i].raw_ptr();
+        PMEMoid* id = &root.extents[i];
         if (!allocate_largest(pool.handle(), id, options)) break;
         const uint64_t begin = round_up(id->off, alignment);
         const uint64_t end = id->off + pmemobj_alloc_usable_size(*id);
@@ -192,7 +189,7 @@ std::array<format::Extent, kExtentsMax> allocate_extents(pmem::obj::pool<Root>& 
 }
 
 // Returns where it lies in the file.
-uint64_t write_catalogue(pmem::obj::pool<Root>& pool, Root& root, const format::Superblock& block) {
+uint64_t write_catalogue(ObjectPool& pool, Root& root, const format::Superblock& block) {
     auto fresh = std::make_unique<Catalogue>();
     const auto slot = [&](format::RegisterRole role) {
         return format::register_slot(block.pool_id, format::register_key(role), 0);
@@ -200,7 +197,7 @@ uint64_t write_catalogue(pmem::obj::pool<Root>& pool, Root& root, const format::
     fresh->superblock_a = fresh->superblock_b = block;
     fresh->generation_ceiling.slot[0] = slot(format::RegisterRole::generation_ceiling);
     fresh->last_stream.slot[0] = slot(format::RegisterRole::last_stream);
-    const uint64_t offset = round_up(root.catalogue.raw().off, kPageBytes);
+    const uint64_t offset = round_up(root.catalogue.off, kPageBytes);
     auto* to = reinterpret_cast<std::byte*>(pool.handle()) + offset;
     pool.memcpy_persist(to, fresh.get(), sizeof(Catalogue));
     return offset;
@@ -213,8 +210,8 @@ Result<void> make(const std::filesystem::path& path, const CreateOptions& option
 
     // libpmemobj maps whole pages of the kernel, and the probe expects its heap to fill the file.
     OpenPool pool(path, options.pool_bytes / system_page_bytes() * system_page_bytes());
-    Root& root = *pool->root().get();
-    if (pmemobj_alloc(pool->handle(), root.catalogue.raw_ptr(), sizeof(Catalogue) + kPageBytes,
+    Root& root = pool->root();
+    if (pmemobj_alloc(pool->handle(), &root.catalogue, sizeof(Catalogue) + kPageBytes,
                       kCatalogueType, nullptr, nullptr) != 0)
         throw_allocation_error();
     block.segment_bytes = options.segment_bytes;
@@ -241,7 +238,7 @@ Result<void> make(const std::filesystem::path& path, const CreateOptions& option
     return fill(space_of(block, base, catalogue_offset));  // made durable as a file, at the end
 }
 
-// libpmemobj's exceptions as errors. errno is what its failing call left.
+// libpmemobj's exceptions as errors.
 Result<void> make_or_explain(const std::filesystem::path& temporary,
                              const std::filesystem::path& path, const CreateOptions& options,
                              const Fill& fill) {
@@ -255,8 +252,8 @@ Result<void> make_or_explain(const std::filesystem::path& temporary,
     try {
         errno = 0;
         return make(temporary, options, fill);
-    } catch (const pmem::pool_error& error) {
-        const int number = errno;
+    } catch (const PoolRefused& error) {
+        const int number = error.number();
         if (number == ENOSPC || number == EDQUOT || number == EFBIG || number == EACCES ||
             number == EPERM || number == EROFS || number == ENODEV || number == ENOENT ||
             number == ENOMEM || number == EMFILE || number == ENFILE)

@@ -5,7 +5,6 @@
 
 #include <cerrno>
 #include <cstring>
-#include <libpmemobj++/transaction.hpp>
 #include <mutex>
 #include <thread>
 
@@ -20,10 +19,10 @@
 #include "pool/fork_cleanup.hpp"
 #include "pool/growth.hpp"
 #include "pool/mirror.hpp"
+#include "pool/object_pool.hpp"
 #include "pool/pool_lock.hpp"
 #include "pool/pool_mapping.hpp"
 #include "pool/probe.hpp"
-#include "pool/root.hpp"
 #include "pool/superblock.hpp"
 #include "pool/system.hpp"
 #include "pool/tables.hpp"
@@ -117,7 +116,10 @@ Result<void> Pool::Impl::close() {
     mirror.reset();
     watch.reset();
     growth.reset();
-    if (is_owner() && content) return pool.close(path).and_then([&] { return place; });
+    if (is_owner() && content) {
+        pool.close(path);
+        return place;
+    }
     pool.abandon();
     return content;
 }
@@ -195,10 +197,7 @@ Result<void> Pool::Impl::writable() const {
 template <class Row>
 Result<void> Pool::Impl::change(Row& row, Row value) {
     try {
-        pmem::obj::transaction::run(pool.pmemobj(), [&] {
-            pmem::obj::transaction::snapshot(&row);
-            row = value;
-        });
+        pool.pmemobj().copy_atomically(&row, std::as_bytes(std::span(&value, 1)));
     } catch (const std::exception& error) {
         return fail(Errc::io, "cannot change the tables of " + name + ": " + error.what());
     }

@@ -23,24 +23,20 @@ constexpr char kCopyOnWrite[] = "copy_on_write.at_open";
 
 // Opens of this process, one at a time: what decides between sharing and copying is a switch of
 // the whole process, set for the length of the call and put back.
-pmem::obj::pool<Root> open_pmemobj(const std::filesystem::path& path, bool read_only) {
+ObjectPool open_pmemobj(const std::filesystem::path& path, bool read_only) {
     static std::mutex switch_mutex;
     const std::lock_guard lock(switch_mutex);
     int before = 0;
     int wanted = read_only ? 1 : 0;
     const bool known = pmemobj_ctl_get(nullptr, kCopyOnWrite, &before) == 0;
     if (!known || (wanted != before && pmemobj_ctl_set(nullptr, kCopyOnWrite, &wanted) != 0))
-        throw pmem::pool_error("libpmemobj does not support the setting ").with_pmemobj_errormsg();
+        throw PoolRefused(errno, pmemobj_errormsg());
     struct PutBack {
         int value;
-        ~PutBack() {
-            const int number = errno;
-            pmemobj_ctl_set(nullptr, kCopyOnWrite, &value);
-            errno = number;
-        }
+        ~PutBack() { pmemobj_ctl_set(nullptr, kCopyOnWrite, &value); }
     } put_back{before};
     errno = 0;
-    return pmem::obj::pool<Root>::open(path.string(), kLayoutName);
+    return ObjectPool::open(path);
 }
 
 // Why libpmemobj refused a file that has passed the probe.
@@ -65,13 +61,12 @@ Error explain_refusal(int number, const std::string& what, const std::filesystem
     return system_error(number, "open " + name);
 }
 
-Result<pmem::obj::pool<Root>> try_open(const std::filesystem::path& path, bool read_only) {
+Result<ObjectPool> try_open(const std::filesystem::path& path, bool read_only) {
     const FileAtHand at_hand(path);
     try {
         return open_pmemobj(path, read_only);
-    } catch (const pmem::pool_error& error) {
-        const int number = errno;
-        return fail(explain_refusal(number, error.what(), path));
+    } catch (const PoolRefused& error) {
+        return fail(explain_refusal(error.number(), error.what(), path));
     } catch (const std::bad_alloc&) {
         return fail(system_error(ENOMEM, "open " + quoted(path)));
     } catch (const std::exception& error) {
@@ -118,19 +113,14 @@ Result<PoolMapping> PoolMapping::open(const std::filesystem::path& path, int fil
     return mapping;
 }
 
-Result<void> PoolMapping::close(const std::filesystem::path& path) {
+void PoolMapping::close(const std::filesystem::path& path) {
     std::byte* const base = std::exchange(base_, nullptr);
     if (pmemobj_.handle() == nullptr) {
         ::munmap(base, bytes_);
-        return {};
+        return;
     }
     const FileAtHand at_hand(path);
-    try {
-        pmemobj_.close();
-    } catch (const std::exception& error) {
-        return fail(Errc::io, "cannot close " + quoted(path) + ": " + error.what());
-    }
-    return {};
+    pmemobj_.close();
 }
 
 void PoolMapping::abandon() {

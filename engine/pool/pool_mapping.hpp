@@ -12,8 +12,8 @@
 #include <cstdint>
 #include <filesystem>
 
+#include "pool/object_pool.hpp"
 #include "pool/pool.hpp"
-#include "pool/root.hpp"
 
 namespace cinnabar::pool {
 
@@ -30,17 +30,16 @@ class PoolMapping {
     // Null once the mapping is closed or abandoned. The owner has to do one of the two.
     std::byte* base() const { return base_; }
     // Only for a pool that is open for writing.
-    pmem::obj::pool<Root>& pmemobj() { return pmemobj_; }
+    ObjectPool& pmemobj() { return pmemobj_; }
     bool had_unsafe_shutdown() const { return had_unsafe_shutdown_; }
 
-    // Errors: io.
-    Result<void> close(const std::filesystem::path& path);
+    void close(const std::filesystem::path& path);
     // Gives the mapping up without any access to it. libpmemobj keeps pointers in the mapped file,
     // and must not follow them in a forked child or after the file was overwritten.
     void abandon();
 
   private:
-    pmem::obj::pool<Root> pmemobj_;
+    ObjectPool pmemobj_;
     std::byte* base_ = nullptr;
     size_t bytes_ = 0;
     bool had_unsafe_shutdown_ = false;

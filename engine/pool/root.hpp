@@ -2,8 +2,7 @@
 // allocations reachable; the positions that count stand in the superblock.
 #pragma once
 
-#include <libpmemobj++/persistent_ptr.hpp>
-#include <libpmemobj++/pool.hpp>
+#include <libpmemobj/base.h>
 
 #include "format/layout.hpp"
 
@@ -12,8 +11,8 @@ namespace cinnabar::pool {
 inline constexpr char kLayoutName[] = "cinnabar-1";
 
 struct Root {
-    pmem::obj::persistent_ptr<char> catalogue;  // the catalogue starts at the next whole page
-    pmem::obj::persistent_ptr<char> extents[format::kExtentsMax];
+    PMEMoid catalogue;  // the catalogue starts at the next whole page
+    PMEMoid extents[format::kExtentsMax];
 };
 static_assert(sizeof(Root) == 16 * (1 + format::kExtentsMax));
 

@@ -1,5 +1,4 @@
 # Tests with real processes: the command line, and a writer that is killed.
-find_package(Python3 REQUIRED COMPONENTS Interpreter)
 
 add_executable(kill_writer kill_writer.cpp real_text.cpp)
 target_link_libraries(kill_writer PRIVATE cinnabar::cinnabar cinnabar_flags)
@@ -7,8 +6,6 @@ cinnabar_test(integration_kill
     SOURCES kill_test.cpp real_text.cpp
     LIBRARIES cinnabar::cinnabar
     LABELS integration)
-target_compile_definitions(test_integration_kill PRIVATE
-    KILL_WRITER="$<TARGET_FILE:kill_writer>")
 add_dependencies(test_integration_kill kill_writer)
 
 if(TARGET cinnabar_ipc)
@@ -17,8 +14,6 @@ if(TARGET cinnabar_ipc)
                   LABELS integration TIMEOUT 900 UNOPTIMISED)
     target_link_libraries(bank_node PRIVATE cinnabar::ipc cinnabar_branches cinnabar_flags
                                             GTest::gtest)
-    target_compile_definitions(test_integration_commit PRIVATE
-        BANK_NODE="$<TARGET_FILE:bank_node>")
     add_dependencies(test_integration_commit bank_node)
 endif()
 
@@ -51,7 +46,7 @@ if(TARGET cinnabar_program)
     cinnabar_test(integration_tool
         SOURCES exit_code_test.cpp
         LIBRARIES cinnabar_tool
-        LABELS integration)
+        LABELS integration UNOPTIMISED)
     add_library(failing_msync MODULE failing_msync.cpp)
     target_link_libraries(failing_msync PRIVATE cinnabar_flags)
     add_library(blind_to_holes MODULE blind_to_holes.cpp)

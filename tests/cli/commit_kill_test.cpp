@@ -18,6 +18,7 @@
 
 #include "branches.hpp"
 #include "full_suite.hpp"
+#include "test_program.hpp"
 
 extern char** environ;
 
@@ -106,8 +107,9 @@ class CommitKill : public testing::Test {
             must(
                 Log::create(town_.pool({id}), {.pool_bytes = 12 << 20, .segment_bytes = 64 << 10}));
             segments_free_ = must(Log::open(town_.pool({id}))).segments_free();
-            nodes_.push_back(std::make_unique<Process>(std::vector<std::string>{
-                BANK_NODE, folder_.string(), std::to_string(id), std::to_string(kNodes), ""}));
+            nodes_.push_back(std::make_unique<Process>(
+                std::vector<std::string>{in_build_tree("tests/cli/bank_node"), folder_.string(),
+                                         std::to_string(id), std::to_string(kNodes), ""}));
             nodes_.back()->start(random_());
         }
     }

@@ -20,6 +20,7 @@
 
 #include "cinnabar/log.hpp"
 #include "real_text.hpp"
+#include "test_program.hpp"
 #include "writer_wire.hpp"
 
 extern char** environ;
@@ -211,7 +212,7 @@ class Kill : public testing::TestWithParam<Setting> {
     }
 
     std::vector<std::string> arguments(uint64_t records_max, uint64_t keep) const {
-        std::vector<std::string> words = {KILL_WRITER,
+        std::vector<std::string> words = {in_build_tree("tests/cli/kill_writer"),
                                           folder_ + "/pool",
                                           folder_ + "/text",
                                           GetParam().page ? "page" : "cache_line",

@@ -29,7 +29,7 @@ class WordCount(NodesTest):
         self.assertEqual(list(pathlib.Path("job").glob("[123]-*")), [])
 
     def test_workers_and_the_master_are_killed_at_random(self):
-        print(f"CINNABAR_SEED={SEED}")
+        print(f"CINNABAR_SEED={SEED}", flush=True)
         dice = random.Random(SEED)
         words = [dice.randbytes(dice.randint(1, 60)) for _ in range(2000)]
         count = 800_000 if IS_FULL_SUITE else 200_000

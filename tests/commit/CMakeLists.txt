@@ -5,4 +5,4 @@ cinnabar_test(commit
             call_tracker_test.cpp coordinator_test.cpp enlistments_test.cpp participant_test.cpp
             roles_test.cpp termination_test.cpp write_offs_test.cpp
     LIBRARIES commit LABELS commit)
-target_compile_definitions(test_commit PRIVATE CINNABAR_SOURCE="${cinnabar_SOURCE_DIR}")
+target_compile_options(test_commit PRIVATE -O1)    # It compiles faster, and searches fast enough.

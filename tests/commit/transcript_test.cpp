@@ -13,6 +13,7 @@
 #include <sstream>
 
 #include "cluster.hpp"
+#include "test_program.hpp"
 
 namespace cinnabar::commit {
 namespace {
@@ -102,7 +103,7 @@ std::string cost(const Cluster& cluster) {
 
 // Returns the second column of the scenario's row in costs.txt: "name | cost | reason".
 std::string budget(const std::string& name) {
-    std::istringstream lines(read(fs::path(CINNABAR_SOURCE) / "tests/commit/costs.txt"));
+    std::istringstream lines(read(fs::path(in_source_tree("tests/commit")) / "costs.txt"));
     for (std::string line; std::getline(lines, line);) {
         if (!line.starts_with(name + " ")) continue;
         const size_t start = line.find("| ") + 2;
@@ -169,7 +170,7 @@ class Transcript : public testing::TestWithParam<std::string> {};
 
 TEST_P(Transcript, IsAsBefore) {
     const fs::path path =
-        fs::path(CINNABAR_SOURCE) / "tests/commit/transcripts" / (GetParam() + ".txt");
+        fs::path(in_source_tree("tests/commit")) / "transcripts" / (GetParam() + ".txt");
     const std::string before = read(path);
     EXPECT_NE(before.find("\ncount\n"), std::string::npos) << "it does not say what it costs";
     const std::string now = replay(before, GetParam());
@@ -182,7 +183,7 @@ TEST_P(Transcript, IsAsBefore) {
 std::vector<std::string> names() {
     std::vector<std::string> out;
     for (const auto& file :
-         fs::directory_iterator(fs::path(CINNABAR_SOURCE) / "tests/commit/transcripts"))
+         fs::directory_iterator(fs::path(in_source_tree("tests/commit")) / "transcripts"))
         out.push_back(file.path().stem());
     std::ranges::sort(out);
     return out;

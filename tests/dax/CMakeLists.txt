@@ -2,10 +2,8 @@
 if(NOT TARGET cinnabar_program)
     return()
 endif()
-find_package(Python3 REQUIRED COMPONENTS Interpreter)
 set(CINNABAR_KERNEL_DIR ${cinnabar_SOURCE_DIR}/build/kernel CACHE PATH
     "Unpacked package of the kernel that the tests labelled dax boot (tools/kernel)")
-
 
 add_executable(dax_guest guest.cpp)
 set_target_properties(dax_guest PROPERTIES OUTPUT_NAME guest)

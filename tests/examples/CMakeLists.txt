@@ -1,5 +1,4 @@
 # The examples run, the manual shows their code, and its links resolve.
-find_package(Python3 REQUIRED COMPONENTS Interpreter)
 add_test(NAME examples.manual
          COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/manual_test.py)
 if(TARGET example_first_log)

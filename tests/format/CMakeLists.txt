@@ -1,13 +1,11 @@
 # The tests of engine/format.
-cinnabar_test(format SOURCES codec_test.cpp verdict_test.cpp LIBRARIES format)
+cinnabar_test(format SOURCES codec_test.cpp verdict_test.cpp LIBRARIES format UNOPTIMISED)
 
 # The format, read twice: by the engine, and by a reader written from engine/doc/internals/FORMAT.md
 # alone.
 if(NOT TARGET cinnabar_program OR CINNABAR_SANITIZE OR CMAKE_CROSSCOMPILING)
     return()
 endif()
-find_package(Python3 REQUIRED COMPONENTS Interpreter)
-find_package(nlohmann_json 3.11 REQUIRED)
 
 add_executable(pool_maker pool_maker.cpp)
 target_link_libraries(pool_maker PRIVATE cinnabar::cinnabar cinnabar_flags)
@@ -16,7 +14,7 @@ target_link_libraries(pool_teller PRIVATE cinnabar::cinnabar nlohmann_json::nloh
                       cinnabar_flags)
 add_executable(pool_driver pool_driver.cpp)
 target_link_libraries(pool_driver PRIVATE cinnabar::cinnabar nlohmann_json::nlohmann_json
-                      cinnabar_flags)
+                      cinnabar_flags cinnabar_unoptimised)
 
 set(environment
     CINNABAR_PROGRAM=$<TARGET_FILE:cinnabar_program>

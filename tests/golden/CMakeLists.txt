@@ -1,6 +1,5 @@
 # Pools of every format that was released. README.md says how they are made.
 if(TARGET pool_teller)
-    find_package(Python3 REQUIRED COMPONENTS Interpreter)
     add_executable(golden_node golden_node.cpp)
     target_link_libraries(golden_node PRIVATE cinnabar::cinnabar cinnabar_flags)
     set(environment
@@ -13,4 +12,13 @@ if(TARGET pool_teller)
     set_tests_properties(format.golden_pools PROPERTIES
         LABELS format TIMEOUT 120
         ENVIRONMENT "${environment}")
+endif()
+if(TARGET cinnabar_node_program AND TARGET example_editor)
+    set(environment PYTHONPATH=${cinnabar_SOURCE_DIR}/tests/cli
+        CINNABAR_PROGRAM=$<TARGET_FILE:cinnabar_program>
+        CINNABAR_EXAMPLES=$<TARGET_FILE_DIR:example_editor>)
+    add_test(NAME format.golden_folders
+             COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/golden_folders_test.py)
+    set_tests_properties(format.golden_folders PROPERTIES LABELS format TIMEOUT 240
+                         ENVIRONMENT "${environment}")
 endif()

@@ -3,6 +3,7 @@ if(NOT TARGET cinnabar_ipc)
     return()
 endif()
 cinnabar_proto(cinnabar_bank_proto ${CMAKE_CURRENT_SOURCE_DIR} bank.proto)
+target_link_libraries(cinnabar_bank_proto PUBLIC cinnabar_unoptimised)
 
 # branches.hpp, and what it needs.
 add_library(cinnabar_branches INTERFACE)
@@ -16,9 +17,7 @@ cinnabar_test(ipc SOURCES calls_test.cpp clients_test.cpp fuzz_test.cpp handshak
                           peers_test.cpp relay_test.cpp settings_test.cpp trust_test.cpp
                           ways_test.cpp duplicate_id_test.cpp hand_over_test.cpp deadlock_test.cpp
               LIBRARIES ipc services cinnabar_branches cinnabar_ipc_proto UNOPTIMISED)
-set_target_properties(test_ipc PROPERTIES UNITY_BUILD_BATCH_SIZE 0)    # gRPC's headers are slow.
 
 # These start Debian's etcd on loopback.
 cinnabar_test(etcd SOURCES etcd_contract_test.cpp etcd_node_test.cpp
               LIBRARIES ipc cinnabar_branches cinnabar_ipc_proto UNOPTIMISED)
-set_target_properties(test_etcd PROPERTIES UNITY_BUILD_BATCH_SIZE 0)

@@ -1,6 +1,4 @@
 # Promela models, checked by spin.
-find_package(Python3 REQUIRED COMPONENTS Interpreter)
-find_program(CINNABAR_SPIN spin REQUIRED)
 set(tools SPIN=${CINNABAR_SPIN} COMPILER=${CMAKE_CXX_COMPILER})
 foreach(name wake_up commit)
     add_test(NAME model.${name}

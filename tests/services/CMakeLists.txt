@@ -1,8 +1,6 @@
 # The ready-made participants.
 cinnabar_test(services SOURCES locks_test.cpp logged_state_test.cpp files_test.cpp memory_test.cpp
               golden_test.cpp LIBRARIES services UNOPTIMISED FULL "*Mutant.*")
-target_compile_definitions(test_services PRIVATE
-    GOLDEN_SERVICES="${cinnabar_SOURCE_DIR}/tests/golden/services-1.tar.xz")
 target_link_options(test_services PRIVATE LINKER:--wrap=fsync,--wrap=renameat)
 if(TARGET cinnabar_crash_directory AND NOT CINNABAR_SANITIZE)
     target_sources(test_services PRIVATE power_failure_test.cpp files_crash_test.cpp

@@ -1,6 +1,7 @@
 // The stored forms of the ready-made participants, as tests/golden/services-1.tar.xz has them.
 #include "files_fixture.hpp"
 #include "memory_fixture.hpp"
+#include "test_program.hpp"
 
 namespace cinnabar::services_test {
 namespace {
@@ -90,7 +91,8 @@ TEST_P(Golden, TheStoredFolderOpensWhole) {
     for (const bool commits : {false, true}) {
         const fs::path top = folder_ / (commits ? "commit" : "abort");
         fs::create_directory(top);
-        const std::string unpack = "tar -xof '" GOLDEN_SERVICES "' -C '" + top.native() + "'";
+        const std::string unpack = "tar -xof '" + in_source_tree("tests/golden/services-1.tar.xz") +
+                                   "' -C '" + top.native() + "'";
         ASSERT_EQ(std::system(unpack.c_str()), 0);
         check_golden_folder(top, commits);
     }

@@ -25,7 +25,7 @@ configure_package_config_file(${CMAKE_CURRENT_LIST_DIR}/cinnabar-config.cmake.in
     ${PROJECT_BINARY_DIR}/package/cinnabar-config.cmake INSTALL_DESTINATION ${folder}
     NO_SET_AND_CHECK_MACRO)
 write_basic_package_version_file(${PROJECT_BINARY_DIR}/package/cinnabar-config-version.cmake
-    COMPATIBILITY SameMinorVersion)
+    COMPATIBILITY AnyNewerVersion)
 install(FILES ${PROJECT_BINARY_DIR}/package/cinnabar-config.cmake
               ${PROJECT_BINARY_DIR}/package/cinnabar-config-version.cmake
         DESTINATION ${folder})

@@ -19,7 +19,10 @@ function(cinnabar_proto TARGET FOLDER)
     # It is not compiled with the flags of our own code.
     add_library(${TARGET} OBJECT ${files})
     add_dependencies(${TARGET} ${TARGET}_sources)
-    set_target_properties(${TARGET} PROPERTIES POSITION_INDEPENDENT_CODE ON UNITY_BUILD OFF)
+    set_target_properties(${TARGET} PROPERTIES POSITION_INDEPENDENT_CODE ON)
+    # The files of messages define the same static names. Those of services can be compiled as one.
+    list(FILTER files EXCLUDE REGEX "[.]grpc[.]pb[.]")
+    set_source_files_properties(${files} PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
     target_include_directories(${TARGET} SYSTEM PUBLIC ${generated})
     target_link_libraries(${TARGET} PUBLIC PkgConfig::GRPC)
 endfunction()

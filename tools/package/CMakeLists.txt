@@ -1,13 +1,14 @@
 # The manual, completion, and Debian packages: `cpack` in the folder of a build.
-find_package(Python3 REQUIRED COMPONENTS Interpreter)
-set(pages ${CMAKE_CURRENT_BINARY_DIR}/man1)
-add_custom_command(OUTPUT ${pages}/cinnabar.1.gz
-    COMMAND Python3::Interpreter -B ${CMAKE_CURRENT_SOURCE_DIR}/manual.py
-            $<TARGET_FILE_DIR:cinnabar_program> ${pages}
-    DEPENDS manual.py cinnabar_program cinnabar_crash_program cinnabar_simulate_program
-            $<TARGET_NAME_IF_EXISTS:cinnabar_node_program>)
-add_custom_target(cinnabar_manual ALL DEPENDS ${pages}/cinnabar.1.gz)
-install(DIRECTORY ${pages} TYPE MAN COMPONENT tools)
+if(Python3_FOUND)
+    set(pages ${CMAKE_CURRENT_BINARY_DIR}/man1)
+    add_custom_command(OUTPUT ${pages}/cinnabar.1.gz
+        COMMAND Python3::Interpreter -B ${CMAKE_CURRENT_SOURCE_DIR}/manual.py
+                $<TARGET_FILE_DIR:cinnabar_program> ${pages}
+        DEPENDS manual.py cinnabar_program cinnabar_crash_program cinnabar_simulate_program
+                $<TARGET_NAME_IF_EXISTS:cinnabar_node_program>)
+    add_custom_target(cinnabar_manual ALL DEPENDS ${pages}/cinnabar.1.gz)
+    install(DIRECTORY ${pages} TYPE MAN COMPONENT tools)
+endif()
 install(FILES completion.bash RENAME cinnabar COMPONENT tools
         DESTINATION ${CMAKE_INSTALL_DATADIR}/bash-completion/completions)
 install(DIRECTORY ${cinnabar_SOURCE_DIR}/engine/doc/ TYPE DOC COMPONENT tools

@@ -41,7 +41,7 @@ extern "C" {
 #define CNB_ABI_VERSION 5
 // Of the library that runs: it has all that a header of this version or an earlier one names.
 uint32_t cnb_abi_version(void);
-const char* cnb_version(void);  // "0.1.0"
+const char* cnb_version(void);  // such as "0.3.0"
 
 // -310000 minus the number in cinnabar/result.hpp, which says what each means.
 enum {

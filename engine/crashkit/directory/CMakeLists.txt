@@ -1,6 +1,5 @@
 # Crash tests of a directory, from traced system calls. Built only where libseccomp is installed.
-pkg_check_modules(SECCOMP QUIET IMPORTED_TARGET GLOBAL libseccomp>=2.5)
-if(NOT TARGET PkgConfig::SECCOMP OR CMAKE_CROSSCOMPILING)
+if(NOT SECCOMP_FOUND)
     return()
 endif()
 cinnabar_room(crash_directory

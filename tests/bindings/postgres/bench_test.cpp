@@ -4,6 +4,7 @@
 
 #include "bindings/postgres/fixture.hpp"
 #include "postgres/postgres_bench.hpp"
+#include "test_program.hpp"
 
 namespace cinnabar::postgres_test {
 namespace {
@@ -45,9 +46,9 @@ TEST_F(Postgres, TheBenchmarkMeasuresEachDriverAndLeavesNothing) {
 #ifdef PROGRAM
 TEST_F(Postgres, TheCommandLineRunsTheBenchmark) {
     const std::filesystem::path output = folder.path() / "output";
-    reap(spawn({{PROGRAM, "bench", "commit", "--processes", "--quick", "--rounds", "1", "--clients",
-                 "2", "--postgres", settings.connection, "--postgres", settings.connection,
-                 "--json", folder.path() / "report.json"},
+    reap(spawn({{in_build_tree(PROGRAM), "bench", "commit", "--processes", "--quick", "--rounds",
+                 "1", "--clients", "2", "--postgres", settings.connection, "--postgres",
+                 settings.connection, "--json", folder.path() / "report.json"},
                 output,
                 SIGKILL}));
     ASSERT_TRUE(contains(content_of(output), "\noverlapped ")) << content_of(output);

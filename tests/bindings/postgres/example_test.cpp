@@ -6,6 +6,7 @@
 
 #include "bindings/postgres/fixture.hpp"
 #include "full_suite.hpp"
+#include "test_program.hpp"
 
 namespace cinnabar::postgres_test {
 namespace {
@@ -19,7 +20,7 @@ class PostgresExample : public testing::Test {
 
     pid_t start(const std::string& transfers, const std::string& variable = {}) {
         std::filesystem::remove(log_);
-        return spawn({{EXAMPLE, folder_.path() / "pool", servers_[0]->connection(),
+        return spawn({{in_build_tree(EXAMPLE), folder_.path() / "pool", servers_[0]->connection(),
                        servers_[1]->connection(), transfers},
                       log_,
                       SIGKILL,

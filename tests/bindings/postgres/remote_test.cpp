@@ -4,6 +4,7 @@
 #include "bank.grpc.pb.h"
 #include "bindings/postgres/fixture.hpp"
 #include "cinnabar/grpc.hpp"
+#include "test_program.hpp"
 
 namespace cinnabar::postgres_test {
 namespace {
@@ -128,10 +129,10 @@ std::string listed_for([[maybe_unused]] Shop& shop,
 #ifdef PROGRAM
     const std::filesystem::path output = folder / "output";
     std::filesystem::remove(output);
-    reap(spawn(
-        {{PROGRAM, "txn", "breadcrumbs", "--plain-text", "--node", address_in(folder, "shop")},
-         output,
-         SIGKILL}));
+    reap(spawn({{in_build_tree(PROGRAM), "txn", "breadcrumbs", "--plain-text", "--node",
+                 address_in(folder, "shop")},
+                output,
+                SIGKILL}));
     return content_of(output);
 #else
     return breadcrumbs_of(shop.node());

@@ -16,7 +16,6 @@ target_link_options(rocksdb_mutant PRIVATE
 add_library(rocksdb_other_version MODULE other_version.cpp)
 target_link_libraries(rocksdb_other_version PRIVATE cinnabar_flags)
 
-find_package(Python3 REQUIRED COMPONENTS Interpreter)
 set(environment PYTHONPATH=${cinnabar_SOURCE_DIR}/tests/cli
     CINNABAR_PROGRAM=$<TARGET_FILE:cinnabar_program> PLUGIN=$<TARGET_FILE:cinnabar_rocksdb>
     MUTANT_PLUGIN=$<TARGET_FILE:rocksdb_mutant> CLIENT=$<TARGET_FILE:rocksdb_client>

@@ -1,5 +1,4 @@
 # The kit for crash-testing one's own structures, on ones that are right and ones that are not.
-find_package(nlohmann_json 3.11 REQUIRED)
 cinnabar_test(kit SOURCES bad_input_test.cpp bad_recovery_test.cpp budget_test.cpp
                           cause_test.cpp interrupted_test.cpp json_test.cpp oracle_test.cpp
                           recovery_crash_test.cpp region_test.cpp report_test.cpp
@@ -13,7 +12,6 @@ if(TARGET cinnabar_crash_hooks)
 endif()
 
 # Structures of others, under the interposer.
-pkg_check_modules(PMEMLOG IMPORTED_TARGET libpmemlog)
 # Thousands of pools are opened there, each in a process of its own. What their images show they
 # show without a sanitizer; and how the kit treats a file it sees from the others.
 set(pools)
@@ -35,7 +33,6 @@ endif()
 
 # `cinnabar crash run`, which preloads the interposer. (A sanitizer is not preloaded.)
 if(TARGET cinnabar_program AND NOT CINNABAR_SANITIZE)
-    find_package(Python3 REQUIRED COMPONENTS Interpreter)
     add_executable(ledger ledger.cpp)
     add_executable(redo redo.cpp)
     foreach(program ledger redo)

@@ -6,9 +6,6 @@ cinnabar_test(directory SOURCES library_test.cpp model_test.cpp random_test.cpp
               LIBRARIES crash_directory LABELS crash UNOPTIMISED)
 
 if(TARGET cinnabar_program AND NOT CINNABAR_SANITIZE)
-    find_package(Python3 REQUIRED COMPONENTS Interpreter)
-    find_library(CINNABAR_LEVELDB leveldb REQUIRED)
-    pkg_check_modules(LMDB REQUIRED IMPORTED_TARGET lmdb)
     add_executable(stores stores.cpp)
     target_link_libraries(stores PRIVATE ${CINNABAR_LEVELDB} PkgConfig::LMDB cinnabar_flags)
     add_executable(static_writer static_writer.cpp)

@@ -9,7 +9,7 @@ cinnabar_test(crash SOURCES append_test.cpp campaign_test.cpp explained_test.cpp
 # The engine on real files, under the directory crash tester.
 if(TARGET cinnabar_crash_directory AND NOT CINNABAR_SANITIZE)
     cinnabar_test(disk SOURCES disk_test.cpp LIBRARIES crash_directory cinnabar::cinnabar
-                  LABELS crash TIMEOUT 600)
+                  LABELS crash TIMEOUT 600 UNOPTIMISED)
 endif()
 # In the hook build. hooks_twin is plain code in the same program.
 cinnabar_hooked_test(hooks SOURCES hooked_engine_test.cpp hooks_test.cpp lazy_log_test.cpp
@@ -22,3 +22,4 @@ if(TARGET test_hooks)
     target_include_directories(hooks_twin PRIVATE ${cinnabar_SOURCE_DIR}/tests)
     target_link_libraries(hooks_twin PRIVATE cinnabar_flags)
 endif()
+target_compile_options(test_crash PRIVATE -O1)    # It compiles faster, and searches fast enough.

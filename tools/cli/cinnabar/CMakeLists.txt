@@ -1,6 +1,4 @@
 # The command-line program. Everything but main is a library, so that tests can reach it.
-find_package(CLI11 2.1 REQUIRED)
-find_package(nlohmann_json 3.11 REQUIRED)
 
 add_library(cinnabar_tool STATIC
     beside.cpp exit_code.cpp gaps.cpp interruption.cpp names.cpp output.cpp pool_options.cpp
@@ -11,6 +9,8 @@ add_library(cinnabar_tool STATIC
     verb_export.cpp
     $<$<TARGET_EXISTS:cinnabar_bench_force>:results.cpp>
     $<$<TARGET_EXISTS:cinnabar_bench_force>:verb_bench.cpp>)
+# Each translation unit compiles most of CLI11 again.
+set_target_properties(cinnabar_tool PROPERTIES UNITY_BUILD_BATCH_SIZE 0)
 target_include_directories(cinnabar_tool PUBLIC ${CMAKE_CURRENT_SOURCE_DIR}
                                          PRIVATE ${cinnabar_SOURCE_DIR}/engine)
 target_compile_definitions(cinnabar_tool PUBLIC

@@ -1,5 +1,4 @@
 # The program behind the verbs that speak gRPC; it stands beside `cinnabar`, which hands over to it.
-pkg_check_modules(SERVE REQUIRED IMPORTED_TARGET tomlplusplus spdlog prometheus-cpp-pull)
 add_executable(cinnabar_node_program
     config.cpp main.cpp txn_text.cpp verb_bench.cpp verb_serve.cpp verb_txn.cpp)
 set_target_properties(cinnabar_node_program PROPERTIES

@@ -16,6 +16,7 @@
 #include "pool_options.hpp"
 #include "results.hpp"
 #include "simulate_verbs.hpp"
+#include "source_commit.hpp"
 #include "verify/commit/campaign.hpp"
 
 namespace cinnabar::tool {
@@ -118,7 +119,7 @@ std::string text_of(const CommitVerb& verb, const Results& results) {
         text += "  NOT COVERED: " + path + "\n";
     for (const Failure& failure : failures_of(results)) {
         text +=
-            "\n" + failure.where + ": " + failure.what + "\n  source: " CINNABAR_SOURCE_COMMIT "\n";
+            "\n" + failure.where + ": " + failure.what + "\n  source: " + source_commit() + "\n";
         for (const std::string& line : failure.time_line) text += line + "\n";
     }
     return text;
@@ -126,7 +127,7 @@ std::string text_of(const CommitVerb& verb, const Results& results) {
 
 Json json_of(const CommitVerb& verb, const Results& results) {
     Json json = document();
-    json["source"] = CINNABAR_SOURCE_COMMIT;
+    json["source"] = source_commit();
     json["nodes"] = verb.nodes;
     json["transactions_per_run"] = verb.transactions;
     json["first_seed"] = verb.seed.value_or(1);

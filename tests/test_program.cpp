@@ -1,0 +1,24 @@
+#include "test_program.hpp"
+
+#include <cstdio>
+
+namespace cinnabar {
+
+namespace {
+
+// A test that aborts or times out must not take its seed with it.
+[[gnu::constructor]] void flush_each_line() {
+    (void)std::setvbuf(stdout, nullptr, _IOLBF, BUFSIZ);
+}
+
+}  // namespace
+
+std::string in_source_tree(std::string_view path) {
+    return std::string(SOURCE_TREE "/").append(path);
+}
+
+std::string in_build_tree(std::string_view path) {
+    return std::string(BUILD_TREE "/").append(path);
+}
+
+}  // namespace cinnabar
