@@ -35,8 +35,14 @@ if(TARGET cinnabar_python)
     set_tests_properties(packaging.pip PROPERTIES COST ${cost_long})
 endif()
 
-find_package(Python3 REQUIRED COMPONENTS Interpreter)
 add_test(NAME packaging.setup
          COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/setup_test.py
                  ${cinnabar_SOURCE_DIR})
-set_tests_properties(packaging.setup PROPERTIES LABELS packaging TIMEOUT 120)
+set_tests_properties(packaging.setup PROPERTIES TIMEOUT 120)
+
+foreach(name debian minimal)
+    add_test(NAME packaging.install_page.${name} COMMAND ${Python3_EXECUTABLE} -B
+             ${CMAKE_CURRENT_SOURCE_DIR}/install_page_test.py Page.test_${name})
+    set_tests_properties(packaging.install_page.${name} PROPERTIES LABELS packaging TIMEOUT 3000
+                         COST ${cost_long})
+endforeach()

@@ -2,6 +2,7 @@
 installed. dpkg, apt and id are stand-ins here; nothing is installed."""
 import os
 import pathlib
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -10,11 +11,20 @@ import unittest
 ROOT = pathlib.Path(sys.argv.pop(1))
 STAND_INS = {
     # The package is the last word.
-    "dpkg-query": 'case " $MISSING " in *" ${!#} "* | " all ") ;; *) printf installed ;; esac',
+    "dpkg-query": '[ "$1" != -S ] || { [[ $MISSING != *postgresql* ]]; exit; }\n'
+                  'case " $MISSING " in *" ${!#} "* | " all ") ;; *) printf installed ;; esac',
     "id": 'echo "$USER_NUMBER"',
-    "apt-get": 'echo "$*" >> "$SAID"',
-    "apt-cache": '[ "$1" = policy ] && echo "  Candidate: 1"',
+    "sudo": '[ -n "$SUDO" ] && USER_NUMBER=0 "$@"',
+    "apt-get": '[[ $USER_NUMBER = 0 && " $* " != *" $BROKEN "* ]] && echo "$*" >> "$SAID"',
+    "apt-cache": 'for name in "${@:2}"; do [[ $name == @($UNKNOWN|libpmemobj-cpp-dev) ]] ||\n'
+                 'printf "%s:\\n  Candidate: 1\\n" "$name"; done',
+    "service": 'echo "service $*" >> "$SAID"',
+    "update-rc.d": 'echo "update-rc.d $*" >> "$SAID"',
+    "cmake": "exit 42",
+    "etcd": "",
 }
+# No other program of this machine can be reached.
+REAL = "awk", "dirname", "env", "grep", "sed", "true", "wc"
 
 
 class Setup(unittest.TestCase):
@@ -25,18 +35,25 @@ class Setup(unittest.TestCase):
         for name, script in STAND_INS.items():
             (self.folder / name).write_text(f"#!/bin/bash\n{script}\n", encoding="utf-8")
             (self.folder / name).chmod(0o755)
+        for name in REAL:
+            (self.folder / name).symlink_to(shutil.which(name))
+        (self.folder / "tools").mkdir()
+        for name in "setup", "try":
+            shutil.copy(ROOT / "tools" / name, self.folder / "tools")
+        for name in "kernel", "libpmemobjcpp":  # These downloads fail.
+            (self.folder / "tools" / name).symlink_to(shutil.which("false"))
         (self.folder / "libpmemobj++").mkdir()
         (self.folder / "libpmemobj++/pool.hpp").touch()
 
-    def run_tool(self, code, *words, missing, root):
+    def run_tool(self, code, *words, missing, root, **more):
         """What it says, and the package names that apt-get was told to install."""
         said = self.folder / "said"
         said.write_text("", encoding="utf-8")
         environment = os.environ | {
-            "PATH": f"{self.folder}:{os.environ['PATH']}", "MISSING": missing, "SAID": str(said),
+            "PATH": str(self.folder), "MISSING": missing, "SAID": str(said),
             "USER_NUMBER": "0" if root else "1000", "CINNABAR_LIBPMEMOBJCPP_DIR": str(self.folder)}
-        done = subprocess.run(words, cwd=ROOT, env=environment, capture_output=True, text=True,
-                              timeout=60)
+        done = subprocess.run(words, cwd=self.folder, env=environment | more, capture_output=True,
+                              text=True, timeout=60)
         self.assertEqual(done.returncode, code, done.stdout + done.stderr)
         installed = [word for line in said.read_text(encoding="utf-8").splitlines()
                      if " install " in line for word in line.split(" install ")[1].split()
@@ -74,6 +91,45 @@ class Setup(unittest.TestCase):
         self.assertIn("cmake", said)
         for package in "qemu-system-x86", "libgtest-dev", "libbenchmark-dev", "chromium":
             self.assertNotIn(package, said)
+
+    def test_try_installs_only_what_its_demonstration_needs(self):
+        installed = self.run_tool(42, "tools/try", root=True, missing="all")[1]
+        self.assertIn("libpmemobj-dev", installed)
+        self.assertNotRegex(" ".join(installed), "grpc|proto|rocksdb|libpq|python|pybind")
+        self.assertIn("libgrpc++-dev",
+                      self.run_tool(42, "tools/try", "--all", root=True, missing="all")[1])
+
+    def test_a_user_with_sudo_is_not_told_to_become_root(self):
+        said, installed = self.run_tool(0, "tools/setup", root=False, missing="cmake", SUDO="yes")
+        self.assertEqual(installed, ["cmake"])
+        self.assertNotIn("root", said)
+
+    def test_only_a_required_download_can_stop_it(self):
+        (self.folder / "libpmemobj++/pool.hpp").unlink()
+        missing = "cmake libpmemlog-dev liburing-dev"
+        for fault in ({"UNKNOWN": "libpmemlog-dev", "BROKEN": "update"},
+                      {"BROKEN": "libpmemlog-dev"}):
+            said, installed = self.run_tool(42, "tools/try", root=True, missing=missing, **fault)
+            self.assertEqual(installed, ["cmake", "liburing-dev"])
+            self.assertRegex(said, "C API\n.*skipped: libpmemlog-dev")
+        self.run_tool(1, "tools/try", root=True, missing=missing, BROKEN="cmake")
+
+    def test_try_goes_on_to_the_build_without_dpkg(self):
+        (self.folder / "dpkg-query").unlink()
+        said, installed = self.run_tool(42, "tools/try", root=False, missing="all")
+        self.assertIn("libpmemobj-dev", said)
+        self.assertEqual(installed, [])
+
+    def test_new_servers_are_disabled_and_existing_ones_are_left_alone(self):
+        said = self.folder / "said"
+        self.run_tool(0, "tools/setup", root=True, missing="cmake etcd-server")
+        self.assertNotRegex(said.read_text(), "etcd|postgresql")
+        (self.folder / "etcd").unlink()
+        for code, broken in (0, ""), (1, "postgresql"):
+            self.run_tool(code, "tools/setup", root=True, missing="etcd-server postgresql",
+                          BROKEN=broken)
+            for name in "etcd", "postgresql":
+                self.assertIn(f"service {name} stop\nupdate-rc.d {name} disable", said.read_text())
 
     def test_words_it_does_not_know(self):
         self.run_tool(1, "tools/setup", "--everything", root=True, missing="cmake")
