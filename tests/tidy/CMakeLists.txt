@@ -1,12 +1,12 @@
 # The house rules that a machine can read. clang-tidy takes minutes, so it is a target, not a test:
 #   cmake --build build/default --target clang_tidy
-find_package(Python3 REQUIRED COMPONENTS Interpreter)
 set(here ${CMAKE_CURRENT_SOURCE_DIR})
 
 add_test(NAME tidy.rules COMMAND ${Python3_EXECUTABLE} -B ${here}/tidy.py ${cinnabar_SOURCE_DIR})
 add_test(NAME tidy.rules_bite COMMAND ${Python3_EXECUTABLE} -B ${here}/tidy_test.py)
 add_test(NAME tidy.format COMMAND ${here}/format ${cinnabar_SOURCE_DIR})
 add_test(NAME tidy.lint_finds COMMAND ${Python3_EXECUTABLE} -B ${here}/lint_test.py)
+add_test(NAME tidy.failure_report COMMAND ${Python3_EXECUTABLE} -B ${here}/failure_report_test.py)
 set_tests_properties(tidy.rules tidy.rules_bite tidy.format tidy.lint_finds PROPERTIES LABELS tidy)
 set_tests_properties(tidy.format tidy.lint_finds PROPERTIES SKIP_RETURN_CODE 77)
 
