@@ -40,6 +40,12 @@ if(TARGET cinnabar_program AND NOT CINNABAR_SANITIZE)
         # The tests expect no source lines, and a call site for each inlined use of a helper.
         target_compile_options(${program} PRIVATE -g0 -O2)
     endforeach()
+    # The check runs thousands of times, and loading libraries would take most of that time.
+    add_executable(ledger_light ledger.cpp)
+    target_compile_definitions(ledger PRIVATE WITH_LIBPMEM=true)
+    target_compile_definitions(ledger_light PRIVATE WITH_LIBPMEM=false)
+    target_link_options(ledger_light PRIVATE -static-libstdc++ -static-libgcc LINKER:--as-needed)
+    target_link_libraries(ledger_light PRIVATE PkgConfig::PMEM cinnabar_flags)
     add_executable(hash_map hash_map.cpp)
     target_link_libraries(hash_map PRIVATE PkgConfig::PMEMOBJ cinnabar_flags)
     target_compile_options(hash_map PRIVATE -g -O0)

@@ -8,11 +8,14 @@ import unittest
 
 PROGRAM = os.environ["CINNABAR_PROGRAM"]
 LEDGER = os.environ["LEDGER"]
+LIGHT = LEDGER + "_light"  # It only checks, and starts faster.
 REDO = os.environ["REDO"]
 OK, USAGE, IO, VIOLATION = 0, 1, 2, 8
 
 
 class CrashRun(unittest.TestCase):
+    checker = LEDGER
+
     def setUp(self):
         folder = tempfile.TemporaryDirectory(prefix="cinnabar-crash-run.", dir="/dev/shm")
         self.addCleanup(folder.cleanup)
@@ -44,7 +47,7 @@ class CrashRun(unittest.TestCase):
 
     def ledger(self, code, write="right", check="right", *options):
         return self.run_crash(code, [LEDGER, "write", self.file, write],
-                              f"{LEDGER} check {check}", *options)
+                              f"{self.checker} check {check}", *options)
 
     def folders(self):
         """Those beside the images: of further runs, or somebody's own."""

@@ -14,10 +14,12 @@ import sys
 import time
 import unittest
 
-from crash_run import CrashRun, IO, LEDGER, OK, PROGRAM, USAGE, VIOLATION
+from crash_run import CrashRun, IO, LEDGER, LIGHT, OK, PROGRAM, USAGE, VIOLATION
 
 
 class Run(CrashRun):
+    checker = LIGHT
+
     def test_right(self):
         done = self.ledger(OK, "right", "right", "--json", "-")
         report = json.loads(done.stdout)
@@ -153,18 +155,18 @@ class Run(CrashRun):
     def test_a_fix_that_cannot_be_tried(self):
         """Says why, and not that it mends anything."""
         once = f"{LEDGER} write {self.file} no_flush_last; test ! -e {self.images}/once || exit 5"
-        check = f"touch {self.images}/once; {LEDGER} check right"
+        check = f"touch {self.images}/once; {LIGHT} check right"
         done = self.run_crash(VIOLATION, ["sh", "-c", once], check)
         self.assertIn("cannot be run again: the workload exited with code 5", done.stdout)
         os.remove(self.file)
         otherwise = f"test -e {self.images}/twice && how=right || how=no_flush_last; touch " \
                     f"{self.images}/twice; {LEDGER} write {self.file} $how"
-        done = self.run_crash(VIOLATION, ["sh", "-c", otherwise], f"{LEDGER} check right")
+        done = self.run_crash(VIOLATION, ["sh", "-c", otherwise], f"{LIGHT} check right")
         self.assertIn("cannot be run again: the workload does not reach that call", done.stdout)
         os.remove(self.file)
         blocked = f"cd {self.images}/cinnabar-again.* && mkdir cinnabar-image; " \
                   f"{LEDGER} write {self.file} no_flush_last"
-        done = self.run_crash(VIOLATION, ["sh", "-c", blocked], f"{LEDGER} check right")
+        done = self.run_crash(VIOLATION, ["sh", "-c", blocked], f"{LIGHT} check right")
         self.assertRegex(done.stdout,
                          "  fix tried: .* cannot be run again: cannot create the image file " +
                          self.images + r"/cinnabar-again\.\w+/cinnabar-image: ")
@@ -172,7 +174,7 @@ class Run(CrashRun):
         folder = os.path.join(os.path.dirname(self.file), "pool")
         os.mkdir(folder)
         done = self.run_words("--file", folder, "--image-dir", self.images, "--recover-cmd",
-                              f"{LEDGER} check right", "--", LEDGER, "write", folder + "/ledger",
+                              f"{LIGHT} check right", "--", LEDGER, "write", folder + "/ledger",
                               "no_flush_last")
         self.assertEqual(done.returncode, VIOLATION)
         self.assertIn(f"cannot be run again: cannot restore '{folder}'", done.stdout)
@@ -189,7 +191,7 @@ class Run(CrashRun):
             as_nobody = {"user": 65534, "group": 65534, "extra_groups": []}
         try:
             done = self.run_words("--file", folder, "--image-dir", self.images, "--recover-cmd",
-                                  f"{LEDGER} check right", "--", LEDGER, "write",
+                                  f"{LIGHT} check right", "--", LEDGER, "write",
                                   folder + "/ledger", "right", **as_nobody)
         except PermissionError:
             self.skipTest("nobody may not run the program where it is built")
@@ -203,7 +205,7 @@ class Run(CrashRun):
     def test_a_workload_that_goes_elsewhere(self):
         """Its input is used up, if it is no file; or it prints less. That mends nothing."""
         told = [LEDGER, "write", self.file, "as_told"]
-        check = f"{LEDGER} check right"
+        check = f"{LIGHT} check right"
         done = self.run_crash(VIOLATION, told, check, input="go")
         elsewhere = " the workload took a different path when it was run again\n"
         self.assertRegex(done.stdout, "  fix tried: with a flush and a fence .*" + elsewhere)
@@ -226,7 +228,7 @@ class Run(CrashRun):
         def tried(how):
             write = f"how=no_flush_last; test -e {self.images}/once && how=$how+{how}; " \
                     f"touch {self.images}/once; {LEDGER} write {self.file} $how"
-            done = self.run_crash(VIOLATION, ["sh", "-c", write], f"{LEDGER} check right")
+            done = self.run_crash(VIOLATION, ["sh", "-c", write], f"{LIGHT} check right")
             os.remove(self.file)
             os.remove(self.images + "/once")
             return done.stdout.split("  fix tried: ")[1].split("\n")[0]
@@ -243,7 +245,7 @@ class Run(CrashRun):
             if os.path.exists(self.file):
                 os.remove(self.file)
             write = f"{LEDGER} write {self.file} {how}; true"
-            return self.run_crash(code, ["sh", "-c", write], f"{LEDGER} check right", *options)
+            return self.run_crash(code, ["sh", "-c", write], f"{LIGHT} check right", *options)
         done = run(VIOLATION, "count_first", "--json", "-", "--fixes", "0")
         line = json.loads(done.stdout)["violations"][0]["replay"]
         image = self.images + "/image"
@@ -501,7 +503,7 @@ class Run(CrashRun):
         os.remove(self.file)
         # Among what is printed behind it, of which the check reads no more than a word.
         more = f"{LEDGER} write {self.file} no_flush_last+talks"
-        done = self.run_crash(VIOLATION, ["sh", "-c", more], f"{LEDGER} check right")
+        done = self.run_crash(VIOLATION, ["sh", "-c", more], f"{LIGHT} check right")
         self.assertRegex(done.stdout, "  order: .* before '6' is printed, and so acknowledged\n")
         self.assertFalse(os.path.exists(self.images + "/cinnabar-run/held_back"))
         os.remove(self.file)
@@ -546,7 +548,7 @@ class Run(CrashRun):
     def test_how_far_it_is(self):
         """On a terminal, and nowhere else."""
         words = ["--file", self.file, "--image-dir", self.images, "--recover-cmd",
-                 f"sleep 0.1; {LEDGER} check right", "--images", "1", "--", LEDGER, "write",
+                 f"sleep 0.1; {LIGHT} check right", "--images", "1", "--", LEDGER, "write",
                  self.file, "right"]
         terminal, ours = pty.openpty()
         self.addCleanup(os.close, terminal)
@@ -583,7 +585,7 @@ class Run(CrashRun):
         """The later one neither hides what the earlier one did, nor is it taken for looked at."""
         write = f"{LEDGER} write {self.file}"
         both = [f"{write} count_first; {write} right", f"{write} right; {write} count_first"]
-        check = f"{LEDGER} check right"
+        check = f"{LIGHT} check right"
         done = self.run_crash(VIOLATION, ["sh", "-c", both[0]], check)
         self.assertIn("not written: entry", done.stdout)
         os.unlink(self.file)
@@ -596,7 +598,7 @@ class Run(CrashRun):
         """What the one stores is no violation of the other's."""
         write = f"{LEDGER} write {self.file} right"
         done = self.run_crash(USAGE, ["sh", "-c", f"{write} & {write}; wait"],
-                              f"sleep 0.02; {LEDGER} check right")
+                              f"sleep 0.02; {LIGHT} check right")
         self.assertIn("map '" + self.file + "' at the same time", done.stderr)
         self.assertEqual(done.stdout, "")
 

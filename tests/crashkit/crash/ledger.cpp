@@ -355,7 +355,7 @@ int check(const char* path, const std::string& how) {
     uint64_t acknowledged = 0;
     for (int number = 0; std::scanf("%d", &number) == 1;)
         acknowledged = static_cast<uint64_t>(number);
-    const Ledger& ledger = *map(path);
+    const Ledger& ledger = *(WITH_LIBPMEM ? map(path) : map_plainly(path));
     if (how == "amidst_others")
         return check_amidst_others(*reinterpret_cast<const Others*>(&ledger));
     if (how == "before_others")
@@ -379,5 +379,5 @@ int main(int argc, char** argv) {
     if (argc != 4) return 64;
     // The image comes last: the command line puts it behind the command.
     if (std::string(argv[1]) == "check") return check(argv[3], argv[2]);
-    return write(argv[2], argv[3]);
+    return WITH_LIBPMEM ? write(argv[2], argv[3]) : 64;
 }
