@@ -19,6 +19,7 @@
 #include "cinnabar/log.hpp"
 #include "force/place.hpp"
 #include "force/statistics.hpp"
+#include "force/stop.hpp"
 #include "force/throughput.hpp"
 
 namespace cinnabar::bench {
@@ -77,6 +78,8 @@ Result<Contender> open_rocksdb(const std::string& path) {
 }
 
 Result<void> compare(benchmark::State& state, const std::string& directory) {
+    static const StopBySignal stop;  // A signal also ends the later cases.
+    if (auto ok = stop.go_on(); !ok) return ok;
     const auto threads = static_cast<unsigned>(state.range(0));
     const auto scratch = ScratchDirectory::make(directory);
     if (!scratch) return fail(scratch.error());
@@ -88,6 +91,7 @@ Result<void> compare(benchmark::State& state, const std::string& directory) {
     }
     std::array<std::vector<double>, 2> rates;
     for (size_t round = 0; state.KeepRunning(); ++round) {
+        if (auto ok = stop.go_on(); !ok) return ok;
         for (const size_t turn : {round % 2, 1 - round % 2}) {
             const auto rate = (*contenders[turn])(threads);
             if (!rate) return fail(rate.error());

@@ -56,7 +56,8 @@ class Setup(unittest.TestCase):
                               text=True, timeout=60)
         self.assertEqual(done.returncode, code, done.stdout + done.stderr)
         installed = [word for line in said.read_text(encoding="utf-8").splitlines()
-                     if " install " in line for word in line.split(" install ")[1].split()
+                     if " install " in line and "--download-only" not in line
+                     for word in line.split(" install ")[1].split()
                      if not word.startswith("-")]
         return done.stdout, installed
 
@@ -125,7 +126,7 @@ class Setup(unittest.TestCase):
         self.run_tool(0, "tools/setup", root=True, missing="cmake etcd-server")
         self.assertNotRegex(said.read_text(), "etcd|postgresql")
         (self.folder / "etcd").unlink()
-        for code, broken in (0, ""), (1, "postgresql"):
+        for code, broken in (0, ""), (1, "--no-remove etcd-server"):  # The download works.
             self.run_tool(code, "tools/setup", root=True, missing="etcd-server postgresql",
                           BROKEN=broken)
             for name in "etcd", "postgresql":

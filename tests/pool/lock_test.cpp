@@ -9,7 +9,6 @@
 #include <thread>
 
 #include "fixture.hpp"
-#include "full_suite.hpp"
 #include "pool/pool_lock.hpp"
 #include "pool/raw_pool.hpp"
 
@@ -175,11 +174,12 @@ TEST_P(Lock, HoldsTheWriterByteAndLeavesTheNextForReaders) {
     EXPECT_FALSE(lock_byte(file, kWriterLockByte));
     Descriptor inspector(::open(path_.c_str(), O_RDWR | O_CLOEXEC));
     EXPECT_TRUE(lock_byte(inspector, kWriterLockByte + 2));
-    // While this byte is held, each open below is refused only after kOpeningPatience.
-    if (!is_full_suite()) inspector = Descriptor(-1);
     EXPECT_TRUE(pool.close());
     EXPECT_TRUE(lock_byte(file, kWriterLockByte));
+    // Beside an inspector, an open is refused only after kOpeningPatience. One such wait is enough.
+    if (std::string(GetParam().name) != "tmpfs") inspector = Descriptor(-1);
     EXPECT_EQ(open_error().code, Errc::locked);
+    inspector = Descriptor(-1);
     EXPECT_FALSE(open_raw(path_));
 }
 
