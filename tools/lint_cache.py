@@ -53,7 +53,7 @@ class CleanChecks:
         """Does nothing if an input was edited during this run, or if the cache is not writable."""
         root = Path.cwd()
         paths = sorted({path.relative_to(root) if path.is_relative_to(root) else path
-                        for path in map(Path.resolve, set(inputs))})
+                        for path in (one.resolve() for one in set(inputs))})
         if any(hash_of_file(path) != self._first_hash(path) for path in paths):
             return
         try:
