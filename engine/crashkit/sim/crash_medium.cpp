@@ -73,7 +73,7 @@ void CrashMedium::lose_power(std::mt19937_64& random) {
 }
 
 void CrashMedium::go_back_to(std::span<const std::byte> image) {
-    std::ranges::copy(image, live_.begin());
+    std::copy_n(image.data(), image.size(), live_.data());
     pending_.clear();
     forget_process();
 }

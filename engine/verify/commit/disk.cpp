@@ -55,7 +55,8 @@ class SimCore final : public LogCore {
     Result<void> unmap() override { return {}; }
     static std::span<std::byte> restored(std::span<std::byte> live,
                                          std::span<const std::byte> left) {
-        std::ranges::copy(left.first(std::min(live.size(), left.size())), live.begin());
+        // With g++ 12, std::ranges::copy would move one byte at a time.
+        std::copy_n(left.data(), std::min(live.size(), left.size()), live.data());
         return live;
     }
 
