@@ -14,3 +14,10 @@ if(TARGET cinnabar_rocksdb_bench)
     set_tests_properties(bench.rocksdb PROPERTIES LABELS unit TIMEOUT 120
                          PASS_REGULAR_EXPRESSION "writers:8.* ratio=[0-9]")
 endif()
+
+if(TARGET cinnabar_program)    # It builds that program, which other tests must not be running.
+    add_test(NAME bench.figures COMMAND ${Python3_EXECUTABLE} -B
+             ${CMAKE_CURRENT_SOURCE_DIR}/figures_test.py ${CMAKE_BINARY_DIR})
+    set_tests_properties(bench.figures PROPERTIES RUN_SERIAL ON TIMEOUT 300
+                         ENVIRONMENT PYTHONPATH=${cinnabar_SOURCE_DIR}/bench/figures)
+endif()

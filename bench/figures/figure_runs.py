@@ -1,0 +1,102 @@
+"""Builds and runs the benchmarks for tools/figures. Each runs once, when a table first needs it."""
+import json
+import os
+import signal
+import subprocess
+import sys
+from functools import cached_property
+from pathlib import Path
+from typing import Any
+
+Json = Any
+RECORD_BYTES = (64, 256, 1024, 4096, 65536)
+# A file's physical pages change its speed, so the force benchmark is repeated with new files.
+FORCE_RUNS = 7
+
+
+class NotMeasured(Exception):
+    """A benchmark is not in the build, has failed, or lacks a result."""
+
+
+def output_of(*command: str | Path) -> str:
+    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True,
+                          errors="replace") as process:
+        try:
+            output, messages = process.communicate()
+        except KeyboardInterrupt:
+            process.send_signal(signal.SIGINT)  # The benchmark removes its files.
+            process.communicate()
+            raise
+    if process.returncode != 0:
+        raise NotMeasured(f"{' '.join(map(str, command))}: {(messages or output)[-600:].strip()}")
+    return output
+
+
+def row_in(rows: list[Json], **wanted: object) -> Json:
+    for row in rows:
+        if wanted.items() <= row.items():
+            return row
+    raise NotMeasured(f"no result has {wanted}; is a baseline or a disk missing?")
+
+
+class Runs:
+    def __init__(self, build: Path) -> None:
+        self._build = build
+        self._built: set[str] = set()
+
+    def _run(self, target: str, command: str) -> str:
+        if target not in self._built:
+            print(f"figures: building {target}", file=sys.stderr)
+            try:
+                output_of("cmake", "--build", self._build, "--target", target,
+                          "-j", str(len(os.sched_getaffinity(0))))
+            except NotMeasured as reason:
+                if "unknown target" in str(reason) or "No rule to make" in str(reason):
+                    raise NotMeasured(f"this build lacks {target}; run tools/test") from None
+                raise
+            self._built.add(target)
+        program, *words = command.split()
+        print("figures:", Path(program).name, *words, file=sys.stderr)
+        return output_of(self._build / program, *words)
+
+    def _bench(self, words: str) -> Json:
+        return json.loads(
+            self._run("cinnabar_program", f"tools/cli/cinnabar/cinnabar bench {words} --json -"))
+
+    @cached_property
+    def forces(self) -> list[Json]:
+        sizes = ",".join(map(str, RECORD_BYTES))
+        return [self._bench(f"force --only cinnabar,libpmemlog --record-bytes {sizes} --rounds 31 "
+                            "--slice-ms 3") for _ in range(FORCE_RUNS)]
+
+    @cached_property
+    def batches(self) -> Json:
+        return self._bench("force --only cinnabar,cinnabar_batch --record-bytes 256 "
+                           "--records-per-force 32 --rounds 31 --slice-ms 3")
+
+    @cached_property
+    def disk(self) -> Json:
+        return self._bench("force --only cinnabar_disk,fdatasync --record-bytes 256,65536 "
+                           "--threads 1 --rounds 31")
+
+    @cached_property
+    def recovery(self) -> Json:
+        return self._bench("recovery")
+
+    @cached_property
+    def commits(self) -> Json:
+        return self._bench("commit")
+
+    @cached_property
+    def memory(self) -> Json:
+        return self._bench("memory")
+
+    @cached_property
+    def processes(self) -> Json:
+        return json.loads(self._run("cinnabar_node_program", "tools/cli/cinnabar/cinnabar-node "
+                                    "bench commit --processes --json -"))
+
+    @cached_property
+    def rocksdb(self) -> Json:
+        return json.loads(self._run("cinnabar_rocksdb_bench",
+                                    "bench/disk/cinnabar_rocksdb_bench --benchmark_format=json"))

@@ -1,0 +1,156 @@
+"""The tables of tools/figures: which result of which benchmark goes into which cell."""
+import statistics
+from typing import Callable
+
+from figure_page import Table
+from figure_runs import RECORD_BYTES, Json, NotMeasured, Runs, row_in
+
+
+def number(value: float) -> str:
+    """Returns three significant digits."""
+    return f"{float(f'{value:.3g}'):,.10g}"
+
+
+def times(ratio: float) -> str:
+    return f"{ratio:.2f} ×"
+
+
+def force_ratio(runs: Runs, engine: str, size: int) -> str:
+    if any(skipped["engine"] == engine for skipped in runs.forces[0]["skipped"]):
+        return "not measured"
+    return times(statistics.median(
+        row_in(run["results"], engine=engine, record_bytes=size)["ratio_to_floor"]["median"]
+        for run in runs.forces))
+
+
+def disk_force(runs: Runs, size: int) -> list[str]:
+    row = row_in(runs.disk["results"], engine="cinnabar_disk", record_bytes=size)
+    return [number(row["records_per_s"]), "`pwrite` and `fdatasync`",
+            times(1 / row["ratio_to_fdatasync"]["median"])]
+
+
+def shared_stream(runs: Runs, writers: int) -> list[str]:
+    (row,) = (row for row in runs.rocksdb["benchmarks"] if f"/writers:{writers}/" in row["name"])
+    return [number(row["cinnabar_per_s"]), "RocksDB's synced puts", times(row["ratio"])]
+
+
+def commit(runs: Runs, participants: int, medium: str = "memory here") -> Json:
+    votes = {"votes": "recoverable"} if participants else {}
+    return row_in(runs.commits["results"], medium=medium, services=participants, **votes)
+
+
+def machine(runs: Runs) -> Table:
+    found = runs.disk["environment"]
+    if not found["disk"] or not found["medium"]["emulated"]:
+        raise NotMeasured("the page needs a disk, and a tmpfs in /dev/shm")
+    return [["part", "of this run"],
+            ["processor", f"{found['cpu']}, {found['cores']} cores"],
+            ["checksum path", f"`{found['checksum_path']}`"],
+            ["kernel", found["kernel"].split("-")[0]],
+            ["disk", found["disk"]["file_system"]],
+            ["build", f"cinnabar {found['version']}, {found['compiler']}, {found['build_type']}"]]
+
+
+def force(runs: Runs) -> Table:
+    def floor(size: int) -> str:
+        return number(statistics.median(
+            row_in(run["results"], engine="floor", record_bytes=size)["record_ns_mean"]
+            for run in runs.forces)) + " ns"
+
+    return [["record", "floor", "cinnabar", "libpmemlog"]] + [
+        [f"{size} B" if size < 1024 else f"{size // 1024} KiB", floor(size),
+         force_ratio(runs, "cinnabar", size), force_ratio(runs, "libpmemlog", size)]
+        for size in RECORD_BYTES]
+
+
+def batch(runs: Runs) -> Table:
+    return [["32 records of 256 B and one force", "time, against the floor"]] + [
+        [name, times(row_in(runs.batches["results"], engine=engine)["ratio_to_floor"]["median"])]
+        for name, engine in (("as a batch", "cinnabar_batch"), ("as lazy appends", "cinnabar"))]
+
+
+def recovery(runs: Runs) -> Table:
+    scan = row_in(runs.recovery["results"], what="scan", threads=1)
+    reopen = row_in(runs.recovery["results"], what="reopen", durability="forced")
+    return [["case", "result"],
+            ["verification on one thread", number(scan["scan_gb_per_s"]["median"]) + " GB/s"],
+            ["its speed, against a bare read", times(scan["ratio_to_read"]["median"])],
+            ["opening a 1 GiB log after a kill", number(reopen["open_ms"]["median"]) + " ms"]]
+
+
+def disk(runs: Runs) -> Table:
+    return [["case", "records/s", "baseline", "ratio"],
+            ["256 B, 1 thread", *disk_force(runs, 256)],
+            ["64 KiB, 1 thread", *disk_force(runs, 65536)]]
+
+
+def group_commit(runs: Runs) -> Table:
+    return [["256 B in one stream", "records/s", "baseline", "ratio"]] + [
+        [f"{writers} threads", *shared_stream(runs, writers)] for writers in (8, 32)]
+
+
+def local(runs: Runs) -> Table:
+    media = {"emulated": "memory here", "modelled, +300 ns": "memory behind CXL",
+             "modelled, +10 µs": "3D XPoint SSD", "disk": "file on a disk"}
+    return [["participants", *media, "emulated, in forced appends"]] + [
+        [str(count), *(number(commit(runs, count, medium)["p50_ns"]["median"] / 1000) + " µs"
+                       for medium in media.values()),
+         number(commit(runs, count)["ratio_to_forced_append"]["median"])] for count in (0, 1, 2, 8)]
+
+
+def threads(runs: Runs) -> Table:
+    def cells(key: str, count: int) -> list[str]:
+        row = row_in(runs.commits[key], threads=count)
+        return [number(row["commits_per_s"]["median"]), times(row["ratio_to_one_thread"]["median"])]
+
+    return [["case", "commits/s", "against one thread"],
+            ["emulated, two participants, 2 threads", *cells("memory_threads", 2)],
+            ["disk, one participant, 32 threads", *cells("disk_threads", 32)]]
+
+
+def processes(runs: Runs) -> Table:
+    words = {"asked": "requested", "on reply": "piggybacked", "flat": "direct", "tree": "relayed"}
+    return [["votes, route, servers, depth", "p50", "p99", "round trips", "commits/s", "messages",
+             "forces"]] + [
+        [f"{words[row['votes']]}, {words[row['way']]}, {row['participants']}, {row['depth']}",
+         number(row["p50_us"]["median"]) + " µs", number(row["p99_us"]) + " µs",
+         f"{row['ratio_to_bare_round']['median']:.2f}", number(row["commits_per_s"]["median"]),
+         number(row["messages_per_commit"]), number(row["forces_per_commit"])]
+        for row in runs.processes["results"] if row["participants"] in (1, 4, 8)]
+
+
+def calls(runs: Runs) -> Table:
+    def median(key: str) -> str:
+        return number(runs.processes[key]["median"])
+
+    def slowest(key: str) -> str:
+        return number(max(row[key]["median"] for row in runs.processes["coordinator_killed"]))
+
+    return [["case", "time"],
+            ["CPU time of an empty gRPC call, both ends", median("untagged_call_cpu_us") + " µs"],
+            ["added by carrying a transaction", median("tag_cpu_us") + " µs"],
+            ["of which gRPC's metadata handling", median("metadata_cpu_us") + " µs"],
+            ["reclaiming a killed client's files", median("client_reclaimed_ms") + " ms"],
+            ["restarting a coordinator, killed at the worst step", slowest("restart_ms") + " ms"],
+            ["from then until all servers are unblocked", slowest("blocked_ms") + " ms"]]
+
+
+def memory(runs: Runs) -> Table:
+    return [["case", "a second", "baseline", "ratio"]] + [
+        [row["case"], number(row["per_s"]), row["baseline"], times(row["ratio"]["median"])]
+        for row in runs.memory["results"]]
+
+
+def readme(runs: Runs) -> Table:
+    return [["256 B records", "compared with", "ratio"],
+            ["time of a forced append on emulated persistent memory", "a bare copy and fence",
+             force_ratio(runs, "cinnabar", 256)],
+            ["the same with libpmemlog", "a bare copy and fence",
+             force_ratio(runs, "libpmemlog", 256)],
+            ["rate of one writer on a disk", *disk_force(runs, 256)[1:]],
+            ["rate of 32 writers on a disk, with group commit", *shared_stream(runs, 32)[1:]]]
+
+
+TABLES: dict[str, Callable[[Runs], Table]] = {
+    table.__name__: table for table in (machine, force, batch, recovery, disk, group_commit, local,
+                                        threads, processes, calls, memory, readme)}
