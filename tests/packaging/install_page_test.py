@@ -33,7 +33,7 @@ class Page(unittest.TestCase):
             "".join(f'set({name} {value} CACHE STRING "")\n' for name, value in settings.items()))
         (self.home / "apt.conf").write_text('APT::Get::Simulate "true";\n')
         environment = {"XDG_CACHE_HOME": os.path.expanduser("~/.cache")} | os.environ | {
-            "HOME": self.home, "APT_CONFIG": self.home / "apt.conf", "LC_ALL": "C",
+            "HOME": self.home, "APT_CONFIG": self.home / "apt.conf", "LANGUAGE": "en",
             "CMAKE_TOOLCHAIN_FILE": self.home / "settings.cmake"}
         done = subprocess.run(["bash", "-exc", 'sudo() { "$@"; }\n' + script], cwd=self.clone,
                               env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
