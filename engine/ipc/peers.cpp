@@ -51,6 +51,15 @@ void Peers::open(node::Manager& manager, uint64_t register_id) {
 
 void Peers::close() {
     {
+        // An outcome may be waiting for the last packet of a handshake.
+        Lock lock(mutex_);
+        changed_.wait_for(lock, kFarewell, [&] {
+            return std::ranges::all_of(lines_, [](const auto& line) {
+                return !line.second.session || line.second.held.empty();
+            });
+        });
+    }
+    {
         std::lock_guard lock(sending_);
         is_sending_ = false;
         more_to_send_.notify_one();

@@ -210,6 +210,22 @@ TEST_P(Handshake, AVoterAsksAtTheDeadlineAndNoCallOutlivesItsSession) {
     EXPECT_EQ(server.accounts.open(), 1u);
 }
 
+// Node 5 leaves the server in doubt, restarts, and says hello in `second`.
+void restart_with_a_transaction_open(Branch& server, const std::string& address, Opening& second) {
+    const NodeLife five{{5}, 1};
+    {
+        Opening first(address);
+        ASSERT_TRUE(first.say(hello()) && first.say(ready()));
+        ASSERT_TRUE(call_as_five(address, {{{five, 1}, five, server.node->node().life(), 1, five},
+                                           std::chrono::hours(1)})
+                        .ok());
+    }
+    ASSERT_TRUE(server.has_noticed("lost node 5.1"));
+    Packet restarted = hello();
+    restarted.mutable_hello()->mutable_life()->set_incarnation(2);
+    ASSERT_TRUE(second.say(restarted));
+}
+
 // The other node holds its answers until it has Ready, and may exit before that.
 TEST_P(Handshake, NoMessageOvertakesReady) {
     // The server repeats its inquiry while this delays its handshake.
@@ -217,19 +233,29 @@ TEST_P(Handshake, NoMessageOvertakesReady) {
         if (notice == "connected to node 5.2") std::this_thread::sleep_for(milliseconds(500));
     };
     Branch server(town_, {2}, {}, {}, {.on_notice = delay});
-    const NodeLife five{{5}, 1};
-    {
-        Opening first(at(2));
-        ASSERT_TRUE(first.say(hello()) && first.say(ready()));
-        ASSERT_TRUE(call_as_five(at(2), {{{five, 1}, five, server.node->node().life(), 1, five},
-                                         std::chrono::hours(1)})
-                        .ok());
-    }
-    ASSERT_TRUE(server.has_noticed("lost node 5.1"));
-    Packet restarted = hello();
-    restarted.mutable_hello()->mutable_life()->set_incarnation(2);
     Opening second(at(2));
-    ASSERT_TRUE(second.say(restarted));
+    ASSERT_NO_FATAL_FAILURE(restart_with_a_transaction_open(server, at(2), second));
+    EXPECT_TRUE(second.say(ready()).value().has_ready());
+    EXPECT_TRUE(second.say({}).value().messages(0).has_inquiry());
+}
+
+TEST_P(Handshake, ANodeThatClosesSendsWhatWaitedForReady) {
+    std::promise<void> is_held;
+    // The server repeats its inquiry during the first pause, and begins to close in the second.
+    const auto delay = [&](const std::string& notice) {
+        if (notice != "connected to node 5.2") return;
+        std::this_thread::sleep_for(milliseconds(500));
+        is_held.set_value();
+        std::this_thread::sleep_for(milliseconds(50));
+    };
+    std::optional<Branch> server(std::in_place, town_, NodeId{2}, std::vector<NodeId>{},
+                                 GrpcOptions{}, NodeOptions{.on_notice = delay});
+    Opening second(at(2));
+    ASSERT_NO_FATAL_FAILURE(restart_with_a_transaction_open(*server, at(2), second));
+    const auto closed = std::async(std::launch::async, [&] {
+        is_held.get_future().wait();
+        server.reset();
+    });
     EXPECT_TRUE(second.say(ready()).value().has_ready());
     EXPECT_TRUE(second.say({}).value().messages(0).has_inquiry());
 }
