@@ -147,6 +147,9 @@ Result<void> Checkpoints::check_unpinned() {
     const Log& log = pool.log();
     if (log.pool_bytes() < log.max_pool_bytes() || log.segments_free() > log.segments_total() / 2)
         return {};
+    if (std::string absent = participants_.describe_absent(pool.stream().oldest_end());
+        !absent.empty() && pool.stream().oldest_end() < log_.appended())
+        return fail(Errc::pinned, std::move(absent));
     std::lock_guard lock(mutex_);
     for (const ServiceId service : participants_.ids()) {
         if (!participants_.keeps_records(service)) continue;

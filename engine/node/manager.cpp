@@ -125,6 +125,7 @@ Result<void> Manager::start() {
         reporter_.alarm(done.error().message);
     }
     if (auto done = recover_resources(participants_, table_); !done) return done;
+    if (participants_.is_any_absent()) reporter_.alarm(participants_.describe_absent());
 
     space_->set([this] {
         return checkpoints_.check_unpinned().and_then(
@@ -144,6 +145,11 @@ void Manager::open_gates() {
 }
 
 Manager::~Manager() {
+    for (const ServiceId id : participants_.ids())
+        if (Service* const service = participants_.find(id); service->manager_ == this)
+            if (const auto flushed = service->flush_before_node_closes(); !flushed)
+                reporter_.alarm("service '" + service->name() +
+                                "' could not flush at the close: " + flushed.error().message);
     space_->set(nullptr);
     for (const auto& gate : gates_.all()) gate->close();
     threads_.reset();  // This runs the tasks that are due, while all parts still exist.

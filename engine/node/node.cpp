@@ -84,6 +84,10 @@ bool Service::is_log_pinned() const {
 Result<Lsn> Service::append_committed(Bytes record, uint16_t kind) {
     return check_node().and_then([&] { return manager_->append_committed(id_, record, kind); });
 }
+Result<Lsn> Service::append_hint(Bytes record, uint16_t kind) {
+    return check_node().and_then(
+        [&] { return manager_->participant_log().append({}, id_, record, kind); });
+}
 Result<void> Service::force(Lsn lsn) {
     if (keeps_ != Keeps::records)
         return fail(Errc::invalid_argument, "service '" + name_ + "' keeps no records to force");

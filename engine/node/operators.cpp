@@ -88,7 +88,10 @@ Result<void> Manager::resolve(const Tid& tid, Outcome outcome, const std::string
 
 Result<void> Manager::forget(const Tid& tid) {
     if (auto done = decide(tid, commit::Forget{tid}, {}); !done) return done;
-    reporter_.notice("an operator has forgotten transaction " + text_of(tid));
+    reporter_.notice("an operator has forgotten transaction " + text_of(tid) +
+                     (table_.options().decision_register.value != 0
+                          ? "; from now on etcd reports it as aborted to a node in doubt"
+                          : ""));
     return {};
 }
 
@@ -111,6 +114,11 @@ Result<void> Manager::write_off(NodeId node) {
                                     text_of(node) + ": free some space and try again");
     transport_.give_up(node);
     reporter_.notice("an operator has forgotten dead node " + text_of(node));
+    if (table_.options().decision_register.value != 0)
+        reporter_.alarm(
+            "etcd no longer has the commits that node " + text_of(node) +
+            " has not acknowledged, and would report them as aborted: if that node "
+            "returns, resolve its transactions with cinnabar txn --pool before it starts");
     return log_.make_durable();
 }
 

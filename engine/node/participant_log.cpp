@@ -41,8 +41,12 @@ Result<Lsn> ParticipantLog::append(const Tid& tid, ServiceId service, Bytes reco
     const Bytes pieces[] = {prefix, record};
     auto lsn = log_.pool().stream().append(
         pieces, {.durability = Durability::lazy, .service = service, .kind = kind});
-    if (!lsn && lsn.error().code == Errc::full)
-        lsn.error().message += "; a service of a node frees space with Service::checkpoint";
+    if (!lsn && lsn.error().code == Errc::full) {
+        const std::string absent = participants_.describe_absent(log_.pool().stream().oldest_end());
+        lsn.error().message +=
+            "; " +
+            (absent.empty() ? "a service of a node frees space with Service::checkpoint" : absent);
+    }
     return lsn;
 }
 

@@ -123,6 +123,18 @@ bool Participants::is_any_absent() const {
     });
 }
 
+std::string Participants::describe_absent(Lsn below) const {
+    std::string names;
+    for (const ServiceInfo& row : log_.pool().participant_rows())
+        if (find(row.service) == nullptr && row.low_water < below)
+            names += (names.empty() ? "'" : ", '") + row.name + "'";
+    if (names.empty()) return names;
+    return "the log cannot be released, because it has a participant that is not registered: " +
+           names +
+           "; open the node with it, or drop its data with Node::remove_service or cinnabar txn "
+           "forget --service NAME --pool FILE";
+}
+
 Actions::Notify Participants::reclaim_inherited(const Tid& tid) {
     return {tid, Access::id(resources_.delayed()), Ending::lost};
 }

@@ -47,6 +47,8 @@ class Participants {
     bool keeps_records(ServiceId id) const;
     // True if the pool has records of a participant that the node runs without.
     bool is_any_absent() const;
+    // Names those that hold the log from below this LSN, and the remedy. It is empty without any.
+    std::string describe_absent(Lsn below = Lsn{UINT64_MAX}) const;
 
     Trail& resources() { return resources_; }
     // The notification that reclaims the resources which earlier incarnations held for `tid`.

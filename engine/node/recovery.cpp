@@ -274,7 +274,7 @@ Result<RecoveredState> recover(const NodePool& pool, const commit::Options& opti
             // An abort before the vote leaves records and no outcome. A later commit under the same
             // Tid would be applied to them.
             const Tid tid = decode_tid(record.payload);
-            if (tid.birth.node != options.self.node)
+            if (tid && tid.birth.node != options.self.node)
                 state.outcomes.of(tid).add_logged(tid, record.lsn, low_water);
         }
     }

@@ -66,8 +66,8 @@ TEST_P(State, NoTransactionFailsWhileThePoolIsFilledManyTimesOver) {
     EXPECT_GE(second_.saves, 7);
     EXPECT_LE(second_.saves, 100);
     EXPECT_EQ(store_.data.size(), 5U);
-    EXPECT_EQ(recovered(as_killed()), store_.data);
     EXPECT_EQ(alarms_, "");
+    EXPECT_EQ(recovered(as_killed()), store_.data);
 }
 
 TEST_P(State, AnotherParticipantsWritesCauseACheckpointToo) {
@@ -257,6 +257,25 @@ TEST(StateFormat, ARecordHasTheseBytesForEver) {
     for (size_t length = 0; length < bytes.size(); ++length)  // Fields end at 15 and 16.
         EXPECT_EQ(services::parse_record(bytes.substr(0, length)).has_value(),
                   length == 15 || length == 16);
+}
+
+TEST_P(State, AParticipantThatIsNotRegisteredIsNamedAtOpenAndWhenItHoldsTheLog) {
+    put_and_commit(*open_node({&second_}, path_), second_, "a", "1");
+    const auto node = open_node({&store_}, path_);
+    EXPECT_PRED2(contains, std::exchange(alarms_, ""), "not registered: 'second'");
+    const auto fill = [&]() -> std::string {
+        for (int i = 0; i < 2000; ++i) {
+            Transaction transaction = node->begin();
+            if (auto done = store_.put(transaction.tid(), "a", std::string(9000, 'x')); !done)
+                return done.error().message;
+            must(transaction.commit());
+        }
+        return "it never failed";
+    };
+    const std::string error = fill();
+    EXPECT_TRUE(contains(error, "not registered: 'second'") && !contains(error, "grow")) << error;
+    must(node->remove_service("second"));
+    EXPECT_EQ(fill(), "it never failed");
 }
 
 }  // namespace

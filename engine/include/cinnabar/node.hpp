@@ -227,13 +227,17 @@ class Service {
     // than `full`, raises an alarm. By default it does nothing. It is called only for services that
     // keep records, and is put off while await_space() would fail with `pinned`.
     virtual Result<void> checkpoint_for_space();
+    // The node's destructor calls this while the log can still be written, also after a failed
+    // open. An error raises an alarm.
+    virtual Result<void> flush_before_node_closes() noexcept { return {}; }
 
     // If the node has found the log low on space, returns when checkpoint_for_space() has run for
     // all services. Otherwise it only reads a flag. A writer that calls this before it appends
     // cannot outrun the checkpoints. Hold no Work, and no lock that a checkpoint takes. Do not
     // call it within a checkpoint. Errors: those of the checkpoints; failed (it is in no node);
-    // pinned (a transaction that is stuck or very large keeps checkpoints from freeing the log: do
-    // not append, or there may be no room for the next checkpoint; call this again).
+    // pinned (a transaction that is stuck or very large, or a participant that is not registered,
+    // keeps checkpoints from freeing the log: do not append, or there may be no room for the next
+    // checkpoint; call this again).
     Result<void> await_space();
     // True while a thread is held up in await_space(). A checkpoint that paces itself should hurry.
     bool is_space_awaited() const;
@@ -248,6 +252,9 @@ class Service {
     Result<Lsn> append_committed(Bytes record, uint16_t kind = 0);
     // Errors: as Stream::force; invalid_argument (the service keeps no records).
     Result<void> force(Lsn lsn);
+    // Appends a record that belongs to no transaction, lazily. Replay gives it with an empty Tid
+    // and the outcome `aborted`, until a checkpoint replaces it. Errors: as Work::append.
+    Result<Lsn> append_hint(Bytes record, uint16_t kind = 0);
 
     // The service takes part in the transaction from here on, and works for it until the Work ends.
     // Errors: ended (it is about to end), not_found (it has ended, or never was here), failed (the
