@@ -1,7 +1,7 @@
 // Moves money between two PostgreSQL servers, and pays a fee to a service of this process. The sum
 // of all three stays the same, whatever crashes.
 //
-//   example_postgres_transfer POOL CONNECTION CONNECTION [TRANSFERS]
+//   example_postgres_transfer POOL CONNECTION CONNECTION [TRANSFERS [CLIENTS]]
 //
 // It creates the table example_accounts in both databases, and waits for a server that is down.
 #include <cinnabar/postgres.hpp>
@@ -127,21 +127,28 @@ long total_of(const Bank& bank, postgres::Database& database) {
 }
 
 // A transfer that fails has changed nothing, and the next one takes its place.
-void run(const Bank& bank, long transfers) {
-    while (!has_succeeded(open_accounts(bank))) continue;
-    std::minstd_rand random(bank.node.life().incarnation);
+void run_client(const Bank& bank, long transfers, long client) {
+    std::minstd_rand random(static_cast<uint32_t>(client) << 16 | bank.node.life().incarnation);
     for (long done = 0; done < transfers;) {
         const std::string account = std::to_string(1 + random() % 10);
         if (has_succeeded(transfer(bank, account, static_cast<long>(random() % 199) - 99))) ++done;
     }
+}
+
+void run(const Bank& bank, long transfers, long clients) {
+    while (!has_succeeded(open_accounts(bank))) continue;
+    std::vector<std::thread> threads;
+    while (std::ssize(threads) < clients)
+        threads.emplace_back(run_client, bank, transfers, std::ssize(threads));
+    for (std::thread& thread : threads) thread.join();
     const long east = total_of(bank, bank.east), west = total_of(bank, bank.west);
     const long fees = bank.fees.balance();
     std::printf("east %ld, west %ld, fees %ld, sum %ld\n", east, west, fees, east + west + fees);
 }
 
 int main(int argc, char** argv) {
-    if (argc < 4 || argc > 5) {
-        report("usage: example_postgres_transfer POOL CONNECTION CONNECTION [TRANSFERS]");
+    if (argc < 4 || argc > 6) {
+        report("usage: example_postgres_transfer POOL CONNECTION CONNECTION [TRANSFERS [CLIENTS]]");
         return 1;
     }
     const auto created = cinnabar::Log::create(argv[1]);
@@ -158,5 +165,6 @@ int main(int argc, char** argv) {
     auto east = need(postgres::Database::open(*node, east_participant));
     auto west = need(postgres::Database::open(*node, west_participant));
     need(fees.save());
-    run({*node, east, west, fees}, argc > 4 ? std::atol(argv[4]) : 100);
+    run({*node, east, west, fees}, argc > 4 ? std::atol(argv[4]) : 100,
+        argc > 5 ? std::atol(argv[5]) : 1);
 }

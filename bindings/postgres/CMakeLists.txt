@@ -4,8 +4,8 @@ if(NOT LIBPQ_FOUND)
 endif()
 
 add_library(cinnabar_postgres STATIC
-    branch.cpp ledger.cpp names.cpp postgres.cpp resolver.cpp resource_manager.cpp session.cpp
-    session_pool.cpp statement.cpp)
+    branch.cpp history.cpp ledger.cpp names.cpp postgres.cpp resolver.cpp resource_manager.cpp
+    server_error.cpp session.cpp session_pool.cpp statement.cpp)
 add_library(cinnabar::postgres ALIAS cinnabar_postgres)
 set_target_properties(cinnabar_postgres PROPERTIES EXPORT_NAME postgres
                       POSITION_INDEPENDENT_CODE ON UNITY_BUILD_BATCH_SIZE 0)

@@ -16,7 +16,7 @@ bool reports_changed_rows(const Rows& rows) {
 // A violated constraint, a serialization failure and an earlier error are the program's business.
 bool is_ordinary_refusal(const Error& error) {
     const std::string_view sqlstate = sqlstate_of(error);
-    return sqlstate.starts_with("23") || sqlstate.starts_with("40") || sqlstate == "25P02";
+    return sqlstate.starts_with("23") || sqlstate.starts_with("40") || is_ignored_statement(error);
 }
 
 }  // namespace
@@ -25,9 +25,13 @@ bool is_ordinary_refusal(const Error& error) {
 Result<Rows> Branch::receive(const std::atomic<bool>* cancelled) {
     auto rows = session_->receive(cancelled);
     if (session_->is_lost()) {
-        parts_.pool.close(std::move(session_));
+        parts_.pool.discard(std::move(session_));
         parts_.resolver.wake();
     }
+    if (rows) return rows;
+    if (failure_ && is_ignored_statement(rows.error()))
+        return fail(with_cause(rows.error(), *failure_));
+    failure_ = rows.error();
     return rows;
 }
 
@@ -39,7 +43,7 @@ Result<Rows> Branch::execute(const std::string& sql, const std::vector<Value>& p
         return fail(Errc::ended, "the commit has begun, so the branch accepts no statement");
     const bool is_first = !session_;
     if (is_first) {
-        auto borrowed = parts_.pool.borrow();
+        auto borrowed = parts_.pool.borrow(is_cancelled_);
         if (!borrowed) {
             stage_ = Stage::failed;
             return fail(borrowed.error());
@@ -68,15 +72,12 @@ void Branch::send_prepare() {
     start_prepare();
 }
 
-// After a failed statement, PREPARE TRANSACTION alone would roll back without an error. The SELECT
-// before it fails instead.
 void Branch::start_prepare() {
     if (stage_ != Stage::active) return;
     if (!session_) {
         stage_ = Stage::read_only;
     } else if (has_written_) {
-        session_->send("SELECT pg_catalog.pg_current_xact_id(); " +
-                       session_->command("PREPARE TRANSACTION", entry_.gid));
+        session_->send_prepare(entry_.gid);
         stage_ = Stage::preparing;
     } else {
         session_->send("SELECT pg_catalog.pg_current_xact_id_if_assigned()");
@@ -93,6 +94,7 @@ void Branch::await_prepare() {
         stage_ = Stage::read_only;
     } else if (stage_ == Stage::preparing) {
         entry_.xid = std::strtoull(xid->c_str(), nullptr, 10);
+        entry_.position = session_->accept_prepared(*answer);
         stage_ = Stage::prepared;
     } else {
         has_written_ = true;
@@ -105,15 +107,17 @@ void Branch::fail_prepare(const Error& error) {
     const std::string text = "branch " + entry_.gid + " votes to abort: " + error.message;
     if (is_ordinary_refusal(error)) {
         stage_ = Stage::failed;
-        return parts_.reporter.notice(text);
+        const bool needs_attention =
+            parts_.is_owner_remote && !is_ignored_statement(error) && !can_retry_help(error);
+        return needs_attention ? parts_.reporter.alarm(text) : parts_.reporter.notice(text);
     }
     stage_ = stage_ == Stage::preparing ? Stage::unknown : Stage::failed;
-    if (session_) parts_.pool.close(std::move(session_));
+    if (session_) parts_.pool.discard(std::move(session_));
     parts_.reporter.alarm(text);
 }
 
 // A prepared branch accepts no statement, so it does not vote while further calls are expected.
-Vote Branch::vote(const Question& question) {
+Result<Vote> Branch::vote(const Question& question) {
     std::lock_guard lock(mutex_);
     if (question.is_early() && stage_ == Stage::active) return Vote::none;
     do {
@@ -123,13 +127,16 @@ Vote Branch::vote(const Question& question) {
 
     if (stage_ == Stage::read_only) return Vote::read_only;
     if (stage_ == Stage::prepared) {
-        if (const auto added = parts_.ledger.add(question, entry_); added)
-            stage_ = Stage::logged;
-        else
+        if (auto added = parts_.ledger.add(question, entry_); !added) {
             parts_.reporter.alarm("branch " + entry_.gid +
                                   " votes to abort: " + added.error().message);
+            return fail(std::move(added.error()));
+        }
+        stage_ = Stage::logged;
     }
-    return stage_ == Stage::logged ? Vote::recoverable : Vote::abort;
+    if (stage_ == Stage::logged) return Vote::recoverable;
+    if (failure_) return fail(*failure_);
+    return Vote::abort;
 }
 
 // --- The second phase ---------------------------------------------------------------------------
@@ -149,7 +156,7 @@ void Branch::start_outcome(Ending how) {
             session_->command(commits ? "COMMIT PREPARED" : "ROLLBACK PREPARED", entry_.gid));
         stage_ = Stage::resolving;
     } else {
-        session_->send(commits ? "COMMIT" : "ROLLBACK");
+        session_->send_end(commits);
         stage_ = Stage::ending;
     }
 }
@@ -157,13 +164,22 @@ void Branch::start_outcome(Ending how) {
 void Branch::finish(Ending how) {
     std::lock_guard lock(mutex_);
     start_outcome(how);
-    const bool is_confirmed = session_ && receive();
+    const Result<Rows> answer = session_ ? receive() : fail(Errc::unavailable, {});
     const bool has_answered = session_ != nullptr;
+    if (!answer && stage_ == Stage::ending) {
+        if (session_) parts_.pool.discard(std::move(session_));  // Its state was not reset.
+        if (how == Ending::committed)
+            parts_.reporter.alarm("COMMIT of the read-only branch " + entry_.gid +
+                                  " failed, so its notifications or writes to foreign tables may "
+                                  "be lost: " +
+                                  answer.error().message);
+    }
     if (session_) parts_.pool.give_back(std::move(session_));
-    if (stage_ != Stage::resolving && stage_ != Stage::unknown) return;
-    if (is_confirmed) return parts_.ledger.forget(entry_.gid);
-
-    parts_.ledger.hand_over(entry_);
+    const bool may_have_prepared = stage_ == Stage::resolving || stage_ == Stage::unknown;
+    if (may_have_prepared)
+        answer ? parts_.ledger.forget(entry_.gid) : parts_.ledger.hand_over(entry_);
+    parts_.ledger.end_branch(serial_, may_have_prepared);
+    if (!may_have_prepared || answer) return;
     // While the server answers, the owner should see its commit when Transaction::commit returns.
     if (has_answered)
         parts_.resolver.wake_and_wait(parts_.timeout);

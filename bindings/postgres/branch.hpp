@@ -28,9 +28,13 @@ class Branch {
         Resolver& resolver;
         const Reporter& reporter;
         std::chrono::milliseconds timeout;
+        bool is_owner_remote;  // The owner of the transaction cannot be given a cause.
     };
 
-    Branch(const Parts& parts, std::string gid) : parts_(parts) { entry_.gid = std::move(gid); }
+    Branch(const Parts& parts, const Serial& serial, std::string gid)
+        : parts_(parts), serial_(serial) {
+        entry_.gid = std::move(gid);
+    }
 
     // Errors: as Database::execute.
     Result<Rows> execute(const std::string& sql, const std::vector<Value>& parameters);
@@ -38,7 +42,8 @@ class Branch {
     void cancel() { is_cancelled_ = true; }
 
     void send_prepare();
-    Vote vote(const Question& question);
+    // An error is the cause of a vote to abort.
+    Result<Vote> vote(const Question& question);
 
     void send_outcome(Ending how);
     // Returns the session. If the server does not confirm the outcome, the resolver takes over.
@@ -66,10 +71,12 @@ class Branch {
     Result<Rows> receive(const std::atomic<bool>* cancelled = nullptr);
 
     const Parts parts_;
+    const Serial serial_;
     std::atomic<bool> is_cancelled_ = false;
     std::mutex mutex_;  // It is held while the branch waits for the server.
     Stage stage_ = Stage::active;
-    bool has_written_ = false;  // If this is false, only the server knows.
+    bool has_written_ = false;      // If this is false, only the server knows.
+    std::optional<Error> failure_;  // The last error that did not merely follow from another.
     Entry entry_;
     std::unique_ptr<Session> session_;
 };

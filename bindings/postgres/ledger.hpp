@@ -4,10 +4,13 @@
 // A branch is logged after PREPARE TRANSACTION has succeeded and before the vote. The record is
 // lazy, and the force of the commit record covers it. So a committed transaction always has its
 // branch in the log, and a branch that an earlier incarnation prepared without logging it has
-// aborted. A branch stays in every checkpoint until the server has confirmed its outcome.
+// aborted. A branch stays in every checkpoint until the server has confirmed its outcome, and then
+// moves to the history.
 //
-// A record is the line "XID SERVER GID". A checkpoint is the line "1 IDENTITY RECONCILED", followed
-// by a line "STATE XID SERVER GID" for each branch of an ended transaction.
+// A record of kind 1 is the line "XID SERVER GID TIMELINE LSN". One of kind 2 is the gid of a
+// confirmed branch. A checkpoint is the line "2 IDENTITY HISTORY SERVER TIMELINE LSN", followed by
+// a line "STATE XID SERVER GID" for each branch of an ended transaction. Version 1 has no kind 2,
+// no timelines and LSNs, and the first line "1 IDENTITY RECONCILED".
 //
 // Any thread. The ledger calls the node with its mutex held, as Service::checkpoint requires.
 #pragma once
@@ -21,6 +24,8 @@
 #include <vector>
 
 #include "cinnabar/node.hpp"
+#include "postgres/history.hpp"
+#include "postgres/session.hpp"
 
 namespace cinnabar::postgres {
 
@@ -37,20 +42,31 @@ struct Entry {
     uint64_t xid = 0;    // The server's transaction id, or 0 if PREPARE TRANSACTION got no answer.
     std::string server;  // As Session::server.
     State state = State::undecided;
-    bool has_session = false;  // A Branch of this run will deliver the outcome. It is not stored.
+    bool has_session = false;   // A Branch of this run will deliver the outcome. It is not stored.
+    WalPosition position = {};  // The server has prepared the branch after this position.
 };
 
 class Ledger {
   public:
     using WriteCheckpoint = std::function<Result<void>(Bytes state, std::span<const Tid> open)>;
+    using AppendHint = std::function<void(Bytes record, uint16_t kind)>;
 
-    explicit Ledger(WriteCheckpoint write) : write_(std::move(write)) {}
+    Ledger(WriteCheckpoint write, AppendHint hint)
+        : write_(std::move(write)), hint_(std::move(hint)) {}
 
     // Errors: as Replay::next, except gap; unsupported_version; corrupt.
     Result<void> recover(Replay& replay);
     // Both are constant after recovery. A new identity may be used only after a checkpoint.
     const std::string& identity() const { return identity_; }
     bool is_identity_new() const { return is_identity_new_; }
+
+    // These are as in History.
+    void start_run(uint32_t incarnation);
+    Serial begin_branch();
+    bool has_begun_in_this_run(const Serial& serial) const;
+    void set_reconciled();
+    // A branch that may have been prepared is forgotten or handed over before this call.
+    void end_branch(const Serial& serial, bool may_have_prepared);
 
     // Logs a prepared branch. Errors: as Question::append.
     Result<void> add(const Question& question, Entry entry);
@@ -62,31 +78,45 @@ class Ledger {
     // The server has confirmed the outcome, or never will.
     void forget(const std::string& gid);
 
-    // Returns the branches without a session.
-    std::vector<Entry> detached() const;
+    struct Snapshot {
+        std::vector<Entry> detached;  // The branches without a session.
+        History history;
+    };
+    Snapshot snapshot() const;
     bool has_branch_outside(const std::string& server) const;
 
-    // The server held no unlogged branch of any incarnation up to this one. If one appears later,
-    // it may be a committed one that was forgotten after a run against a copy of the server.
-    uint32_t reconciled() const;
-    void set_reconciled(uint32_t incarnation);
+    // The committed branch that was prepared last. A server that lacks it has lost commits.
+    struct NewestCommit {
+        std::string server = "-";
+        WalPosition position;
+
+        friend bool operator==(const NewestCommit&, const NewestCommit&) = default;
+    };
+    NewestCommit newest_commit() const;
+    // Returns false if it is no longer the newest.
+    bool drop_newest_commit(const NewestCommit& lost);
 
     // Errors: as Service::checkpoint.
     Result<void> checkpoint();
-    // Bounds the number of branches that the next recovery has to verify.
+    // Bounds the number of records that the next recovery has to read.
     Result<void> checkpoint_if_due();
 
   private:
     Result<void> read_checkpoint(Bytes state);
+    Result<void> read_record(const Written& record);
     Result<void> write_checkpoint();
+    void add_decided(Entry entry);
+    bool move_to_history(const std::string& gid);
 
     const WriteCheckpoint write_;
+    const AppendHint hint_;
     std::string identity_;
     bool is_identity_new_ = false;
     mutable std::mutex mutex_;
     std::map<Tid, Entry> undecided_;
     std::map<std::string, Entry> decided_;  // By gid.
-    uint32_t reconciled_ = 0;
+    History history_;
+    NewestCommit newest_;
     uint64_t forgotten_since_checkpoint_ = 0;
 };
 

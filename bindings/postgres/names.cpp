@@ -22,14 +22,16 @@ std::string Names::branch(uint64_t number, const Tid& tid) const {
     return connection(number) + ":" + text_of(tid);
 }
 
-std::optional<uint32_t> Names::incarnation_of(std::string_view name) const {
-    if (!name.starts_with(prefix_)) return {};
+std::optional<Serial> Names::serial_of(std::string_view name) const {
+    // The ledger separates its fields by blanks. No run of the participant has made such a name.
+    if (!name.starts_with(prefix_) || name.find_first_of(" \t\n\v\f\r") != name.npos) return {};
     name.remove_prefix(prefix_.size());
-    uint32_t incarnation = 0;
+    Serial serial;
     const char* const end = name.data() + name.size();
-    const auto [rest, error] = std::from_chars(name.data(), end, incarnation);
+    const auto [rest, error] = std::from_chars(name.data(), end, serial.incarnation);
     if (error != std::errc() || rest == end || *rest != ':') return {};
-    return incarnation;
+    if (std::from_chars(rest + 1, end, serial.number).ec != std::errc()) return {};
+    return serial;
 }
 
 }  // namespace cinnabar::postgres

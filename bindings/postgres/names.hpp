@@ -8,6 +8,7 @@
 // made the name; the Tid may be another node's.
 #pragma once
 
+#include <compare>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -19,6 +20,14 @@ namespace cinnabar::postgres {
 
 std::string random_identity();
 
+// The two numbers of a name.
+struct Serial {
+    uint32_t incarnation = 0;
+    uint64_t number = 0;
+
+    friend auto operator<=>(const Serial&, const Serial&) = default;
+};
+
 class Names {
   public:
     Names(const std::string& identity, uint32_t incarnation)
@@ -28,8 +37,8 @@ class Names {
     std::string connection(uint64_t number) const;
     std::string branch(uint64_t number, const Tid& tid) const;
 
-    // Returns the incarnation that made the name, or nothing if the name is not this participant's.
-    std::optional<uint32_t> incarnation_of(std::string_view name) const;
+    // Returns nothing if the name is not this participant's.
+    std::optional<Serial> serial_of(std::string_view name) const;
 
   private:
     std::string prefix_;

@@ -93,18 +93,22 @@ void Resolver::run() {
     std::unique_lock lock(mutex_);
     while (!is_stopping_) {
         const uint64_t request = requested_;
-        const std::set<std::string> reported = obstacles_;
+        const bool has_ever_settled = settled_ != 0;
         lock.unlock();
 
+        pool_.close_expired();
         Pass pass;
-        const auto done = reconcile(pass);
-        if (!done)
+        const auto done = renew_session().and_then([&] { return reconcile(pass); });
+        if (!done) {
+            pass.is_harmless =
+                has_ever_settled && pass.obstacles.empty() && done.error().code != Errc::aborted &&
+                (sqlstate_of(done.error()).empty() || can_retry_help(done.error())) &&
+                ledger_.snapshot().detached.empty();
             pass.obstacles.insert("cannot finish prepared branches, and keeps trying: " +
                                   done.error().message);
-        for (const std::string& obstacle : pass.obstacles)
-            if (!reported.contains(obstacle)) reporter_.alarm(obstacle);
+        }
         const bool is_settled = pass.obstacles.empty() && !pass.must_repeat;
-        if (is_settled && !reported.empty()) reporter_.notice("all branches are finished");
+        report(pass);
         show(pass);
 
         lock.lock();
@@ -113,26 +117,42 @@ void Resolver::run() {
         if (is_settled) settled_ = request;
         changed_.notify_all();
         const auto is_woken = [&] { return is_stopping_ || requested_ != request; };
-        if (is_settled)
-            changed_.wait(lock, is_woken);
-        else
-            changed_.wait_for(lock, delay, is_woken);
+        while (!changed_.wait_for(lock, is_settled ? kRetryDelayMax : delay, is_woken) &&
+               is_settled && has_current_session())
+            pool_.close_expired();
         delay = is_settled ? kRetryDelayMin : std::min(2 * delay, kRetryDelayMax);
     }
 }
 
+void Resolver::report(const Pass& pass) {
+    if (pass.is_harmless || (pass.obstacles.empty() && pass.must_repeat)) return;
+    for (const std::string& obstacle : pass.obstacles)
+        if (!alarmed_.contains(obstacle)) reporter_.alarm(obstacle);
+    if (pass.obstacles.empty() && !alarmed_.empty()) reporter_.notice("all branches are finished");
+    alarmed_ = pass.obstacles;
+}
+
 // --- One pass -----------------------------------------------------------------------------------
 
-// The order of the three lists matters. The session of each detached entry was closed before the
-// backends are listed, and a backend that is gone by then cannot add to the prepared branches.
-Result<void> Resolver::reconcile(Pass& pass) {
-    if (session_ && !session_->is_reusable()) pool_.close(std::move(session_));
-    if (!session_) {
+bool Resolver::has_current_session() const {
+    return session_ && session_->is_reusable() && pool_.is_current(*session_);
+}
+
+// The login may have a default role, which has no right to terminate the login's backends.
+Result<void> Resolver::renew_session() {
+    if (!has_current_session() || !session_->ping()) {
+        if (session_) pool_.close(std::move(session_));
         auto connected = pool_.connect();
         if (!connected) return fail(connected.error());
         session_ = std::move(*connected);
     }
-    const std::vector<Entry> entries = ledger_.detached();
+    return session_->query("SET ROLE NONE").map([](const Rows&) {});
+}
+
+// The order of the three lists matters. The session of each detached entry was closed before the
+// backends are listed, and a backend that is gone by then cannot add to the prepared branches.
+Result<void> Resolver::reconcile(Pass& pass) {
+    const auto [entries, history] = ledger_.snapshot();
     const auto has_stale_backends = terminate_stale_backends(pass);
     if (!has_stale_backends) return fail(has_stale_backends.error());
     auto prepared = list_prepared();
@@ -145,7 +165,7 @@ Result<void> Resolver::reconcile(Pass& pass) {
         if (listed) {
             if (auto done = resolve(entry.gid, listed.mapped(), entry.state, pass); !done)
                 return done;
-        } else if (entry.server != session_->server()) {
+        } else if (entry.server != session_->server() && !has_ended_in_this_cluster(entry)) {
             pass.obstacles.insert(
                 "the connection string leads to another database than the one with unfinished "
                 "branches (system identifier/OID " +
@@ -158,21 +178,29 @@ Result<void> Resolver::reconcile(Pass& pass) {
         }
     }
     for (const auto& [gid, owner] : *prepared)
-        if (auto done = resolve_unlogged(gid, owner, pass); !done) return done;
-    if (pass.obstacles.empty() && !pass.must_repeat)
-        ledger_.set_reconciled(names_.incarnation() - 1);
+        if (auto done = resolve_unlogged(gid, owner, history, pass); !done) return done;
+    if (pass.obstacles.empty() && !pass.must_repeat) ledger_.set_reconciled();
     return verify(absent);
 }
 
-// An unknown outcome is stored, because a later incarnation could not recognise it as such.
-Result<void> Resolver::resolve_unlogged(const std::string& gid, const Value& owner, Pass& pass) {
-    const auto made = names_.incarnation_of(gid);
-    // The branches of this incarnation belong to transactions in progress.
-    if (!made || *made == names_.incarnation()) return {};
-    if (*made > ledger_.reconciled() && *made < names_.incarnation())
-        return resolve(gid, owner, State::presumed_aborted, pass);
-    // The ledger separates its fields by blanks. No run of the participant has made such a name.
-    if (gid.find_first_of(" \t\n\v\f\r") != std::string::npos) return {};
+// The history is from before the branches were listed. An unknown outcome is stored, because a
+// later incarnation could not recognise it as such.
+Result<void> Resolver::resolve_unlogged(const std::string& gid, const Value& owner,
+                                        const History& history, Pass& pass) {
+    const auto serial = names_.serial_of(gid);
+    if (!serial || ledger_.has_begun_in_this_run(*serial) != history.has_begun_in_this_run(*serial))
+        return {};
+    switch (history.verdict_on(*serial)) {
+        case History::Verdict::in_progress: return {};
+        case History::Verdict::presumed_aborted:
+            return resolve(gid, owner, State::presumed_aborted, pass);
+        case History::Verdict::committed:
+            reporter_.notice("the committed branch " + printable(gid) +
+                             " has reappeared at the server, and is committed again");
+            ledger_.hand_over({gid, 0, session_->server(), State::committed});
+            return resolve(gid, owner, State::committed, pass);
+        case History::Verdict::unknown: break;
+    }
     ledger_.hand_over({gid, 0, session_->server(), State::unknown});
     if (auto written = ledger_.checkpoint(); !written)
         pass.obstacles.insert("cannot write a checkpoint: " + written.error().message);
@@ -188,8 +216,8 @@ Result<bool> Resolver::terminate_stale_backends(Pass& pass) {
     bool has_any = false;
     for (const std::vector<Value>& row : backends->values) {
         const std::string name = row[0].value_or("");
-        const auto made = names_.incarnation_of(name);
-        if (!made || *made > names_.incarnation() || pool_.is_open(name)) continue;
+        const auto made = names_.serial_of(name);
+        if (!made || made->incarnation > names_.incarnation() || pool_.is_open(name)) continue;
         has_any = true;
         const auto done = session_->query(
             "SELECT pg_catalog.pg_terminate_backend(pid) FROM pg_catalog.pg_stat_activity"
@@ -218,7 +246,7 @@ Result<Resolver::Prepared> Resolver::list_prepared() {
 // Returns an error only if the session is lost. One branch does not hold up the others.
 Result<void> Resolver::resolve(const std::string& gid, const Value& owner, State state,
                                Pass& pass) {
-    const uint32_t made = names_.incarnation_of(gid).value_or(0);
+    const uint32_t made = names_.serial_of(gid).value_or(Serial()).incarnation;
     if (state == State::unknown || (state == State::presumed_aborted && made <= restored_)) {
         pass.unknown.insert(gid);
         pass.obstacles.insert(
@@ -237,7 +265,24 @@ Result<void> Resolver::resolve(const std::string& gid, const Value& owner, State
     else if (!session_->is_lost())
         pass.obstacles.insert(std::string(verb_for(state)) + " of branch " + printable(gid) +
                               " failed, and will be repeated: " + done.error().message);
-    return session_->query("RESET ROLE").map([](const Rows&) {});
+    return session_->query("SET ROLE NONE").map([](const Rows&) {});
+}
+
+// pg_upgrade gives a cluster a new system identifier. It refuses prepared transactions, and keeps
+// the outcomes of all others. Its mark is that every table was created after the branch, although
+// some table has a relfrozenxid from before it.
+bool Resolver::has_ended_in_this_cluster(const Entry& entry) {
+    const bool is_same_cluster =
+        session_->server().starts_with(entry.server.substr(0, entry.server.find('/') + 1));
+    const auto proof = session_->query(
+        "SELECT pg_catalog.pg_xact_status($1::pg_catalog.xid8) <> 'in progress' AND ($2 OR"
+        " pg_catalog.age($1::pg_catalog.xid8::pg_catalog.xid) BETWEEN"
+        " pg_catalog.max(pg_catalog.age(a.xmin)) + 1 AND"
+        " pg_catalog.max(pg_catalog.age(relfrozenxid)))"
+        " FROM pg_catalog.pg_class c JOIN pg_catalog.pg_attribute a ON attrelid = c.oid"
+        " WHERE c.oid >= 16384 AND relkind = 'r' AND attname = 'ctid'",
+        {std::to_string(entry.xid), is_same_cluster ? "true" : "false"});
+    return proof && proof->values.at(0).at(0) == "t";
 }
 
 // pg_xact_status fails for an id that the server has not assigned yet, so these are left out.
@@ -247,15 +292,26 @@ Result<void> Resolver::verify(const std::vector<Entry>& absent) {
     for (const Entry& entry : absent) xids += (xids.empty() ? "" : ",") + std::to_string(entry.xid);
     const auto statuses = session_->query(
         "SELECT CASE WHEN id < pg_catalog.pg_snapshot_xmax(pg_catalog.pg_current_snapshot())"
-        " THEN pg_catalog.pg_xact_status(id) END"
+        " THEN COALESCE(pg_catalog.pg_xact_status(id), 'vacuumed') END"
         " FROM pg_catalog.unnest($1::pg_catalog.xid8[]) WITH ORDINALITY AS ids(id, place)"
         " ORDER BY place",
         {"{" + xids + "}"});
     if (!statuses) return fail(statuses.error());
+    // The statuses are the primary's alone. A commit waits for the synchronous standbys to have all
+    // WAL before it, but only if its transaction has written WAL itself.
+    const auto replicated = session_->query(
+        "SELECT pg_catalog.pg_logical_emit_message(true, 'cinnabar', '')"
+        " WHERE pg_catalog.current_setting('synchronous_standby_names') <> ''");
+    if (!replicated)
+        return fail(replicated.error().code, "no synchronous standby has confirmed their end: " +
+                                                 replicated.error().message);
     for (size_t i = 0; i < absent.size(); ++i) {
         const Value& actual = statuses->values.at(i).at(0);
         const std::string decided = absent[i].state == State::committed ? "committed" : "aborted";
-        if (actual != decided)
+        if (actual == "vacuumed")
+            reporter_.notice("branch " + absent[i].gid +
+                             " has ended, and VACUUM has since removed the record of its outcome");
+        else if (actual != decided)
             reporter_.alarm("the log says that branch " + absent[i].gid + " has " + decided +
                             ", but " +
                             (actual == "committed" ? "it was committed at the server"
@@ -273,7 +329,7 @@ void Resolver::show(const Pass& pass) {
     std::set<std::string> texts;
     for (const std::string& gid : pass.unknown)
         texts.insert("branch " + printable(gid) + " needs an operator");
-    for (const Entry& entry : ledger_.detached())
+    for (const Entry& entry : ledger_.snapshot().detached)
         if (!pass.unknown.contains(entry.gid) && entry.state != State::unknown)
             texts.insert("branch " + entry.gid + " awaits " +
                          (entry.state == State::undecided ? "its outcome" : verb_for(entry.state)));

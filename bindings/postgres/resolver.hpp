@@ -3,12 +3,13 @@
 //
 // 1. It terminates the backends of earlier incarnations and of lost connections. Such a backend may
 //    still be running PREPARE TRANSACTION, so an empty list of branches is final only without them.
-// 2. It commits or rolls back the branches in pg_prepared_xacts that have an outcome. A branch of
-//    an earlier incarnation that is not in the ledger has aborted, unless the pool was restored or
-//    that incarnation was reconciled before.
+// 2. It commits or rolls back the branches in pg_prepared_xacts that have an outcome in the ledger
+//    or in its history. No abort is presumed for the time before the pool was restored.
 // 3. It asks pg_xact_status about decided branches that are no longer prepared. That distinguishes
-//    a lost answer from a branch that was resolved by hand.
+//    a lost answer from a branch that was resolved by hand. They stay in the ledger until the
+//    synchronous standbys have that state too.
 //
+// Between passes, the thread closes expired sessions and watches for a restart or a failover.
 // Any thread may call it.
 #pragma once
 
@@ -52,19 +53,25 @@ class Resolver {
   private:
     struct Pass {
         bool must_repeat = false;  // The server is still finishing something, so no alarm is due.
+        bool is_harmless = false;  // The server is down, but no branch is known to wait for it.
         std::set<std::string> obstacles;  // Each raises an alarm when it first appears.
         std::set<std::string> unknown;    // Prepared branches that need an operator.
     };
     using Prepared = std::map<std::string, Value>;  // The owner of each gid.
 
     void run();
+    bool has_current_session() const;
+    Result<void> renew_session();
     Result<void> reconcile(Pass& pass);
     Result<bool> terminate_stale_backends(Pass& pass);
     Result<Prepared> list_prepared();
-    Result<void> resolve_unlogged(const std::string& gid, const Value& owner, Pass& pass);
+    Result<void> resolve_unlogged(const std::string& gid, const Value& owner,
+                                  const History& history, Pass& pass);
     Result<void> resolve(const std::string& gid, const Value& owner, Entry::State state,
                          Pass& pass);
+    bool has_ended_in_this_cluster(const Entry& entry);
     Result<void> verify(const std::vector<Entry>& absent);
+    void report(const Pass& pass);
     void show(const Pass& pass);
 
     Node& node_;
@@ -77,7 +84,7 @@ class Resolver {
     // The thread owns these.
     std::unique_ptr<Session> session_;
     std::optional<Transaction> showcase_;
-    std::set<std::string> shown_;
+    std::set<std::string> shown_, alarmed_;
 
     std::mutex mutex_;
     std::condition_variable changed_;

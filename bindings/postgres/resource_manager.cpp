@@ -8,19 +8,19 @@
 
 namespace cinnabar::postgres {
 
-ResourceManager::Run::Run(Node& opened, const Options& options, Ledger& ledger,
-                          const Reporter& reporter)
+ResourceManager::Run::Run(Node& opened, ResourceManager& manager)
     : node(opened),
-      names(ledger.identity(), node.life().incarnation),
-      pool(options, names),
-      resolver(node, names, ledger, pool, reporter) {}
+      names(manager.ledger_.identity(), node.life().incarnation),
+      pool(manager.options_, names, std::bind_front(&ResourceManager::connect, &manager)),
+      resolver(node, names, manager.ledger_, pool, manager.reporter_) {}
 
 ResourceManager::ResourceManager(std::string name, Options options)
     : Service(std::move(name), ServiceClass::two_phase, Keeps::records),
       options_(std::move(options)),
       process_(::getpid()),
       reporter_(Service::name()),
-      ledger_([this](Bytes state, std::span<const Tid> open) { return checkpoint(state, open); }) {}
+      ledger_([this](Bytes state, std::span<const Tid> open) { return checkpoint(state, open); },
+              [this](Bytes record, uint16_t kind) { (void)append_hint(record, kind); }) {}
 
 bool ResourceManager::is_forked() const {
     return ::getpid() != process_;
@@ -43,6 +43,21 @@ Result<void> ResourceManager::recover(Replay& replay) {
         [&](Error error) { return reporter_.named(std::move(error)); });
 }
 
+// Each new session is checked, because the first commit at a new primary would hide the loss.
+Result<std::unique_ptr<Session>> ResourceManager::connect(const std::string& name) {
+    const Ledger::NewestCommit newest = ledger_.newest_commit();
+    auto session = Session::connect(options_, name);
+    if (session && (*session)->server() == newest.server &&
+        (*session)->lacks_wal_after(newest.position) && ledger_.drop_newest_commit(newest)) {
+        reporter_.alarm(
+            "the server has lost committed branches, as after a restore or a failover to an "
+            "asynchronous standby: compare its data with that of the other participants, and "
+            "repair it by hand");
+        report(ledger_.checkpoint());
+    }
+    return session;
+}
+
 // Returns null if the server is down. A server that has just come up gets a second attempt.
 Result<std::unique_ptr<Session>> ResourceManager::first_session(SessionPool& pool) const {
     auto session = pool.connect();
@@ -59,6 +74,7 @@ Result<void> ResourceManager::open(Node& node) {
         return fail(Errc::invalid_argument,
                     "the participant was opened before: construct a new one, and a new node");
     if (auto valid = Session::check(options_); !valid) return valid;
+    ledger_.start_run(node.life().incarnation);
     // Recovery must know the identity before a server does. A full log does not stop a later run.
     if (auto written = ledger_.checkpoint();
         !written && (ledger_.is_identity_new() || written.error().code != Errc::full))
@@ -67,7 +83,7 @@ Result<void> ResourceManager::open(Node& node) {
     if (node.log() == nullptr)
         return fail(Errc::failed, "the participant belongs to another node than this one");
 
-    auto run = std::make_unique<Run>(node, options_, ledger_, reporter_);
+    auto run = std::make_unique<Run>(node, *this);
     auto session = first_session(run->pool);
     if (!session) return fail(session.error());
     if (auto started = run->resolver.start(std::move(*session)); !started) return started;
@@ -107,7 +123,8 @@ Result<Rows> ResourceManager::execute(const Tid& tid, const std::string& sql,
     auto rows = check_statement(sql, parameters)
                     .and_then([&] { return find_or_begin(tid); })
                     .and_then([&](const auto& branch) { return branch->execute(sql, parameters); });
-    if (!rows && sqlstate_of(rows.error()).empty()) work->doom();
+    if (!rows && (rows.error().code != Errc::aborted || sqlstate_of(rows.error()).empty()))
+        work->doom();
     return rows;
 }
 
@@ -124,9 +141,12 @@ Result<std::shared_ptr<Branch>> ResourceManager::find_or_begin(const Tid& tid) {
     if (const auto found = branches_.find(tid); found != branches_.end()) return found->second;
     if (ledger_.is_undecided(tid))
         return fail(Errc::ended, "an earlier run has prepared the branch of " + text_of(tid));
-    const std::string gid = run_->names.branch(++last_number_, tid);
-    const auto branch = std::make_shared<Branch>(
-        Branch::Parts{ledger_, run_->pool, run_->resolver, reporter_, options_.timeout}, gid);
+    const Serial serial = ledger_.begin_branch();
+    const std::string gid = run_->names.branch(serial.number, tid);
+    const auto branch =
+        std::make_shared<Branch>(Branch::Parts{ledger_, run_->pool, run_->resolver, reporter_,
+                                               options_.timeout, tid.birth != run_->node.life()},
+                                 serial, gid);
     auto registered =
         run_->node.on_end(tid, ServiceClass::delayed, reporter_.named("branch " + gid),
                           [this, tid, branch](Ending how) { finish(tid, *branch, how); });
@@ -136,14 +156,21 @@ Result<std::shared_ptr<Branch>> ResourceManager::find_or_begin(const Tid& tid) {
                               [branch](Ending how) {
                                   how == Ending::begins ? branch->send_prepare() : branch->cancel();
                               });
-    if (!registered) return fail(registered.error());
-    return branches_[tid] = branch;
+    if (registered) return branches_[tid] = branch;
+    ledger_.end_branch(serial, false);
+    return fail(registered.error());
 }
 
 // A branch is missing if it was refused, or if the program has reclaimed it.
 std::optional<Vote> ResourceManager::vote(const Question& question) {
-    if (const auto branch = find(question.tid())) return branch->vote(question);
-    return ledger_.is_undecided(question.tid()) ? Vote::recoverable : Vote::abort;
+    const auto branch = find(question.tid());
+    if (!branch) return ledger_.is_undecided(question.tid()) ? Vote::recoverable : Vote::abort;
+    const auto vote = branch->vote(question);
+    if (vote) return *vote;
+    question.explain_abort(
+        fail(Errc::aborted, "service '" + name() + "' votes to abort: " + vote.error().message)
+            .value());
+    return Vote::abort;
 }
 
 // The outcome must be in the ledger before this returns, because the next checkpoint releases the

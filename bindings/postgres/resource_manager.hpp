@@ -34,7 +34,7 @@ class ResourceManager final : public Service {
   private:
     // The parts that need the identity and the node's incarnation.
     struct Run {
-        Run(Node& opened, const Options& options, Ledger& ledger, const Reporter& reporter);
+        Run(Node& opened, ResourceManager& manager);
 
         Node& node;
         const Names names;
@@ -46,6 +46,7 @@ class ResourceManager final : public Service {
     std::optional<Vote> vote(const Question& question) override;
     void end(const Tid& tid, Ending how) override;
 
+    Result<std::unique_ptr<Session>> connect(const std::string& name);
     Result<std::unique_ptr<Session>> first_session(SessionPool& pool) const;
     std::shared_ptr<Branch> find(const Tid& tid);
     Result<std::shared_ptr<Branch>> find_or_begin(const Tid& tid);
@@ -61,7 +62,6 @@ class ResourceManager final : public Service {
 
     std::mutex mutex_;
     std::unique_ptr<Run> run_;  // It is set once, before any branch exists.
-    uint64_t last_number_ = 0;
     std::unordered_map<Tid, std::shared_ptr<Branch>> branches_;
 };
 

@@ -8,49 +8,75 @@
 #include <cstdlib>
 #include <utility>
 
+#include "postgres/statement.hpp"
+
 namespace cinnabar::postgres {
 
 namespace {
 
-constexpr std::string_view kSqlstateLabel = " (SQLSTATE ";
-constexpr size_t kSqlstateBytes = 5;
 // pg_xact_status and xid8 exist from this version on.
 constexpr int kServerVersionMin = 130'000;
 // A wait notices its cancellation and its deadline within this time.
 constexpr int kPollMilliseconds = 20;
+// A new connection costs less than a longer wait for an old one.
+constexpr std::chrono::milliseconds kPingTimeout{1000};
 
 Error error_with(Errc code, std::string message) {
     return fail(code, std::move(message)).value();
 }
 
 // Calls libpq with the connection parameters. Later ones take precedence, so the connection string
-// may override the timeout but not the name.
+// may override the timeouts but not the name. TCP gives up on a silent host after 20 seconds.
 template <class Call>
-auto with_parameters(const Options& options, const std::string& name, Call call) {
+auto with_parameters(const Options& options, const std::string& name, const char* target,
+                     Call call) {
     const std::string seconds =
         std::to_string(std::chrono::ceil<std::chrono::seconds>(options.timeout).count());
-    const std::array<const char*, 4> keys = {"connect_timeout", "dbname", "application_name"};
-    const std::array<const char*, 4> values = {seconds.c_str(), options.connection.c_str(),
-                                               name.c_str()};
+    const std::array<const char*, 8> keys = {
+        "connect_timeout", "keepalives_idle",  "keepalives_interval", "tcp_user_timeout",
+        "dbname",          "application_name", "target_session_attrs"};
+    const std::array<const char*, 8> values = {
+        seconds.c_str(), "10", "2", "20000", options.connection.c_str(), name.c_str(), target};
     return call(keys.data(), values.data(), 1);
 }
 
-Error server_error(const PGresult* result) {
-    const char* const message = PQresultErrorField(result, PG_DIAG_MESSAGE_PRIMARY);
-    const char* const sqlstate = PQresultErrorField(result, PG_DIAG_SQLSTATE);
-    if (message == nullptr || sqlstate == nullptr)
-        return error_with(Errc::aborted, printable(PQresultErrorMessage(result)));
-    std::string text = message;
-    for (const char field : {PG_DIAG_MESSAGE_DETAIL, PG_DIAG_MESSAGE_HINT})
-        if (const char* const more = PQresultErrorField(result, field))
-            text.append("; ").append(more);
-    return error_with(Errc::aborted, printable(text.append(kSqlstateLabel) + sqlstate + ")"));
+// A standby is left for a primary among the other hosts of the connection string. A refused login
+// is repeated once, because libpq cannot be made verbose before a blocking connect.
+Result<PGconn*> log_in(const Options& options, const std::string& name) {
+    std::unique_ptr<PGconn, void (*)(PGconn*)> connection(
+        with_parameters(options, name, nullptr, PQconnectdbParams), PQfinish);
+    const char* const is_standby = PQparameterStatus(connection.get(), "in_hot_standby");
+    if (is_standby != nullptr && is_standby == std::string_view("on")) {
+        decltype(connection) primary(with_parameters(options, name, "primary", PQconnectdbParams),
+                                     PQfinish);
+        if (PQstatus(primary.get()) == CONNECTION_OK) return primary.release();
+    }
+    const std::string message = PQerrorMessage(connection.get());
+    if (PQstatus(connection.get()) != CONNECTION_OK && message.find(":  ") != std::string::npos) {
+        PQsetErrorVerbosity(connection.get(), PQERRORS_VERBOSE);
+        PQreset(connection.get());
+    }
+    if (PQstatus(connection.get()) == CONNECTION_OK && PQsetnonblocking(connection.get(), 1) == 0)
+        return connection.release();
+    return fail(connection_error(message, PQerrorMessage(connection.get())));
+}
+
+// An LSN is written as two hexadecimal halves, such as 16/B374D848.
+uint64_t lsn_of(const Value& text) {
+    if (!text) return 0;
+    char* rest = nullptr;
+    const uint64_t high = std::strtoull(text->c_str(), &rest, 16);
+    return *rest == '/' ? high << 32 | std::strtoull(rest + 1, nullptr, 16) : 0;
+}
+
+uint32_t number_of(const Value& text, int base) {
+    return static_cast<uint32_t>(std::strtoul(text.value_or("0").c_str(), nullptr, base));
 }
 
 void read_result(PGresult* result, Rows& rows) {
     rows.command = PQcmdStatus(result);
     rows.count = std::strtoull(PQcmdTuples(result), nullptr, 10);
-    if (PQresultStatus(result) != PGRES_TUPLES_OK) return;
+    if (PQresultStatus(result) != PGRES_TUPLES_OK || !rows.values.empty()) return;
     rows.values.assign(static_cast<size_t>(PQntuples(result)), {});
     for (int row = 0; row < PQntuples(result); ++row)
         for (int column = 0; column < PQnfields(result); ++column)
@@ -61,35 +87,12 @@ void read_result(PGresult* result, Rows& rows) {
 
 }  // namespace
 
-std::string printable(std::string_view text) {
-    std::string line;
-    for (size_t i = 0; i < text.size(); ++i) {
-        const auto byte = static_cast<unsigned char>(text[i]);
-        const bool is_c1_control =
-            byte == 0xC2 && i + 1 < text.size() && (text[i + 1] & 0xE0) == 0x80;
-        if (is_c1_control) ++i;
-        if (byte > ' ' && byte != 0x7F && !is_c1_control)
-            line += text[i];
-        else if (!line.ends_with(' '))
-            line += ' ';
-    }
-    if (line.ends_with(' ')) line.pop_back();
-    return line;
-}
-
-std::string_view sqlstate_of(const Error& error) {
-    const std::string_view message = error.message;
-    const size_t length = kSqlstateLabel.size() + kSqlstateBytes + 1;
-    if (error.code != Errc::aborted || message.size() < length) return {};
-    const std::string_view suffix = message.substr(message.size() - length);
-    if (!suffix.starts_with(kSqlstateLabel)) return {};
-    return suffix.substr(kSqlstateLabel.size(), kSqlstateBytes);
-}
-
 // libpq's explanation is left out, because it quotes the string, which may hold a password.
 Result<void> Session::check(const Options& options) {
     if (options.timeout <= std::chrono::milliseconds(0) || options.timeout > std::chrono::hours(24))
         return fail(Errc::invalid_argument, "the timeout must be from 1 ms to 24 hours");
+    if (options.idle_time < std::chrono::milliseconds(0))
+        return fail(Errc::invalid_argument, "idle_time must not be negative");
     PQconninfoOption* const parsed = PQconninfoParse(options.connection.c_str(), nullptr);
     const bool is_valid = parsed != nullptr && options.connection.find('\0') == std::string::npos;
     PQconninfoFree(parsed);
@@ -100,22 +103,31 @@ Result<void> Session::check(const Options& options) {
 }
 
 bool Session::is_server_up(const Options& options) {
-    return with_parameters(options, "", PQpingParams) == PQPING_OK;
+    return with_parameters(options, "", nullptr, PQpingParams) == PQPING_OK;
 }
 
 Session::Session(pg_conn* connection, std::string name, std::chrono::milliseconds timeout)
     : connection_(connection, PQfinish), name_(std::move(name)), timeout_(timeout) {}
 
 Result<std::unique_ptr<Session>> Session::connect(const Options& options, std::string name) {
-    PGconn* const connection = with_parameters(options, name, PQconnectdbParams);
-    std::unique_ptr<Session> session(new Session(connection, std::move(name), options.timeout));
-    if (PQstatus(connection) != CONNECTION_OK || PQsetnonblocking(connection, 1) != 0)
-        return fail(Errc::unavailable, printable(PQerrorMessage(connection)));
-    // By default libpq prints the server's notices to stderr.
-    PQsetNoticeProcessor(
-        connection, [](void*, const char*) {}, nullptr);
+    const auto connection = log_in(options, name);
+    if (!connection) return fail(connection.error());
+    std::unique_ptr<Session> session(new Session(*connection, std::move(name), options.timeout));
+    PQsetNoticeReceiver(*connection, on_notice, session.get());
     if (auto suitable = session->check_server(); !suitable) return fail(suitable.error());
+    session->read_wal_position();
+    if (auto read = session->read_settings(); !read)
+        return fail(Errc::unavailable, read.error().message);
     return session;
+}
+
+// A command whose wait for a synchronous standby is cancelled succeeds, with only this warning. It
+// has no SQLSTATE of its own, and its text is translated.
+void Session::on_notice(void* session, const PGresult* notice) {
+    const char* const function = PQresultErrorField(notice, PG_DIAG_SOURCE_FUNCTION);
+    if (function != nullptr && function == std::string_view("SyncRepWaitForLSN"))
+        static_cast<Session*>(session)->loss_ = error_with(
+            Errc::timed_out, "the server has stopped waiting for its synchronous standby");
 }
 
 Result<void> Session::check_server() {
@@ -124,7 +136,11 @@ Result<void> Session::check_server() {
     const auto facts = query(
         "SELECT pg_catalog.current_setting('max_prepared_transactions'),"
         " pg_catalog.pg_is_in_recovery(),"
-        " pg_catalog.concat(system_identifier, '/', oid)"
+        " pg_catalog.concat(system_identifier, '/', oid),"
+        " LEAST(pg_catalog.current_setting('max_connections')::int -"
+        " pg_catalog.current_setting('superuser_reserved_connections')::int,"
+        " NULLIF(datconnlimit, -1), (SELECT NULLIF(rolconnlimit, -1) FROM pg_catalog.pg_roles"
+        " WHERE rolname = SESSION_USER)), CURRENT_USER"
         " FROM pg_catalog.pg_control_system(), pg_catalog.pg_database"
         " WHERE datname = pg_catalog.current_database()");
     if (!facts) return fail(Errc::unavailable, facts.error().message);
@@ -138,14 +154,96 @@ Result<void> Session::check_server() {
     if (row[1] == "t")
         return fail(Errc::invalid_argument, "the server is a standby: connect to the primary");
     server_ = row[2].value_or("");
+    role_ = row[4];
+    connection_limit_ = number_of(row[3], 10);
     return {};
+}
+
+// The timeline stays 0 where these functions are not available.
+void Session::read_wal_position() {
+    const auto facts = query(
+        "SELECT pg_catalog.left(pg_catalog.pg_walfile_name(lsn), 8), lsn,"
+        " COALESCE(pg_catalog.pg_last_wal_replay_lsn(), lsn)"
+        " FROM pg_catalog.pg_current_wal_insert_lsn() AS lsn");
+    if (!facts) return;
+    const std::vector<Value>& row = facts->values.at(0);
+    connected_at_ = {number_of(row[0], 16), lsn_of(row[1])};
+    replayed_to_ = lsn_of(row[2]);
+}
+
+bool Session::lacks_wal_after(const WalPosition& position) const {
+    if (connected_at_.timeline == 0 || position.timeline == 0) return false;
+    return connected_at_.timeline > position.timeline ? replayed_to_ <= position.lsn
+                                                      : connected_at_ <= position;
+}
+
+// RESET ALL would also undo what a pooler has set for this session, and the level that on_notice()
+// needs. DISCARD ALL is not used, because it drops the plans of functions and foreign keys.
+Result<void> Session::read_settings() {
+    (void)query(
+        "SELECT pg_catalog.set_config('client_min_messages', 'warning', false)"
+        " WHERE pg_catalog.current_setting('client_min_messages') = 'error'");
+    const auto kept = query(
+        "SELECT pg_catalog.format('; SELECT pg_catalog.set_config(%L, %L, false)', name, setting)"
+        " FROM pg_catalog.pg_settings WHERE source = 'session' AND name NOT LIKE 'transaction%'");
+    if (!kept) return fail(kept.error());
+    reset_ = "; RESET ALL; DISCARD SEQUENCES";
+    for (const std::vector<Value>& row : kept->values) reset_ += row[0].value_or("");
+    user_ = reported("session_authorization");
+    return {};
+}
+
+std::string_view Session::reported(const char* setting) const {
+    const char* const value = PQparameterStatus(connection_.get(), setting);
+    return value == nullptr ? "" : value;
+}
+
+// After a failed statement, PREPARE TRANSACTION alone would roll back without an error. The SELECT
+// before it fails instead. A transaction that leaves cursors, LISTEN or temporary tables cannot be
+// prepared, so these need no reset.
+//
+// Parsing the SELECT and resetting everything would slow a small transaction by a tenth. After
+// queries and changes of rows alone, a prepared SELECT is used, which also shows a change of role.
+void Session::send_prepare(const std::string& gid) {
+    std::string select =
+        std::string("SELECT pg_catalog.pg_current_xact_id(), ") +
+        (connected_at_.timeline == 0 ? "NULL" : "pg_catalog.pg_current_wal_insert_lsn()") +
+        ", CURRENT_USER, pg_catalog.pg_advisory_unlock_all(); ";
+    if (!has_run_other_commands_)
+        select = (has_prepared_select_ ? "" : "PREPARE cinnabar_vote AS " + select) +
+                 "EXECUTE cinnabar_vote; ";
+    has_prepared_select_ = !has_run_other_commands_;
+    send(select + command("PREPARE TRANSACTION", gid) + reset_ +
+         (has_run_other_commands_ ? "; RESET ROLE; DEALLOCATE ALL" : ""));
+}
+
+WalPosition Session::accept_prepared(const Rows& answer) {
+    has_other_role_ = answer.values.at(0).at(2) != role_;
+    return {connected_at_.timeline, lsn_of(answer.values[0][1])};
+}
+
+void Session::reset_role() {
+    if (std::exchange(has_other_role_, false) && !query("RESET ROLE")) lose();
+}
+
+// After a failure it is not known whether the SELECT was prepared.
+void Session::send_end(bool commits) {
+    has_prepared_select_ &= commits && !has_run_other_commands_;
+    send((commits ? "COMMIT" : "ROLLBACK") + reset_ +
+         (has_prepared_select_ ? "" : "; DEALLOCATE ALL") +
+         "; RESET ROLE; CLOSE ALL; UNLISTEN *; SELECT pg_catalog.pg_advisory_unlock_all()");
+}
+
+bool Session::ping() {
+    send("");
+    return receive(std::min(timeout_, kPingTimeout), nullptr).has_value();
 }
 
 // A server writes to an idle session when it closes it. Anything else is rare enough to reconnect.
 bool Session::is_reusable() const {
     pollfd socket = {PQsocket(connection_.get()), POLLIN, 0};
     return !is_lost() && PQtransactionStatus(connection_.get()) == PQTRANS_IDLE &&
-           ::poll(&socket, 1, 0) == 0;
+           reported("session_authorization") == user_ && ::poll(&socket, 1, 0) == 0;
 }
 
 void Session::lose() {
@@ -160,6 +258,7 @@ void Session::send(const std::string& commands) {
 
 void Session::send(const std::string& sql, const std::vector<Value>& parameters, bool begins) {
     if (is_lost()) return;
+    has_run_other_commands_ = (has_run_other_commands_ && !begins) || !is_about_rows(sql);
     PGconn* const connection = connection_.get();
     std::vector<const char*> texts;
     texts.reserve(parameters.size());
@@ -193,9 +292,10 @@ void Session::wait_for_result(Clock::time_point deadline, const std::atomic<bool
     }
 }
 
-Result<Rows> Session::receive(const std::atomic<bool>* cancelled) {
+Result<Rows> Session::receive(std::chrono::milliseconds timeout,
+                              const std::atomic<bool>* cancelled) {
     PGconn* const connection = connection_.get();
-    const Clock::time_point deadline = Clock::now() + timeout_;
+    const Clock::time_point deadline = Clock::now() + timeout;
     Rows rows;
     std::optional<Error> rejection;
     for (;;) {
@@ -217,8 +317,7 @@ Result<Rows> Session::receive(const std::atomic<bool>* cancelled) {
         else if (!rejection)
             rejection = server_error(result.get());
     }
-    const char* const name = PQparameterStatus(connection, "application_name");
-    if (!loss_ && (name == nullptr || name != name_))
+    if (!loss_ && reported("application_name") != name_)
         loss_ = error_with(Errc::invalid_argument,
                            "application_name was changed, but recovery depends on it: leave it");
     // A server that closes a connection sends its reason first.

@@ -47,6 +47,12 @@ bool ends_transaction(const std::string& first, std::string_view rest) {
 
 }  // namespace
 
+bool is_about_rows(std::string_view sql) {
+    const std::string first = take_word(sql);
+    return first == "SELECT" || first == "INSERT" || first == "UPDATE" || first == "DELETE" ||
+           first == "MERGE" || first == "WITH";
+}
+
 Result<void> check_statement(const std::string& sql, const std::vector<Value>& parameters) {
     constexpr size_t kParametersMax = 65'535;
     if (sql.find('\0') != std::string::npos)

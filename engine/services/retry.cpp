@@ -20,7 +20,8 @@ Result<void> run_transaction(Node& node, const TransactionBody& body,
         Transaction transaction = node.begin();
         const Attachment attached(transaction.tid());
         Result<void> done = body(transaction.tid()).and_then([&] { return transaction.commit(); });
-        if (done || done.error().code != Errc::aborted) return done;
+        if (done || done.error().code != Errc::aborted || !can_retry_help(done.error()))
+            return done;
         transaction.abort();
         const auto elapsed = steady_clock::now() - start;
         if (std::chrono::floor<std::chrono::milliseconds>(elapsed) >= patience) return done;

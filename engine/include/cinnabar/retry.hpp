@@ -7,6 +7,7 @@
 #include <functional>
 #include <mutex>
 #include <set>
+#include <string_view>
 
 #include "cinnabar/node.hpp"
 
@@ -15,9 +16,26 @@ namespace cinnabar {
 // It may run several times, so it should have no effect outside its transaction.
 using TransactionBody = std::function<Result<void>(const Tid&)>;
 
+// A participant adds one of these to the message of an error. As text, the advice reaches the owner
+// also through a remote call or another language.
+inline constexpr std::string_view kRetryCanHelp = "; a retry can help";
+inline constexpr std::string_view kRetryCannotHelp = "; a retry cannot help";
+
+// Returns whether the same work may succeed in a new transaction. The last advice in the message
+// decides. Without any, it is true for `aborted`, `unavailable` and `timed_out`.
+inline bool can_retry_help(const Error& error) {
+    // npos + 1 is 0.
+    const size_t can = error.message.rfind(kRetryCanHelp) + 1;
+    const size_t cannot = error.message.rfind(kRetryCannotHelp) + 1;
+    if (can != cannot) return can > cannot;
+    return error.code == Errc::aborted || error.code == Errc::unavailable ||
+           error.code == Errc::timed_out;
+}
+
 // Runs `body` in a new transaction, attached to the calling thread, and commits. While either fails
-// with `aborted`, it starts over after a random pause, until `patience` has passed. The commit is
-// durable at return. An exception of `body` aborts the transaction and is passed on.
+// with `aborted` and can_retry_help(), it starts over after a random pause, until `patience` has
+// passed. The commit is durable at return. An exception of `body` aborts the transaction and is
+// passed on.
 // Errors: those of the last attempt. After `undecided`, the transaction may yet commit.
 Result<void> run_transaction(Node& node, const TransactionBody& body,
                              std::chrono::milliseconds patience = std::chrono::seconds(60));

@@ -11,6 +11,19 @@
 namespace cinnabar::postgres_test {
 namespace {
 
+bool has_ended(pid_t child) {
+    siginfo_t ended = {};
+    ::waitid(P_PID, static_cast<id_t>(child), &ended, WEXITED | WNOHANG | WNOWAIT);
+    return ended.si_pid != 0;
+}
+
+std::mt19937 seeded_random() {
+    const char* const given = std::getenv("CINNABAR_SEED");
+    const auto seed = static_cast<uint32_t>(given != nullptr ? std::stoul(given) : 1);
+    std::printf("CINNABAR_SEED=%u\n", seed);
+    return std::mt19937(seed);
+}
+
 class PostgresExample : public testing::Test {
   protected:
     void SetUp() override {
@@ -20,12 +33,14 @@ class PostgresExample : public testing::Test {
 
     pid_t start(const std::string& transfers, const std::string& variable = {}) {
         std::filesystem::remove(log_);
-        return spawn({{in_build_tree(EXAMPLE), folder_.path() / "pool", servers_[0]->connection(),
-                       servers_[1]->connection(), transfers},
-                      log_,
-                      SIGKILL,
-                      false,
-                      variable});
+        return spawn(
+            {{in_build_tree(EXAMPLE), folder_.path() / "pool",
+              standby_ ? servers_[0]->connection_with(*standby_) : servers_[0]->connection(),
+              servers_[1]->connection(), transfers, standby_ ? "8" : "1"},
+             log_,
+             SIGKILL,
+             false,
+             variable});
     }
 
     // A server may be down, but no outcome may differ from the log's.
@@ -88,6 +103,41 @@ class PostgresExample : public testing::Test {
         left_prepared_ += !(servers_[0]->prepared() + servers_[1]->prepared()).empty();
     }
 
+    void add_synchronous_standby() {
+        servers_[0]->set_synchronous(true);
+        standby_ = std::make_unique<Server>(servers_[0].get());
+    }
+
+    // The standby fails first, so the primary has ended branches that the standby has as prepared.
+    // The example may be killed at any step, or survive them all.
+    void fail_over_once(std::mt19937& random) {
+        pid_t example = start("1000000000");
+        const auto kill = [&] {
+            ::kill(example, SIGKILL);
+            reap(example);
+            output();
+        };
+        const auto maybe_restart = [&] {
+            std::this_thread::sleep_for(std::chrono::milliseconds(random() % 300));
+            if (random() % 3 == 0) kill(), example = start("1000000000");
+        };
+        await_a_transfer();
+        standby_->crash();
+        maybe_restart();
+        servers_[0]->sql(std::string(random() % 2 ? "SELECT pg_cancel" : "SELECT pg_terminate") +
+                         "_backend(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep'");
+        maybe_restart();
+        servers_[0]->crash();
+        std::swap(servers_[0], standby_);
+        servers_[0]->start();
+        servers_[0]->promote();
+        standby_->follow(*servers_[0]);
+        // A start that has found only a standby has been refused.
+        if (has_ended(example)) kill(), example = start("1000000000");
+        await_a_transfer();
+        kill();
+    }
+
     int server_crashes() const { return server_crashes_; }
     int left_prepared() const { return left_prepared_; }
 
@@ -95,14 +145,12 @@ class PostgresExample : public testing::Test {
     Folder folder_;
     const std::filesystem::path log_ = folder_.path() / "output";
     std::array<std::unique_ptr<Server>, 2> servers_;
+    std::unique_ptr<Server> standby_;  // Of the first server.
     int server_crashes_ = 0, left_prepared_ = 0;
 };
 
 TEST_F(PostgresExample, TheSumSurvivesKills) {
-    const char* const given = std::getenv("CINNABAR_SEED");
-    const auto seed = static_cast<uint32_t>(given != nullptr ? std::stoul(given) : 1);
-    std::printf("CINNABAR_SEED=%u\n", seed);
-    std::mt19937 random(seed);
+    std::mt19937 random = seeded_random();
     EXPECT_EQ(audit("25"), 25);
 
     // Half of the kills are followed by the next one, so that recovery is interrupted too.
@@ -115,6 +163,16 @@ TEST_F(PostgresExample, TheSumSurvivesKills) {
     EXPECT_GT(transfers, 26);
     std::printf("%d kills, %d with prepared branches; %d server crashes; %ld transfers\n", kills,
                 left_prepared(), server_crashes(), transfers);
+}
+
+TEST_F(PostgresExample, TheSumSurvivesFailoversUnderEightClients) {
+    std::mt19937 random = seeded_random();
+    add_synchronous_standby();
+    EXPECT_EQ(audit("5"), 40);
+    for (int round = 0; round < (is_full_suite() ? 40 : 3) && !HasFailure(); ++round) {
+        fail_over_once(random);
+        audit("0");
+    }
 }
 
 }  // namespace

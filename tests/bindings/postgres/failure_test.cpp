@@ -37,7 +37,8 @@ TEST_F(Postgres, ARefusedPrepareAbortsAndSaysWhy) {
     server->start({"max_prepared_transactions=1"});
     Program program(settings);
     EXPECT_TRUE(contains(error_of(program.commit("bad")).message, "service 'shop'"));
-    EXPECT_TRUE(contains(program.notices.text(), "votes to abort: no (SQLSTATE 23514)"));
+    EXPECT_TRUE(contains(program.notices.text(),
+                         "votes to abort: no; a retry cannot help (SQLSTATE 23514)"));
     EXPECT_EQ(program.alarms.text(), "");
 
     server->sql("BEGIN; PREPARE TRANSACTION 'takes the slot'");

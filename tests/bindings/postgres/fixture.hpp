@@ -82,12 +82,15 @@ struct Settings {
     std::filesystem::path pool;
     std::chrono::milliseconds timeout = kPatience;
     bool restored = false;
+    uint32_t connections_max = 0;
+    std::chrono::milliseconds idle_time = kPatience;
 };
 
 // One run of a program. The pool is small, so that the log wraps around.
 struct Program {
     explicit Program(const Settings& settings, bool opens_database = true)
-        : participant("shop", {settings.connection, settings.timeout}) {
+        : participant("shop", {settings.connection, settings.timeout, settings.connections_max,
+                               settings.idle_time}) {
         if (!std::filesystem::exists(settings.pool)) must(Log::create(settings.pool, kSmallPool));
         NodeOptions options = {.restored = settings.restored,
                                .services = {&hook},

@@ -136,13 +136,13 @@ TEST_F(Postgres, ABranchRolledBackByHandWhileTheProgramIsDownRaisesAnAlarm) {
 }
 
 // A branch reappears like this on the real server after a run against a stale copy of it.
-TEST_F(Postgres, ABranchOfAReconciledIncarnationIsNotPresumedAborted) {
+TEST_F(Postgres, ABranchOfAReconciledIncarnationGetsItsOutcomeAgain) {
     kill_after_decision(settings, "first");
     const std::string gid = server->prepared();
     EXPECT_EQ(Program(settings).alarms.text(), "");
     server->sql("BEGIN; INSERT INTO items VALUES ('again'); PREPARE TRANSACTION '" + gid + "'");
-    EXPECT_TRUE(contains(Program(settings).alarms.text(), "the outcome of branch " + gid));
-    EXPECT_EQ(server->prepared(), gid);
+    EXPECT_TRUE(contains(Program(settings).notices.text(), gid + " has reappeared"));
+    EXPECT_EQ(server->prepared() + items(), "again,first");
 }
 
 // The copy is not opened as restored, and its incarnations catch up with the original's.

@@ -47,7 +47,8 @@ pid_t spawn(const Spawn& program) {
 
     const int log = ::open(program.log.c_str(), O_WRONLY | O_CREAT | O_APPEND, 0600);
     bool is_ready = ::dup2(log, STDOUT_FILENO) >= 0 && ::dup2(log, STDERR_FILENO) >= 0 &&
-                    ::close_range(STDERR_FILENO + 1, ~0U, 0) == 0 && ::chdir("/") == 0;
+                    ::close_range(STDERR_FILENO + 1, ~0U, 0) == 0 &&
+                    ::chdir(program.directory.c_str()) == 0;
     if (is_ready && program.is_unprivileged && ::geteuid() == 0)
         is_ready = ::setgroups(0, nullptr) == 0 && ::setgid(kNobody) == 0 && ::setuid(kNobody) == 0;
     if (is_ready && ::prctl(PR_SET_PDEATHSIG, program.signal) == 0 && ::getppid() == parent)
@@ -97,16 +98,61 @@ bool Server::is_installed() {
     return std::filesystem::exists(INITDB);
 }
 
-Server::Server(const std::vector<std::string>& settings) {
+void Server::run_tool(std::vector<std::string> command) const {
     const std::filesystem::path& folder = folder_.path();
     if (::geteuid() == 0 && ::chown(folder.c_str(), kNobody, kNobody) != 0)
         throw std::runtime_error("cannot give " + folder.string() + " to the user nobody");
-    if (reap(spawn({{INITDB, "--pgdata", folder / "data", "--username=admin", "--auth=trust",
-                     "--encoding=UTF8", "--no-locale", "--no-sync"},
-                    folder / "log",
-                    SIGTERM,
-                    true})) != 0)
-        throw std::runtime_error("initdb failed: " + content_of(folder / "log"));
+    command[0] = std::filesystem::canonical(INITDB).parent_path() / command[0];
+    if (reap(spawn({command, folder / "log", SIGTERM, true, "", folder})) != 0)
+        throw std::runtime_error(command[0] + " failed: " + content_of(folder / "log"));
+}
+
+void Server::create_cluster() const {
+    run_tool({"initdb", "--pgdata=data", "--username=admin", "--auth=trust", "--encoding=UTF8",
+              "--no-locale", "--no-sync"});
+}
+
+Server::Server(const Server* primary) {
+    follow(*primary);
+}
+
+void Server::follow(const Server& primary) {
+    crash();
+    std::filesystem::remove_all(folder_.path() / "data");
+    run_tool({"pg_basebackup", "--pgdata=data", "--write-recovery-conf", "--no-sync",
+              "--checkpoint=fast", "--dbname=" + primary.connection("admin")});
+    start();
+}
+
+void Server::set_synchronous(bool waits) const {
+    const std::string names = waits ? "walreceiver" : "";
+    sql("ALTER SYSTEM SET synchronous_standby_names = '" + names + "'", "admin");
+    sql("SELECT pg_reload_conf()", "admin");
+    eventually([&] { return sql("SHOW synchronous_standby_names") == names; });
+    sql("CHECKPOINT", "admin");  // The checkpointer publishes the setting.
+}
+
+void Server::upgrade() {
+    Client admin(connection("admin", "postgres"));
+    admin.sql("ALTER DATABASE shop RENAME TO template1");
+    admin.sql("CREATE DATABASE shop TEMPLATE template1 OWNER app");
+    admin.sql("ALTER DATABASE template1 IS_TEMPLATE true");
+    ::kill(postmaster_, SIGINT);
+    reap(std::exchange(postmaster_, 0));
+    std::filesystem::rename(folder_.path() / "data", folder_.path() / "old");
+    create_cluster();
+    run_tool({"pg_upgrade", "--username=admin", "--old-datadir=old", "--new-datadir=data",
+              "--no-sync", "--old-bindir", std::filesystem::canonical(INITDB).parent_path()});
+    start();
+}
+
+std::string Server::connection_with(const Server& other) const {
+    return connection() + " host='" + folder_.path().string() + "," +
+           other.folder_.path().string() + "'";
+}
+
+Server::Server(const std::vector<std::string>& settings) {
+    create_cluster();
     start(settings);
     Client admin(connection("admin", "postgres"));
     admin.sql("CREATE ROLE app LOGIN");

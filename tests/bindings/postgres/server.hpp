@@ -25,6 +25,7 @@ struct Spawn {
     int signal = 0;
     bool is_unprivileged = false;
     std::string variable = {};  // NAME=VALUE, its whole environment.
+    std::filesystem::path directory = "/";
 };
 pid_t spawn(const Spawn& program);
 // Returns the wait status.
@@ -61,12 +62,23 @@ class Server {
     static bool is_installed();
 
     explicit Server(const std::vector<std::string>& settings = {});
+    // A standby, as after follow().
+    explicit Server(const Server* primary);
     ~Server();
 
     // Returns when the server accepts connections. The settings replace the defaults of the tests.
     void start(const std::vector<std::string>& settings = {});
     // Stops the server without a checkpoint, so that its next start is a crash recovery.
     void crash();
+    // Replaces the data by a base backup of the primary, and starts as its standby.
+    void follow(const Server& primary);
+    void promote() const { sql("SELECT pg_promote()", "admin"); }
+    // Makes commits wait for a standby, or not. A standby that is made later inherits it.
+    void set_synchronous(bool waits) const;
+    // Moves the data to a new cluster with pg_upgrade.
+    void upgrade();
+    // Names this server first, and then the other one.
+    std::string connection_with(const Server& other) const;
 
     std::string connection(const std::string& user = "app",
                            const std::string& database = "shop") const;
@@ -75,6 +87,9 @@ class Server {
     std::string prepared() const { return sql("SELECT gid FROM pg_prepared_xacts ORDER BY gid"); }
 
   private:
+    void run_tool(std::vector<std::string> command) const;
+    void create_cluster() const;
+
     Folder folder_;
     pid_t postmaster_ = 0;
 };

@@ -37,6 +37,7 @@
 #include <vector>
 
 #include "cinnabar/node.hpp"
+#include "cinnabar/retry.hpp"
 
 namespace cinnabar::postgres {
 
@@ -49,6 +50,11 @@ struct Options {
     // Limits each wait for a connection, PREPARE TRANSACTION, COMMIT PREPARED or a rollback. The
     // program's own statements are limited by their transaction's deadline instead.
     std::chrono::milliseconds timeout{10'000};
+    // The most connections that transactions hold at once. Further transactions wait in order of
+    // arrival. 0 means three quarters of what the server, the database and the role allow.
+    uint32_t connections_max = 0;
+    // A connection that no transaction has used for this long is closed, within a second.
+    std::chrono::milliseconds idle_time{10'000};
 };
 
 // A parameter or a field, in PostgreSQL's text format. No value means NULL.
@@ -61,7 +67,7 @@ struct Rows {
 };
 
 // Returns the SQLSTATE of an error that the server reported, such as "40001". Otherwise it is
-// empty.
+// empty. It also takes the errors of Transaction::commit, as does can_retry_help().
 std::string_view sqlstate_of(const Error& error);
 
 // The service that logs a database's branches. An object serves one node, once.
@@ -97,8 +103,9 @@ class Database {
     ~Database();
 
     // Runs one statement in the transaction. `parameters` replace $1, $2 and so on, and are never
-    // parsed as SQL. After an error the transaction can only abort. The exception is an error with
-    // an SQLSTATE, which ROLLBACK TO SAVEPOINT can undo.
+    // parsed as SQL. After an error the transaction can only abort. The exception is `aborted` with
+    // an SQLSTATE, which ROLLBACK TO SAVEPOINT can undo. Settings, roles, prepared statements and
+    // advisory locks of the session last until the transaction begins to commit, or aborts.
     // Errors: aborted (the server rejected the statement: see sqlstate_of); unavailable, timed_out
     // (there is no connection, or it was lost); invalid_argument (a NUL byte; COPY, LISTEN or
     // NOTIFY; a statement that would end the transaction or changed application_name; the server is

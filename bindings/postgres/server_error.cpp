@@ -1,0 +1,96 @@
+#include "postgres/server_error.hpp"
+
+#include <libpq-fe.h>
+
+#include <algorithm>
+#include <array>
+
+namespace cinnabar::postgres {
+
+namespace {
+
+constexpr std::string_view kSqlstateLabel = " (SQLSTATE ";
+constexpr size_t kSqlstateBytes = 5;
+
+bool is_transient(std::string_view sqlstate) {
+    constexpr std::array kPrefixes = {
+        "080",                               // A connection failed.
+        "25P03", "25P04", "57014", "57P05",  // A timeout expired.
+        "40000", "40001", "40P01", "72000",  // The transaction lost a conflict.
+        "53000", "53100", "53200", "53300",  // A resource is exhausted.
+        "55006", "55P03",                    // An object is in use or locked.
+        "57P01", "57P02", "57P03"};          // The server stops or starts.
+    return std::ranges::any_of(kPrefixes, [&](auto start) { return sqlstate.starts_with(start); });
+}
+
+Error labelled(Errc code, std::string_view text, std::string_view sqlstate, bool can_retry) {
+    std::string message = printable(text);
+    message.append(can_retry ? kRetryCanHelp : kRetryCannotHelp).append(kSqlstateLabel);
+    return fail(code, message + printable(sqlstate) + ")").value();
+}
+
+}  // namespace
+
+Error server_error(const PGresult* result) {
+    const char* const message = PQresultErrorField(result, PG_DIAG_MESSAGE_PRIMARY);
+    const char* const sqlstate = PQresultErrorField(result, PG_DIAG_SQLSTATE);
+    if (message == nullptr || sqlstate == nullptr)
+        return fail(Errc::aborted, printable(PQresultErrorMessage(result))).value();
+    std::string text = message;
+    for (const char field : {PG_DIAG_MESSAGE_DETAIL, PG_DIAG_MESSAGE_HINT})
+        if (const char* const more = PQresultErrorField(result, field))
+            text.append("; ").append(more);
+    return labelled(Errc::aborted, text, sqlstate, is_transient(sqlstate));
+}
+
+// The verbose form has "FATAL:  53300: " for each host that answered.
+Error connection_error(const std::string& message, const std::string& verbose) {
+    std::string sqlstate;
+    for (size_t at = 0; (at = verbose.find(":  ", at)) != std::string::npos;) {
+        at += 3;
+        if (verbose.find_first_of(": ", at) == at + kSqlstateBytes &&
+            verbose[at + kSqlstateBytes] == ':')
+            sqlstate = verbose.substr(at, kSqlstateBytes);
+    }
+    if (sqlstate.empty()) return fail(Errc::unavailable, printable(message)).value();
+    return labelled(Errc::unavailable, message, sqlstate, is_transient(sqlstate));
+}
+
+bool is_ignored_statement(const Error& error) {
+    return sqlstate_of(error) == "25P02";
+}
+
+Error with_cause(const Error& ignored_statement, const Error& cause) {
+    const std::string& text = ignored_statement.message;
+    return labelled(Errc::aborted,
+                    text.substr(0, text.rfind(kRetryCannotHelp)) +
+                        ", after: " + cause.message.substr(0, cause.message.rfind("; ")),
+                    sqlstate_of(ignored_statement), can_retry_help(cause));
+}
+
+std::string printable(std::string_view text) {
+    std::string line;
+    for (size_t i = 0; i < text.size(); ++i) {
+        const auto byte = static_cast<unsigned char>(text[i]);
+        const bool is_c1_control =
+            byte == 0xC2 && i + 1 < text.size() && (text[i + 1] & 0xE0) == 0x80;
+        if (is_c1_control) ++i;
+        if (byte > ' ' && byte != 0x7F && !is_c1_control)
+            line += text[i];
+        else if (!line.ends_with(' '))
+            line += ' ';
+    }
+    if (line.ends_with(' ')) line.pop_back();
+    return line;
+}
+
+std::string_view sqlstate_of(const Error& error) {
+    const std::string_view message = error.message;
+    const size_t length = kSqlstateLabel.size() + kSqlstateBytes + 1;
+    if (message.size() < length) return {};
+    const std::string_view suffix = message.substr(message.size() - length);
+    if (!suffix.starts_with(kSqlstateLabel)) return {};
+    return suffix.substr(kSqlstateLabel.size(), kSqlstateBytes);
+}
+
+}  // namespace cinnabar::postgres

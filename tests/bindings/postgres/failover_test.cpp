@@ -1,0 +1,124 @@
+// A standby is promoted, or the server is restarted or upgraded.
+#include <future>
+
+#include "bindings/postgres/fixture.hpp"
+
+namespace cinnabar::postgres_test {
+namespace {
+
+void stop_when_caught_up(const Server& primary, Server& standby) {
+    const std::string has_all = "SELECT pg_last_wal_replay_lsn() >= '" +
+                                primary.sql("SELECT pg_current_wal_flush_lsn()") + "'";
+    EXPECT_TRUE(eventually([&] { return standby.sql(has_all) == "t"; }));
+    standby.crash();
+}
+
+void fail_over(Server& primary, Server& standby) {
+    primary.crash();
+    standby.start();
+    standby.promote();
+}
+
+std::future<bool> interrupt_wait_for_standby(const Server& server, const std::string& function) {
+    return std::async(std::launch::async, eventually, [&server, function] {
+        return !server
+                    .sql("SELECT " + function +
+                         "(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep'")
+                    .empty();
+    });
+}
+
+TEST_F(Postgres, ACommitIsKeptUntilTheSynchronousStandbyHasIt) {
+    Server standby(server.get());
+    server->set_synchronous(true);
+    settings.connection = server->connection_with(standby);
+    {
+        Program program(settings);
+        std::future<bool> interrupted;
+        must(program.commit_and_after_decision("kept", [&] {
+            standby.crash();
+            interrupted = interrupt_wait_for_standby(*server, "pg_terminate_backend");
+        }));
+        EXPECT_TRUE(interrupted.get());
+        EXPECT_FALSE(program.database().wait_until_settled(std::chrono::milliseconds(500)));
+        server->crash();
+    }
+    fail_over(*server, standby);
+    EXPECT_EQ(Program(settings).alarms.text(), "");
+    EXPECT_EQ(standby.sql("SELECT name FROM items"), "kept");
+}
+
+// The server then reports success, with a warning that this role does not get by default.
+TEST_F(Postgres, APrepareWhoseWaitForTheStandbyIsCancelledAborts) {
+    server->sql("ALTER ROLE app SET client_min_messages = error");
+    Program program(settings);
+    must(program.commit("before"));
+    server->set_synchronous(true);
+    auto interrupted = std::async(std::launch::async, [&] {
+        EXPECT_TRUE(interrupt_wait_for_standby(*server, "pg_cancel_backend").get());
+        server->set_synchronous(false);
+    });
+    EXPECT_TRUE(contains(error_of(program.commit("alone")).message, "synchronous standby"));
+    interrupted.get();
+    must(program.database().wait_until_settled(kPatience));
+    EXPECT_EQ(server->prepared() + items(), "before");
+}
+
+TEST_F(Postgres, BranchesThatReappearGetTheirOutcomesWhileTheProgramIsIdle) {
+    Server standby(server.get());
+    settings.connection = standby.connection_with(*server);
+    Program program(settings);
+    Transaction outer = program.node->begin();
+    program.insert(outer.tid(), "aborted");
+    program.hook.join(outer.tid());
+    bool is_inner = false;
+    program.hook.at_vote = [&] {
+        if (std::exchange(is_inner, true)) return;
+        must(program.commit_and_after_decision("committed",
+                                               [&] { stop_when_caught_up(*server, standby); }));
+        program.hook.answer = Vote::abort;
+    };
+    EXPECT_FALSE(outer.commit());
+    fail_over(*server, standby);
+    EXPECT_TRUE(eventually([&] { return standby.prepared().empty(); }));
+    EXPECT_EQ(standby.sql("SELECT name FROM items") + program.alarms.text(), "committed");
+}
+
+TEST_F(Postgres, AFailoverThatLosesACommitRaisesOneAlarm) {
+    Server standby(server.get());
+    settings.connection = server->connection_with(standby);
+    standby.crash();
+    run_until_killed(settings, [](Program& run) { must(run.commit("lost")), die(); });
+    fail_over(*server, standby);
+    standby.sql("INSERT INTO items SELECT generate_series(1, 1000)");
+    EXPECT_TRUE(contains(Program(settings).alarms.text(), "has lost committed branches"));
+    EXPECT_EQ(Program(settings).alarms.text(), "");
+}
+
+TEST_F(Postgres, AnUpgradeAfterAKillRaisesNoAlarm) {
+    run_until_killed(settings, [&](Program& run) {
+        must(run.commit("confirmed"));
+        (void)run.commit_and_after_decision("unconfirmed", die);
+    });
+    server->sql("COMMIT PREPARED '" + server->prepared() + "'");
+    {
+        const Server other;
+        other.sql("CREATE TABLE items (name text)");
+        for (int i = 0; i < 10; ++i) other.sql("SELECT pg_current_xact_id()");
+        EXPECT_TRUE(contains(Program({other.connection(), settings.pool}).alarms.text(),
+                             "leads to another database"));
+    }
+    server->upgrade();
+    Program program(settings);
+    must(program.commit("upgraded"));
+    EXPECT_EQ(program.alarms.text() + items(), "confirmed,unconfirmed,upgraded");
+}
+
+TEST_F(Postgres, AMoveToANewServerAfterAKillRaisesNoAlarm) {
+    run_until_killed(settings, [](Program& run) { must(run.commit("dumped")), die(); });
+    const Server other;
+    EXPECT_EQ(Program({other.connection(), settings.pool}).alarms.text(), "");
+}
+
+}  // namespace
+}  // namespace cinnabar::postgres_test
