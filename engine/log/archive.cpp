@@ -75,6 +75,8 @@ Result<void> read_start(const fs::path& path, std::span<std::byte> to) {
                 pool::quoted(path) + " of the archive is too short; restore it from a backup");
 }
 
+}  // namespace
+
 // A segment may be archived, stay in the pool because of a crash, and be truncated then. The
 // last one of a stream that was to be removed may also be continued.
 bool is_later_state_of(const ArchivedSegment& old, const format::SegmentLife& life) {
@@ -90,8 +92,6 @@ bool is_later_state_of(const ArchivedSegment& old, const format::SegmentLife& li
     }
     return true;
 }
-
-}  // namespace
 
 Result<std::optional<Archive>> Archive::of_pool(const pool::Space& space) {
     const format::Catalogue& catalogue = *space.catalogue;
@@ -134,11 +134,30 @@ Result<void> Archive::check_owner() const {
     });
 }
 
+// A folder with files keeps its owner, because it may serve other purposes too.
+Result<void> Archive::give_folder_away() const {
+    if (!owner_) return {};
+    const Descriptor folder(::open(folder_.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+    struct stat status = {};
+    if (!folder.valid() || ::fstat(folder.get(), &status) != 0)
+        return archive_error("open the folder", folder_);
+    if (status.st_uid == owner_->user || (status.st_mode & S_IWOTH) != 0) return {};
+    if (std::error_code error; !fs::is_symlink(folder_, error) && fs::is_empty(folder_, error))
+        pool::give_to(owner_, folder.get());
+    else if ((status.st_mode & S_IWGRP) == 0)
+        return fail(Errc::permission, "the pool's owner, user " + std::to_string(owner_->user) +
+                                          ", cannot write to " + pool::quoted(folder_) +
+                                          "; name a new folder, or run chown -R on this one");
+    return {};
+}
+
 Result<void> Archive::claim() const {
     constexpr mode_t kMode = 0700;
     if (::mkdir(folder_.c_str(), kMode) != 0 && errno != EEXIST)
         return archive_error("create the folder", folder_);
-    if (auto owned = check_owner(); owned || owned.error().code != Errc::not_found) return owned;
+    auto owned = check_owner();
+    if (!owned && owned.error().code != Errc::not_found) return owned;
+    if (auto given = give_folder_away(); !given || owned) return given;
     const std::string id = id_text(pool_);
     if (auto done = write_file(folder_ / kOwnerFile, {std::as_bytes(std::span(id))}); !done)
         return done;
@@ -154,7 +173,7 @@ fs::path Archive::path_of(uint32_t stream, uint64_t base_lsn) const {
 }
 
 Result<void> Archive::write_file(const fs::path& path, std::initializer_list<Bytes> parts) const {
-    const int number = pool::write_durable_file(path, folder_ / kUnfinishedFile, parts);
+    const int number = pool::write_durable_file(path, folder_ / kUnfinishedFile, parts, owner_);
     return number == 0 ? Result<void>{} : archive_error("write", path, number);
 }
 
@@ -162,11 +181,7 @@ Result<void> Archive::store(uint32_t stream, const format::SegmentLife& life,
                             uint64_t end_lsn) const {
     const fs::path path = path_of(stream, life.base_lsn);
     if (const auto old = open(stream, life.base_lsn); old && !is_later_state_of(**old, life))
-        return fail(
-            Errc::already_exists,
-            pool::quoted(path) +
-                " holds other records than the pool has at these LSNs, so a copy of the pool "
-                "file has used this archive; give this pool another one");
+        return fail(foreign(stream, life.base_lsn));
     SegmentFileHeader header{.pool = pool_,
                              .segment_bytes = life.segment_bytes,
                              .generation = life.generation,
@@ -179,6 +194,9 @@ Result<void> Archive::store(uint32_t stream, const format::SegmentLife& life,
 }
 
 Result<void> Archive::store_tables(const ArchivedTables& tables) const {
+    // A job that deletes old segments by their age must not take these two.
+    for (const char* name : {kOwnerFile, kTablesFile})
+        ::utimensat(AT_FDCWD, (folder_ / name).c_str(), nullptr, AT_SYMLINK_NOFOLLOW);
     const auto old = read_tables();
     if (old && *old && (*old)->streams == tables.streams && (*old)->services == tables.services)
         return {};
@@ -198,26 +216,31 @@ Result<std::optional<ArchivedTables>> Archive::read_tables() const {
         std::ranges::all_of(tables.services, verifies))
         return tables;
     return fail(Errc::corrupt, pool::quoted(path) +
-                                   " of the archive is corrupt; remove it to restore only the "
-                                   "streams and services of the backup");
+                                   " of the archive is corrupt; remove it to restore without the "
+                                   "names and services that were added after the backup");
 }
 
 Result<std::vector<uint64_t>> Archive::list(uint32_t stream) const {
-    const std::string prefix = std::to_string(stream) + "-";
-    std::vector<uint64_t> lsns;
+    return list().map([&](Listing all) { return std::move(all[stream]); });
+}
+
+Result<Archive::Listing> Archive::list() const {
+    Listing all;
     std::error_code error;
     for (fs::directory_iterator entry(folder_, error), end; !error && entry != end;
          entry.increment(error)) {
         const std::string name = entry->path().filename();
         uint64_t lsn = 0;
-        if (name.starts_with(prefix))
-            std::from_chars(name.data() + prefix.size(), name.data() + name.size(), lsn);
-        if (name == path_of(stream, lsn).filename()) lsns.push_back(lsn);
+        uint32_t stream = 0;
+        const char* const last = name.data() + name.size();
+        if (const char* dash = std::from_chars(name.data(), last, stream).ptr; dash != last)
+            std::from_chars(dash + 1, last, lsn);
+        if (name == path_of(stream, lsn).filename()) all[stream].push_back(lsn);
     }
     if (error)
         return fail(pool::system_error(error.value(), "list the archive " + pool::quoted(folder_)));
-    std::ranges::sort(lsns);
-    return lsns;
+    for (auto& [stream, lsns] : all) std::ranges::sort(lsns);
+    return all;
 }
 
 Result<std::shared_ptr<const ArchivedSegment>> Archive::open(uint32_t stream,
@@ -255,6 +278,15 @@ Result<std::shared_ptr<const ArchivedSegment>> Archive::open(uint32_t stream,
                      format::frame_seed(pool_, header.segment, header.generation),
                      pool::find_unreadable(base, header.segment_bytes)};
     return segment;
+}
+
+Error Archive::foreign(uint32_t stream, uint64_t base_lsn) const {
+    return fail(Errc::already_exists,
+                pool::quoted(path_of(stream, base_lsn)) +
+                    " holds other records than the pool has at these LSNs, so the pool was rolled "
+                    "back, or a copy of the pool file has used this archive; give this pool "
+                    "another one, and make a new backup")
+        .value();
 }
 
 Error Archive::missing(const std::string& stream_name, uint32_t stream, uint64_t base_lsn) const {

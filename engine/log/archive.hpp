@@ -6,6 +6,7 @@
 
 #include <cstdint>
 #include <filesystem>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -13,6 +14,7 @@
 
 #include "cinnabar/result.hpp"
 #include "format/verdict.hpp"
+#include "pool/durable_file.hpp"
 #include "pool/file_mapping.hpp"
 #include "pool/space.hpp"
 
@@ -26,6 +28,9 @@ struct ArchivedSegment {
     uint64_t file_offset = 0;
     uint64_t end_lsn = 0;  // It is the segment's end, except for the last one of a removed stream.
 };
+
+// Returns whether a segment of the pool is the archived one, perhaps truncated or continued.
+bool is_later_state_of(const ArchivedSegment& old, const format::SegmentLife& life);
 
 // The pool's tables when a segment was last archived.
 struct ArchivedTables {
@@ -46,8 +51,11 @@ class Archive {
     const std::filesystem::path& folder() const { return folder_; }
     const format::PoolId& pool() const { return pool_; }
 
-    // Creates the folder if it is missing, and marks it as the pool's.
-    // Errors: invalid_argument (it is the archive of another pool), and those of the system.
+    // What this object creates will belong to that user.
+    void create_for(const std::optional<pool::Owner>& owner) { owner_ = owner; }
+    // Creates the folder if it is missing, and marks it as the pool's. Errors: invalid_argument (it
+    // is the archive of another pool), permission (that user could not write to it), and those of
+    // the system.
     Result<void> claim() const;
     // Errors: not_found (the folder is gone, or not mounted), invalid_argument (as for claim).
     Result<void> check_owner() const;
@@ -59,6 +67,9 @@ class Archive {
 
     // The base LSNs of a stream's segments, in order.
     Result<std::vector<uint64_t>> list(uint32_t stream) const;
+    // The same for every stream that has any, by its number.
+    using Listing = std::map<uint32_t, std::vector<uint64_t>>;
+    Result<Listing> list() const;
     // Errors: not_found (the file), corrupt (its header or size), and those of the system.
     Result<std::shared_ptr<const ArchivedSegment>> open(uint32_t stream, uint64_t base_lsn) const;
     // Returns nothing if no segment has been archived.
@@ -66,14 +77,18 @@ class Archive {
 
     // The error for a segment that should be there.
     Error missing(const std::string& stream_name, uint32_t stream, uint64_t base_lsn) const;
+    // The error for a segment that is not of the pool's history.
+    Error foreign(uint32_t stream, uint64_t base_lsn) const;
 
   private:
+    Result<void> give_folder_away() const;
     std::filesystem::path path_of(uint32_t stream, uint64_t base_lsn) const;
     Result<void> write_file(const std::filesystem::path& path,
                             std::initializer_list<Bytes> parts) const;
 
     std::filesystem::path folder_;
     format::PoolId pool_;
+    std::optional<pool::Owner> owner_;
 };
 
 }  // namespace cinnabar::log

@@ -40,29 +40,62 @@ class ArchivePins {
     std::vector<uint64_t> ordinals_;
 };
 
+// The archive stays one history, because each writer has all of it, in every stream.
+Result<void> check_continues(const Archive& archive, const pool::Space& space,
+                             const Archiver::Source& source) {
+    const auto listing = archive.list();
+    if (!listing) return fail(listing.error());
+    const auto last_stream =
+        format::read_register(space.id, format::register_key(format::RegisterRole::last_stream),
+                              space.catalogue->last_stream);
+    for (const auto& [number, lsns] : *listing) {
+        // A corrupt file proves nothing.
+        const auto newest = archive.open(number, lsns.back());
+        if (!newest) continue;
+        bool is_own = !last_stream || number <= last_stream->value;
+        if (const auto stream = source.stream(number)) {
+            is_own = (*newest)->end_lsn <= stream->published();
+            if (!is_own) return fail(archive.foreign(number, lsns.back()));
+            if (auto pinned = stream->pin(lsns.back())) {
+                const auto repaired =
+                    pool::repaired_copy(*stream->space(), pinned->life, (*newest)->end_lsn);
+                is_own = is_later_state_of(**newest, pinned->life);
+                stream->unpin(pinned->ordinal);
+            }
+        }
+        if (!is_own) return fail(archive.foreign(number, lsns.back()));
+    }
+    return {};
+}
+
+auto state_of_folder(const Archive& archive) {
+    std::error_code ignored;
+    return std::pair(archive.folder(), std::filesystem::last_write_time(archive.folder(), ignored));
+}
+
 }  // namespace
 
 Result<void> Archiver::archive_then(std::shared_ptr<StreamCoreBase> stream,
-                                    std::optional<uint64_t> mark,
-                                    const std::function<ArchivedTables()>& tables,
+                                    std::optional<uint64_t> mark, const Source& source,
                                     const std::function<Result<void>()>& change) {
     const auto space = stream->space();
     const uint64_t span = format::frame_space(space->segment_bytes);
     const uint64_t begin = stream->low_water() / span * span;
     const uint64_t end = mark ? *mark / span * span : stream->published();
-    const auto archive = begin < end ? Archive::of_pool(*space) : std::optional<Archive>();
+    auto archive = begin < end ? Archive::of_pool(*space) : std::optional<Archive>();
     if (!archive) return fail(archive.error());
     std::optional<ArchivePins> pins(*stream);
     Result<void> done;
     if (*archive) {
         const std::string name = pool::quoted((*archive)->folder());
         note("; released segments are still being copied to the archive " + name);
-        done = (*archive)
-                   ->check_owner()
-                   .and_then([&] { return (*archive)->store_tables(tables()); })
-                   .and_then([&] {
-                       return pins->copy(**archive, {begin, end}, span);
-                   });
+        (*archive)->create_for(source.owner());
+        done = (*archive)->check_owner();
+        if (done && last_seen_ != state_of_folder(**archive))
+            done = check_continues(**archive, *space, source);
+        if (done) done = (*archive)->store_tables(source.tables());
+        if (done) done = pins->copy(**archive, {begin, end}, span);
+        if (done) last_seen_ = state_of_folder(**archive);
         note(done ? "" : "; the archive holds space back: " + done.error().message);
     }
     if (!done) {

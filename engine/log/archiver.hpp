@@ -16,14 +16,20 @@ namespace cinnabar::log {
 
 class Archiver {
   public:
+    // What the archive needs to know of the rest of the pool.
+    struct Source {
+        std::function<ArchivedTables()> tables;
+        std::function<std::shared_ptr<StreamCoreBase>(uint32_t)> stream;  // Null if there is none.
+        std::function<std::optional<pool::Owner>()> owner;
+    };
+
     // Excludes other changes of low-water marks, and of the archive's name.
     std::unique_lock<std::mutex> lock() { return std::unique_lock(changes_); }
 
     // The caller holds lock(). If the stream's pool has an archive, copies the segments that a
     // low-water mark at `mark` frees, or all segments if there is no mark. Then calls `change`.
     Result<void> archive_then(std::shared_ptr<StreamCoreBase> stream, std::optional<uint64_t> mark,
-                              const std::function<ArchivedTables()>& tables,
-                              const std::function<Result<void>()>& change);
+                              const Source& source, const std::function<Result<void>()>& change);
 
     // The end of the error of a full pool. It is empty if the archive holds no space back.
     std::string why_held() const;
@@ -32,6 +38,8 @@ class Archiver {
     void note(std::string state);
 
     std::mutex changes_;
+    // The folder after the last copy. It is listed again only if another program has changed it.
+    std::pair<std::filesystem::path, std::filesystem::file_time_type> last_seen_;
     mutable std::mutex state_mutex_;
     std::string state_;
 };

@@ -49,9 +49,11 @@ pool::CreateOptions sizes_for(const pool::Space& old, const log::PoolSurvey& sur
 }
 
 Result<CopyReport> make_copy(const pool::Space& old, const log::PoolSurvey& survey,
-                             uint64_t old_file_bytes, const std::filesystem::path& to,
-                             const CopyOptions& options, CopyReport report) {
-    const pool::CreateOptions create = sizes_for(old, survey, old_file_bytes, options);
+                             uint64_t old_file_bytes, const std::filesystem::path& from,
+                             const std::filesystem::path& to, const CopyOptions& options,
+                             CopyReport report) {
+    pool::CreateOptions create = sizes_for(old, survey, old_file_bytes, options);
+    create.copy_of = from;
     report.pool_bytes = create.pool_bytes / format::kPageBytes * format::kPageBytes;
     report.notes.insert(report.notes.end(), survey.notes.begin(), survey.notes.end());
     auto made = pool::Pool::create(to, create, [&](const pool::Space& fresh) {
@@ -88,8 +90,8 @@ Result<CopyReport> copy_beside_writer(pool::PoolView& old, const log::ReadOnlyEn
     return beside_writer([&]() -> Result<CopyReport> {
         const auto first = engine.survey();
         if (!first) return fail(first.error());
-        const pool::CreateOptions create =
-            sizes_for(*old.space(), *first, old.file_bytes(), options);
+        pool::CreateOptions create = sizes_for(*old.space(), *first, old.file_bytes(), options);
+        create.copy_of = old.path();
         CopyReport report;
         const auto made = pool::Pool::create(to, create, [&](const pool::Space& fresh) {
             report = {.notes = old.notes(),
@@ -131,7 +133,7 @@ Result<CopyReport> copy_sound(const std::filesystem::path& from, const std::file
     const auto survey = survey_sound(old, scanned, from);
     if (old.has_writer()) return copy_beside_writer(old, engine, to, options);
     auto copied = survey.and_then([&](const log::PoolSurvey& found) {
-        return make_copy(*old.space(), found, old.file_bytes(), to, options, {});
+        return make_copy(*old.space(), found, old.file_bytes(), from, to, options, {});
     });
     return !copied && old.has_writer() ? copy_beside_writer(old, engine, to, options) : copied;
 }
@@ -161,7 +163,7 @@ Result<CopyReport> restore(const std::filesystem::path& backup,
     const uint64_t roomy =
         pool::pool_bytes_min(segment_bytes, needed + needed / 3 + pool::kSegmentsMin);
     return make_copy(*old.space(), *survey,
-                     std::max(old.file_bytes(), std::min(roomy, pool::kPoolBytesMax)), to,
+                     std::max(old.file_bytes(), std::min(roomy, pool::kPoolBytesMax)), backup, to,
                      {options.pool_bytes}, {});
 }
 
@@ -194,7 +196,7 @@ Result<CopyReport> copy_corrupt(const std::filesystem::path& from, const std::fi
     report.bytes_missing = old->bytes_missing();
     const log::PoolSurvey survey =
         log::survey_pool(old->space(), log::Condition::damaged, log::parallel_for);
-    return make_copy(old->space(), survey, old->file_bytes(), to, options, std::move(report));
+    return make_copy(old->space(), survey, old->file_bytes(), from, to, options, std::move(report));
 }
 
 }  // namespace

@@ -381,6 +381,10 @@ Result<void> copy_pool_into(const pool::Space& old, const PoolSurvey& survey,
             "the new pool has no archive; if it replaces the old one, give it an empty one");
     if ((format::superblock_of(*old.catalogue).incompatible_features & format::kMirrorFeature) != 0)
         report.notes.emplace_back("the new pool has no mirror");
+    if (std::ranges::count(report.streams, format::kNodeStream, &StreamCopy::name) != 0)
+        report.notes.emplace_back(
+            "the new pool is a node's; if it lacks anything that the node did, open it once as "
+            "restored, or the node may report committed transactions as aborted");
     report.segments_used = fresh.segments_used();
     return {};
 }

@@ -42,9 +42,25 @@ Result<format::Seen> FrameSource::frame_at(uint64_t lsn) {
             seen = look_in_mirror(offset).value_or(seen);
         order_loads();
         if (!is_held && load_shared(*pinned_->truncations) != pinned_->truncations_then) continue;
-        if (seen.verdict == format::Verdict::valid) return seen;
+        if (seen.verdict == format::Verdict::valid) {
+            if (!is_held && life().unreadable.empty()) last_ = seen.header;
+            return seen;
+        }
         if (is_held || is_current(life())) return fail(corrupt_at(lsn, seen.verdict));
     }
+}
+
+// A frame that was read changes only by a truncation, or after its release.
+bool FrameSource::is_overwritten() {
+    if (!last_ || is_overwritten_) return is_overwritten_;
+    const format::FrameHeader last = *last_;
+    if (format::read_frame_header(life().base + life().offset_of(last.lsn)) == last ||
+        last.lsn < stream_.low_water())
+        return false;
+    const auto now = frame_at(last.lsn);
+    is_overwritten_ = now ? now->header != last && now->header.type() != format::FrameType::close
+                          : now.error().code == Errc::corrupt;
+    return is_overwritten_;
 }
 
 inline format::Seen FrameSource::look_in(const format::SegmentLife& source, uint64_t offset) {
@@ -85,6 +101,7 @@ void FrameSource::unpin() {
     if (pinned_ && !pinned_->archived) stream_.unpin(pinned_->ordinal);
     pinned_.reset();
     in_mirror_.reset();
+    last_.reset();
 }
 
 Error FrameSource::corrupt_at(uint64_t lsn, format::Verdict verdict) const {

@@ -47,6 +47,8 @@ class FrameSource {
         noticed_truncations_ = load_shared(*truncations_);
         return true;
     }
+    // Returns whether the last frame that was read has vanished from a pool that is open read-only.
+    bool is_overwritten();
 
   private:
     format::Seen look_in(const format::SegmentLife& source, uint64_t offset);
@@ -63,6 +65,8 @@ class FrameSource {
     format::SegmentLife life_of_copy_;
     const uint64_t* truncations_ = nullptr;
     uint64_t noticed_truncations_ = 0;
+    std::optional<format::FrameHeader> last_;  // It is in the pinned segment.
+    bool is_overwritten_ = false;
 };
 
 }  // namespace cinnabar::log

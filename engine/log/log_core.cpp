@@ -72,7 +72,8 @@ LogCore::LogCore(std::shared_ptr<pool::PoolView> view)
     }
     engine_ = std::make_unique<log::ReadOnlyEngine>(
         [this] { return view_->space(); }, [this] { return view_->has_writer(); },
-        view_->medium().domain, log::parallel_for, report_);
+        view_->medium().domain, log::parallel_for, report_,
+        [this](bool needs_name) { return view_->check_not_replaced(needs_name); });
     report_.recovery_ns = nanoseconds_since(begin);
 }
 

@@ -11,8 +11,11 @@ namespace cinnabar {
 Result<void> LogCore::archive_then(uint32_t stream, std::optional<uint64_t> mark,
                                    const std::function<Result<void>()>& change) {
     const std::vector<pool::StreamInfo> rows = streams();
-    const auto row = std::ranges::find(rows, stream, &pool::StreamInfo::stream);
-    auto core = row == rows.end() ? nullptr : engine_->stream(row->name);
+    const auto core_of = [&](uint32_t number) {
+        const auto row = std::ranges::find(rows, number, &pool::StreamInfo::stream);
+        return row == rows.end() ? nullptr : engine_->stream(row->name);
+    };
+    auto core = core_of(stream);
     if (!core) return change();
     // The change would refuse it too, unless another thread forces the stream meanwhile.
     if (const uint64_t durable = core->durable(); mark > durable)
@@ -28,7 +31,8 @@ Result<void> LogCore::archive_then(uint32_t stream, std::optional<uint64_t> mark
         });
         return copy;
     };
-    return archiver_.archive_then(std::move(core), mark, tables, change);
+    const auto owner = [this] { return pool_->other_owner(); };
+    return archiver_.archive_then(std::move(core), mark, {tables, core_of, owner}, change);
 }
 
 std::optional<uint64_t> LogCore::lowest_mark_without(const pool::ServiceInfo& service) const {
@@ -117,9 +121,9 @@ Result<void> LogCore::set_archive(const std::filesystem::path& folder) {
                                                 std::to_string(row.folder.size() - 1) +
                                                 " bytes, none of them zero; choose another folder");
     std::ranges::copy(absolute, row.folder.begin());
-    return log::Archive(absolute, pool_->id()).claim().and_then([&] {
-        return engine_->change_archive(row);
-    });
+    log::Archive archive(absolute, pool_->id());
+    archive.create_for(pool_->other_owner());
+    return archive.claim().and_then([&] { return engine_->change_archive(row); });
 }
 
 // A crash or bit rot may have left the two copies of the archive's name different.

@@ -16,11 +16,11 @@ namespace cinnabar::log {
 
 class ReadOnlyEngine final : public EngineBase {
   public:
-    // Scans the pool as recovery would, unless it has a writer. The first three arguments are as in
-    // ReadOnlyPool.
+    // Scans the pool as recovery would, unless it has a writer. The functions and the domain are as
+    // in ReadOnlyPool.
     ReadOnlyEngine(std::function<std::shared_ptr<const pool::Space>()> space,
                    std::function<bool()> has_writer, Domain domain, const ParallelFor& parallel_for,
-                   OpenReport& report);
+                   OpenReport& report, std::function<Result<void>(bool)> check_not_replaced = {});
 
     std::shared_ptr<StreamCoreBase> stream(const std::string& name) override;
     Lsn mark(ServiceId service) const override;

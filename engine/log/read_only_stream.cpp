@@ -192,6 +192,7 @@ Result<format::SegmentLife> ReadOnlyStream::segment_at(uint64_t lsn) const {
 // The writer wakes no other process, which would cost it a system call for each force.
 void ReadOnlyStream::wait_above(uint64_t lsn, Frontier, std::chrono::nanoseconds timeout) {
     using namespace std::chrono_literals;
+    timeout = std::min<std::chrono::nanoseconds>(timeout, 250ms);  // The reader checks the file.
     const auto start = std::chrono::steady_clock::now();
     for (std::chrono::nanoseconds waited{0}; waited < timeout;
          waited = std::chrono::steady_clock::now() - start) {

@@ -27,6 +27,7 @@ struct ReadOnlyPool {
     std::function<std::shared_ptr<const pool::Space>()> space;
     std::function<bool()> has_writer;
     Domain domain = Domain::page;
+    std::function<Result<void>(bool)> check_not_replaced;  // It may be empty.
 
     const uint32_t life = begin_life();
     std::atomic<bool> is_closed{false};
@@ -52,6 +53,9 @@ class ReadOnlyStream final : public StreamCoreBase {
     Result<format::SegmentLife> segment_at(uint64_t lsn) const;
 
     Result<void> usable() const override;
+    Result<void> check_not_replaced(bool needs_name) const override {
+        return pool_.check_not_replaced ? pool_.check_not_replaced(needs_name) : Result<void>();
+    }
     uint64_t durable() const override;
     uint64_t published() const override { return durable(); }
     uint64_t appended() const override { return durable(); }

@@ -141,6 +141,9 @@ Result<bool> ReaderCore::find_entry(uint64_t below, Entry& entry) {
 
 // The same up to the frontier. It reports a truncation of what was delivered, once.
 Result<bool> ReaderCore::find_next(Entry& entry) {
+    if (position_ >= limit_ && frames_.is_overwritten()) [[unlikely]]
+        return fail(Errc::replaced, "the pool was overwritten by another copy while stream '" +
+                                        stream_->name() + "' was being read; open it again");
     for (;;) {
         auto found = find_entry(UINT64_MAX, entry);
         if (!frames_.notice_truncation()) [[likely]]
@@ -219,7 +222,8 @@ Result<std::optional<Record>> ReaderCore::next(Payload payload) {
     Entry entry;
     const auto found = find_next(entry);
     if (!found) return fail(found.error());
-    if (!*found) return std::optional<Record>();
+    if (!*found)
+        return stream_->check_not_replaced(false).map([] { return std::optional<Record>(); });
     if (entry.kind == Entry::Kind::record && !entry.is_large()) [[likely]] {
         position_ = entry.end;
         delivered_ = entry.record.lsn.value;
@@ -259,6 +263,7 @@ Result<bool> ReaderCore::wait(std::chrono::nanoseconds timeout) {
     for (Entry entry;;) {
         if (auto ok = begin_call(); !ok) return fail(std::move(ok.error()));
         if (auto found = find_next(entry); !found || *found) return found;
+        if (auto same = stream_->check_not_replaced(true); !same) return fail(same.error());
         const std::chrono::nanoseconds waited = std::chrono::steady_clock::now() - start;
         if (waited >= timeout) return false;
         stream_->wait_above(position_, frontier_, timeout - waited);

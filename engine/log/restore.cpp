@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "format/node_names.hpp"
+#include "log/same_history.hpp"
 #include "log/scan.hpp"
 #include "pool/system.hpp"
 #include "pool/tables.hpp"
@@ -26,10 +27,12 @@ class Restorer {
     Result<void> run() {
         const auto tables = archive_.read_tables();
         if (!tables) return fail(tables.error());
-        if (*tables) {
-            add_later_streams(**tables);
+        auto listing = archive_.list();
+        if (!listing) return fail(listing.error());
+        listing_ = std::move(*listing);
+        if (auto added = add_later_streams(*tables); !added) return added;
+        if (*tables)
             if (auto added = add_later_services(**tables); !added) return added;
-        }
         bool has_target = !options_.until;
         for (StreamSurvey& stream : survey_.streams) {
             const bool is_target =
@@ -55,37 +58,64 @@ class Restorer {
         return found == survey_.streams.end() ? nullptr : &*found;
     }
 
+    Result<void> add_later_streams(const std::optional<ArchivedTables>& tables) {
+        const uint64_t last_of_backup = survey_.last_stream;
+        const auto rows = tables.value_or(ArchivedTables()).streams;
+        for (const format::StreamRow& entry : rows) {
+            // A salvage may have named the stream.
+            if (const StreamSurvey* own = stream_of(entry.stream);
+                own != nullptr && own->entry.name != entry.name &&
+                pool::name_in(own->entry) != numbered_name(entry.stream))
+                return fail(other_history("the backup's stream '" + pool::name_in(own->entry) +
+                                          "' is '" + pool::name_in(entry) + "' in the archive"));
+            if (entry.stream > last_of_backup) add_stream(entry);
+        }
+        if (!tables && !listing_.empty())
+            survey_.notes.emplace_back(
+                "the archive has lost its file 'tables', so services that were added after the "
+                "backup are not restored; their records are");
+        for (const auto& [number, lsns] : listing_) {
+            if (number <= last_of_backup || stream_of(number) != nullptr) continue;
+            survey_.notes.push_back(
+                "the archive has " + std::to_string(lsns.size()) + " segments of a stream that " +
+                "was added after the backup, but not its name; " +
+                (lsns.front() == 0 ? "it is restored as '" + numbered_name(number) + "'"
+                                   : "it is not restored, because its first segment is missing"));
+            format::StreamRow entry;
+            entry.stream = number;
+            entry.flags = format::kStreamShared;
+            pool::put_name(entry, numbered_name(number));
+            if (lsns.front() == 0) add_stream(entry);
+        }
+        return {};
+    }
+
+    static std::string numbered_name(uint32_t stream) { return "stream-" + std::to_string(stream); }
+
     // A stream that was added after the backup may have taken the row or the name of a removed one,
     // which is restored too.
-    void add_later_streams(const ArchivedTables& tables) {
-        const uint64_t last_of_backup = survey_.last_stream;
-        for (format::StreamRow entry : tables.streams) {
-            if (entry.stream <= last_of_backup) continue;
-            survey_.last_stream = std::max<uint64_t>(survey_.last_stream, entry.stream);
-            const std::string name = pool::name_in(entry);
-            uint32_t row = 0;
-            while (std::ranges::count(survey_.streams, row, &StreamSurvey::row) != 0) ++row;
-            if (row == format::kStreamRows) {
-                survey_.notes.push_back("stream '" + name +
-                                        "' is not restored: the stream table is full");
-                continue;
-            }
-            if (std::ranges::any_of(survey_.streams, [&](const auto& one) {
-                    return one.entry.name == entry.name;
-                })) {
-                entry.name = {};
-                pool::put_name(entry, "stream-" + std::to_string(entry.stream));
-                survey_.notes.push_back(
-                    "stream '" + name +
-                    "' was removed and added again after the backup; the new one is restored as '" +
-                    pool::name_in(entry) + "'");
-            }
-            entry.kept_from = 0;
-            StreamSurvey& stream = survey_.streams.emplace_back();
-            stream.row = row;
-            stream.entry = entry;
-            stream.truncations = backup_.catalogue->stream_line(row).truncations;
+    void add_stream(format::StreamRow entry) {
+        survey_.last_stream = std::max<uint64_t>(survey_.last_stream, entry.stream);
+        const std::string name = pool::name_in(entry);
+        uint32_t row = 0;
+        while (std::ranges::count(survey_.streams, row, &StreamSurvey::row) != 0) ++row;
+        if (row == format::kStreamRows)
+            return survey_.notes.push_back("stream '" + name +
+                                           "' is not restored: the stream table is full");
+        if (std::ranges::any_of(survey_.streams,
+                                [&](const auto& one) { return one.entry.name == entry.name; })) {
+            entry.name = {};
+            pool::put_name(entry, numbered_name(entry.stream));
+            survey_.notes.push_back(
+                "stream '" + name +
+                "' was removed and added again after the backup; the new one is restored as '" +
+                pool::name_in(entry) + "'");
         }
+        entry.kept_from = 0;
+        StreamSurvey& stream = survey_.streams.emplace_back();
+        stream.row = row;
+        stream.entry = entry;
+        stream.truncations = backup_.catalogue->stream_line(row).truncations;
     }
 
     // Records name their service by its row, so a service cannot move to another one.
@@ -116,17 +146,17 @@ class Restorer {
         return {};
     }
 
-    // An archive that cannot be listed is reported later.
-    bool is_newer_than_backup(const StreamSurvey& stream) const {
-        const auto lsns = archive_.list(stream.entry.stream);
-        return stream.end == 0 || (lsns && !lsns->empty() && lsns->back() + span_ >= stream.end);
+    bool is_newer_than_backup(const StreamSurvey& stream) {
+        const std::vector<uint64_t>& lsns = listing_[stream.entry.stream];
+        return stream.end == 0 || (!lsns.empty() && lsns.back() + span_ >= stream.end);
     }
 
+    // A backup that reaches `until` is not extended, because a truncation came after that LSN.
     Result<void> restore(StreamSurvey& stream, std::optional<Lsn> until) {
-        const auto lsns = archive_.list(stream.entry.stream);
-        if (!lsns) return fail(lsns.error());
-        if (!lsns->empty()) extend(stream, *lsns);
-        if (!lsns->empty() && options_.with_released) lower_marks(stream, lsns->front() / span_);
+        const std::vector<uint64_t>& lsns = listing_[stream.entry.stream];
+        if (!lsns.empty() && (!until || until->value >= stream.end))
+            if (auto extended = extend(stream, lsns); !extended) return extended;
+        if (!lsns.empty() && options_.with_released) lower_marks(stream, lsns.front() / span_);
         const auto end = find_end(stream, until);
         if (!end) return fail(end.error());
         const std::string name = "stream '" + pool::name_in(stream.entry) + "'";
@@ -153,10 +183,17 @@ class Restorer {
 
     // An archive that reaches the backup's last segment is newer than the backup. Its segments are
     // preferred, because a truncation may have changed them.
-    void extend(StreamSurvey& stream, const std::vector<uint64_t>& lsns) const {
+    Result<void> extend(StreamSurvey& stream, const std::vector<uint64_t>& lsns) {
         const uint64_t first = stream.first_ordinal;
         const uint64_t next = lsns.back() / span_ + 1;
-        if (next < first + stream.segments.size() || next <= first) return;
+        if (next < first + stream.segments.size() || next <= first) return {};
+        const auto discarded = compare_with_archive(backup_, survey_, stream, lsns);
+        if (!discarded) return fail(discarded.error());
+        if (*discarded)
+            survey_.notes.push_back("stream '" + pool::name_in(stream.entry) +
+                                    "' was truncated after the backup, so the backup's records "
+                                    "from LSN " +
+                                    std::to_string(**discarded) + " on are not restored");
         const size_t complete = stream.end / span_ - first;
         // A hole ends the search before the list can outgrow the files that exist.
         stream.segments.resize(
@@ -165,6 +202,7 @@ class Restorer {
             if (i >= complete || std::ranges::binary_search(lsns, (first + i) * span_))
                 stream.segments[i] = kInArchive;
         stream.end = next * span_;
+        return {};
     }
 
     void lower_marks(StreamSurvey& stream, uint64_t ordinal) {
@@ -180,6 +218,7 @@ class Restorer {
     // Verifies the frames up to the first record after `until`. A run is never cut.
     Result<uint64_t> find_end(StreamSurvey& stream, std::optional<Lsn> until) const {
         LastRun run;
+        std::shared_ptr<const ArchivedSegment> previous;
         uint64_t lsn = stream.first_ordinal * span_;
         for (size_t i = 0; i < stream.segments.size() && lsn < stream.end; ++i) {
             const auto is_enough = [&] {
@@ -188,8 +227,12 @@ class Restorer {
             if (is_enough()) return lsn;
             const auto source = open_source(backup_, survey_, stream, i);
             if (!source) return fail(source.error());
-            if (source->archived && source->archived->end_lsn < source->life.end_lsn())
-                stream.end = source->archived->end_lsn;
+            if (previous && source->archived)
+                if (auto linked = check_linked(*previous, *source->archived); !linked)
+                    return fail(std::move(linked.error()));
+            previous = source->archived;
+            if (previous && previous->end_lsn < source->life.end_lsn())
+                stream.end = previous->end_lsn;
             while (lsn < std::min(stream.end, source->life.end_lsn())) {
                 if (is_enough()) return lsn;
                 const auto seen = source->frame_at(stream, lsn);
@@ -198,6 +241,10 @@ class Restorer {
                 const bool is_of_batch =
                     type == format::FrameType::record || type == format::FrameType::run;
                 if (until && lsn > until->value && is_of_batch) return run.begin;
+                if (until == Lsn{lsn} && type == format::FrameType::close)
+                    survey_.notes.push_back("LSN " + std::to_string(lsn) +
+                                            " holds no record; if it did, a truncation has "
+                                            "discarded it, and perhaps earlier ones");
                 run.see(source->life, *seen);
                 lsn += seen->frame_bytes;
             }
@@ -210,6 +257,7 @@ class Restorer {
     const RestoreOptions& options_;
     PoolSurvey& survey_;
     const uint64_t span_;
+    Archive::Listing listing_;
 };
 
 }  // namespace

@@ -56,6 +56,8 @@ class StreamCoreBase {
 
     // Errors that any call may return: forked, failed.
     virtual Result<void> usable() const = 0;
+    // Asked by a reader at the end of the stream. Errors: as PoolView::check_not_replaced.
+    virtual Result<void> check_not_replaced(bool /*needs_name*/) const { return {}; }
     virtual Result<Lsn> append(std::span<const Bytes> pieces, uint64_t size,
                                const AppendOptions& options) = 0;
     virtual Result<Lsn> append_batch(std::span<const Bytes> records, const BatchOptions& options,

@@ -16,6 +16,7 @@
 
 #include "base/system_page.hpp"
 #include "format/codec.hpp"
+#include "pool/durable_file.hpp"
 #include "pool/find_catalogue.hpp"
 #include "pool/fork_cleanup.hpp"
 #include "pool/growth.hpp"
@@ -311,7 +312,13 @@ Result<void> Pool::create(const std::filesystem::path& path, const CreateOptions
                           const Fill& fill) {
     if (auto done = check_options(options); !done) return done;
     return create_file(path, [&](const std::filesystem::path& temporary) {
-        return make_or_explain(temporary, path, options, fill);
+        return make_or_explain(temporary, path, options, fill).map([&] {
+            if (const auto owner = other_owner_of(options.copy_of)) {
+                const Descriptor file(
+                    ::open(temporary.c_str(), O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC));
+                give_to(owner, file.get());
+            }
+        });
     });
 }
 

@@ -2,9 +2,11 @@
 
 #include <fcntl.h>
 #include <sys/resource.h>
+#include <sys/stat.h>
 
 #include <cerrno>
 #include <cstdio>
+#include <tuple>
 
 #include "pool/system.hpp"
 
@@ -24,8 +26,21 @@ int write_parts(int file, std::initializer_list<Bytes> parts) {
 
 }  // namespace
 
+std::optional<Owner> other_owner_of(const std::filesystem::path& pool, int at) {
+    struct stat status = {};
+    if (::geteuid() != 0 ||
+        ::fstatat(at, pool.c_str(), &status, at == AT_FDCWD ? 0 : AT_EMPTY_PATH) != 0 ||
+        status.st_uid == 0)
+        return {};
+    return Owner{status.st_uid, status.st_gid};
+}
+
+void give_to(const std::optional<Owner>& owner, int file) {
+    if (owner) std::ignore = ::fchown(file, owner->user, owner->group);
+}
+
 int write_durable_file(const std::filesystem::path& path, const std::filesystem::path& temporary,
-                       std::initializer_list<Bytes> parts) {
+                       std::initializer_list<Bytes> parts, const std::optional<Owner>& owner) {
     // The kernel would refuse the size with SIGXFSZ, which ends the process.
     uint64_t bytes = 0;
     for (const Bytes& part : parts) bytes += part.size();
@@ -37,6 +52,7 @@ int write_durable_file(const std::filesystem::path& path, const std::filesystem:
     const Descriptor file(
         ::open(temporary.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, kMode));
     if (!file.valid()) return errno;
+    give_to(owner, file.get());
     int number = write_parts(file.get(), parts);
     if (number == 0 && ::rename(temporary.c_str(), path.c_str()) != 0) number = errno;
     if (number == 0) return sync_folder(path.parent_path());

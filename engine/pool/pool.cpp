@@ -421,6 +421,9 @@ bool Pool::is_file(int descriptor) const {
     return ::fstat(impl_->file_lock->descriptor(), &own) == 0 && ::fstat(descriptor, &other) == 0 &&
            own.st_dev == other.st_dev && own.st_ino == other.st_ino;
 }
+std::optional<Owner> Pool::other_owner() const {
+    return other_owner_of("", impl_->file_lock->descriptor());
+}
 const Mirror* Pool::mirror() const {
     return impl_->mirror.get();
 }

@@ -22,6 +22,7 @@
 #include "cinnabar/types.hpp"
 #include "format/layout.hpp"
 #include "pool/compare_copies.hpp"
+#include "pool/durable_file.hpp"
 #include "pool/space.hpp"
 
 namespace cinnabar::pool {
@@ -33,6 +34,7 @@ struct CreateOptions {
     uint64_t segment_bytes = 0;            // a power of two
     uint32_t segments_min = kSegmentsMin;  // fewer are an error
     uint64_t max_pool_bytes = 0;           // 0: the pool does not grow by itself
+    std::filesystem::path copy_of = {};    // A copy that root makes gets the owner of this file.
 };
 
 // A pool whose file has become longer.
@@ -131,6 +133,8 @@ class Pool {
     // Whether the descriptor refers to the pool's file.
     bool is_file(int descriptor) const;
 
+    // As other_owner_of().
+    std::optional<Owner> other_owner() const;
     // Null if no mirror is in use.
     const Mirror* mirror() const;
 

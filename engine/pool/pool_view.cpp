@@ -42,7 +42,10 @@ Result<void> open_to_read(const std::filesystem::path& path, Descriptor& opened)
 }  // namespace
 
 PoolView::PoolView(const std::filesystem::path& named)
-    : pairing_(Pairing::find(named)), path_(uses_mirror() ? pairing_->pool.path : named) {}
+    : pairing_(Pairing::find(named)), path_(uses_mirror() ? pairing_->pool.path : named) {
+    std::error_code ignored;
+    absolute_path_ = std::filesystem::absolute(path_, ignored);
+}
 
 Result<std::shared_ptr<PoolView>> PoolView::open(const std::filesystem::path& path,
                                                  const OpenOptions& options) {
@@ -232,6 +235,23 @@ bool PoolView::has_writer() const {
 uint64_t PoolView::file_bytes() const {
     const std::lock_guard lock(mutex_);
     return file_bytes_;
+}
+
+Result<void> PoolView::check_not_replaced(bool needs_name) const {
+    struct stat own = {}, named = {};
+    if (::fstat(file_.get(), &own) != 0) return {};
+    bool is_replaced = ::stat(absolute_path_.c_str(), &named) == 0
+                           ? named.st_dev != own.st_dev || named.st_ino != own.st_ino
+                           : needs_name && own.st_nlink == 0;
+    if (format::Superblock now;
+        ::pread(file_.get(), &now, sizeof now, static_cast<off_t>(catalogue_offset_)) > 0) {
+        const std::lock_guard lock(mutex_);
+        is_replaced |= now.pool_id != superblock_.pool_id && is_intact(now);
+    }
+    if (!is_replaced) return {};
+    return fail(Errc::replaced, quoted(path_) +
+                                    " was replaced or removed while it was being read; open it "
+                                    "again to read the new file");
 }
 
 Result<void> PoolView::close() {

@@ -45,6 +45,10 @@ class PoolView {
     // Why libpmemobj's bytes in the pool were refused, if the mirror has made up for that.
     const std::optional<Difference>& refusal() const { return refusal_; }
 
+    // Errors: replaced (another file has the pool's name, or has overwritten it; the pool has no
+    // name left, if `needs_name` is set).
+    Result<void> check_not_replaced(bool needs_name) const;
+
     // Afterwards space() returns the last space, whose memory is gone. Errors: replaced.
     Result<void> close();
 
@@ -61,6 +65,7 @@ class PoolView {
 
     const std::optional<Pairing> pairing_;
     const std::filesystem::path path_;
+    std::filesystem::path absolute_path_;
     Descriptor file_{-1};
     Descriptor mirror_file_{-1};
     std::optional<Difference> refusal_;

@@ -1,4 +1,6 @@
 // Archiving released segments, reading them, and restoring a pool from them.
+#include <sys/stat.h>
+
 #include "cinnabar/copy.hpp"
 #include "log/fixture.hpp"
 
@@ -165,6 +167,8 @@ TEST_P(Archived, RestoreKeepsARemovedStreamAndItsSuccessor) {
     EXPECT_GE(must(restored({}, "stream-2")).size(), 30u);
 
     // After a crash before the removal, the stream goes on in a segment that is archived already.
+    for (const fs::path& file : segment_files())
+        if (file.filename().native().starts_with("2-")) fs::remove(file);
     Log crashed = open_at(before_removal);
     Stream old = must(crashed.stream("s"));
     const ServiceId keeper = must(crashed.add_service("s", "keeper"));
@@ -214,6 +218,79 @@ TEST_P(Archived, AnotherPoolCannotUseIt) {
     EXPECT_EQ(code_of(twin.release(service_, append_patterns(its, 500, 100, 900).back())),
               Errc::already_exists);
     expect_records(read_all(*stream_, Lsn{0}), 0, 105);
+}
+
+// The two histories have records of equal sizes, which differ in one byte.
+TEST_P(Archived, RestoreRefusesTheBackupOfAnotherHistory) {
+    append(50);
+    const fs::path clone = as_killed();
+    append(150);
+    must(log_->release(service_, lsns_.back()));
+    Log other = open_at(clone);
+    Stream its = must(other.stream("s"));
+    for (const bool differs : {false, true}) {
+        auto record = payload(differs ? 51 : 50);
+        if (differs) record[900] ^= std::byte{1};
+        must(its.append(record, lazy()));
+        must(its.force(lsns_[differs ? 51 : 50]));
+        fs::remove(folder_ / "backup");
+        must(copy_pool(clone, folder_ / "backup"));
+        EXPECT_EQ(code_of(restored({})), differs ? Errc::invalid_argument : Errc{});
+    }
+    EXPECT_FALSE(fs::exists(folder_ / "restored"));
+}
+
+TEST_P(Archived, APoolThatWasRolledBackAddsNoOtherStreamToIt) {
+    must(log_->add_stream("second", Writers::one));
+    const ServiceId its = must(log_->add_service("second", "its"));
+    const fs::path snapshot = as_killed();
+    append(100);
+    must(log_->release(service_, lsns_.back()));
+    Log old = open_at(snapshot);
+    Stream second = must(old.stream("second"));
+    const Lsn last = append_patterns(second, 0, 50, 1000).back();
+    EXPECT_EQ(code_of(old.release(its, last)), Errc::already_exists);
+    must(old.set_archive(folder_ / "new"));
+    must(old.release(its, last));
+}
+
+TEST_P(Archived, RestoreToAnLsnBeforeATruncationHasItsRecords) {
+    append(100);
+    must(copy_pool(path_, folder_ / "backup"));
+    must(stream_->truncate_after(lsns_[29]));
+    must(log_->release(service_, append_patterns(*stream_, 0, 50, 1000).back()));
+    expect_records(must(restored({.until = lsns_[60]})), 0, 61);
+    // Without these files, the first of the discarded records would come back.
+    const std::vector<fs::path> files = segment_files();
+    for (size_t i = 0; i < 6; ++i) fs::remove(files[i]);
+    EXPECT_EQ(code_of(restored({})), Errc::corrupt);
+}
+
+TEST_P(Archived, RestoreBringsBackAStreamWhoseNameIsLost) {
+    must(copy_pool(path_, folder_ / "backup"));
+    Stream later = must(log_->add_stream("later", Writers::one));
+    const ServiceId its = must(log_->add_service("later", "its"));
+    must(log_->release(its, append_patterns(later, 0, 50, 1000).back()));
+    fs::remove(archive_ / "tables");
+    EXPECT_GE(must(restored({}, "stream-2")).size(), 30u);
+}
+
+TEST_P(Archived, WhatRootCreatesBelongsToTheOwnerOfThePool) {
+    if (::chown(path_.c_str(), 4001, 4002) != 0) GTEST_SKIP() << "needs root";
+    EXPECT_EQ(code_of(log_->set_archive(archive_)), Errc::permission);
+    must(log_->set_archive(archive_ = folder_ / "new"));
+    must(copy_pool(path_, folder_ / "backup"));
+    append(100);
+    must(log_->release(service_, lsns_.back()));
+    must(restored({}));
+    must(salvage_pool(folder_ / "backup", folder_ / "salvaged"));
+    for (const fs::path& made :
+         {archive_, archive_ / "pool-id", archive_ / "tables", segment_files()[0],
+          folder_ / "backup", folder_ / "restored", folder_ / "salvaged"}) {
+        struct stat status = {};
+        ::stat(made.c_str(), &status);
+        EXPECT_EQ(std::pair(status.st_uid, status.st_gid), std::pair(4001U, 4002U)) << made;
+    }
 }
 
 }  // namespace

@@ -215,5 +215,35 @@ TEST_P(LiveReader, ReadersThatOpenAllTheTimeNeverRefuseAWriter) {
     reading.join();
 }
 
+TEST_P(LiveReader, AFollowerIsToldWhenItsFileIsReplacedButNotWhenItIsRenamed) {
+    must(stream_->append(pattern(0, 100)));
+    Log beside = open(read_only());
+    Reader follower = must(must(beside.stream("s")).read());
+    std::filesystem::rename(path_, folder_ / "moved");
+    EXPECT_TRUE(must(follower.next()));
+    EXPECT_FALSE(must(follower.wait({})));
+    must(copy_pool(folder_ / "moved", path_));
+    EXPECT_EQ(code_of(follower.next()), Errc::replaced);
+    std::filesystem::remove(path_);
+    std::filesystem::remove(folder_ / "moved");
+    EXPECT_FALSE(must(follower.next()));
+    EXPECT_EQ(code_of(follower.wait(std::chrono::seconds(1))), Errc::replaced);
+}
+
+TEST_P(LiveReader, AFollowerIsToldWhenItsFileIsRolledBack) {
+    must(stream_->append(pattern(0, 100)));
+    const auto snapshot = as_killed();
+    must(stream_->append(pattern(1, 100)));
+    Log beside = open(read_only());
+    Reader follower = must(must(beside.stream("s")).read());
+    while (must(follower.next())) continue;
+    stream_.reset();
+    writer_.reset();
+    std::filesystem::copy_file(snapshot, path_, std::filesystem::copy_options::overwrite_existing);
+    stream_.emplace(must(writer_.emplace(open()).stream("s")));
+    append_patterns(*stream_, 2, 3, 100);
+    EXPECT_EQ(code_of(follower.next()), Errc::replaced);
+}
+
 }  // namespace
 }  // namespace cinnabar::log_test

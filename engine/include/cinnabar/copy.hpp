@@ -9,7 +9,7 @@
 // The old file is only read, and only a salvage locks it. The
 // new one is made under another name in the same directory, made durable and then renamed: `to`
 // names a whole pool or nothing, and an existing file is never replaced. A pool that a kill left is
-// copied up to where recovery would cut it.
+// copied up to where recovery would cut it. A copy that root makes belongs to the old file's owner.
 //
 // Threads: any. Nothing is open at return.
 #pragma once
@@ -90,7 +90,8 @@ struct RestoreOptions {
 // backup is the pool's own file or a direct copy_pool of it. The new pool has the backup's
 // low-water marks, and no archive. The backup and the archive are only read. Errors: those of
 // copy_pool; corrupt (a segment that is needed is missing or corrupt); invalid_argument (the
-// archive of another pool; `stream` is needed); not_found (the archive; `stream`); never_appended
+// archive of another pool, or of another history of this one; `stream` is needed); not_found (the
+// archive; `stream`); never_appended
 // (`until` is beyond what was archived); below_low_water (it is below a mark of the backup); locked
 // (the backup is open for writing).
 Result<CopyReport> restore_pool(const std::filesystem::path& backup,

@@ -244,13 +244,14 @@ class Reader {
     // here that a salvage could not save; lsn and range say where; a further call goes on behind
     // it), below_low_water (the position was released before the reader stood on it), no_memory
     // (for a large record), discarded (the writer of a read-only log has truncated the record that
-    // was delivered last; a further call goes on with the records that were appended after that).
+    // was delivered last; a further call goes on with the records that were appended after that),
+    // replaced (another file has taken the name of a read-only log, or has overwritten it).
     Result<std::optional<Record>> next();
 
     // The same, but waits for a record. Returns nothing when the time is over.
     Result<std::optional<Record>> next(std::chrono::nanoseconds timeout);
     // Waits until the next call has a record or a gap to deliver. Returns false when the time is
-    // over. Errors: as next().
+    // over. Errors: as next(); replaced also if the file was removed.
     Result<bool> wait(std::chrono::nanoseconds timeout);
 
     // As next(), in constant memory: the payload of a large record is only its first piece.
@@ -533,7 +534,7 @@ class Log {
     // call that frees the segment does that: release, remove_service, remove_stream, or the first
     // add_service. If the copy fails, that call changes nothing and returns disk_full, permission,
     // io, not_found (the folder is gone), invalid_argument, or already_exists (the archive has
-    // other records at those LSNs). Appends do not wait for it. The library deletes no archived
+    // records that the pool has not). Appends do not wait for it. The library deletes no archived
     // segment. The folder is created if it is missing, and its absolute path is stored in the pool.
     // An empty path ends archiving. Durable at return. It sets a feature bit, as a large record
     // does. Errors: invalid_argument (the archive of another pool; a path of more than 1019 bytes),

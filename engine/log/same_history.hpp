@@ -1,0 +1,25 @@
+// Proves that an archive continues a stream of a backup. A pool that was rolled back to a snapshot,
+// or cloned, has the same id as the original, so only the records can tell.
+#pragma once
+
+#include <optional>
+#include <vector>
+
+#include "log/survey.hpp"
+
+namespace cinnabar::log {
+
+// Compares the backup's frames with those of the archived segments at `lsns`. Returns the LSN from
+// which a later truncation has discarded the rest of the backup's stream, if one has.
+// Errors: invalid_argument (they differ in another way), and as open_source and frame_at.
+Result<std::optional<uint64_t>> compare_with_archive(const pool::Space& backup,
+                                                     const PoolSurvey& survey,
+                                                     const StreamSurvey& stream,
+                                                     const std::vector<uint64_t>& lsns);
+
+// Errors: invalid_argument (the link frame of `next` names another predecessor).
+Result<void> check_linked(const ArchivedSegment& previous, const ArchivedSegment& next);
+
+Error other_history(const std::string& evidence, std::optional<Lsn> lsn = {});
+
+}  // namespace cinnabar::log
