@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <climits>
+#include <cstdio>
 #include <set>
 
 namespace cinnabar::services {
@@ -70,7 +71,7 @@ FileView::Place FileView::child(const Place& directory, const std::string& name,
         if (found) {
             FileStatus status = status_of(*found);
             if (status.type == Type::symlink) status.target = originals_.link_target(origin);
-            entry = &entries_.emplace_back(Entry{status, found->stx_gid, 0, origin, &parent});
+            entry = &entries_.emplace_back(Entry{status, 0, origin, &parent});
         }
         known = parent.children.emplace(name, entry).first;
     }
@@ -188,96 +189,168 @@ OpenFile FileView::open_staged(const Entry& entry, int flags) {
 
 FileView::Entry& FileView::adopt_staged(const OpenFile& staging, uint64_t number) {
     const struct statx staged = staging.status(std::to_string(number)).value();
-    return entries_.emplace_back(Entry{status_of(staged), staged.stx_gid, number});
+    return entries_.emplace_back(Entry{status_of(staged), number});
 }
 
-// The new file has the mode and owner of `like`, if there is one. It gets that mode only at the
-// vote, because the transaction must be able to read and write it.
-FileView::Entry& FileView::stage_file(const Entry* like, std::string_view content) {
-    const uint64_t number = ++last_number_;
-    const OpenFile staging = staging_.directory();
-    const OpenFile file = staging.open(std::to_string(number), O_WRONLY | O_CREAT | O_EXCL);
-    file.write(0, content);
-    Entry& entry = adopt_staged(staging, number);
-    if (like == nullptr) return entry;
-    entry.is_mode_changed = entry.status.mode != like->status.mode;
-    entry.status.mode = like->status.mode;
-    if (entry.status.owner == like->status.owner ||
-        ::fchown(file.descriptor(), like->status.owner, static_cast<gid_t>(-1)) == 0)
-        entry.status.owner = like->status.owner;
-    else
-        entry.status.mode &= ~uint32_t{S_ISUID};
-    if (entry.group == like->group ||
-        ::fchown(file.descriptor(), static_cast<uid_t>(-1), like->group) == 0)
-        entry.group = like->group;
-    else
-        entry.status.mode &= ~uint32_t{S_ISGID};
-    return entry;
+Metadata FileView::metadata_in_view(const Entry& entry) {
+    Metadata found = entry.metadata      ? *entry.metadata
+                     : entry.number == 0 ? metadata_of(originals_.open(entry.origin))
+                                         : metadata_of(open_staged(entry, O_RDONLY));
+    found.mode = entry.status.mode;
+    return found;
 }
 
-FileView::Entry& FileView::stage_replacement(const Place& place, std::string_view content) {
+// Makes the staging directory pass on the group, the ACL and the flags that `parent` would.
+OpenFile FileView::staging_like(const Entry& parent) {
+    OpenFile staging = staging_.directory();
+    Metadata model = metadata_in_view(parent), wanted = metadata_of(staging);
+    wanted.omit_times();
+    wanted.flags = model.flags;
+    wanted.mode = (wanted.mode & ~uint32_t{S_ISGID}) | (model.mode & S_ISGID);
+    if ((model.mode & S_ISGID) != 0) wanted.group = model.group;
+    wanted.attributes.erase(kDefaultAcl);
+    wanted.attributes.insert(model.attributes.extract(kDefaultAcl));
+    value_of(set_metadata(staging, wanted, parent.origin + '/'));
+    return staging;
+}
+
+OpenFile FileView::stage_file(const OpenFile& staging) {
+    return staging.open(std::to_string(++last_number_), O_WRONLY | O_CREAT | O_EXCL);
+}
+
+// The new file gets its mode only at the vote, because the transaction must be able to read and
+// write it. Like a write, this drops capabilities.
+FileView::Entry& FileView::stage_replacement(const Place& place, bool keeps_content) {
     require_changeable(place);
-    if (place.entry != nullptr && !place.entry->is_mode_changed)
-        originals_.require_access(place.entry->origin, W_OK);
-    return stage_file(place.entry, content);
-}
-
-OpenFile FileView::copy_content(const OpenFile& source, Entry& entry) {
-    constexpr uint64_t kPieceBytes = 1 << 20;
-    OpenFile copy = open_staged(entry, O_WRONLY);
-    for (std::string piece; !(piece = source.read(entry.status.bytes, kPieceBytes)).empty();) {
-        // A sparse file keeps its large holes.
-        if (piece.size() < kPieceBytes || piece.find_first_not_of('\0') != std::string::npos)
-            copy.write(entry.status.bytes, piece);
-        entry.status.bytes += piece.size();
+    const Entry& old = *place.entry;
+    if (!old.is_mode_changed) originals_.require_access(old.origin, W_OK);
+    const OpenFile original = originals_.open(old.origin);
+    if (original.status().value().stx_nlink > 1)
+        throw_invalid(place.path,
+                      "has other hard links, which would keep the old content: if that is meant, "
+                      "remove it and create it again");
+    Metadata kept = old.metadata ? *old.metadata : metadata_of(original);
+    kept.omit_times();
+    kept.mode = (old.status.mode & 0777) | 0600;
+    kept.attributes.erase(kCapabilities);
+    const OpenFile staging = staging_.directory(), file = stage_file(staging);
+    value_of(set_metadata(file, kept, place.path));
+    if (keeps_content) {
+        copy_with_holes(original, file);
+        originals_.verify(old.origin, original);
     }
-    checked(::ftruncate(copy.descriptor(), static_cast<off_t>(entry.status.bytes)), "write",
-            copy.path());
-    return copy;
+    Entry& entry = adopt_staged(staging, last_number_);
+    entry.is_mode_changed = std::exchange(entry.status.mode, old.status.mode) != old.status.mode;
+    overwritten_.push_back(old.origin);
+    put(place, &entry);
+    return entry;
 }
 
 void FileView::write(std::string_view path, std::string_view content, bool must_be_new) {
     const Place place = must_be_new ? resolve_new(path) : resolve(path, true, LockMode::exclusive);
     if (place.entry != nullptr && place.entry->status.type != Type::regular)
         throw_invalid(path, "is not a regular file");
-    if (place.entry == nullptr || place.entry->number == 0)
-        return put(place, &stage_replacement(place, content));
-    open_staged(*place.entry, O_WRONLY | O_TRUNC).write(0, content);
-    place.entry->status.bytes = content.size();
+    if (place.entry == nullptr) {
+        require_changeable(place);
+        const OpenFile staging = staging_like(*place.parent);
+        stage_file(staging).write(0, content);
+        return put(place, &adopt_staged(staging, last_number_));
+    }
+    // ext4 writes a file back when it is closed after O_TRUNC.
+    const bool is_staged = place.entry->number != 0;
+    Entry& entry = is_staged ? *place.entry : stage_replacement(place, false);
+    open_staged(entry, O_WRONLY | (is_staged ? O_TRUNC : 0)).write(0, content);
+    entry.status.bytes = content.size();
 }
 
 void FileView::write_at(std::string_view path, uint64_t offset, std::string_view bytes) {
     if (offset > INT64_MAX - bytes.size()) throw_invalid(path, "cannot have that offset");
     const Place place = resolve_file(path, LockMode::exclusive);
-    Entry* entry = place.entry;
-    if (entry->number == 0) {
-        const OpenFile original = originals_.open(entry->origin);
-        entry = &stage_replacement(place, {});
-        copy_content(original, *entry);
-        originals_.verify(place.entry->origin, original);
-        put(place, entry);
-    }
+    Entry* const entry = place.entry->number != 0 ? place.entry : &stage_replacement(place, true);
     open_staged(*entry, O_WRONLY).write(offset, bytes);
     if (!bytes.empty()) entry->status.bytes = std::max(entry->status.bytes, offset + bytes.size());
 }
 
-void FileView::copy_in(const OpenFile& source, std::string_view path) {
-    const struct statx found = source.status().value();
-    const Entry like{status_of(found), found.stx_gid};
-    if (like.status.type != Type::regular) throw_invalid(source.path(), "is not a regular file");
-    const Place place = resolve(path, false, LockMode::exclusive);
+FileView::Place FileView::resolve_replaced(std::string_view path) {
+    Place place = resolve(path, false, LockMode::exclusive);
     if (place.entry != nullptr && place.entry->is_directory())
         throw_invalid(path, "is a directory");
     require_changeable(place);
-    Entry& entry = stage_file(&like, {});
-    const timespec times[] = {{0, UTIME_OMIT}, {found.stx_mtime.tv_sec, found.stx_mtime.tv_nsec}};
-    checked(::futimens(copy_content(source, entry).descriptor(), times), "set the time of", path);
+    return place;
+}
+
+// Without its ACL, the source's mode would give the rights of the ACL's mask to the group.
+void FileView::copy_in(const OpenFile& source, std::string_view path) {
+    if (!S_ISREG(source.status().value().stx_mode))
+        throw_invalid(source.path(), "is not a regular file");
+    const Place place = resolve_replaced(path);
+    Metadata wanted = metadata_of(source);
+    const uint32_t added = ~wanted.mode & 0600;
+    wanted.mode |= added;
+    wanted.attributes.erase("security.selinux");
+    const OpenFile staging = staging_.directory(), file = stage_file(staging);
+    copy_with_holes(source, file);
+    if (auto set = set_metadata(file, wanted, path);
+        !set &&
+        metadata_of(file).attributes.contains(kAccessAcl) != wanted.attributes.contains(kAccessAcl))
+        value_of(std::move(set));
+    Entry& entry = adopt_staged(staging, last_number_);
+    entry.status.mode &= ~added;
+    entry.is_mode_changed = true;
+    if (place.entry != nullptr && place.entry->number == 0 &&
+        place.entry->status.type == Type::regular)
+        overwritten_.push_back(place.entry->origin);
     put(place, &entry);
+}
+
+void FileView::move_in(const std::string& source, std::string_view path) {
+    const Place place = resolve_replaced(path);
+    struct stat status = {};
+    checked(::lstat(source.c_str(), &status), "look up", source);
+    if (!S_ISREG(status.st_mode) && !S_ISLNK(status.st_mode))
+        throw_invalid(source, "is neither a regular file nor a symbolic link");
+    std::error_code no_link;
+    const std::string target = std::filesystem::read_symlink(source, no_link);
+    const OpenFile staging = staging_.directory();
+    checked(::renameat(AT_FDCWD, source.c_str(), staging.descriptor(),
+                       std::to_string(++last_number_).c_str()),
+            "move", source);
+    Entry& entry = adopt_staged(staging, last_number_);
+    entry.status.target = target;
+    put(place, &entry);
+}
+
+// A commit cannot be refused, so the change is tried on an empty entry of the staging directory.
+void FileView::copy_metadata(const OpenFile& source, std::string_view path) {
+    Entry& entry =
+        path.empty() ? entries_.front() : *resolve_existing(path, false, LockMode::exclusive).entry;
+    if (entry.status.type != status_of(source.status().value()).type ||
+        entry.status.type == Type::unknown)
+        throw_invalid(path, "and its source must both be regular files, or both directories");
+    Metadata wanted = metadata_of(source);
+    if (const uint32_t needed = entry.is_directory() ? 0500 : 0400;
+        (wanted.mode & needed) != needed && ::geteuid() != 0)
+        throw_invalid(path, "must stay readable and searchable for its owner");
+    if (entry.number == 0) originals_.require_owner(entry.origin);
+    if (const Metadata now = metadata_in_view(entry); !now.equals_but_for_times(wanted)) {
+        if (path.empty())
+            throw_invalid(".", "is the folder itself, of which only times can change");
+        const OpenFile staging = staging_.directory();
+        const std::string name = std::to_string(++last_number_);
+        if (entry.is_directory())
+            checked(::mkdirat(staging.descriptor(), name.c_str(), 0700), "create", path);
+        const OpenFile trial = staging.open(name, O_RDONLY | (entry.is_directory() ? 0 : O_CREAT));
+        (void)set_metadata(trial, now, path);
+        value_of(set_metadata(trial, wanted, path));
+    }
+    entry.status.mode = wanted.mode;
+    entry.status.owner = wanted.owner;
+    entry.metadata = std::move(wanted);
 }
 
 void FileView::make_directory(std::string_view path) {
     const Place place = resolve_new(path);
-    const OpenFile staging = staging_.directory();
+    const OpenFile staging = staging_like(*place.parent);
     checked(::mkdirat(staging.descriptor(), std::to_string(++last_number_).c_str(), 0777), "create",
             path);
     put(place, &adopt_staged(staging, last_number_));
@@ -287,7 +360,7 @@ void FileView::make_symlink(std::string_view target, std::string_view path) {
     if (target.empty() || target.size() >= PATH_MAX || target.find('\0') != std::string_view::npos)
         throw_invalid(target, "cannot be the target of a symbolic link");
     const Place place = resolve_new(path);
-    const OpenFile staging = staging_.directory();
+    const OpenFile staging = staging_like(*place.parent);
     checked(::symlinkat(std::string(target).c_str(), staging.descriptor(),
                         std::to_string(++last_number_).c_str()),
             "create", path);
@@ -325,7 +398,7 @@ void FileView::chmod(std::string_view path, uint32_t mode) {
     Entry& entry = *resolve_existing(path, true, LockMode::exclusive).entry;
     if (entry.status.type == Type::unknown) throw_invalid(path, "is a special file");
     if (mode > 07777) throw_invalid(path, "cannot have a mode above 07777");
-    if (entry.is_directory() && (mode & 0500) != 0500)
+    if (entry.is_directory() ? (mode & 0500) != 0500 : entry.metadata && (mode & 0400) == 0)
         throw_invalid(path, "must stay readable and searchable for its owner");
     if (entry.number == 0) originals_.require_owner(entry.origin);
     entry.status.mode = mode;
@@ -339,6 +412,13 @@ struct FileView::Planning {
     std::vector<const Entry*> staged_files;
     std::vector<Step> attaches, chmods;
 };
+
+void FileView::plan_metadata(const Entry& entry, const std::string& path, Planning& planning) {
+    if (!entry.metadata) return;
+    Metadata last = *entry.metadata;
+    last.mode = entry.status.mode;
+    planning.chmods.push_back({Step::Kind::set_metadata, path, 0, std::move(last)});
+}
 
 void FileView::plan_entries(const Entry& directory, const std::string& path, Planning& planning) {
     for (const auto& [name, entry] : directory.children) {
@@ -354,8 +434,9 @@ void FileView::plan_entries(const Entry& directory, const std::string& path, Pla
         plan_entries(*entry, place, planning);
         if (entry->number != 0 && entry->status.type == Type::regular)
             planning.staged_files.push_back(entry);
-        else if (entry->is_mode_changed)
+        else if (entry->is_mode_changed && !entry->metadata)
             planning.chmods.push_back({Step::Kind::chmod, place, entry->status.mode});
+        plan_metadata(*entry, place, planning);
     }
 }
 
@@ -363,6 +444,7 @@ std::vector<Step> FileView::prepare() {
     using Kind = Step::Kind;
     Planning planning;
     plan_entries(entries_.front(), "", planning);
+    plan_metadata(entries_.front(), ".", planning);
 
     // An entry is looked up after its parent, so the reverse order is deepest first.
     std::vector<Step> steps;
@@ -400,6 +482,9 @@ std::vector<Step> FileView::prepare() {
         if (files.size() == kOpenFilesMax || entry == planning.staged_files.back())
             sync_all(std::exchange(files, {}));  // Rule 1.
     }
+    for (const std::string& origin : overwritten_)
+        if (const auto file = caught([&] { return originals_.open(origin); }))
+            require_no_writer(*file);
     originals_.verify_all();
     return steps;
 }

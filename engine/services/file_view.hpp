@@ -31,6 +31,8 @@ class FileView {
     void write(std::string_view path, std::string_view content, bool must_be_new);
     void write_at(std::string_view path, uint64_t offset, std::string_view bytes);
     void copy_in(const OpenFile& source, std::string_view path);
+    void move_in(const std::string& source, std::string_view path);
+    void copy_metadata(const OpenFile& source, std::string_view path);
     void make_directory(std::string_view path);
     void make_symlink(std::string_view target, std::string_view path);
     void rename(std::string_view from, std::string_view to);
@@ -43,13 +45,13 @@ class FileView {
   private:
     struct Entry {
         FileStatus status;
-        uint32_t group = 0;
         uint64_t number = 0;  // Its name in the staging directory; 0 for an original.
         // Where an original is in the folder.
         std::string origin = {};
         const Entry* origin_parent = nullptr;
         bool is_mode_changed = false;
         std::map<std::string, Entry*> children = {};  // Null: the name does not exist.
+        std::optional<Metadata> metadata = {};        // The commit sets it, with `status.mode`.
 
         bool is_directory() const { return status.type == std::filesystem::file_type::directory; }
     };
@@ -69,17 +71,21 @@ class FileView {
     std::vector<std::string> names_in(const Place& directory);
     void require_changeable(const Place& place);
     Entry& adopt_staged(const OpenFile& staging, uint64_t number);
-    Entry& stage_file(const Entry* like, std::string_view content);
-    Entry& stage_replacement(const Place& place, std::string_view content);
-    OpenFile copy_content(const OpenFile& source, Entry& entry);
+    Place resolve_replaced(std::string_view path);
+    OpenFile staging_like(const Entry& parent);
+    OpenFile stage_file(const OpenFile& staging);
+    Entry& stage_replacement(const Place& place, bool keeps_content);
+    Metadata metadata_in_view(const Entry& entry);
     OpenFile open_staged(const Entry& entry, int flags);
     static void put(const Place& place, Entry* entry);
+    static void plan_metadata(const Entry& entry, const std::string& path, Planning& planning);
     void plan_entries(const Entry& directory, const std::string& path, Planning& planning);
 
     OriginalFiles originals_;
     Staging& staging_;
     const TakeLock take_lock_;
-    std::deque<Entry> entries_;  // The first is the folder.
+    std::deque<Entry> entries_;             // The first is the folder.
+    std::vector<std::string> overwritten_;  // The originals that get another content.
     uint64_t last_number_ = 0;
 };
 

@@ -1,7 +1,6 @@
 #include "cinnabar/files.hpp"
 
 #include <fcntl.h>
-#include <sys/file.h>
 #include <sys/random.h>
 
 #include <algorithm>
@@ -12,6 +11,7 @@
 #include <set>
 #include <stdexcept>
 
+#include "services/file_lock.hpp"
 #include "services/file_view.hpp"
 #include "services/log_space.hpp"
 #include "services/state_format.hpp"
@@ -31,6 +31,11 @@ constexpr uint16_t kFilesRecord = 0x4601;
 bool leaves_transaction_usable(Errc code) {
     return code == Errc::invalid_argument || code == Errc::not_found ||
            code == Errc::already_exists || code == Errc::permission;
+}
+
+OpenFile open_source(const std::filesystem::path& source) {
+    const int opened = ::open(source.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY);
+    return {services::checked(opened, "open", source.native()), source};
 }
 
 }  // namespace
@@ -95,6 +100,7 @@ class TransactionalFiles::Transactions {
     TransactionalFiles& owner_;
     const std::filesystem::path path_;
     std::optional<OpenFile> folder_, area_;
+    std::unique_ptr<services::FileLock> lock_;
     // It tells this participant's staging directories from those of another pool. It is stored in
     // the checkpoint, before the first plan is written.
     std::string id_;
@@ -218,7 +224,8 @@ void TransactionalFiles::Transactions::open_folder() {
     if (::mkdirat(descriptor, name.c_str(), 0700) != 0 && errno != EEXIST)
         services::throw_errno("create a directory in", path_.native());
     area_ = folder_->open(name, O_RDONLY | O_DIRECTORY);
-    if (::flock(area_->descriptor(), LOCK_EX | LOCK_NB) != 0)
+    lock_ = services::FileLock::try_take(area_->open("", O_RDONLY));
+    if (!lock_)
         services::throw_error(Errc::locked, services::in_quotes(path_.native()) +
                                                 " is used by another participant: close that one");
     folder_->sync();
@@ -313,10 +320,17 @@ Result<void> TransactionalFiles::write_at(const Tid& tid, std::string_view path,
 }
 Result<void> TransactionalFiles::copy_in(const Tid& tid, const std::filesystem::path& source,
                                          std::string_view path) {
-    return transactions_->call(tid, [&](auto& own) {
-        const int opened = ::open(source.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY);
-        own.view.copy_in({services::checked(opened, "open", source.native()), source}, path);
-    });
+    return transactions_->call(tid,
+                               [&](auto& own) { own.view.copy_in(open_source(source), path); });
+}
+Result<void> TransactionalFiles::move_in(const Tid& tid, const std::filesystem::path& source,
+                                         std::string_view path) {
+    return transactions_->call(tid, [&](auto& own) { own.view.move_in(source, path); });
+}
+Result<void> TransactionalFiles::copy_metadata(const Tid& tid, const std::filesystem::path& source,
+                                               std::string_view path) {
+    return transactions_->call(
+        tid, [&](auto& own) { own.view.copy_metadata(open_source(source), path); });
 }
 Result<void> TransactionalFiles::make_directory(const Tid& tid, std::string_view path) {
     return transactions_->call(tid, [&](auto& own) { own.view.make_directory(path); });

@@ -6,7 +6,7 @@
 #include <algorithm>
 
 #include "cinnabar/memory.hpp"
-#include "services/errors.hpp"
+#include "services/memory_core.hpp"
 
 namespace cinnabar {
 
@@ -53,13 +53,22 @@ constexpr uint32_t tag_of(uint64_t block, bool is_free) {
     return static_cast<uint32_t>((block + (is_free ? 1 : 0)) * 0x9E3779B97F4A7C15 >> 32) | 1;
 }
 
+// An edit with its private parts. `state` is null once the edit has ended.
+struct HeapUser {
+    MemoryEdit& edit;
+    const Tid& tid;
+    services::Memory* memory;
+    services::EditState* state;
+};
+
 // One call of the heap. Errors are thrown.
 class HeapCall {
   public:
-    HeapCall(std::span<std::byte> region, MemoryEdit& edit, const Tid& tid)
+    HeapCall(std::span<std::byte> region, const HeapUser& user)
         : region_(region),
-          edit_(edit),
-          tid_(tid),
+          user_(user),
+          edit_(user.edit),
+          tid_(user.tid),
           header_(reinterpret_cast<HeapHeader*>(region.data())) {
         if (region.size() < kHeapBytesMin)
             throw_error(Errc::invalid_argument, "a heap needs an open region of at least 4 KiB");
@@ -69,6 +78,7 @@ class HeapCall {
         HeapRoot& root = header_->root;
         value_of(edit_.lock_for_reading(&root, sizeof root));
         if (root.block == 0) {
+            claim();
             value_of(edit_.declare(root));
             root = {allocate(bytes), bytes};
         }
@@ -119,9 +129,14 @@ class HeapCall {
     std::byte* payload_of(uint64_t block) const { return &region_[block + sizeof(BlockHeader)]; }
 
   private:
+    void claim() const {
+        if (user_.state != nullptr) user_.memory->claim_heap(*user_.state, region_.data());
+    }
+
     // Locks the heap, and releases the blocks that an earlier transaction has freed.
     HeapState& begin() {
         HeapState& state = header_->state;
+        claim();
         value_of(edit_.declare(state));
         if (state == HeapState{}) state = {kHeapMagic, kFirstBlock, 0, {}};
         if (state.magic != kHeapMagic || state.frontier > region_.size())
@@ -162,34 +177,37 @@ class HeapCall {
     }
 
     std::span<std::byte> region_;
+    const HeapUser& user_;
     MemoryEdit& edit_;
     const Tid& tid_;
     HeapHeader* header_;
 };
 
 template <class Call>
-auto call_heap(std::span<std::byte> region, MemoryEdit& edit, const Tid& tid, const Call& call) {
+auto call_heap(std::span<std::byte> region, const HeapUser& user, const Call& call) {
     auto result = services::caught([&] {
-        HeapCall heap(region, edit, tid);
+        HeapCall heap(region, user);
         return call(heap);
     });
-    if (!result) edit.abandon();
+    if (!result) user.edit.abandon();
     return result;
 }
 
 }  // namespace
 
 Result<void*> RecoverableHeap::root(MemoryEdit& edit, size_t bytes) const {
-    return call_heap(region_, edit, edit.tid_, [&](HeapCall& heap) { return heap.root(bytes); });
+    return call_heap(region_, {edit, edit.tid_, edit.memory_, edit.state_.get()},
+                     [&](HeapCall& heap) { return heap.root(bytes); });
 }
 Result<void*> RecoverableHeap::allocate(MemoryEdit& edit, size_t bytes) const {
-    return call_heap(region_, edit, edit.tid_, [&](HeapCall& heap) -> void* {
-        return heap.payload_of(heap.allocate(bytes));
-    });
+    return call_heap(
+        region_, {edit, edit.tid_, edit.memory_, edit.state_.get()},
+        [&](HeapCall& heap) -> void* { return heap.payload_of(heap.allocate(bytes)); });
 }
 Result<void> RecoverableHeap::free(MemoryEdit& edit, const void* block) const {
     if (block == nullptr) return {};
-    return call_heap(region_, edit, edit.tid_, [&](HeapCall& heap) { heap.free(block); });
+    return call_heap(region_, {edit, edit.tid_, edit.memory_, edit.state_.get()},
+                     [&](HeapCall& heap) { heap.free(block); });
 }
 
 }  // namespace cinnabar

@@ -13,6 +13,8 @@ namespace {
 
 // Both kinds of record are a list of changes.
 constexpr uint16_t kRedoRecord = 0x4D01, kUndoRecord = 0x4D02;
+// In place, this has the index and the count of finished edits of each region that an edit changed.
+constexpr uint16_t kEditsRecord = 0x4D03;
 // Lazy commits are flushed beyond this size, and a larger one is made an ordinary commit.
 constexpr size_t kLazyBytesMax = 256 << 10;
 constexpr size_t kUsualListBytes = 1000;  // A small transaction then needs no reallocation.
@@ -37,7 +39,8 @@ std::string_view chars_of(std::span<char> bytes) {
 Memory::Memory(RecoverableMemory& owner, MemoryOptions options)
     : owner_(owner),
       options_(std::move(options)),
-      locks_([this](const Tid& tid) { return owner_.enter(tid); }) {}
+      locks_([this](const Tid& tid) { return owner_.enter(tid); }),
+      is_heap_in_use_(options_.regions.size()) {}
 
 std::span<std::byte> Memory::region(size_t index) const {
     if (!regions_ || index >= regions_->count()) return {};
@@ -88,6 +91,7 @@ MemoryEdit Memory::edit(const Tid& tid, Restore restore, bool is_lazy) {
     if (transaction->is_being_edited.exchange(true))
         throw_error(Errc::working,
                     "transaction " + text_of(tid) + " has an edit: finish that first");
+    if (checker_) checker_->begin_edit(tid);
     transaction->undo.emplace_back().reserve(kUsualListBytes);
     return {*this, tid,
             std::make_unique<EditState>(transaction, std::move(work), restore, is_lazy)};
@@ -104,21 +108,22 @@ void Memory::retry_while_full(const Append& append) {
     value_of(services::retry_while_full([this] { return owner_.await_space(); }, append));
 }
 
-void Memory::append(const Tid& tid, EditState& edit, std::string_view list, uint16_t kind) {
+Lsn Memory::append(const Tid& tid, EditState& edit, std::string_view list, uint16_t kind) {
+    Lsn appended;
     retry_while_full([&]() -> Result<void> {
         if (!edit.work) edit.work.emplace(value_of(owner_.enter(tid)));
         const Result<Lsn> lsn = edit.work->append(as_bytes(list), kind);
-        if (lsn) return {};
-        edit.work.reset();
-        return fail(lsn.error());
+        if (!lsn) edit.work.reset();
+        return lsn.map([&](Lsn at) { appended = at; });
     });
-    edit.transaction->has_records = true;
+    return appended;
 }
 
 void Memory::declare(const Tid& tid, EditState& edit, const void* pointer, size_t bytes) {
     const uint64_t address = regions_->address_of(pointer, bytes);
     if (bytes == 0) return;
     lock(tid, edit, address, bytes, LockMode::exclusive);
+    if (checker_) checker_->declare(tid, address, address + bytes);
     MemoryTransaction& transaction = *edit.transaction;
     if (edit.restore == Restore::from_file && !options_.in_place) {
         transaction.without_undo.add(address, address + bytes);
@@ -129,12 +134,13 @@ void Memory::declare(const Tid& tid, EditState& edit, const void* pointer, size_
             put_change(undo, begin, chars_of(regions_->in_view(begin, end - begin)));
         });
         if (options_.in_place && undo.size() > known) {
-            append(tid, edit, std::string_view(undo).substr(known), kUndoRecord);
+            const Lsn lsn = append(tid, edit, std::string_view(undo).substr(known), kUndoRecord);
             value_of(edit.work->force());  // Rule 3.
+            transaction.last_record = lsn;
+            regions_->announce(address >> kRegionShift, {lsn.value});
         }
     }
     edit.declared.add(address, address + bytes);
-    if (checker_) checker_->open(tid, address, address + bytes);
 }
 
 void Memory::lock_for_reading(const Tid& tid, EditState& edit, const void* pointer, size_t bytes) {
@@ -142,14 +148,39 @@ void Memory::lock_for_reading(const Tid& tid, EditState& edit, const void* point
     edit.transaction->has_read_locks = true;
 }
 
+void Memory::claim_heap(EditState& edit, const void* region) {
+    if (options_.lock_ranges) return;
+    std::atomic<bool>& is_in_use = is_heap_in_use_[regions_->address_of(region, 1) >> kRegionShift];
+    for (const MemoryTransaction::HeapClaim& claim : edit.transaction->heaps)
+        if (claim.get() == &is_in_use) return;
+    if (is_in_use.exchange(true))
+        throw_error(Errc::invalid_argument,
+                    "another transaction is using the heap: run them one at a time, or turn "
+                    "lock_ranges on");
+    edit.transaction->heaps.push_back({&is_in_use, [](std::atomic<bool>* flag) { *flag = false; }});
+}
+
+void Memory::finish_in_place(const Tid& tid, EditState& edit) {
+    std::string counts;
+    sync_or_fail([&] {  // Rule 4.
+        uint64_t index = UINT64_MAX;
+        for (const auto& [begin, end] : edit.declared.ranges()) {
+            if (index != begin >> kRegionShift) {
+                index = begin >> kRegionShift;
+                put_number(counts, index);
+                put_number(counts, regions_->count_edit(index));
+            }
+            regions_->flush(begin, end - begin);
+        }
+        regions_->drain();
+    });
+    if (!counts.empty()) append(tid, edit, counts, kEditsRecord);
+}
+
 void Memory::finish(const Tid& tid, EditState& edit) {
-    if (checker_) checker_->check();
+    if (checker_) checker_->check(tid);
     if (options_.in_place) {
-        sync_or_fail([&] {  // Rule 4.
-            for (const auto& [begin, end] : edit.declared.ranges())
-                regions_->flush(begin, end - begin);
-            regions_->drain();
-        });
+        finish_in_place(tid, edit);
     } else {
         std::string& all = edit.transaction->redo;
         const size_t earlier_bytes = all.size();
@@ -160,7 +191,7 @@ void Memory::finish(const Tid& tid, EditState& edit) {
         if (redo.size() > kLazyBytesMax) edit.is_lazy = false;
         if (!edit.is_lazy && has_lazy_commits_) flush();  // Rule 2.
         if (!edit.is_lazy && !edit.is_one_phase && !redo.empty())
-            append(tid, edit, redo, kRedoRecord);
+            edit.transaction->last_record = append(tid, edit, redo, kRedoRecord);
     }
     if (checker_) checker_->seal(tid);
     edit.transaction->is_being_edited = false;
@@ -179,8 +210,13 @@ void Memory::abandon(const Tid& tid, EditState& edit) {
 Vote Memory::vote(const Question& question) {
     const std::shared_ptr<MemoryTransaction> transaction = find(question.tid());
     if (!transaction || transaction->is_being_edited || has_failed_) return Vote::abort;
+    if (checker_)
+        if (const auto clean = caught([&] { checker_->check(question.tid()); }); !clean) {
+            question.explain_abort(clean.error());
+            return Vote::abort;
+        }
     if (question.is_early() && transaction->has_read_locks) return Vote::none;
-    return transaction->has_records ? Vote::recoverable : Vote::volatile_state;
+    return transaction->last_record ? Vote::recoverable : Vote::volatile_state;
 }
 
 void Memory::end(const Tid& tid, Ending how) {
@@ -193,14 +229,17 @@ void Memory::end(const Tid& tid, Ending how) {
         std::lock_guard guard(mutex_);
         const auto own = open_.extract(tid);
         if (own && how == Ending::committed)
-            add_commit(own.mapped()->redo, own.mapped()->has_records);
+            add_commit(own.mapped()->redo, own.mapped()->last_record);
+        else if (own && options_.in_place)
+            progress_.add(own.mapped()->last_record.value_or(Lsn()), 0);
     }
     if (options_.lock_ranges) locks_.release(tid);
 }
 
 // The caller holds the mutex.
-void Memory::add_commit(std::string_view redo, bool is_logged) {
-    (is_logged ? epoch_ : lazy_) += redo;
+void Memory::add_commit(std::string_view redo, std::optional<Lsn> last_record) {
+    (last_record ? epoch_ : lazy_) += redo;
+    if (last_record) progress_.add(*last_record, redo.size());
     // The epoch is larger than the cache, and the next commit would wait for these lines.
     const size_t next_end = std::min(epoch_.size() + kUsualListBytes, epoch_.capacity());
     for (size_t at = epoch_.size(); at < next_end; at += 64)
@@ -272,7 +311,7 @@ void Memory::commit_in_one_phase(const Tid& tid, const RecoverableMemory::Body& 
             throw_error(Errc::aborted, "the transaction has aborted: its edit was abandoned");
         if (own->redo.size() <= (is_lazy ? kLazyBytesMax : 0)) {
             std::lock_guard guard(mutex_);
-            add_commit(own->redo, false);
+            add_commit(own->redo, {});
             return keep_as_spare(own);
         }
         retry_while_full([&] {
@@ -308,6 +347,7 @@ std::shared_ptr<MemoryTransaction> Memory::begin_one_phase() {
 
 // The caller holds the mutex. Large buffers are freed instead.
 void Memory::keep_as_spare(std::shared_ptr<MemoryTransaction>& ended) {
+    ended->heaps.clear();
     if (ended->redo.capacity() + ended->undo.back().capacity() <= kSpareBytesMax)
         spare_.swap(ended);
 }
@@ -316,7 +356,7 @@ void Memory::keep_as_spare(std::shared_ptr<MemoryTransaction>& ended) {
 Result<Lsn> Memory::log_commit(std::string_view redo) {
     epoch_.reserve(epoch_.size() + redo.size());
     return owner_.append_committed(as_bytes(redo), kRedoRecord).map([&](Lsn lsn) {
-        add_commit(redo, true);
+        add_commit(redo, Lsn());  // These are in the order of the log, so their bytes suffice.
         return last_one_phase_commit_.emplace(lsn);
     });
 }
@@ -372,6 +412,7 @@ void Memory::truncate_locked() {
     epoch_.clear();
     const std::string_view committed = old_epoch_;
     const std::optional<Lsn> last_commit = last_one_phase_commit_;
+    const Progress progress = progress_;
     epoch_bytes_max_ = committed.size() / 2;
     must_await_space_ = false;
     guard.unlock();
@@ -380,10 +421,10 @@ void Memory::truncate_locked() {
         std::string state;
         sync_or_fail([&] {
             if (last_commit) value_of(owner_.force(*last_commit));  // Rule 5.
-            const std::vector<uint64_t> pages = regions_->store_in_files(committed);
+            const std::vector<uint64_t> pages = regions_->store_in_files(committed, progress);
             storing.unlock();
             write_back_slowly(pages);
-            state = regions_->sync();  // Rule 1.
+            state = regions_->sync(progress);  // Rule 1.
         });
         value_of(checkpoint.write(as_bytes(state)));
         value_of(checkpoint.finish());
@@ -411,33 +452,60 @@ void Memory::write_back_slowly(std::span<const uint64_t> pages) {
     }
 }
 
-// The private mappings are untouched until the end, so they show what is written to the files.
-void Memory::recover(Replay& replay) {
-    const auto require_own = [&](bool is_own) {
-        if (!is_own)
-            throw_error(Errc::unsupported_version,
-                        "the log's data of participant '" + owner_.name() +
-                            "' is not that of a recoverable memory: choose another name");
-    };
-    std::optional<std::string_view> state;
-    if (replay.checkpoint()) state = as_text(*replay.checkpoint());
-    require_own(state ? state->starts_with(kRegionMagic) : !replay.checkpoint_bytes());
-    std::optional<Written> written = value_of(replay.next());
-    require_own(state || !written);
-    regions_.emplace(options_, state);
+void Memory::require_own(bool is_own) const {
+    if (!is_own)
+        throw_error(Errc::unsupported_version,
+                    "the log's data of participant '" + owner_.name() +
+                        "' is not that of a recoverable memory: choose another name");
+}
 
+// No file changes until all of them are known to match the log.
+void Memory::recover_files(Replay& replay, std::optional<Written> first) {
+    progress_ = regions_->at_checkpoint();
+    std::string redo;
     std::vector<std::pair<Outcome, std::string>> undo_records;
-    for (; written; written = value_of(replay.next())) {
-        const std::string_view list = as_text(written->payload);
+    for (std::optional<Written> written = first; written; written = value_of(replay.next())) {
+        std::string_view list = as_text(written->payload);
+        if (written->kind == kEditsRecord) {
+            while (written->outcome != Outcome::aborted && !list.empty()) {
+                const uint64_t index = take_number(list);
+                regions_->require_edits(index, take_number(list));
+            }
+            continue;
+        }
         require_own(written->kind == kRedoRecord || written->kind == kUndoRecord);
         if (written->outcome == Outcome::undecided) recover_in_doubt(*written);
-        if (written->kind == kUndoRecord) undo_records.emplace_back(written->outcome, list);
-        if (written->kind == kRedoRecord && written->outcome == Outcome::committed)
-            for_each_change(list, [&](uint64_t address, std::string_view bytes) {
-                bytes.copy(regions_->in_file(address, bytes.size()).data(), bytes.size());
-            });
+        if (written->kind == kUndoRecord) {
+            undo_records.emplace_back(written->outcome, list);
+            progress_.add(written->lsn, 0);
+        } else if (written->outcome == Outcome::committed) {
+            redo += list;
+            progress_.add(written->lsn, list.size());
+        }
     }
+    // The commit record of a transaction that another node has decided may have been lazy.
+    Progress possible = progress_;
+    for (const auto& [tid, in_doubt] : open_)
+        possible.add(in_doubt->last_record.value(), in_doubt->redo.size());
+    regions_->require_not_after(possible);
+
+    for (size_t index = 0; index < regions_->count(); ++index) regions_->announce(index, progress_);
+    for_each_change(redo, [&](uint64_t address, std::string_view bytes) {
+        bytes.copy(regions_->in_file(address, bytes.size()).data(), bytes.size());
+    });
     recover_undo(undo_records);
+}
+
+// The private mappings are untouched until the end, so they show what is written to the files.
+void Memory::recover(Replay& replay) {
+    std::optional<std::string_view> state;
+    if (replay.checkpoint()) state = as_text(*replay.checkpoint());
+    require_own(state ? state->starts_with(kRegionMagic) || state->starts_with(kCheckpointMagic)
+                      : !replay.checkpoint_bytes());
+    const std::optional<Written> written = value_of(replay.next());
+    require_own(state || !written);
+    regions_.emplace(options_, state);
+    recover_files(replay, written);
     if (options_.check_stores) checker_.emplace(*regions_);
     // A transaction in doubt shows its new values, as it did before the restart.
     for (const auto& [tid, transaction] : open_) {
@@ -457,7 +525,7 @@ void Memory::recover_in_doubt(const Written& written) {
                                                 " is in doubt, so in_place cannot be changed yet");
     std::shared_ptr<MemoryTransaction>& transaction = open_[written.tid];
     if (!transaction) transaction = std::make_shared<MemoryTransaction>();
-    transaction->has_records = true;
+    transaction->last_record = written.lsn;
     const std::string_view list = as_text(written.payload);
     (options_.in_place ? transaction->undo.emplace_back() : transaction->redo) += list;
     for_each_change(list, [&](uint64_t address, std::string_view bytes) {

@@ -35,7 +35,10 @@ struct MemoryTransaction {
     std::string redo;               // The new values of its finished edits.
     std::vector<std::string> undo;  // Lists of old values, to be restored from the last one on.
     RangeSet without_undo;
-    bool has_records = false;
+    std::optional<Lsn> last_record;
+    // Without locks: the flags of the heaps that it uses, which are cleared when it ends.
+    using HeapClaim = std::unique_ptr<std::atomic<bool>, void (*)(std::atomic<bool>*)>;
+    std::vector<HeapClaim> heaps;
     bool has_read_locks = false;
     std::atomic<bool> is_being_edited = false;
 };
@@ -68,6 +71,7 @@ class Memory {
     MemoryEdit edit(const Tid& tid, Restore restore, bool is_lazy);
     void declare(const Tid& tid, EditState& edit, const void* pointer, size_t bytes);
     void lock_for_reading(const Tid& tid, EditState& edit, const void* pointer, size_t bytes);
+    void claim_heap(EditState& edit, const void* region);
     void finish(const Tid& tid, EditState& edit);
     void abandon(const Tid& tid, EditState& edit);
 
@@ -94,19 +98,23 @@ class Memory {
     template <class Append>
     void retry_while_full(const Append& append);
     Result<Lsn> log_commit(std::string_view redo);
-    void add_commit(std::string_view redo, bool is_logged);
+    void add_commit(std::string_view redo, std::optional<Lsn> last_record);
     void write_back_slowly(std::span<const uint64_t> pages);
     void truncate_locked();
     void lock(const Tid& tid, EditState& edit, uint64_t address, size_t bytes, LockMode mode);
-    void append(const Tid& tid, EditState& edit, std::string_view list, uint16_t kind);
+    void finish_in_place(const Tid& tid, EditState& edit);
+    Lsn append(const Tid& tid, EditState& edit, std::string_view list, uint16_t kind);
     void undo(const MemoryTransaction& transaction);
     void restore_from_files(const RangeSet& ranges);
+    void recover_files(Replay& replay, std::optional<Written> first);
+    void require_own(bool is_own) const;
     void recover_in_doubt(const Written& written);
     void recover_undo(const std::vector<std::pair<Outcome, std::string>>& records);
 
     RecoverableMemory& owner_;
     const MemoryOptions options_;
     LockTable locks_;
+    std::vector<std::atomic<bool>> is_heap_in_use_;  // By region.
     std::optional<Regions> regions_;
     std::optional<StoreChecker> checker_;
     std::atomic<bool> has_truncated_ = false, has_failed_ = false;
@@ -123,6 +131,7 @@ class Memory {
     std::unordered_map<Tid, std::shared_ptr<MemoryTransaction>> open_;
     std::string epoch_;  // The new values of the logged commits that are not in the files.
     std::string lazy_;   // Those of the lazy commits that are not logged.
+    Progress progress_;  // It covers the files and the epoch.
     std::optional<Lsn> last_one_phase_commit_;
     std::shared_ptr<MemoryTransaction> spare_;  // The next one-phase commit reuses its buffers.
     size_t epoch_bytes_max_ = 0;  // From this size on, writers call Service::await_space.

@@ -99,6 +99,7 @@ const std::vector<std::string>& OriginalFiles::names(const std::string& path) {
 }
 
 OpenFile OriginalFiles::open(const std::string& path) const {
+    if (path.empty()) return folder_.open("", O_RDONLY);
     const OpenFile parent = directory(parent_path(path));
     try {
         OpenFile file = parent.open(last_name(path), O_RDONLY);
@@ -129,7 +130,7 @@ void OriginalFiles::require_access(const std::string& path, int rights) const {
 }
 
 void OriginalFiles::require_owner(const std::string& path) const {
-    const struct statx& file = seen_.at(path).value();
+    const struct statx file = (path.empty() ? folder_.status() : seen_.at(path)).value();
     if ((::geteuid() != 0 && ::geteuid() != file.stx_uid) ||
         (file.stx_attributes & (STATX_ATTR_IMMUTABLE | STATX_ATTR_APPEND)) != 0)
         throw_error(Errc::permission, in_quotes(child_path(folder_.path(), path)) +

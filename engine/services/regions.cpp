@@ -2,11 +2,11 @@
 
 #include <fcntl.h>
 #include <libpmem.h>
-#include <sys/file.h>
 #include <sys/mman.h>
 #include <sys/random.h>
 #include <unistd.h>
 
+#include <atomic>
 #include <cerrno>
 #include <cstdio>
 #include <unordered_set>
@@ -22,27 +22,52 @@ constexpr uint64_t kRegionHeaderBytes = 64 << 10;
 constexpr uint64_t kRegionBytesMax = uint64_t{1} << 46;
 constexpr uint64_t kOffsetMask = (uint64_t{1} << kRegionShift) - 1;
 
+constexpr uint64_t kRunsOffset = 40, kEditsOffset = 56;
+
+uint64_t file_bytes_for(uint64_t region_bytes) {
+    return kRegionHeaderBytes + (region_bytes + 4095) / 4096 * 4096 + 4096;
+}
+
+uint64_t offset_of_run(uint64_t generation) {
+    return kRunsOffset + generation % 2 * sizeof(uint64_t);
+}
+
+// The result is never 0.
+uint64_t random_id() {
+    uint64_t id = 0;
+    checked(::getrandom(&id, sizeof id, 0), "draw an id for", "a region");
+    return id | 1;
+}
+
+// The blocks are allocated at once, because a full disk would later kill the program with SIGBUS.
+void allocate(const OpenFile& file, const RegionOptions& region) {
+    errno =
+        ::posix_fallocate(file.descriptor(), 0, static_cast<off_t>(file_bytes_for(region.bytes)));
+    if (errno != 0) throw_errno("allocate", region.path.native());
+}
+
+[[noreturn]] void refuse_moment(const OpenFile& file, const char* relation) {
+    throw_error(Errc::wrong_layout, "the region " + in_quotes(file.path()) + " is " + relation +
+                                        " its pool: restore both from one backup that was made "
+                                        "while the node was closed");
+}
+
 std::string region_header(uint64_t id, uint64_t bytes, uint64_t generation) {
     std::string header(kRegionMagic);
     for (const uint64_t number : {id, bytes, generation}) put_number(header, number);
     return header;
 }
 
-// The blocks are allocated now, because a full disk would later kill the program with SIGBUS.
 void create_region_file(const RegionOptions& region) {
     const std::filesystem::path parent = region.path.parent_path() / ".";
     const OpenFile directory(checked(::open(parent.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC),
                                      "open", parent.native()),
                              region.path.parent_path());
     const std::string name = region.path.filename(), draft = name + ".cinnabar-creating";
-    uint64_t id = 0;
-    checked(::getrandom(&id, sizeof id, 0), "draw an id for", name);
     const OpenFile file = directory.open(draft, O_WRONLY | O_CREAT | O_TRUNC);
     const Result<void> made = caught([&] {
-        errno = ::posix_fallocate(file.descriptor(), 0,
-                                  static_cast<off_t>(kRegionHeaderBytes + region.bytes));
-        if (errno != 0) throw_errno("allocate", region.path.native());
-        file.write(0, region_header(id, region.bytes, 0));
+        allocate(file, region);
+        file.write(0, region_header(random_id(), region.bytes, 0));
         file.sync();
         checked(::linkat(directory.descriptor(), draft.c_str(), directory.descriptor(),
                          name.c_str(), 0),
@@ -64,8 +89,32 @@ void Regions::Unmap::operator()(char* address) const {
     ::munmap(address, bytes);
 }
 
-Regions::Regions(const MemoryOptions& options, std::optional<std::string_view> checkpoint) {
+char* Regions::File::data() const {
+    return shared.get() + kRegionHeaderBytes;
+}
+
+uint64_t& Regions::File::edits() const {
+    return *reinterpret_cast<uint64_t*>(shared.get() + kEditsOffset);
+}
+
+Progress& Regions::File::trailer() const {
+    return reinterpret_cast<Progress*>(shared.get() + file_bytes_for(view.size()))[-1];
+}
+
+void Regions::File::flush(const void* first, size_t bytes) const {
+    if (is_persistent_memory)
+        ::pmem_flush(first, bytes);
+    else
+        checked(::pmem_msync(first, bytes), "sync", file.path());
+}
+
+Regions::Regions(const MemoryOptions& options, std::optional<std::string_view> checkpoint)
+    : run_(random_id()) {
     std::string_view listings = checkpoint ? checkpoint->substr(kRegionMagic.size()) : "";
+    if (checkpoint && checkpoint->starts_with(kCheckpointMagic)) {
+        listed_run_ = take_number(listings);
+        at_checkpoint_ = {take_number(listings), take_number(listings)};
+    }
     if (options.regions.empty() || options.regions.size() > 1024 ||
         options.regions.size() < listings.size() / sizeof(Listing))
         throw_error(Errc::invalid_argument,
@@ -74,6 +123,8 @@ Regions::Regions(const MemoryOptions& options, std::optional<std::string_view> c
         std::optional<Listing> listed;
         if (!listings.empty()) listed = Listing{take_number(listings), take_number(listings)};
         map(files_.emplace_back(open_file(region, listed)), region.bytes, options);
+        // Release 0.2.0 may have used the file since the trailer was written.
+        if (!listed || listed_run_ == 0) files_.back().trailer() = {};
     }
 }
 
@@ -88,9 +139,12 @@ Regions::File Regions::open_file(const RegionOptions& region,
         if (listed) refuse(Errc::not_found, "is missing: put the file back, or correct the path");
         create_region_file(region);
     }
-    File opened{{checked(::open(region.path.c_str(), O_RDWR | O_CLOEXEC | O_NONBLOCK), "open",
-                         region.path.native()),
-                 region.path}};
+    const auto open = [&] {
+        return OpenFile(checked(::open(region.path.c_str(), O_RDWR | O_CLOEXEC | O_NONBLOCK),
+                                "open", region.path.native()),
+                        region.path);
+    };
+    File opened{open()};
     const struct statx status = opened.file.status().value();
     const std::string header =
         S_ISREG(status.stx_mode) ? opened.file.read(0, region_header(0, 0, 0).size()) : "";
@@ -104,16 +158,25 @@ Regions::File Regions::open_file(const RegionOptions& region,
     const uint64_t generation = take_number(numbers);
     for (const File& earlier : files_)
         if (earlier.listing.id == id) refuse(Errc::invalid_argument, "is named twice");
-    if (::flock(opened.file.descriptor(), LOCK_EX | LOCK_NB) != 0)
-        refuse(Errc::locked, "is in use: close the other RecoverableMemory");
+    opened.lock = FileLock::try_take(open());
+    if (!opened.lock) refuse(Errc::locked, "is in use: close the other RecoverableMemory");
     if (listed ? listed->id != id : generation != 0)
         refuse(Errc::wrong_layout, "belongs to another pool, or to another place in the list");
     if (listed && generation - listed->generation > 1)
-        refuse(Errc::wrong_layout, "is older or newer than its pool: restore both from one backup");
+        refuse_moment(opened.file, generation < listed->generation ? "older than" : "newer than");
     if (bytes != region.bytes)
         refuse(Errc::invalid_argument, "has " + std::to_string(bytes) + " bytes: state that size");
-    if (status.stx_size < kRegionHeaderBytes + bytes)
+    const bool has_trailer = listed && listed_run_ != 0;
+    if (status.stx_size < (has_trailer ? file_bytes_for(bytes) : kRegionHeaderBytes + bytes))
         refuse(Errc::truncated, "is shorter than its header says: restore it with its pool");
+    if (has_trailer) {
+        std::string run;
+        put_number(run, listed_run_);
+        if (opened.file.read(offset_of_run(listed->generation), run.size()) != run)
+            refuse_moment(opened.file, "from another copy of");
+    } else if (status.stx_size < file_bytes_for(bytes)) {
+        allocate(opened.file, region);
+    }
     if (!listed) sync_name_of(region.path);
     opened.listing = listed.value_or(Listing{id, 0});
     opened.is_listed = listed.has_value();
@@ -122,9 +185,10 @@ Regions::File Regions::open_file(const RegionOptions& region,
 
 void Regions::map(File& opened, uint64_t bytes, const MemoryOptions& options) {
     const auto try_map = [&](int flags) {
-        void* const address = ::mmap(nullptr, bytes, PROT_READ | PROT_WRITE, flags,
-                                     opened.file.descriptor(), kRegionHeaderBytes);
-        return Mapping(address == MAP_FAILED ? nullptr : static_cast<char*>(address), {bytes});
+        const uint64_t length = file_bytes_for(bytes);
+        void* const address =
+            ::mmap(nullptr, length, PROT_READ | PROT_WRITE, flags, opened.file.descriptor(), 0);
+        return Mapping(address == MAP_FAILED ? nullptr : static_cast<char*>(address), {length});
     };
     // Only a file on persistent memory can be mapped with MAP_SYNC.
     if (options.in_place) opened.shared = try_map(MAP_SHARED_VALIDATE | MAP_SYNC);
@@ -135,7 +199,35 @@ void Regions::map(File& opened, uint64_t bytes, const MemoryOptions& options) {
         throw_error(Errc::cannot_map,
                     "cannot map the region " + in_quotes(opened.file.path()) +
                         ": its file system or the address space does not allow it");
-    opened.view = {options.in_place ? opened.shared.get() : opened.copy.get(), bytes};
+    opened.view = {options.in_place ? opened.data() : opened.copy.get() + kRegionHeaderBytes,
+                   bytes};
+}
+
+void Regions::require_not_after(const Progress& logged) const {
+    for (const File& opened : files_)
+        if (opened.trailer().lsn > logged.lsn || opened.trailer().redo_bytes > logged.redo_bytes)
+            refuse_moment(opened.file, "newer than");
+}
+
+void Regions::require_edits(uint64_t index, uint64_t count) const {
+    const File& opened = file_of(index << kRegionShift, 0);
+    if (opened.edits() < count) refuse_moment(opened.file, "older than");
+}
+
+// The trailer need not be durable, because after a crash the log has all that it covered.
+void Regions::announce(size_t index, const Progress& progress) const {
+    for (const auto field : {&Progress::lsn, &Progress::redo_bytes}) {
+        const std::atomic_ref stored(files_[index].trailer().*field);
+        for (uint64_t old = stored; old < progress.*field;)
+            if (stored.compare_exchange_weak(old, progress.*field)) break;
+    }
+}
+
+uint64_t Regions::count_edit(size_t index) const {
+    const File& opened = files_[index];
+    const uint64_t count = ++std::atomic_ref(opened.edits());
+    opened.flush(&opened.edits(), sizeof count);
+    return count;
 }
 
 uint64_t Regions::address_of(const void* pointer, size_t bytes) const {
@@ -164,23 +256,21 @@ std::span<char> Regions::in_view(uint64_t address, uint64_t bytes) const {
 }
 
 std::span<char> Regions::in_file(uint64_t address, uint64_t bytes) const {
-    return {file_of(address, bytes).shared.get() + (address & kOffsetMask), bytes};
+    return {file_of(address, bytes).data() + (address & kOffsetMask), bytes};
 }
 
 void Regions::flush(uint64_t address, uint64_t bytes) const {
     const File& opened = file_of(address, bytes);
-    const char* const first = opened.shared.get() + (address & kOffsetMask);
-    if (opened.is_persistent_memory)
-        ::pmem_flush(first, bytes);
-    else
-        checked(::pmem_msync(first, bytes), "sync", opened.file.path());
+    opened.flush(opened.data() + (address & kOffsetMask), bytes);
 }
 
 void Regions::drain() const {
     ::pmem_drain();
 }
 
-std::vector<uint64_t> Regions::store_in_files(std::string_view changes) const {
+std::vector<uint64_t> Regions::store_in_files(std::string_view changes,
+                                              const Progress& progress) const {
+    for (size_t index = 0; index < count(); ++index) announce(index, progress);
     constexpr uint64_t kPageBytes = 4096;
     std::unordered_set<uint64_t> changed;
     for_each_change(changes, [&](uint64_t address, std::string_view bytes) {
@@ -209,9 +299,13 @@ void Regions::write_back(std::span<const uint64_t> pages) const {
     }
 }
 
-std::string Regions::sync() {
-    std::string state(kRegionMagic);
+std::string Regions::sync(const Progress& progress) {
+    std::string state(kCheckpointMagic);
+    for (const uint64_t number : {run_, progress.lsn, progress.redo_bytes})
+        put_number(state, number);
+    const std::string run = state.substr(kCheckpointMagic.size(), sizeof run_);
     for (const File& opened : files_) {
+        opened.file.write(offset_of_run(opened.next_generation()), run);
         opened.file.write(
             0, region_header(opened.listing.id, opened.view.size(), opened.next_generation()));
         opened.file.sync();

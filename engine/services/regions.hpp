@@ -1,14 +1,23 @@
 // The files of a RecoverableMemory, and their mappings.
 //
-// A file has a header of 64 KiB, which starts with kRegionMagic and three 64-bit numbers: a random
-// id, the region's size, and a generation. The checkpoint has kRegionMagic, and then the id and the
-// generation of each file. The generation is 0 until a checkpoint has listed the file, and then
-// counts truncations. It is written before the checkpoint, so it may be one ahead.
+// A file has a header of 64 KiB, which starts with kRegionMagic and six 64-bit numbers: a random
+// id, the region's size, a generation, the runs that wrote the last even and the last odd
+// generation, and a count of finished edits in place. The generation is 0 until a checkpoint has
+// listed the file, and then counts truncations. It is written before the checkpoint, so it may be
+// one ahead. A run is a random number. After the pages of the region comes one of 4096 bytes, the
+// trailer, which ends with a Progress.
+//
+// The header changes after the data, and the trailer before it. So the header shows that a file is
+// too old for its pool and the trailer that it is too new, even if it was copied while it changed.
+//
+// The checkpoint has kCheckpointMagic, the run, a Progress, and then the id and the generation of
+// each file. Version 1 has kRegionMagic, no run and no Progress, and its files have no trailer.
 //
 // Each file has a shared mapping. Unless stores are made in place, the program gets a second,
 // private one, so its stores never reach the file. Errors are thrown.
 #pragma once
 
+#include <algorithm>
 #include <optional>
 #include <span>
 #include <string>
@@ -16,16 +25,34 @@
 #include <vector>
 
 #include "cinnabar/memory.hpp"
-#include "services/folder.hpp"
+#include "services/file_lock.hpp"
 
 namespace cinnabar::services {
 
 inline constexpr std::string_view kRegionMagic = "cinnabar region1";
+inline constexpr std::string_view kCheckpointMagic = "cinnabar region2";
+
+// How much of the log has reached the files, or may have.
+struct Progress {
+    uint64_t lsn = 0;         // The newest undo record, or redo record of a commit.
+    uint64_t redo_bytes = 0;  // The total of all commits, which need not end in the order of LSNs.
+
+    void add(Lsn record, uint64_t bytes) {
+        lsn = std::max(lsn, record.value);
+        redo_bytes += bytes;
+    }
+};
 
 class Regions {
   public:
     // `checkpoint` is the state of the participant's last checkpoint.
     Regions(const MemoryOptions& options, std::optional<std::string_view> checkpoint);
+
+    // These are for recovery, before it changes a file. They throw `wrong_layout` if a file is from
+    // another moment than the log.
+    const Progress& at_checkpoint() const { return at_checkpoint_; }
+    void require_not_after(const Progress& logged) const;
+    void require_edits(uint64_t index, uint64_t count) const;
 
     // These may be called by any thread.
     size_t count() const { return files_.size(); }
@@ -37,14 +64,18 @@ class Regions {
     // In place: a range is durable after flush() and then drain().
     void flush(uint64_t address, uint64_t bytes) const;
     void drain() const;
+    // Call this before the stores that it covers.
+    void announce(size_t index, const Progress& progress) const;
+    // In place: counts an edit whose stores are done, and returns the count. It needs drain().
+    uint64_t count_edit(size_t index) const;
 
     // These are for one truncation at a time.
     // Copies a list of changes to the files. Returns the sorted addresses of the pages that are
     // left for write_back() or sync().
-    std::vector<uint64_t> store_in_files(std::string_view changes) const;
+    std::vector<uint64_t> store_in_files(std::string_view changes, const Progress& progress) const;
     void write_back(std::span<const uint64_t> pages) const;
     // Makes the files durable, and returns the state for the next checkpoint.
-    std::string sync();
+    std::string sync(const Progress& progress);
     // That checkpoint is durable.
     void confirm();
 
@@ -59,12 +90,17 @@ class Regions {
     };
     struct File {
         OpenFile file;
+        std::unique_ptr<FileLock> lock = {};
         Listing listing = {};
         bool is_listed = false;
         bool is_persistent_memory = false;
         Mapping shared = {nullptr, {}}, copy = {nullptr, {}};
         std::span<char> view = {};
 
+        char* data() const;
+        uint64_t& edits() const;
+        Progress& trailer() const;
+        void flush(const void* first, size_t bytes) const;
         uint64_t next_generation() const { return is_listed ? listing.generation + 1 : 0; }
     };
 
@@ -73,6 +109,9 @@ class Regions {
     const File& file_of(uint64_t address, uint64_t bytes) const;
 
     std::vector<File> files_;
+    const uint64_t run_;
+    uint64_t listed_run_ = 0;  // It is 0 without a checkpoint, and for version 1.
+    Progress at_checkpoint_;
 };
 
 }  // namespace cinnabar::services

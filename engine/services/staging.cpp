@@ -40,10 +40,11 @@ Plan read_plan(const OpenFile& staging) {
     for (size_t at = 1; at < record->fields.size(); at += 3) {
         const std::string &kind = record->fields[at], &number = record->fields[at + 2];
         Step step{static_cast<Kind>(kind[0]), record->fields[at + 1]};
+        if (step.kind == Kind::set_metadata) step.metadata = Metadata::decode(number);
         const auto parsed =
             std::from_chars(number.data(), number.data() + number.size(), step.number);
-        if (kind.size() != 1 || kind.find_first_of("rRdDac") != 0 || parsed.ec != std::errc() ||
-            !stays_in_folder(step.path))
+        const bool has_number = kind.find_first_of("rRdDac") == 0 && parsed.ec == std::errc();
+        if (kind.size() != 1 || !(has_number || step.metadata) || !stays_in_folder(step.path))
             refuse();
         plan.steps.push_back(std::move(step));
     }
@@ -92,12 +93,17 @@ class Applier {
                 "create", shown);
     }
 
-    void chmod(const Step& step) const {
+    void change_metadata(const Step& step) const {
         const auto parent = folder_.find_directory(parent_path(step.path));
         const std::string name = last_name(step.path);
         const auto found = parent ? parent->status(name) : std::nullopt;
         if (!found || S_ISLNK(found->stx_mode)) return;
         const std::string shown = child_path(folder_.path(), step.path);
+        if (step.metadata) {
+            const OpenFile file = parent->open(name, O_RDONLY);
+            value_of(set_metadata(file, *step.metadata, shown));
+            return file.sync();
+        }
         checked(::fchmodat(parent->descriptor(), name.c_str(), static_cast<mode_t>(step.number),
                            AT_SYMLINK_NOFOLLOW),
                 "change the mode of", shown);
@@ -138,7 +144,7 @@ class Applier {
 void apply_plan(const OpenFile& folder, const OpenFile& staging) {
     const std::vector<Step> steps = read_plan(staging).steps;
     const auto second_phase = std::ranges::find_if(steps, [](const Step& step) {
-        return step.kind == Kind::attach || step.kind == Kind::chmod;
+        return step.kind == Kind::attach || step.kind == Kind::chmod || step.metadata;
     });
     Applier applier(folder, staging);
     staging.open("begun", O_WRONLY | O_CREAT);
@@ -154,7 +160,7 @@ void apply_plan(const OpenFile& folder, const OpenFile& staging) {
         if (step->kind == Kind::attach)
             applier.attach(*step);
         else
-            applier.chmod(*step);
+            applier.change_metadata(*step);
     }
     applier.sync();  // Rule 4.
     checked(::unlinkat(staging.descriptor(), "plan", 0), "remove the plan in", staging.path());
@@ -178,8 +184,9 @@ OpenFile Staging::directory() {
 void Staging::prepare(const std::vector<Step>& steps, const std::vector<Lock>& locks) {
     Fields fields{std::string(kPlanMagic)};
     for (const Step& step : steps)
-        fields.insert(fields.end(), {std::string(1, static_cast<char>(step.kind)), step.path,
-                                     std::to_string(step.number)});
+        fields.insert(fields.end(),
+                      {std::string(1, static_cast<char>(step.kind)), step.path,
+                       step.metadata ? step.metadata->encode() : std::to_string(step.number)});
     const OpenFile staging = directory();
     const OpenFile plan = staging.open("plan", O_WRONLY | O_CREAT | O_EXCL);
     plan.write(0, encode_record(locks, fields));

@@ -7,8 +7,8 @@
 //   detached   a sign that the first phase is durable
 //
 // The first phase takes entries out of the folder, deepest first. The second renames the numbered
-// entries into it, and then sets modes. Each phase can be repeated, but the first would destroy the
-// results of the second. The ordering rules are:
+// entries into it, and then sets metadata. Each phase can be repeated, but the first would destroy
+// the results of the second. The ordering rules are:
 //   1. The staged entries and the plan are durable before the vote.
 //   2. Changes in a directory are durable before it is moved, and moves out of it before it is
 //      removed. A repetition could not find them afterwards.
@@ -22,7 +22,7 @@
 #include <vector>
 
 #include "cinnabar/locks.hpp"
-#include "services/folder.hpp"
+#include "services/inode.hpp"
 
 namespace cinnabar::services {
 
@@ -37,10 +37,12 @@ struct Step {
         detach_directory = 'D',
         attach = 'a',
         chmod = 'c',
+        set_metadata = 'm',  // Its third field is the encoded Metadata. Release 0.2.0 refuses it.
     };
     Kind kind;
     std::string path;     // Before the commit for the first phase, and after it for the second.
     uint64_t number = 0;  // Of the staged entry; for chmod, the mode.
+    std::optional<Metadata> metadata = {};
 };
 
 // One thread at a time. It holds no descriptor between calls.

@@ -90,11 +90,11 @@ TEST_P(CacheLines, EveryImageHasTheStateAfterSomeCommit) {
 }
 
 TEST_P(CacheLines, AMissingFlushIsFound) {
-    EXPECT_EQ(search("flush").violations.at(0).kind, crash::ViolationKind::wrong);
+    EXPECT_PRED2(contains, search("flush").text(), "is older than its pool");
 }
 
 TEST_P(CacheLines, AMissingFenceIsFound) {
-    EXPECT_EQ(search("drain").violations.at(0).kind, crash::ViolationKind::wrong);
+    EXPECT_PRED2(contains, search("drain").text(), "is older than its pool");
 }
 
 }  // namespace

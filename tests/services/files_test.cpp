@@ -4,6 +4,7 @@
 #include <sys/mount.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
+#include <sys/xattr.h>
 
 #include <csignal>
 #include <mutex>
@@ -369,6 +370,45 @@ TEST_P(Files, ConflictingTransactionsAreRetriedAndCanBeOrdered) {
         EXPECT_EQ(code_of(order.run(node(), 5, refuse)), Errc::io);
         must(order.run(node(), 6, [](const Tid&) { return Result<void>(); }));
     }
+}
+
+std::string acl_of(const fs::path& path) {
+    char bytes[100];
+    const ssize_t size = ::getxattr(path.c_str(), "system.posix_acl_access", bytes, sizeof bytes);
+    return {bytes, static_cast<size_t>(std::max<ssize_t>(size, 0))};
+}
+
+TEST_P(Files, AChangedFileKeepsItsAclAndANewOneInheritsThatOfItsDirectory) {
+    // The owner and user 4005 have all rights, and the group has none.
+    const uint32_t acl[] = {2, 0x70001, ~0U, 0x70002, 4005, 4, ~0U, 0x70010, ~0U, 0x20, ~0U};
+    put_file(root_ / "d/plain", "");
+    if (::setxattr((root_ / "d").c_str(), "system.posix_acl_default", acl, sizeof acl, 0) != 0)
+        GTEST_SKIP() << "the file system has no ACLs";
+    for (const char* name : {"d/direct", "d/written", "d/patched"}) put_file(root_ / name, "old");
+    must(run_transaction(node(), [&](const Tid& tid) {
+        must(files_->make_directory(tid, "d/e"));
+        for (const char* name : {"d/e/new", "d/plain", "d/written", "outside"})
+            must(files_->write(tid, name, "new"));
+        must(files_->copy_in(tid, root_ / "d/direct", "copied"));
+        return files_->write_at(tid, "d/patched", 1, "x");
+    }));
+    for (const char* name : {"d/e/new", "d/written", "d/patched", "copied"})
+        EXPECT_EQ(acl_of(root_ / name), acl_of(root_ / "d/direct")) << name;
+    EXPECT_EQ(acl_of(root_ / "d/plain") + acl_of(root_ / "outside"), "");
+}
+
+TEST_P(Files, AFileWithAnotherNameOrAWriterIsNotReplaced) {
+    const auto write = [&](const Tid& tid) { return files_->write(tid, "a", "new"); };
+    put_file(root_ / "a", "old");
+    fs::create_hard_link(root_ / "a", folder_ / "twin");
+    EXPECT_EQ(code_of(run_transaction(node(), write)), Errc::invalid_argument);
+    fs::remove(folder_ / "twin");
+    std::ofstream writer(root_ / "a", std::ios::app);
+    EXPECT_EQ(code_of(run_transaction(node(), write)), Errc::locked);
+    EXPECT_PRED2(contains, std::exchange(alarms_, ""), "is open for writing");
+    EXPECT_EQ(listing_of(root_), "a=old");
+    writer.close();
+    must(run_transaction(node(), write));
 }
 
 }  // namespace

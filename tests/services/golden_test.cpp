@@ -1,4 +1,4 @@
-// The stored forms of the ready-made participants, as tests/golden/services-1.tar.xz has them.
+// The stored forms of the ready-made participants, as tests/golden/services-N.tar.xz have them.
 #include "files_fixture.hpp"
 #include "memory_fixture.hpp"
 #include "test_program.hpp"
@@ -88,14 +88,16 @@ class Golden : public log_test::LogTest {};
 INSTANTIATE_TEST_SUITE_P(Services, Golden, testing::Values(log_test::kPage), log_test::medium_name);
 
 TEST_P(Golden, TheStoredFolderOpensWhole) {
-    for (const bool commits : {false, true}) {
-        const fs::path top = folder_ / (commits ? "commit" : "abort");
-        fs::create_directory(top);
-        const std::string unpack = "tar -xof '" + in_source_tree("tests/golden/services-1.tar.xz") +
-                                   "' -C '" + top.native() + "'";
-        ASSERT_EQ(std::system(unpack.c_str()), 0);
-        check_golden_folder(top, commits);
-    }
+    for (const std::string version : {"1", "2"})
+        for (const bool commits : {false, true}) {
+            const fs::path top = folder_ / (version + (commits ? "commit" : "abort"));
+            fs::create_directory(top);
+            const std::string unpack = "tar -xof '" +
+                                       in_source_tree("tests/golden/services-" + version) +
+                                       ".tar.xz' -C '" + top.native() + "'";
+            ASSERT_EQ(std::system(unpack.c_str()), 0);
+            check_golden_folder(top, commits);
+        }
 }
 
 TEST_P(Golden, ANewFolderOpensWhole) {

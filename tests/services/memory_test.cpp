@@ -272,6 +272,25 @@ TEST_P(RedoMemory, LazyCommitsAreLoggedTogetherAndLostTogether) {
     store_lazily("new");
     commit(3, "!");
     EXPECT_EQ(text_after_kill(), "new!");
+    store_lazily("end");
+    reopen();
+    EXPECT_EQ(text_in(*memory_), "end!");
+}
+
+TEST_P(Memory, WithoutLocksASecondUserOfTheHeapIsRefused) {
+    options_.lock_ranges = false;
+    reopen();
+    const auto allocate = [&](MemoryEdit& edit) {
+        return RecoverableHeap(memory_->region()).allocate(edit, 8).and_then([&](void*) {
+            return edit.finish();
+        });
+    };
+    Transaction first = node().begin();
+    MemoryEdit edit = must(memory_->edit(first.tid()));
+    must(allocate(edit));
+    EXPECT_EQ(code_of(memory_->commit_alone(node(), allocate)), Errc::invalid_argument);
+    must(first.commit());
+    for (int i = 0; i < 2; ++i) must(memory_->commit_alone(node(), allocate));
 }
 
 TEST_P(RedoMemory, ALazyCommitThatTheLogCannotHoldFailsByItself) {
@@ -319,6 +338,81 @@ TEST_P(Memory, APoolFromBeforeTheLastRunIsRefused) {
     reopen();
     commit(0, "new");
     EXPECT_EQ(error_of_open(options_, backup), Errc::wrong_layout);
+}
+
+// A copy of a running region has its start from one moment, and its end from a later one.
+TEST_P(Memory, FilesFromDifferentMomentsAreRefusedOrGiveTheStateOfThePool) {
+    std::vector<std::string> texts;
+    const auto moment = [&](size_t number) { return folder_ / std::to_string(number); };
+    const auto take = [&] {
+        fs::create_directory(moment(texts.size()));
+        for (const char* name : {"first", "second", "pool"})
+            fs::copy_file(folder_ / name, moment(texts.size()) / name);
+        texts.push_back(text_in(*memory_));
+    };
+    commit(0, "aa"), take();
+    commit(1, "bb"), take();
+    must(memory_->truncate()), take();
+    commit(2, "cc"), reopen(), take();
+    const fs::path mixed = folder_ / "mixed";
+    for (size_t pool = 0; pool < texts.size(); ++pool)
+        for (size_t end = 0; end < texts.size(); ++end)
+            for (const size_t start : std::set{end, end / 2}) {
+                SCOPED_TRACE(testing::Message() << pool << start << end);
+                fs::remove_all(mixed);
+                fs::copy(moment(pool), mixed);
+                fs::copy_file(moment(end) / "first", mixed / "first",
+                              fs::copy_options::overwrite_existing);
+                std::string head((64 << 10) + 2, '\0');
+                std::ifstream(moment(start) / "first").read(head.data(), std::ssize(head));
+                std::fstream(mixed / "first") << head;
+                RecoverableMemory memory("memory", two_regions(mixed, is_in_place()));
+                const Errc code = code_of(Node::open(mixed / "pool", node_options({&memory})));
+                if (code == Errc{} || (pool == start && pool == end))
+                    EXPECT_EQ(text_in(memory), texts[pool]);
+                else
+                    EXPECT_EQ(code, Errc::wrong_layout);
+            }
+}
+
+TEST_P(Memory, TheRegionsOfACloneAreRefused) {
+    commit(0, "old");
+    text_after_kill();
+    reopen();
+    commit(0, "one");
+    const MemoryOptions of_clone = two_regions(folder_ / "copy", is_in_place());
+    {
+        RecoverableMemory memory("memory", of_clone);
+        commit_in_both(*open_node({&memory}, folder_ / "copy/pool"), memory, 0, "two");
+    }
+    EXPECT_EQ(error_of_open(of_clone, path_), Errc::wrong_layout);
+}
+
+TEST_P(Memory, NoTransactionThatCanHaveMadeAnUndeclaredStoreCommits) {
+    options_.check_stores = true;
+    reopen();
+    const std::span<std::byte> region = memory_->region();
+    Transaction late = node().begin();
+    MemoryEdit first = must(memory_->edit(late.tid()));
+    region[0] = std::byte{'x'};
+    EXPECT_EQ(code_of(first.declare(region[0])), Errc::invalid_argument);
+    first.abandon();
+    late.abort();
+
+    Transaction careless = node().begin(), beside = node().begin();
+    MemoryEdit second = must(memory_->edit(careless.tid())),
+               third = must(memory_->edit(beside.tid()));
+    region[1] = std::byte{'x'};
+    commit(3, "!");  // Its edit begins after the store.
+    EXPECT_PRED2(contains, third.finish().error().message, text_of(careless.tid()));
+    EXPECT_EQ(code_of(second.finish()), Errc::invalid_argument);
+    careless.abort(), beside.abort();
+
+    Transaction finished = node().begin();
+    edit_both(*memory_, finished.tid(), 2, "y");
+    region[2] = std::byte{'x'};
+    EXPECT_EQ(code_of(finished.commit()), Errc::invalid_argument);
+    EXPECT_EQ(text_in(*memory_), "...!");
 }
 
 TEST(MemoryChanges, OverlappingAndAdjacentOnesMerge) {

@@ -21,9 +21,10 @@
 //   aborted           a deadlock, or a change by another program; run_transaction() retries
 //   disk_full, io, no_resource, no_memory
 //   ended, failed     as Service::enter; also the errors of finish_commits()
-// Transaction::commit can fail with the same errors, or with `full` if the log has had no room for
-// about 4 s. The transaction has then aborted. An owner at another node gets `aborted`, and an
-// alarm at this node names the cause.
+// Transaction::commit can fail with the same errors, with `locked` if a file whose content it
+// changes is open for writing, or with `full` if the log has had no room for about 4 s. The
+// transaction has then aborted. An owner at another node gets `aborted`, and an alarm at this node
+// names the cause.
 #pragma once
 
 #include <cstdint>
@@ -70,15 +71,25 @@ class TransactionalFiles final : public Service {
 
     // Creates a file. The name must not exist.
     Result<void> create(const Tid& tid, std::string_view path, std::string_view content = {});
-    // Creates a file, or replaces its content.
+    // Creates a file, or replaces its content. This and write_at() keep the file's metadata. They
+    // fail with `permission` where they cannot, and invalid_argument if it has other hard links.
     Result<void> write(const Tid& tid, std::string_view path, std::string_view content);
     // Changes or extends an existing file. The first such call of a transaction copies the file.
     Result<void> write_at(const Tid& tid, std::string_view path, uint64_t offset,
                           std::string_view bytes);
     // Puts a copy of a regular file, which may be anywhere, at the path. It replaces a file or link
-    // there. The copy has the source's mode and modification time, and if possible its owner.
+    // there. The copy has the source's holes, mode, ACL and times, and if possible its owner and
+    // other extended attributes.
     Result<void> copy_in(const Tid& tid, const std::filesystem::path& source,
                          std::string_view path);
+    // The same without a copy, for a file or link on the folder's file system that is not among its
+    // files. The source is taken at once, and is deleted if the transaction aborts.
+    Result<void> move_in(const Tid& tid, const std::filesystem::path& source,
+                         std::string_view path);
+    // At the end of the commit, a file or directory gets the mode, owner, group, extended
+    // attributes and times that `source` has now. Of the folder itself, only the times can change.
+    Result<void> copy_metadata(const Tid& tid, const std::filesystem::path& source,
+                               std::string_view path);
     Result<void> make_directory(const Tid& tid, std::string_view path);
     Result<void> make_symlink(const Tid& tid, std::string_view target, std::string_view path);
     // As rename(2): it replaces a file by a file, or an empty directory by a directory.

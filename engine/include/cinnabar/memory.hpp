@@ -29,7 +29,8 @@ class Memory;
 struct EditState;
 }  // namespace services
 
-// A file is created, full of zeros, when its pool first opens it. It has a header of 64 KiB.
+// A file is created, full of zeros, when its pool first opens it. It has a header of 64 KiB,
+// and a short trailer.
 struct RegionOptions {
     std::filesystem::path path;
     uint64_t bytes = 0;  // From 1 byte to 64 TiB. It cannot change later.
@@ -46,8 +47,9 @@ struct MemoryOptions {
     // Declarations take locks. Without them, the program must keep transactions from using a byte
     // that another one has declared, until that one has ended.
     bool lock_ranges = true;
-    // For debugging: MemoryEdit::finish() reports stores outside declared ranges, and undoes them.
-    // This keeps a copy of the regions, and compares all of it each time.
+    // For debugging: a store that was not declared beforehand is undone, and every transaction that
+    // can have made it fails with invalid_argument, in declare(), finish() or its commit. This
+    // keeps a copy of the regions, and compares all of it at each edit and commit.
     bool check_stores = false;
 };
 
@@ -125,8 +127,9 @@ class RecoverableMemory final : public Service {
     // Errors: those of `body`, edit(), finish() and Transaction::commit.
     Result<void> commit_alone(Node& node, const Body& body, Restore restore = Restore::from_copy);
     // The same, but without forcing the log. The commit is durable after flush(), or the next
-    // MemoryEdit::finish() of a transaction that is not lazy. A crash or a close before that loses
-    // whole transactions, the newest first. With in_place, or for over 256 KiB, it is not lazy.
+    // MemoryEdit::finish() of a transaction that is not lazy, or the node's close. A crash before
+    // that loses whole transactions, the newest first. With in_place, or for over 256 KiB, it is
+    // not lazy.
     Result<void> commit_lazily(Node& node, const Body& body, Restore restore = Restore::from_copy);
     // Makes the lazy commits durable, as one record. Errors: as Work::append and Work::force.
     Result<void> flush();
@@ -143,6 +146,7 @@ class RecoverableMemory final : public Service {
     std::optional<Vote> vote(const Question& question) override;
     void end(const Tid& tid, Ending how) override;
     Result<void> checkpoint_for_space() override { return truncate(); }
+    Result<void> flush_before_node_closes() noexcept override { return flush(); }
 
     std::unique_ptr<services::Memory> memory_;
 };
@@ -182,7 +186,8 @@ class OffsetPointer {
 // MemoryOptions::lock_ranges it cannot, so the program must run such transactions one at a time.
 //
 // Errors: as MemoryEdit::declare, and they also doom the transaction; invalid_argument (the region
-// is no heap, or is under 4 KiB); corrupt (a store has overwritten the heap's own data).
+// is no heap, is under 4 KiB, or is in use by another transaction without locks); corrupt (a store
+// has overwritten the heap's own data).
 class RecoverableHeap {
   public:
     explicit RecoverableHeap(std::span<std::byte> region) : region_(region) {}

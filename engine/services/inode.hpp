@@ -1,0 +1,51 @@
+// What a regular file or a directory has besides its bytes and names: metadata, holes and writers.
+// Errors are thrown.
+#pragma once
+
+#include <map>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "services/folder.hpp"
+
+namespace cinnabar::services {
+
+inline constexpr const char* kAccessAcl = "system.posix_acl_access";
+inline constexpr const char* kDefaultAcl = "system.posix_acl_default";
+inline constexpr const char* kCapabilities = "security.capability";
+
+struct Metadata {
+    uint32_t mode = 0, owner = 0, group = 0;
+    uint32_t flags = 0;                             // Those of chattr's A, d, D and S.
+    std::map<std::string, std::string> attributes;  // The extended attributes, which include ACLs.
+    timespec accessed = {0, UTIME_OMIT}, modified = {0, UTIME_OMIT};
+
+    bool equals_but_for_times(const Metadata& other) const;
+    bool has_same_modification_time(const Metadata& other) const;
+    void omit_times() { accessed = modified = {0, UTIME_OMIT}; }
+
+    // The stored form is a record of state_format.hpp without locks. Its first field has the eight
+    // numbers in decimal, and the others are the names and values of the attributes.
+    std::string encode() const;
+    static std::optional<Metadata> decode(std::string_view stored);
+};
+
+Metadata metadata_of(const OpenFile& file);
+// Sets all that it can, and returns the first failure. `shown` names the file in the message.
+Result<void> set_metadata(const OpenFile& file, const Metadata& wanted, std::string_view shown);
+
+// The begin and the end of each range between holes.
+using DataRanges = std::vector<std::pair<uint64_t, uint64_t>>;
+DataRanges data_ranges_of(const OpenFile& file);
+// Returns whether the file has blocks for its whole size, as after fallocate.
+bool is_allocated(const OpenFile& file);
+// Gives an empty file the content and the holes of another. Returns the size.
+uint64_t copy_with_holes(const OpenFile& from, const OpenFile& to);
+
+// Throws `locked` if a process has the file open or mapped for writing. `file` is open read-only.
+// The kernel tells only root and the file's owner, and not on a network file system.
+void require_no_writer(const OpenFile& file);
+
+}  // namespace cinnabar::services
