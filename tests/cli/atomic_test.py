@@ -120,6 +120,24 @@ class Atomic(ProgramTest):
         self.assertIn("cannot examine", self.atomic(IO, script).stderr)
         self.assertEqual(tree(self.dir), self.before)
 
+    def test_a_file_that_is_open_for_writing_stays(self):
+        with open(self.dir / "was_file", "a"):
+            for script in "echo 1 >> was_file", "mv was_file rotated", "rm was_file":
+                self.assertIn("was_file' is open for writing", self.atomic(LOCKED, script).stderr)
+            self.assertEqual(tree(self.dir), self.before)
+            self.atomic(OK, "chmod 600 was_file; cp was_file copy")
+
+    def test_a_mount_within_the_folder_is_refused(self):
+        if subprocess.run(["unshare", "-rm", "true"]).returncode != 0:
+            self.skipTest("needs a mount namespace")
+        for mount in "-t tmpfs volume kept", "--bind moved/e kept/opened":
+            before = "unshare", "-rm", "sh", "-ec", f'mount {mount}; exec "$@"', "sh"
+            self.assertIn("mount point", self.atomic(USAGE, "ls -R > list", before=before).stderr)
+
+    def test_a_background_job_is_waited_for(self):
+        self.atomic(OK, "(sleep 0.2; echo 1 > late) > /dev/null 2>&1 &")
+        self.assertEqual((self.dir / "late").read_text(), "1\n")
+
     def test_a_signal_leaves_nothing(self):
         for number in signal.SIGTERM, signal.SIGKILL:
             running = self.start("rm -r old")
@@ -138,11 +156,11 @@ class Atomic(ProgramTest):
 
     @unittest.skipUnless(WITHOUT_CALL, "needs libseccomp")
     def test_recover_finishes_a_commit_that_was_half_applied(self):
-        said = self.atomic(IO, "rm -r old; echo 1 > new", before=(WITHOUT_CALL, "renameat")).stderr
+        said = self.atomic(IO, "rm -r old; mkdir new", before=(WITHOUT_CALL, "renameat")).stderr
         self.assertIn("use --recover", said)
         self.assertFalse((self.dir / "old").exists() or (self.dir / "new").exists())
         self.atomic(OK, None, "--recover")
-        self.assertEqual((self.dir / "new").read_text(), "1\n")
+        self.assertTrue((self.dir / "new").is_dir())
         self.assertFalse((self.dir / ".cinnabar-files").exists())
 
 
@@ -156,6 +174,28 @@ class WithoutMounts(Atomic):
 
     def test_a_path_to_the_real_folder_is_refused(self):
         self.assertIn("names the folder", self.atomic(USAGE, f"rm -r '{self.dir}/old'").stderr)
+        self.assertEqual(tree(self.dir), self.before)
+
+    def test_what_depends_on_the_place_of_the_copy_is_refused(self):
+        for script in "pwd > here", 'ln -s "$PWD/kept" here', "ln -sr /etc here", ": > ../here":
+            self.assertIn("here'", self.atomic(USAGE, script).stderr)
+        for target in self.dir / "was_file", "../beside":
+            (self.dir / "astray").symlink_to(target)
+            self.assertIn("'astray'", self.atomic(USAGE, "echo 1 > astray").stderr)
+            (self.dir / "astray").unlink()
+        self.assertEqual(tree(self.dir), self.before)
+
+    def test_a_survivor_of_a_killed_run_cannot_reach_the_next_view(self):
+        running = self.start(f"echo \"$CINNABAR_VIEW\" > {self.top}/view")
+        running.kill()
+        running.wait(TIMEOUT_S)
+        self.atomic(OK, f'mkdir -p "$(cat {self.top}/view)/stale"')
+        self.assertEqual(tree(self.dir), self.before)
+
+    def test_a_process_that_stays_is_named(self):
+        said = self.atomic(REFUSED, "rm -r old; sleep 60 > /dev/null 2>&1 & echo $!")
+        os.kill(int(said.stdout), signal.SIGKILL)
+        self.assertIn(f"{int(said.stdout)} 'sleep'", said.stderr)
         self.assertEqual(tree(self.dir), self.before)
 
 
@@ -206,13 +246,15 @@ class OrdinaryUser(ProgramTest):
                 self.assertNotEqual(self.atomic(script, *options), OK)
         self.assertEqual(tree(self.dir), {"ro": (False, 0o40555), "ro/f": (b"1\n", 0o100444)})
 
-    def test_the_file_of_another_user_keeps_its_group(self):
+    def test_the_file_of_another_user_does_not_change_hands(self):
         shared = self.dir / "shared"
         shared.touch()
         os.chown(shared, 1234, 4321)
         shared.chmod(0o660)
-        self.assertEqual(self.atomic("echo 1 >> shared", "--copy"), OK)
-        self.assertEqual((shared.read_text(), shared.stat().st_gid), ("1\n", 4321))
+        for script in "echo 1 >> shared", "mv shared moved", "chmod 600 shared":
+            self.assertEqual(self.atomic(script, "--copy"), USAGE)
+        self.assertEqual(self.atomic("cp shared own", "--copy"), OK)
+        self.assertEqual((shared.read_text(), shared.stat().st_uid), ("", 1234))
 
 
 if __name__ == "__main__":

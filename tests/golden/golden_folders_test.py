@@ -6,6 +6,7 @@ import os
 import pathlib
 import signal
 import subprocess
+import sys
 import unittest
 
 from etcd_nodes import EtcdNodesTest
@@ -118,6 +119,27 @@ class Golden(EtcdNodesTest):
         self.assertEqual(sorted(os.listdir("files1")), [".cinnabar-files", "old"])
         self.ok("atomic", "files1", "--recover")
         self.assertEqual((os.listdir("files1"), self.files(1)), (["ore"], RED))
+
+    @unittest.skipUnless(os.getuid() == 0, "the plan gives a directory to another user")
+    def test_an_interrupted_commit_that_sets_metadata(self):
+        def write():
+            os.makedirs("files1/old")
+            script = ("import os; os.chdir(os.environ['CINNABAR_VIEW']); os.chown('old', 7, 8);"
+                      "os.setxattr('old', 'trusted.ore', b'red'); os.utime('old', (4, 5))")
+            killed = self.start("atomic", self.program, "atomic", "files1", "--copy", "--",
+                                sys.executable, "-c", script, crash_at="forced")
+            self.assertEqual(killed.wait(20), -signal.SIGKILL)
+            return ["files1"]
+
+        try:
+            os.setxattr(".", "trusted.ore", b"")
+        except OSError:
+            self.skipTest("needs extended attributes")
+        self.unpack("atomic-2", write)
+        self.ok("atomic", "files1", "--recover")
+        status = os.stat("files1/old")
+        self.assertEqual((status.st_uid, status.st_gid, status.st_mtime), (7, 8, 5))
+        self.assertEqual(os.getxattr("files1/old", "trusted.ore"), b"red")
 
 
 if __name__ == "__main__":

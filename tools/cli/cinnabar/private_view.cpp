@@ -15,10 +15,14 @@
 #include <cstring>
 #include <memory>
 #include <optional>
+#include <random>
+#include <thread>
 
 #include "cinnabar/files.hpp"
 #include "interruption.hpp"
+#include "leftover_processes.hpp"
 #include "output.hpp"
+#include "view_limits.hpp"
 
 namespace cinnabar::tool {
 
@@ -31,9 +35,11 @@ namespace {
                 std::nullopt, std::nullopt};
 }
 
-bool is_within(const fs::path& path, const fs::path& folder) {
-    return std::mismatch(folder.begin(), folder.end(), path.begin(), path.end()).first ==
-           folder.end();
+constexpr std::string_view kRunPrefix = "run-";
+
+std::string random_run_name() {
+    std::random_device random;
+    return std::string(kRunPrefix) + std::to_string(uint64_t{random()} << 32 | random());
 }
 
 // overlayfs, and many commands, leave directories that their owner may not enter or change. It
@@ -52,42 +58,6 @@ void remove_tree(const fs::path& name, int parent = AT_FDCWD) {
             remove_tree(child, opened);
     if (::unlinkat(parent, name.c_str(), AT_REMOVEDIR) != 0)
         throw_system_error("cannot remove '" + name.string() + "'", errno);
-}
-
-void copy_attributes(const struct stat& from, const fs::path& to) {
-    [[maybe_unused]] const bool has_group =
-        ::lchown(to.c_str(), from.st_uid, from.st_gid) == 0 ||
-        ::lchown(to.c_str(), static_cast<uid_t>(-1), from.st_gid) == 0;
-    if (!S_ISLNK(from.st_mode)) fs::permissions(to, static_cast<fs::perms>(from.st_mode & 07777));
-    const timespec times[] = {from.st_atim, from.st_mtim};
-    ::utimensat(AT_FDCWD, to.c_str(), times, AT_SYMLINK_NOFOLLOW);
-}
-
-struct stat status_of_link(const fs::path& path) {
-    struct stat status = {};
-    if (::lstat(path.c_str(), &status) != 0)
-        throw_system_error("cannot look up '" + path.string() + "'", errno);
-    return status;
-}
-
-// Special files are left out.
-void copy_tree(const fs::path& from, const fs::path& to, const fs::path& skipped, dev_t device) {
-    const struct stat status = status_of_link(from);
-    if (Interruption::has_come()) throw_system_error("cannot copy the folder", EINTR);
-    if (S_ISDIR(status.st_mode)) {
-        if (status.st_dev != device)
-            throw_system_error("cannot copy '" + from.string() + "'", EXDEV);
-        fs::create_directory(to);
-        for (const fs::path& entry : fs::directory_iterator(from))
-            if (entry != skipped) copy_tree(entry, to / entry.filename(), skipped, device);
-    } else if (S_ISREG(status.st_mode)) {
-        fs::copy_file(from, to);
-    } else if (S_ISLNK(status.st_mode)) {
-        fs::copy_symlink(from, to);
-    } else {
-        return;
-    }
-    copy_attributes(status, to);
 }
 
 // Everything that the child needs is made before fork(), because the parent has threads.
@@ -119,7 +89,7 @@ bool mount_view(const Launch& launch) {
     if (launch.kind == PrivateView::Kind::mounted_copy)
         return ::mount("result", launch.folder.c_str(), nullptr, MS_BIND, nullptr) == 0;
     return ::mount("cinnabar", launch.folder.c_str(), "overlay", 0,
-                   "userxattr,lowerdir=../..,upperdir=result,workdir=work") == 0;
+                   "userxattr,lowerdir=../../..,upperdir=result,workdir=work") == 0;
 }
 
 std::vector<char*> pointers_to(std::vector<std::string>& words) {
@@ -151,8 +121,8 @@ std::optional<int> launch_and_wait(Launch launch) {
     }
     int failure = child < 0 ? errno : 0, status = 0;
     ::close(failures[1]);
-    while (child > 0 && ::waitpid(child, &status, 0) < 0) {
-        if (errno != EINTR) throw_system_error("cannot wait for the command", errno);
+    for (pid_t ended = 0; child > 0 && (ended = ::wait(&status)) != child;) {
+        if (ended < 0 && errno != EINTR) throw_system_error("cannot wait for the command", errno);
         if (Interruption::has_come()) ::kill(child, SIGTERM);
     }
     [[maybe_unused]] const ssize_t none_on_success = ::read(failures[0], &failure, sizeof failure);
@@ -178,38 +148,54 @@ std::vector<std::string> environment_with(const fs::path& view, const fs::path& 
 
 }  // namespace
 
+// The kernel takes file times from its coarse clock, which lags.
+std::chrono::system_clock::time_point mark_file_times() {
+    const auto mark = std::chrono::system_clock::now();
+    for (timespec coarse = {};
+         std::chrono::seconds(coarse.tv_sec) + std::chrono::nanoseconds(coarse.tv_nsec) <=
+         mark.time_since_epoch();
+         ::clock_gettime(CLOCK_REALTIME_COARSE, &coarse))
+        std::this_thread::sleep_for(std::chrono::microseconds(250));
+    return mark;
+}
+
 const char* name_of(PrivateView::Kind kind) {
     using Kind = PrivateView::Kind;
     return kind == Kind::overlay ? "overlay" : kind == Kind::copy ? "copy" : "mounted_copy";
 }
 
 PrivateView::PrivateView(fs::path folder)
-    : folder_(std::move(folder)), scratch_(folder_ / TransactionalFiles::kStagingName / "view") {
-    remove_tree(scratch_);
+    : folder_(std::move(folder)),
+      scratch_(folder_ / TransactionalFiles::kStagingName / "view" / random_run_name()),
+      copy_(folder_, result()) {
+    require_no_mounts(scratch_.parent_path());
+    remove_tree(scratch_.parent_path());
 }
 
 PrivateView::~PrivateView() {
     try {
-        remove_tree(scratch_);
+        require_no_mounts(scratch_.parent_path());
+        remove_tree(scratch_.parent_path());
     } catch (const Error& error) {
         say("the private view '" + scratch_.string() + "' was not removed: " + error.message);
     }
 }
 
 // A whiteout, which is a character device 0:0, hides the staging directory from the command.
-bool PrivateView::make_overlay() const {
+bool PrivateView::make_overlay() {
     fs::create_directories(scratch_ / "work");
     fs::create_directory(result());
     if (::mknod((result() / TransactionalFiles::kStagingName).c_str(), S_IFCHR, 0) != 0)
         return false;
-    copy_attributes(status_of_link(folder_), result());
+    copy_.copy_top();
     return true;
 }
 
-void PrivateView::make_copy() const {
+void PrivateView::make_copy() {
     remove_tree(scratch_);
-    fs::create_directory(scratch_);
-    copy_tree(folder_, result(), scratch_.parent_path(), status_of_link(folder_).st_dev);
+    fs::create_directories(scratch_);
+    copy_.copy_all();
+    copied_at_ = mark_file_times();
 }
 
 // Without a mount, a path to the folder leads to the real one. This catches the usual cases.
@@ -229,10 +215,32 @@ void PrivateView::check_that_copy_is_reached(const std::vector<std::string>& com
                         std::string("'").append(word).append("' names the folder, but ") + advice,
                         std::nullopt, std::nullopt};
     }
+    for (const std::string& link : copy_.symbolic_links()) require_same_target(*this, link);
     say(advice);
 }
 
+void PrivateView::check_that_copy_was_not_left() const {
+    for (const fs::path& above : {scratch_, scratch_.parent_path()})
+        for (const fs::path& entry : fs::directory_iterator(above))
+            if (entry != result() && !entry.filename().native().starts_with(kRunPrefix))
+                refuse_entry(entry.lexically_relative(result()),
+                             "was written beside the private copy, and not beside the folder: "
+                             "name files outside the folder by absolute paths");
+}
+
 int PrivateView::run(const std::vector<std::string>& command, Kind first, bool output_to_stderr) {
+    require_no_mounts(folder_);
+    const LeftoverProcesses leftovers;
+    if (const int status = run_in_first_view(command, first, output_to_stderr); status != 0)
+        return status;
+    leftovers.wait();
+    require_no_mounts(folder_);
+    if (kind_ == Kind::copy) check_that_copy_was_not_left();
+    return 0;
+}
+
+int PrivateView::run_in_first_view(const std::vector<std::string>& command, Kind first,
+                                   bool output_to_stderr) {
     const auto attempt = [&](Kind kind) {
         kind_ = kind;
         const fs::path view = kind == Kind::copy ? result() : folder_;

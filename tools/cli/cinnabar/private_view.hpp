@@ -1,11 +1,18 @@
 // Runs a command against a private view of a folder, so that the folder itself does not change.
 #pragma once
 
+#include <chrono>
 #include <filesystem>
 #include <string>
 #include <vector>
 
+#include "folder_copy.hpp"
+
 namespace cinnabar::tool {
+
+// Returns a time that separates the change times of files: all earlier changes are not after it,
+// and all later ones are. It takes a few milliseconds.
+std::chrono::system_clock::time_point mark_file_times();
 
 // Its methods throw an Error or a std::filesystem::filesystem_error.
 class PrivateView {
@@ -17,7 +24,8 @@ class PrivateView {
     };
 
     // `folder` is canonical. The view is kept in its staging subdirectory, which must exist. What a
-    // killed run has left there is deleted.
+    // killed run has left there is deleted. Each view has a random name, so a process of such a run
+    // cannot reach it.
     explicit PrivateView(std::filesystem::path folder);
     PrivateView(const PrivateView&) = delete;
     ~PrivateView();
@@ -29,13 +37,24 @@ class PrivateView {
     Kind kind() const { return kind_; }
     // The upper layer of the overlay, or the copy.
     std::filesystem::path result() const { return scratch_ / "result"; }
+    const std::filesystem::path& folder() const { return folder_; }
+    const FolderCopy::Origin* origin_of(const struct statx& file) const {
+        return copy_.origin_of(file);
+    }
+    // The copy was complete at this time, as mark_file_times() gives it.
+    std::chrono::system_clock::time_point copied_at() const { return copied_at_; }
 
   private:
-    bool make_overlay() const;
-    void make_copy() const;
+    bool make_overlay();
+    void make_copy();
+    int run_in_first_view(const std::vector<std::string>& command, Kind first,
+                          bool output_to_stderr);
     void check_that_copy_is_reached(const std::vector<std::string>& command) const;
+    void check_that_copy_was_not_left() const;
 
     const std::filesystem::path folder_, scratch_;
+    FolderCopy copy_;
+    std::chrono::system_clock::time_point copied_at_;
     Kind kind_ = Kind::overlay;
 };
 

@@ -36,7 +36,7 @@ class AtomicFolder {
         node_.reset();
         if (was_open ? !has_staged_transaction() : !had_pool_) ::unlink(pool().c_str());
         // The directory may be that of a running program, which has kept the node from opening.
-        if (was_open || !had_area_) ::rmdir(area_.c_str());
+        if (was_open || !had_area_) keeping_time([&] { return ::rmdir(area_.c_str()); });
         ::close(lock_);
     }
 
@@ -50,7 +50,7 @@ class AtomicFolder {
                                           "atomic: try again when that has ended");
         }
         lock_ = opened;
-        had_area_ = ::mkdir(area_.c_str(), 0700) != 0;
+        had_area_ = !keeping_time([&] { return ::mkdir(area_.c_str(), 0700); });
         if (had_area_ && errno != EEXIST) return refusal("cannot write to");
         if (std::filesystem::is_symlink(area_))
             return fail(Errc::invalid_argument, "'" + area_.string() + "' is a link: remove it");
@@ -71,6 +71,15 @@ class AtomicFolder {
 
   private:
     std::filesystem::path pool() const { return area_ / "atomic.pool"; }
+    // The staging directory comes and goes without changing the folder's modification time.
+    template <class Change>
+    bool keeping_time(const Change& change) const {
+        struct stat before = {};
+        if (::fstat(lock_, &before) != 0 || change() != 0) return false;
+        const timespec times[] = {{0, UTIME_OMIT}, before.st_mtim};
+        ::futimens(lock_, times);
+        return true;
+    }
     bool has_staged_transaction() const {
         std::error_code error;
         for (std::filesystem::directory_iterator entry(area_, error), end; !error && entry != end;
@@ -136,7 +145,7 @@ struct Atomic {
         if (status != 0 || Interruption::has_come()) return refuse(status, out);
 
         Transaction transaction = opened.node().begin();
-        const auto changes = transfer_changes(view, real, start, opened.files(), transaction.tid());
+        const auto changes = transfer_changes(view, start, opened.files(), transaction.tid());
         out["changes"] = Json::array();
         for (const FileChange& change : changes) {
             out["changes"].push_back({{"change", change.what}, {"path", change.path}});

@@ -1,211 +1,273 @@
 #include "view_changes.hpp"
 
-#include <sys/stat.h>
-#include <sys/xattr.h>
 #include <unistd.h>
 
 #include <algorithm>
-#include <cerrno>
-#include <cstring>
-#include <ctime>
-#include <fstream>
+#include <map>
 #include <optional>
 #include <set>
-#include <thread>
 #include <utility>
+
+#include "view_limits.hpp"
 
 namespace cinnabar::tool {
 
 namespace {
 
+using services::Metadata;
+using services::OpenFile;
 using std::chrono::system_clock;
 using FileType = std::filesystem::file_type;
 
-system_clock::time_point time_point_of(const timespec& time) {
-    return system_clock::from_time_t(time.tv_sec) + std::chrono::nanoseconds(time.tv_nsec);
+bool has_changed_since(const struct statx& file, system_clock::time_point time) {
+    return system_clock::from_time_t(file.stx_ctime.tv_sec) +
+               std::chrono::nanoseconds(file.stx_ctime.tv_nsec) >
+           time;
 }
 
-template <class T>
-T or_throw(Result<T>&& result) {
-    if (!result) throw Error(std::move(result.error()));
-    if constexpr (!std::is_void_v<T>) return std::move(*result);
+bool has_same_bytes(const OpenFile& one, const OpenFile& other) {
+    constexpr uint64_t kPieceBytes = 1 << 20;
+    for (const auto& [begin, end] : data_ranges_of(one))
+        for (uint64_t at = begin; at < end; at += kPieceBytes)
+            if (const uint64_t bytes = std::min(kPieceBytes, end - at);
+                one.read(at, bytes) != other.read(at, bytes))
+                return false;
+    return true;
+}
+
+// Removes the attributes that overlayfs has added. Returns whether a directory is opaque.
+bool strip_overlay_attributes(const OpenFile& file, const std::string& path) {
+    Metadata metadata = metadata_of(file);
+    if (metadata.attributes.contains("user.overlay.protattr"))
+        refuse_entry(path, "is immutable or append-only: run chattr outside cinnabar atomic");
+    const bool is_opaque = metadata.attributes.contains("user.overlay.opaque");
+    if (std::erase_if(metadata.attributes,
+                      [](const auto& one) { return one.first.starts_with("user.overlay."); }) != 0)
+        services::value_of(set_metadata(file, metadata, path));
+    return is_opaque;
 }
 
 // In the upper layer of overlayfs, a removed name is a character device 0:0. A directory that was
 // removed and made again is marked opaque, and hides everything below its name.
+//
+// A walk removes names and makes directories. Then each file is kept or replaced, under all of its
+// names. Moving a file changes its directory in the view, so the moves come last.
 class Transfer {
   public:
-    Transfer(const PrivateView& view, std::filesystem::path folder, system_clock::time_point start,
-             TransactionalFiles& files, const Tid& tid)
-        : result_(view.result()),
-          folder_(std::move(folder)),
+    Transfer(const PrivateView& view, system_clock::time_point start, TransactionalFiles& files,
+             const Tid& tid)
+        : view_(view),
+          result_(view.result()),
           is_overlay_(view.kind() == PrivateView::Kind::overlay),
           start_(start),
           files_(files),
-          tid_(tid) {}
+          tid_(tid),
+          limits_(view) {}
 
     std::vector<FileChange> run() {
-        if (std::filesystem::status(result_).permissions() !=
-            std::filesystem::status(folder_).permissions())
-            throw Error{
-                Errc::invalid_argument,
-                "the mode of the folder itself was changed, which cannot be committed: name "
-                "its parent as the folder",
-                std::nullopt, std::nullopt};
-        transfer_directory("", !is_overlay_, true);
+        walk_directory({"", examine(result_).value(), true}, !is_overlay_);
+        std::vector<Entry> moved;
+        for (const auto& [id, names] : inodes_)
+            if (!keep(names)) moved.insert(moved.end(), names.begin(), names.end());
+        for (const Entry& entry : moved) {
+            if (entry.has_existed) take_out(entry.path);
+            note(entry.has_existed ? "changed" : "added", entry.path);
+        }
+        limits_.check_old();
+        for (const Entry& entry : moved) limits_.check_new(entry.path, entry.now);
+        for (const Entry& directory : directories_) {
+            transfer_metadata(directory);
+            if (touched_.contains(directory.path))
+                ::chmod((result_ / directory.path).c_str(), 0700);
+        }
+        for (const Entry& entry : moved)
+            services::value_of(files_.move_in(tid_, result_ / entry.path, entry.path));
+        std::ranges::stable_sort(changes_, {}, &FileChange::path);
         return std::move(changes_);
     }
 
   private:
-    // `directory` is empty or ends with a slash. A complete one has all the names of the view.
-    void transfer_directory(const std::string& directory, bool is_complete, bool has_existed) {
+    struct Entry {
+        std::string path;
+        struct statx now;
+        bool has_existed;  // The folder has an entry of the same type there.
+    };
+
+    // A complete directory has all the names of the view.
+    void walk_directory(const Entry& directory, bool is_complete) {
+        const std::string& path = directory.path;
         // A directory that was swapped for another has a new change time, and so has its parent.
-        if (has_existed && (!is_overlay_ || (!directory.empty() && has_changed(directory + ".."))))
-            require_unchanged(directory);
+        if (directory.has_existed &&
+            (!is_overlay_ || (!path.empty() && has_changed(services::parent_path(path)))))
+            require_unchanged(path);
+        if (is_overlay_) is_complete |= strip_overlay_attributes(open_entry(result_ / path), path);
+        directories_.push_back(directory);
         std::set<std::string> names;
-        for (const auto& entry : std::filesystem::directory_iterator(result_ / directory))
-            names.insert(entry.path().filename());
-        if (is_complete && has_existed)
-            for (const std::string& name : or_throw(files_.list(tid_, directory)))
-                names.insert(name);
-        if (directory.empty()) names.erase(std::string(TransactionalFiles::kStagingName));
-        for (const std::string& name : names) transfer(directory + name, is_complete, has_existed);
+        for (std::string& name : open_entry(result_ / path).names()) names.insert(std::move(name));
+        if (is_complete && directory.has_existed)
+            for (std::string& name : services::value_of(files_.list(tid_, path)))
+                names.insert(std::move(name));
+        for (const std::string& name : names)
+            walk(services::child_path(path, name), is_complete, directory.has_existed);
     }
 
-    void transfer(const std::string& path, bool is_complete, bool parent_has_existed) {
-        struct stat now = {};
-        const bool is_there = ::lstat((result_ / path).c_str(), &now) == 0;
-        if (!is_there && errno != ENOENT) throw_unreadable(path);
-        const bool exists = is_there && !(is_overlay_ && S_ISCHR(now.st_mode) && now.st_rdev == 0);
+    void walk(const std::string& path, bool is_complete, bool parent_has_existed) {
+        auto now = examine(result_ / path);
+        if (is_overlay_ && now && S_ISCHR(now->stx_mode) &&
+            (now->stx_rdev_major | now->stx_rdev_minor) == 0)
+            now.reset();
+        if (!now && path == TransactionalFiles::kStagingName) return;
         std::optional<FileStatus> old = find(path);
-        if (!exists) {
-            // A copy lacks the special files.
-            if (old && (is_overlay_ || old->type != FileType::unknown)) remove(path, *old);
-            return;
-        }
+        if (!now) return old ? remove(path, *old) : void();
+        if ((now->stx_attributes & (STATX_ATTR_IMMUTABLE | STATX_ATTR_APPEND)) != 0)
+            refuse_entry(path, "is immutable or append-only: run chattr outside cinnabar atomic");
         const FileType type = std::filesystem::symlink_status(result_ / path).type();
-        if (type != FileType::regular && type != FileType::directory && type != FileType::symlink)
-            throw Error{
+        if (type != FileType::regular && type != FileType::directory && type != FileType::symlink) {
+            if (old && is_copy_of(path, *now) && is_untouched(*now)) return;
+            services::throw_error(
                 Errc::invalid_argument,
-                "the command left the special file '" + path + "', which cannot be committed",
-                std::nullopt, std::nullopt};
+                "the command left the special file '" + path + "', which cannot be committed");
+        }
         // A file that another program has removed would look as if the command had added it.
-        if (!old && parent_has_existed) require_unchanged(path + "/..");
+        if (!old && parent_has_existed) require_unchanged(services::parent_path(path));
         if (old && old->type != type) remove(path, *std::exchange(old, std::nullopt));
-        if (type == FileType::directory) return transfer_subdirectory(path, now, old, is_complete);
-
-        const std::string target =
-            type == FileType::symlink ? std::filesystem::read_symlink(result_ / path).string() : "";
-        if (old && (type == FileType::symlink ? old->target == target : is_same_file(path, now)))
-            return;
-        if (old) require_unchanged(path);
-        if (old && type == FileType::symlink) or_throw(files_.remove(tid_, path));
-        or_throw(type == FileType::symlink ? files_.make_symlink(tid_, target, path)
-                                           : files_.copy_in(tid_, result_ / path, path));
-        changes_.push_back({old ? "changed" : "added", path});
+        const Entry entry{path, *now, old.has_value()};
+        if (is_overlay_ && type == FileType::regular)
+            strip_overlay_attributes(open_entry(result_ / path), path);
+        if (type != FileType::directory) return inodes_[id_of(*now)].push_back(entry);
+        if (!old) {
+            services::value_of(files_.make_directory(tid_, path));
+            note("added", path, "/");
+        }
+        walk_directory(entry, is_complete);
     }
 
-    void transfer_subdirectory(const std::string& path, const struct stat& now,
-                               const std::optional<FileStatus>& old, bool is_complete) {
-        const uint32_t mode = now.st_mode & 07777;
-        if (!old) or_throw(files_.make_directory(tid_, path));
-        if (old && old->mode != mode) require_unchanged(path);
-        if (!old || old->mode != mode) changes_.push_back({old ? "changed" : "added", path + '/'});
-        const FileStatus made = or_throw(files_.link_status(tid_, path));
-        if (made.mode != mode) or_throw(files_.chmod(tid_, path, mode));
-        char opaque = 0;
-        if (is_overlay_ &&
-            ::lgetxattr((result_ / path).c_str(), "user.overlay.opaque", &opaque, 1) < 0 &&
-            errno != ENODATA)
-            throw_unreadable(path);
-        transfer_directory(path + '/', is_complete || opaque == 'y', old.has_value());
+    bool is_untouched(const struct statx& now) const {
+        return !is_overlay_ && !has_changed_since(now, view_.copied_at());
+    }
+
+    bool is_copy_of(const std::string& path, const struct statx& now) const {
+        const FolderCopy::Origin* const origin = view_.origin_of(now);
+        const auto old = examine(view_.folder() / path);
+        return origin != nullptr && old && (path.empty() || origin->id == id_of(*old));
+    }
+
+    // The folder's file stays if only its metadata has changed, or some of its names are gone.
+    bool keep(const std::vector<Entry>& names) {
+        const auto& [path, now, has_existed] = names.front();
+        for (const Entry& name : names)
+            if (!name.has_existed || (!is_overlay_ && !is_copy_of(name.path, now))) return false;
+        if (!is_overlay_) require_unchanged(path);
+        const auto old = examine(view_.folder() / path);
+        if (!old || old->stx_size != now.stx_size || now.stx_nlink != names.size()) return false;
+        if (is_overlay_ && (now.stx_nlink > 1 || old->stx_nlink > 1 ||
+                            ((old->stx_attributes ^ now.stx_attributes) & STATX_ATTR_NODUMP) != 0 ||
+                            (::geteuid() != 0 && old->stx_uid != now.stx_uid)))
+            return false;
+        if (S_ISLNK(now.stx_mode)) return is_untouched(now);
+        // On tmpfs, a store to a mapping may change no time.
+        const OpenFile file = open_entry(result_ / path),
+                       before = open_entry(view_.folder() / path);
+        if (!is_untouched(now) && (data_ranges_of(file) != data_ranges_of(before) ||
+                                   is_allocated(file) != is_allocated(before)))
+            return false;
+        if (!has_same_bytes(file, before)) return false;
+        if (!is_untouched(now)) transfer_metadata(names.front());
+        return true;
+    }
+
+    void transfer_metadata(const Entry& entry) {
+        const std::string& path = entry.path;
+        const bool is_directory = S_ISDIR(entry.now.stx_mode);
+        const FolderCopy::Origin* const origin = view_.origin_of(entry.now);
+        if (is_directory && !is_copy_of(path, entry.now)) limits_.check_new(path, entry.now);
+        if (entry.has_existed) {
+            const Metadata now = metadata_of(open_entry(result_ / path));
+            const Metadata old = metadata_of(open_entry(view_.folder() / path));
+            const bool is_flawed = origin != nullptr && !origin->flaw.empty();
+            const bool is_changed = !now.equals_but_for_times(is_flawed ? origin->flawed : old) ||
+                                    (!is_directory && !now.has_same_modification_time(old));
+            if (is_flawed &&
+                (is_changed || (((old.mode ^ now.mode) & S_ISGID) != 0 && touched_.contains(path))))
+                refuse_entry(path.empty() ? "." : path,
+                             "was changed, but this user " + origin->flaw);
+            if (is_changed && path.empty())
+                refuse_entry(".",
+                             "is the folder itself, whose mode, owner and attributes cannot be "
+                             "changed: name its parent as the folder");
+            if (is_overlay_ && is_directory && (old.flags & ~now.flags) != 0)
+                refuse_entry(path, "has flags that an overlay does not keep: use --copy");
+            if (is_changed) {
+                require_unchanged(path);
+                changes_.push_back({"changed", path + (is_directory ? "/" : "")});
+            } else if (is_flawed || has_changed(path) ||
+                       (now.has_same_modification_time(old) && !touched_.contains(path))) {
+                return;
+            }
+        }
+        services::value_of(files_.copy_metadata(tid_, result_ / path, path));
+    }
+
+    void take_out(const std::string& path) {
+        require_unchanged(path);
+        limits_.note_old(path);
     }
 
     void remove(const std::string& path, const FileStatus& old) {
-        require_unchanged(path);
         const bool is_directory = old.type == FileType::directory;
+        is_directory ? require_unchanged(path) : take_out(path);
         if (is_directory)
-            for (const std::string& name : or_throw(files_.list(tid_, path))) {
-                const std::string child = std::string(path).append("/").append(name);
-                remove(child, or_throw(files_.link_status(tid_, child)));
+            for (const std::string& name : services::value_of(files_.list(tid_, path))) {
+                const std::string child = services::child_path(path, name);
+                remove(child, services::value_of(files_.link_status(tid_, child)));
             }
-        or_throw(files_.remove(tid_, path));
-        changes_.push_back({"removed", is_directory ? path + '/' : path});
+        services::value_of(files_.remove(tid_, path));
+        note("removed", path, is_directory ? "/" : "");
+    }
+
+    void note(const char* what, const std::string& path, const char* suffix = "") {
+        changes_.push_back({what, path + suffix});
+        touched_.insert(services::parent_path(path));
     }
 
     std::optional<FileStatus> find(const std::string& path) {
         auto found = files_.link_status(tid_, path);
         if (!found && found.error().code == Errc::not_found) return {};
-        return or_throw(std::move(found));
-    }
-
-    // The times are compared first, so only files that look unchanged are read.
-    bool is_same_file(const std::string& path, const struct stat& now) {
-        constexpr size_t kPieceBytes = 1 << 20;
-        struct stat old = {};
-        if (::lstat((folder_ / path).c_str(), &old) != 0 || old.st_size != now.st_size ||
-            old.st_mode != now.st_mode ||
-            time_point_of(old.st_mtim) != time_point_of(now.st_mtim) ||
-            (::geteuid() == 0 && (old.st_uid != now.st_uid || old.st_gid != now.st_gid)))
-            return false;
-        std::ifstream file(result_ / path, std::ios::binary);
-        for (off_t at = 0; at < now.st_size; at += static_cast<off_t>(kPieceBytes)) {
-            const std::string before =
-                or_throw(files_.read(tid_, path, static_cast<uint64_t>(at), kPieceBytes));
-            std::string after(before.size(), '\0');
-            if (!file.read(after.data(), std::ssize(after)) || after != before) return false;
-        }
-        return true;
-    }
-
-    [[noreturn]] static void throw_unreadable(const std::string& path) {
-        const int number = errno;
-        throw Error{Errc::io,
-                    "cannot examine '" + path + "' in the private view: " + std::strerror(number),
-                    std::nullopt, std::nullopt};
+        return services::value_of(std::move(found));
     }
 
     bool has_changed(const std::string& path) const {
-        struct stat old = {};
-        return ::lstat((folder_ / path).lexically_normal().c_str(), &old) != 0 ||
-               time_point_of(old.st_ctim) > start_;
+        const auto old = examine(view_.folder() / path);
+        return !old || has_changed_since(*old, start_);
     }
 
     // The transaction has looked the path up before, so it detects any later change itself.
     void require_unchanged(const std::string& path) const {
-        if (!has_changed(path)) return;
-        const std::filesystem::path real = (folder_ / path).lexically_normal();
-        throw Error{Errc::aborted,
-                    "'" + real.string() +
-                        "' was changed outside the private view while the command ran; nothing was "
-                        "committed: run the command again",
-                    std::nullopt, std::nullopt};
+        if (has_changed(path))
+            services::throw_error(Errc::aborted,
+                                  "'" + (view_.folder() / path).string() +
+                                      "' was changed outside the private view while the command "
+                                      "ran; nothing was committed: run the command again");
     }
 
-    const std::filesystem::path result_, folder_;
+    const PrivateView& view_;
+    const std::filesystem::path result_;
     const bool is_overlay_;
     const system_clock::time_point start_;
     TransactionalFiles& files_;
     const Tid tid_;
+    ViewLimits limits_;
+    std::vector<Entry> directories_;
+    std::map<FileId, std::vector<Entry>> inodes_;  // The names of each file and link.
+    std::set<std::string> touched_;  // The commit changes entries of these directories.
     std::vector<FileChange> changes_;
 };
 
 }  // namespace
 
-// The kernel takes file times from its coarse clock, which lags.
-system_clock::time_point mark_file_times() {
-    const system_clock::time_point mark = system_clock::now();
-    for (timespec coarse = {}; time_point_of(coarse) <= mark;
-         ::clock_gettime(CLOCK_REALTIME_COARSE, &coarse))
-        std::this_thread::sleep_for(std::chrono::microseconds(250));
-    return mark;
-}
-
-std::vector<FileChange> transfer_changes(const PrivateView& view,
-                                         const std::filesystem::path& folder,
-                                         system_clock::time_point start, TransactionalFiles& files,
-                                         const Tid& tid) {
-    return Transfer(view, folder, start, files, tid).run();
+std::vector<FileChange> transfer_changes(const PrivateView& view, system_clock::time_point start,
+                                         TransactionalFiles& files, const Tid& tid) {
+    return Transfer(view, start, files, tid).run();
 }
 
 }  // namespace cinnabar::tool

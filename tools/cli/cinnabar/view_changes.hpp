@@ -16,14 +16,10 @@ struct FileChange {
     std::string path;  // That of a directory ends with a slash.
 };
 
-// Returns a time that separates the change times of files: all earlier changes are not after it,
-// and all later ones are. It takes a few milliseconds.
-std::chrono::system_clock::time_point mark_file_times();
-
 // The view was made after `start`. If another program has changed a file since then that the view
-// also changes, this throws `aborted`. It throws the transaction's errors too.
+// also changes, this throws `aborted`. It throws the transaction's errors too, and those of
+// view_limits.hpp. The changed files are moved out of the view.
 std::vector<FileChange> transfer_changes(const PrivateView& view,
-                                         const std::filesystem::path& folder,
                                          std::chrono::system_clock::time_point start,
                                          TransactionalFiles& files, const Tid& tid);
 
