@@ -5,7 +5,8 @@ endif()
 cinnabar_proto(cinnabar_ipc_proto ${cinnabar_SOURCE_DIR}/engine
     ipc/peer.proto ipc/operator.proto ipc/etcd.proto)
 cinnabar_room(ipc
-    SOURCES calls.cpp certificate_watcher.cpp etcd_client.cpp etcd_register.cpp grpc.cpp
+    SOURCES calls.cpp certificate_watcher.cpp etcd_client.cpp
+            etcd_quota.cpp etcd_register.cpp grpc.cpp
             hand_overs.cpp headroom.cpp operator.cpp orders.cpp peers.cpp pem_files.cpp
             register_driver.cpp registration.cpp relay.cpp route.cpp seal.cpp session.cpp trust.cpp
             tunnel.cpp ways.cpp wire.cpp

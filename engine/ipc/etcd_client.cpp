@@ -11,6 +11,7 @@
 #include <grpcpp/generic/generic_stub.h>
 #include <grpcpp/impl/codegen/proto_utils.h>
 
+#include "ipc/etcd_quota.hpp"
 #include "ipc/pem_files.hpp"
 #include "ipc/trust.hpp"
 
@@ -79,6 +80,11 @@ Error error_from_etcd(const std::string& endpoint, const grpc::Status& status) {
                                     " is over its quota: compact and defragment it, and then run "
                                     "'etcdctl alarm disarm'")
             .value();
+    if (said.find("too many operations") != std::string::npos ||
+        said.find("request is too large") != std::string::npos)
+        return fail(Errc::over_limit, etcd + " refuses a request (" + said +
+                                          "): raise its --max-txn-ops or --max-request-bytes")
+            .value();
     if (said.find("etcdserver: permission denied") != std::string::npos ||
         said.find("etcdserver: user name is empty") != std::string::npos)
         return fail(Errc::permission, etcd + " denies access (" + said +
@@ -109,6 +115,7 @@ Result<std::unique_ptr<EtcdClient>> EtcdClient::make(const EtcdOptions& options)
 
 EtcdClient::EtcdClient(const EtcdOptions& options, std::vector<std::string> endpoints)
     : endpoints_(std::move(endpoints)),
+      configured_(endpoints_.size()),
       certificates_(options.certificates),
       timeout_(options.timeout) {}
 
@@ -143,7 +150,10 @@ Result<etcd::TxnResponse> EtcdClient::run(const etcd::TxnRequest& request) {
         channel_ = grpc::CreateCustomChannel("dns:///" + endpoint(), credentials_, arguments);
     }
     etcd::TxnResponse response;
-    const grpc::Status status = call(request, response);
+    grpc::Status status = call("/etcdserverpb.KV/Txn", request, response);
+    // A member may advertise an address, such as localhost, that leads elsewhere from here.
+    if (status.ok() && !is_endpoint_configured() && response.header().cluster_id() != cluster_id_)
+        status = {grpc::StatusCode::UNAVAILABLE, "another cluster answers there"};
     if (status.ok()) return response;
     Error error = error_from_etcd(endpoint(), status);
     next_endpoint();
@@ -152,7 +162,34 @@ Result<etcd::TxnResponse> EtcdClient::run(const etcd::TxnRequest& request) {
     return fail(std::move(error));
 }
 
-grpc::Status EtcdClient::call(const etcd::TxnRequest& request, etcd::TxnResponse& response) {
+void EtcdClient::learn_members() {
+    etcd::MemberListResponse list;
+    if (!channel_ || !call("/etcdserverpb.Cluster/MemberList", etcd::EmptyRequest(), list).ok())
+        return;
+    cluster_id_ = list.header().cluster_id();
+    if (!is_endpoint_configured())
+        std::swap(endpoints_[configured_], endpoints_[std::exchange(current_, configured_)]);
+    endpoints_.resize(std::max(configured_, current_ + 1));
+    for (const auto& member : list.members())
+        for (const std::string& url : member.client_urls()) {
+            const auto address = parse_endpoint(url, !certificates_.authority.empty());
+            if (address && !member.is_learner() && std::ranges::count(endpoints_, *address) == 0)
+                endpoints_.push_back(*address);
+        }
+}
+
+std::optional<EtcdClient::Space> EtcdClient::read_space() {
+    constexpr int64_t kDefaultQuotaBytes = int64_t{2} << 30;
+    etcd::StatusResponse status;
+    if (!channel_ || !call("/etcdserverpb.Maintenance/Status", etcd::EmptyRequest(), status).ok())
+        return {};
+    if (!quota_bytes_)
+        quota_bytes_ = read_etcd_quota(endpoint(), certificates_).value_or(kDefaultQuotaBytes);
+    return Space{status.db_size_in_use(), *quota_bytes_};
+}
+
+grpc::Status EtcdClient::call(const char* method, const google::protobuf::MessageLite& request,
+                              google::protobuf::MessageLite& response) {
     grpc::ClientContext context;
     context.set_deadline(std::chrono::system_clock::now() + timeout_);
     context.AddMetadata("hasleader", "true");  // A member without a leader then refuses at once.
@@ -161,9 +198,9 @@ grpc::Status EtcdClient::call(const etcd::TxnRequest& request, etcd::TxnResponse
         if (is_cancelled_) return {grpc::StatusCode::CANCELLED, "the node is closing"};
         in_progress_ = &context;
     }
-    grpc::TemplatedGenericStub<etcd::TxnRequest, etcd::TxnResponse> stub(channel_);
-    const auto pending =
-        stub.PrepareUnaryCall(&context, "/etcdserverpb.KV/Txn", request, &completions_);
+    grpc::TemplatedGenericStub<google::protobuf::MessageLite, google::protobuf::MessageLite> stub(
+        channel_);
+    const auto pending = stub.PrepareUnaryCall(&context, method, request, &completions_);
     pending->StartCall();
     grpc::Status status;
     pending->Finish(&response, &status, this);
@@ -177,6 +214,7 @@ grpc::Status EtcdClient::call(const etcd::TxnRequest& request, etcd::TxnResponse
 
 void EtcdClient::next_endpoint() {
     channel_.reset();
+    forget_quota();
     current_ = (current_ + 1) % endpoints_.size();
 }
 

@@ -1,5 +1,6 @@
 // A connection to one member of an etcd cluster at a time. It runs etcd transactions, and moves to
-// the next endpoint after any failure.
+// the next endpoint after any failure. The endpoints are the configured ones, and then those that
+// the cluster's members advertise.
 //
 // One thread at a time uses it, except for cancel().
 #pragma once
@@ -7,6 +8,7 @@
 #include <chrono>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -25,8 +27,17 @@ class EtcdClient {
     ~EtcdClient();
 
     // Makes one attempt. After an error, the transaction may or may not have been applied, and may
-    // still be applied later. Errors: full (etcd is over its quota), permission, unavailable.
+    // still be applied later. Errors: full (etcd is over its quota), over_limit (the request is
+    // too large), permission, unavailable.
     Result<etcd::TxnResponse> run(const etcd::TxnRequest& request);
+    // These two ask the member that has just run a transaction. A failure changes nothing.
+    void learn_members();
+    struct Space {
+        int64_t used_bytes, quota_bytes;
+    };
+    std::optional<Space> read_space();
+    // A member gets another quota only by a restart, which the connection may hide.
+    void forget_quota() { quota_bytes_.reset(); }
     // Drops the connection. The next attempt goes to the next endpoint.
     void next_endpoint();
     // Makes the attempt in progress and all later ones fail. Any thread.
@@ -34,13 +45,18 @@ class EtcdClient {
 
     const std::string& endpoint() const { return endpoints_[current_]; }
     size_t endpoint_count() const { return endpoints_.size(); }
+    bool is_endpoint_configured() const { return current_ < configured_; }
 
   private:
     EtcdClient(const EtcdOptions& options, std::vector<std::string> endpoints);
     Result<void> read_credentials();
-    grpc::Status call(const etcd::TxnRequest& request, etcd::TxnResponse& response);
+    grpc::Status call(const char* method, const google::protobuf::MessageLite& request,
+                      google::protobuf::MessageLite& response);
 
-    const std::vector<std::string> endpoints_;
+    std::vector<std::string> endpoints_;
+    const size_t configured_;
+    uint64_t cluster_id_ = 0;  // That of the learnt endpoints.
+    std::optional<int64_t> quota_bytes_;
     const Certificates certificates_;
     const std::chrono::milliseconds timeout_;
     size_t current_ = 0;

@@ -14,10 +14,6 @@ namespace {
 
 using Operations = google::protobuf::RepeatedPtrField<etcd::RequestOp>;
 
-// By default etcd allows 128 operations in a transaction, and a nested one gets what is left. A few
-// are kept for the keys that every request checks.
-constexpr size_t kEtcdOperations = 120;
-
 void add_get(Operations& operations, const std::string& key) {
     operations.Add()->mutable_range()->set_key(key);
 }
@@ -63,7 +59,7 @@ bool has_put(const etcd::TxnResponse& response, size_t index) {
 }
 
 template <class T>
-std::span<const T> next_batch(const std::vector<T>& all, size_t most = kEtcdOperations) {
+std::span<const T> next_batch(const std::vector<T>& all, size_t most) {
     return std::span(all).first(std::min(all.size(), most));
 }
 template <class T>
@@ -201,6 +197,11 @@ Result<etcd::TxnResponse> EtcdRegister::run(etcd::TxnRequest request, Access acc
 
     const int conditions_of_caller = request.compare_size() - 2;
     auto response = client_.run(request);
+    if (!response && response.error().code == Errc::over_limit && operations_max_ > 1) {
+        operations_max_ =
+            std::min(operations_max_, static_cast<size_t>(request.success_size())) / 2;
+        response.error().code = Errc::unavailable;  // The caller repeats it, in smaller requests.
+    }
     if (!response) return response;
     if (response->responses_size() != (response->succeeded() ? request.success_size() : 1))
         return refuse("sent a malformed answer");
@@ -302,10 +303,10 @@ Result<void> EtcdRegister::decide(std::vector<commit::Decide>& decisions,
     std::erase_if(decisions, [&](const commit::Decide& decision) {
         return std::ranges::find(acknowledged, decision.tid) != acknowledged.end();
     });
-    const size_t may_wait = decisions.empty() ? 0 : kEtcdOperations;
+    const size_t may_wait = decisions.empty() ? 0 : operations_max_;
     while (!decisions.empty() || acknowledged.size() > may_wait) {
-        const auto puts = next_batch(decisions);
-        const auto deletions = next_batch(acknowledged, kEtcdOperations - puts.size());
+        const auto puts = next_batch(decisions, operations_max_);
+        const auto deletions = next_batch(acknowledged, operations_max_ - puts.size());
         etcd::TxnRequest request;
         for (const commit::Decide& decision : puts) {
             const std::string tid = text_of(decision.tid);
@@ -340,7 +341,7 @@ Result<void> EtcdRegister::collect_aborts(const std::function<bool(const Tid&)>&
             keys.push_back(stored.key());
     }
     while (!keys.empty()) {
-        const auto batch = next_batch(keys);
+        const auto batch = next_batch(keys, operations_max_);
         etcd::TxnRequest write;
         for (const std::string& key : batch) add_delete(*write.mutable_success(), key);
         if (const auto written = run_fenced(std::move(write)); !written)
@@ -357,11 +358,11 @@ Result<void> EtcdRegister::inquire(std::vector<Question>& questions, const Answe
     std::vector<Question> undecided;
     Result<void> done;
     while (done && !questions.empty()) {
-        const auto batch = next_batch(questions, kEtcdOperations / 2);  // Each is two reads.
+        const auto batch = next_batch(questions, (operations_max_ + 1) / 2);  // Each is two reads.
         done = look_up(batch, undecided, answer).map([&] { remove_batch(questions, batch); });
     }
     while (done && !undecided.empty()) {
-        const auto batch = next_batch(undecided);
+        const auto batch = next_batch(undecided, operations_max_);
         done = abort(batch, answer).map([&] { remove_batch(undecided, batch); });
     }
     questions.insert(questions.end(), undecided.begin(), undecided.end());

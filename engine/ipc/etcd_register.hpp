@@ -100,6 +100,9 @@ class EtcdRegister {
     const NodeLife self_;
     const uint64_t process_token_;
     Known known_;
+    // By default etcd allows 128 operations in a transaction, and a nested one gets what is left. A
+    // few are kept for the keys that every request checks. A refusal halves the number.
+    size_t operations_max_ = 120;
     std::string register_value_;
     std::string node_value_;
     int64_t fence_ = 0;  // The revision at which this process last wrote the node's key.

@@ -120,6 +120,7 @@ void RegisterDriver::run() {
         const auto served = serve(requests, is_due);
         if (served) {
             on_success();
+            if (is_due && !is_last) watch_cluster();
             if (is_due) upkeep = Clock::now() + kUpkeepInterval;
         } else if (!is_last) {
             on_failure(served.error(), served.error().code != Errc::unavailable);
@@ -216,6 +217,31 @@ void RegisterDriver::deliver(NodeId asker, const commit::Message& message) {
 }
 
 // --- Failures -----------------------------------------------------------------------------------
+
+// The alarm comes when 60 % of the quota are in use, and again only after a fall below half.
+void RegisterDriver::watch_cluster() {
+    client_->learn_members();
+    const std::string& endpoint = client_->endpoint();
+    if (std::exchange(last_endpoint_, endpoint) != endpoint && !client_->is_endpoint_configured())
+        manager_->reporter().notice("using the etcd member at " + endpoint +
+                                    ", which is not configured: add it to the endpoints before "
+                                    "the next start");
+    const auto is_above = [](const std::optional<EtcdClient::Space>& space, int percent) {
+        return space && space->used_bytes > space->quota_bytes / 100 * percent;
+    };
+    auto space = client_->read_space();
+    if (space && !is_above(space, 50)) is_space_low_ = false;
+    if (is_space_low_ || !is_above(space, 60)) return;
+    client_->forget_quota();
+    space = client_->read_space();
+    is_space_low_ = is_above(space, 60);
+    if (is_space_low_)
+        manager_->reporter().alarm(
+            "etcd at " + endpoint + " uses " + std::to_string(space->used_bytes) + " of its " +
+            std::to_string(space->quota_bytes) +
+            " bytes, and commits will stop at that quota: run 'etcdctl compact', and start etcd "
+            "with --auto-compaction-mode=periodic --auto-compaction-retention=1m");
+}
 
 void RegisterDriver::on_success() {
     failures_ = 0;

@@ -3,7 +3,7 @@
 // One thread takes all requests that have queued up, sends them in as few etcd transactions as
 // possible, and repeats them until they are answered. Deletions do not wake it: they wait for the
 // next decision. Once a second it also verifies the register, deletes abort keys that are no longer
-// needed, and updates the pool's record of the register.
+// needed, updates the pool's record of the register, and asks for etcd's members and free space.
 #pragma once
 
 #include <chrono>
@@ -64,6 +64,7 @@ class RegisterDriver {
     Result<void> serve_inquiries(Requests& requests);
     Result<void> serve_decisions(Requests& requests);
     void deliver(NodeId asker, const commit::Message& message);
+    void watch_cluster();
     void on_success();
     void on_failure(const Error& error, bool is_certain);
     Result<void> save(const node::Registration& registration);
@@ -85,6 +86,8 @@ class RegisterDriver {
     bool replaces_pool_ = false;
     bool is_met_ = false;
     bool is_reachable_ = false;
+    bool is_space_low_ = false;
+    std::string last_endpoint_;
     uint32_t failures_ = 0;  // Since the last success.
     Clock::time_point failing_since_;
     std::set<Errc> reported_;  // The kinds of failure that have raised an alarm in this outage.

@@ -329,6 +329,48 @@ TEST_P(WithEtcd, AnEtcdOverItsQuotaRaisesAnAlarm) {
     expect_settled(1);
 }
 
+TEST_P(WithEtcd, AnAlarmComesBeforeTheQuotaIsReached) {
+    for (const bool has_tls : {false, true}) {
+        etcd_.emplace();
+        etcd_->add_flag("--quota-backend-bytes=2000000");
+        if (has_tls)
+            etcd_->require_tls(sign("etcd", "etcd,IP:" + etcd_->host()), sign("user", "node/1"));
+        etcd_->start_all();
+        const auto node = branch(has_tls ? 2 : 1, {}, etcd_->options());
+        for (int i = 0; i < 13; ++i)
+            (void)etcd_->try_control({"put", "other", std::string(100'000, 'x')});
+        EXPECT_TRUE(has_alarm(has_tls ? "2" : "1", "of its 2000000 bytes"));
+    }
+}
+
+TEST_P(WithEtcd, ANodeMovesToMembersThatItWasNotGiven) {
+    start_etcd(3);
+    two_ = branch(2, {}, etcd_->options());
+    three_ = branch(3, {}, etcd_->options());
+    start_coordinator(
+        EtcdOptions{.endpoints = {etcd_->endpoint(0)}, .timeout = milliseconds(10'000)});
+    // The node asks for the members after its first request.
+    for (int i = 0; i < 2; ++i) EXPECT_TRUE(transfer());
+    etcd_->kill(0);
+    ASSERT_TRUE(one_->has_noticed("which is not configured"));
+    EXPECT_TRUE(transfer());
+    expect_settled(3);
+}
+
+TEST_P(WithEtcd, RequestsAreSplitForALowLimitOfOperations) {
+    etcd_.emplace();
+    etcd_->add_flag("--max-txn-ops=8");
+    etcd_->start_all();
+    start_nodes();
+    etcd_->signal(0, SIGSTOP);
+    std::vector<std::jthread> owners(16);
+    for (std::jthread& owner : owners) owner = std::jthread([&] { transfer_undecided(); });
+    owners.clear();
+    etcd_->signal(0, SIGCONT);
+    expect_settled(16);
+    EXPECT_TRUE(is_soon_clean());
+}
+
 TEST_P(WithEtcd, AnEmptyPoolTakesAnIdOverOnlyAsRestored) {
     start_etcd();
     start_nodes();
