@@ -2,6 +2,9 @@
 
 #include <algorithm>
 #include <set>
+#include <utility>
+
+#include "cinnabar/copy.hpp"
 
 namespace cinnabar::rocks {
 
@@ -21,9 +24,11 @@ void check_wal_folder(WalPool& pool, const Path& pool_path, const Owner& owner,
         !is_same(owner.wal_folder, folder) && pool.has_writes_of(owner.wal_folder);
     const bool is_copy = !is_same(owner.pool, pool_path) && pool.has_writes_of(folder);
     if (!has_wal_file(folder) || (is_elsewhere && !is_copy))
-        refuse(Errc::invalid_argument,
-               shown(folder) + " lacks the database's live WAL files, which were in " +
-                   shown(owner.wal_folder) + ": name their directory as wal_dir");
+        refuse(Errc::invalid_argument, shown(folder) +
+                                           " lacks the database's live WAL files, which were in " +
+                                           shown(owner.wal_folder) +
+                                           ": name their directory as wal_dir; if they were "
+                                           "deleted, run cinnabar export-rocksdb --salvage");
 }
 
 std::map<Path, uint64_t> replace_placeholders(WalPool& pool, const Path& folder) {
@@ -33,18 +38,35 @@ std::map<Path, uint64_t> replace_placeholders(WalPool& pool, const Path& folder)
     return sizes;
 }
 
+// A separate directory that a copy of the pool names belongs to the original.
+std::optional<Path> wal_folder_of(const Owner& owner, const Path& pool, const Path& database) {
+    if (owner.wal_folder == owner.database) return database;
+    if (!is_same(owner.pool, pool) || !fs::exists(owner.wal_folder)) return {};
+    return owner.wal_folder;
+}
+
+// The margin covers the numbers of files that have been deleted.
+uint64_t unused_file_number(const Path& database) {
+    uint64_t highest = 0;
+    for (const Path& file : fs::directory_iterator(database))
+        highest = std::max<uint64_t>(highest, std::strtoull(file.filename().c_str(), nullptr, 10));
+    return highest + 1'000'000;
+}
+
 }  // namespace
 
-Database::Database(const PoolOptions& options, const Path& folder)
+Database::Database(const PoolOptions& options, const Path& folder, bool invents_names)
     : pool_path_(fs::absolute(options.path)),
       folder_(fs::absolute(folder)),
       current_(folder_ / "CURRENT"),
       token_(CurrentFile::read(current_).token) {
     const bool exists = fs::exists(pool_path_);
     if (token_ != kNoToken && (!exists || fs::is_empty(pool_path_)))
-        refuse(Errc::not_found,
-               "the pool " + shown(pool_path_) + (exists ? " is empty: " : " does not exist: ") +
-                   shown(current_) + " names the one that has this database's WAL");
+        refuse(Errc::not_found, "the pool " + shown(pool_path_) +
+                                    (exists ? " is empty: " : " does not exist: ") +
+                                    shown(current_) +
+                                    " names the one that has this database's WAL; if that is lost, "
+                                    "repair the database with the plugin");
     if (!exists) unwrap(Log::create(pool_path_, options.create));
     pool_ = std::make_shared<WalPool>(options, WalPool::Access::write);
     owner_ = pool_->last_owner();
@@ -59,10 +81,38 @@ Database::Database(const PoolOptions& options, const Path& folder)
         refuse(Errc::invalid_argument, shown(folder_) + " is a copy of the database " +
                                            shown(owner_.database) +
                                            ": open it with a copy of the pool");
+    if (token_ != kNoToken) restore_placeholders(invents_names);
+}
+
+// A crash between a deletion and its release brings back an obsolete file, which RocksDB ignores.
+void Database::restore_placeholders(bool invents_names) {
+    const std::optional<Path> folder = wal_folder_of(owner_, pool_path_, folder_);
+    if (!folder) return;
+    uint64_t number = invents_names && !has_wal_file(*folder) ? unused_file_number(folder_) : 0;
+    for (const auto& [name, wal] : pool_->written_files(owner_.pool_id)) {
+        if (name.empty() && number == 0) continue;
+        const Path file = *folder / (name.empty() ? std::to_string(number++) + ".log" : name);
+        if (!fs::exists(file)) {
+            restored_.push_back(file);
+        } else if (const auto found = Placeholder::read(file)) {
+            // The file of another pool differs in both numbers.
+            if ((found->pool_id == wal.pool_id) == (found->id == wal.id)) continue;
+        } else if (fs::file_size(file) > wal.text().size()) {
+            continue;  // An export was interrupted.
+        }
+        replace_file(file, current_, wal.text());
+    }
+}
+
+void Database::remove_restored() {
+    for (const Path& file : std::exchange(restored_, {})) fs::remove(file);
 }
 
 // A killed process may have left changes of the directories that are not durable yet.
 void Database::claim(const Path& wal_folder) {
+    // The files were not deleted if they have moved to a new wal_dir.
+    if (!restored_.empty() && !is_same(folder_of(restored_[0]), wal_folder)) remove_restored();
+    restored_.clear();
     check_wal_folder(*pool_, pool_path_, owner_, wal_folder);
     std::set<uint64_t> live;
     for (const auto& [file, wal] : Placeholder::all_in(wal_folder)) {
@@ -98,7 +148,7 @@ void Database::set_token(uint64_t token) {
 std::optional<Placeholder> Database::create_wal(const Path& file) {
     std::unique_lock lock(mutex_);
     if (!is_claimed_) claim(folder_of(file));  // Rule 2.
-    const std::optional<Placeholder> wal = pool_->create(owner_.pool_id);
+    const std::optional<Placeholder> wal = pool_->create(owner_.pool_id, file);
     lock.unlock();
     if (!wal) return {};
     Result<void> written = attempt([&] { replace_file(file, current_, wal->text()); });  // Rule 3.
@@ -121,11 +171,9 @@ void Database::close() {
 
 void Database::disown() {
     std::lock_guard lock(mutex_);
-    const bool is_separate = owner_.wal_folder != owner_.database;
-    if (!is_separate || is_same(owner_.pool, pool_path_)) {  // Rule 2.
-        const Path& wal_folder = is_separate ? owner_.wal_folder : folder_;
-        if (fs::exists(wal_folder)) replace_placeholders(*pool_, wal_folder);
-    }
+    remove_restored();  // DestroyDB has listed the directory without them.
+    if (const auto folder = wal_folder_of(owner_, pool_path_, folder_))
+        replace_placeholders(*pool_, *folder);  // Rule 2.
     owner_.tokens = {token_, kNoToken};
     pool_->set_owner(owner_);
 }
@@ -145,6 +193,20 @@ uint64_t copy_out(WalPool& pool, const Placeholder& wal, const Path& from, const
     return cursor.offset;
 }
 
+std::map<Path, Placeholder> deleted_placeholders(WalPool& pool, const Path& pool_path,
+                                                 const Path& folder) {
+    std::map<Path, Placeholder> deleted;
+    if (pool.had_writer_at_open()) return deleted;
+    const Owner owner = pool.last_owner();
+    if (const auto wal_folder = wal_folder_of(owner, pool_path, folder))
+        for (const auto& [name, wal] : pool.written_files(owner.pool_id))
+            if (const Path file = *wal_folder / name;
+                !name.empty() && read_head(file).value_or("").empty() &&
+                attempt([&, listed = wal] { pool.size_of(listed); }))
+                deleted[file] = wal;
+    return deleted;
+}
+
 Exported export_database(const Path& pool, const Path& folder, const Path& wal_folder,
                          bool salvage) {
     const Path path = folder / "CURRENT";
@@ -154,10 +216,11 @@ Exported export_database(const Path& pool, const Path& folder, const Path& wal_f
                shown(folder) + " is not a RocksDB database: it has no file CURRENT");
     const StdioFile lock = lock_database(folder);
     if (current.token == kNoToken && Placeholder::all_in(wal_folder).empty()) return {};
-    if (!has_wal_file(wal_folder))
+    if (!has_wal_file(wal_folder)) (void)attempt([&] { Database({pool}, folder, salvage); });
+    if (!has_wal_file(wal_folder) && !salvage)
         refuse(Errc::not_found, shown(wal_folder) +
                                     " has no WAL file: name the database's wal_dir with --wal-dir, "
-                                    "or open the database once with the plugin");
+                                    "or use --salvage if the files were deleted");
     if (salvage) {
         if (WalPool damaged({pool}, WalPool::Access::salvage); damaged.corruption()) {
             // The record of the owner may be the corrupt one.
@@ -171,6 +234,40 @@ Exported export_database(const Path& pool, const Path& folder, const Path& wal_f
         }
     }
     return {Database({pool}, folder).export_wals(wal_folder), {}};
+}
+
+void abandon_pool(const Path& pool, const Path& folder, const Error& refusal) {
+    const Path path = folder / "CURRENT";
+    const CurrentFile current = CurrentFile::read(path);
+    const std::set causes = {Errc::not_found, Errc::corrupt, Errc::gap, Errc::truncated,
+                             Errc::not_a_pool};
+    if (!causes.contains(refusal.code) || current.pool.empty() ||
+        fs::weakly_canonical(fs::absolute(current.pool)) !=
+            fs::weakly_canonical(fs::absolute(pool)))
+        throw Error(refusal);
+    if (fs::exists(pool)) {
+        const Path copy = pool.native() + ".cinnabar-new";
+        fs::remove(copy);
+        std::optional<WalPool> damaged;
+        const auto open = [&](const Path& file) {
+            return attempt([&] { damaged.emplace(PoolOptions{file}, WalPool::Access::salvage); });
+        };
+        auto opened = open(pool);
+        if (!opened) opened = salvage_pool(pool, copy).and_then([&](auto&&) { return open(copy); });
+        if (!opened && !causes.contains(opened.error().code)) throw Error(opened.error());
+        if (damaged) {
+            Owner owner;
+            (void)attempt([&] { owner = damaged->last_owner(); });
+            for (const auto& [file, wal] :
+                 Placeholder::all_in(wal_folder_of(owner, pool, folder).value_or(folder)))
+                if (attempt([&, lost = wal] { damaged->size_of(lost); }))
+                    copy_out(*damaged, wal, file, file);
+        }
+        fs::remove(copy);
+        fs::rename(pool, pool.native() + ".corrupt");
+        sync_folder(folder_of(pool));
+    }
+    replace_file(path, path, current.original);
 }
 
 }  // namespace cinnabar::rocks

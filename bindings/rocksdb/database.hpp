@@ -15,8 +15,10 @@ namespace cinnabar::rocks {
 
 class Database {
   public:
-    // Locks the pool. It creates one if the database has none.
-    Database(const PoolOptions& options, const Path& folder);
+    // Locks the pool. It creates one if the database has none. Placeholders that another program
+    // has deleted or damaged are written again. Release 0.2.0 stored no names, so its files get new
+    // ones if `invents_names` is set and no WAL file is left.
+    Database(const PoolOptions& options, const Path& folder, bool invents_names = false);
 
     const Path& folder() const { return folder_; }
     const std::shared_ptr<WalPool>& pool() const { return pool_; }
@@ -35,6 +37,8 @@ class Database {
     std::map<Path, uint64_t> export_wals(const Path& wal_folder);
 
   private:
+    void restore_placeholders(bool invents_names);
+    void remove_restored();
     void claim(const Path& wal_folder);
     void set_token(uint64_t token);
 
@@ -43,11 +47,16 @@ class Database {
     std::mutex mutex_;  // It guards the members below.
     uint64_t token_;
     Owner owner_;
+    std::vector<Path> restored_;  // These placeholders were missing.
     bool is_claimed_ = false;
 };
 
 // Writes the content of the placeholder `from` to an ordinary file, durably. Returns its size.
 uint64_t copy_out(WalPool& pool, const Placeholder& wal, const Path& from, const Path& to);
+
+// The placeholders that another program has deleted from a closed database, for a read-only open.
+std::map<Path, Placeholder> deleted_placeholders(WalPool& pool, const Path& pool_path,
+                                                 const Path& folder);
 
 struct Exported {
     std::map<Path, uint64_t> sizes;
@@ -57,5 +66,10 @@ struct Exported {
 // pool is exported up to the corruption, and is left unchanged.
 Exported export_database(const Path& pool, const Path& folder, const Path& wal_folder,
                          bool salvage);
+
+// Frees a database that is repaired, destroyed or restored from a pool that is lost or corrupt. The
+// writes before the corruption become ordinary files, and the pool is renamed to POOL.corrupt. It
+// throws `refusal`, the error of the open, if that has another cause or the pool is another's.
+void abandon_pool(const Path& pool, const Path& folder, const Error& refusal);
 
 }  // namespace cinnabar::rocks

@@ -10,16 +10,18 @@ namespace {
 constexpr std::string_view kPlaceholderMark("\205\304\265\325\015\000\001cinnabar-wal-", 20);
 constexpr std::string_view kCurrentMark = "cinnabar-pool-";
 
-// `text` begins with the format's version.
-void parse_numbers(const std::string& text, std::initializer_list<uint64_t*> numbers,
+// `text` begins with the format's version. Returns false if it is corrupt.
+bool parse_numbers(const std::string& text, std::initializer_list<uint64_t*> numbers,
                    const Path& file) {
     std::istringstream words(text);
     words.imbue(std::locale::classic());
     int version = 0;
     words >> version;
     for (uint64_t* number : numbers) words >> *number;
-    if (version != 1 || words.get() != '\n')
-        refuse(Errc::corrupt, shown(file) + " is corrupt, or was written by a later release");
+    if (version > 1)
+        refuse(Errc::unsupported_version,
+               shown(file) + " was written by a later release: use that");
+    return version == 1 && words.get() == '\n';
 }
 
 }  // namespace
@@ -33,8 +35,10 @@ std::optional<Placeholder> Placeholder::read(const Path& file) {
     const auto text = is_wal_name(file) ? read_head(file) : std::nullopt;
     if (!text || !text->starts_with(kPlaceholderMark)) return {};
     Placeholder found;
-    parse_numbers(text->substr(kPlaceholderMark.size()),
-                  {&found.pool_id, &found.id, &found.created.value, &found.durable.value}, file);
+    if (!parse_numbers(text->substr(kPlaceholderMark.size()),
+                       {&found.pool_id, &found.id, &found.created.value, &found.durable.value},
+                       file))
+        return {};
     return found;
 }
 
@@ -57,15 +61,19 @@ CurrentFile CurrentFile::read(const Path& file) {
     const std::string text = read_head(file).value_or("");
     const size_t mark = text.find(kCurrentMark);
     CurrentFile found{text.substr(0, mark)};
-    if (mark != std::string::npos)
-        parse_numbers(text.substr(mark + kCurrentMark.size()), {&found.token}, file);
+    if (mark == std::string::npos) return found;
+    if (!parse_numbers(text.substr(mark + kCurrentMark.size()), {&found.token}, file))
+        return {text};
+    const size_t begin = text.find('\'', mark), end = text.rfind("'.\n");
+    if (begin < end && end != std::string::npos)
+        found.pool = text.substr(begin + 1, end - begin - 1);
     return found;
 }
 
-std::string CurrentFile::text(const Path& pool) const {
+std::string CurrentFile::text(const Path& pool_path) const {
     if (token == kNoToken) return original;
     return original + std::string(kCurrentMark) + "1 " + std::to_string(token) +
-           "\nThe write-ahead log of this database is in the cinnabar pool " + shown(pool) +
+           "\nThe write-ahead log of this database is in the cinnabar pool " + shown(pool_path) +
            ".\nOpen the database with libcinnabar_rocksdb, or run cinnabar export-rocksdb first.\n"
            "Editing this file, or a repair without the plugin, loses the writes in the pool.";
 }

@@ -21,7 +21,7 @@ struct Placeholder {
     Lsn created;  // The LSN of the WAL's first record, which a power failure may lose.
     Lsn durable;  // The stream's durable frontier at that time.
 
-    // Returns nothing for an ordinary file and for a missing one.
+    // Returns nothing for an ordinary file, and for a missing or corrupt one.
     static std::optional<Placeholder> read(const Path& file);
     static std::map<Path, Placeholder> all_in(const Path& folder);
     std::string text() const;
@@ -33,11 +33,12 @@ bool is_wal_name(const Path& file);
 inline constexpr uint64_t kNoToken = 0;
 
 struct CurrentFile {
-    std::string original;  // What RocksDB wrote. It is empty if there is no file.
-    uint64_t token = kNoToken;
+    std::string original;       // What RocksDB wrote. It is empty if there is no file.
+    uint64_t token = kNoToken;  // A corrupt file has none, and RocksDB refuses or repairs it.
+    Path pool = {};             // Where the pool was.
 
     static CurrentFile read(const Path& file);
-    std::string text(const Path& pool) const;
+    std::string text(const Path& pool_path) const;
 };
 
 // A random id or token, which is not kNoToken.

@@ -1,10 +1,12 @@
 #include "pool_file_system.hpp"
 
-#include <fstream>
+#include <algorithm>
 #include <utility>
 
 #include "database.hpp"
+#include "refused_folders.hpp"
 #include "wal_files.hpp"
+#include "wal_source.hpp"
 
 namespace cinnabar::rocks {
 
@@ -22,24 +24,6 @@ std::optional<CurrentFile> marked_current(const Path& file) {
     return current.token == kNoToken ? std::nullopt : std::optional(current);
 }
 
-// An idle iterator must not hold the pool's space. So a reader whose file has been archived
-// meanwhile goes on in the archive.
-std::string read_wal(WalPool& pool, WalCursor& cursor, const Path& file) {
-    try {
-        return pool.read(cursor);
-    } catch (const Error& error) {
-        std::ifstream archived(folder_of(file) / "archive" / file.filename());
-        if (error.code != Errc::below_low_water || !archived) throw;
-        archived.exceptions(std::ios::badbit);
-        std::string piece(64 << 10, '\0');
-        archived.seekg(static_cast<std::streamoff>(cursor.offset))
-            .read(piece.data(), std::ssize(piece));
-        piece.resize(static_cast<size_t>(archived.gcount()));
-        cursor.offset += piece.size();
-        return piece;
-    }
-}
-
 // A writable database is known by the lock that RocksDB takes on it. Without one, the pool is
 // opened read-only when it is needed.
 class PoolFileSystem final : public rocksdb::FileSystemWrapper {
@@ -54,25 +38,15 @@ class PoolFileSystem final : public rocksdb::FileSystemWrapper {
     IOStatus LockFile(File name, Io io, rocksdb::FileLock** lock, Debug debug) override {
         IOStatus status = target()->LockFile(name, io, lock, debug);
         if (!status.ok() || Path(name).filename() != "LOCK") return status;
-        status = guarded([&] {
-            std::lock_guard guard(mutex_);
-            if (database_)
-                refuse(Errc::locked,
-                       "the pool " + shown(settings_.path) + " is in use by the database " +
-                           shown(database_->folder()) + ": give each database its own");
-            read_only_.reset();
-            database_ = std::make_shared<Database>(settings_, folder_of(name));
-            lock_ = *lock;
-            wal_folder_.clear();
-            return IOStatus::OK();
-        });
-        if (!status.ok()) target()->UnlockFile(std::exchange(*lock, nullptr), io, debug);
+        if (const auto opened = attempt([&] { open_database(folder_of(name), *lock); }); !opened)
+            refused_.add({*lock, folder_of(name), opened.error()});
         return status;
     }
 
     IOStatus UnlockFile(rocksdb::FileLock* lock, Io io, Debug debug) override {
         if (std::lock_guard guard(mutex_); database_ && lock == lock_)
             (void)attempt([&] { std::exchange(database_, nullptr)->close(); });
+        refused_.remove(lock);
         return target()->UnlockFile(lock, io, debug);
     }
 
@@ -89,6 +63,7 @@ class PoolFileSystem final : public rocksdb::FileSystemWrapper {
     IOStatus NewWritableFile(File name, const FileOptions& options, Writable* file,
                              Debug debug) override {
         return guarded([&] {
+            refused_.check(name);
             const auto open = database();
             const auto wal = open && is_live_wal(name) ? open->create_wal(name) : std::nullopt;
             if (!wal) return target()->NewWritableFile(name, options, file, debug);
@@ -107,10 +82,11 @@ class PoolFileSystem final : public rocksdb::FileSystemWrapper {
 
     IOStatus DeleteFile(File name, Io io, Debug debug) override {
         return guarded([&] {
-            const auto open = database();
+            const auto refusal = refused_.find(name);
+            if (refusal && refusal->is_reported) refused_.check(name);
+            const auto open = refusal ? nullptr : database();
             if (marked_current(name)) {
-                // A restore takes no lock, and must also work if the pool is lost.
-                if (!open) (void)attempt([&] { Database(settings_, folder_of(name)).disown(); });
+                if (!database()) free_pool_of(folder_of(name));
                 if (open && is_same(open->folder(), folder_of(name))) open->disown();
             }
             const auto wal = Placeholder::read(name);
@@ -122,13 +98,22 @@ class PoolFileSystem final : public rocksdb::FileSystemWrapper {
 
     IOStatus RenameFile(File from, File to, Io io, Debug debug) override {
         return guarded([&] {
+            // A repair begins by moving files there.
+            const bool is_repair = folder_of(to).filename() == "lost";
+            if (const auto refusal = refused_.find(from)) {
+                if (to.ends_with(".trash")) return target()->RenameFile(from, to, io, debug);
+                if (is_repair) begin_repair(*refusal);
+                refused_.check(from);
+            }
             // Some tools of RocksDB replace CURRENT without the database's lock.
             if (auto current = marked_current(to)) {
                 current->original = CurrentFile::read(from).original;
-                replace_file(from, from, current->text(settings_.path));
+                replace_file(from, from, current->text(std::filesystem::absolute(settings_.path)));
             }
             const auto wal = Placeholder::read(from);
-            if (!wal || is_same(from, to)) return target()->RenameFile(from, to, io, debug);
+            if (!wal || is_same(from, to) ||
+                (is_repair && !attempt([&] { pool()->size_of(*wal); })))
+                return target()->RenameFile(from, to, io, debug);
             if (to.ends_with(".trash"))  // SstFileManager deletes it later.
                 replace_file(to, from, "");
             else
@@ -143,16 +128,21 @@ class PoolFileSystem final : public rocksdb::FileSystemWrapper {
                                std::unique_ptr<rocksdb::FSSequentialFile>* file,
                                Debug debug) override {
         return guarded([&] {
+            refused_.check(name);
             if (const auto current = marked_current(name)) {
                 check_owner(name);
+                if (!database()) {
+                    auto deleted = deleted_placeholders(*pool(), settings_.path, folder_of(name));
+                    std::lock_guard guard(mutex_);
+                    deleted_ = std::move(deleted);
+                }
                 *file = std::make_unique<PieceReader>(
                     [text = current->original]() mutable { return std::exchange(text, {}); });
-            } else if (const auto wal = Placeholder::read(name)) {
+            } else if (const auto wal = placeholder_at(name)) {
                 pool()->size_of(*wal);  // RocksDB would take a later error for the end of the log.
-                *file =
-                    std::make_unique<PieceReader>([this, name, cursor = WalCursor{*wal}]() mutable {
-                        return read_wal(*pool(), cursor, name);
-                    });
+                WalSource source([this] { return pool(); }, *wal, name);
+                if (!is_recovering()) source.read_ahead();
+                *file = std::make_unique<PieceReader>(std::move(source));
             } else {
                 return target()->NewSequentialFile(name, options, file, debug);
             }
@@ -164,12 +154,23 @@ class PoolFileSystem final : public rocksdb::FileSystemWrapper {
         return guarded([&] {
             if (const auto current = marked_current(name))
                 *size = current->original.size();
-            else if (const auto wal = Placeholder::read(name))
+            else if (const auto wal = placeholder_at(name))
                 *size = pool()->size_of(*wal);
             else
                 return target()->GetFileSize(name, io, size, debug);
             return IOStatus::OK();
         });
+    }
+
+    IOStatus GetChildren(File folder, Io io, std::vector<std::string>* names,
+                         Debug debug) override {
+        IOStatus status = target()->GetChildren(folder, io, names, debug);
+        std::lock_guard guard(mutex_);
+        for (const auto& [file, wal] : deleted_)
+            if (is_same(folder_of(file), folder) &&
+                std::ranges::count(*names, file.filename().native()) == 0)
+                names->push_back(file.filename());
+        return status;
     }
 
     IOStatus GetChildrenFileAttributes(File folder, Io io,
@@ -206,6 +207,49 @@ class PoolFileSystem final : public rocksdb::FileSystemWrapper {
     }
 
   private:
+    void open_database(const Path& folder, const void* lock) {
+        std::lock_guard guard(mutex_);
+        if (database_)
+            refuse(Errc::locked, "the pool " + shown(settings_.path) +
+                                     " is in use by the database " + shown(database_->folder()) +
+                                     ": give each database its own");
+        read_only_.reset();
+        deleted_.clear();
+        database_ = std::make_shared<Database>(settings_, folder);
+        lock_ = lock;
+        wal_folder_.clear();
+    }
+
+    void begin_repair(RefusedFolders::Refusal refusal) {
+        const auto begun = attempt([&] {
+            abandon_pool(settings_.path, refusal.folder, refusal.error);
+            open_database(refusal.folder, refusal.lock);
+        });
+        if (begun) return refused_.remove(refusal.lock);
+        refusal.error = begun.error();
+        refused_.add(refusal);
+    }
+
+    // A restore takes no lock. Like DestroyDB, it must also work if the pool is lost or corrupt.
+    void free_pool_of(const Path& folder) const {
+        if (const auto freed = attempt([&] { Database(settings_, folder).disown(); }); !freed)
+            (void)attempt([&] { abandon_pool(settings_.path, folder, freed.error()); });
+    }
+
+    std::optional<Placeholder> placeholder_at(const Path& name) const {
+        if (auto wal = Placeholder::read(name)) return wal;
+        std::lock_guard guard(mutex_);
+        for (const auto& [file, wal] : deleted_)
+            if (file.filename() == name.filename() && is_same(folder_of(file), folder_of(name)))
+                return wal;
+        return {};
+    }
+
+    bool is_recovering() const {
+        std::lock_guard guard(mutex_);
+        return database_ && wal_folder_.empty();
+    }
+
     static IOStatus unless_in_pool(File name, const std::string& call,
                                    const std::function<IOStatus()>& pass) {
         bool is_in_pool = false;
@@ -221,6 +265,9 @@ class PoolFileSystem final : public rocksdb::FileSystemWrapper {
             const uint64_t token = CurrentFile::read(current).token;
             const auto checked = attempt([&] { pool()->checked_owner(folder_of(current), token); });
             if (checked) return;
+            if (std::lock_guard guard(mutex_);
+                checked.error().code == Errc::replaced && std::exchange(read_only_, nullptr))
+                continue;
             if (checked.error().code != Errc::below_low_water &&
                 CurrentFile::read(current).token == token)
                 throw Error(checked.error());
@@ -242,11 +289,13 @@ class PoolFileSystem final : public rocksdb::FileSystemWrapper {
     }
 
     const PoolOptions settings_;
+    RefusedFolders refused_;
     mutable std::mutex mutex_;  // It guards the members below.
     std::shared_ptr<Database> database_;
-    const rocksdb::FileLock* lock_ = nullptr;
+    const void* lock_ = nullptr;
     mutable Path wal_folder_;
     std::shared_ptr<WalPool> read_only_;
+    std::map<Path, Placeholder> deleted_;  // A read-only open cannot write them again.
 };
 
 }  // namespace

@@ -20,9 +20,13 @@ inline IOStatus io_status_of(const Error& error) {
         case Errc::disk_full: return IOStatus::NoSpace("cinnabar", error.message);
         case Errc::corrupt:
         case Errc::gap:
-            return IOStatus::Corruption("cinnabar",
-                                        error.message + " (see cinnabar export-rocksdb --salvage)");
-        case Errc::truncated: return IOStatus::Corruption("cinnabar", error.message);
+            return IOStatus::Corruption(
+                "cinnabar", error.message +
+                                " (repair the database with the plugin; or run cinnabar "
+                                "export-rocksdb --salvage, and delete the pool)");
+        case Errc::truncated:
+            return IOStatus::Corruption(
+                "cinnabar", error.message + " (or repair the database with the plugin)");
         case Errc::invalid_argument: return IOStatus::InvalidArgument("cinnabar", error.message);
         case Errc::below_low_water: return IOStatus::PathNotFound("cinnabar", error.message);
         default: return IOStatus::IOError("cinnabar", error.message);

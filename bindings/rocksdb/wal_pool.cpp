@@ -9,6 +9,8 @@ namespace {
 
 constexpr std::string_view kOwnerStream = "rocksdb-owner", kWalStream = "rocksdb-wal";
 
+constexpr uint64_t kNameId = 0;
+
 struct OwnerHead {
     uint64_t pool_id;
     std::array<uint64_t, 2> tokens;
@@ -137,6 +139,7 @@ void WalPool::scan() {
             while (const auto record = unwrap(reader.next())) {
                 uint64_t id = 0;
                 const size_t bytes = split(*record, id).size();
+                if (id == kNameId) read_name(split(*record, id));
                 if (bytes == 0) files_[id] = {record->lsn};
                 if (const auto file = files_.find(id); file != files_.end())
                     file->second.bytes += bytes;
@@ -145,6 +148,28 @@ void WalPool::scan() {
         });
         if (done || done.error().code != Errc::below_low_water) return unwrap(std::move(done));
     }
+}
+
+void WalPool::read_name(std::string_view record) {
+    const auto file = files_.find(std::strtoull(std::string(record).c_str(), nullptr, 10));
+    const Path name = Path(record.substr(record.find(' ') + 1)).filename();
+    if (file != files_.end() && is_wal_name(name)) file->second.name = name;
+}
+
+std::vector<std::pair<std::string, Placeholder>> WalPool::written_files(uint64_t pool_id) {
+    std::vector<std::pair<std::string, Placeholder>> written;
+    std::lock_guard lock(mutex_);
+    for (const auto& [id, file] : files_)
+        if (file.bytes > 0)
+            written.emplace_back(file.name, Placeholder{pool_id, id, file.created, file.created});
+    std::ranges::sort(written, {}, [](const auto& file) { return file.second.created; });
+    return written;
+}
+
+bool WalPool::has_file_after(const Placeholder& wal) {
+    std::lock_guard lock(mutex_);
+    return std::ranges::any_of(files_,
+                               [&](const auto& file) { return file.second.created > wal.created; });
 }
 
 bool WalPool::has_writes() {
@@ -169,11 +194,13 @@ uint64_t WalPool::size_of(const Placeholder& wal) {
     (void)attempt([&] { pool_id = last_owner().pool_id; });
     if (wal.pool_id != pool_id && (pool_id != 0 || access_ == Access::write))
         refuse(Errc::invalid_argument, "a WAL file belongs to another pool than " + shown(path_) +
-                                           ": check the paths of the pool and of wal_dir");
+                                           ": check the paths of the pool and of wal_dir, or "
+                                           "repair the database to go on without that file");
     if (wal.created < wals_.low_water())
         refuse(Errc::below_low_water, "the WAL file has been deleted from the pool " +
                                           shown(path_) +
-                                          "; if the database is a copy, it is older than the pool");
+                                          "; if the database is a copy, it is older than the pool: "
+                                          "repair it to go on without that file");
     if (wal.durable > wals_.published() && !corruption_)
         refuse(Errc::invalid_argument,
                "the pool " + shown(path_) +
@@ -202,11 +229,14 @@ std::string WalPool::read(WalCursor& cursor) {
 
 // --- Writing ------------------------------------------------------------------------------------
 
-std::optional<Placeholder> WalPool::create(uint64_t pool_id) {
+std::optional<Placeholder> WalPool::create(uint64_t pool_id, const Path& file) {
     if (log_.segments_free() <= log_.segments_kept_back()) return {};
     const uint64_t id = draw_number();
     std::lock_guard lock(mutex_);
-    Result<Lsn> lsn = append_joined(wals_, id, {});
+    Result<Lsn> lsn = append_joined(wals_, id, {}).and_then([&](Lsn first) {
+        return append_joined(wals_, kNameId, std::to_string(id) + ' ' + file.filename().native())
+            .map([&](Lsn) { return first; });
+    });
     if (!lsn && lsn.error().code == Errc::full) return {};
     const Lsn created = files_.emplace(id, Wal{unwrap(std::move(lsn))}).first->second.created;
     return Placeholder{pool_id, id, created, wals_.durable()};

@@ -3,7 +3,8 @@
 // It has two streams, each with a service of the same name. Numbers are 64-bit little-endian.
 //   rocksdb-wal    All WAL files in the order of their writes, so a crash leaves no hole between
 //                  two files. A record is a WAL's id and the appended bytes. Its first has no
-//                  bytes.
+//                  bytes. A record with the id 0 has "ID NAME", the name of a WAL's file.
+//                  Release 0.2.0 writes none of these, and ignores them.
 //   rocksdb-owner  The last record names the database: the pool's id, two tokens, and three
 //                  zero-terminated paths.
 // Opening reads the first stream once. That verifies it, and gives the size of each file.
@@ -45,6 +46,7 @@ class WalPool {
     WalPool(const PoolOptions& options, Access access);
 
     const std::optional<Error>& corruption() const { return corruption_; }
+    bool had_writer_at_open() const { return log_.report().has_writer; }
     Owner last_owner() const;
     // It throws `invalid_argument` unless the database's token is accepted.
     Owner checked_owner(const Path& database, uint64_t token) const;
@@ -54,6 +56,9 @@ class WalPool {
     // Whether the pool has bytes of any file, or of one with a placeholder in the folder.
     bool has_writes();
     bool has_writes_of(const Path& folder);
+    // The files that have bytes, oldest first. A name may be empty.
+    std::vector<std::pair<std::string, Placeholder>> written_files(uint64_t pool_id);
+    bool has_file_after(const Placeholder& wal);
     // These throw `below_low_water` for a file that has been released, and `invalid_argument`
     // for a file of another pool.
     uint64_t size_of(const Placeholder& wal);
@@ -61,7 +66,7 @@ class WalPool {
     std::string read(WalCursor& cursor);
 
     // These are not durable until force(). create() returns nothing if no segment is free.
-    std::optional<Placeholder> create(uint64_t pool_id);
+    std::optional<Placeholder> create(uint64_t pool_id, const Path& file);
     Lsn append(uint64_t id, std::string_view bytes);
     void force(Lsn lsn) { unwrap(wals_.force(lsn)); }
     // Forgets the files that `is_deleted` selects, and frees the space before the oldest other one.
@@ -71,11 +76,13 @@ class WalPool {
     struct Wal {
         Lsn created;
         uint64_t bytes = 0;
+        std::string name = {};
     };
 
     Stream open_stream(std::string_view name, Reserve reserve);
     ServiceId service_of(const Stream& stream) const;
     void scan();
+    void read_name(std::string_view record);
 
     const Path path_;
     const Access access_;

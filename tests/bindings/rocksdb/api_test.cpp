@@ -4,8 +4,10 @@
 #include <rocksdb/utilities/backup_engine.h>
 #include <rocksdb/utilities/checkpoint.h>
 #include <rocksdb/utilities/transaction_db.h>
+#include <rocksdb/wal_filter.h>
 
 #include <filesystem>
+#include <fstream>
 #include <future>
 
 #include "cinnabar/log.hpp"
@@ -286,7 +288,9 @@ TEST_F(Plugin, AWrongPoolOrACopyIsRefusedAndNothingIsLost) {
     EXPECT_TRUE(says(DB::Open(options_, "other", &none), "process"));
     EXPECT_TRUE(says(reopen("other"), "belongs to another database"));
     fs::copy("db", "old");
-    EXPECT_TRUE(says(rocksdb::DestroyDB("old", options_), "is a copy"));
+    EXPECT_TRUE(says(rocksdb::RepairDB("old", options_), "is a copy"));
+    fs::copy("db", "spare");
+    must(rocksdb::DestroyDB("spare", options_));
     must(reopen());
     fs::copy("pool", "old.pool");
     must(put(1));
@@ -356,6 +360,103 @@ TEST_F(Plugin, ARepairReadsThePool) {
         if (loses_current) fs::remove("db/CURRENT");
         must(rocksdb::RepairDB("db", options_));
         check_after_reopen();
+    }
+}
+
+// A database with ordinary files gets the damage of the pool in its WAL files.
+void damage(std::string target, const std::string& how) {
+    if (target == "pool" && !fs::exists("pool")) target = ".log";
+    for (const fs::path& file : std::set<fs::path>(fs::recursive_directory_iterator("."), {})) {
+        if (file.filename().native().find(target) == std::string::npos) continue;
+        if (how == "delete" || how == "delete one") fs::remove(file);
+        if (how == "delete one") return;
+        if (how == "cut") fs::resize_file(file, fs::file_size(file) > 1 << 20 ? 12 << 20 : 0);
+        if (how == "overwrite") std::fstream(file).seekp(9) << std::string(30, 'x');
+    }
+}
+
+class Remedies : public Plugin, public testing::WithParamInterface<std::string> {
+  protected:
+    // Returns the number of keys, or -1 if the remedy has failed.
+    long keys_after(const std::string& target, const std::string& how, const std::string& remedy) {
+        close();
+        for (const fs::path& entry : fs::directory_iterator(".")) fs::remove_all(entry);
+        options_.avoid_flush_during_recovery = true;
+        options_.max_file_opening_threads = 1;
+        options_.allow_fallocate = false;
+        for (int run = 0; run < 3; ++run) {
+            must(reopen());
+            must(put(1));
+            if (run == 0) must(db_->Flush({}));
+        }
+        close();
+        damage(target, how);
+        status_ = remedy == "repair"    ? rocksdb::RepairDB("db", options_)
+                  : remedy == "destroy" ? rocksdb::DestroyDB("db", options_)
+                                        : Status();
+        if (status_.ok()) status_ = reopen();
+        return status_.ok() ? static_cast<long>(count_in(*db_)) : -1;
+    }
+    Status status_;
+};
+INSTANTIATE_TEST_SUITE_P(Plugin, Remedies, testing::Values("open", "repair", "destroy"),
+                         [](const auto& remedy) { return remedy.param; });
+
+TEST_P(Remedies, WhatWorksWithOrdinaryFilesWorksWithThePlugin) {
+    for (const std::string target : {".log", "CURRENT", "MANIFEST", ".sst", "pool"})
+        for (const std::string how : {"delete", "delete one", "cut", "overwrite"}) {
+            if (how == "delete one" && target != ".log") continue;
+            SCOPED_TRACE(testing::Message() << how << " " << target);
+            options_.env = rocksdb::Env::Default();
+            const long ordinary = keys_after(target, how, GetParam());
+            options_.env = envs_[0].get();
+            const long keys = keys_after(target, how, GetParam());
+            if (GetParam() == "destroy")
+                EXPECT_EQ(keys, 0) << status_.ToString();
+            else if (target == "pool" && GetParam() == "open")
+                EXPECT_TRUE(says(status_, "repair the database"));
+            else
+                EXPECT_GE(keys, target == ".log" ? 3 : ordinary) << status_.ToString();
+        }
+}
+
+TEST_F(Plugin, ACheckpointIsDestroyedBesideItsDatabaseAndAMistypedPoolRepairsNothing) {
+    must(reopen());
+    rocksdb::Checkpoint* checkpoint = nullptr;
+    must(rocksdb::Checkpoint::Create(db_.get(), &checkpoint));
+    must(std::unique_ptr<rocksdb::Checkpoint>(checkpoint)->CreateCheckpoint("snapshot"));
+    must(put(3));
+    must(rocksdb::DestroyDB("snapshot", options_));
+    EXPECT_FALSE(fs::exists("snapshot"));
+    close();
+    use_pool("mistyped");
+    EXPECT_TRUE(says(rocksdb::RepairDB("db", options_), "does not exist"));
+    use_pool("pool");
+    check_after_reopen();
+}
+
+TEST_F(Plugin, AReadOnlyOpenSurvivesAFlushOfThePrimary) {
+    struct FlushOnce : rocksdb::WalFilter {
+        const char* Name() const override { return "FlushOnce"; }
+        WalProcessingOption LogRecord(const rocksdb::WriteBatch&, rocksdb::WriteBatch*,
+                                      bool*) const override {
+            if (DB* const once = std::exchange(primary, nullptr))
+                must(once->Flush({})), must(once->PauseBackgroundWork());
+            return WalProcessingOption::kContinueProcessing;
+        }
+        mutable DB* primary = nullptr;
+    } filter;
+    for (const bool shares_env : {true, false}) {
+        must(reopen());
+        must(put(300, 1000));
+        must(db_->SyncWAL());
+        if (!shares_env) use_pool("pool");
+        rocksdb::Options reading = options_;
+        reading.wal_filter = &filter;
+        filter.primary = db_.get();
+        DB* opened = nullptr;
+        must(DB::OpenForReadOnly(reading, "db", &opened));
+        EXPECT_EQ(count_in(*std::unique_ptr<DB>(opened)), written_);
     }
 }
 

@@ -152,6 +152,19 @@ class Tools(PluginTest):
             archive.extractall("data")
         self.call(*PLUGIN, CLIENT, "check", "data", given="49")
 
+    def test_the_golden_databases_survive_the_deletion_of_their_placeholders(self):
+        for version in 1, 2:
+            shutil.rmtree("data")
+            with tarfile.open(GOLDEN.with_name(f"rocksdb-{version}.tar.xz")) as archive:
+                archive.extractall("data")
+            for placeholder in pathlib.Path("data/db").glob("*.log"):
+                placeholder.unlink()
+            if version == 1:
+                self.assertIn("--salvage", self.call(*PLUGIN, CLIENT, "check", "data", code=1))
+                self.ok("export-rocksdb", "data/pool", "data/db", "--salvage")
+            self.assertIn("Keys in range: 50", self.ldb("dump", "--count_only"))
+            self.call(*PLUGIN, CLIENT, "check", "data", given="49")
+
 
 class Kills(PluginTest):
     def test_every_acknowledged_key_survives_200_kills(self):
