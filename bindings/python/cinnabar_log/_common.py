@@ -1,18 +1,35 @@
 """What the modules share: owning a handle, and arguments as C wants them."""
 import abc
 import array
+import functools
 import math
 import mmap
 import os
-from collections.abc import Sequence
-from typing import Any, Self, Union
+from collections.abc import Callable, Sequence
+from typing import Any, Self, TypeVar, Union, cast
 
 from . import _native
-from .errors import InvalidArgument
+from .errors import Error, InvalidArgument
 
 Path = str | bytes | os.PathLike[str]
 # And all else with the buffer protocol whose bytes lie in one piece.
 Buffer = Union[bytes, bytearray, memoryview, mmap.mmap, "array.array[Any]"]
+
+_Function = TypeVar("_Function", bound=Callable[..., object])
+
+
+def uninterrupted(function: _Function) -> _Function:
+    """Signal handlers run only after the function has ended."""
+    return cast(_Function, functools.update_wrapper(_native.Uninterrupted(function), function))
+
+
+def unless_forked(clean_up: Callable[[], object]) -> None:
+    """A child process that leaves its parent's `with` block has nothing to clean up."""
+    try:
+        clean_up()
+    except Error as error:
+        if error.code != "forked":
+            raise
 
 
 class Closing:
@@ -29,8 +46,9 @@ class Closing:
     def __enter__(self) -> Self:
         return self
 
+    @uninterrupted
     def __exit__(self, *_: object) -> None:
-        self.close()
+        unless_forked(self.close)
 
 
 class Writer(Closing, abc.ABC):
@@ -51,6 +69,7 @@ class Writer(Closing, abc.ABC):
         super().close()
         self._has_ended = True
 
+    @uninterrupted
     def __exit__(self, raised: object = None, *_: object) -> None:
         try:
             if not raised and not self._has_ended:

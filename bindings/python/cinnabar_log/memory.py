@@ -4,13 +4,12 @@ from collections.abc import Callable, Iterable
 from typing import Literal, Self
 
 from . import _native
-from ._common import Buffer, Path, choice
+from ._common import Buffer, Path, choice, uninterrupted
 from .errors import Error, InvalidArgument
 from .participant import Tid
 
 _IN_PLACE, _NO_LOCKS = 1, 2
 _NO_RESTORE = 1
-_FAILED = -1
 
 
 def _position(offset: int) -> int:
@@ -49,6 +48,7 @@ class Edit:
         """The block is not reused until the transaction has committed."""
         _native.edit_free(self._handle, region, _position(offset))
 
+    @uninterrupted
     def finish(self) -> None:
         """Logs the new values, after which the transaction can commit."""
         try:
@@ -59,6 +59,7 @@ class Edit:
     def __enter__(self) -> Self:
         return self
 
+    @uninterrupted
     def __exit__(self, raised: object, *_: object) -> None:
         if raised:
             self._handle.close()
@@ -86,23 +87,9 @@ class RecoverableMemory:
 
     def commit_lazily(self, body: Callable[[Edit], object], *, no_restore: bool = False) -> None:
         """Runs body(edit) in a transaction of its own. The commit is durable only after flush() or
-        the next ordinary edit. A crash or a close before that loses it."""
-        raised: list[Exception] = []
-
-        def call(edit: _native.Handle) -> int:
-            try:
-                body(Edit(edit))
-            except Exception as error:
-                raised.append(error)
-                return _FAILED
-            return 0
-
-        try:
-            _native.memory_commit_lazily(self.__handle(), _NO_RESTORE if no_restore else 0, call)
-        except Error:
-            if raised:
-                raise raised.pop() from None
-            raise
+        the next ordinary edit or the node's close. A crash before that loses it."""
+        _native.memory_commit_lazily(self.__handle(), _NO_RESTORE if no_restore else 0,
+                                     lambda edit: body(Edit(edit)))
 
     def flush(self) -> None:
         """Makes the lazy commits durable."""

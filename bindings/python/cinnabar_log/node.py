@@ -1,5 +1,6 @@
 """Transactions over the participants of a process."""
 import contextlib
+import functools
 import logging
 import os
 import weakref
@@ -7,7 +8,7 @@ from collections.abc import Callable, Iterable, MutableMapping
 from typing import Any, Literal, Self, get_args
 
 from . import _native
-from ._common import Closing, Path, choice, milliseconds
+from ._common import Closing, Path, choice, milliseconds, uninterrupted, unless_forked
 from .errors import Aborted, Closed, Error, InvalidArgument
 from .log import Options
 from .memory import MemoryOpener, RecoverableMemory
@@ -30,16 +31,20 @@ class Transaction:
         self.reason = "none"  #: why it has not committed: "refused", "deadline", ...
         self.forces = 0       #: what it has cost
 
+    @uninterrupted
     def commit(self) -> None:
         """Durable at return, and all participants have been told. Raises Aborted or Undecided; and
         Error, "working", while a Work is open."""
+        self._node._owned[self.tid] = self
         try:
             _native.transaction_commit(self._handle)
         except Aborted as aborted:
             raise aborted from self._raised
         finally:
+            self._node._owned.pop(self.tid, None)
             self._note_end()
 
+    @uninterrupted
     def abort(self) -> None:
         """Unless it has ended."""
         _native.transaction_abort(self._handle)
@@ -55,6 +60,7 @@ class Transaction:
     def __enter__(self) -> Self:
         return self
 
+    @uninterrupted
     def __exit__(self, raised: object, *_: object) -> None:
         try:
             if not raised and self.outcome is Outcome.UNDECIDED:
@@ -66,7 +72,7 @@ class Transaction:
 
     def _give_up(self) -> None:
         with contextlib.suppress(Closed):  # with its node
-            self.abort()
+            unless_forked(self.abort)
 
 
 class _Callbacks:
@@ -109,6 +115,7 @@ class _Callbacks:
         self.participant.end(Tid(*tid), Outcome(outcome))
 
 
+@uninterrupted
 def _close(node: _native.Handle, participants: Iterable[_native.Handle]) -> None:
     if node.close():
         for participant in participants:
@@ -127,7 +134,7 @@ class Node(Closing):
                  options: Options = Options()) -> None:
         if id == 0:
             raise InvalidArgument("a node id must be at least 1")
-        self._owned: MutableMapping[Tid, Transaction] = weakref.WeakValueDictionary()
+        self._owned: MutableMapping[Tid, Transaction] = {}  # those that are committing
         taken: dict[_native.Handle, _Callbacks | StateCallbacks | MemoryOpener] = {}
         try:
             for one in participants:
@@ -144,6 +151,8 @@ class Node(Closing):
                 None if path is None else os.fsencode(path), id, restored, milliseconds(deadline),
                 options._for_c(), self._participants, _logger.error))
         except BaseException as failure:
+            if hasattr(self, "_handle"):
+                self._handle.close()
             for handle, callbacks in taken.items():
                 handle.close()
                 if not callbacks.has_recovered:
@@ -152,7 +161,8 @@ class Node(Closing):
         for callbacks in taken.values():
             if isinstance(callbacks, StateCallbacks):
                 callbacks.is_recovering = False
-        weakref.finalize(self, _close, self._handle, self._participants)
+        weakref.finalize(self, unless_forked,
+                         functools.partial(_close, self._handle, self._participants))
 
     def close(self) -> None:
         _close(self._handle, self._participants)
@@ -161,8 +171,7 @@ class Node(Closing):
         """After so many seconds it aborts; by default the node's."""
         handle, tid = _native.transaction_begin(self._handle,
                                                 0 if deadline is None else milliseconds(deadline))
-        transaction = self._owned[Tid(*tid)] = Transaction(self, handle, Tid(*tid))
-        return transaction
+        return Transaction(self, handle, Tid(*tid))
 
     def on_end(self, tid: Tid, handler: Callable[[Outcome], object],
                when: Literal["immediate", "standard", "delayed"] = "standard") -> None:

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 from typing import Any, Literal, NamedTuple
 
 from . import _native
-from ._common import Buffer, Closing, Writer
+from ._common import Buffer, Closing, Writer, uninterrupted, unless_forked
 from .errors import Error
 
 Role = Literal["two_phase", "stateless", "immediate", "standard", "delayed"]
@@ -65,9 +65,10 @@ class Work(Closing):
         """The transaction can only abort."""
         _native.work_doom(self._handle)
 
+    @uninterrupted
     def __exit__(self, raised: object = None, *_: object) -> None:
         if raised:
-            self.doom()
+            unless_forked(self.doom)
         self.close()
 
 
@@ -94,6 +95,7 @@ class CheckpointWriter(Writer):
         """Adds bytes to the state and returns their number, as a file does."""
         return _native.checkpoint_writer_write(self._handle, data)
 
+    @uninterrupted
     def finish(self) -> None:
         """Makes the checkpoint durable, releases the log before it, and closes the writer."""
         _native.checkpoint_writer_finish(self._handle)
@@ -166,8 +168,8 @@ class Participant(abc.ABC):
     def end(self, tid: Tid, outcome: Outcome) -> None:
         """Makes visible, or undoes. Who keeps no records and has voted ABORT is not told.
 
-        What it raises changes no outcome, and goes to sys.unraisablehook; Ctrl-C goes on to the
-        caller. Its state may be wrong then, so it can write no checkpoint: open the node again."""
+        What it raises changes no outcome, and goes to sys.unraisablehook. Its state may be wrong
+        then, so it can write no checkpoint: open the node again. Signal handlers wait for it."""
 
     def enter(self, tid: Tid) -> Work:
         """It takes part from here on."""

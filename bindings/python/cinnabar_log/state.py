@@ -85,17 +85,9 @@ class LoggedState(abc.ABC):
         """Takes a shared lock, and returns look(own). The state has only committed changes, and
         `own` are the records that this transaction has written, oldest first."""
         results: list[_Result] = []
-        raised: list[Exception] = []
-
-        def call(own: list[Fields]) -> None:
-            try:
-                results.append(look(own))
-            except Exception as error:
-                raised.append(error)
-
-        _native.state_read(self.__handle(), tid, _keys(keys), call)
+        _native.state_read(self.__handle(), tid, _keys(keys), lambda own: results.append(look(own)))
         if not results:
-            raise raised.pop() if raised else MemoryError()
+            raise MemoryError
         return results[0]
 
     def write(self, tid: Tid, keys: Keys, record: Iterable[Buffer]) -> None:

@@ -1,5 +1,6 @@
 """Appending and reading."""
 import contextlib
+import functools
 import math
 import os
 import sys
@@ -10,7 +11,7 @@ from collections.abc import Iterable, Iterator
 from typing import Any, NamedTuple, Self
 
 from . import _native
-from ._common import Buffer, Closing, Writer
+from ._common import Buffer, Closing, Writer, uninterrupted
 from .errors import Closed, Error, InvalidArgument, NotFound, TimedOut
 
 _WAIT_STEP = 0.05  # Signals and closes are noticed between waits of this many seconds.
@@ -63,6 +64,7 @@ class RecordWriter(Writer):
         """Adds bytes to the record and returns their number, as a file does."""
         return _native.record_writer_write(self._handle, data)
 
+    @uninterrupted
     def finish(self) -> int:
         """Appends the record, closes the writer, and returns the LSN."""
         self.lsn = _native.record_writer_finish(self._handle)
@@ -161,6 +163,7 @@ class Stream(Closing):
         """The oldest LSN that can be read: the low-water mark, or the start of the archive."""
         return _native.stream_oldest(self._handle)
 
+    @uninterrupted
     def read(self, start: int | None = None, *, published: bool = False,
              copy: bool = True) -> "Reader":
         """The durable records from that LSN on, or from the low-water mark; with `published`, lazy
@@ -211,8 +214,7 @@ class Reader(Closing):
         self._lock = threading.RLock()  # until a payload is copied
         self._is_closing = False
         self._in_pieces: object = None  # identifies the Pieces that may continue
-        _readers[handle] = weakref.ref(self)
-        weakref.finalize(self, _close_dropped, handle).atexit = False
+        _readers[handle] = weakref.ref(self, functools.partial(_close_dropped, handle))
 
     def __iter__(self) -> Self:
         return self
@@ -352,12 +354,14 @@ _opening = threading.RLock()  # no reader is open and not among these
 _closing: list[_native.Handle] = []  # logs and streams that get no more
 
 
-def _close_dropped(reader: _native.Handle) -> None:
+@uninterrupted  # Python would ignore an exception of a signal handler here.
+def _close_dropped(reader: _native.Handle, _: object = None) -> None:
     with contextlib.suppress(Error):  # it was in use at a fork
         reader.close()
     _readers.pop(reader, None)
 
 
+@uninterrupted
 def close_with_readers(handle: _native.Handle) -> None:
     if sys.is_finalizing():
         return

@@ -18,9 +18,10 @@ thread_local PyObject* interruption = nullptr;
 
 }  // namespace
 
-void keep_or_report(py::error_already_set& raised) {
-    if (raised.matches(PyExc_Exception) || interruption != nullptr)
+void keep_or_report(py::error_already_set& raised, Keep keep) {
+    if ((keep == Keep::exits && raised.matches(PyExc_Exception)) || interruption != nullptr)
         return raised.discard_as_unraisable("a callback of cinnabar_log");
+    if (raised.trace()) PyException_SetTraceback(raised.value().ptr(), raised.trace().ptr());
     interruption = raised.value().inc_ref().ptr();
 }
 
@@ -36,6 +37,7 @@ py::object call_with(py::handle function, const py::tuple& arguments) {
 }
 
 int32_t check(int32_t result) {
+    resume_signals();
     if (interruption != nullptr)
         raise_object(py::reinterpret_steal<py::object>(std::exchange(interruption, nullptr)));
     if (result >= 0) return result;
@@ -108,8 +110,8 @@ PYBIND11_MODULE(_native, module) {
     py::class_<Handle>(module, "Handle").def("close", &Handle::close);
     module.def("version", cnb_version);
     for (const auto add :
-         {add_log, add_storage, add_stream, add_record_writer, add_reader, add_participant,
-          add_checkpoint, add_state, add_memory, add_node, add_crash})
+         {add_signals, add_log, add_storage, add_stream, add_record_writer, add_reader,
+          add_participant, add_checkpoint, add_state, add_memory, add_node, add_crash})
         add(module);
 #ifdef CINNABAR_WITH_CRASH_DIRECTORY
     add_crash_directory(module);

@@ -10,11 +10,13 @@
 #include <tuple>
 
 #include "cinnabar.h"
+#include "signals.hpp"
 
 namespace cinnabar::python {
 
 namespace py = pybind11;
 
+void add_signals(py::module_& module);
 void add_log(py::module_& module);
 void add_storage(py::module_& module);
 void add_stream(py::module_& module);
@@ -50,6 +52,7 @@ int32_t without_gil(const Call& call) {
     PyThreadState* const state = PyEval_SaveThread();
     const int32_t result = call();
     take_gil_back(state);
+    resume_signals();
     return result;
 }
 
@@ -66,24 +69,35 @@ py::object call_python(const py::object& function, const Arguments&... arguments
     return call_with(function, py::make_tuple(arguments...));
 }
 
-// Ctrl-C and its like are kept for check(); the rest goes to sys.unraisablehook.
-void keep_or_report(py::error_already_set& raised);
+// Which exceptions of a callback are kept for check(). The rest go to sys.unraisablehook.
+enum class Keep : uint8_t { exits, all };
+void keep_or_report(py::error_already_set& raised, Keep keep);
 
 // The body of a callback, in any thread.
 template <class Body>
-int32_t called_back(const Body& body) try {
+int32_t called_back(const Body& body, Keep keep = Keep::exits) try {
     int32_t result = CNB_E_FAILED;
     const PyGILState_STATE state = PyGILState_Ensure();
     try {
+        const py::error_scope in_flight;  // An exception may be what drops a transaction.
         result = body();
     } catch (py::error_already_set& raised) {
-        keep_or_report(raised);
+        keep_or_report(raised, keep);
     } catch (const std::exception&) {  // no memory for its arguments
     }
     PyGILState_Release(state);
     return result;
 } catch (...) {
     sleep_for_ever();
+}
+
+// The same for a body that no signal handler may interrupt.
+template <class Body>
+int32_t called_back_whole(const Body& body) {
+    return called_back([&] {
+        const DeferredSignals deferred;
+        return body();
+    });
 }
 
 inline py::object object_at(void* context) {

@@ -39,7 +39,7 @@ thread_local PyThreadState** released_state = nullptr;
 // Another thread may begin a record while the callback runs, so the append goes on without the GIL.
 void on_low_space(void* context, const char* stream, uint32_t free, const char* holder) {
     PyThreadState** const state = std::exchange(released_state, nullptr);
-    called_back([&] {
+    called_back_whole([&] {
         return call_python(object_at(context), str_of(stream), free, str_of(holder)), CNB_OK;
     });
     if (state != nullptr && *state == nullptr) *state = PyEval_SaveThread();

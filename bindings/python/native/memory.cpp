@@ -19,8 +19,8 @@ py::object open_memory(const std::string& name,
 }
 
 int32_t run_lazy_body(void* context, cnb_edit* edit) {
-    return called_back(
-        [&] { return call_python(object_at(context), Handle::make(edit)).cast<int32_t>(); });
+    return called_back([&] { return call_python(object_at(context), Handle::make(edit)), CNB_OK; },
+                       Keep::all);
 }
 
 template <auto kFind>

@@ -27,14 +27,13 @@ int32_t recover(void* context, cnb_replay* replay) {
     });
 }
 int32_t vote(void* context, cnb_tid tid, cnb_question* question) {
-    return called_back([&] {
+    return called_back_whole([&] {
         return call_python(object_at(context).attr("vote"), tid_of(tid), Handle::make(question))
             .cast<int32_t>();
     });
 }
-// Its failure is noted here, since in Python Ctrl-C can come between any two lines.
 void end(void* context, cnb_tid tid, uint32_t how) {
-    called_back([&] {
+    called_back_whole([&] {
         try {
             return call_python(object_at(context).attr("end"), tid_of(tid), how), CNB_OK;
         } catch (const std::exception&) {
@@ -60,7 +59,7 @@ py::object open_node(const std::optional<std::string>& path, uint64_t id, bool r
     for (const py::handle one : participants)
         all.push_back(static_cast<cnb_participant*>(one.cast<const Handle&>()));
     const auto alarm = [](void* context, const char* what) {
-        called_back([&] { return call_python(object_at(context), str_of(what)), CNB_OK; });
+        called_back_whole([&] { return call_python(object_at(context), str_of(what)), CNB_OK; });
     };
     const cnb_node_options options{.size = sizeof options,
                                    .id = id,
@@ -109,7 +108,7 @@ void add_participant(py::module_& module) {
     module.def("participant_read_back", [](const Handle& participant) {
         const py::list all;
         const auto look = [](void* context, const cnb_written* one) {
-            called_back([&] {
+            called_back_whole([&] {
                 return call_python(object_at(context).attr("append"), fields_of(*one)), CNB_OK;
             });
         };
@@ -163,7 +162,7 @@ void add_node(py::module_& module) {
     module.def("node_on_end", [](const Handle& node, const Tid& tid, uint32_t when,
                                  py::object handler) {
         const auto once = [](void* context, uint32_t how) {
-            called_back([&] {
+            called_back_whole([&] {
                 return call_python(
                            py::reinterpret_steal<py::object>(static_cast<PyObject*>(context)), how),
                        CNB_OK;

@@ -30,6 +30,9 @@ py::tuple record_of(const cnb_bytes* fields, size_t count) {
 
 int32_t deliver(void* context, const char* method, const cnb_bytes* fields, size_t count) {
     return called_back([&] {
+        // A recovery may be long, and can be repeated.
+        std::optional<DeferredSignals> deferred;
+        if (!object_at(context).attr("is_recovering").cast<bool>()) deferred.emplace();
         return call_python(object_at(context).attr("deliver"), method, record_of(fields, count))
             .cast<int32_t>();
     });
@@ -41,16 +44,19 @@ int32_t load_record(void* context, const cnb_bytes* fields, size_t count) {
     return deliver(context, "load", fields, count);
 }
 int32_t save_state(void* context, cnb_snapshot* snapshot) {
-    return called_back([&] {
+    return called_back_whole([&] {
         return call_python(object_at(context).attr("save"), Handle::make(snapshot)), CNB_OK;
     });
 }
 void look_at_state(void* context, const cnb_fields* own, size_t count) {
-    called_back([&] {
-        py::list records;
-        for (size_t i = 0; i < count; ++i) records.append(record_of(own[i].fields, own[i].count));
-        return call_python(object_at(context), records), CNB_OK;
-    });
+    called_back(
+        [&] {
+            py::list records;
+            for (size_t i = 0; i < count; ++i)
+                records.append(record_of(own[i].fields, own[i].count));
+            return call_python(object_at(context), records), CNB_OK;
+        },
+        Keep::all);
 }
 
 }  // namespace

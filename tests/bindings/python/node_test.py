@@ -3,7 +3,6 @@ import concurrent.futures
 import pathlib
 import pickle
 import queue
-import signal
 import subprocess
 import sys
 import threading
@@ -103,10 +102,9 @@ def test_an_end_that_raises_is_told_and_changes_nothing(node, till, monkeypatch)
     assert recovered() == [1]
 
 
-def test_ctrl_c_within_an_end_is_raised_and_loses_nothing(node, till):
-    till.end = lambda *_: signal.raise_signal(signal.SIGINT)
-    signal.signal(signal.SIGINT, signal.default_int_handler)
-    with pytest.raises(KeyboardInterrupt), node.begin() as transaction:
+def test_an_exit_within_an_end_is_raised_and_loses_nothing(node, till):
+    till.end = lambda *_: sys.exit()
+    with pytest.raises(SystemExit), node.begin() as transaction:
         till.pay(transaction, 1)
     assert transaction.outcome is Outcome.COMMITTED
     pytest.raises(cnb.Error, till.checkpoint, b"", [])
