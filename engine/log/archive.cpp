@@ -37,7 +37,9 @@ struct SegmentFileHeader {
     uint64_t end_lsn = 0;
     uint32_t stream = 0;
     uint32_t segment = 0;
-    std::array<uint8_t, 60> zero = {};
+    uint64_t successor_end_lsn = 0;
+    uint32_t successor_sum = 0;
+    std::array<uint8_t, 48> zero = {};
     uint32_t sum = 0;
 
     uint32_t checksum() const { return crc32c(format::kSumSeed, this, sizeof *this - sizeof sum); }
@@ -144,7 +146,7 @@ Result<void> Archive::give_folder_away() const {
     if (status.st_uid == owner_->user || (status.st_mode & S_IWOTH) != 0) return {};
     if (std::error_code error; !fs::is_symlink(folder_, error) && fs::is_empty(folder_, error))
         pool::give_to(owner_, folder.get());
-    else if ((status.st_mode & S_IWGRP) == 0)
+    else if ((status.st_mode & S_IWGRP) == 0 || (status.st_gid == 0 && owner_->group != 0))
         return fail(Errc::permission, "the pool's owner, user " + std::to_string(owner_->user) +
                                           ", cannot write to " + pool::quoted(folder_) +
                                           "; name a new folder, or run chown -R on this one");
@@ -177,8 +179,8 @@ Result<void> Archive::write_file(const fs::path& path, std::initializer_list<Byt
     return number == 0 ? Result<void>{} : archive_error("write", path, number);
 }
 
-Result<void> Archive::store(uint32_t stream, const format::SegmentLife& life,
-                            uint64_t end_lsn) const {
+Result<void> Archive::store(uint32_t stream, const format::SegmentLife& life, uint64_t end_lsn,
+                            const Beginning& successor) const {
     const fs::path path = path_of(stream, life.base_lsn);
     if (const auto old = open(stream, life.base_lsn); old && !is_later_state_of(**old, life))
         return fail(foreign(stream, life.base_lsn));
@@ -188,7 +190,9 @@ Result<void> Archive::store(uint32_t stream, const format::SegmentLife& life,
                              .base_lsn = life.base_lsn,
                              .end_lsn = end_lsn,
                              .stream = stream,
-                             .segment = life.segment};
+                             .segment = life.segment,
+                             .successor_end_lsn = successor.end_lsn,
+                             .successor_sum = successor.sum};
     header.sum = header.checksum();
     return write_file(path, {bytes_of_value(header), Bytes(life.base, life.segment_bytes)});
 }
@@ -268,6 +272,7 @@ Result<std::shared_ptr<const ArchivedSegment>> Archive::open(uint32_t stream,
     segment->mapping = std::move(*mapping);
     segment->file_offset = sizeof header;
     segment->end_lsn = header.end_lsn;
+    segment->successor = {header.successor_end_lsn, header.successor_sum};
     const std::byte* const base = segment->mapping->base() + sizeof header;
     segment->life = {base,
                      header.segment_bytes,

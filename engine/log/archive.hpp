@@ -20,6 +20,12 @@
 
 namespace cinnabar::log {
 
+// A checksum of the first frames of a segment, up to an LSN. A copy of the pool has the same one.
+struct Beginning {
+    uint64_t end_lsn = 0;  // 0: there is none.
+    uint32_t sum = 0;
+};
+
 // A segment's file, mapped for reading.
 struct ArchivedSegment {
     std::filesystem::path path;
@@ -27,6 +33,7 @@ struct ArchivedSegment {
     format::SegmentLife life;
     uint64_t file_offset = 0;
     uint64_t end_lsn = 0;  // It is the segment's end, except for the last one of a removed stream.
+    Beginning successor;
 };
 
 // Returns whether a segment of the pool is the archived one, perhaps truncated or continued.
@@ -62,7 +69,8 @@ class Archive {
 
     // These are durable at return. Errors: already_exists (the archive holds other records at these
     // LSNs), and those of the system.
-    Result<void> store(uint32_t stream, const format::SegmentLife& life, uint64_t end_lsn) const;
+    Result<void> store(uint32_t stream, const format::SegmentLife& life, uint64_t end_lsn,
+                       const Beginning& successor) const;
     Result<void> store_tables(const ArchivedTables& tables) const;
 
     // The base LSNs of a stream's segments, in order.

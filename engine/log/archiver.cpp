@@ -4,6 +4,7 @@
 #include <utility>
 #include <vector>
 
+#include "log/same_history.hpp"
 #include "pool/compare_copies.hpp"
 #include "pool/system.hpp"
 
@@ -28,7 +29,8 @@ class ArchivePins {
             ordinals_.push_back(pinned->ordinal);
             const auto repaired = pool::repaired_copy(*stream_.space(), pinned->life, range.end);
             if (auto done =
-                    archive.store(stream_.stream(), pinned->life, std::min(range.end, lsn + span));
+                    archive.store(stream_.stream(), pinned->life, std::min(range.end, lsn + span),
+                                  beginning_at(lsn + span));
                 !done)
                 return done;
         }
@@ -36,13 +38,31 @@ class ArchivePins {
     }
 
   private:
+    Beginning beginning_at(uint64_t base_lsn) const {
+        constexpr uint64_t kBytes = 4096;
+        const uint64_t end = std::min(stream_.durable(), base_lsn + kBytes);
+        if (end <= base_lsn) return {};
+        const auto pinned = stream_.pin(base_lsn);
+        if (!pinned) return {};
+        const Beginning found = beginning_of(pinned->life, end);
+        stream_.unpin(pinned->ordinal);
+        return found;
+    }
+
     StreamCoreBase& stream_;
     std::vector<uint64_t> ordinals_;
 };
 
+auto state_of_folder(const Archive& archive) {
+    std::error_code ignored;
+    return std::pair(archive.folder(), std::filesystem::last_write_time(archive.folder(), ignored));
+}
+
+}  // namespace
+
 // The archive stays one history, because each writer has all of it, in every stream.
-Result<void> check_continues(const Archive& archive, const pool::Space& space,
-                             const Archiver::Source& source) {
+Result<void> Archiver::check_continues(const Archive& archive, const pool::Space& space,
+                                       const FindStream& find) {
     const auto listing = archive.list();
     if (!listing) return fail(listing.error());
     const auto last_stream =
@@ -53,7 +73,7 @@ Result<void> check_continues(const Archive& archive, const pool::Space& space,
         const auto newest = archive.open(number, lsns.back());
         if (!newest) continue;
         bool is_own = !last_stream || number <= last_stream->value;
-        if (const auto stream = source.stream(number)) {
+        if (const auto stream = find(number)) {
             is_own = (*newest)->end_lsn <= stream->published();
             if (!is_own) return fail(archive.foreign(number, lsns.back()));
             if (auto pinned = stream->pin(lsns.back())) {
@@ -61,19 +81,18 @@ Result<void> check_continues(const Archive& archive, const pool::Space& space,
                     pool::repaired_copy(*stream->space(), pinned->life, (*newest)->end_lsn);
                 is_own = is_later_state_of(**newest, pinned->life);
                 stream->unpin(pinned->ordinal);
+            } else if (const uint64_t next = (*newest)->life.end_lsn();
+                       next < stream->published()) {
+                if (const auto successor = stream->pin(next)) {
+                    is_own = can_follow(**newest, successor->life, stream->published());
+                    stream->unpin(successor->ordinal);
+                }
             }
         }
         if (!is_own) return fail(archive.foreign(number, lsns.back()));
     }
     return {};
 }
-
-auto state_of_folder(const Archive& archive) {
-    std::error_code ignored;
-    return std::pair(archive.folder(), std::filesystem::last_write_time(archive.folder(), ignored));
-}
-
-}  // namespace
 
 Result<void> Archiver::archive_then(std::shared_ptr<StreamCoreBase> stream,
                                     std::optional<uint64_t> mark, const Source& source,
@@ -92,7 +111,7 @@ Result<void> Archiver::archive_then(std::shared_ptr<StreamCoreBase> stream,
         (*archive)->create_for(source.owner());
         done = (*archive)->check_owner();
         if (done && last_seen_ != state_of_folder(**archive))
-            done = check_continues(**archive, *space, source);
+            done = check_continues(**archive, *space, source.stream);
         if (done) done = (*archive)->store_tables(source.tables());
         if (done) done = pins->copy(**archive, {begin, end}, span);
         if (done) last_seen_ = state_of_folder(**archive);

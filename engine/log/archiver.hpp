@@ -16,10 +16,15 @@ namespace cinnabar::log {
 
 class Archiver {
   public:
+    using FindStream = std::function<std::shared_ptr<StreamCoreBase>(uint32_t)>;  // Or null.
+    // Errors: already_exists (the archive has records that the pool has not), and as Archive::list.
+    static Result<void> check_continues(const Archive& archive, const pool::Space& space,
+                                        const FindStream& find);
+
     // What the archive needs to know of the rest of the pool.
     struct Source {
         std::function<ArchivedTables()> tables;
-        std::function<std::shared_ptr<StreamCoreBase>(uint32_t)> stream;  // Null if there is none.
+        FindStream stream;
         std::function<std::optional<pool::Owner>()> owner;
     };
 

@@ -7,14 +7,22 @@
 
 namespace cinnabar {
 
+namespace {
+
+template <class Engine>
+log::Archiver::FindStream stream_finder(std::vector<pool::StreamInfo> rows, Engine& engine) {
+    return [rows = std::move(rows), &engine](uint32_t number) {
+        const auto row = std::ranges::find(rows, number, &pool::StreamInfo::stream);
+        return row == rows.end() ? nullptr : engine.stream(row->name);
+    };
+}
+
+}  // namespace
+
 // The caller holds the archiver's lock.
 Result<void> LogCore::archive_then(uint32_t stream, std::optional<uint64_t> mark,
                                    const std::function<Result<void>()>& change) {
-    const std::vector<pool::StreamInfo> rows = streams();
-    const auto core_of = [&](uint32_t number) {
-        const auto row = std::ranges::find(rows, number, &pool::StreamInfo::stream);
-        return row == rows.end() ? nullptr : engine_->stream(row->name);
-    };
+    const auto core_of = stream_finder(streams(), *engine_);
     auto core = core_of(stream);
     if (!core) return change();
     // The change would refuse it too, unless another thread forces the stream meanwhile.
@@ -123,7 +131,12 @@ Result<void> LogCore::set_archive(const std::filesystem::path& folder) {
     std::ranges::copy(absolute, row.folder.begin());
     log::Archive archive(absolute, pool_->id());
     archive.create_for(pool_->other_owner());
-    return archive.claim().and_then([&] { return engine_->change_archive(row); });
+    return archive.claim()
+        .and_then([&] {
+            return log::Archiver::check_continues(archive, pool_->space(),
+                                                  stream_finder(streams(), *engine_));
+        })
+        .and_then([&] { return engine_->change_archive(row); });
 }
 
 // A crash or bit rot may have left the two copies of the archive's name different.

@@ -154,6 +154,9 @@ class Restorer {
     // A backup that reaches `until` is not extended, because a truncation came after that LSN.
     Result<void> restore(StreamSurvey& stream, std::optional<Lsn> until) {
         const std::vector<uint64_t>& lsns = listing_[stream.entry.stream];
+        if (options_.with_released)
+            if (auto same = compare_with_archive(backup_, survey_, stream, lsns, false); !same)
+                return fail(std::move(same.error()));
         if (!lsns.empty() && (!until || until->value >= stream.end))
             if (auto extended = extend(stream, lsns); !extended) return extended;
         if (!lsns.empty() && options_.with_released) lower_marks(stream, lsns.front() / span_);
@@ -187,7 +190,7 @@ class Restorer {
         const uint64_t first = stream.first_ordinal;
         const uint64_t next = lsns.back() / span_ + 1;
         if (next < first + stream.segments.size() || next <= first) return {};
-        const auto discarded = compare_with_archive(backup_, survey_, stream, lsns);
+        const auto discarded = compare_with_archive(backup_, survey_, stream, lsns, true);
         if (!discarded) return fail(discarded.error());
         if (*discarded)
             survey_.notes.push_back("stream '" + pool::name_in(stream.entry) +
@@ -216,7 +219,7 @@ class Restorer {
     }
 
     // Verifies the frames up to the first record after `until`. A run is never cut.
-    Result<uint64_t> find_end(StreamSurvey& stream, std::optional<Lsn> until) const {
+    Result<uint64_t> find_end(StreamSurvey& stream, std::optional<Lsn> until) {
         LastRun run;
         std::shared_ptr<const ArchivedSegment> previous;
         uint64_t lsn = stream.first_ordinal * span_;
@@ -227,9 +230,15 @@ class Restorer {
             if (is_enough()) return lsn;
             const auto source = open_source(backup_, survey_, stream, i);
             if (!source) return fail(source.error());
-            if (previous && source->archived)
-                if (auto linked = check_linked(*previous, *source->archived); !linked)
-                    return fail(std::move(linked.error()));
+            // A backup that shares this segment with the archive was compared, and may be shorter.
+            const bool is_compared =
+                !source->archived &&
+                std::ranges::binary_search(listing_[stream.entry.stream], source->life.base_lsn);
+            if (previous && !is_compared && !can_follow(*previous, source->life, stream.end))
+                return fail(other_history(
+                    (source->archived ? pool::quoted(source->archived->path) : "the backup") +
+                        " does not continue " + pool::quoted(previous->path),
+                    Lsn{lsn}));
             previous = source->archived;
             if (previous && previous->end_lsn < source->life.end_lsn())
                 stream.end = previous->end_lsn;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstring>
 
+#include "base/crc32c.hpp"
 #include "pool/system.hpp"
 #include "pool/tables.hpp"
 
@@ -11,18 +12,17 @@ namespace cinnabar::log {
 namespace {
 
 // A copy keeps these parts of a frame. A salvage also rewrites the prefix of a relocated record.
-bool is_same_frame(const format::SegmentLife& one, const format::SegmentLife& other,
-                   const format::FrameHeader& header, const format::FrameHeader& other_header) {
-    if (header.length_and_flags != other_header.length_and_flags ||
-        header.service != other_header.service || header.kind != other_header.kind ||
-        header.back_lines != other_header.back_lines)
-        return false;
+std::array<uint32_t, 4> kept_fields(const format::FrameHeader& header) {
+    return {header.length_and_flags, header.service, header.kind, header.back_lines};
+}
+
+std::string_view kept_payload(const format::SegmentLife& life, const format::FrameHeader& header) {
     uint64_t begin = 0, end = header.payload_bytes();
     if (header.type() == format::FrameType::pad) end = 0;
     if (header.type() == format::FrameType::run) end = sizeof(format::RunPayload);
     if (header.type() == format::FrameType::carried) begin = sizeof(format::CarriedPrefix);
-    const uint64_t at = one.offset_of(header.lsn) + format::kHeaderBytes + begin;
-    return std::memcmp(one.base + at, other.base + at, end - begin) == 0;
+    const uint64_t at = life.offset_of(header.lsn) + format::kHeaderBytes + begin;
+    return {reinterpret_cast<const char*>(life.base + at), end - begin};
 }
 
 Result<void> compare_segment(const StreamSurvey& stream, const SourceSegment& own,
@@ -44,7 +44,8 @@ Result<void> compare_segment(const StreamSurvey& stream, const SourceSegment& ow
         const auto kept = format::look(own.life, own.life.offset_of(lsn), true);
         if (!discarded && kept.verdict == format::Verdict::valid &&
             kept.header.type() != format::FrameType::gap &&
-            !is_same_frame(own.life, archived.life, kept.header, frame->header)) {
+            (kept_fields(kept.header) != kept_fields(frame->header) ||
+             kept_payload(own.life, kept.header) != kept_payload(archived.life, frame->header))) {
             if (!is_close) return differs_at(lsn);
             discarded = lsn;
         }
@@ -66,7 +67,8 @@ Error other_history(const std::string& evidence, std::optional<Lsn> lsn) {
 Result<std::optional<uint64_t>> compare_with_archive(const pool::Space& backup,
                                                      const PoolSurvey& survey,
                                                      const StreamSurvey& stream,
-                                                     const std::vector<uint64_t>& lsns) {
+                                                     const std::vector<uint64_t>& lsns,
+                                                     bool is_extended) {
     const uint64_t span = format::frame_space(backup.segment_bytes);
     StreamSurvey in_archive = stream;
     std::ranges::fill(in_archive.segments, OldSegment{format::kNoSegment, 0});
@@ -75,7 +77,7 @@ Result<std::optional<uint64_t>> compare_with_archive(const pool::Space& backup,
     for (size_t i = 0; i < stream.segments.size(); ++i) {
         const uint64_t base_lsn = (stream.first_ordinal + i) * span;
         // The last segment is the proof. A truncation needs every segment that it may have changed.
-        if (!discarded && i + 1 < stream.segments.size() &&
+        if ((!is_extended || (!discarded && i + 1 < stream.segments.size())) &&
             !std::ranges::binary_search(lsns, base_lsn)) {
             missing = i;
             continue;
@@ -85,25 +87,39 @@ Result<std::optional<uint64_t>> compare_with_archive(const pool::Space& backup,
         if (!archived) return fail(archived.error());
         if (auto same = compare_segment(stream, *own, *archived, discarded); !same)
             return fail(std::move(same.error()));
-        if (missing == i - 1 && discarded == base_lsn + format::kLineBytes)
+        if (is_extended && missing == i - 1 && discarded == base_lsn + format::kLineBytes)
             return fail(survey.archive.value().missing(pool::name_in(stream.entry),
                                                        stream.entry.stream, base_lsn - span));
     }
     return discarded;
 }
 
-Result<void> check_linked(const ArchivedSegment& previous, const ArchivedSegment& next) {
-    if (format::look(next.life, format::kFramesOffset, true).verdict != format::Verdict::valid)
-        return {};  // That is corruption, which the walk over the frames reports.
-    format::LinkPayload link;
-    std::memcpy(&link, next.life.base + format::kFramesOffset + format::kHeaderBytes, sizeof link);
-    if (link.predecessor_segment == format::kNoSegment ||
-        (link.predecessor_segment == previous.life.segment &&
-         link.predecessor_generation == previous.life.generation))
-        return {};
-    return fail(
-        other_history(pool::quoted(next.path) + " does not continue " + pool::quoted(previous.path),
-                      Lsn{next.life.base_lsn}));
+Beginning beginning_of(const format::SegmentLife& life, uint64_t end_lsn) {
+    Beginning found{0, format::kSumSeed};
+    for (uint64_t lsn = life.base_lsn + format::kLineBytes;
+         lsn < std::min(end_lsn, life.end_lsn());) {
+        const format::Seen seen = format::look(life, life.offset_of(lsn), true);
+        if (seen.verdict != format::Verdict::valid ||
+            seen.header.type() == format::FrameType::gap ||
+            seen.header.type() == format::FrameType::close)
+            break;
+        const auto fields = kept_fields(seen.header);
+        const std::string_view payload = kept_payload(life, seen.header);
+        found.sum =
+            crc32c(crc32c(found.sum, &fields, sizeof fields), payload.data(), payload.size());
+        found.end_lsn = lsn += seen.frame_bytes;
+    }
+    return found;
+}
+
+// A beginning that ends early may have been truncated or salvaged since.
+bool can_follow(const ArchivedSegment& previous, const format::SegmentLife& next,
+                uint64_t end_lsn) {
+    const Beginning& expected = previous.successor;
+    if (expected.end_lsn == 0) return true;
+    if (end_lsn < expected.end_lsn) return false;
+    const Beginning found = beginning_of(next, expected.end_lsn);
+    return found.end_lsn < expected.end_lsn || found.sum == expected.sum;
 }
 
 }  // namespace cinnabar::log

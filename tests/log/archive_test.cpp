@@ -254,6 +254,24 @@ TEST_P(Archived, APoolThatWasRolledBackAddsNoOtherStreamToIt) {
     must(old.release(its, last));
 }
 
+// The archive ends where the other history's retained segments begin, or a little later.
+TEST_P(Archived, ReleasedSegmentsOfAnotherHistoryAreNotJoinedToThePool) {
+    const fs::path clone = as_killed();
+    const Lsn mark = append_patterns(*stream_, 0, 100, 1000)[80];
+    must(log_->release(service_, mark));
+    Log other = open_at(clone);
+    must(other.set_archive({}));
+    Stream its = must(other.stream("s"));
+    const std::vector<Lsn> lsns = append_patterns(its, 500, 200, 1000);
+    for (const Lsn to : {lsns[40], mark}) {
+        must(other.release(service_, to));
+        fs::remove(folder_ / "backup");
+        must(copy_pool(clone, folder_ / "backup"));
+        EXPECT_EQ(code_of(restored({.with_released = true})), Errc::invalid_argument);
+    }
+    EXPECT_EQ(code_of(other.set_archive(archive_)), Errc::already_exists);
+}
+
 TEST_P(Archived, RestoreToAnLsnBeforeATruncationHasItsRecords) {
     append(100);
     must(copy_pool(path_, folder_ / "backup"));
