@@ -46,7 +46,8 @@ Result<void> Ledger::read_checkpoint(Bytes state) {
     if (!(in >> format >> identity_) || format < 1 || format > kFormat ||
         !history_.read(in, format))
         return foreign_records();
-    if (format > 1 && !(in >> newest_.server >> newest_.position.timeline >> newest_.position.lsn))
+    if (format > 1 &&
+        !(in >> newest_.server >> newest_.xid >> newest_.position.timeline >> newest_.position.lsn))
         return foreign_records();
     for (char letter = 0; in >> letter;) {
         Entry entry;
@@ -148,8 +149,8 @@ void Ledger::decide(const Tid& tid, Entry::State state) {
 
 void Ledger::add_decided(Entry entry) {
     if (entry.state == Entry::State::committed &&
-        (entry.server != newest_.server || entry.position > newest_.position))
-        newest_ = {entry.server, entry.position};
+        (entry.server != newest_.server || entry.position >= newest_.position))
+        newest_ = {entry.server, entry.xid, entry.position};
     std::string gid = entry.gid;
     decided_.emplace(std::move(gid), std::move(entry));
 }
@@ -217,7 +218,8 @@ Result<void> Ledger::checkpoint_if_due() {
 Result<void> Ledger::write_checkpoint() {
     forgotten_since_checkpoint_ = 0;
     std::string state = std::to_string(kFormat) + " " + identity_ + " " + history_.text() + " " +
-                        newest_.server + fields_of(newest_.position) + "\n";
+                        newest_.server + " " + std::to_string(newest_.xid) +
+                        fields_of(newest_.position) + "\n";
     for (const auto& [gid, entry] : decided_)
         state.append({static_cast<char>(entry.state), ' '}).append(line_of(entry)).append("\n");
     std::vector<Tid> open;

@@ -8,9 +8,9 @@
 // moves to the history.
 //
 // A record of kind 1 is the line "XID SERVER GID TIMELINE LSN". One of kind 2 is the gid of a
-// confirmed branch. A checkpoint is the line "2 IDENTITY HISTORY SERVER TIMELINE LSN", followed by
-// a line "STATE XID SERVER GID" for each branch of an ended transaction. Version 1 has no kind 2,
-// no timelines and LSNs, and the first line "1 IDENTITY RECONCILED".
+// confirmed branch. A checkpoint is the line "2 IDENTITY HISTORY SERVER XID TIMELINE LSN", followed
+// by a line "STATE XID SERVER GID" for each branch of an ended transaction. Version 1 has no kind
+// 2, no timelines and LSNs, and the first line "1 IDENTITY RECONCILED".
 //
 // Any thread. The ledger calls the node with its mutex held, as Service::checkpoint requires.
 #pragma once
@@ -88,6 +88,7 @@ class Ledger {
     // The committed branch that was prepared last. A server that lacks it has lost commits.
     struct NewestCommit {
         std::string server = "-";
+        uint64_t xid = 0;
         WalPosition position;
 
         friend bool operator==(const NewestCommit&, const NewestCommit&) = default;

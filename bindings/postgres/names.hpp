@@ -25,6 +25,7 @@ struct Serial {
     uint32_t incarnation = 0;
     uint64_t number = 0;
 
+    // NOLINTNEXTLINE(modernize-use-nullptr): clang-tidy 14 misreads the generated comparison.
     friend auto operator<=>(const Serial&, const Serial&) = default;
 };
 

@@ -272,8 +272,7 @@ Result<void> Resolver::resolve(const std::string& gid, const Value& owner, State
 // the outcomes of all others. Its mark is that every table was created after the branch, although
 // some table has a relfrozenxid from before it.
 bool Resolver::has_ended_in_this_cluster(const Entry& entry) {
-    const bool is_same_cluster =
-        session_->server().starts_with(entry.server.substr(0, entry.server.find('/') + 1));
+    const bool is_same_cluster = session_->is_in_cluster_of(entry.server);
     const auto proof = session_->query(
         "SELECT pg_catalog.pg_xact_status($1::pg_catalog.xid8) <> 'in progress' AND ($2 OR"
         " pg_catalog.age($1::pg_catalog.xid8::pg_catalog.xid) BETWEEN"

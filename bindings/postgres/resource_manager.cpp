@@ -47,14 +47,28 @@ Result<void> ResourceManager::recover(Replay& replay) {
 Result<std::unique_ptr<Session>> ResourceManager::connect(const std::string& name) {
     const Ledger::NewestCommit newest = ledger_.newest_commit();
     auto session = Session::connect(options_, name);
-    if (session && (*session)->server() == newest.server &&
-        (*session)->lacks_wal_after(newest.position) && ledger_.drop_newest_commit(newest)) {
+    if (!session || newest.xid == 0) return session;
+    const bool is_same = (*session)->server() == newest.server;
+    const auto has_kept =
+        is_same ? (*session)->has_kept(newest.xid, newest.position) : std::nullopt;
+    if (has_kept == true || !ledger_.drop_newest_commit(newest)) return session;
+    const std::string advice = ": compare its data with that of the other participants";
+    if (has_kept == false)
         reporter_.alarm(
-            "the server has lost committed branches, as after a restore or a failover to an "
-            "asynchronous standby: compare its data with that of the other participants, and "
-            "repair it by hand");
-        report(ledger_.checkpoint());
-    }
+            "the server has lost committed branches, as after a restore or a failover "
+            "to an asynchronous standby" +
+            advice + ", and repair it by hand");
+    else if (!is_same && (*session)->is_in_cluster_of(newest.server))
+        reporter_.alarm(
+            "the database is another one than at the last commit, and may have been "
+            "restored from an older dump" +
+            advice);
+    else
+        reporter_.notice(
+            "the server was replaced, upgraded or promoted, and cannot show that it "
+            "has all committed branches; if it came from a backup or lagged" +
+            advice);
+    report(ledger_.checkpoint());
     return session;
 }
 

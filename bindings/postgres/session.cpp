@@ -140,7 +140,8 @@ Result<void> Session::check_server() {
         " LEAST(pg_catalog.current_setting('max_connections')::int -"
         " pg_catalog.current_setting('superuser_reserved_connections')::int,"
         " NULLIF(datconnlimit, -1), (SELECT NULLIF(rolconnlimit, -1) FROM pg_catalog.pg_roles"
-        " WHERE rolname = SESSION_USER)), CURRENT_USER"
+        " WHERE rolname = SESSION_USER)), CURRENT_USER,"
+        " pg_catalog.has_function_privilege('pg_catalog.pg_advisory_unlock_all()', 'EXECUTE')"
         " FROM pg_catalog.pg_control_system(), pg_catalog.pg_database"
         " WHERE datname = pg_catalog.current_database()");
     if (!facts) return fail(Errc::unavailable, facts.error().message);
@@ -155,6 +156,7 @@ Result<void> Session::check_server() {
         return fail(Errc::invalid_argument, "the server is a standby: connect to the primary");
     server_ = row[2].value_or("");
     role_ = row[4];
+    if (row[5] == "t") unlock_ = "pg_catalog.pg_advisory_unlock_all()";
     connection_limit_ = number_of(row[3], 10);
     return {};
 }
@@ -163,7 +165,7 @@ Result<void> Session::check_server() {
 void Session::read_wal_position() {
     const auto facts = query(
         "SELECT pg_catalog.left(pg_catalog.pg_walfile_name(lsn), 8), lsn,"
-        " COALESCE(pg_catalog.pg_last_wal_replay_lsn(), lsn)"
+        " pg_catalog.pg_last_wal_replay_lsn()"
         " FROM pg_catalog.pg_current_wal_insert_lsn() AS lsn");
     if (!facts) return;
     const std::vector<Value>& row = facts->values.at(0);
@@ -171,10 +173,15 @@ void Session::read_wal_position() {
     replayed_to_ = lsn_of(row[2]);
 }
 
-bool Session::lacks_wal_after(const WalPosition& position) const {
-    if (connected_at_.timeline == 0 || position.timeline == 0) return false;
-    return connected_at_.timeline > position.timeline ? replayed_to_ <= position.lsn
-                                                      : connected_at_ <= position;
+// The server refuses an id that it has not assigned. Others may have reused the id since, which the
+// position shows.
+std::optional<bool> Session::has_kept(uint64_t xid, const WalPosition& position) {
+    const auto status = query("SELECT pg_catalog.pg_xact_status($1)", {std::to_string(xid)});
+    if (status ? status->values.at(0).at(0) == "aborted" : sqlstate_of(status.error()) == "22023")
+        return false;
+    if (connected_at_.timeline == 0 || position.timeline == 0) return true;
+    if (connected_at_.timeline <= position.timeline) return connected_at_ > position;
+    return replayed_to_ == 0 ? std::nullopt : std::optional(replayed_to_ > position.lsn);
 }
 
 // RESET ALL would also undo what a pooler has set for this session, and the level that on_notice()
@@ -208,7 +215,7 @@ void Session::send_prepare(const std::string& gid) {
     std::string select =
         std::string("SELECT pg_catalog.pg_current_xact_id(), ") +
         (connected_at_.timeline == 0 ? "NULL" : "pg_catalog.pg_current_wal_insert_lsn()") +
-        ", CURRENT_USER, pg_catalog.pg_advisory_unlock_all(); ";
+        ", CURRENT_USER, " + unlock_ + "; ";
     if (!has_run_other_commands_)
         select = (has_prepared_select_ ? "" : "PREPARE cinnabar_vote AS " + select) +
                  "EXECUTE cinnabar_vote; ";
@@ -231,7 +238,7 @@ void Session::send_end(bool commits) {
     has_prepared_select_ &= commits && !has_run_other_commands_;
     send((commits ? "COMMIT" : "ROLLBACK") + reset_ +
          (has_prepared_select_ ? "" : "; DEALLOCATE ALL") +
-         "; RESET ROLE; CLOSE ALL; UNLISTEN *; SELECT pg_catalog.pg_advisory_unlock_all()");
+         "; RESET ROLE; CLOSE ALL; UNLISTEN *; SELECT " + unlock_);
 }
 
 bool Session::ping() {

@@ -22,6 +22,7 @@ struct WalPosition {
     uint32_t timeline = 0;  // 0 means that the position is unknown.
     uint64_t lsn = 0;
 
+    // NOLINTNEXTLINE(modernize-use-nullptr): clang-tidy 14 misreads the generated comparison.
     friend auto operator<=>(const WalPosition&, const WalPosition&) = default;
 };
 
@@ -38,9 +39,12 @@ class Session {
     // Identifies the cluster and the database. A physical replica has the same value.
     const std::string& server() const { return server_; }
     uint32_t timeline() const { return connected_at_.timeline; }
-    // Returns whether the server has provably lost what followed a position that it had passed
-    // before this session began.
-    bool lacks_wal_after(const WalPosition& position) const;
+    bool is_in_cluster_of(const std::string& server) const {
+        return server_.starts_with(server.substr(0, server.find('/') + 1));
+    }
+    // Returns whether the server still has a transaction that it prepared after this position,
+    // before this session began. Returns nothing if it cannot tell.
+    std::optional<bool> has_kept(uint64_t xid, const WalPosition& position);
     // The most connections that the server, the database and the role allow.
     uint32_t connection_limit() const { return connection_limit_; }
     // After a failure of the connection, the last command may or may not have run, or may still.
@@ -92,9 +96,10 @@ class Session {
     std::string server_, user_;
     uint32_t connection_limit_ = 0;
     WalPosition connected_at_;
-    uint64_t replayed_to_ = 0;  // The earlier timelines end here or before.
+    uint64_t replayed_to_ = 0;  // The earlier timelines end here or before. A restart makes it 0.
     std::string reset_;         // Commands that restore the state of a new session.
     Value role_;
+    const char* unlock_ = "NULL";  // An expression that releases the advisory locks, if it may.
     bool has_run_other_commands_ = false;  // See is_about_rows().
     bool has_prepared_select_ = false, has_other_role_ = false;
     std::optional<Error> loss_;

@@ -48,6 +48,7 @@ bool ends_transaction(const std::string& first, std::string_view rest) {
 }  // namespace
 
 bool is_about_rows(std::string_view sql) {
+    if (sql.find("set_config") != std::string_view::npos) return false;
     const std::string first = take_word(sql);
     return first == "SELECT" || first == "INSERT" || first == "UPDATE" || first == "DELETE" ||
            first == "MERGE" || first == "WITH";

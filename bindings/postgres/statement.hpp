@@ -13,7 +13,7 @@ namespace cinnabar::postgres {
 // procedure cannot commit within a transaction block. Errors: invalid_argument.
 Result<void> check_statement(const std::string& sql, const std::vector<Value>& parameters);
 
-// Returns whether it is a query, INSERT, UPDATE, DELETE or MERGE.
+// Returns whether it is a query, INSERT, UPDATE, DELETE or MERGE that does not name set_config.
 bool is_about_rows(std::string_view sql);
 
 }  // namespace cinnabar::postgres

@@ -117,7 +117,18 @@ TEST_F(Postgres, AnUpgradeAfterAKillRaisesNoAlarm) {
 TEST_F(Postgres, AMoveToANewServerAfterAKillRaisesNoAlarm) {
     run_until_killed(settings, [](Program& run) { must(run.commit("dumped")), die(); });
     const Server other;
-    EXPECT_EQ(Program({other.connection(), settings.pool}).alarms.text(), "");
+    const Program moved({other.connection(), settings.pool});
+    EXPECT_EQ(moved.alarms.text(), "");
+    EXPECT_TRUE(contains(moved.notices.text(), "cannot show that it has all committed branches"));
+}
+
+TEST_F(Postgres, ADatabaseThatWasMadeAgainRaisesOneAlarm) {
+    must(Program(settings).commit("after the dump"));
+    Client admin(server->connection("admin", "postgres"));
+    admin.sql("DROP DATABASE shop (FORCE)");
+    admin.sql("CREATE DATABASE shop TEMPLATE template0");
+    EXPECT_TRUE(contains(Program(settings).alarms.text(), "restored from an older dump"));
+    EXPECT_EQ(Program(settings).alarms.text(), "");
 }
 
 }  // namespace

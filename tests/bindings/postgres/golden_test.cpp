@@ -42,7 +42,7 @@ void write_ledger(const Server& server, const std::filesystem::path& top, const 
         std::filesystem::rename(top / "copy", settings.pool);
         EXPECT_NE(Program(settings).alarms.text(), "");
     }
-    if (!server.prepared().empty()) server.sql("ROLLBACK PREPARED '" + content_of(gid_file) + "'");
+    if (!server.prepared().empty()) server.sql("COMMIT PREPARED '" + content_of(gid_file) + "'");
     server.sql("DELETE FROM items");
 }
 
