@@ -20,7 +20,7 @@ std::set<FileLock*>& file_locks() {
 }  // namespace
 
 std::unique_ptr<FileLock> FileLock::try_take(OpenFile file) {
-    [[maybe_unused]] static const int kRegistered = ::pthread_atfork(
+    [[maybe_unused]] static const int registered = ::pthread_atfork(
         [] { file_locks_mutex.lock(); }, [] { file_locks_mutex.unlock(); }, close_all_in_child);
     if (::flock(file.descriptor(), LOCK_EX | LOCK_NB) != 0) return nullptr;
     std::unique_ptr<FileLock> lock(new FileLock(std::move(file)));

@@ -40,10 +40,10 @@ std::string read_sized(const OpenFile& file, const Get& get) {
     }
 }
 
-std::map<std::string, std::string> attributes_of(const OpenFile& file) {
+Attributes attributes_of(const OpenFile& file) {
     const std::string names = read_sized(
         file, [&](char* to, size_t size) { return ::flistxattr(file.descriptor(), to, size); });
-    std::map<std::string, std::string> attributes;
+    Attributes attributes;
     for (size_t at = 0; at < names.size(); at = names.find('\0', at) + 1) {
         const std::string name = &names[at];
         if (name == "security.ima" || name == "security.evm") continue;  // The kernel derives them.
@@ -115,8 +115,7 @@ Result<void> set_metadata(const OpenFile& file, const Metadata& wanted, std::str
         for (const auto& [name, value] : now.attributes)
             if (!wanted.attributes.contains(name) && name != "security.selinux")
                 attempt(::fremovexattr(own, name.c_str()), "the attributes");
-        for (auto one = wanted.attributes.rbegin(); one != wanted.attributes.rend(); ++one) {
-            const auto& [name, value] = *one;
+        for (const auto& [name, value] : wanted.attributes) {
             if (now.attributes.contains(name) && now.attributes.at(name) == value) continue;
             const std::string what = "the attribute " + in_quotes(name);
             attempt(::fsetxattr(own, name.c_str(), value.data(), value.size(), 0), what);

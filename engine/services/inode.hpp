@@ -16,10 +16,13 @@ inline constexpr const char* kAccessAcl = "system.posix_acl_access";
 inline constexpr const char* kDefaultAcl = "system.posix_acl_default";
 inline constexpr const char* kCapabilities = "security.capability";
 
+// The order is the one in which they can be set.
+using Attributes = std::map<std::string, std::string, std::greater<>>;
+
 struct Metadata {
     uint32_t mode = 0, owner = 0, group = 0;
-    uint32_t flags = 0;                             // Those of chattr's A, d, D and S.
-    std::map<std::string, std::string> attributes;  // The extended attributes, which include ACLs.
+    uint32_t flags = 0;     // Those of chattr's A, d, D and S.
+    Attributes attributes;  // The extended attributes, which include ACLs.
     timespec accessed = {0, UTIME_OMIT}, modified = {0, UTIME_OMIT};
 
     bool equals_but_for_times(const Metadata& other) const;

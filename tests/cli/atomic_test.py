@@ -163,6 +163,20 @@ class Atomic(ProgramTest):
         self.assertTrue((self.dir / "new").is_dir())
         self.assertFalse((self.dir / ".cinnabar-files").exists())
 
+    def test_hard_links_and_holes_are_kept_or_refused_in_a_large_folder(self):
+        subprocess.run(["sh", "-ec", "ln was_file twin; fallocate -l 1M reserved;"
+                        "echo > sparse; truncate -s 1M sparse"], cwd=self.dir, check=True)
+        self.atomic(OK, "printf 1 > twin; chmod 600 sparse reserved; fallocate -nl 1M moved/e")
+        self.assertEqual((self.dir / "was_file").read_text(), "1")
+        self.assertEqual([(self.dir / name).stat().st_blocks >= 2048
+                          for name in ("sparse", "reserved", "moved/e")], [False, True, True])
+        for number in range(5000):
+            (self.dir / "gone" / str(number)).touch()
+        if json.loads(self.atomic(OK, "true", "--json").stdout)["view"] == "overlay":
+            for script in "echo >> twin", "echo >> twin; rm twin", "mv twin was_file kept":
+                self.assertIn("use --copy", self.atomic(USAGE, script).stderr)
+            self.atomic(OK, "rm twin was_file")
+
 
 class WithCopy(Atomic):
     options = ("--copy",)

@@ -250,7 +250,7 @@ int PrivateView::run_in_first_view(const std::vector<std::string>& command, Kind
         return launch_and_wait({kind, folder_, scratch_, start, command,
                                 environment_with(view, start), output_to_stderr});
     };
-    if (first == Kind::overlay && make_overlay())
+    if (first == Kind::overlay && !is_better_copied(folder_) && make_overlay())
         if (const auto status = attempt(Kind::overlay)) return *status;
     make_copy();
     if (const auto status = attempt(Kind::mounted_copy)) return *status;

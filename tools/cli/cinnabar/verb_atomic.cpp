@@ -54,6 +54,11 @@ class AtomicFolder {
         if (had_area_ && errno != EEXIST) return refusal("cannot write to");
         if (std::filesystem::is_symlink(area_))
             return fail(Errc::invalid_argument, "'" + area_.string() + "' is a link: remove it");
+        if (::access(area_.c_str(), R_OK | W_OK | X_OK) != 0)
+            return fail(Errc::permission,
+                        "'" + area_.string() +
+                            "' is not accessible; if the run of "
+                            "another user was interrupted, use --recover as that user or as root");
         had_pool_ = std::filesystem::exists(pool());
         if (!had_pool_)
             if (auto made = Log::create(pool(), {.pool_bytes = 8 << 20, .segment_bytes = 64 << 10});

@@ -19,6 +19,9 @@ using services::OpenFile;
 using std::chrono::system_clock;
 using FileType = std::filesystem::file_type;
 
+// More new blocks of 512 bytes than this are preallocated space, and not extended attributes.
+constexpr uint64_t kAttributeBlocks = 16;
+
 bool has_changed_since(const struct statx& file, system_clock::time_point time) {
     return system_clock::from_time_t(file.stx_ctime.tv_sec) +
                std::chrono::nanoseconds(file.stx_ctime.tv_nsec) >
@@ -169,7 +172,8 @@ class Transfer {
         const OpenFile file = open_entry(result_ / path),
                        before = open_entry(view_.folder() / path);
         if (!is_untouched(now) && (data_ranges_of(file) != data_ranges_of(before) ||
-                                   is_allocated(file) != is_allocated(before)))
+                                   is_allocated(file) != is_allocated(before) ||
+                                   now.stx_blocks > old->stx_blocks + kAttributeBlocks))
             return false;
         if (!has_same_bytes(file, before)) return false;
         if (!is_untouched(now)) transfer_metadata(names.front());

@@ -62,6 +62,25 @@ void require_no_mounts(const fs::path& folder) {
     }
 }
 
+bool is_better_copied(const fs::path& folder) {
+    constexpr uint64_t kEntriesMax = 5000, kBytesMax = 256 << 20;
+    uint64_t entries = 0, bytes = 0;
+    bool is_inexact = false;
+    std::error_code error;
+    for (fs::recursive_directory_iterator entry(folder, error), end; !error && entry != end;
+         entry.increment(error)) {
+        if (entry->path().filename() == TransactionalFiles::kStagingName)
+            entry.disable_recursion_pending();
+        struct stat status = {};
+        if (::lstat(entry->path().c_str(), &status) != 0) return false;
+        bytes += static_cast<uint64_t>(status.st_blocks) * 512;
+        if (++entries > kEntriesMax || bytes > kBytesMax) return false;
+        if (!S_ISDIR(status.st_mode)) is_inexact |= status.st_nlink > 1;
+        if (S_ISREG(status.st_mode)) is_inexact |= status.st_blocks * 512 + 4096 <= status.st_size;
+    }
+    return is_inexact && !error;
+}
+
 void require_same_target(const PrivateView& view, const std::string& link) {
     fs::path expected = resolved(view.folder() / link);
     if (is_within(expected, view.folder()))
@@ -83,9 +102,13 @@ void ViewLimits::note_old(const std::string& path) {
     if (!file) return;
     // The command did not see the writer's locks, and a renamed file is committed as a copy.
     require_no_writer(*file);
-    if (!is_allocated(*file))
-        for (const auto& [begin, end] : data_ranges_of(*file))
+    const services::DataRanges ranges = data_ranges_of(*file);
+    if (!is_allocated(*file)) {
+        for (const auto& [begin, end] : ranges)
             if (end < old->stx_size) holes_.insert(end);
+    } else if (old->stx_size != 0 && ranges != services::DataRanges{{0, old->stx_size}}) {
+        preallocated_ = path;
+    }
 }
 
 // The command may have changed the file before it removed one of its names.
@@ -113,13 +136,17 @@ void ViewLimits::check_copied_up(const std::string& path, const struct statx& no
     if (S_ISDIR(now.stx_mode)) return;
     if (!inexact_.empty())
         refuse_entry(inexact_, "has hard links or flags that an overlay does not keep: use --copy");
+    if (!preallocated_.empty() && S_ISREG(now.stx_mode) && now.stx_blocks * 512 < now.stx_size)
+        refuse_entry(preallocated_,
+                     "has preallocated space that an overlay does not keep: use --copy");
     if (holes_.empty() || !S_ISREG(now.stx_mode)) return;
     const services::OpenFile file = open_entry(view_.result() / path);
     for (const auto& [begin, end] : data_ranges_of(file))
         for (auto hole = holes_.lower_bound(begin); hole != holes_.end() && *hole < end; ++hole)
             for (uint64_t at = *hole; at < std::min(end, *hole + (1 << 20)); at += 4096)
                 if (file.read(at, 4096).find_first_not_of('\0') == std::string::npos)
-                    refuse_entry(path, "had holes that the overlay has filled: use --copy");
+                    refuse_entry(path,
+                                 "may have had holes that the overlay has filled: use --copy");
 }
 
 void ViewLimits::check_path_of_view(const std::string& path, const struct statx& now) const {

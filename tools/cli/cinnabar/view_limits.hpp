@@ -16,6 +16,9 @@ bool is_within(const std::filesystem::path& path, const std::filesystem::path& f
 
 // No view shows what is mounted within the folder.
 void require_no_mounts(const std::filesystem::path& folder);
+// Returns whether the folder has files that an overlay would not keep exactly, and is cheap to
+// copy.
+bool is_better_copied(const std::filesystem::path& folder);
 // For a copy without a mount: a symbolic link must lead to the same file as in the folder.
 void require_same_target(const PrivateView& view, const std::string& link);
 
@@ -38,6 +41,7 @@ class ViewLimits {
     std::string inexact_;  // An old entry with hard links or flags, which an overlay does not keep.
     // The old files with several names: one that goes, and the number that stay.
     std::map<FileId, std::pair<std::string, uint32_t>> linked_;
+    std::string preallocated_;  // An old file with blocks that an overlay does not copy.
     std::set<uint64_t> holes_;  // The offsets at which holes of old files follow data.
 };
 
