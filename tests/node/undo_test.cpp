@@ -194,6 +194,7 @@ TEST_P(Undo, NotYetIsAnAnswerToAnEarlyQuestion) {
     } thoughtful;
     node_.reset();
     Doubtful node(path_, options(), {&thoughtful});
+    node.alarms.clear();  // The pool has another participant, which is not registered.
     node.serve(1, 1, EarlyVote::always, [&](const Tid& tid) { thoughtful.read(tid); });
     ASSERT_TRUE(thoughtful.early);
     node.serve(1, 2, EarlyVote::off, [&](const Tid& tid) { thoughtful.read(tid); });

@@ -13,7 +13,7 @@ namespace cinnabar::python {
 
 namespace {
 
-// A further Ctrl-C after this time interrupts at once, because the program's callback may hang.
+// A further Ctrl-C or SIGTERM after this time acts at once, because a callback may hang.
 constexpr std::chrono::seconds kSecondInterruptAfter{2};
 
 struct Signals {
@@ -55,7 +55,9 @@ void replace_handler(int number, const py::object& handler) {
 void note_signal(int number, const py::object& frame) {
     const auto now = std::chrono::steady_clock::now();
     const auto first = signals->noted.try_emplace(number, now).first->second;
-    if (is_deferring && (number != SIGINT || now - first < kSecondInterruptAfter)) return;
+    if (is_deferring &&
+        ((number != SIGINT && number != SIGTERM) || now - first < kSecondInterruptAfter))
+        return;
     signals->noted.erase(number);
     if (signals->replaced.contains(number)) py::object(signals->replaced[number])(number, frame);
 }
