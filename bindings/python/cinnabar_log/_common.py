@@ -20,7 +20,9 @@ _Function = TypeVar("_Function", bound=Callable[..., object])
 
 def uninterrupted(function: _Function) -> _Function:
     """Signal handlers run only after the function has ended."""
-    return cast(_Function, functools.update_wrapper(_native.Uninterrupted(function), function))
+    wrapper = _native.Uninterrupted(function)
+    functools.update_wrapper(wrapper, function)
+    return cast(_Function, wrapper.as_method())
 
 
 def unless_forked(clean_up: Callable[[], object]) -> None:

@@ -161,11 +161,12 @@ class Node(Closing):
         for callbacks in taken.values():
             if isinstance(callbacks, StateCallbacks):
                 callbacks.is_recovering = False
-        weakref.finalize(self, unless_forked,
-                         functools.partial(_close, self._handle, self._participants))
+        self._finalizer = weakref.finalize(
+            self, unless_forked, functools.partial(_close, self._handle, self._participants))
 
     def close(self) -> None:
         _close(self._handle, self._participants)
+        self._finalizer.detach()  # Python drops a KeyboardInterrupt that arrives in a finalizer.
 
     def begin(self, deadline: float | None = None) -> Transaction:
         """After so many seconds it aborts; by default the node's."""

@@ -61,14 +61,17 @@ py::object Handle::make(void* handle, py::object needs) {
 }
 
 Handle::~Handle() {
+    if (is_closed_) return;
     const int32_t result = without_gil([&] { return cnb_close(handle_); });
     if (result != CNB_OK && result != CNB_E_CLOSED) needs_.release();  // it may be open still
 }
 
 bool Handle::close() {
+    if (is_closed_) return false;
     const int32_t result = without_gil([&] { return cnb_close(handle_); });
     if (result == CNB_E_CLOSED) return false;
     check(result);
+    is_closed_ = true;
     needs_ = py::object();
     return true;
 }

@@ -123,6 +123,7 @@ class Handle {
   private:
     void* const handle_;
     py::object needs_;
+    bool is_closed_ = false;  // A second cnb_close would cost an exception in the library.
 };
 
 // The bytes of an object, where they are. It cannot be resized meanwhile.

@@ -153,9 +153,8 @@ void add_signals(py::module_& module) {
     py::class_<Uninterrupted>(module, "Uninterrupted", py::dynamic_attr())
         .def(py::init<py::object>())
         .def("__call__", &Uninterrupted::call)
-        .def("__get__", [](const py::object& self, const py::object& instance, const py::args&) {
-            if (instance.is_none()) return self;
-            return py::reinterpret_steal<py::object>(PyMethod_New(self.ptr(), instance.ptr()));
+        .def("as_method", [](const py::object& self) {
+            return py::reinterpret_steal<py::object>(PyInstanceMethod_New(self.ptr()));
         });
 }
 

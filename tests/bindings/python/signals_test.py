@@ -1,5 +1,6 @@
 """Signals and child processes, around every kind of object."""
 import contextlib
+import gc
 import multiprocessing
 import os
 import pickle
@@ -44,6 +45,7 @@ def interrupt_often(kind, step):
     seed = int(os.environ.get("CINNABAR_SEED", 1))
     print(f"CINNABAR_SEED={seed}")
     dice, caught = random.Random(seed), []
+    gc.collect()  # Python would drop an exception in the finalizers of earlier tests.
     signal.signal(signal.SIGALRM, handler)
     for _ in range(1000):
         deadline = time.monotonic() + 20
