@@ -257,7 +257,7 @@ TEST_P(Handshake, ANodeThatClosesSendsWhatWaitedForReady) {
         server.reset();
     });
     EXPECT_TRUE(second.say(ready()).value().has_ready());
-    EXPECT_TRUE(second.say({}).value().messages(0).has_inquiry());
+    EXPECT_TRUE(second.receive().value().messages(0).has_inquiry());
 }
 
 TEST_P(Handshake, AMessageThatCannotBeEndsItsSessionAlone) {

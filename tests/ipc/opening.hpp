@@ -38,8 +38,12 @@ class Opening {
 
     // Nothing: the other side has ended it.
     std::optional<Packet> say(const Packet& packet) {
+        if (!stream_->Write(packet)) return {};
+        return receive();
+    }
+    std::optional<Packet> receive() {
         Packet answer;
-        if (!stream_->Write(packet) || !stream_->Read(&answer)) return {};
+        if (!stream_->Read(&answer)) return {};
         return answer;
     }
     void tell(const Packet& packet) { stream_->Write(packet); }

@@ -95,11 +95,11 @@ class Callee {
     // Ends the call, and returns whether the node has prepared.
     bool reply_with_early_vote(const node::Call& call) {
         manager_->leave(call.tag, EarlyVote::always);
-        return manager_->machine().find(call.tag.tid)->is_prepared();
+        return is_prepared(call.tag.tid);
     }
     bool prepare(const Tid& tid) {
         manager_->receive(kCaller, commit::Prepare{tid, kCaller});
-        return manager_->machine().find(tid)->is_prepared();
+        return is_prepared(tid);
     }
     void decide(const Tid& tid, Outcome outcome) {
         manager_->receive(kCaller, commit::Ended{tid, outcome, {}});
@@ -107,6 +107,13 @@ class Callee {
     void call_out(const Tid& tid) { must(manager_->make_call(tid, kCaller, true)); }
 
   private:
+    bool is_prepared(const Tid& tid) const {
+        return std::ranges::any_of(node->transactions(), [&](const TransactionStatus& one) {
+            return one.tid == tid && (one.state == TransactionState::prepared ||
+                                      one.state == TransactionState::in_doubt);
+        });
+    }
+
     node_test::Deaf transport_;
     node::Manager* manager_ = nullptr;
 
