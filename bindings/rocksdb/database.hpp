@@ -4,7 +4,7 @@
 // pool. It changes at each open and close, so an old copy of either is refused. The rules are:
 //   1. The pool accepts a token before CURRENT has it, and the old one until CURRENT is durable.
 //   2. CURRENT has a token before the first placeholder exists, and until the last is replaced.
-//   3. A placeholder is durable before its WAL is written, and durably gone before the release.
+//   3. A placeholder is durably gone before its WAL is released. The pool restores a lost one.
 #pragma once
 
 #include <memory>

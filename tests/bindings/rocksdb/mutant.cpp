@@ -39,7 +39,6 @@ int fsync(int descriptor) {
     const std::string renamed = std::exchange(just_renamed, {});
     const char* rule = "";
     if (renamed == "CURRENT") rule = "current";
-    if (path.native().ends_with(".log.cinnabar-new")) rule = "placeholder";
     if (renamed.empty() && is_directory(path)) rule = "deletion";
     return is_mutant(rule) ? 0 : real_fsync(descriptor);
 }

@@ -217,9 +217,6 @@ class Mutants(PluginTest):
     def test_a_token_that_is_not_durable(self):
         self.check_found("current", "belongs to another database")
 
-    def test_a_placeholder_that_is_not_durable(self):
-        self.check_found("placeholder", "an acknowledged key is lost")
-
     def test_a_release_before_the_deletion_is_durable(self):
         self.check_found("deletion", "has been deleted from the pool")
 
