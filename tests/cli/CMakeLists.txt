@@ -51,6 +51,8 @@ if(TARGET cinnabar_program)
     target_link_libraries(failing_msync PRIVATE cinnabar_flags)
     add_library(blind_to_holes MODULE blind_to_holes.cpp)
     target_link_libraries(blind_to_holes PRIVATE cinnabar_flags)
+    add_library(signal_at_fork MODULE signal_at_fork.cpp)
+    target_link_libraries(signal_at_fork PRIVATE cinnabar_flags)
     foreach(name archive atomic bad_input bench bench_page byte_class crash damage gaps
                  large_records live_pool mirror round_trip salvage sentences simulate system
                  user_text verbs atomic_oracle)
@@ -58,6 +60,7 @@ if(TARGET cinnabar_program)
                  COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/${name}_test.py)
         set(programs "CINNABAR_PROGRAM=$<TARGET_FILE:cinnabar_program>"
                      "BLIND_TO_HOLES=$<TARGET_FILE:blind_to_holes>"
+                     "SIGNAL_AT_FORK=$<TARGET_FILE:signal_at_fork>"
                      "FAILING_MSYNC=$<TARGET_FILE:failing_msync>")
         if(TARGET without_call)
             list(APPEND programs "WITHOUT_CALL=$<TARGET_FILE:without_call>")

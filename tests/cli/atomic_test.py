@@ -148,6 +148,10 @@ class Atomic(ProgramTest):
                 self.atomic(OK, None, "--recover")
             self.assertEqual(tree(self.dir), self.before)
 
+    def test_a_signal_before_the_wait_reaches_the_command(self):
+        self.atomic(-signal.SIGTERM, "exec sleep 1000",
+                    env={**os.environ, "LD_PRELOAD": os.environ["SIGNAL_AT_FORK"]})
+
     def test_the_next_run_finishes_a_commit_that_was_killed(self):
         self.atomic(-signal.SIGKILL, "rm -r old; echo 1 > new",
                     env={**os.environ, "CINNABAR_CRASH_AT": "forced"})

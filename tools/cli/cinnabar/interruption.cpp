@@ -1,18 +1,30 @@
 #include "interruption.hpp"
 
+#include <atomic>
+#include <cerrno>
 #include <cstring>
 
 namespace cinnabar::tool {
 
 namespace {
 
-volatile sig_atomic_t the_signal = 0;
+std::atomic<int> the_signal = 0;
+std::atomic<pid_t> forwarded_to = 0;
+
+void forward_signal() {
+    const int saved = errno;
+    if (const pid_t child = forwarded_to; child > 0 && the_signal != 0) ::kill(child, SIGTERM);
+    errno = saved;
+}
 
 }  // namespace
 
 Interruption::Interruption() {
     struct sigaction handler = {};
-    handler.sa_handler = [](int number) { the_signal = number; };
+    handler.sa_handler = [](int number) {
+        the_signal = number;
+        forward_signal();
+    };
     handler.sa_flags = 0;  // without SA_RESTART: nothing waits on
     for (size_t i = 0; i < kSignals.size(); ++i) {
         ::sigaction(kSignals[i], nullptr, &before_[i]);
@@ -27,6 +39,11 @@ Interruption::~Interruption() {
 
 bool Interruption::has_come() {
     return the_signal != 0;
+}
+
+void Interruption::forward_to(pid_t child) {
+    forwarded_to = child;
+    forward_signal();
 }
 
 std::string Interruption::text() {

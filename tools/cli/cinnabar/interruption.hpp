@@ -2,6 +2,8 @@
 // was started is to be gone, and what lies about of it.
 #pragma once
 
+#include <sys/types.h>
+
 #include <array>
 #include <csignal>
 #include <string>
@@ -18,6 +20,9 @@ class Interruption {
     Interruption& operator=(const Interruption&) = delete;
 
     static bool has_come();
+    // Sends SIGTERM to the child if a signal has come, and at each later one. The handler does it,
+    // because a signal may not interrupt the caller's wait. Pass 0 before the child is reaped.
+    static void forward_to(pid_t child);
     // "this command was told to end (Terminated)"
     static std::string text();
 

@@ -98,6 +98,23 @@ std::vector<char*> pointers_to(std::vector<std::string>& words) {
     return pointers;
 }
 
+// Also reaps the orphans that end meanwhile.
+int wait_for_command(pid_t child) {
+    Interruption::forward_to(child);
+    for (;;) {
+        siginfo_t ended = {};
+        if (::waitid(P_ALL, 0, &ended, WEXITED | WNOWAIT) != 0) {
+            if (errno == EINTR) continue;
+            Interruption::forward_to(0);
+            throw_system_error("cannot wait for the command", errno);
+        }
+        if (ended.si_pid == child) Interruption::forward_to(0);
+        int status = 0;
+        ::waitpid(ended.si_pid, &status, 0);
+        if (ended.si_pid == child) return status;
+    }
+}
+
 // Returns the wait status, or nothing if the system refused the mount.
 std::optional<int> launch_and_wait(Launch launch) {
     constexpr int kMountRefused = -1;
@@ -119,14 +136,12 @@ std::optional<int> launch_and_wait(Launch launch) {
         }
         ::_exit(::write(failures[1], &failure, sizeof failure) < 0 ? 126 : 127);
     }
-    int failure = child < 0 ? errno : 0, status = 0;
+    int failure = child < 0 ? errno : 0;
     ::close(failures[1]);
-    for (pid_t ended = 0; child > 0 && (ended = ::wait(&status)) != child;) {
-        if (ended < 0 && errno != EINTR) throw_system_error("cannot wait for the command", errno);
-        if (Interruption::has_come()) ::kill(child, SIGTERM);
-    }
-    [[maybe_unused]] const ssize_t none_on_success = ::read(failures[0], &failure, sizeof failure);
+    // The exec closes the pipe. Before it, the inherited handler would swallow a forwarded signal.
+    while (::read(failures[0], &failure, sizeof failure) < 0 && errno == EINTR) continue;
     ::close(failures[0]);
+    const int status = child > 0 ? wait_for_command(child) : 0;
     if (failure == kMountRefused) return {};
     if (failure != 0) throw_system_error("cannot run '" + launch.command[0] + "'", failure);
     return status;
