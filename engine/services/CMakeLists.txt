@@ -1,6 +1,10 @@
-# Ready-made participants. They use only the public headers.
+# Ready-made participants. Of the node, they use only the public headers.
 cinnabar_room(services
-    SOURCES locks.cpp logged_state.cpp state_format.cpp retry.cpp file_lock.cpp
-            files.cpp file_view.cpp original_files.cpp staging.cpp folder.cpp inode.cpp
-            memory.cpp memory_core.cpp regions.cpp store_checker.cpp heap.cpp
+    SOURCES retry.cpp file_lock.cpp folder.cpp
+            locks/locks.cpp
+            state/logged_state.cpp state/state_format.cpp
+            files/files.cpp files/file_view.cpp files/original_files.cpp files/staging.cpp
+            files/inode.cpp
+            memory/memory.cpp memory/memory_core.cpp memory/regions.cpp memory/store_checker.cpp
+            memory/heap.cpp
     USES node LIBRARIES Threads::Threads PkgConfig::PMEM)

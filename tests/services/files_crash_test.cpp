@@ -1,5 +1,5 @@
 // Power fails at every point of a commit of TransactionalFiles. Each mutant skips the syncs of one
-// ordering rule of engine/services/staging.hpp, and the search must find it.
+// ordering rule of engine/services/files/staging.hpp, and the search must find it.
 #include "cinnabar/crash_directory.hpp"
 #include "files_fixture.hpp"
 

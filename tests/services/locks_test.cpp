@@ -6,7 +6,7 @@
 #include <set>
 
 #include "fixture.hpp"
-#include "services/granted_locks.hpp"
+#include "services/locks/granted_locks.hpp"
 
 namespace cinnabar::services_test {
 namespace {

@@ -4,7 +4,7 @@
 #include <thread>
 
 #include "fixture.hpp"
-#include "services/state_format.hpp"
+#include "services/state/state_format.hpp"
 
 namespace cinnabar::services_test {
 namespace {

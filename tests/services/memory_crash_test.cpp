@@ -1,5 +1,5 @@
 // Power fails at every point of commits, an abort and a truncation of RecoverableMemory. Each
-// mutant breaks one ordering rule of engine/services/memory_core.hpp.
+// mutant breaks one ordering rule of engine/services/memory/memory_core.hpp.
 #include "cinnabar/crash_directory.hpp"
 #include "files_fixture.hpp"
 #include "memory_fixture.hpp"

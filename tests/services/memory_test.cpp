@@ -5,7 +5,7 @@
 #include "cinnabar/retry.hpp"
 #include "files_fixture.hpp"
 #include "memory_fixture.hpp"
-#include "services/memory_changes.hpp"
+#include "services/memory/memory_changes.hpp"
 
 namespace cinnabar::services_test {
 namespace {

@@ -24,7 +24,7 @@ ONLY_IN = (
      "vector code belongs to engine/base (sums) and engine/medium"),
     (r"\bpmem_\w+\s*\(|<libpmem\.h>", ("engine/medium", "engine/crashkit/crash", "bench", "tests",
                                             "bindings/examples/queue.c",
-                                            "engine/services/regions.cpp"),
+                                            "engine/services/memory/regions.cpp"),
      "libpmem is known to engine/medium, to the interposer and to in-place regions alone"),
     (r"\bpmemobj_\w+\s*\(|\bpmem::|<libpmemobj",
      ("engine/pool", "bench", "tests", "tools/cli/preload/transactions.cpp"),

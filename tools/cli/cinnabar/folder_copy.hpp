@@ -9,7 +9,7 @@
 #include <tuple>
 #include <vector>
 
-#include "services/inode.hpp"
+#include "services/files/inode.hpp"
 
 namespace cinnabar::tool {
 

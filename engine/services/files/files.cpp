@@ -12,9 +12,9 @@
 #include <stdexcept>
 
 #include "services/file_lock.hpp"
-#include "services/file_view.hpp"
+#include "services/files/file_view.hpp"
 #include "services/log_space.hpp"
-#include "services/state_format.hpp"
+#include "services/state/state_format.hpp"
 
 namespace cinnabar {
 

@@ -24,9 +24,9 @@
 
 #include "cinnabar/locks.hpp"
 #include "cinnabar/memory.hpp"
-#include "services/memory_changes.hpp"
-#include "services/regions.hpp"
-#include "services/store_checker.hpp"
+#include "services/memory/memory_changes.hpp"
+#include "services/memory/regions.hpp"
+#include "services/memory/store_checker.hpp"
 
 namespace cinnabar::services {
 

@@ -1,4 +1,4 @@
-#include "services/file_view.hpp"
+#include "services/files/file_view.hpp"
 
 #include <fcntl.h>
 #include <unistd.h>

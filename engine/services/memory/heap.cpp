@@ -6,7 +6,7 @@
 #include <algorithm>
 
 #include "cinnabar/memory.hpp"
-#include "services/memory_core.hpp"
+#include "services/memory/memory_core.hpp"
 
 namespace cinnabar {
 

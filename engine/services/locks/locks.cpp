@@ -10,7 +10,7 @@
 #include <unordered_set>
 #include <utility>
 
-#include "services/granted_locks.hpp"
+#include "services/locks/granted_locks.hpp"
 
 namespace cinnabar {
 

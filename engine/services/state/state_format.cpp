@@ -1,4 +1,4 @@
-#include "services/state_format.hpp"
+#include "services/state/state_format.hpp"
 
 #include <utility>
 

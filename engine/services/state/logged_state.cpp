@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "services/log_space.hpp"
-#include "services/state_format.hpp"
+#include "services/state/state_format.hpp"
 
 namespace cinnabar {
 

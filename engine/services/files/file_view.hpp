@@ -15,8 +15,8 @@
 #include <vector>
 
 #include "cinnabar/files.hpp"
-#include "services/original_files.hpp"
-#include "services/staging.hpp"
+#include "services/files/original_files.hpp"
+#include "services/files/staging.hpp"
 
 namespace cinnabar::services {
 

@@ -1,4 +1,4 @@
-#include "services/store_checker.hpp"
+#include "services/memory/store_checker.hpp"
 
 #include <cinttypes>
 #include <cstdio>

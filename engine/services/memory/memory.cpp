@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "services/memory_core.hpp"
+#include "services/memory/memory_core.hpp"
 
 namespace cinnabar {
 

@@ -22,7 +22,7 @@
 #include <vector>
 
 #include "cinnabar/locks.hpp"
-#include "services/inode.hpp"
+#include "services/files/inode.hpp"
 
 namespace cinnabar::services {
 

@@ -1,4 +1,4 @@
-#include "services/staging.hpp"
+#include "services/files/staging.hpp"
 
 #include <fcntl.h>
 #include <unistd.h>
@@ -10,7 +10,7 @@
 #include <filesystem>
 #include <map>
 
-#include "services/state_format.hpp"
+#include "services/state/state_format.hpp"
 
 namespace cinnabar::services {
 

@@ -11,8 +11,8 @@
 #include <string>
 #include <vector>
 
-#include "services/memory_changes.hpp"
-#include "services/regions.hpp"
+#include "services/memory/memory_changes.hpp"
+#include "services/memory/regions.hpp"
 
 namespace cinnabar::services {
 

@@ -1,4 +1,4 @@
-#include "services/regions.hpp"
+#include "services/memory/regions.hpp"
 
 #include <fcntl.h>
 #include <libpmem.h>
@@ -11,7 +11,7 @@
 #include <cstdio>
 #include <unordered_set>
 
-#include "services/memory_changes.hpp"
+#include "services/memory/memory_changes.hpp"
 
 namespace cinnabar::services {
 

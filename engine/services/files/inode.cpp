@@ -1,4 +1,4 @@
-#include "services/inode.hpp"
+#include "services/files/inode.hpp"
 
 #include <fcntl.h>
 #include <linux/fs.h>
@@ -14,7 +14,7 @@
 #include <sstream>
 #include <tuple>
 
-#include "services/state_format.hpp"
+#include "services/state/state_format.hpp"
 
 namespace cinnabar::services {
 

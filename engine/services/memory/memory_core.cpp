@@ -1,11 +1,11 @@
-#include "services/memory_core.hpp"
+#include "services/memory/memory_core.hpp"
 
 #include <chrono>
 #include <thread>
 #include <utility>
 
 #include "services/log_space.hpp"
-#include "services/state_format.hpp"
+#include "services/state/state_format.hpp"
 
 namespace cinnabar::services {
 

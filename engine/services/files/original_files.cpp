@@ -1,4 +1,4 @@
-#include "services/original_files.hpp"
+#include "services/files/original_files.hpp"
 
 #include <fcntl.h>
 #include <linux/magic.h>
