@@ -230,6 +230,15 @@ class StreamCore final : public StreamCoreBase {
         Lsn last = {};               // The LSN of the last record that has been stored.
 
         bool forced() const { return options.durability == Durability::forced; }
+        bool has_all_labels() const {
+            return options.labels.empty() || options.labels.size() == records.size();
+        }
+        void describe(size_t index, Frame& frame) const {
+            frame.payload_bytes = records[index].size();
+            if (options.labels.empty()) return;
+            frame.service = options.labels[index].service.value;
+            frame.kind = options.labels[index].kind;
+        }
     };
 
     // Counts the new segments that frames need.

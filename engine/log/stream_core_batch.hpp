@@ -17,7 +17,8 @@ Result<Lsn> StreamCore<W>::append_batch(std::span<const Bytes> records, const Ba
     batch.has_run_frame =
         options.atomic && records.size() > 1 && !M::mutant(Mutant::batch_without_run);
     uint64_t lines = batch.has_run_frame ? 1 : 0;
-    bool is_plain = !records.empty() && (lsns.empty() || lsns.size() == records.size());
+    bool is_plain = !records.empty() && (lsns.empty() || lsns.size() == records.size()) &&
+                    batch.has_all_labels();
     for (const Bytes& record : records) {
         is_plain &= record.size() - 1 < record_bytes_max_;
         lines += lines_of(record);
@@ -58,6 +59,11 @@ Result<void> StreamCore<W>::admissible(const Batch& batch) {
                                                 " records and room for " +
                                                 std::to_string(batch.lsns.size()) +
                                                 " LSNs: pass one for each record, or none");
+    if (!batch.has_all_labels())
+        return fail(Errc::invalid_argument, "the batch has " + std::to_string(count) +
+                                                " records and " +
+                                                std::to_string(batch.options.labels.size()) +
+                                                " labels: pass one for each record, or none");
     for (size_t i = 0; i < count; ++i)
         if (auto ok = admissible(batch.records[i].size()); !ok)
             return fail(ok.error().code, "nothing was appended; at index " + std::to_string(i) +
@@ -87,7 +93,7 @@ template <World W>
     }
     for (size_t i = 0; i < batch.records.size(); ++i) {
         const Bytes& record = batch.records[i];
-        frame.payload_bytes = record.size();
+        batch.describe(i, frame);
         store(next, frame, {&record, 1}, site, kind);
         if (M::mutant(Mutant::batch_published_early) && i == 0)
             frontiers_.publish(place.lsn, place.lines, frame.forced);
@@ -131,7 +137,7 @@ Result<void> StreamCore<W>::write_batch_in_run(Batch& batch) {
     }
     for (size_t i = 0; i < batch.records.size(); ++i) {
         const Bytes& record = batch.records[i];
-        frame.payload_bytes = record.size();
+        batch.describe(i, frame);
         const auto write_small = [&](const Place& place) {
             store(place, frame, {&record, 1}, Site::run_store, StoreKind::non_temporal);
             return Lsn{place.lsn};

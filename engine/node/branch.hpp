@@ -5,15 +5,19 @@
 #include <algorithm>
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <optional>
 #include <string>
 #include <utility>
 #include <variant>
 #include <vector>
 
+#include "base/small_vector.hpp"
 #include "cinnabar/node.hpp"
 #include "commit/protocol.hpp"
+#include "node/actions.hpp"
 #include "node/node_log.hpp"
+#include "node/record_batch.hpp"
 #include "seam/executor.hpp"
 
 namespace cinnabar::node {
@@ -34,42 +38,73 @@ class Timers {
     uint32_t retries_ = 0;
 };
 
+// The number of a prepare request on the local path. The state machine counts from 1.
+inline constexpr uint32_t kLocalRequest = 0;
+
+// How far a transaction has come on the local path (local_path.hpp).
+struct LocalState {
+    enum class Stage : uint8_t { promoted, working, voting, committed, aborted };
+
+    // The same for one participant.
+    struct Part {
+        ServiceClass role = ServiceClass::stateless;
+        bool is_asked = false;
+        Vote vote = Vote::none;
+        bool has_ended = false;  // It has returned from its notification.
+        uint32_t request = 0;    // After a promotion, the machine's number for kLocalRequest.
+    };
+
+    Stage stage = Stage::promoted;
+    std::optional<Lsn> commit_record = {};
+};
+
 // What one participant has done in one transaction.
 struct Participation {
+    explicit Participation(ServiceId id) : service(id) {}
+
     ServiceId service;
     uint32_t enlistments = 0;       // The number of Work objects that are alive.
     Lsn enlisted_at = {};           // Those enlistments write no record below this LSN.
-    std::vector<Lsn> records = {};  // The origins of the records of finished enlistments.
+    SmallVector<Lsn, 4> records;    // The origins of the records of finished enlistments.
     uint64_t relocation_bytes = 0;  // An estimate of the space that copies of them need.
     uint32_t queued_request = 0;    // A prepare request that is not delivered yet; 0 if none.
     bool is_notified = false;       // The notification of the outcome has begun.
+    bool has_attached = false;      // It has given records to Question::attach.
+    LocalState::Part local = {};
 
     // An enlistment reports its records only when it ends. Until then, it holds the log from
     // the current end on.
     void begin_enlistment(const NodeLog& log) {
         if (enlistments++ == 0) enlisted_at = log.appended();
     }
-    void end_enlistment(std::vector<Lsn>&& written, uint64_t bytes) {
+    void end_enlistment() {
+        CNB_CHECK(enlistments > 0, {"service", service.value});
         --enlistments;
-        relocation_bytes += bytes;
-        if (records.empty())
-            records = std::move(written);
-        else
-            records.insert(records.end(), written.begin(), written.end());
+    }
+    void add_record(Lsn origin, uint64_t payload_bytes) {
+        records.push_back(origin);
+        relocation_bytes += copy_bytes(payload_bytes);
+    }
+
+    bool has_records() const { return has_attached || !records.empty(); }
+    uint32_t request_in_machine(uint32_t request) const {
+        return request == kLocalRequest ? local.request : request;
     }
 };
 
 struct Branch {
-    explicit Branch(const Tid& id) : tid(id) {}
-
-    const Tid tid;  // The owner reads it without a lock.
+    Tid tid = {};  // It does not change, so the owner reads it without a lock.
+    LocalState local = {};
+    // What the owner's thread has yet to do, if the transaction was promoted while it was ending.
+    std::unique_ptr<Actions> resumed = {};
+    RecordBatch attached = {};  // Records that wait for the commit record, on the local path.
     Timers timers = {};
     std::vector<Participation> participations = {};
     Cost cost = {};
     std::optional<Time> since = {};  // Empty if the transaction was recovered from the log.
     NodeId client = {};              // The node whose call brought the transaction here.
     uint64_t key = 0;                // See Transport::draw_key.
-    // When it began at another node, in microseconds of that node's calendar clock. 0: unknown.
+    // When its first attempt began, in microseconds of its first node's calendar clock. 0: unknown.
     uint64_t began_us = 0;
     bool is_standing = false;  // It holds the client's resources until the session ends.
     // It holds resources of an earlier incarnation, which the protocol does not know of.
@@ -85,12 +120,45 @@ struct Branch {
     // Meanwhile, this may point to where the owner receives Question::explain_abort.
     std::unique_ptr<Error>* abort_reason = nullptr;
 
+    bool is_local() const { return local.stage != LocalState::Stage::promoted; }
+
+    // Makes it a new branch, but keeps the memory of its lists.
+    void clear() {
+        participations.clear();
+        attached.clear();
+        *this = {.attached = std::move(attached), .participations = std::move(participations)};
+    }
+
+    // Appends the attached records lazily. Errors: as Stream::append_batch.
+    Result<void> log_attached(NodeLog& log) {
+        if (attached.empty()) return {};
+        const Result<Lsn> lsn = attached.append_to(log.pool().stream(), Durability::lazy);
+        if (!lsn) return fail(lsn.error());
+        note_attached_as_logged();
+        return {};
+    }
+    void note_attached_as_logged() {
+        attached.for_each_appended([this](ServiceId service, Lsn lsn, size_t bytes) {
+            participation_of(service).add_record(lsn, bytes);
+        });
+        attached.clear();
+    }
+
+    // Implements Question::explain_abort.
+    void explain_abort(Error reason) const {
+        if (abort_reason == nullptr || *abort_reason) return;
+        if (reason.code == Errc::undecided || reason.code == Errc::working)
+            reason.code = Errc::aborted;
+        reason.message.insert(0, "transaction " + text_of(tid) + " has aborted: ");
+        *abort_reason = std::make_unique<Error>(std::move(reason));
+    }
+
     // Adds the participation if it does not exist yet.
     Participation& participation_of(ServiceId service) {
         const auto found = std::ranges::find(participations, service, &Participation::service);
         if (found != participations.end()) return *found;
         participations.reserve(commit::kUsualParticipants);
-        return participations.emplace_back(Participation{.service = service});
+        return participations.emplace_back(service);
     }
 
     // Adds a message that was sent or received to the cost.

@@ -67,10 +67,14 @@ Uncovered find_uncovered(TransactionTable& table, ServiceId service, std::span<c
 // The transactions whose outcome a participant has yet to apply.
 std::vector<Tid> being_notified(TransactionTable& table, ServiceId service) {
     std::vector<Tid> tids;
-    for (const Branch& branch : table.branches())
+    for (const Branch& branch : table.branches()) {
         if (const commit::Transaction* transaction = table.find(branch.tid))
             for (const ServiceId busy : transaction->busy_services())
                 if (busy == service) tids.push_back(branch.tid);
+        for (const Participation& part : branch.participations)
+            if (branch.is_local() && part.service == service && !part.local.has_ended)
+                tids.push_back(branch.tid);
+    }
     return tids;
 }
 

@@ -35,8 +35,8 @@ std::vector<commit::VoteGiven> cancel_queued_requests(Branch& branch) {
     return votes;
 }
 
-// Passes an outcome to the thread that created this object. A local commit ends in that thread
-// itself, and then takes no lock.
+// Passes an outcome to the thread that created this object. It takes no lock if the transaction
+// ends in that thread itself.
 class OutcomeWaiter {
   public:
     void set(const End& end) {
@@ -86,7 +86,8 @@ Manager::Manager(const NodeOptions& options, Setup setup)
       participant_log_(mutex_, table_, log_, participants_),
       checkpoints_(mutex_, table_, log_, participants_),
       stepper_({table_, log_, outcomes_, acks_, timers_, admission_, participants_, stats_,
-                executor_, std::move(setup.surroundings.on_handed_over)}) {
+                executor_, std::move(setup.surroundings.on_handed_over)}),
+      local_(stepper_, gates_) {
     for (std::shared_ptr<Gate>& gate : gates_.all()) gate = std::make_shared<Gate>();
 }
 
@@ -127,15 +128,17 @@ Result<void> Manager::start() {
     if (auto done = recover_resources(participants_, table_); !done) return done;
     if (participants_.is_any_absent()) reporter_.alarm(participants_.describe_absent());
 
-    space_->set([this] {
-        return checkpoints_.check_unpinned().and_then(
-            [this] { return participants_.checkpoint_for_space(); });
-    });
+    space_->set(
+        [this] {
+            return checkpoints_.check_unpinned().and_then(
+                [this] { return participants_.checkpoint_for_space(); });
+        },
+        log_.log());
     // The protocol asks for the outcomes that it lacks, and resends the unacknowledged ones.
     open_gates();
     Actions actions;
     std::lock_guard lock(mutex_);
-    stepper_.step(commit::Restarted{}, actions);
+    step(commit::Restarted{}, actions);
     run_elsewhere(std::move(actions));
     return {};
 }
@@ -176,14 +179,19 @@ std::unique_ptr<Node> Manager::face(std::unique_ptr<Manager> manager) {
 
 // --- Events and deferred actions ----------------------------------------------------------------
 
+Stepper::Answer Manager::step(const commit::Event& event, Actions& actions) {
+    if (const Tid* tid = subject_of(event)) local_.promote(*tid);
+    return stepper_.step(event, actions);
+}
+
 void Manager::submit(const commit::Event& event, Services called) {
     Actions actions;
     if (const Tid* tid = subject_of(event)) {
         std::lock_guard lock(mutex_.of(*tid));
-        stepper_.step(event, actions);
+        step(event, actions);
     } else {
         std::lock_guard lock(mutex_);
-        stepper_.step(event, actions);
+        step(event, actions);
     }
     run(std::move(actions), called);
 }
@@ -234,7 +242,7 @@ void Manager::run_round(const Actions& actions, Actions& next, Actions::Finishes
     for (const Actions::Notify& notification : actions.notifications) {
         participants_.notify(notification);
         std::lock_guard lock(mutex_.of(notification.tid));
-        stepper_.step(commit::EndDone{notification.tid, notification.service}, next);
+        step(commit::EndDone{notification.tid, notification.service}, next);
     }
     for (const Actions::Prepare& request : actions.prepares) prepare(request, next);
 }
@@ -250,25 +258,15 @@ void Manager::prepare(const Actions::Prepare& request, Actions& next) {
         part.queued_request = 0;
         if (part.enlistments > 0) {
             // The participant has enlisted again. The protocol repeats the request afterwards.
-            stepper_.step(
-                commit::VoteGiven{request.tid, request.service, request.request, Vote::none}, next);
+            step(commit::VoteGiven{request.tid, request.service, request.request, Vote::none},
+                 next);
             return;
         }
     }
     const auto vote = participants_.ask(request, gates_.of(request.tid));
     if (!vote) return;  // The vote arrives later, in answer().
     std::lock_guard lock(mutex_.of(request.tid));
-    take_vote(*vote, next);
-}
-
-void Manager::take_vote(commit::VoteGiven vote, Actions& actions) {
-    const commit::Transaction* transaction = table_.find(vote.tid);
-    if (transaction == nullptr || !transaction->is_asked(vote.service, vote.question)) return;
-    const Participation& part = table_.branch(vote.tid).participation_of(vote.service);
-    const bool may_defer = vote.vote == Vote::none && transaction->may_wait(vote.service);
-    if (auto alarm = participants_.check_vote(vote, !part.records.empty(), may_defer))
-        actions.alarms.push_back(std::move(*alarm));
-    stepper_.step(vote, actions);
+    local_.take_vote(*vote, next);
 }
 
 void Manager::report_to_owner(const Actions::Finish& finish) {
@@ -294,11 +292,11 @@ void Manager::on_timer(Time scheduled) {
     Actions messages;
     for (const commit::Event& event : timers_.take_due(scheduled, table_)) {
         Actions actions;
-        stepper_.step(event, actions);
+        step(event, actions);
         if (const auto* passed = std::get_if<commit::DeadlinePassed>(&event))
             if (Branch* branch = table_.find_branch(passed->tid))
                 for (const commit::VoteGiven& vote : cancel_queued_requests(*branch))
-                    stepper_.step(vote, actions);
+                    step(vote, actions);
         if (actions.has_only_messages())
             messages.merge_messages(std::move(actions));
         else
@@ -309,53 +307,81 @@ void Manager::on_timer(Time scheduled) {
 
 // --- The owner ----------------------------------------------------------------------------------
 
-Branch& Manager::begin(std::optional<std::chrono::milliseconds> deadline) {
+// The calendar clock is read only once, so that setting it cannot reorder this node's transactions.
+Branch& Manager::begin(std::optional<std::chrono::milliseconds> deadline, uint64_t began_us) {
     const Time now = executor_.now();
     const Time until = now + std::min(deadline.value_or(options_.deadline), kDeadlineMax);
-    Actions none;
+    const auto on_calendar = (opened_on_calendar_ + (now - opened_)).time_since_epoch();
     const Tid tid = tids_.next();
     std::lock_guard lock(mutex_.of(tid));
-    stepper_.step(commit::Begin{tid}, none);
-    Branch& branch = table_.branch(tid);
+    Branch& branch = table_.open_branch(tid);
+    branch.local.stage = LocalState::Stage::working;
     branch.since = now;
+    branch.began_us = began_us != 0
+                          ? began_us
+                          : static_cast<uint64_t>(on_calendar / std::chrono::microseconds(1));
     branch.has_owner = true;
     timers_.set_deadline(branch.timers, until);
     return branch;
 }
 
-Result<void> Manager::finish(Branch& branch, bool commit, std::function<void(const End&)> then,
-                             std::unique_ptr<Error>* abort_reason) {
+std::optional<End> Manager::finish_locally(Branch& branch, bool commit,
+                                           std::unique_lock<std::mutex>& lock,
+                                           std::unique_ptr<Error>* abort_reason) {
+    branch.abort_reason = abort_reason;
+    const std::optional<End> end = local_.finish(branch, commit, lock);
+    if (!end) return {};
+    table_.release_owner(branch);
+    lock.unlock();
+    return end;
+}
+
+Result<void> Manager::finish_in_machine(Branch& branch, bool commit,
+                                        std::unique_lock<std::mutex>& lock,
+                                        std::function<void(const End&)> then) {
     Actions actions;
     const Tid tid = branch.tid;
-    std::optional<End> end;
-    {
-        std::lock_guard lock(mutex_.of(tid));
-        const auto refusal = commit ? stepper_.step(commit::RequestCommit{tid}, actions).refusal
-                                    : stepper_.step(commit::RequestAbort{tid}, actions).refusal;
-        if (refusal == commit::Refusal::calls_open)
-            return fail(
-                Errc::working,
-                "transaction " + text_of(tid) +
-                    " cannot commit while a service is enlisted in it: end every Work first");
-        end = branch.end;
-        // An abort is refused once another node has been asked to commit. The owner stops waiting.
-        if (!end && !commit && refusal && table_.is_undecided(tid))
-            end = {Outcome::undecided, {Reason::unknown, life().node}};
-        branch.abort_reason = abort_reason;
-        if (end)
-            table_.release_owner(branch);
-        else
-            branch.on_end = std::exchange(then, nullptr);
+    std::optional<commit::Refusal> refusal;
+    if (const auto resumed = std::move(branch.resumed))
+        actions = std::move(*resumed);
+    else
+        refusal = commit ? step(commit::RequestCommit{tid}, actions).refusal
+                         : step(commit::RequestAbort{tid}, actions).refusal;
+    if (refusal == commit::Refusal::calls_open) {
+        branch.abort_reason = nullptr;
+        return fail(Errc::working,
+                    "transaction " + text_of(tid) +
+                        " cannot commit while a service is enlisted in it: end every Work first");
     }
+    std::optional<End> end = branch.end;
+    // An abort is refused once another node has been asked to commit. The owner stops waiting.
+    if (!end && !commit && refusal && table_.is_undecided(tid))
+        end = {Outcome::undecided, {Reason::unknown, life().node}};
+    if (end)
+        table_.release_owner(branch);
+    else
+        branch.on_end = std::exchange(then, nullptr);
+    lock.unlock();
     run(std::move(actions));
     if (end) then(*end);
     return {};
 }
 
+Result<void> Manager::finish(Branch& branch, bool commit, std::function<void(const End&)> then,
+                             std::unique_ptr<Error>* abort_reason) {
+    std::unique_lock lock(mutex_.of(branch.tid));
+    const auto end = finish_locally(branch, commit, lock, abort_reason);
+    if (!end) return finish_in_machine(branch, commit, lock, std::move(then));
+    then(*end);
+    return {};
+}
+
 Result<End> Manager::finish(Branch& branch, bool commit, std::unique_ptr<Error>* abort_reason) {
+    std::unique_lock lock(mutex_.of(branch.tid));
+    if (const auto end = finish_locally(branch, commit, lock, abort_reason)) return *end;
     OutcomeWaiter waiter;
-    const auto wake = [&](const End& end) { waiter.set(end); };
-    auto requested = finish(branch, commit, wake, abort_reason);
+    auto requested =
+        finish_in_machine(branch, commit, lock, [&](const End& end) { waiter.set(end); });
     if (!requested) return fail(std::move(requested.error()));
     return waiter.wait();
 }
@@ -369,7 +395,7 @@ Result<void> Manager::hand_over(Branch& branch, const NodeLife& to) {
         std::lock_guard lock(mutex_.of(branch.tid));
         // The new owner needs the key, even if no call has drawn it yet.
         if (branch.key == 0 && branch.tid.birth == life()) branch.key = transport_.draw_key();
-        if (const auto refusal = stepper_.step(commit::HandOver{branch.tid, to}, actions).refusal)
+        if (const auto refusal = step(commit::HandOver{branch.tid, to}, actions).refusal)
             return fail(error_of(branch.tid, *refusal, table_));
         table_.release_owner(branch);
     }
@@ -379,6 +405,7 @@ Result<void> Manager::hand_over(Branch& branch, const NodeLife& to) {
 
 Result<Outcome> Manager::outcome(const Tid& tid) {
     std::lock_guard lock(mutex_.of(tid));
+    local_.promote(tid);
     OutcomeCache::InProtocol protocol{.has_committed = machine().has_committed(tid)};
     if (const commit::Transaction* transaction = table_.find(tid))
         protocol.current = transaction->outcome();
@@ -390,28 +417,36 @@ Result<Outcome> Manager::outcome(const Tid& tid) {
 // their actions run in another thread.
 
 Result<Work> Manager::enter(const Service& service, const Tid& tid) {
-    Actions actions;
     std::lock_guard lock(mutex_.of(tid));
-    const auto refusal =
-        stepper_.step(commit::Enter{tid, service.id_, service.role_}, actions).refusal;
+    if (Branch* branch = table_.find_branch(tid);
+        branch != nullptr && local_.enter(*branch, service.id_, service.role_))
+        return Work(*this, tid, service.id_);
+    Actions actions;
+    const auto refusal = step(commit::Enter{tid, service.id_, service.role_}, actions).refusal;
     run_elsewhere(std::move(actions));
     if (refusal) return fail(error_of(tid, *refusal, table_));
     table_.branch(tid).participation_of(service.id_).begin_enlistment(log_);
     return Work(*this, tid, service.id_);
 }
 
-void Manager::leave(const Tid& tid, ServiceId service, std::vector<Lsn>&& records, uint64_t bytes) {
+void Manager::leave(const Work& work) {
+    std::lock_guard lock(mutex_.of(work.tid_));
+    Branch& branch = table_.branch(work.tid_);
+    Participation& part = branch.participation_of(work.service_);
+    part.end_enlistment();
+    for (const Lsn record : work.earlier_records_) part.records.push_back(record);
+    if (work.last_record_) part.records.push_back(*work.last_record_);
+    part.relocation_bytes += work.bytes_;
+    if (branch.is_local()) return;
     Actions actions;
-    std::lock_guard lock(mutex_.of(tid));
-    table_.branch(tid).participation_of(service).end_enlistment(std::move(records), bytes);
-    stepper_.step(commit::Leave{tid, service}, actions);
+    step(commit::Leave{work.tid_, work.service_}, actions);
     run_elsewhere(std::move(actions));
 }
 
 void Manager::doom(const Tid& tid) {
     Actions actions;
     std::lock_guard lock(mutex_.of(tid));
-    stepper_.step(commit::RequestAbort{tid, false}, actions);
+    step(commit::RequestAbort{tid, false}, actions);
     run_elsewhere(std::move(actions));
 }
 
@@ -419,7 +454,7 @@ void Manager::answer(const commit::VoteGiven& vote) {
     Actions actions;
     {
         std::lock_guard lock(mutex_.of(vote.tid));
-        take_vote(vote, actions);
+        local_.take_vote(vote, actions);
     }
     run(std::move(actions));
 }
@@ -437,12 +472,8 @@ Result<Lsn> Manager::append_committed(ServiceId service, Bytes record, uint16_t 
 }
 
 void Manager::explain_abort(const Tid& tid, Error reason) {
-    if (reason.code == Errc::undecided || reason.code == Errc::working) reason.code = Errc::aborted;
-    reason.message.insert(0, "transaction " + text_of(tid) + " has aborted: ");
     std::lock_guard lock(mutex_.of(tid));
-    const Branch* const branch = table_.find_branch(tid);
-    if (branch != nullptr && branch->abort_reason != nullptr && !*branch->abort_reason)
-        *branch->abort_reason = std::make_unique<Error>(std::move(reason));
+    if (const Branch* branch = table_.find_branch(tid)) branch->explain_abort(std::move(reason));
 }
 
 }  // namespace cinnabar::node

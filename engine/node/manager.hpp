@@ -8,6 +8,9 @@
 // blocks therefore delays only its own transaction. Timers, sessions and operators concern many
 // transactions, and take the whole mutex.
 //
+// A transaction enters the state machine only when it needs it. Until then it is on the local path
+// (local_path.hpp).
+//
 // The manager owns the mutex and the parts. Each part's header says what the part owns and which of
 // its methods need the mutex. No part refers to the manager. opening.hpp creates a manager.
 #pragma once
@@ -29,6 +32,7 @@
 #include "node/admission.hpp"
 #include "node/checkpoints.hpp"
 #include "node/gate.hpp"
+#include "node/local_path.hpp"
 #include "node/node_log.hpp"
 #include "node/node_stats.hpp"
 #include "node/outcome_cache.hpp"
@@ -94,8 +98,9 @@ class Manager {
 
     // --- For the owner of a transaction (manager.cpp) ---
 
-    // The branch stays valid until the owner has received the outcome.
-    Branch& begin(std::optional<std::chrono::milliseconds> deadline);
+    // The branch stays valid until the owner has received the outcome. A retry passes the
+    // Branch::began_us of its first attempt.
+    Branch& begin(std::optional<std::chrono::milliseconds> deadline, uint64_t began_us = 0);
     // Requests a commit or an abort. Calls `then` once, in the thread that learns the outcome.
     // Until then, a participant may set `*abort_reason`. Errors: working.
     Result<void> finish(Branch& branch, bool commit, std::function<void(const End&)> then,
@@ -118,7 +123,7 @@ class Manager {
 
     // These implement Service::enter, ~Work, Work::doom, and the calls of Question.
     Result<Work> enter(const Service& service, const Tid& tid);
-    void leave(const Tid& tid, ServiceId service, std::vector<Lsn>&& records, uint64_t bytes);
+    void leave(const Work& work);
     void doom(const Tid& tid);
     void answer(const commit::VoteGiven& vote);
     void explain_abort(const Tid& tid, Error reason);
@@ -207,9 +212,16 @@ class Manager {
     void open_gates();
     void on_timer(Time scheduled);
     Result<void> decide(const Tid& tid, const commit::Event& decision, const std::string& reason);
-    // The caller holds the mutex of the transaction's shard.
-    void take_vote(commit::VoteGiven vote, Actions& actions);
-    uint64_t began_us_of(const Branch& branch) const;
+    // It releases the lock, which is that of the transaction's shard.
+    Result<void> finish_in_machine(Branch& branch, bool commit, std::unique_lock<std::mutex>& lock,
+                                   std::function<void(const End&)> then);
+    // Returns the outcome, without the lock, if the transaction ends on the local path.
+    std::optional<End> finish_locally(Branch& branch, bool commit,
+                                      std::unique_lock<std::mutex>& lock,
+                                      std::unique_ptr<Error>* abort_reason);
+    // Promotes the event's transaction if it is local, and steps the machine. The caller holds the
+    // mutex that the event needs.
+    Stepper::Answer step(const commit::Event& event, Actions& actions);
     // The caller may hold the mutex.
     void run_elsewhere(Actions&& actions);
 
@@ -241,6 +253,7 @@ class Manager {
     ParticipantLog participant_log_;
     Checkpoints checkpoints_;
     Stepper stepper_;
+    LocalPath local_;
 };
 
 }  // namespace cinnabar::node

@@ -19,6 +19,10 @@ Error forked() {
         std::nullopt, std::nullopt};
 }
 
+tl::unexpected<Error> closed() {
+    return fail(Errc::failed, "the node is closed");
+}
+
 }  // namespace
 
 // --- Work ---------------------------------------------------------------------------------------
@@ -28,22 +32,23 @@ Work::Work(Work&& other) noexcept
     : manager_(std::exchange(other.manager_, nullptr)),
       tid_(other.tid_),
       service_(other.service_),
-      records_(std::move(other.records_)),
+      last_record_(other.last_record_),
+      earlier_records_(std::move(other.earlier_records_)),
       bytes_(other.bytes_) {}
 Work::~Work() {
-    if (manager_ != nullptr && !manager_->is_forked())
-        manager_->leave(tid_, service_, std::move(records_), bytes_);
+    if (manager_ != nullptr && !manager_->is_forked()) manager_->leave(*this);
 }
 
 Result<Lsn> Work::append(Bytes record, uint16_t kind) {
     auto lsn = manager_->participant_log().append(tid_, service_, record, kind);
     if (!lsn) return lsn;
-    records_.push_back(*lsn);
+    if (last_record_) earlier_records_.push_back(*last_record_);
+    last_record_ = *lsn;
     bytes_ += node::copy_bytes(record.size());
     return lsn;
 }
 Result<void> Work::force() {
-    return records_.empty() ? Result<void>{} : manager_->node_log().force(records_.back());
+    return last_record_ ? manager_->node_log().force(*last_record_) : Result<void>{};
 }
 void Work::doom() {
     if (!manager_->is_forked()) manager_->doom(tid_);
@@ -74,6 +79,13 @@ Result<void> Service::checkpoint_for_space() {
 }
 Result<void> Service::await_space() {
     return check_node().and_then([this] { return manager_->space().await(); });
+}
+Result<void> Service::await_space(uint64_t bytes) {
+    return check_node().and_then(
+        [&] { return manager_->space().await(bytes, manager_->node_log()); });
+}
+bool Service::is_log_low() const {
+    return manager_ != nullptr && manager_->space().is_low();
 }
 bool Service::is_space_awaited() const {
     return manager_ != nullptr && manager_->space().is_awaited();
@@ -123,11 +135,20 @@ Result<CheckpointWriter> Service::begin_checkpoint(std::span<const Tid> open) {
 
 // --- Question -----------------------------------------------------------------------------------
 Result<Lsn> Question::append(Bytes record, uint16_t kind) const {
-    Result<Lsn> lsn = fail(Errc::failed, "the node is closed");
-    gate_->pass([&](node::Manager& manager) {
+    Result<Lsn> lsn;
+    const bool is_open = gate_->pass([&](node::Manager& manager) {
         lsn = manager.participant_log().append_before_vote(tid_, service_, number_, record, kind);
     });
+    if (!is_open) lsn = closed();
     return lsn;
+}
+Result<void> Question::attach(std::span<const Bytes> records, uint16_t kind) const {
+    Result<void> done;
+    const bool is_open = gate_->pass([&](node::Manager& manager) {
+        done = manager.participant_log().attach(tid_, service_, number_, records, kind);
+    });
+    if (!is_open) done = closed();
+    return done;
 }
 void Question::answer(Vote vote) const {
     gate_->pass([&](node::Manager& manager) {
@@ -140,11 +161,15 @@ void Question::explain_abort(Error reason) const {
 
 // --- Transaction --------------------------------------------------------------------------------
 Transaction::Transaction(node::Manager& manager, node::Branch* branch)
-    : manager_(&manager), branch_(branch), tid_(branch == nullptr ? Tid{} : branch->tid) {}
+    : manager_(&manager),
+      branch_(branch),
+      tid_(branch == nullptr ? Tid{} : branch->tid),
+      began_us_(branch == nullptr ? 0 : branch->began_us) {}
 Transaction::Transaction(Transaction&& other) noexcept
     : manager_(other.manager_),
       branch_(std::exchange(other.branch_, nullptr)),
       tid_(other.tid_),
+      began_us_(other.began_us_),
       end_(other.end_),
       abort_reason_(std::move(other.abort_reason_)) {}
 Transaction& Transaction::operator=(Transaction&& other) noexcept {
@@ -153,6 +178,7 @@ Transaction& Transaction::operator=(Transaction&& other) noexcept {
     manager_ = other.manager_;
     branch_ = std::exchange(other.branch_, nullptr);
     tid_ = other.tid_;
+    began_us_ = other.began_us_;
     end_ = other.end_;
     abort_reason_ = std::move(other.abort_reason_);
     return *this;
@@ -226,6 +252,11 @@ Result<std::unique_ptr<Node>> Node::open_without_log(const NodeOptions& options)
 
 Transaction Node::begin(std::optional<std::chrono::milliseconds> deadline) {
     return {*manager_, manager_->is_forked() ? nullptr : &manager_->begin(deadline)};
+}
+Transaction Node::retry(const Transaction& failed,
+                        std::optional<std::chrono::milliseconds> deadline) {
+    return {*manager_,
+            manager_->is_forked() ? nullptr : &manager_->begin(deadline, failed.began_us_)};
 }
 Result<void> Node::on_end(const Tid& tid, ServiceClass when, std::string what,
                           std::function<void(Ending)> handler) {

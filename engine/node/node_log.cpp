@@ -45,6 +45,8 @@ NodeLog::NodeLog(std::optional<NodePool> pool, NodeMutex& mutex, Executor& execu
       mutex_(mutex),
       executor_(executor),
       reporter_(reporter),
+      commit_durability_(pool_ && pool_->log().medium().domain != Domain::page ? Durability::forced
+                                                                               : Durability::lazy),
       low_water_(pool_ ? pool_->low_water_of(pool_->manager_id()) : Lsn{}) {}
 
 void NodeLog::restore(const std::unordered_map<Tid, LiveRecord>& records,
@@ -87,8 +89,15 @@ std::optional<Lsn> NodeLog::append(const commit::Record& record) {
 }
 
 Result<Lsn> NodeLog::append_commit(const Tid& tid) {
-    const commit::Record record = commit::Decided{tid, Outcome::committed, {}};
-    return append_own(tid, kind_of(record), encode(record));
+    return append_own(tid, kDecided, encode_commit(tid));
+}
+
+Result<Lsn> NodeLog::append_commit(const Tid& tid, RecordBatch& before) {
+    before.add({pool().manager_id(), kDecided}, encode_commit(tid));
+    auto lsn = before.append_to(pool_->stream(), commit_durability_);
+    before.remove_last();
+    note_append(tid, lsn);
+    return lsn;
 }
 
 void NodeLog::append_reason(const Tid& tid, const std::string& reason) {
@@ -114,6 +123,11 @@ Result<Lsn> NodeLog::append_own(const Tid& tid, uint16_t kind, Bytes payload,
                                                       .service = pool_->manager_id(),
                                                       .kind = kind,
                                                       .reservation = reservation});
+    note_append(tid, lsn);
+    return lsn;
+}
+
+void NodeLog::note_append(const Tid& tid, const Result<Lsn>& lsn) {
     if (lsn) {
         Lsn& last = shards_.of(tid).last_written;
         CNB_CHECK(*lsn > last, {"lsn", lsn->value}, {"last", last.value});
@@ -121,7 +135,6 @@ Result<Lsn> NodeLog::append_own(const Tid& tid, uint16_t kind, Bytes payload,
     } else if (lsn.error().code == Errc::full) {
         schedule_release();
     }
-    return lsn;
 }
 
 Result<void> NodeLog::make_durable() {

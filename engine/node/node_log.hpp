@@ -21,6 +21,7 @@
 #include "base/check.hpp"
 #include "commit/protocol.hpp"
 #include "node/node_pool.hpp"
+#include "node/record_batch.hpp"
 #include "node/relocation.hpp"
 #include "node/reporter.hpp"
 #include "node/shards.hpp"
@@ -69,6 +70,9 @@ class NodeLog {
     std::optional<Lsn> append(const commit::Record& record);
     // The commit record of a transaction that the protocol does not know.
     Result<Lsn> append_commit(const Tid& tid);
+    // The same, in one reservation with the records before it. On persistent memory they are forced
+    // at once, because non-temporal stores cost less than a later flush.
+    Result<Lsn> append_commit(const Tid& tid, RecordBatch& before);
     // Appends an operator's reason for a decision, if there is a log and it has space.
     void append_reason(const Tid& tid, const std::string& reason);
     // Drops the live record and the reserved space of a transaction that has been forgotten.
@@ -113,6 +117,7 @@ class NodeLog {
     Result<void> reserve(const Tid& tid, size_t records, From from);
     Result<Lsn> append_own(const Tid& tid, uint16_t kind, Bytes payload,
                            Reservation* reservation = nullptr);
+    void note_append(const Tid& tid, const Result<Lsn>& lsn);
     Result<Lsn> append_metadata(uint16_t kind, Bytes payload);
     void schedule_release();
     void postpone_release();
@@ -122,6 +127,7 @@ class NodeLog {
     NodeMutex& mutex_;
     Executor& executor_;
     Reporter& reporter_;
+    const Durability commit_durability_;
     std::mutex release_mutex_;
 
     Sharded<Shard> shards_;

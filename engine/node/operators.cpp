@@ -14,6 +14,7 @@ Result<void> Manager::drain(std::chrono::milliseconds time) {
     transport_.drains();
     for (const Time began = executor_.now();; std::this_thread::sleep_for(kPollInterval)) {
         std::lock_guard lock(mutex_);
+        local_.promote_all();
         size_t left = 0;
         for (const auto& [tid, transaction] : machine().transactions())
             left += !transaction.is_mismatch();
@@ -35,6 +36,7 @@ Result<void> Manager::decide(const Tid& tid, const commit::Event& decision,
     Actions actions;
     {
         std::lock_guard lock(mutex_);
+        local_.promote(tid);
         const commit::Transaction* transaction = table_.find(tid);
         // At the coordinator, or before the vote, the decision is the real outcome.
         const bool is_heuristic = std::holds_alternative<commit::Resolve>(decision) &&
@@ -49,7 +51,7 @@ Result<void> Manager::decide(const Tid& tid, const commit::Event& decision,
         // A standing transaction ends only with its session.
         const auto refusal = transaction != nullptr && table_.branch(tid).is_standing
                                  ? commit::Refusal::ending
-                                 : stepper_.step(decision, actions).refusal;
+                                 : step(decision, actions).refusal;
         if (refusal == commit::Refusal::ending)
             return fail(Errc::ended,
                         "transaction " + text_of(tid) +
@@ -106,7 +108,7 @@ Result<void> Manager::write_off(NodeId node) {
         if (peers_.is_connected(node))
             return fail(Errc::invalid_argument,
                         "node " + text_of(node) + " is reachable and will acknowledge by itself");
-        is_full = stepper_.step(commit::WriteOff{node}, actions).refusal.has_value();
+        is_full = step(commit::WriteOff{node}, actions).refusal.has_value();
     }
     run(std::move(actions));
     if (is_full)

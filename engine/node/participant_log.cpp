@@ -30,13 +30,18 @@ Result<Reader> open_reader_at(const Stream& stream, Lsn origin) {
 
 }  // namespace
 
-Result<Lsn> ParticipantLog::append(const Tid& tid, ServiceId service, Bytes record, uint16_t kind) {
+Result<void> ParticipantLog::check(ServiceId service, uint16_t kind) const {
     if (!participants_.keeps_records(service))
         return fail(Errc::invalid_argument, "service '" + participants_.find(service)->name() +
                                                 "' keeps no records: construct it with "
                                                 "Keeps::records");
     if (kind >= kKindsEnd)
         return fail(Errc::invalid_argument, "a record's kind must be below 0xFF00");
+    return {};
+}
+
+Result<Lsn> ParticipantLog::append(const Tid& tid, ServiceId service, Bytes record, uint16_t kind) {
+    if (auto valid = check(service, kind); !valid) return fail(std::move(valid.error()));
     const TidBytes prefix = encode(tid);
     const Bytes pieces[] = {prefix, record};
     auto lsn = log_.pool().stream().append(
@@ -56,7 +61,9 @@ Result<Lsn> ParticipantLog::append_before_vote(const Tid& tid, ServiceId service
     {
         std::lock_guard lock(mutex_.of(tid));
         if (!table_.awaits_vote(tid, service, request)) return already_answered(tid);
-        table_.branch(tid).participation_of(service).begin_enlistment(log_);
+        Branch& branch = table_.branch(tid);
+        if (auto done = branch.log_attached(log_); !done) return fail(std::move(done.error()));
+        branch.participation_of(service).begin_enlistment(log_);
     }
     auto lsn = append(tid, service, record, kind);
     std::lock_guard lock(mutex_.of(tid));
@@ -64,11 +71,35 @@ Result<Lsn> ParticipantLog::append_before_vote(const Tid& tid, ServiceId service
     Branch* const branch = table_.find_branch(tid);
     if (branch == nullptr) return already_answered(tid);
     Participation& part = branch->participation_of(service);
-    if (lsn)
-        part.end_enlistment({*lsn}, copy_bytes(record.size()));
-    else
-        part.end_enlistment({}, 0);
+    part.end_enlistment();
+    if (lsn) part.add_record(*lsn, record.size());
     return lsn;
+}
+
+// A batch that is longer than a frame would make the stream's other writers wait.
+Result<void> ParticipantLog::attach(const Tid& tid, ServiceId service, uint32_t request,
+                                    std::span<const Bytes> records, uint16_t kind) {
+    constexpr uint64_t kAttachedBytesMax = 16 << 10;
+    if (auto valid = check(service, kind); !valid) return valid;
+    uint64_t bytes = copy_bytes(0);
+    for (const Bytes record : records) bytes += copy_bytes(record.size());
+    {
+        std::lock_guard lock(mutex_.of(tid));
+        if (!table_.awaits_vote(tid, service, request)) return already_answered(tid);
+        Branch& branch = table_.branch(tid);
+        bytes += branch.attached.bytes() + branch.attached.size() * copy_bytes(0);
+        if (branch.is_local() &&
+            bytes <= std::min(kAttachedBytesMax, log_.pool().stream().record_bytes_max())) {
+            const TidBytes prefix = encode(tid);
+            for (const Bytes record : records) branch.attached.add({service, kind}, prefix, record);
+            branch.participation_of(service).has_attached |= !records.empty();
+            return {};
+        }
+    }
+    for (const Bytes record : records)
+        if (auto lsn = append_before_vote(tid, service, request, record, kind); !lsn)
+            return fail(std::move(lsn.error()));
+    return {};
 }
 
 Result<void> ParticipantLog::read_back(const Tid& tid, ServiceId service,
@@ -77,7 +108,9 @@ Result<void> ParticipantLog::read_back(const Tid& tid, ServiceId service,
     {
         std::lock_guard lock(mutex_.of(tid));
         if (Branch* branch = table_.find_branch(tid))
-            origins = branch->participation_of(service).records;
+            for (const Participation& part : branch->participations)
+                if (part.service == service)
+                    origins.assign(part.records.begin(), part.records.end());
     }
     if (origins.empty()) return {};
     std::ranges::sort(origins, std::greater{});

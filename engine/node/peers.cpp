@@ -33,18 +33,11 @@ void adopt_deadline(Branch& branch, Time now, std::chrono::milliseconds time_lef
 Result<Call> Manager::make_call(const Tid& tid, const NodeLife& callee, bool can_coordinate) {
     Actions none;
     std::lock_guard lock(mutex_.of(tid));
-    const auto answer = stepper_.step(commit::MakeCall{tid, callee, can_coordinate}, none);
+    const auto answer = step(commit::MakeCall{tid, callee, can_coordinate}, none);
     if (answer.refusal) return fail(error_of(tid, *answer.refusal, table_));
     Branch& branch = table_.branch(tid);
     return Call{answer.tag, timers_.time_left(branch.timers), key_of(branch, life(), transport_),
-                began_us_of(branch)};
-}
-
-// The calendar clock is read only once, so that setting it cannot reorder this node's transactions.
-uint64_t Manager::began_us_of(const Branch& branch) const {
-    if (branch.tid.birth != life() || !branch.since) return branch.began_us;
-    const auto began = opened_on_calendar_ + (*branch.since - opened_);
-    return static_cast<uint64_t>(began.time_since_epoch() / kMicrosecond);
+                branch.began_us};
 }
 
 Seniority Manager::seniority(const Tid& tid) {
@@ -53,7 +46,7 @@ Seniority Manager::seniority(const Tid& tid) {
     Seniority seniority{.began = {},
                         .is_distributed = tid.birth != life() ||
                                           (transaction != nullptr && transaction->has_callees())};
-    const uint64_t began_us = began_us_of(table_.branch(tid));
+    const uint64_t began_us = table_.branch(tid).began_us;
     if (began_us != 0 && began_us <= kBeganUsMax)
         seniority.began.emplace(static_cast<int64_t>(began_us) * kMicrosecond);
     return seniority;
@@ -75,6 +68,7 @@ Result<void> Manager::admit(const Call& call) {
     const Tid& tid = call.tag.tid;
     const NodeId client = call.tag.caller.node;
     std::unique_lock lock(mutex_.of(tid));
+    local_.promote(tid);
     const bool is_new = table_.find(tid) == nullptr;
     if (is_new) {
         if (outcomes_.of(tid).has_logged_outcome(tid))
@@ -98,7 +92,7 @@ Result<void> Manager::admit(const Call& call) {
     }
     Actions actions;
     const auto refusal =
-        stepper_.step(commit::CallArrived{call.tag, {}, ServiceClass::stateless}, actions).refusal;
+        step(commit::CallArrived{call.tag, {}, ServiceClass::stateless}, actions).refusal;
     run_elsewhere(std::move(actions));
     if (refusal && is_new) admission_.on_closed(client);
     if (refusal) return fail(error_of(tid, *refusal, table_));
@@ -119,7 +113,7 @@ void Manager::leave(const commit::CallTag& call, EarlyVote early, Services calle
         const commit::Transaction* transaction = table_.find(call.tid);
         const bool reaches_coordinator =
             transaction != nullptr && peers_.is_connected(transaction->coordinator().node);
-        stepper_.step(commit::HandlerLeft{call, {}, early, reaches_coordinator}, actions);
+        step(commit::HandlerLeft{call, {}, early, reaches_coordinator}, actions);
     }
     run(std::move(actions), called);
 }
@@ -131,12 +125,13 @@ void Manager::receive(const NodeLife& from, const commit::Message& message, Serv
     const Tid& tid = subject_of(message);
     Actions actions;
     std::unique_lock lock(mutex_.of(tid));
+    local_.promote(tid);
     if (Branch* branch = table_.find_branch(tid)) branch->count(message);
     // The key authorises a sender only until a coordinator is named. After that, node ids do.
     const bool knows_key =
         table_.is_undecided(tid) && !table_.find(tid)->coordinator() &&
         proof == transport_.proof_of(key_of(table_.branch(tid), life(), transport_), from.node);
-    if (stepper_.step(commit::Received{from, message, knows_key}, actions).refusal ==
+    if (step(commit::Received{from, message, knows_key}, actions).refusal ==
         commit::Refusal::stranger) {
         lock.unlock();
         admission_.refuse(Refused::stranger, Errc::permission,
@@ -180,8 +175,8 @@ void Manager::peer_lost(const NodeLife& peer) {
     {
         std::lock_guard lock(mutex_);
         if (const Tid standing = peers_.disconnect(peer.node))
-            stepper_.step(commit::RequestAbort{standing}, actions);
-        stepper_.step(commit::PeerLost{peer}, actions);
+            step(commit::RequestAbort{standing}, actions);
+        step(commit::PeerLost{peer}, actions);
     }
     reporter_.notice("lost node " + text_of(peer));
     // Each transaction gets a task of its own, so that a blocked participant delays no other.
@@ -196,6 +191,7 @@ void Manager::set_register_reachable(bool is_reachable) {
 
 Manager::Links Manager::links_of(const Tid& tid) {
     std::lock_guard lock(mutex_.of(tid));
+    local_.promote(tid);
     if (!table_.is_undecided(tid)) return {};
     const commit::Transaction& transaction = *table_.find(tid);
     std::vector<commit::Report> reports = transaction.known();  // This node's own is the first.
@@ -209,7 +205,7 @@ Result<Work> Manager::enter_standing(NodeId client) {
     if (!tid) {
         Actions none;
         tid = tids_.next();
-        stepper_.step(commit::Begin{tid}, none);
+        step(commit::Begin{tid}, none);
         peers_.set_standing(client, tid);
         Branch& branch = table_.branch(tid);
         branch.since = executor_.now();

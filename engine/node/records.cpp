@@ -1,5 +1,6 @@
 #include "node/records.hpp"
 
+#include <algorithm>
 #include <bit>
 #include <utility>
 
@@ -240,6 +241,14 @@ std::vector<std::byte> encode(const commit::Record& record) {
     ByteWriter out(32);
     std::visit([&](const auto& one) { write(out, one); }, record);
     return out.take();
+}
+
+std::array<std::byte, kTidBytes + 5> encode_commit(const Tid& tid) {
+    std::array<std::byte, kTidBytes + 5> bytes = {};
+    const TidBytes prefix = encode(tid);
+    std::copy(prefix.begin(), prefix.end(), bytes.begin());
+    bytes[kTidBytes] = static_cast<std::byte>(Outcome::committed);
+    return bytes;
 }
 
 std::optional<commit::Record> decode(uint16_t kind, Bytes bytes) {

@@ -51,6 +51,8 @@ const Tid& tid_of(const commit::Record& record);
 // Returns `undecided` if the record states no outcome.
 Outcome outcome_of(const commit::Record& record);
 std::vector<std::byte> encode(const commit::Record& record);
+// The same for a Decided record of a commit that needs no acknowledgement.
+std::array<std::byte, kTidBytes + 5> encode_commit(const Tid& tid);
 // Nothing: no such record was ever written.
 std::optional<commit::Record> decode(uint16_t kind, Bytes bytes);
 

@@ -3,14 +3,17 @@
 // The log reports low space in the appending thread, which may hold the node's mutex or a lock of a
 // participant. The report therefore only sets a flag. The checkpoints are written by a thread of
 // the node, or by a writer that gets there first. Other writers can wait for them, so they cannot
-// fill the log meanwhile. Any thread may call any method.
+// fill the log meanwhile, or can go on at a limited rate. Any thread may call any method.
 #pragma once
 
 #include <atomic>
+#include <chrono>
+#include <condition_variable>
 #include <functional>
 #include <mutex>
+#include <optional>
 
-#include "cinnabar/result.hpp"
+#include "node/node_log.hpp"
 
 namespace cinnabar::node {
 
@@ -18,45 +21,49 @@ class SpaceReclaimer {
   public:
     using Reclaim = std::function<Result<void>()>;
 
-    // Waits for the previous function, if it is running. An empty function does nothing.
-    void set(Reclaim reclaim) {
-        std::lock_guard lock(mutex_);
-        reclaim_ = std::move(reclaim);
-    }
+    // Waits for the previous function, if it is running. An empty function does nothing. The log
+    // must stay open until the next call.
+    void set(Reclaim reclaim, const Log* log = nullptr);
 
     // Returns true if the caller must see to it that run_if_due() is called.
-    bool mark_due() { return !is_due_.exchange(true); }
+    bool mark_due() {
+        is_low_ = true;
+        return !is_due_.exchange(true);
+    }
 
     // Returns the result of the run that this call made or waited for. Reports that arrive during
     // the run are dropped, because a checkpoint may itself be refused for a full log. After the
     // result `pinned`, every call tries again.
-    Result<void> run_if_due() {
-        if (!is_due_ && !is_pinned_) return {};
-        std::lock_guard lock(mutex_);
-        if ((is_due_ || is_pinned_) && reclaim_) result_ = reclaim_();
-        is_pinned_ = !result_ && result_.error().code == Errc::pinned;
-        is_due_ = false;
-        return result_;
-    }
+    Result<void> run_if_due();
 
-    // The same for a writer, which counts as waiting meanwhile.
-    Result<void> await() {
-        if (!is_due_ && !is_pinned_) return {};
-        ++waiting_writers_;
-        Result<void> done = run_if_due();
-        --waiting_writers_;
-        return done;
-    }
+    // These implement Service::await_space. The writer counts as waiting meanwhile.
+    Result<void> await();
+    Result<void> await(uint64_t bytes, const NodeLog& log);
+
     bool is_awaited() const { return waiting_writers_ != 0; }
     bool is_pinned() const { return is_pinned_; }
+    bool is_low() const { return is_low_; }
 
   private:
+    // What writers may append beside one run.
+    struct Budget {
+        std::chrono::steady_clock::time_point since;
+        Lsn from;
+        uint64_t bytes;
+    };
+
+    bool pace(uint64_t bytes, const NodeLog& log);
+    void measure_space();
+
     std::atomic<uint32_t> waiting_writers_ = 0;
-    std::atomic<bool> is_due_ = false;
-    std::atomic<bool> is_pinned_ = false;
-    std::mutex mutex_;
+    std::atomic<bool> is_due_ = false, is_pinned_ = false, is_low_ = false, is_running_ = false;
+    std::mutex mutex_;  // It is held during a run, and guards the next three members.
     Reclaim reclaim_;
+    const Log* log_ = nullptr;
     Result<void> result_;
+    std::mutex budget_mutex_;  // It is taken second, and guards the rest.
+    std::optional<Budget> budget_;
+    std::condition_variable run_has_ended_;
 };
 
 }  // namespace cinnabar::node

@@ -95,6 +95,7 @@ std::vector<TransactionStatus> Manager::transactions() {
     const StatusView view(table_, peers_, participants_);
     std::vector<TransactionStatus> all;
     std::lock_guard lock(mutex_);
+    local_.promote_all();
     for (const auto& [tid, transaction] : machine().transactions()) {
         all.push_back(view.status_of(transaction));
         if (auto held = resources.extract(tid)) all.back().breadcrumbs = std::move(held.mapped());
@@ -115,6 +116,7 @@ NodeCounters Manager::counters() {
     for (const std::string_view state : kStateNames) counters.transactions.emplace(state, 0);
     const StatusView view(table_, peers_, participants_);
     std::lock_guard lock(mutex_);
+    local_.promote_all();
     const Time now = executor_.now();
     Time oldest = now;
     for (const auto& [tid, transaction] : machine().transactions()) {

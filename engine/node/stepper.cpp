@@ -12,8 +12,9 @@ namespace {
 // Receives the effects of one step.
 class EffectRouter final : public commit::Effects {
   public:
-    EffectRouter(const Stepper::Targets& targets, Actions& actions, Stepper::Answer& answer)
-        : to_(targets), actions_(actions), answer_(answer) {}
+    EffectRouter(const Stepper::Targets& targets, Actions& actions, Stepper::Answer& answer,
+                 std::optional<Lsn> logged)
+        : to_(targets), actions_(actions), answer_(answer), logged_(logged) {}
 
   private:
     void begun(const Tid&) override {}
@@ -36,6 +37,7 @@ class EffectRouter final : public commit::Effects {
     const Stepper::Targets& to_;
     Actions& actions_;
     Stepper::Answer& answer_;
+    const std::optional<Lsn> logged_;
     // A force of the last record is charged to these.
     Cost::Phase* forced_phase_ = nullptr;
     NodeStats* forced_stats_ = nullptr;
@@ -44,7 +46,7 @@ class EffectRouter final : public commit::Effects {
 // --- The log ------------------------------------------------------------------------------------
 
 std::optional<Lsn> EffectRouter::append(const commit::Record& record) {
-    const std::optional<Lsn> lsn = to_.log.append(record);
+    const std::optional<Lsn> lsn = logged_ ? logged_ : to_.log.append(record);
     if (!lsn) return {};
     const Tid& tid = tid_of(record);
     actions_.release_log |= to_.log.is_release_due(tid);
@@ -161,9 +163,12 @@ void EffectRouter::forgotten(const Tid& tid) {
 
 }  // namespace
 
-Stepper::Answer Stepper::step(const commit::Event& event, Actions& actions) const {
+Stepper::Answer Stepper::step(const commit::Event& event, Actions& actions,
+                              std::optional<Lsn> logged) const {
+    if (const Tid* tid = subject_of(event))
+        CNB_CHECK(to_.table.find_local(*tid) == nullptr, {"transaction", tid->sequence});
     Answer answer;
-    EffectRouter router(to_, actions, answer);
+    EffectRouter router(to_, actions, answer, logged);
     to_.table.machine().step(event, router);
     return answer;
 }

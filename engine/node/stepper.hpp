@@ -46,8 +46,11 @@ class Stepper {
 
     explicit Stepper(Targets targets) : to_(std::move(targets)) {}
 
-    // Adds the deferred actions of the step to `actions`.
-    Answer step(const commit::Event& event, Actions& actions) const;
+    const Targets& targets() const { return to_; }
+
+    // Adds the deferred actions of the step to `actions`. The event must not concern a local
+    // transaction. `logged` is given in a replay, if the step's record is in the log already.
+    Answer step(const commit::Event& event, Actions& actions, std::optional<Lsn> logged = {}) const;
 
   private:
     const Targets to_;

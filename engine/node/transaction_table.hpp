@@ -1,17 +1,17 @@
 // The transactions in progress at a node.
 //
 // Owns the protocol's state machine and the branches. Between steps, every transaction of the
-// machine has a branch. A branch outlives its transaction while an owner refers to it. The caller
-// of a method that names a transaction holds that shard's mutex. The others, except options(), need
-// the whole mutex.
+// machine has a branch. A local transaction (local_path.hpp) has only its branch. A branch outlives
+// its transaction while an owner refers to it. The caller of a method that names a transaction
+// holds that shard's mutex. The others, except options(), need the whole mutex.
 #pragma once
 
 #include <functional>
-#include <unordered_map>
 #include <utility>
 #include <vector>
 
 #include "base/check.hpp"
+#include "base/tid_map.hpp"
 #include "node/branch.hpp"
 #include "node/sharded_machine.hpp"
 
@@ -27,30 +27,42 @@ class TransactionTable {
     const ShardedMachine& machine() const { return machine_; }
     // Installs the machine that recovery has built. The caller opens its branches.
     void restore(ShardedMachine machine) {
-        for (const Shard& shard : shards_.all()) CNB_CHECK(shard.branches.empty());
+        for (const Shard& shard : shards_.all()) CNB_CHECK(shard.empty());
         machine_ = std::move(machine);
     }
 
     // Returns null if the protocol does not know the transaction, or has forgotten it.
     const commit::Transaction* find(const Tid& tid) const { return machine_.find(tid); }
     bool is_undecided(const Tid& tid) const {
+        if (const Branch* branch = find_local(tid))
+            return branch->local.stage == LocalState::Stage::working ||
+                   branch->local.stage == LocalState::Stage::voting;
         const commit::Transaction* transaction = find(tid);
         return transaction != nullptr && transaction->outcome() == Outcome::undecided;
     }
-    // True if the protocol still waits for the answer to this prepare request.
-    bool awaits_vote(const Tid& tid, ServiceId service, uint32_t request) const {
+    // True if the transaction still waits for the answer to this prepare request.
+    bool awaits_vote(const Tid& tid, ServiceId service, uint32_t request) {
+        Branch* const branch = find_branch(tid);
+        if (branch == nullptr) return false;
+        const Participation& part = branch->participation_of(service);
+        if (branch->is_local()) return part.local.is_asked && part.local.vote == Vote::none;
         const commit::Transaction* transaction = find(tid);
-        return transaction != nullptr && transaction->is_asked(service, request);
+        return transaction != nullptr &&
+               transaction->is_asked(service, part.request_in_machine(request));
     }
 
     std::vector<std::reference_wrapper<Branch>> branches() {
         std::vector<std::reference_wrapper<Branch>> all;
         for (Shard& shard : shards_.all())
-            for (auto& [tid, branch] : shard.branches) all.emplace_back(branch);
+            for (auto& [tid, branch] : shard) all.emplace_back(branch);
         return all;
     }
-    bool has_branch(const Tid& tid) const { return shards_.of(tid).branches.contains(tid); }
+    bool has_branch(const Tid& tid) const { return shards_.of(tid).find(tid) != nullptr; }
     Branch* find_branch(const Tid& tid) { return shards_.of(tid).find(tid); }
+    Branch* find_local(const Tid& tid) const {
+        Branch* const branch = shards_.of(tid).find(tid);
+        return branch != nullptr && branch->is_local() ? branch : nullptr;
+    }
     // The branch must exist.
     const Branch& branch(const Tid& tid) const {
         const Branch* const found = shards_.of(tid).find(tid);
@@ -62,9 +74,8 @@ class TransactionTable {
     // Creates the branch. If a forgotten transaction returns while its owner still refers to the
     // old branch, that branch is used again.
     Branch& open_branch(const Tid& tid) {
-        Shard& shard = shards_.of(tid);
-        Branch& branch = shard.branches.try_emplace(tid, tid).first->second;
-        shard.newest = &branch;
+        Branch& branch = shards_.of(tid)[tid];
+        if (branch.tid != tid) branch.tid = tid;
         branch.is_forgotten = false;
         return branch;
     }
@@ -81,25 +92,10 @@ class TransactionTable {
     }
 
   private:
-    struct Shard {
-        std::unordered_map<Tid, Branch> branches;
-        // The branch that was opened last, if it still exists. A thread has a shard to itself and
-        // usually one transaction at a time, so most lookups are for this one.
-        Branch* newest = nullptr;
-
-        Branch* find(const Tid& tid) const {
-            if (newest != nullptr && newest->tid == tid) return newest;
-            const auto found = branches.find(tid);
-            return found == branches.end() ? nullptr : const_cast<Branch*>(&found->second);
-        }
-    };
+    using Shard = TidMap<Branch>;
 
     void erase_if_unused(const Branch& branch) {
-        if (!branch.is_forgotten || branch.has_owner) return;
-        const Tid tid = branch.tid;  // The key must not refer into the erased element.
-        Shard& shard = shards_.of(tid);
-        if (shard.newest == &branch) shard.newest = nullptr;
-        shard.branches.erase(tid);
+        if (branch.is_forgotten && !branch.has_owner) shards_.of(branch.tid).erase(branch.tid);
     }
 
     const commit::Options options_;

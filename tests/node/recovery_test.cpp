@@ -93,7 +93,8 @@ TEST_P(RecoveryTest, ACheckpointReplacesAllRecordsButThoseOfOpenTransactions) {
     Participation& part = writer.table.branch(open).participation_of(id);
     part.begin_enlistment(writer.log);
     const Lsn origin = must(writer.participant_log.append(open, id, bytes, 0));
-    part.end_enlistment({origin}, copy_bytes(bytes.size()));
+    part.end_enlistment();
+    part.add_record(origin, bytes.size());
     must(writer.participant_log.append(covered, id, bytes, 0));
     EXPECT_EQ(code_of(writer.checkpoints.write(id, bytes, {&covered, 1})), Errc::invalid_argument);
     must(writer.checkpoints.write(id, bytes, {&open, 1}));

@@ -12,10 +12,6 @@
 namespace cinnabar::node_test {
 namespace {
 
-using node::kShards;
-using node::kTidsPerBlock;
-using node::shard_of;
-
 template <class Task>
 auto in_another_thread(const Task& task) {
     return std::async(std::launch::async, task).get();

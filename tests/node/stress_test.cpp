@@ -96,7 +96,7 @@ class Worker {
     }
     // The Tids are spread over all shards. Checkpoints must relocate those that stay in doubt.
     void participate(bool stays_in_doubt) {
-        const Tid tid{peer(), ++calls_ * node::kTidsPerBlock};
+        const Tid tid{peer(), ++calls_ * kTidsPerBlock};
         const node::Call call{{tid, peer(), manager_.life(), 1, peer()}, std::chrono::hours(1)};
         must(manager_.admit(call));
         must(transfer(tid));

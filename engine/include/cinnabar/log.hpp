@@ -121,12 +121,19 @@ struct AppendOptions {
     bool checkpoint = false;  // this is the checkpoint with which `service` will release space
 };
 
+struct RecordLabel {
+    ServiceId service = {};
+    uint16_t kind = 0;
+};
+
 // These apply to every record of a batch.
 struct BatchOptions {
     Durability durability = Durability::forced;
     ServiceId service = {};  // 0: none. Kept with the records; not looked up
     uint16_t kind = 0;       // the service's own
     bool atomic = false;     // A crash leaves all records or none. That takes 64 more bytes.
+    // If it is not empty, it has one element for each record, in place of `service` and `kind`.
+    std::span<const RecordLabel> labels = {};
 };
 
 // A record is known by its origin, the LSN that append returned for it. Carried forward, it stands
@@ -344,7 +351,7 @@ class Stream {
     // and makes the stream's other writers wait. Unless BatchOptions::atomic is set, a crash before
     // the batch is durable may leave any prefix of it. On error nothing was appended, but for
     // `failed` and `io`.
-    // Errors: invalid_argument (an empty batch, an empty record, the size of `lsns`),
+    // Errors: invalid_argument (an empty batch, an empty record, the size of `lsns` or `labels`),
     // record_too_large (the message has the index), full, read_only, wrong_thread, failed.
     Result<Lsn> append_batch(std::span<const Bytes> records, const BatchOptions& options = {},
                              std::span<Lsn> lsns = {});

@@ -52,9 +52,9 @@ struct Branch;
 
 // What a lock manager needs to know of a transaction to prevent deadlocks between nodes.
 struct Seniority {
-    // When it began, by the clock of the node at which it began. All nodes have the same value. It
-    // is empty if this node recovered the transaction, or received it by a hand-over or from a node
-    // of release 0.1.0.
+    // When its first attempt began (Node::retry), by the clock of the node at which it began. All
+    // nodes have the same value. It is empty if this node recovered the transaction, or received it
+    // by a hand-over or from a node of release 0.1.0.
     std::optional<std::chrono::system_clock::time_point> began;
     // It began at another node or has called one, so it may hold locks elsewhere.
     bool is_distributed = false;
@@ -89,7 +89,8 @@ class [[nodiscard]] Work {
     node::Manager* manager_;
     Tid tid_;
     ServiceId service_;
-    std::vector<Lsn> records_;
+    std::optional<Lsn> last_record_;
+    std::vector<Lsn> earlier_records_;
     uint64_t bytes_ = 0;  // that copies of them take
 };
 
@@ -141,6 +142,10 @@ class Question {
     // are asked. (Who enters the transaction while it votes is asked again.) Errors: also ended (it
     // was answered).
     Result<Lsn> append(Bytes record, uint16_t kind = 0) const;
+    // Appends these records, for a participant that does not need their LSNs. They are copied. The
+    // node writes the small records of a local transaction together with its outcome, and aborts it
+    // with `full` if the log refuses them then. Errors: as append(); vote `abort` after any.
+    Result<void> attach(std::span<const Bytes> records, uint16_t kind = 0) const;
 
     // For a vote that comes later, from any thread; only the first answer counts. If it is the last
     // vote the transaction ends in this call: hold no lock that end() takes. A question that is
@@ -239,6 +244,13 @@ class Service {
     // keeps checkpoints from freeing the log: do not append, or there may be no room for the next
     // checkpoint; call this again).
     Result<void> await_space();
+    // The same for a writer that is about to append so many bytes, but it need not wait for the end
+    // of the checkpoints. Writers share a sixteenth of the pool meanwhile, and are slowed down so
+    // that they never use it up. A larger append waits as above.
+    Result<void> await_space(uint64_t bytes);
+    // True from a report of low space until checkpoints have freed an eighth of the pool. Otherwise
+    // a small record is unlikely to be refused. It only reads a flag.
+    bool is_log_low() const;
     // True while a thread is held up in await_space(). A checkpoint that paces itself should hurry.
     bool is_space_awaited() const;
     // True if the last search for space ended with `pinned`. It never waits, so a writer that calls
@@ -343,6 +355,7 @@ class Transaction {
     node::Manager* manager_;
     node::Branch* branch_;  // nothing: it has ended, as `end_` says
     Tid tid_;
+    uint64_t began_us_;
     End end_;
     std::unique_ptr<Error> abort_reason_;
 };
@@ -416,6 +429,10 @@ class Node {
     ~Node();
 
     Transaction begin(std::optional<std::chrono::milliseconds> deadline = {});
+    // Begins another attempt at the work of `failed`, which should have ended. The new transaction
+    // keeps the age of the first attempt, so repeated deadlocks cannot starve it.
+    Transaction retry(const Transaction& failed,
+                      std::optional<std::chrono::milliseconds> deadline = {});
 
     // Has something given back when the transaction ends at this node: memory, a handle, a lock,
     // whatever was taken for it. `when` is one of the classes immediate, standard and delayed, and
