@@ -15,12 +15,11 @@ class Store : public LoggedState {
     }
     Result<std::optional<std::string>> get(const Tid& tid, const std::string& key) {
         std::optional<std::string> value;
-        const auto look = [&](std::span<const Fields> own_records) {
+        const auto look = [&](std::span<const Fields* const> own_writes) {
             if (const auto found = data_.find(key); found != data_.end()) value = found->second;
-            for (const Fields& record : own_records)
-                if (record[0] == key) value = record[1];
+            if (!own_writes.empty()) value = own_writes.back()->at(1);
         };
-        return read(tid, key, look).map([&] { return value; });
+        return look_up(tid, key, look).map([&] { return value; });
     }
 
   private:

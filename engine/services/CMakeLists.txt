@@ -1,10 +1,12 @@
 # Ready-made participants. Of the node, they use only the public headers.
 cinnabar_room(services
-    SOURCES retry.cpp file_lock.cpp folder.cpp
-            locks/locks.cpp
-            state/logged_state.cpp state/state_format.cpp
+    SOURCES retry.cpp file_lock.cpp folder.cpp spinning_mutex.cpp
+            locks/locks.cpp locks/lock_manager.cpp locks/lock_queue.cpp
+            state/logged_state.cpp state/pending_writes.cpp state/state_format.cpp
             files/files.cpp files/file_view.cpp files/original_files.cpp files/staging.cpp
             files/inode.cpp
             memory/memory.cpp memory/memory_core.cpp memory/regions.cpp memory/store_checker.cpp
             memory/heap.cpp
     USES node LIBRARIES Threads::Threads PkgConfig::PMEM)
+
+target_compile_options(cinnabar_services PRIVATE -fno-semantic-interposition)  # As for the node.

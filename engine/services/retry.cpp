@@ -16,8 +16,8 @@ Result<void> run_transaction(Node& node, const TransactionBody& body,
                              std::chrono::milliseconds patience) {
     using std::chrono::steady_clock;
     const auto start = steady_clock::now();
+    Transaction transaction = node.begin();
     for (auto backoff = kFirstBackoff;; backoff = std::min(2 * backoff, kLastBackoff)) {
-        Transaction transaction = node.begin();
         const Attachment attached(transaction.tid());
         Result<void> done = body(transaction.tid()).and_then([&] { return transaction.commit(); });
         if (done || done.error().code != Errc::aborted || !can_retry_help(done.error()))
@@ -28,6 +28,7 @@ Result<void> run_transaction(Node& node, const TransactionBody& body,
         // The low bits of a hash would repeat for consecutive Tids.
         const auto random = static_cast<int64_t>(std::hash<Tid>()(transaction.tid()) >> 32);
         std::this_thread::sleep_for(std::chrono::microseconds(random % backoff.count()));
+        transaction = node.retry(transaction);
     }
 }
 

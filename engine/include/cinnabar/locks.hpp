@@ -7,7 +7,9 @@
 // table's `patience`, and then aborts. Cycles through other locks, such as PostgreSQL's, end at a
 // deadline. So do those of a local transaction that calls a node while it waits in another thread.
 //
-// Threads. Any thread may call any method. The tables of a process share one mutex.
+// Threads. Any thread may call any method. A lock on one key that meets no conflict takes no shared
+// mutex. Conflicts take one that the tables of a process share. So does every request to a table
+// while a transaction has asked for a range of keys in it.
 // Durability. Locks are in memory. The participant logs them, and calls restore() in its recovery.
 #pragma once
 
@@ -23,6 +25,10 @@
 #include "cinnabar/node.hpp"
 
 namespace cinnabar {
+
+namespace services {
+class LockManager;
+}  // namespace services
 
 enum class LockMode : uint8_t { shared, exclusive };
 
@@ -80,8 +86,7 @@ class LockTable {
     size_t waiting() const;
 
   private:
-    class Table;
-    std::unique_ptr<Table> table_;
+    std::unique_ptr<services::LockManager> manager_;
 };
 
 }  // namespace cinnabar

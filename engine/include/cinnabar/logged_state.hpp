@@ -8,24 +8,23 @@
 // its record changes. Recovery applies records in the order of the log, so records of concurrent
 // transactions that hold no conflicting lock must commute.
 //
-// Threads. Any thread may call any method. apply(), save(), load() and the function passed to
-// read() run one at a time, so the state needs no mutex. They must not call the node or a
-// participant. The participant pauses while it writes a checkpoint.
+// Threads. Any thread may call any method. apply(), save(), snapshot(), load() and the functions
+// passed to read() and look_up() run one at a time, so the state needs no mutex. They must not call
+// the node or a participant. Commits and reads pause during save(); snapshot() avoids that.
 //
 // Durability. A record is durable, and visible to other transactions, when its commit returns. A
 // transaction that is in doubt after a restart holds the locks that it had at its last write.
 //
-// Errors of lock(), read() and write(): as LockTable::acquire; invalid_argument (the call was made
-// from one of the functions above); failed (apply() threw, so the state may be wrong: the commit
-// is in the log, and the node must be opened again).
+// Errors of lock(), the reads and write(): as LockTable::acquire; invalid_argument (the call was
+// made from one of the functions above); failed (apply() threw, so the state may be wrong: the
+// commit is in the log, and the node must be opened again).
 #pragma once
 
 #include <functional>
-#include <mutex>
+#include <memory>
 #include <optional>
 #include <span>
 #include <string>
-#include <unordered_map>
 #include <vector>
 
 #include "cinnabar/locks.hpp"
@@ -40,8 +39,11 @@ class LoggedState : public Service {
   public:
     using Emit = std::function<void(const Fields&)>;
     using Look = std::function<void(std::span<const Fields> own_records)>;
+    using LookUp = std::function<void(std::span<const Fields* const> own_records)>;
+    using Snapshot = std::function<void(const Emit&)>;
 
     explicit LoggedState(std::string name);
+    ~LoggedState() override;
 
     // Locks the keys until the transaction ends.
     Result<void> lock(const Tid& tid, const KeyRange& keys, LockMode mode);
@@ -55,36 +57,43 @@ class LoggedState : public Service {
     virtual void apply(const Fields& record) = 0;
     // Emits records from which load() rebuilds the state. They are not held in memory together.
     virtual void save(const Emit& emit) const = 0;
+    // Returns a function that is used in place of save(). It must emit the state as it is now, but
+    // runs and is destroyed while transactions go on. By default it is empty, and save() is called.
+    virtual Snapshot snapshot() { return {}; }
     // Receives the records of the last checkpoint, in order. By default it calls apply().
     virtual void load(const Fields& record) { apply(record); }
 
-    // Takes a shared lock, and calls `look`, which may read the state. The state has only committed
-    // changes, so `look` is given the records that this transaction has written, oldest first.
-    Result<void> read(const Tid& tid, const KeyRange& keys, const Look& look);
+    // Locks the keys, and calls `look`, which may read the state. The state has only committed
+    // changes, so `look` is given the records that this transaction has written, oldest first. Pass
+    // `exclusive` if a write of these keys will follow: two such transactions then queue, where
+    // they would otherwise deadlock.
+    Result<void> read(const Tid& tid, const KeyRange& keys, const Look& look,
+                      LockMode mode = LockMode::shared);
+    // The same, but `look` is given only the records whose write() named one of these keys. Its
+    // cost does not grow with the writes of other single keys.
+    Result<void> look_up(const Tid& tid, const KeyRange& keys, const LookUp& look,
+                         LockMode mode = LockMode::shared);
     // Takes an exclusive lock, and logs the record. If the record cannot be logged, the transaction
-    // is doomed. Errors: also as Work::append; `full` only after 4 s without room.
+    // is doomed. While the log has plenty of space, small records are logged by the commit.
+    // Errors: also as Work::append; `full` only after 4 s without room.
     Result<void> write(const Tid& tid, const KeyRange& keys, Fields record);
 
   private:
-    struct Pending {
-        std::vector<Fields> records;
-        size_t logged_locks = 0;
-    };
+    struct Parts;
 
     Result<void> recover(Replay& replay) final;
     std::optional<Vote> vote(const Question& question) final;
     void end(const Tid& tid, Ending how) final;
     Result<void> checkpoint_for_space() final { return write_checkpoint(); }
 
-    Result<void> replay_record(const Written& written);
+    template <class Visit>
+    Result<void> read_with(const Tid& tid, const KeyRange& keys, LockMode mode, const Visit& visit);
     Result<void> try_write(const Tid& tid, const KeyRange& keys, Fields& record);
-    Result<Work> acquire(const Tid& tid, const Lock& lock);
+    Result<CheckpointWriter> begin_state_checkpoint();
+    Result<void> replay_record(const Written& written);
     Result<void> check_state() const;
 
-    LockTable locks_;
-    std::mutex mutex_;  // It guards the subclass's state and the members below.
-    std::unordered_map<Tid, Pending> pending_;
-    bool has_missed_a_commit_ = false;
+    const std::unique_ptr<Parts> parts_;
 };
 
 }  // namespace cinnabar

@@ -34,8 +34,8 @@ inline bool can_retry_help(const Error& error) {
 
 // Runs `body` in a new transaction, attached to the calling thread, and commits. While either fails
 // with `aborted` and can_retry_help(), it starts over after a random pause, until `patience` has
-// passed. The commit is durable at return. An exception of `body` aborts the transaction and is
-// passed on.
+// passed. Every attempt has the age of the first (Node::retry). The commit is durable at return. An
+// exception of `body` aborts the transaction and is passed on.
 // Errors: those of the last attempt. After `undecided`, the transaction may yet commit.
 Result<void> run_transaction(Node& node, const TransactionBody& body,
                              std::chrono::milliseconds patience = std::chrono::seconds(60));

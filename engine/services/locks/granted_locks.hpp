@@ -14,10 +14,6 @@
 
 namespace cinnabar::services {
 
-inline bool is_empty(const KeyRange& keys) {
-    return keys.end && *keys.end <= keys.begin;
-}
-
 inline bool conflict(LockMode one, LockMode other) {
     return one == LockMode::exclusive || other == LockMode::exclusive;
 }

@@ -20,16 +20,6 @@ constexpr size_t kLazyBytesMax = 256 << 10;
 constexpr size_t kUsualListBytes = 1000;  // A small transaction then needs no reallocation.
 constexpr size_t kSpareBytesMax = 64 << 10;
 
-// Keys compare as bytes, so an address is written with its highest byte first.
-Lock lock_of(uint64_t address, uint64_t bytes, LockMode mode) {
-    const auto key = [](uint64_t number) {
-        std::string text;
-        put_number(text, __builtin_bswap64(number));
-        return text;
-    };
-    return {{key(address), key(address + bytes)}, mode};
-}
-
 std::string_view chars_of(std::span<char> bytes) {
     return {bytes.data(), bytes.size()};
 }
@@ -100,7 +90,7 @@ MemoryEdit Memory::edit(const Tid& tid, Restore restore, bool is_lazy) {
 void Memory::lock(const Tid& tid, EditState& edit, uint64_t address, size_t bytes, LockMode mode) {
     if (!options_.lock_ranges) return;
     edit.work.reset();
-    edit.work.emplace(value_of(locks_.acquire(tid, lock_of(address, bytes, mode))));
+    edit.work.emplace(value_of(locks_.acquire(tid, address, address + bytes, mode)));
 }
 
 template <class Append>
@@ -531,7 +521,7 @@ void Memory::recover_in_doubt(const Written& written) {
     for_each_change(list, [&](uint64_t address, std::string_view bytes) {
         transaction->without_undo.add(address, address + bytes.size());
         if (options_.lock_ranges)
-            locks_.restore(written.tid, lock_of(address, bytes.size(), LockMode::exclusive));
+            locks_.restore(written.tid, address, address + bytes.size(), LockMode::exclusive);
     });
 }
 

@@ -22,8 +22,8 @@
 #include <unordered_map>
 #include <vector>
 
-#include "cinnabar/locks.hpp"
 #include "cinnabar/memory.hpp"
+#include "services/locks/lock_manager.hpp"
 #include "services/memory/memory_changes.hpp"
 #include "services/memory/regions.hpp"
 #include "services/memory/store_checker.hpp"
@@ -113,7 +113,7 @@ class Memory {
 
     RecoverableMemory& owner_;
     const MemoryOptions options_;
-    LockTable locks_;
+    LockManager locks_;
     std::vector<std::atomic<bool>> is_heap_in_use_;  // By region.
     std::optional<Regions> regions_;
     std::optional<StoreChecker> checker_;

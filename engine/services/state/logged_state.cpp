@@ -1,16 +1,23 @@
 #include "cinnabar/logged_state.hpp"
 
+#include <atomic>
 #include <exception>
+#include <mutex>
 #include <utility>
 
 #include "services/log_space.hpp"
+#include "services/spinning_mutex.hpp"
+#include "services/state/pending_writes.hpp"
 #include "services/state/state_format.hpp"
 
 namespace cinnabar {
 
+using services::LockView;
+using services::PendingWrites;
+
 namespace {
 
-// Marks a thread that runs the subclass's code, and so holds a participant's mutex.
+// Marks a thread that runs the subclass's code, and so holds a mutex of the participant.
 class InSubclass {
   public:
     InSubclass() = default;
@@ -39,63 +46,95 @@ Error foreign_format(const std::string& name, std::optional<Lsn> lsn) {
 
 }  // namespace
 
+// The mutexes are taken in this order: `checkpointing`, `subclass`, and those of `pending`.
+struct LoggedState::Parts {
+    explicit Parts(LockTable::Enter enter) : locks(std::move(enter)) {}
+
+    services::LockManager locks;
+    services::TransactionStates<PendingWrites> pending;
+    std::atomic<bool> has_missed_a_commit = false;
+    std::mutex checkpointing;
+    alignas(kFalseSharingBytes) services::SpinningMutex subclass;
+};
+
 LoggedState::LoggedState(std::string name)
     : Service(std::move(name), ServiceClass::two_phase, Keeps::records),
-      locks_([this](const Tid& tid) { return enter(tid); }) {}
+      parts_(std::make_unique<Parts>([this](const Tid& tid) { return enter(tid); })) {}
+LoggedState::~LoggedState() = default;
 
 // --- Calls of transactions ----------------------------------------------------------------------
 
-Result<Work> LoggedState::acquire(const Tid& tid, const Lock& lock) {
-    return InSubclass::refuse().and_then([&] { return locks_.acquire(tid, lock); });
-}
-
 Result<void> LoggedState::check_state() const {
-    if (!has_missed_a_commit_) return {};
+    if (!parts_->has_missed_a_commit) return {};
     return fail(Errc::failed, "apply() of participant '" + name() +
                                   "' failed, so its state lacks a commit: open the node again");
 }
 
 Result<void> LoggedState::lock(const Tid& tid, const KeyRange& keys, LockMode mode) {
-    return acquire(tid, {keys, mode}).and_then([this](const Work&) {
-        std::lock_guard guard(mutex_);
+    if (auto allowed = InSubclass::refuse(); !allowed) return allowed;
+    return parts_->locks.acquire(tid, LockView::of(keys, mode)).and_then([this](const Work&) {
         return check_state();
     });
 }
 
-Result<void> LoggedState::read(const Tid& tid, const KeyRange& keys, const Look& look) {
-    const Result<Work> work = acquire(tid, {keys, LockMode::shared});
+// `visit` is given the transaction's writes, or null.
+template <class Visit>
+Result<void> LoggedState::read_with(const Tid& tid, const KeyRange& keys, LockMode mode,
+                                    const Visit& visit) {
+    if (auto allowed = InSubclass::refuse(); !allowed) return allowed;
+    const Result<Work> work = parts_->locks.acquire(tid, LockView::of(keys, mode));
     if (!work) return fail(work.error());
-    std::lock_guard guard(mutex_);
+    std::lock_guard guard(parts_->subclass);
     if (auto intact = check_state(); !intact) return intact;
-    const auto own = pending_.find(tid);
+    auto& shard = parts_->pending.of(tid);
+    std::lock_guard shard_guard(shard.mutex);
     const InSubclass inside;
-    look(own == pending_.end() ? std::span<const Fields>() : own->second.records);
+    visit(shard.states.find(tid));
     return {};
+}
+
+Result<void> LoggedState::read(const Tid& tid, const KeyRange& keys, const Look& look,
+                               LockMode mode) {
+    return read_with(tid, keys, mode, [&](const PendingWrites* own) {
+        look(own == nullptr ? std::span<const Fields>() : own->records());
+    });
+}
+
+Result<void> LoggedState::look_up(const Tid& tid, const KeyRange& keys, const LookUp& look,
+                                  LockMode mode) {
+    return read_with(tid, keys, mode, [&](PendingWrites* own) {
+        look(own == nullptr ? std::vector<const Fields*>()
+                            : own->records_for(LockView::of(keys, mode)));
+    });
 }
 
 Result<void> LoggedState::write(const Tid& tid, const KeyRange& keys, Fields record) {
     if (auto allowed = InSubclass::refuse(); !allowed) return allowed;
-    Result<void> done = services::append_with_space([this] { return await_space(); },
-                                                    [&] { return try_write(tid, keys, record); });
+    uint64_t bytes = keys.begin.size();
+    for (const std::string& field : record) bytes += field.size();
+    bool is_repeated = false;
+    Result<void> done = services::append_with_space(
+        [&] { return std::exchange(is_repeated, true) ? await_space() : await_space(bytes); },
+        [&] { return try_write(tid, keys, record); });
     if (!done)
         if (auto work = enter(tid)) work->doom();
     return done;
 }
 
-// The append is made under the mutex, so that the log and `records` have the same order.
+// A record is not deferred while the log is low, because only write() can wait for room.
 Result<void> LoggedState::try_write(const Tid& tid, const KeyRange& keys, Fields& record) {
-    Result<Work> work = locks_.acquire(tid, {keys, LockMode::exclusive});
+    const LockView lock = LockView::of(keys, LockMode::exclusive);
+    Result<Work> work = parts_->locks.acquire(tid, lock);
     if (!work) return fail(work.error());
-    std::lock_guard guard(mutex_);
     if (auto intact = check_state(); !intact) return intact;
-    Pending& pending = pending_[tid];
-    const std::vector<Lock> locks = locks_.held(tid, pending.logged_locks);
-    const auto lsn = work->append(services::as_bytes(services::encode_record(locks, record)),
-                                  services::kStateRecord);
-    if (!lsn) return fail(lsn.error());
-    pending.logged_locks += locks.size();
-    pending.records.push_back(std::move(record));
-    return {};
+    auto& shard = parts_->pending.of(tid);
+    std::lock_guard guard(shard.mutex);
+    try {
+        return shard.states[tid].add(*work, parts_->locks, lock, record, !is_log_low());
+    } catch (...) {
+        work->doom();  // Memory has run out, and the log may have a record that the list lacks.
+        throw;
+    }
 }
 
 // --- The commit ---------------------------------------------------------------------------------
@@ -103,44 +142,68 @@ Result<void> LoggedState::try_write(const Tid& tid, const KeyRange& keys, Fields
 // After an early vote the transaction may take locks elsewhere. If a restart had dropped a lock
 // here by then, it would not be serialisable.
 std::optional<Vote> LoggedState::vote(const Question& question) {
-    std::lock_guard guard(mutex_);
-    if (has_missed_a_commit_) return Vote::abort;
-    const auto own = pending_.find(question.tid());
-    const bool has_records = own != pending_.end() && !own->second.records.empty();
+    if (parts_->has_missed_a_commit) return Vote::abort;
+    const Tid& tid = question.tid();
+    auto& shard = parts_->pending.of(tid);
+    std::lock_guard guard(shard.mutex);
+    PendingWrites* const own = shard.states.find(tid);
+    const size_t logged_locks = own == nullptr ? 0 : own->logged_locks();
     if (question.is_early() &&
-        !locks_.held(question.tid(), has_records ? own->second.logged_locks : 0).empty())
+        parts_->locks.for_each_held(tid, logged_locks, [](const auto&) {}) > 0)
         return Vote::none;
-    return has_records ? Vote::recoverable : Vote::volatile_state;
+    if (own == nullptr || own->records().empty()) return Vote::volatile_state;
+    Result<void> done = own->attach_to(question);
+    if (done) return Vote::recoverable;
+    question.explain_abort(std::move(done.error()));
+    return Vote::abort;
 }
 
+// No call of the transaction runs beside this one, so its writes can be read without their mutex.
 void LoggedState::end(const Tid& tid, Ending how) {
+    auto& shard = parts_->pending.of(tid);
+    std::unique_lock shard_guard(shard.mutex);
+    PendingWrites* const own = shard.states.find(tid);
     std::exception_ptr thrown;
-    {
-        std::lock_guard guard(mutex_);
-        const auto own = pending_.extract(tid);
+    if (own != nullptr && how == Ending::committed) {
+        shard_guard.unlock();
+        std::unique_lock guard(parts_->subclass);
         try {
             const InSubclass inside;
-            if (own && how == Ending::committed && !has_missed_a_commit_)
-                for (const Fields& record : own.mapped().records) apply(record);
+            if (!parts_->has_missed_a_commit)
+                for (const Fields& record : own->records()) apply(record);
         } catch (...) {
-            has_missed_a_commit_ = true;
+            parts_->has_missed_a_commit = true;
             thrown = std::current_exception();
         }
+        own->is_applied = true;
+        guard.unlock();
+        shard_guard.lock();
     }
-    locks_.release(tid);
+    if (own != nullptr) shard.states.erase(tid);
+    shard_guard.unlock();
+    parts_->locks.release(tid);
     if (thrown) std::rethrow_exception(thrown);  // The node raises an alarm.
 }
 
 // --- Checkpoints and recovery -------------------------------------------------------------------
 
+// The caller holds the subclass's mutex. Those of the shards keep a transaction that is not in the
+// list from writing and committing before the checkpoint's point is fixed.
+Result<CheckpointWriter> LoggedState::begin_state_checkpoint() {
+    if (auto intact = check_state(); !intact) return fail(std::move(intact.error()));
+    std::lock_guard guard(parts_->pending);
+    std::vector<Tid> open;
+    for (auto& shard : parts_->pending.shards())
+        for (const auto& [tid, writes] : shard.states)
+            if (!writes.is_applied) open.push_back(tid);
+    return begin_checkpoint(open);
+}
+
 Result<void> LoggedState::write_checkpoint() {
     if (auto allowed = InSubclass::refuse(); !allowed) return allowed;
-    std::lock_guard guard(mutex_);
-    if (auto intact = check_state(); !intact) return intact;
-    std::vector<Tid> open;
-    open.reserve(pending_.size());
-    for (const auto& [tid, pending] : pending_) open.push_back(tid);
-    auto writer = begin_checkpoint(open);
+    std::lock_guard one_at_a_time(parts_->checkpointing);
+    std::unique_lock guard(parts_->subclass);
+    auto writer = begin_state_checkpoint();
     if (!writer) return fail(writer.error());
 
     Result<void> done;
@@ -150,15 +213,22 @@ Result<void> LoggedState::write_checkpoint() {
         services::put_string(entry, text);
         done = writer->write(services::as_bytes(entry));
     };
+    const Emit emit = [&](const Fields& record) {
+        if (!done) return;
+        fields.clear();
+        services::put_fields(fields, record);
+        put(fields);
+    };
     put(services::kStateMagic);
     try {
         const InSubclass inside;
-        save([&](const Fields& record) {
-            if (!done) return;
-            fields.clear();
-            services::put_fields(fields, record);
-            put(fields);
-        });
+        if (const Snapshot frozen = snapshot()) {
+            guard.unlock();
+            frozen(emit);
+        } else {
+            save(emit);
+            guard.unlock();
+        }
     } catch (const std::exception& thrown) {
         return fail(Errc::failed,
                     "save() of participant '" + name() + "' failed (" + thrown.what() + ")");
@@ -169,7 +239,7 @@ Result<void> LoggedState::write_checkpoint() {
 }
 
 Result<void> LoggedState::recover(Replay& replay) {
-    std::lock_guard guard(mutex_);
+    std::lock_guard guard(parts_->subclass);
     const InSubclass inside;
     Result<void> done = services::read_checkpoint(
         replay, [this](const Fields& record) { load(record); }, foreign_format(name(), {}));
@@ -191,10 +261,11 @@ Result<void> LoggedState::replay_record(const Written& written) {
         apply(record->fields);
         return {};
     }
-    for (const Lock& lock : record->locks) locks_.restore(written.tid, lock);
-    Pending& pending = pending_[written.tid];
-    pending.logged_locks += record->locks.size();
-    pending.records.push_back(std::move(record->fields));
+    for (const Lock& lock : record->locks)
+        parts_->locks.restore(written.tid, LockView::of(lock.keys, lock.mode));
+    auto& shard = parts_->pending.of(written.tid);
+    std::lock_guard guard(shard.mutex);
+    shard.states[written.tid].restore(std::move(record->fields), record->locks.size());
     return {};
 }
 

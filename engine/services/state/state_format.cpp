@@ -9,20 +9,6 @@ namespace {
 // The flags of a lock. Without kSingleKey and kBounded, its range has no upper bound.
 constexpr char kExclusive = 1, kSingleKey = 2, kBounded = 4;
 
-bool is_single_key(const KeyRange& keys) {
-    return keys.end && keys.end->size() == keys.begin.size() + 1 && keys.end->back() == '\0' &&
-           keys.end->starts_with(keys.begin);
-}
-
-void put_lock(std::string& out, const Lock& lock) {
-    const char extent = is_single_key(lock.keys) ? kSingleKey : lock.keys.end ? kBounded : '\0';
-    const auto flags =
-        static_cast<char>(extent | (lock.mode == LockMode::exclusive ? kExclusive : 0));
-    put_string(out, {&flags, 1});
-    put_string(out, lock.keys.begin);
-    if (extent == kBounded) put_string(out, *lock.keys.end);
-}
-
 std::optional<Lock> take_lock(std::string_view& in) {
     const auto flags = take_string(in);
     const auto begin = take_string(in);
@@ -61,6 +47,17 @@ std::optional<std::string_view> take_string(std::string_view& in) {
     return {};
 }
 
+void put_lock(std::string& out, const LockView& lock) {
+    using Extent = LockView::Extent;
+    const char extent = lock.extent == Extent::single_key ? kSingleKey
+                        : lock.extent == Extent::bounded  ? kBounded
+                                                          : '\0';
+    out += '\1';  // This is the length of the flags.
+    out += static_cast<char>(extent | (lock.mode == LockMode::exclusive ? kExclusive : 0));
+    put_string(out, lock.begin);
+    if (extent == kBounded) put_string(out, lock.end);
+}
+
 void put_fields(std::string& out, const Fields& fields) {
     for (const std::string& field : fields) put_string(out, field);
 }
@@ -74,7 +71,7 @@ std::optional<Fields> parse_fields(std::string_view in) {
 
 std::string encode_record(std::span<const Lock> locks, const Fields& fields) {
     std::string encoded_locks;
-    for (const Lock& lock : locks) put_lock(encoded_locks, lock);
+    for (const Lock& lock : locks) put_lock(encoded_locks, LockView::of(lock.keys, lock.mode));
     std::string out;
     put_string(out, encoded_locks);
     put_fields(out, fields);

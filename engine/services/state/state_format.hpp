@@ -17,6 +17,7 @@
 #include <vector>
 
 #include "cinnabar/logged_state.hpp"
+#include "services/locks/lock_list.hpp"
 
 namespace cinnabar::services {
 
@@ -41,6 +42,7 @@ struct StateRecord {
     std::vector<Lock> locks;
     Fields fields;
 };
+void put_lock(std::string& out, const LockView& lock);
 std::string encode_record(std::span<const Lock> locks, const Fields& fields);
 std::optional<StateRecord> parse_record(std::string_view in);
 

@@ -1,0 +1,256 @@
+#include "services/locks/lock_manager.hpp"
+
+#include <algorithm>
+#include <array>
+#include <bit>
+#include <utility>
+
+#include "base/check.hpp"
+
+namespace cinnabar::services {
+
+namespace {
+
+constexpr uint64_t kCellBytes = 1024;
+constexpr uint64_t kNarrowBytesMax = 64 * kCellBytes;
+
+// Keys compare as bytes, so an address is written with its highest byte first.
+std::array<char, 8> key_of_address(uint64_t address) {
+    static_assert(std::endian::native == std::endian::little);
+    return std::bit_cast<std::array<char, 8>>(__builtin_bswap64(address));
+}
+
+}  // namespace
+
+void LockOwner::add(const LockView& lock, bool in_queue) {
+    is_in_queue.resize(locks.size());  // An earlier call may have run out of memory.
+    is_in_queue.push_back(in_queue ? 1 : 0);
+    locks.push_back(lock);
+}
+
+void LockOwner::remove_last() {
+    is_in_queue.pop_back();
+    locks.pop_back();
+}
+
+void LockOwner::clear() {
+    age = {};
+    first_unmoved = 0;
+    locks.clear();
+    clear_for_reuse(is_in_queue);
+    clear_for_reuse(cells);
+    has_used_queue = is_wide = false;
+}
+
+LockManager::Request LockManager::request_for(const LockView& lock) {
+    if (lock.extent != LockView::Extent::single_key) return {lock, std::nullopt};
+    return {lock, CellRange{std::hash<std::string_view>()(lock.begin)}};
+}
+
+// Calls `visit` with a request for each cell until it returns false. The order is ascending, so two
+// overlapping ranges cannot deadlock.
+template <class Visit>
+void LockManager::split(uint64_t begin, uint64_t end, LockMode mode, const Visit& visit) {
+    const bool is_wide = end - begin > kNarrowBytesMax;
+    while (begin < end) {
+        const uint64_t base = begin - begin % kCellBytes;
+        const uint64_t limit = is_wide ? end : std::min(end, base + kCellBytes);
+        const auto first = key_of_address(begin), last = key_of_address(limit);
+        Request request{{{first.data(), first.size()},
+                         {last.data(), last.size()},
+                         LockView::Extent::bounded,
+                         mode},
+                        std::nullopt};
+        if (!is_wide)
+            request.range = {base / kCellBytes, static_cast<uint16_t>(begin - base),
+                             static_cast<uint16_t>(limit - base)};
+        if (!visit(request)) return;
+        begin = limit;
+    }
+}
+
+// --- Acquiring ----------------------------------------------------------------------------------
+
+Result<Work> LockManager::acquire(const Tid& tid, const LockView& lock) {
+    const bool is_reversed = lock.extent == LockView::Extent::bounded && lock.end < lock.begin;
+    Result<Work> work =
+        is_reversed ? fail(Errc::invalid_argument, "the range of a lock ends before it begins")
+                    : enter_(tid);
+    if (work && !lock.is_empty()) acquire(work, request_for(lock));
+    return work;
+}
+
+Result<Work> LockManager::acquire(const Tid& tid, uint64_t begin, uint64_t end, LockMode mode) {
+    Result<Work> work = enter_(tid);
+    split(begin, end, mode, [&](const Request& request) {
+        if (work) acquire(work, request);
+        return work.has_value();
+    });
+    return work;
+}
+
+// The request is granted or queued during an enlistment, so release() comes after it.
+void LockManager::acquire(Result<Work>& work, const Request& request) {
+    if (!request.range || !try_claim(*work, request)) acquire_in_queue(work, request);
+}
+
+// A wide request counts itself before it takes this shard's mutex to move the locks.
+bool LockManager::try_claim(const Work& work, const Request& request) {
+    auto& shard = owners_.of(work.tid());
+    std::lock_guard guard(shard.mutex);
+    if (wide_owners_ != 0) return false;
+    LockOwner& owner = shard.states[work.tid()];
+    if (!owner.age.tid) owner.age = {work.seniority().began, work.tid()};
+
+    const Claim claim{&owner, request.range.value(), owner.locks.size(), request.lock.mode};
+    bool is_covered = false;
+    const auto objects = [&](const Claim& other) {
+        if (!other.overlaps(claim)) return false;
+        if (other.owner != &owner) return conflict(other.mode, claim.mode);
+        if (other.index == Claim::kQueued) return true;  // Only the queue knows if it is granted.
+        is_covered = is_covered || owner.locks[other.index].covers(request.lock);
+        return is_covered;
+    };
+    // The claim comes last, so that release() finds it even if memory runs out.
+    owner.cells.push_back(claim.range.cell);
+    owner.add(request.lock, false);
+    if (claims_.add(claim, objects)) return true;
+    owner.cells.pop_back();
+    owner.remove_last();
+    return is_covered;
+}
+
+// The wait is without an enlistment, because that would delay Service::end and keep the log from
+// being released.
+void LockManager::acquire_in_queue(Result<Work>& work, const Request& request) {
+    const Tid tid = work->tid();
+    const Seniority seniority = work->seniority();
+    const LockQueue::Age age{seniority.began, tid};
+    const Lock lock = request.lock.to_lock();
+    std::unique_lock guard = queue_.lock();
+    announce(age, request);
+    if (queue_.covers(tid, lock)) return;
+
+    bool has_waited = false;
+    Result<void> verdict = queue_.acquire(age, seniority.is_distributed, lock, guard, [&] {
+        const Work ending = std::move(*work);
+        has_waited = true;
+    });
+    if (verdict) note_grant(tid, request.lock);
+    guard.unlock();
+    if (!has_waited) return;
+
+    Result<Work> again = enter_(tid);
+    if (!verdict && again) again->doom();
+    // A Work cannot be assigned.
+    std::destroy_at(&work);
+    if (verdict)
+        std::construct_at(&work, std::move(again));
+    else
+        std::construct_at(&work, fail(std::move(verdict.error())));
+}
+
+// Keeps conflicting requests from bypassing the queue, and moves conflicting locks into it.
+void LockManager::announce(const LockQueue::Age& age, const Request& request) {
+    std::vector<std::pair<Tid, size_t>> rivals;
+    bool is_first_wide = false;
+    {
+        auto& shard = owners_.of(age.tid);
+        std::lock_guard guard(shard.mutex);
+        LockOwner& owner = shard.states[age.tid];
+        if (!owner.age.tid) owner.age = age;
+        owner.has_used_queue = true;
+        if (request.range) {
+            const Claim claim{&owner, *request.range, Claim::kQueued, request.lock.mode};
+            owner.cells.push_back(claim.range.cell);
+            const bool is_new = claims_.add(claim, [&](const Claim& other) {
+                const bool is_own = other.owner == &owner,
+                           is_queued = other.index == Claim::kQueued;
+                if (!is_queued && other.overlaps(claim) &&
+                    (is_own || conflict(other.mode, claim.mode)))
+                    rivals.emplace_back(other.owner->age.tid, other.index);
+                return is_own && is_queued && other.mode >= claim.mode &&
+                       other.range.begin <= claim.range.begin && claim.range.end <= other.range.end;
+            });
+            if (!is_new) owner.cells.pop_back();
+        } else if (!std::exchange(owner.is_wide, true)) {
+            is_first_wide = wide_owners_++ == 0;
+        }
+    }
+    for (const auto& [tid, index] : rivals) {
+        auto& shard = owners_.of(tid);
+        std::lock_guard guard(shard.mutex);
+        LockOwner* const rival = shard.states.find(tid);  // It may have ended since.
+        if (rival != nullptr && index < rival->locks.size()) move_to_queue(*rival, index);
+    }
+    if (!is_first_wide) return;
+    for (auto& shard : owners_.shards()) {
+        std::lock_guard guard(shard.mutex);
+        for (auto& [tid, owner] : shard.states)
+            for (; owner.first_unmoved < owner.locks.size(); ++owner.first_unmoved)
+                move_to_queue(owner, owner.first_unmoved);
+    }
+}
+
+// The caller also holds the mutex of the owner's shard.
+void LockManager::move_to_queue(LockOwner& owner, size_t index) {
+    CNB_CHECK(owner.is_in_queue.size() >= owner.locks.size(), {"locks", owner.locks.size()});
+    if (owner.is_in_queue[index] != 0) return;
+    owner.has_used_queue = true;
+    queue_.grant(owner.age, owner.locks[index].to_lock());
+    owner.is_in_queue[index] = 1;
+}
+
+// The transaction may have ended while its thread woke up.
+void LockManager::note_grant(const Tid& tid, const LockView& lock) {
+    auto& shard = owners_.of(tid);
+    std::lock_guard guard(shard.mutex);
+    if (LockOwner* const owner = shard.states.find(tid)) owner->add(lock, true);
+}
+
+// --- Recovery and release -----------------------------------------------------------------------
+
+void LockManager::restore(const Tid& tid, const LockView& lock) {
+    if (!lock.is_empty()) restore(tid, request_for(lock));
+}
+
+void LockManager::restore(const Tid& tid, uint64_t begin, uint64_t end, LockMode mode) {
+    split(begin, end, mode, [&](const Request& request) {
+        restore(tid, request);
+        return true;
+    });
+}
+
+void LockManager::restore(const Tid& tid, const Request& request) {
+    const Lock lock = request.lock.to_lock();
+    const std::unique_lock guard = queue_.lock();
+    announce({{}, tid}, request);
+    if (queue_.covers(tid, lock)) return;
+    queue_.grant({{}, tid}, lock);
+    note_grant(tid, request.lock);
+}
+
+void LockManager::release(const Tid& tid) {
+    auto& shard = owners_.of(tid);
+    std::unique_lock owner_guard(shard.mutex);
+    const LockOwner* const owner = shard.states.find(tid);
+    if (owner == nullptr) return;
+    for (const uint64_t cell : owner->cells) claims_.remove(cell, *owner);
+    const bool has_used_queue = owner->has_used_queue, is_wide = owner->is_wide;
+    shard.states.erase(tid);
+    owner_guard.unlock();
+    if (!has_used_queue) return;
+
+    const std::unique_lock guard = queue_.lock();
+    queue_.release(tid);
+    if (!is_wide) return;
+    CNB_CHECK(wide_owners_ > 0, {"transaction", tid.sequence});
+    --wide_owners_;
+}
+
+size_t LockManager::waiting() const {
+    const std::unique_lock guard = queue_.lock();
+    return queue_.waiting();
+}
+
+}  // namespace cinnabar::services

@@ -1,0 +1,102 @@
+#include "services/state/pending_writes.hpp"
+
+#include <algorithm>
+#include <utility>
+
+#include "base/check.hpp"
+#include "services/state/state_format.hpp"
+
+namespace cinnabar::services {
+
+namespace {
+
+constexpr size_t kDeferredBytesMax = 2048;
+
+}  // namespace
+
+Result<void> PendingWrites::add(Work& work, LockManager& locks, const LockView& keys,
+                                Fields& record, bool may_defer) {
+    CNB_CHECK(!is_applied, {"transaction", work.tid().sequence});
+    encoded_locks_.clear();
+    const size_t new_locks = locks.for_each_held(
+        work.tid(), logged_locks_, [&](const LockView& lock) { put_lock(encoded_locks_, lock); });
+    encoded_.resize(ends_.empty() ? 0 : ends_.back());  // An earlier call may have failed.
+    put_string(encoded_, encoded_locks_);
+    put_fields(encoded_, record);
+    ends_.push_back(encoded_.size());
+    if (!may_defer || encoded_.size() > kDeferredBytesMax)
+        if (auto done = append_unlogged(work); !done) {
+            ends_.pop_back();
+            return done;
+        }
+    logged_locks_ += new_locks;
+    keys_.push_back(keys);
+    records_.push_back(std::move(record));
+    return {};
+}
+
+void PendingWrites::restore(Fields record, size_t locks) {
+    CNB_CHECK(ends_.empty());
+    logged_locks_ += locks;
+    keys_.push_back({.begin = {}, .end = {}, .extent = LockView::Extent::unbounded});
+    records_.push_back(std::move(record));
+}
+
+Bytes PendingWrites::unlogged_record(size_t index) const {
+    const size_t begin = index == 0 ? 0 : ends_[index - 1];
+    return as_bytes(encoded_).subspan(begin, ends_[index] - begin);
+}
+
+Result<void> PendingWrites::append_unlogged(Work& work) {
+    for (; first_unlogged_ < ends_.size(); ++first_unlogged_)
+        if (auto lsn = work.append(unlogged_record(first_unlogged_), kStateRecord); !lsn)
+            return fail(std::move(lsn.error()));
+    forget_unlogged();
+    return {};
+}
+
+Result<void> PendingWrites::attach_to(const Question& question) {
+    attached_.clear();
+    for (size_t i = first_unlogged_; i < ends_.size(); ++i) attached_.push_back(unlogged_record(i));
+    if (attached_.empty()) return {};
+    Result<void> done = question.attach(attached_, kStateRecord);
+    forget_unlogged();
+    return done;
+}
+
+void PendingWrites::forget_unlogged() {
+    clear_for_reuse(encoded_);
+    ends_.clear();
+    first_unlogged_ = 0;
+}
+
+void PendingWrites::clear() {
+    clear_for_reuse(records_);
+    clear_for_reuse(encoded_locks_);
+    keys_.clear();
+    index_.reset();
+    logged_locks_ = 0;
+    is_applied = false;
+    forget_unlogged();
+}
+
+std::vector<const Fields*> PendingWrites::records_for(const LockView& keys) {
+    if (records_.empty()) return {};
+    if (!index_) index_ = std::make_unique<Index>();
+    for (size_t& next = index_->records; next < records_.size(); ++next) {
+        if (keys_[next].extent == LockView::Extent::single_key)
+            index_->by_key.emplace(keys_[next].begin, next);
+        else
+            index_->with_ranges.push_back(next);
+    }
+    std::vector<const Fields*> found;
+    for (auto entry = index_->by_key.lower_bound(keys.begin);
+         entry != index_->by_key.end() && keys.contains(entry->first); ++entry)
+        found.push_back(&records_[entry->second]);
+    for (const size_t index : index_->with_ranges)
+        if (keys_[index].overlaps(keys)) found.push_back(&records_[index]);
+    std::ranges::sort(found);
+    return found;
+}
+
+}  // namespace cinnabar::services

@@ -1,0 +1,63 @@
+// The records that one transaction has written to a LoggedState, and which of them are in the log.
+// The mutex of the transaction's shard guards it.
+#pragma once
+
+#include <map>
+#include <memory>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "cinnabar/logged_state.hpp"
+#include "services/locks/lock_manager.hpp"
+
+namespace cinnabar::services {
+
+class PendingWrites {
+  public:
+    // Encodes a record with the locks that the transaction has taken since its last one. Small
+    // records wait for the vote if `may_defer` is set. After an error, `record` is unchanged and
+    // the call can be repeated. Errors: as Work::append.
+    Result<void> add(Work& work, LockManager& locks, const LockView& keys, Fields& record,
+                     bool may_defer);
+    // Takes a record of a transaction in doubt, which holds so many more locks.
+    void restore(Fields record, size_t locks);
+    // Gives the node the records that are not in the log yet. Errors: as Question::attach.
+    Result<void> attach_to(const Question& question);
+    void clear();
+
+    std::span<const Fields> records() const { return records_; }
+    // Returns those that were written under one of these keys, oldest first.
+    std::vector<const Fields*> records_for(const LockView& keys);
+    size_t logged_locks() const { return logged_locks_; }
+
+    // The participant's mutex guards this, so that it changes together with the state.
+    bool is_applied = false;
+
+  private:
+    // It is built by the first call that needs it.
+    struct Index {
+        std::multimap<std::string, size_t, std::less<>> by_key;
+        std::vector<size_t> with_ranges;
+        size_t records = 0;
+    };
+
+    Bytes unlogged_record(size_t index) const;
+    Result<void> append_unlogged(Work& work);
+    void forget_unlogged();
+
+    std::vector<Fields> records_;
+    LockList keys_;  // For each record.
+    std::unique_ptr<Index> index_;
+    size_t logged_locks_ = 0;  // The encoded records name so many of the transaction's locks.
+
+    // Encoded records, their ends, and the first of them that the log does not have.
+    std::string encoded_;
+    std::vector<size_t> ends_;
+    size_t first_unlogged_ = 0;
+    // These only keep their memory between calls.
+    std::string encoded_locks_;
+    std::vector<Bytes> attached_;
+};
+
+}  // namespace cinnabar::services
