@@ -29,6 +29,13 @@ class TransactionStates {
         for (Shard& shard : shards()) shard.mutex.unlock();
     }
 
+    // Calls `visit` with each Tid and its state. The caller has locked all shards, or is alone.
+    template <class Visit>
+    void for_each(const Visit& visit) {
+        for (Shard& shard : shards())
+            for (const auto& [tid, state] : shard.states) visit(tid, state);
+    }
+
   private:
     Sharded<Shard> shards_;
 };

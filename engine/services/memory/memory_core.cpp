@@ -4,6 +4,7 @@
 #include <thread>
 #include <utility>
 
+#include "base/check.hpp"
 #include "services/log_space.hpp"
 #include "services/state/state_format.hpp"
 
@@ -18,13 +19,34 @@ constexpr uint16_t kEditsRecord = 0x4D03;
 // Lazy commits are flushed beyond this size, and a larger one is made an ordinary commit.
 constexpr size_t kLazyBytesMax = 256 << 10;
 constexpr size_t kUsualListBytes = 1000;  // A small transaction then needs no reallocation.
-constexpr size_t kSpareBytesMax = 64 << 10;
 
 std::string_view chars_of(std::span<char> bytes) {
     return {bytes.data(), bytes.size()};
 }
 
 }  // namespace
+
+void MemoryTransaction::begin_undo_list() {
+    if (undo.empty() || !undo.back().empty()) undo.emplace_back().reserve(kUsualListBytes);
+}
+
+void MemoryTransaction::clear() {
+    clear_for_reuse(redo);
+    if (undo.size() == 1)
+        clear_for_reuse(undo.front());
+    else
+        clear_for_reuse(undo);
+    if (!without_undo.ranges().empty()) without_undo = {};
+    last_record.reset();
+    heaps.clear();
+    has_read_locks = false;
+    is_being_edited.store(false, std::memory_order_relaxed);
+}
+
+void OpenMemoryTransaction::clear() {
+    if (state.use_count() == 1) return state->clear();
+    state = std::make_shared<MemoryTransaction>();
+}
 
 Memory::Memory(RecoverableMemory& owner, MemoryOptions options)
     : owner_(owner),
@@ -54,10 +76,12 @@ void Memory::sync_or_fail(const Sync& sync) {
     }
 }
 
-std::shared_ptr<MemoryTransaction> Memory::find(const Tid& tid) {
-    std::lock_guard guard(mutex_);
-    const auto known = open_.find(tid);
-    return known == open_.end() ? nullptr : known->second;
+// The result is valid until the transaction ends.
+MemoryTransaction* Memory::find(const Tid& tid) {
+    auto& shard = open_.of(tid);
+    std::lock_guard guard(shard.mutex);
+    const OpenMemoryTransaction* const known = shard.states.find(tid);
+    return known == nullptr ? nullptr : known->state.get();
 }
 
 // --- Edits --------------------------------------------------------------------------------------
@@ -75,14 +99,14 @@ void Memory::prepare_edit() {
 MemoryEdit Memory::edit(const Tid& tid, Restore restore, bool is_lazy) {
     prepare_edit();
     Work work = value_of(owner_.enter(tid));
-    std::lock_guard guard(mutex_);
-    std::shared_ptr<MemoryTransaction>& transaction = open_[tid];
-    if (!transaction) transaction = std::make_shared<MemoryTransaction>();
+    auto& shard = open_.of(tid);
+    std::lock_guard guard(shard.mutex);
+    const std::shared_ptr<MemoryTransaction>& transaction = shard.states[tid].state;
     if (transaction->is_being_edited.exchange(true))
         throw_error(Errc::working,
                     "transaction " + text_of(tid) + " has an edit: finish that first");
     if (checker_) checker_->begin_edit(tid);
-    transaction->undo.emplace_back().reserve(kUsualListBytes);
+    transaction->begin_undo_list();
     return {*this, tid,
             std::make_unique<EditState>(transaction, std::move(work), restore, is_lazy)};
 }
@@ -198,8 +222,8 @@ void Memory::abandon(const Tid& tid, EditState& edit) {
 
 // A restart would lose read locks, so a transaction that has some does not vote early.
 Vote Memory::vote(const Question& question) {
-    const std::shared_ptr<MemoryTransaction> transaction = find(question.tid());
-    if (!transaction || transaction->is_being_edited || has_failed_) return Vote::abort;
+    const MemoryTransaction* const transaction = find(question.tid());
+    if (transaction == nullptr || transaction->is_being_edited || has_failed_) return Vote::abort;
     if (checker_)
         if (const auto clean = caught([&] { checker_->check(question.tid()); }); !clean) {
             question.explain_abort(clean.error());
@@ -209,25 +233,30 @@ Vote Memory::vote(const Question& question) {
     return transaction->last_record ? Vote::recoverable : Vote::volatile_state;
 }
 
+// A truncation sees a commit either in the epoch or among the open transactions.
 void Memory::end(const Tid& tid, Ending how) {
+    const MemoryTransaction* const own = find(tid);
     if (how != Ending::committed) {
         if (checker_) checker_->reopen(tid);
-        if (const auto transaction = find(tid)) undo(*transaction);
+        if (own != nullptr) undo(*own);
     }
     if (checker_) checker_->close(tid);
-    {
+    if (own != nullptr) {
         std::lock_guard guard(mutex_);
-        const auto own = open_.extract(tid);
-        if (own && how == Ending::committed)
-            add_commit(own.mapped()->redo, own.mapped()->last_record);
-        else if (own && options_.in_place)
-            progress_.add(own.mapped()->last_record.value_or(Lsn()), 0);
+        if (how == Ending::committed)
+            add_commit(own->redo, own->last_record);
+        else if (options_.in_place)
+            progress_.add(own->last_record.value_or(Lsn()), 0);
+        auto& shard = open_.of(tid);
+        std::lock_guard shard_guard(shard.mutex);
+        shard.states.erase(tid);
     }
     if (options_.lock_ranges) locks_.release(tid);
 }
 
 // The caller holds the mutex.
 void Memory::add_commit(std::string_view redo, std::optional<Lsn> last_record) {
+    CNB_CHECK(!options_.in_place || redo.empty(), {"bytes", redo.size()});
     (last_record ? epoch_ : lazy_) += redo;
     if (last_record) progress_.add(*last_record, redo.size());
     // The epoch is larger than the cache, and the next commit would wait for these lines.
@@ -324,22 +353,16 @@ std::shared_ptr<MemoryTransaction> Memory::begin_one_phase() {
     std::unique_lock guard(mutex_);
     std::shared_ptr<MemoryTransaction> own = std::move(spare_);
     guard.unlock();
-    if (!own) {
-        own = std::make_shared<MemoryTransaction>();
-        own->undo.emplace_back().reserve(kUsualListBytes);
-    }
-    own->redo.clear();
-    own->undo.back().clear();
-    own->without_undo = {};
+    if (!own) own = std::make_shared<MemoryTransaction>();
+    own->begin_undo_list();
     own->is_being_edited.store(true, std::memory_order_relaxed);
     return own;
 }
 
-// The caller holds the mutex. Large buffers are freed instead.
+// The caller holds the mutex.
 void Memory::keep_as_spare(std::shared_ptr<MemoryTransaction>& ended) {
-    ended->heaps.clear();
-    if (ended->redo.capacity() + ended->undo.back().capacity() <= kSpareBytesMax)
-        spare_.swap(ended);
+    ended->clear();
+    spare_.swap(ended);
 }
 
 // The caller holds the mutex. Nothing may fail after the append.
@@ -394,10 +417,11 @@ void Memory::truncate_locked() {
     require_intact();
     std::unique_lock storing(files_mutex_);
     std::unique_lock guard(mutex_);
+    std::unique_lock all_open(open_);
     std::vector<Tid> open;
-    open.reserve(open_.size());
-    for (const auto& [tid, transaction] : open_) open.push_back(tid);
+    open_.for_each([&](const Tid& tid, const OpenMemoryTransaction&) { open.push_back(tid); });
     CheckpointWriter checkpoint = value_of(owner_.begin_checkpoint(open));
+    all_open.unlock();
     old_epoch_.swap(epoch_);
     epoch_.clear();
     const std::string_view committed = old_epoch_;
@@ -475,8 +499,9 @@ void Memory::recover_files(Replay& replay, std::optional<Written> first) {
     }
     // The commit record of a transaction that another node has decided may have been lazy.
     Progress possible = progress_;
-    for (const auto& [tid, in_doubt] : open_)
-        possible.add(in_doubt->last_record.value(), in_doubt->redo.size());
+    open_.for_each([&](const Tid&, const OpenMemoryTransaction& in_doubt) {
+        possible.add(in_doubt.state->last_record.value(), in_doubt.state->redo.size());
+    });
     regions_->require_not_after(possible);
 
     for (size_t index = 0; index < regions_->count(); ++index) regions_->announce(index, progress_);
@@ -498,7 +523,8 @@ void Memory::recover(Replay& replay) {
     recover_files(replay, written);
     if (options_.check_stores) checker_.emplace(*regions_);
     // A transaction in doubt shows its new values, as it did before the restart.
-    for (const auto& [tid, transaction] : open_) {
+    open_.for_each([&](const Tid& tid, const OpenMemoryTransaction& in_doubt) {
+        MemoryTransaction* const transaction = in_doubt.state.get();
         for_each_change(transaction->redo, [&](uint64_t address, std::string_view bytes) {
             bytes.copy(regions_->in_view(address, bytes.size()).data(), bytes.size());
         });
@@ -506,15 +532,14 @@ void Memory::recover(Replay& replay) {
             for (const auto& [begin, end] : transaction->without_undo.ranges())
                 checker_->open(tid, begin, end);
         if (options_.in_place) transaction->without_undo = {};
-    }
+    });
 }
 
 void Memory::recover_in_doubt(const Written& written) {
     if ((written.kind == kUndoRecord) != options_.in_place)
         throw_error(Errc::invalid_argument, "transaction " + text_of(written.tid) +
                                                 " is in doubt, so in_place cannot be changed yet");
-    std::shared_ptr<MemoryTransaction>& transaction = open_[written.tid];
-    if (!transaction) transaction = std::make_shared<MemoryTransaction>();
+    MemoryTransaction* const transaction = open_.of(written.tid).states[written.tid].state.get();
     transaction->last_record = written.lsn;
     const std::string_view list = as_text(written.payload);
     (options_.in_place ? transaction->undo.emplace_back() : transaction->redo) += list;

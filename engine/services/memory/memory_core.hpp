@@ -19,7 +19,6 @@
 #include <mutex>
 #include <optional>
 #include <string>
-#include <unordered_map>
 #include <vector>
 
 #include "cinnabar/memory.hpp"
@@ -27,6 +26,8 @@
 #include "services/memory/memory_changes.hpp"
 #include "services/memory/regions.hpp"
 #include "services/memory/store_checker.hpp"
+#include "services/spinning_mutex.hpp"
+#include "services/transaction_states.hpp"
 
 namespace cinnabar::services {
 
@@ -41,6 +42,17 @@ struct MemoryTransaction {
     std::vector<HeapClaim> heaps;
     bool has_read_locks = false;
     std::atomic<bool> is_being_edited = false;
+
+    void begin_undo_list();
+    // Makes it a new transaction, but keeps the memory of small lists.
+    void clear();
+};
+
+// An edit that waits for a lock or for space may outlive its transaction, so they share the state.
+struct OpenMemoryTransaction {
+    std::shared_ptr<MemoryTransaction> state = std::make_shared<MemoryTransaction>();
+
+    void clear();
 };
 
 struct EditState {
@@ -57,7 +69,7 @@ struct EditState {
     Restore restore;
     bool is_lazy;
     bool is_one_phase;  // The node does not know the transaction, so there is no Work.
-    std::array<std::byte, 384> first_ranges = {};  // A small edit allocates none of its ranges.
+    std::array<std::byte, 384> first_ranges;  // A small edit allocates none of its ranges.
     std::pmr::monotonic_buffer_resource range_memory{first_ranges.data(), first_ranges.size()};
     RangeSet declared{&range_memory};
     int exceptions_at_start = std::uncaught_exceptions();
@@ -88,7 +100,7 @@ class Memory {
     void require_intact() const;
     template <class Sync>
     void sync_or_fail(const Sync& sync);
-    std::shared_ptr<MemoryTransaction> find(const Tid& tid);
+    MemoryTransaction* find(const Tid& tid);
     void prepare_edit();
     void prepare_first_edit();
     void commit_in_one_phase(const Tid& tid, const RecoverableMemory::Body& body, Restore restore,
@@ -127,8 +139,8 @@ class Memory {
     // They are taken in this order.
     std::mutex flush_mutex_, truncation_mutex_;
     std::mutex files_mutex_;  // It is held while commits are in neither the epoch nor the files.
-    std::mutex mutex_;        // It guards the members below.
-    std::unordered_map<Tid, std::shared_ptr<MemoryTransaction>> open_;
+    SpinningMutex mutex_;     // It guards the members after `open_`, which has mutexes of its own.
+    TransactionStates<OpenMemoryTransaction> open_;
     std::string epoch_;  // The new values of the logged commits that are not in the files.
     std::string lazy_;   // Those of the lazy commits that are not logged.
     Progress progress_;  // It covers the files and the epoch.

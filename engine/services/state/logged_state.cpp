@@ -193,9 +193,9 @@ Result<CheckpointWriter> LoggedState::begin_state_checkpoint() {
     if (auto intact = check_state(); !intact) return fail(std::move(intact.error()));
     std::lock_guard guard(parts_->pending);
     std::vector<Tid> open;
-    for (auto& shard : parts_->pending.shards())
-        for (const auto& [tid, writes] : shard.states)
-            if (!writes.is_applied) open.push_back(tid);
+    parts_->pending.for_each([&](const Tid& tid, const PendingWrites& writes) {
+        if (!writes.is_applied) open.push_back(tid);
+    });
     return begin_checkpoint(open);
 }
 
