@@ -54,6 +54,25 @@ TEST_P(Batch, OfMixedSizesIsDurableAfterOneFence) {
     EXPECT_EQ(last.durability, Durability::forced);
 }
 
+TEST_P(Batch, HasALabelForEachRecordIfAsked) {
+    create();
+    Log log = open();
+    Stream stream = must(log.add_stream("s", Writers::one));
+    const RecordLabel labels[] = {{ServiceId{3}, 9}, {ServiceId{4}, 1}};
+    for (const size_t bytes : {size_t{10}, stream.record_bytes_max()}) {
+        Records records({bytes, bytes});
+        must(stream.append_batch(records.views, {.labels = labels}, records.lsns));
+        Reader reader = must(stream.read(records.lsns.front()));
+        for (const RecordLabel& label : labels) {
+            const Record record = *must(reader.next());
+            EXPECT_EQ(record.service, label.service);
+            EXPECT_EQ(record.kind, label.kind);
+        }
+    }
+    EXPECT_EQ(code_of(stream.append_batch(Records({10}).views, {.labels = labels})),
+              Errc::invalid_argument);
+}
+
 TEST_P(Batch, ThatIsLazyIsPublishedAndWaitsForAForce) {
     create();
     Log log = open();

@@ -6,5 +6,5 @@ cinnabar_test(node SOURCES commit_test.cpp executor_test.cpp full_log_test.cpp p
                            node_stats_test.cpp outcome_cache_test.cpp participants_test.cpp
                            peer_table_test.cpp recovery_test.cpp stepper_test.cpp
                            timer_queue_test.cpp checkpoint_test.cpp shards_test.cpp
-                           stress_test.cpp golden_records_test.cpp
+                           stress_test.cpp golden_records_test.cpp local_path_test.cpp
               LIBRARIES node rapidcheck UNOPTIMISED)

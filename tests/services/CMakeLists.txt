@@ -1,6 +1,7 @@
 # The ready-made participants.
 cinnabar_test(services SOURCES locks_test.cpp logged_state_test.cpp files_test.cpp memory_test.cpp
-              golden_test.cpp LIBRARIES services UNOPTIMISED FULL "*Mutant.*")
+              golden_test.cpp serialisable_test.cpp large_state_test.cpp
+              LIBRARIES services UNOPTIMISED FULL "*Mutant.*")
 target_link_options(test_services PRIVATE LINKER:--wrap=fsync,--wrap=renameat)
 if(TARGET cinnabar_crash_directory AND NOT CINNABAR_SANITIZE)
     target_sources(test_services PRIVATE power_failure_test.cpp files_crash_test.cpp

@@ -6,7 +6,7 @@
 #include <set>
 
 #include "fixture.hpp"
-#include "services/locks/granted_locks.hpp"
+#include "services/locks/lock_manager.hpp"
 
 namespace cinnabar::services_test {
 namespace {
@@ -35,6 +35,7 @@ class Locker final : public Service {
         return request.wait_for(milliseconds(0)) == std::future_status::ready;
     }
 
+    using Service::enter;
     LockTable table;
 
   private:
@@ -114,6 +115,68 @@ TEST_P(Locks, ARangeCoversItsKeysAndNoOthers) {
     must(one_.lock(scan.tid(), {"b", "b"}));
     must(one_.lock(scan.tid(), "b\xff!", kShared));
     EXPECT_EQ(one_.table.held(scan.tid()).size(), 1U);
+}
+
+// The test would hang if one of these calls took the mutex that all tables share.
+TEST_P(Locks, WithoutAConflictNoSharedMutexIsTaken) {
+    services::LockManager addresses([this](const Tid& tid) { return other_.enter(tid); });
+    {
+        Transaction scan = begin(), waiter = begin();
+        must(one_.lock(scan.tid(), {"a", "z"}, kShared));
+        Request request = one_.start(waiter.tid(), "key");
+        must(scan.commit());
+        must(request.get());
+    }
+    const std::unique_lock shared_mutex = services::LockQueue(milliseconds(1)).lock();
+    Transaction first = begin(), second = begin();
+    for (const Transaction* transaction : {&first, &second}) {
+        const Tid& tid = transaction->tid();
+        must(one_.lock(tid, "key", kShared));
+        must(one_.lock(tid, text_of(tid), kShared));
+        must(one_.lock(tid, text_of(tid)));
+        must(one_.lock(tid, text_of(tid), kShared));
+        EXPECT_EQ(one_.table.held(tid).size(), 3U);
+        const uint64_t address = transaction == &first ? 1000 : 1100;
+        (void)must(addresses.acquire(tid, address, address + 100, kExclusive));
+    }
+    addresses.release(first.tid());
+    addresses.release(second.tid());
+    must(first.commit());
+    second.abort();
+}
+
+// Each scan would be slow if it looked at all locks again.
+TEST_P(Locks, ManyLocksAndManyScansTakeLinearTime) {
+    const uint64_t locks = number_from("CINNABAR_TEST_FULL", 0) != 0 ? 1'000'000 : 50'000;
+    Transaction large = begin();
+    for (uint64_t key = 0; key < locks; ++key) {
+        must(one_.lock(large.tid(), std::to_string(key)));
+        if (key < locks / 2 || key % 10 != 0) continue;
+        Transaction scan = begin();
+        must(one_.lock(scan.tid(), {"a", "z"}, kShared));
+    }
+    EXPECT_EQ(one_.table.held(large.tid(), locks - 1).size(), 1U);
+    Transaction scan = begin();
+    Request request = one_.start(scan.tid(), {"77", "78"}, kShared);
+    EXPECT_EQ(one_.table.waiting(), 1U);
+    must(large.commit());
+    must(request.get());
+}
+
+TEST_P(Locks, ARetryIsOlderThanWhatBeganAfterItsFirstAttempt) {
+    Transaction first_attempt = begin();
+    first_attempt.abort();
+    std::this_thread::sleep_for(milliseconds(1));
+    Transaction rival = begin();
+    Transaction retry = callee_->node->retry(callee_->node->retry(first_attempt));
+    must(one_.lock(rival.tid(), "key", kShared));
+    must(one_.lock(retry.tid(), "key", kShared));
+    Request of_rival = one_.start(rival.tid(), "key");
+    Request of_retry =
+        std::async(std::launch::async, [&] { return one_.lock(retry.tid(), "key"); });
+    EXPECT_EQ(code_of(of_rival.get()), Errc::aborted);
+    rival.abort();
+    must(of_retry.get());
 }
 
 // The deadlines are an hour, so only detection can end these tests.
@@ -206,7 +269,7 @@ TEST(GrantedLocks, AgreeWithAListOfLocks) {
         const std::array<KeyRange, 3> shapes{{key(), {key(), key()}, {key(), std::nullopt}}};
         const Lock lock{shapes[random() % 3], random() % 4 == 0 ? kExclusive : kShared};
         if (random() % 4 == 0) release(tid);
-        if (services::is_empty(lock.keys)) continue;
+        if (services::LockView::of(lock.keys, lock.mode).is_empty()) continue;
         std::set<Tid> found, expected;
         granted.any_conflict(lock, [&](const Tid& holder) { return found.insert(holder), false; });
         for (const auto& [holder, locks] : model)

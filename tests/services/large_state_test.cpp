@@ -1,0 +1,166 @@
+// A LoggedState with large transactions, deferred records, and checkpoints beside its commits.
+#include "../../bindings/examples/large_store.hpp"
+#include "cinnabar/retry.hpp"
+#include "fixture.hpp"
+
+namespace cinnabar::services_test {
+namespace {
+
+// Its snapshot waits for the test before it emits anything.
+class HeldStore final : public Store {
+  public:
+    using LoggedState::look_up;
+    using Service::is_log_low;
+    using Store::Store;
+
+    std::promise<void> is_saving, may_save;
+
+  private:
+    Snapshot snapshot() override {
+        if (std::exchange(has_waited_, true)) return {};
+        return [this, frozen = data](const Emit& emit) {
+            is_saving.set_value();
+            may_save.get_future().wait();
+            for (const auto& [key, value] : frozen) emit({key, value});
+        };
+    }
+
+    bool has_waited_ = false;
+};
+
+using LargeState = node_test::NodeTest;
+INSTANTIATE_TEST_SUITE_P(Services, LargeState, testing::Values(log_test::kCacheLine),
+                         log_test::medium_name);
+
+TEST_P(LargeState, ALookUpGetsOnlyTheOwnRecordsOfItsKeys) {
+    HeldStore store("store");
+    const auto node = open_node({&store}, path_);
+    Transaction transaction = node->begin();
+    const auto seen = [&](const KeyRange& keys) {
+        std::string values;
+        must(store.look_up(transaction.tid(), keys, [&](std::span<const Fields* const> own) {
+            for (const Fields* record : own) values += record->at(1);
+        }));
+        return values;
+    };
+    EXPECT_EQ(seen("b"), "");
+    must(store.put(transaction.tid(), "c", "1"));
+    must(store.put(transaction.tid(), "b", "2"));
+    EXPECT_EQ(seen("b"), "2");
+    must(store.write(transaction.tid(), {"b", "c"}, {"bb", "3"}));
+    must(store.put(transaction.tid(), "b", "4"));
+    EXPECT_EQ(seen("b"), "234");
+    EXPECT_EQ(seen("bb"), "3");
+    EXPECT_EQ(seen("c"), "1");
+    EXPECT_EQ(seen({"a", "b"}), "");
+    EXPECT_EQ(seen({"a", std::nullopt}), "1234");
+}
+
+TEST_P(LargeState, ReadsThatAnnounceAWriteNeverAbort) {
+    Store store("store");
+    const auto node = open_node({&store}, path_);
+    const auto count = [&] {
+        for (int i = 0; i < 200; ++i) {
+            Transaction transaction = node->begin();
+            std::string value;
+            const auto look = [&](auto) { value = store.data["key"]; };
+            must(store.read(transaction.tid(), "key", look, LockMode::exclusive));
+            std::this_thread::yield();
+            must(store.put(transaction.tid(), "key", value + "x"));
+            must(transaction.commit());
+        }
+    };
+    auto other = std::async(std::launch::async, count);
+    count();
+    other.get();
+    EXPECT_EQ(store.data["key"].size(), 400U);
+}
+
+TEST_P(LargeState, SmallAndLargeRecordsKeepTheirOrder) {
+    const std::string large(3000, 'x');
+    {
+        Store store("store");
+        const auto node = open_node({&store}, path_);
+        Transaction transaction = node->begin();
+        for (const auto& [key, value] : std::vector<std::pair<std::string, std::string>>{
+                 {"a", "small"}, {"a", large}, {"b", large}, {"b", "small"}})
+            must(store.put(transaction.tid(), key, value));
+        must(transaction.commit());
+    }
+    Store store("store");
+    const auto node = open_node({&store}, path_);
+    EXPECT_EQ(store.data, (Data{{"a", large}, {"b", "small"}}));
+}
+
+TEST_P(LargeState, ACommitWhoseDeferredRecordsFindTheLogFullAborts) {
+    {
+        Store store("store");
+        const auto node = open_node({&store, &left_}, path_);
+        Transaction deferred = node->begin(), filler = node->begin();
+        must(store.put(deferred.tid(), "key", std::string(1000, 'x')));
+        while (left_.add(filler.tid(), 1, 1)) continue;
+        const Result<void> done = deferred.commit();
+        EXPECT_EQ(code_of(done), Errc::full);
+        EXPECT_EQ(deferred.end().outcome, Outcome::aborted);
+        EXPECT_TRUE(store.data.empty());
+    }
+    Store store("store");
+    node_test::Accounts left("left");
+    const auto node = open_node({&store, &left}, path_);
+    EXPECT_TRUE(store.data.empty());
+}
+
+TEST_P(LargeState, TransactionsCommitWhileTheNodeSavesASnapshot) {
+    Data expected;
+    {
+        HeldStore store("store");
+        const auto node = open_node({&store}, path_);
+        const std::future<void> is_saving = store.is_saving.get_future();
+        while (!store.is_log_low()) put_and_commit(*node, store, "before", std::string(1000, 'x'));
+        is_saving.wait();
+        put_and_commit(*node, store, "before", "changed");
+        put_and_commit(*node, store, "during", "added");
+        store.may_save.set_value();
+        expected = store.data;
+    }
+    Store store("store");
+    const auto node = open_node({&store}, path_);
+    EXPECT_EQ(store.data, expected);
+}
+
+// The writers log many times the pool's size, and each checkpoint runs beside them.
+TEST_P(LargeState, TheExampleStoreLosesNoCommitBesideItsCheckpoints) {
+    const auto pool = make_pool(1, 16 << 20);
+    constexpr int kKeys = 500, kRounds = 20;
+    const auto value_of_round = [](int round) { return std::string(1000, char('a' + round)); };
+    {
+        LargeStore store("store");
+        const auto node = open_node({&store}, pool);
+        const auto write = [&](const std::string& prefix) {
+            for (int step = 0; step < kKeys * kRounds; ++step)
+                must(run_transaction(*node, [&](const Tid& tid) {
+                    const std::string key = prefix + std::to_string(step % kKeys);
+                    return store.put(tid, key, value_of_round(step / kKeys)).and_then([&] {
+                        return store.put(tid, "once" + prefix + std::to_string(step), "1");
+                    });
+                }));
+        };
+        auto other = std::async(std::launch::async, write, "a");
+        write("b");
+        other.get();
+    }
+    LargeStore store("store");
+    const auto node = open_node({&store}, pool);
+    const Transaction reader = node->begin();
+    for (const std::string prefix : {"a", "b"})
+        for (int step = 0; step < kKeys * kRounds; ++step) {
+            const std::string key = prefix + std::to_string(step);
+            ASSERT_EQ(must(store.get(reader.tid(), "once" + key)), "1") << key;
+            if (step >= kKeys) continue;
+            ASSERT_EQ(must(store.get(reader.tid(), key)), value_of_round(kRounds - 1)) << key;
+        }
+    EXPECT_EQ(alarms_, "");
+}
+
+}  // namespace
+}  // namespace cinnabar::services_test
