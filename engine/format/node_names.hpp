@@ -1,6 +1,7 @@
 // The names by which the streams of a transaction manager are recognised in a pool's tables.
 #pragma once
 
+#include <cstdint>
 #include <string_view>
 
 namespace cinnabar::format {
@@ -19,5 +20,8 @@ inline constexpr std::string_view kCheckpointStreamPrefix = "checkpoints of serv
 inline bool is_node_stream(std::string_view name) {
     return name == kNodeStream || name.starts_with(kCheckpointStreamPrefix);
 }
+
+// While a node writes checkpoints, its transactions may fill one in so many segments of the pool.
+inline constexpr uint32_t kPoolPartBesideCheckpoint = 32;
 
 }  // namespace cinnabar::format

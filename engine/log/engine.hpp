@@ -334,7 +334,7 @@ class Engine final : public EngineBase, public Grower::Target {
     }
 
     // A node's next checkpoint needs free space. It may be as large as its largest one, and all
-    // that has been logged since.
+    // that has been logged since. Writers may use a part of the pool meanwhile.
     uint32_t next_checkpoint_segments() const {
         if (!is_of_node(std::string(format::kNodeStream))) return 0;
         std::lock_guard lock(mutex_);
@@ -346,7 +346,7 @@ class Engine final : public EngineBase, public Grower::Target {
             else if (format::is_node_stream(name))
                 state = std::max(state, core->holding().segments);
         }
-        return logged + state;
+        return logged + state + segments_.total() / format::kPoolPartBesideCheckpoint;
     }
 
     LowSpace low_space(const std::string& stream) const {

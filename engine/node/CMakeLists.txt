@@ -8,6 +8,4 @@ cinnabar_room(node
     USES commit log
     LIBRARIES Threads::Threads)
 
-# A commit calls many small functions. The compiler inlines them only if it may assume that no
-# shared library replaces them.
-target_compile_options(cinnabar_node PRIVATE -fno-semantic-interposition)
+cinnabar_tune_for_commits(cinnabar_node)

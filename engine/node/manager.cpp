@@ -133,7 +133,7 @@ Result<void> Manager::start() {
             return checkpoints_.check_unpinned().and_then(
                 [this] { return participants_.checkpoint_for_space(); });
         },
-        log_.log());
+        log_.log(), options_.log.low_space_segments == 0);
     // The protocol asks for the outcomes that it lacks, and resends the unacknowledged ones.
     open_gates();
     Actions actions;

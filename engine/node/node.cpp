@@ -84,8 +84,8 @@ Result<void> Service::await_space(uint64_t bytes) {
     return check_node().and_then(
         [&] { return manager_->space().await(bytes, manager_->node_log()); });
 }
-bool Service::is_log_low() const {
-    return manager_ != nullptr && manager_->space().is_low();
+bool Service::is_log_nearly_full() const {
+    return manager_ != nullptr && manager_->space().is_nearly_full();
 }
 bool Service::is_space_awaited() const {
     return manager_ != nullptr && manager_->space().is_awaited();

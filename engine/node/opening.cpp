@@ -87,7 +87,7 @@ OpenOptions with_reclaimer(OpenOptions options, const std::shared_ptr<SpaceRecla
                            Executor& executor) {
     options.on_low_space = [program = std::move(options.on_low_space), space,
                             &executor](const LowSpace& low) {
-        if (space->mark_due()) executor.run_soon([space] { (void)space->run_if_due(); });
+        if (space->mark_due(low)) executor.run_soon([space] { (void)space->run_if_due(); });
         if (program) program(low);
     };
     return options;

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "format/node_names.hpp"
+
 namespace cinnabar::node {
 
 namespace {
@@ -12,22 +14,19 @@ using Seconds = std::chrono::duration<double>;
 // Writers may have used half of their budget after this time.
 constexpr Seconds kHalfBudgetTime{1};
 
-uint64_t unreserved_segments(const Log& log) {
-    const uint32_t free = log.segments_free();
-    return free - std::min(free, log.segments_kept_back());
-}
-
 }  // namespace
 
-void SpaceReclaimer::set(Reclaim reclaim, const Log* log) {
+void SpaceReclaimer::set(Reclaim reclaim, const Log* log, bool has_slack) {
     std::lock_guard lock(mutex_);
     reclaim_ = std::move(reclaim);
     log_ = log;
+    has_slack_ = has_slack;
     measure_space();
 }
 
 void SpaceReclaimer::measure_space() {
-    is_low_ = log_ != nullptr && unreserved_segments(*log_) <= log_->segments_total() / 8;
+    is_nearly_full_ = log_ != nullptr &&
+                      log_->segments_free() < log_->segments_kept_back() + kSegmentsOfNearlyFull;
 }
 
 Result<void> SpaceReclaimer::run_if_due() {
@@ -45,17 +44,11 @@ Result<void> SpaceReclaimer::run_if_due() {
     return result_;
 }
 
-Result<void> SpaceReclaimer::await() {
-    if (!is_due_ && !is_pinned_) return {};
+Result<void> SpaceReclaimer::await_run() {
     ++waiting_writers_;
     Result<void> done = run_if_due();
     --waiting_writers_;
     return done;
-}
-
-Result<void> SpaceReclaimer::await(uint64_t bytes, const NodeLog& log) {
-    if (!is_pinned_ && (!is_due_ || pace(bytes, log)) && !is_pinned_) return {};
-    return await();
 }
 
 // The length of a run is not known, so writers may have used t / (t + kHalfBudgetTime) of the
@@ -64,9 +57,9 @@ bool SpaceReclaimer::pace(uint64_t bytes, const NodeLog& log) {
     using Clock = std::chrono::steady_clock;
     for (std::unique_lock lock(budget_mutex_); is_due_;) {
         if (const Log& pool = *log.log(); !budget_)
-            budget_ = {Clock::now(), log.appended(),
-                       std::min<uint64_t>(pool.segments_total(), 4 * unreserved_segments(pool)) *
-                           pool.segment_bytes() / 16};
+            budget_ = {
+                Clock::now(), log.appended(),
+                pool.segments_total() / format::kPoolPartBesideCheckpoint * pool.segment_bytes()};
         const uint64_t used = log.appended().value - budget_->from.value + bytes;
         const auto elapsed = Clock::now() - budget_->since;
         // The node's threads may all be blocked.

@@ -22,12 +22,13 @@ class SpaceReclaimer {
     using Reclaim = std::function<Result<void>()>;
 
     // Waits for the previous function, if it is running. An empty function does nothing. The log
-    // must stay open until the next call.
-    void set(Reclaim reclaim, const Log* log = nullptr);
+    // must stay open until the next call. `has_slack` says that it reports low space early enough
+    // for writers to go on during a run.
+    void set(Reclaim reclaim, const Log* log = nullptr, bool has_slack = false);
 
     // Returns true if the caller must see to it that run_if_due() is called.
-    bool mark_due() {
-        is_low_ = true;
+    bool mark_due(const LowSpace& report) {
+        if (report.segments_free < kSegmentsOfNearlyFull) is_nearly_full_ = true;
         return !is_due_.exchange(true);
     }
 
@@ -37,14 +38,19 @@ class SpaceReclaimer {
     Result<void> run_if_due();
 
     // These implement Service::await_space. The writer counts as waiting meanwhile.
-    Result<void> await();
-    Result<void> await(uint64_t bytes, const NodeLog& log);
+    Result<void> await() { return is_due_ || is_pinned_ ? await_run() : Result<void>(); }
+    Result<void> await(uint64_t bytes, const NodeLog& log) {
+        const bool may_go_on = !is_due_ || (!is_pinned_ && has_slack_ && pace(bytes, log));
+        return may_go_on && !is_pinned_ ? Result<void>() : await_run();
+    }
 
     bool is_awaited() const { return waiting_writers_ != 0; }
     bool is_pinned() const { return is_pinned_; }
-    bool is_low() const { return is_low_; }
+    bool is_nearly_full() const { return is_nearly_full_; }
 
   private:
+    static constexpr uint32_t kSegmentsOfNearlyFull = 4;
+
     // What writers may append beside one run.
     struct Budget {
         std::chrono::steady_clock::time_point since;
@@ -52,11 +58,13 @@ class SpaceReclaimer {
         uint64_t bytes;
     };
 
+    Result<void> await_run();
     bool pace(uint64_t bytes, const NodeLog& log);
     void measure_space();
 
     std::atomic<uint32_t> waiting_writers_ = 0;
-    std::atomic<bool> is_due_ = false, is_pinned_ = false, is_low_ = false, is_running_ = false;
+    std::atomic<bool> is_due_ = false, is_pinned_ = false, is_running_ = false;
+    std::atomic<bool> is_nearly_full_ = false, has_slack_ = false;
     std::mutex mutex_;  // It is held during a run, and guards the next three members.
     Reclaim reclaim_;
     const Log* log_ = nullptr;

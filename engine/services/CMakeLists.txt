@@ -9,4 +9,4 @@ cinnabar_room(services
             memory/heap.cpp
     USES node LIBRARIES Threads::Threads PkgConfig::PMEM)
 
-target_compile_options(cinnabar_services PRIVATE -fno-semantic-interposition)  # As for the node.
+cinnabar_tune_for_commits(cinnabar_services)

@@ -6,25 +6,27 @@
 namespace cinnabar::services_test {
 namespace {
 
-// Its snapshot waits for the test before it emits anything.
+// Its first snapshot in a thread of the node waits for the test before it emits anything.
 class HeldStore final : public Store {
   public:
     using LoggedState::look_up;
-    using Service::is_log_low;
     using Store::Store;
 
     std::promise<void> is_saving, may_save;
 
   private:
     Snapshot snapshot() override {
-        if (std::exchange(has_waited_, true)) return {};
+        if (std::this_thread::get_id() == test_thread_ || std::exchange(has_waited_, true))
+            return {};
         return [this, frozen = data](const Emit& emit) {
             is_saving.set_value();
-            may_save.get_future().wait();
+            EXPECT_EQ(may_save.get_future().wait_for(std::chrono::seconds(60)),
+                      std::future_status::ready);
             for (const auto& [key, value] : frozen) emit({key, value});
         };
     }
 
+    const std::thread::id test_thread_ = std::this_thread::get_id();
     bool has_waited_ = false;
 };
 
@@ -111,20 +113,21 @@ TEST_P(LargeState, ACommitWhoseDeferredRecordsFindTheLogFullAborts) {
 }
 
 TEST_P(LargeState, TransactionsCommitWhileTheNodeSavesASnapshot) {
+    const auto pool = make_pool(1);
     Data expected;
     {
         HeldStore store("store");
-        const auto node = open_node({&store}, path_);
+        const auto node = open_node({&store}, pool);
         const std::future<void> is_saving = store.is_saving.get_future();
-        while (!store.is_log_low()) put_and_commit(*node, store, "before", std::string(1000, 'x'));
-        is_saving.wait();
+        while (is_saving.wait_for({}) != std::future_status::ready)
+            put_and_commit(*node, store, "before", std::string(1000, 'x'));
         put_and_commit(*node, store, "before", "changed");
         put_and_commit(*node, store, "during", "added");
         store.may_save.set_value();
         expected = store.data;
     }
     Store store("store");
-    const auto node = open_node({&store}, path_);
+    const auto node = open_node({&store}, pool);
     EXPECT_EQ(store.data, expected);
 }
 

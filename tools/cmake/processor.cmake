@@ -21,3 +21,13 @@ if(NOT CINNABAR_PROCESSOR OR NOT CMAKE_SYSTEM_NAME STREQUAL "Linux")
                         "(${CMAKE_SYSTEM_NAME}, ${CMAKE_SYSTEM_PROCESSOR}, "
                         "${CMAKE_SIZEOF_VOID_P}-byte pointers).")
 endif()
+
+# A commit calls many small functions. The compiler inlines them only if it may assume that no
+# shared library replaces them. Each returns a Result, which g++'s generic tuning clears with the
+# slow `rep stos`. The other tuning uses no further instruction set.
+function(cinnabar_tune_for_commits TARGET)
+    target_compile_options(${TARGET} PRIVATE -fno-semantic-interposition)
+    if(CINNABAR_PROCESSOR STREQUAL "x86_64")
+        target_compile_options(${TARGET} PRIVATE -mtune=skylake)
+    endif()
+endfunction()

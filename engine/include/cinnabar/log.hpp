@@ -83,10 +83,10 @@ struct OpenOptions {
     uint32_t spare_segments = 4;
     // Called when a stream takes a segment and fewer than `low_space_segments` are left free, and
     // before an append or a reservation is refused with `full`. 0 means a quarter of the segments,
-    // and at least 2; for a Node, also what its records and its largest checkpoint take. It runs in
-    // the appending thread, outside of every lock: release() and carry_forward() may be called from
-    // it. Its own appends and carried copies do not call it. open() does not call it, because it
-    // could not use the log yet: see OpenReport::low_space.
+    // and at least 2; for a Node, also what its records and its largest checkpoint take, and a 32nd
+    // of the pool. It runs in the appending thread, outside of every lock: release() and
+    // carry_forward() may be called from it. Its own appends and carried copies do not call it.
+    // open() does not call it, because it could not use the log yet: see OpenReport::low_space.
     uint32_t low_space_segments = 0;
     std::function<void(const LowSpace&)> on_low_space;
     // Write forced frames with cached stores and flushes instead of non-temporal stores.

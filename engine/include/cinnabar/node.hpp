@@ -245,12 +245,12 @@ class Service {
     // checkpoint; call this again).
     Result<void> await_space();
     // The same for a writer that is about to append so many bytes, but it need not wait for the end
-    // of the checkpoints. Writers share a sixteenth of the pool meanwhile, and are slowed down so
-    // that they never use it up. A larger append waits as above.
+    // of the checkpoints. Writers share a 32nd of the pool meanwhile, and are slowed down so that
+    // they never use it up. It waits as above for a larger append, or if low_space_segments is set.
     Result<void> await_space(uint64_t bytes);
-    // True from a report of low space until checkpoints have freed an eighth of the pool. Otherwise
-    // a small record is unlikely to be refused. It only reads a flag.
-    bool is_log_low() const;
+    // True if fewer than four segments were free at the last report of low space or the last
+    // checkpoint for it. Otherwise a small record is unlikely to be refused. It only reads a flag.
+    bool is_log_nearly_full() const;
     // True while a thread is held up in await_space(). A checkpoint that paces itself should hurry.
     bool is_space_awaited() const;
     // True if the last search for space ended with `pinned`. It never waits, so a writer that calls

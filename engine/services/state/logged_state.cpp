@@ -121,7 +121,7 @@ Result<void> LoggedState::write(const Tid& tid, const KeyRange& keys, Fields rec
     return done;
 }
 
-// A record is not deferred while the log is low, because only write() can wait for room.
+// A record is not deferred while the log is nearly full, because only write() can wait for room.
 Result<void> LoggedState::try_write(const Tid& tid, const KeyRange& keys, Fields& record) {
     const LockView lock = LockView::of(keys, LockMode::exclusive);
     Result<Work> work = parts_->locks.acquire(tid, lock);
@@ -130,7 +130,7 @@ Result<void> LoggedState::try_write(const Tid& tid, const KeyRange& keys, Fields
     auto& shard = parts_->pending.of(tid);
     std::lock_guard guard(shard.mutex);
     try {
-        return shard.states[tid].add(*work, parts_->locks, lock, record, !is_log_low());
+        return shard.states[tid].add(*work, parts_->locks, lock, record, !is_log_nearly_full());
     } catch (...) {
         work->doom();  // Memory has run out, and the log may have a record that the list lacks.
         throw;
