@@ -16,7 +16,7 @@ Result<void> add_user(const std::string& folder, const std::string& user) {
     if (!node) return fail(node.error());
     return run_transaction(**node, [&](const Tid& tid) {
         const auto append_to = [&](const char* path) {
-            return files.read(tid, path).and_then([&](const std::string& lines) {
+            return files.read_for_update(tid, path).and_then([&](const std::string& lines) {
                 return files.write(tid, path, lines + user + "\n");
             });
         };

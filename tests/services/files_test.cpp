@@ -345,6 +345,32 @@ TEST_P(Files, ItRunsForEverInAFixedPoolAndCommitsWithOtherParticipants) {
     EXPECT_EQ(alarms_, "");
 }
 
+TEST_P(Files, ReadsForUpdateQueueInsteadOfDeadlocking) {
+    put_file(root_ / "old", "0");
+    fs::create_symlink("old", root_ / "link");
+    for (const char* path : {"old", "link", "new"}) {
+        const auto read = [&](const Transaction& reader) {
+            return files_->read_for_update(reader.tid(), path).value_or("");
+        };
+        Transaction first = node().begin(), second = node().begin();
+        const std::string before = read(first);
+        auto queued = std::async(std::launch::async, [&] { return read(second); });
+        EXPECT_EQ(queued.wait_for(milliseconds(50)), std::future_status::timeout) << path;
+        must(files_->write(first.tid(), path, before + "1"));
+        must(first.commit());
+        must(files_->write(second.tid(), path, queued.get() + "2"));
+        must(second.commit());
+    }
+    EXPECT_EQ(listing_of(root_), "link>old new=12 old=01212");
+    const Transaction reader = node().begin();
+    EXPECT_EQ(must(files_->read_for_update(reader.tid(), "old", 1, 2)), "12");
+    EXPECT_EQ(code_of(files_->read_for_update(reader.tid(), "absent")), Errc::not_found);
+    EXPECT_EQ(code_of(files_->read_for_update(reader.tid(), "")), Errc::invalid_argument);
+    // Plain reads still share their lock.
+    must(files_->read(reader.tid(), "new"));
+    must(files_->read(node().begin().tid(), "new"));
+}
+
 TEST_P(Files, ConflictingTransactionsAreRetriedAndCanBeOrdered) {
     for (const bool is_ordered : {false, true}) {
         put_file(root_ / "digits", "");

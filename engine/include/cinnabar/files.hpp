@@ -68,6 +68,10 @@ class TransactionalFiles final : public Service {
     // Returns fewer bytes than `length` only at the end of the file.
     Result<std::string> read(const Tid& tid, std::string_view path, uint64_t offset = 0,
                              uint64_t length = UINT64_MAX);
+    // The same for a file that the transaction will change. It locks the name exclusively, also if
+    // the file does not exist, so two such transactions queue. After read() they would deadlock.
+    Result<std::string> read_for_update(const Tid& tid, std::string_view path, uint64_t offset = 0,
+                                        uint64_t length = UINT64_MAX);
 
     // Creates a file. The name must not exist.
     Result<void> create(const Tid& tid, std::string_view path, std::string_view content = {});

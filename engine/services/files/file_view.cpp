@@ -159,8 +159,8 @@ std::vector<std::string> FileView::list(std::string_view path) {
     return names_in(place);
 }
 
-std::string FileView::read(std::string_view path, uint64_t offset, uint64_t length) {
-    const Entry& entry = *resolve_file(path, LockMode::shared).entry;
+std::string FileView::read(std::string_view path, uint64_t offset, uint64_t length, LockMode mode) {
+    const Entry& entry = *resolve_file(path, mode).entry;
     if (entry.number != 0) return open_staged(entry, O_RDONLY).read(offset, length);
     const OpenFile file = originals_.open(entry.origin);
     std::string bytes = file.read(offset, length);

@@ -27,7 +27,7 @@ class FileView {
 
     FileStatus status(std::string_view path, bool follow);
     std::vector<std::string> list(std::string_view path);
-    std::string read(std::string_view path, uint64_t offset, uint64_t length);
+    std::string read(std::string_view path, uint64_t offset, uint64_t length, LockMode mode);
     void write(std::string_view path, std::string_view content, bool must_be_new);
     void write_at(std::string_view path, uint64_t offset, std::string_view bytes);
     void copy_in(const OpenFile& source, std::string_view path);

@@ -304,7 +304,13 @@ Result<std::vector<std::string>> TransactionalFiles::list(const Tid& tid, std::s
 }
 Result<std::string> TransactionalFiles::read(const Tid& tid, std::string_view path, uint64_t offset,
                                              uint64_t length) {
-    return transactions_->call(tid, [&](auto& own) { return own.view.read(path, offset, length); });
+    return transactions_->call(
+        tid, [&](auto& own) { return own.view.read(path, offset, length, LockMode::shared); });
+}
+Result<std::string> TransactionalFiles::read_for_update(const Tid& tid, std::string_view path,
+                                                        uint64_t offset, uint64_t length) {
+    return transactions_->call(
+        tid, [&](auto& own) { return own.view.read(path, offset, length, LockMode::exclusive); });
 }
 Result<void> TransactionalFiles::create(const Tid& tid, std::string_view path,
                                         std::string_view content) {
