@@ -12,19 +12,33 @@ thread_local struct {
     char message[2048] = "";
     uint64_t lsn = CNB_NO_LSN;
     ByteRange range;
+    int32_t code = CNB_OK;
+    uint64_t count = 0;
 } last_error;
 
 int32_t note(int32_t code, const char* message, Lsn lsn = {CNB_NO_LSN}, ByteRange range = {}) {
     std::snprintf(last_error.message, sizeof last_error.message, "%s", message);
     last_error.lsn = lsn.value;
     last_error.range = range;
+    last_error.code = code;
+    ++last_error.count;
     return code;
 }
 
 }  // namespace
 
 void refuse(int32_t code, std::string why) {
-    throw Error{static_cast<Errc>(kErrorsFrom - code), std::move(why), {}, {}};
+    throw Error{errc_of(code), std::move(why), {}, {}};
+}
+
+uint64_t count_failed_calls() {
+    return last_error.count;
+}
+
+Error error_of_callback(int32_t code, uint64_t failed_before) {
+    if (last_error.count == failed_before || last_error.code != code)
+        return {errc_of(code), "a callback returned " + std::to_string(code), {}, {}};
+    return {errc_of(code), last_error.message, Lsn{last_error.lsn}, last_error.range};
 }
 
 int32_t note_error() noexcept try { throw; } catch (const Error& error) {
@@ -45,7 +59,7 @@ const char* cnb_error_name(int32_t code) {
     if (code == CNB_E_BUSY) return "busy";
     if (code == CNB_E_NO_MEMORY) return "no_memory";
     if (code > CNB_E_INVALID_ARGUMENT || code < CNB_E_MIRROR_MISMATCH) return "unknown";
-    return name_of(static_cast<Errc>(kErrorsFrom - code)).data();
+    return name_of(errc_of(code)).data();
 }
 
 const char* cnb_error_message(void) {

@@ -15,6 +15,11 @@ inline constexpr int32_t kErrorsFrom = -310'000;
 constexpr int32_t code_of(Errc code) {
     return kErrorsFrom - static_cast<int32_t>(code);
 }
+// A number that is none of CNB_E_* becomes `failed`.
+constexpr Errc errc_of(int32_t code) {
+    if (code > CNB_E_INVALID_ARGUMENT || code < CNB_E_NO_MEMORY) return Errc::failed;
+    return static_cast<Errc>(kErrorsFrom - code);
+}
 
 // With one of CNB_E_*.
 [[noreturn]] void refuse(int32_t code, std::string why);
@@ -24,6 +29,12 @@ T must(Result<T>&& result) {
     if (!result) throw std::move(result.error());
     if constexpr (!std::is_void_v<T>) return std::move(*result);
 }
+
+// How many calls of this thread have failed.
+uint64_t count_failed_calls();
+// The error that a callback means by the negative result `code`. If the thread's last failed call
+// had this code and came after the first `failed_before`, it is that call's error.
+Error error_of_callback(int32_t code, uint64_t failed_before);
 
 // Within a handler of any exception.
 int32_t note_error() noexcept;

@@ -1,5 +1,6 @@
 // Nodes and their transactions.
 #include "arguments.hpp"
+#include "cinnabar/retry.hpp"
 #include "log.hpp"
 #include "participant.hpp"
 
@@ -39,6 +40,12 @@ void open_node(HeldNode& node, const char* path, const cnb_node_options& stated)
 } catch (...) {
     for (const auto& one : node.participants) one->is_taken = false;
     throw;
+}
+
+std::optional<std::chrono::milliseconds> deadline_from(uint32_t deadline_ms) {
+    std::optional<std::chrono::milliseconds> deadline;
+    take(deadline, deadline_ms);
+    return deadline;
 }
 
 }  // namespace
@@ -84,9 +91,7 @@ int32_t cnb_transaction_begin(cnb_node* node, uint32_t deadline_ms, cnb_transact
     return guarded([&] {
         cnb_transaction*& place = place_for(transaction);
         const Pin<HeldNode> held(node);
-        std::optional<std::chrono::milliseconds> deadline;
-        take(deadline, deadline_ms);
-        Transaction begun = held->value->begin(deadline);
+        Transaction begun = held->value->begin(deadline_from(deadline_ms));
         give(tid, tid_for_c(begun.tid()));
         make_handle<HeldTransaction>(place, node, std::move(begun));
     });
@@ -108,6 +113,48 @@ int32_t cnb_transaction_get_end(cnb_transaction* transaction, uint32_t* outcome,
         give(reason, name_of(end.cause.reason).data());
         give(forces, end.cost.forces());
     });
+}
+
+int32_t cnb_run_transaction(cnb_node* node, uint32_t patience_ms,
+                            int32_t (*body)(void* context, cnb_tid tid), void* context) {
+    int32_t of_body = CNB_OK;  // It need not be one of CNB_E_*, so an Error cannot carry it.
+    const auto attempt = [&](const Tid& tid) -> Result<void> {
+        of_body = CNB_OK;
+        const Pin<HeldNode> still_open(node);  // A cnb_close() must not wait for all retries.
+        const uint64_t failed_before = count_failed_calls();
+        const InCallback inside(InCallback::a_call);
+        of_body = body(context, tid_for_c(tid));
+        if (of_body >= 0) return {};
+        return fail(error_of_callback(of_body, failed_before));
+    };
+    const int32_t result = guarded([&] {
+        const Pin<HeldNode> held(node);
+        given(body, "body");
+        std::chrono::milliseconds patience = std::chrono::minutes(1);
+        take(patience, patience_ms);
+        must(run_transaction(*held->value, attempt, patience));
+    });
+    return of_body < 0 ? of_body : result;
+}
+
+int32_t cnb_transaction_retry(cnb_node* node, cnb_transaction* failed, uint32_t deadline_ms,
+                              cnb_transaction** transaction, cnb_tid* tid) {
+    return guarded([&] {
+        cnb_transaction*& place = place_for(transaction);
+        const Pin<HeldNode> held(node);
+        Transaction begun =
+            held->value->retry(Pin<HeldTransaction>(failed)->value, deadline_from(deadline_ms));
+        give(tid, tid_for_c(begun.tid()));
+        make_handle<HeldTransaction>(place, node, std::move(begun));
+    });
+}
+
+uint32_t cnb_can_retry_help(int32_t code, const char* message) try {
+    return code < 0 && can_retry_help({errc_of(code), message != nullptr ? message : "", {}, {}})
+               ? 1
+               : 0;
+} catch (const std::bad_alloc&) {
+    return 0;
 }
 
 }  // extern "C"

@@ -1,4 +1,6 @@
 // A LoggedState whose subclass is a set of callbacks.
+#include <algorithm>
+#include <memory>
 #include <stdexcept>
 
 #include "arguments.hpp"
@@ -45,6 +47,34 @@ KeyRange keys_from(const cnb_keys* keys) {
     }
 }
 
+LockMode lock_mode_from(uint32_t mode) {
+    return choice_of(mode, LockMode::exclusive, "mode");
+}
+
+using Look = void (*)(void* context, const cnb_fields* own, size_t count);
+
+// The records of a transaction, as C sees them. It points into the records that were added.
+class OwnRecords {
+  public:
+    void add(const Fields& record) {
+        records_.push_back({fields_.emplace_back(fields_for_c(record)).data(), record.size()});
+    }
+    void show_to(Look look, void* context) const {
+        const InCallback inside(InCallback::a_node);
+        look(context, records_.data(), records_.size());
+    }
+
+  private:
+    std::vector<std::vector<cnb_bytes>> fields_;
+    std::vector<cnb_fields> records_;
+};
+
+struct SnapshotCallbacks {
+    int32_t (*take)(void* context, void** copy) = nullptr;
+    int32_t (*save)(void* context, void* copy, cnb_snapshot* snapshot) = nullptr;
+    void (*release)(void* context, void* copy) = nullptr;
+};
+
 class State final : public LoggedState, public Member {
   public:
     explicit State(const cnb_state_options& options)
@@ -52,10 +82,18 @@ class State final : public LoggedState, public Member {
         given(options.apply, "apply");
         given(options.save, "save");
     }
+    using LoggedState::look_up;
     using LoggedState::read;
     using LoggedState::write;
 
     Service& service() override { return *this; }
+    void use_snapshots(const SnapshotCallbacks& callbacks) {
+        if (is_taken)
+            refuse(CNB_E_INVALID_ARGUMENT,
+                   "participant '" + name() +
+                       "' is in a node: set its snapshot callbacks before cnb_node_open");
+        snapshots_ = callbacks;
+    }
 
   private:
     void apply(const Fields& record) override { deliver(callbacks_.apply, record); }
@@ -67,7 +105,25 @@ class State final : public LoggedState, public Member {
         const InCallback inside(InCallback::a_node);
         check_result(callbacks_.save(callbacks_.context, lent.get()));
     }
+    Snapshot snapshot() override {
+        if (snapshots_.take == nullptr) return {};
+        const InCallback inside(InCallback::a_node);
+        void* taken = nullptr;
+        check_result(snapshots_.take(callbacks_.context, &taken));
+        if (taken == nullptr) return {};
+        const std::shared_ptr<void> copy(taken, [this](void* old) { release_copy(old); });
+        return [this, copy](const Emit& emit) { save_copy(copy.get(), emit); };
+    }
 
+    void save_copy(void* copy, const Emit& emit) const {
+        const Lent<HeldSnapshot, cnb_snapshot> lent(&emit);
+        const InCallback inside(InCallback::a_node);
+        check_result(snapshots_.save(callbacks_.context, copy, lent.get()));
+    }
+    void release_copy(void* copy) const {
+        const InCallback inside(InCallback::a_node);
+        snapshots_.release(callbacks_.context, copy);
+    }
     void deliver(decltype(cnb_state_options::apply) callback, const Fields& record) const {
         const std::vector<cnb_bytes> fields = fields_for_c(record);
         const InCallback inside(InCallback::a_node);
@@ -78,6 +134,7 @@ class State final : public LoggedState, public Member {
     }
 
     const cnb_state_options callbacks_;
+    SnapshotCallbacks snapshots_;
 };
 
 }  // namespace
@@ -94,25 +151,51 @@ int32_t cnb_state_open(const cnb_state_options* options, cnb_participant** state
 int32_t cnb_state_lock(cnb_participant* state, cnb_tid tid, const cnb_keys* keys, uint32_t mode) {
     return guarded([&] {
         const InNode<State> held(state);
-        must(held->lock(tid_from(tid), keys_from(keys),
-                        choice_of(mode, LockMode::exclusive, "mode")));
+        must(held->lock(tid_from(tid), keys_from(keys), lock_mode_from(mode)));
     });
 }
 
-int32_t cnb_state_read(cnb_participant* state, cnb_tid tid, const cnb_keys* keys,
-                       void (*look)(void* context, const cnb_fields* own, size_t count),
+int32_t cnb_state_use_snapshots(cnb_participant* state, int32_t (*take)(void* context, void** copy),
+                                int32_t (*save)(void* context, void* copy, cnb_snapshot* snapshot),
+                                void (*release)(void* context, void* copy)) {
+    return guarded([&] {
+        const Pin<HeldParticipant> held(state);
+        member_as<State>(*held->value)
+            .use_snapshots({given(take, "take"), given(save, "save"), given(release, "release")});
+    });
+}
+
+int32_t cnb_state_read(cnb_participant* state, cnb_tid tid, const cnb_keys* keys, Look look,
                        void* context) {
+    return cnb_state_read_after(state, tid, keys, CNB_LOCK_SHARED, 0, look, context);
+}
+
+int32_t cnb_state_read_after(cnb_participant* state, cnb_tid tid, const cnb_keys* keys,
+                             uint32_t mode, size_t skipped, Look look, void* context) {
     return guarded([&] {
         const InNode<State> held(state);
         given(look, "look");
-        must(held->read(tid_from(tid), keys_from(keys), [&](std::span<const Fields> records) {
-            std::vector<std::vector<cnb_bytes>> fields;
-            std::vector<cnb_fields> own;
-            for (const Fields& record : records)
-                own.push_back({fields.emplace_back(fields_for_c(record)).data(), record.size()});
-            const InCallback inside(InCallback::a_node);
-            look(context, own.data(), own.size());
-        }));
+        const auto show = [&](std::span<const Fields> records) {
+            OwnRecords own;
+            for (const Fields& record : records.subspan(std::min(skipped, records.size())))
+                own.add(record);
+            own.show_to(look, context);
+        };
+        must(held->read(tid_from(tid), keys_from(keys), show, lock_mode_from(mode)));
+    });
+}
+
+int32_t cnb_state_look_up(cnb_participant* state, cnb_tid tid, const cnb_keys* keys, uint32_t mode,
+                          Look look, void* context) {
+    return guarded([&] {
+        const InNode<State> held(state);
+        given(look, "look");
+        const auto show = [&](std::span<const Fields* const> records) {
+            OwnRecords own;
+            for (const Fields* record : records) own.add(*record);
+            own.show_to(look, context);
+        };
+        must(held->look_up(tid_from(tid), keys_from(keys), show, lock_mode_from(mode)));
     });
 }
 

@@ -16,7 +16,7 @@ function(add_bindings_test NAME)
                          SKIP_RETURN_CODE 77)
 endfunction()
 
-foreach(name crash log memory misuse node)
+foreach(name crash log memory misuse node state)
     add_executable(test_c_${name} c/${name}_test.c)
     target_compile_options(test_c_${name} PRIVATE -Wpedantic)
     target_link_libraries(test_c_${name} PRIVATE cinnabar::c cinnabar_flags Threads::Threads)

@@ -38,7 +38,7 @@ extern "C" {
 
 // --- versions, errors, handles ------------------------------------------------------------------
 
-#define CNB_ABI_VERSION 5
+#define CNB_ABI_VERSION 6
 // Of the library that runs: it has all that a header of this version or an earlier one names.
 uint32_t cnb_abi_version(void);
 const char* cnb_version(void);  // such as "0.3.0"
@@ -418,7 +418,7 @@ int32_t cnb_question_answer(cnb_question* question, int32_t vote);
 
 // --- logged state (cinnabar/logged_state.hpp; since ABI version 5) ------------------------------
 
-typedef struct cnb_snapshot cnb_snapshot;  // of the callback `save` and its thread
+typedef struct cnb_snapshot cnb_snapshot;  // of a callback `save` and its thread
 
 typedef struct cnb_fields {
     const cnb_bytes* fields;
@@ -460,6 +460,32 @@ int32_t cnb_state_write(cnb_participant* state, cnb_tid tid, const cnb_keys* key
 int32_t cnb_state_checkpoint(cnb_participant* state);
 // Adds a record to the checkpoint. If the log refuses it, the checkpoint fails after `save`.
 int32_t cnb_snapshot_add(cnb_snapshot* snapshot, const cnb_bytes* fields, size_t count);
+
+// The next three functions exist since ABI version 6. A `mode` of CNB_LOCK_EXCLUSIVE announces that
+// the transaction will write the keys, so that two such transactions queue instead of deadlocking.
+
+// LoggedState::look_up. `look` gets only the transaction's records whose keys overlap `keys`,
+// oldest first. The cost does not grow with the transaction.
+int32_t cnb_state_look_up(cnb_participant* state, cnb_tid tid, const cnb_keys* keys, uint32_t mode,
+                          void (*look)(void* context, const cnb_fields* own, size_t count),
+                          void* context);
+// LoggedState::read. `look` gets the transaction's records without the oldest `skipped`, which cost
+// nothing. SIZE_MAX skips all.
+int32_t cnb_state_read_after(cnb_participant* state, cnb_tid tid, const cnb_keys* keys,
+                             uint32_t mode, size_t skipped,
+                             void (*look)(void* context, const cnb_fields* own, size_t count),
+                             void* context);
+// LoggedState::snapshot: checkpoints that do not pause the participant. Call it before
+// cnb_node_open, and not beside it. All three callbacks are required, and get the state's context.
+//   take     runs like the state's other callbacks, and sets `*copy` to a copy of the state. If it
+//            leaves NULL there, this checkpoint uses the `save` of cnb_state_options.
+//   save     calls cnb_snapshot_add for each record of the copy. It runs beside other callbacks.
+//   release  frees the copy, also if the checkpoint failed before `save`, but not if `take` failed.
+//            It may run beside other callbacks.
+// A negative result fails the checkpoint, and the previous one stays in force.
+int32_t cnb_state_use_snapshots(cnb_participant* state, int32_t (*take)(void* context, void** copy),
+                                int32_t (*save)(void* context, void* copy, cnb_snapshot* snapshot),
+                                void (*release)(void* context, void* copy));
 
 // --- recoverable memory (cinnabar/memory.hpp; since ABI version 5) ------------------------------
 
@@ -550,6 +576,25 @@ int32_t cnb_transaction_abort(cnb_transaction* transaction);
 // Transaction::end, so far. `reason`: "deadline", ...; it stays for ever.
 int32_t cnb_transaction_get_end(cnb_transaction* transaction, uint32_t* outcome,
                                 const char** reason, uint32_t* forces);
+
+// --- retries (cinnabar/retry.hpp; since ABI version 6) ------------------------------------------
+
+// run_transaction: runs `body` in a new transaction and commits, durably at return. While either
+// fails with CNB_E_ABORTED and a retry can help, it starts over after a random pause, with the age
+// of the first attempt, until `patience_ms` have passed (0: a minute).
+// `body` runs in the calling thread. It closes the works and edits that it opens, and returns
+// CNB_OK or a negative number, which aborts the transaction. If that number is the error of its
+// last failed call, the message is kept.
+// Errors: those of the last attempt, which include any negative result of `body`. After
+// CNB_E_UNDECIDED the transaction may yet commit.
+int32_t cnb_run_transaction(cnb_node* node, uint32_t patience_ms,
+                            int32_t (*body)(void* context, cnb_tid tid), void* context);
+// Node::retry, for a loop of your own: as cnb_transaction_begin, but the new transaction has the
+// age of `failed`, so it eventually wins every deadlock. Abort `failed` before, and close it after.
+int32_t cnb_transaction_retry(cnb_node* node, cnb_transaction* failed, uint32_t deadline_ms,
+                              cnb_transaction** transaction, cnb_tid* tid);
+// can_retry_help: 1 or 0, for an error and its cnb_error_message(), which may be NULL.
+uint32_t cnb_can_retry_help(int32_t code, const char* message);
 
 // --- crash tests (cinnabar/crash.hpp) -----------------------------------------------------------
 

@@ -17,6 +17,9 @@ ADDED_IN_5 = """
     memory_commit_lazily memory_edit memory_flush memory_get_region
     memory_open memory_truncate snapshot_add state_checkpoint state_lock state_open
     state_read state_write""".split()
+ADDED_IN_6 = """
+    can_retry_help run_transaction state_look_up state_read_after state_use_snapshots
+    transaction_retry""".split()
 
 
 @pytest.fixture
@@ -35,7 +38,8 @@ def test_the_library_shows_what_the_header_names_and_no_more(header, source, lib
     shown = subprocess.check_output(["nm", "-Dj", "--defined-only", library._name], text=True)
     added = {"cnb_stream_append_batch": 2} | {f"cnb_{name}": 4 for name in ADDED_IN_4}
     added |= {f"cnb_{name}": 5 for name in ADDED_IN_5}
-    assert set(shown.split()) == {"CINNABAR_1", "CINNABAR_2", "CINNABAR_4", "CINNABAR_5",
+    added |= {f"cnb_{name}": 6 for name in ADDED_IN_6}
+    assert set(shown.split()) == {*(f"CINNABAR_{version}" for version in (1, 2, 4, 5, 6)),
                                   *(f"{name}@@CINNABAR_{added.get(name, 1)}" for name in named)}
 
 
