@@ -16,9 +16,8 @@ class Store(cnb.LoggedState):
 
     def get(self, tid: cnb.Tid, key: bytes) -> bytes | None:
         def look(own_records: list[cnb.Fields]) -> bytes | None:
-            written = [value for name, value in own_records if name == key]
-            return written[-1] if written else self.data.get(key)
-        return self.read(tid, key, look)
+            return own_records[-1][1] if own_records else self.data.get(key)
+        return self.look_up(tid, key, look)  # passes what this transaction wrote for the key
 
     def apply(self, record: cnb.Fields) -> None:
         self.data[record[0]] = record[1]

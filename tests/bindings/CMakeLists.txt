@@ -36,7 +36,7 @@ endif()
 
 set(files c/symbols python/crash python/log python/memory python/mirror python/node)
 if(CINNABAR_BUILD_EXAMPLES)
-    list(APPEND files python/signals python/state)
+    list(APPEND files python/retry python/signals python/state)
 endif()
 if(TARGET cinnabar_crash_directory AND NOT CINNABAR_SANITIZE)
     list(APPEND files python/crash_directory)

@@ -1,4 +1,5 @@
 """What the library raises. Codes that programs act on have a class of their own."""
+from . import _native
 
 
 class Error(Exception):
@@ -79,6 +80,11 @@ class TimedOut(Error, TimeoutError):
 class Aborted(Error):
     """The transaction has left nothing."""
     code = "aborted"
+
+    @property
+    def can_retry_help(self) -> bool:
+        """True unless the last advice in the message is "; a retry cannot help"."""
+        return _native.can_retry_help(str(self).encode(errors="replace").replace(b"\0", b" "))
 
 
 class Undecided(Error):

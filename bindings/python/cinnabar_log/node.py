@@ -3,21 +3,25 @@ import contextlib
 import functools
 import logging
 import os
+import time
 import weakref
 from collections.abc import Callable, Iterable, MutableMapping
-from typing import Any, Literal, Self, get_args
+from typing import Any, Literal, Self, TypeVar, get_args
 
 from . import _native
 from ._common import Closing, Path, choice, milliseconds, uninterrupted, unless_forked
 from .errors import Aborted, Closed, Error, InvalidArgument
 from .log import Options
 from .memory import MemoryOpener, RecoverableMemory
+from .own_records import OwnRecordCache
 from .participant import (CheckpointReader, Outcome, Participant, Question, Role, Tid, Vote,
                           written_of)
 from .state import LoggedState, StateCallbacks
 
 _logger = logging.getLogger("cinnabar_log")
 _FAILED = -1
+_FIRST_BACKOFF, _LAST_BACKOFF = 0.0002, 0.2
+_Result = TypeVar("_Result")
 
 
 class Transaction:
@@ -161,6 +165,7 @@ class Node(Closing):
         for callbacks in taken.values():
             if isinstance(callbacks, StateCallbacks):
                 callbacks.is_recovering = False
+                callbacks.participant._cinnabar_own_records = OwnRecordCache(self._handle)
         self._finalizer = weakref.finalize(
             self, unless_forked, functools.partial(_close, self._handle, self._participants))
 
@@ -173,6 +178,37 @@ class Node(Closing):
         handle, tid = _native.transaction_begin(self._handle,
                                                 0 if deadline is None else milliseconds(deadline))
         return Transaction(self, handle, Tid(*tid))
+
+    def retry(self, failed: Transaction, deadline: float | None = None) -> Transaction:
+        """As begin(), but the new transaction has the age of `failed`, so it eventually wins every
+        deadlock. Abort `failed` first."""
+        handle, tid = _native.transaction_retry(self._handle, failed._handle,
+                                                0 if deadline is None else milliseconds(deadline))
+        return Transaction(self, handle, Tid(*tid))
+
+    def run_transaction(self, body: Callable[[Tid], _Result], patience: float = 60) -> _Result:
+        """Calls body(tid) in a new transaction, commits durably, and returns the body's result.
+
+        While the body or the commit raises Aborted and a retry can help, it starts over after a
+        random pause, with the age of the first attempt, until `patience` has passed. So the body
+        should have no effect outside its transaction. Any other exception aborts the transaction
+        and is passed on. After Undecided, the transaction may yet commit."""
+        # The loop of cnb_run_transaction would keep the node from closing while the body runs, and
+        # signal handlers from running during a pause.
+        milliseconds(patience)  # It refuses what is no duration.
+        give_up_at, backoff = time.monotonic() + patience, _FIRST_BACKOFF
+        transaction = self.begin()
+        while True:
+            try:
+                with transaction:
+                    return body(transaction.tid)
+            except Aborted as aborted:
+                if not aborted.can_retry_help or time.monotonic() >= give_up_at:
+                    raise
+            # The module `random` would disturb a sequence that the program has seeded.
+            time.sleep(backoff * os.urandom(1)[0] / 256)
+            backoff = min(2 * backoff, _LAST_BACKOFF)
+            transaction = self.retry(transaction)
 
     def on_end(self, tid: Tid, handler: Callable[[Outcome], object],
                when: Literal["immediate", "standard", "delayed"] = "standard") -> None:

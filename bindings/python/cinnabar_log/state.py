@@ -1,16 +1,20 @@
 """A base for participants that keep their state in memory: cinnabar/logged_state.hpp."""
 import abc
+import functools
 from collections.abc import Callable, Iterable
-from typing import Literal, NamedTuple, TypeVar
+from typing import Literal, NamedTuple, TypeVar, get_args
 
 from . import _native
 from ._common import Buffer, choice
 from .errors import Error
+from .own_records import Fields as Fields, OwnRecordCache
 from .participant import Tid
 
-Fields = tuple[bytes, ...]
+LockMode = Literal["shared", "exclusive"]
+Snapshot = Callable[[], Iterable[Iterable[Buffer]]]
 _Result = TypeVar("_Result")
 _ONE, _BETWEEN, _FROM, _PREFIX = range(4)
+_MODES = get_args(LockMode)
 _FAILED = -1
 
 
@@ -41,6 +45,17 @@ def _keys(keys: Keys) -> tuple[bytes | str, bytes | str, int]:
     return keys, b"", _ONE
 
 
+def _mode(mode: LockMode) -> int:
+    return choice("mode", mode, _MODES)
+
+
+def _only(results: list[_Result]) -> _Result:
+    """The library skips a callback if there is no memory for its arguments."""
+    if not results:
+        raise MemoryError
+    return results[0]
+
+
 def _fields(record: Iterable[Buffer]) -> list[bytes]:
     try:
         return [field if isinstance(field, bytes) else bytes(memoryview(field)) for field in record]
@@ -53,12 +68,15 @@ class LoggedState(abc.ABC):
     """Subclasses define apply() and save(). The base takes locks, logs records, applies them on
     commit, writes checkpoints and recovers. Pass it to one Node, once.
 
-    apply(), save(), load() and the function passed to read() run one at a time, in any thread. They
-    must not call the node or a participant. If apply() raises, the exception goes to
-    sys.unraisablehook, and every later call raises Error until the node is opened again.
-    A call that loses a deadlock raises Aborted: abort the transaction and try again."""
+    apply(), save(), snapshot(), load() and the functions passed to read() and look_up() run one at
+    a time, in any thread. They must not call the node or a participant. If apply() raises, the
+    exception goes to sys.unraisablehook, and every later call raises Error until the node is opened
+    again. A call that loses a deadlock raises Aborted, and Node.run_transaction() tries again."""
 
+    #: Set it to have snapshot() called. Without it, a subclass may use that name for anything.
+    uses_snapshot = False
     _cinnabar_handle: _native.Handle | None = None
+    _cinnabar_own_records: OwnRecordCache | None = None
 
     def __init__(self, name: str) -> None:
         self.name = name  #: It identifies the participant's records in the log.
@@ -71,24 +89,46 @@ class LoggedState(abc.ABC):
     def save(self) -> Iterable[Iterable[Buffer]]:
         """Returns or yields records from which load() rebuilds the state."""
 
+    def snapshot(self) -> Snapshot | None:
+        """Lets a checkpoint be written without pausing the participant, if `uses_snapshot` is set.
+        It copies the state, and returns a function that does for the copy what save() does for the
+        state. That function runs beside apply() and reads. After None, save() is called."""
+        return None
+
     def load(self, record: Fields) -> None:
         """Receives the records of the last checkpoint, in order. By default it calls apply()."""
         self.apply(record)
 
-    def lock(self, tid: Tid, keys: Keys,
-             mode: Literal["shared", "exclusive"] = "exclusive") -> None:
+    def lock(self, tid: Tid, keys: Keys, mode: LockMode = "exclusive") -> None:
         """Locks the keys until the transaction ends."""
-        _native.state_lock(self.__handle(), tid, _keys(keys),
-                           choice("mode", mode, ("shared", "exclusive")))
+        _native.state_lock(self.__handle(), tid, _keys(keys), _mode(mode))
 
-    def read(self, tid: Tid, keys: Keys, look: Callable[[list[Fields]], _Result]) -> _Result:
-        """Takes a shared lock, and returns look(own). The state has only committed changes, and
-        `own` are the records that this transaction has written, oldest first."""
+    def look_up(self, tid: Tid, keys: Keys, look: Callable[[list[Fields]], _Result], *,
+                mode: LockMode = "shared") -> _Result:
+        """Locks the keys, and returns look(own). The state has only committed changes, and `own`
+        are the records that this transaction has written for any of these keys, oldest first.
+
+        Pass mode="exclusive" if the transaction will write the keys. Two such transactions then
+        queue instead of deadlocking."""
         results: list[_Result] = []
-        _native.state_read(self.__handle(), tid, _keys(keys), lambda own: results.append(look(own)))
-        if not results:
-            raise MemoryError
-        return results[0]
+        _native.state_look_up(self.__handle(), tid, _keys(keys), _mode(mode),
+                              lambda own: results.append(look(own)))
+        return _only(results)
+
+    def read(self, tid: Tid, keys: Keys, look: Callable[[list[Fields]], _Result], *,
+             mode: LockMode = "shared") -> _Result:
+        """As look_up(), but `own` has all records that this transaction has written. The time does
+        not grow with the transaction unless `look` iterates over that list, keeps it or changes it.
+        Change it only by its methods and operators: the next read would not notice heapify()."""
+        results: list[_Result] = []
+        read_after = functools.partial(_native.state_read_after, self.__handle(), tid, _keys(keys),
+                                       _mode(mode))
+        if self._cinnabar_own_records is None:  # Node() has not returned yet.
+            read_after(0, lambda own: results.append(look(own)))
+        else:
+            self._cinnabar_own_records.read(Tid(*tid), read_after,
+                                            lambda own: results.append(look(own)))
+        return _only(results)
 
     def write(self, tid: Tid, keys: Keys, record: Iterable[Buffer]) -> None:
         """Takes an exclusive lock, and logs the record. The commit makes it durable, and applies
@@ -115,7 +155,10 @@ class StateCallbacks:
         self.raised: BaseException | None = None  # during recovery; Node() raises it
 
     def open(self) -> _native.Handle:
-        return _native.state_open(self.participant.name, self)
+        state = _native.state_open(self.participant.name, self)
+        if self.participant.uses_snapshot:
+            _native.state_use_snapshots(state)
+        return state
 
     def deliver(self, method: str, record: Fields) -> int:
         self.has_recovered = True
@@ -128,6 +171,13 @@ class StateCallbacks:
             return _FAILED
         return 0
 
-    def save(self, snapshot: _native.Handle) -> None:
-        for record in self.participant.save():
+    def snapshot(self) -> Snapshot | None:
+        records = self.participant.snapshot()
+        if records is not None and not callable(records):
+            raise TypeError(f"snapshot() of '{self.participant.name}' must return a function that "
+                            f"gives the records, not a {type(records).__name__}")
+        return records
+
+    def save(self, snapshot: _native.Handle, records: Snapshot | None = None) -> None:
+        for record in self.participant.save() if records is None else records():
             _native.snapshot_add(snapshot, _fields(record))

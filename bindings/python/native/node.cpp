@@ -180,6 +180,16 @@ void add_node(py::module_& module) {
         blocking(cnb_transaction_begin, node, deadline_ms, &transaction, &tid);
         return py::make_tuple(Handle::make(transaction), tid_of(tid));
     });
+    module.def("transaction_retry",
+               [](const Handle& node, const Handle& failed, uint32_t deadline_ms) {
+                   cnb_transaction* transaction = nullptr;
+                   cnb_tid tid = {};
+                   blocking(cnb_transaction_retry, node, failed, deadline_ms, &transaction, &tid);
+                   return py::make_tuple(Handle::make(transaction), tid_of(tid));
+               });
+    module.def("can_retry_help", [](const std::string& message) {
+        return cnb_can_retry_help(CNB_E_ABORTED, message.c_str()) != 0;
+    });
     module.def("transaction_commit",
                [](const Handle& transaction) { blocking(cnb_transaction_commit, transaction); });
     module.def("transaction_abort",

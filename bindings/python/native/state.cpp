@@ -48,6 +48,26 @@ int32_t save_state(void* context, cnb_snapshot* snapshot) {
         return call_python(object_at(context).attr("save"), Handle::make(snapshot)), CNB_OK;
     });
 }
+
+// The copy is a reference to the function that snapshot() has returned.
+int32_t take_copy(void* context, void** copy) {
+    return called_back_whole([&] {
+        py::object records = call_python(object_at(context).attr("snapshot"));
+        if (!records.is_none()) *copy = records.release().ptr();
+        return CNB_OK;
+    });
+}
+int32_t save_copy(void* context, void* copy, cnb_snapshot* snapshot) {
+    return called_back_whole([&] {
+        return call_python(object_at(context).attr("save"), Handle::make(snapshot),
+                           object_at(copy)),
+               CNB_OK;
+    });
+}
+void release_copy(void*, void* copy) {
+    called_back_whole([&] { return py::handle(static_cast<PyObject*>(copy)).dec_ref(), CNB_OK; });
+}
+
 void look_at_state(void* context, const cnb_fields* own, size_t count) {
     called_back(
         [&] {
@@ -78,10 +98,19 @@ void add_state(py::module_& module) {
                    const cnb_keys range = c_keys(keys);
                    blocking(cnb_state_lock, state, c_tid(tid), &range, mode);
                });
-    module.def("state_read", [](const Handle& state, const Tid& tid, const StatedKeys& keys,
-                                const py::object& look) {
+    module.def("state_use_snapshots", [](const Handle& state) {
+        check(cnb_state_use_snapshots(state, take_copy, save_copy, release_copy));
+    });
+    module.def("state_read_after", [](const Handle& state, const Tid& tid, const StatedKeys& keys,
+                                      uint32_t mode, size_t skipped, const py::object& look) {
         const cnb_keys range = c_keys(keys);
-        blocking(cnb_state_read, state, c_tid(tid), &range, &look_at_state, look.ptr());
+        blocking(cnb_state_read_after, state, c_tid(tid), &range, mode, skipped, &look_at_state,
+                 look.ptr());
+    });
+    module.def("state_look_up", [](const Handle& state, const Tid& tid, const StatedKeys& keys,
+                                   uint32_t mode, const py::object& look) {
+        const cnb_keys range = c_keys(keys);
+        blocking(cnb_state_look_up, state, c_tid(tid), &range, mode, &look_at_state, look.ptr());
     });
     module.def("state_write", [](const Handle& state, const Tid& tid, const StatedKeys& keys,
                                  const std::vector<std::string>& record) {

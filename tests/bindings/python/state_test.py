@@ -1,8 +1,14 @@
 """LoggedState, through the store of the example."""
 import concurrent.futures
+import copy
+import heapq
+import operator
+import pickle
 import runpy
 import subprocess
 import sys
+import threading
+import weakref
 
 import pytest
 
@@ -120,3 +126,144 @@ def test_an_exception_of_apply_is_reported_and_loses_nothing(pool, make_store, m
     with pytest.raises(LookupError):
         cnb.Node(pool, [Broken("store")])
     assert recovered(pool, make_store("store")) == {b"a": b"1"}
+
+
+def test_look_up_passes_the_records_of_its_keys(pool, make_store):
+    with cnb.Node(pool, [store := make_store("store")]) as node, node.begin() as transaction:
+        tid = transaction.tid
+        for key, value in (b"a", b"1"), (b"b", b"2"), (b"a", b"3"):
+            store.put(tid, key, value)
+        assert store.look_up(tid, b"a", list) == [(b"a", b"1"), (b"a", b"3")]
+        assert store.look_up(tid, cnb.KeyRange(b"b"), list) == [(b"b", b"2")]
+        assert store.look_up(tid, b"c", list) == []
+        assert store.get(tid, b"a") == b"3"
+        pytest.raises(KeyError, store.look_up, tid, b"a", lambda own: {}["missing"])
+        with pytest.raises(cnb.InvalidArgument, match="mode is one of"):
+            store.look_up(tid, b"a", list, mode="update")
+
+
+@pytest.mark.parametrize("method", ["read", "look_up"])
+def test_reads_that_will_write_queue(pool, make_store, method):
+    def read(transaction, **mode):
+        return getattr(store, method)(transaction.tid, b"a", lambda _: store.data.get(b"a"), **mode)
+
+    with (concurrent.futures.ThreadPoolExecutor() as threads,
+          cnb.Node(pool, [store := make_store("store")]) as node):
+        with node.begin() as first, node.begin() as second:
+            assert read(first) is read(second) is None
+        with node.begin() as second:
+            with node.begin() as first:
+                read(first, mode="exclusive")
+                queued = threads.submit(read, second, mode="exclusive")
+                assert concurrent.futures.wait([queued], timeout=0.05).not_done
+                store.put(first.tid, b"a", b"first")
+            assert queued.result() == b"first"
+
+
+class Writes:
+    """A transaction, and the records that read() must pass to it."""
+
+    def __init__(self, node, store, count, key=b"key"):
+        self.store, self.transaction, self.key, self.records = store, node.begin(), key, []
+        for _ in range(count):
+            self.add()
+            self.read(len)
+
+    def add(self):
+        self.records.append((self.key, b"%d" % -len(self.records)))
+        self.store.write(self.transaction.tid, self.key, self.records[-1])
+
+    def read(self, look):
+        return self.store.read(self.transaction.tid, self.key, look)
+
+
+def test_a_large_transaction_converts_each_record_once(pool, make_store, monkeypatch):
+    def read_after(*arguments):
+        original(*arguments[:-1], lambda new: (converted.append(len(new)), arguments[-1](new)))
+
+    converted, original = [], cnb._native.state_read_after
+    with cnb.Node(pool, [store := make_store("store")]) as node:
+        both = Writes(node, store, 100, b"a"), Writes(node, store, 100, b"b")
+        monkeypatch.setattr(cnb._native, "state_read_after", read_after)
+        for writes in both * 10:
+            writes.add()
+            assert writes.read(lambda own: own[-1]) == writes.records[-1]
+            pytest.raises(KeyError, writes.read, lambda own: {}["missing"])
+        assert converted == [1, 0] * 20
+        both[0].transaction.commit()
+        both[1].transaction.abort()
+        assert not store._cinnabar_own_records._slots
+
+
+@pytest.mark.parametrize("count", [3, 100])
+def test_a_callback_may_use_keep_and_change_its_list(pool, make_store, count):
+    def use(own):
+        assert isinstance(own, list) and writes.records == own == operator.concat([], own)
+        assert repr(own) == repr(writes.records)
+        for other in copy.copy(own), copy.deepcopy(own), pickle.loads(pickle.dumps(own)):
+            assert type(other) is list and other == writes.records
+
+    changes = [
+        heapq.heappop, lambda own: own.clear(), lambda own: own.reverse(),
+        lambda own: own.sort(reverse=True), lambda own: operator.setitem(own, 1, ()),
+        lambda own: (own.pop(0), own.append(())), lambda own: operator.iadd(own, [()])]
+    with cnb.Node(pool, [store := make_store("store")]) as node:
+        writes = Writes(node, store, count)
+        for change in changes:
+            writes.read(change)
+            writes.add()
+            writes.read(use)
+        for keep in (lambda own: own), iter:
+            kept, expected = writes.read(keep), list(writes.records)
+            writes.add()
+            writes.read(use)
+            assert list(kept) == expected
+
+
+def test_transactions_commit_while_a_snapshot_is_saved(pool, make_store):
+    class Copy(dict):
+        def records(self):
+            is_saving.set()
+            assert has_committed.wait(60)
+            saved.update(self)
+            return self.items()
+
+    class Snapshots(make_store):
+        uses_snapshot = True
+
+        def snapshot(self):
+            copies.append(weakref.ref(taken := Copy(self.data)))
+            return taken.records
+
+    is_saving, has_committed, saved, copies = threading.Event(), threading.Event(), {}, []
+    with (concurrent.futures.ThreadPoolExecutor() as threads,
+          cnb.Node(pool, [store := Snapshots("store")]) as node):
+        put(node, store, b"a", b"before")
+        checkpoint = threads.submit(store.write_checkpoint)
+        assert is_saving.wait(60)
+        put(node, store, b"b", b"meanwhile")
+        has_committed.set()
+        checkpoint.result()
+    assert saved == {b"a": b"before"} and [one() for one in copies] == [None]
+    assert recovered(pool, make_store("store")) == {b"a": b"before", b"b": b"meanwhile"}
+
+
+@pytest.mark.parametrize("uses_snapshot, snapshot, error", [
+    (False, lambda: 1 / 0, None), (True, lambda: None, None),
+    (True, lambda: 1 / 0, ZeroDivisionError), (True, lambda: lambda: 1 / 0, ZeroDivisionError),
+    (True, lambda: iter([]), TypeError)])
+def test_a_snapshot_that_is_unused_or_fails_loses_nothing(pool, make_store, monkeypatch,
+                                                          uses_snapshot, snapshot, error):
+    reported = []
+    monkeypatch.setattr(sys, "unraisablehook", lambda hook: reported.append(hook.exc_type))
+    store = make_store("store")
+    store.uses_snapshot, store.snapshot = uses_snapshot, snapshot
+    with cnb.Node(pool, [store]) as node:
+        put(node, store, b"a", b"1")
+        if error:
+            pytest.raises(cnb.Error, store.write_checkpoint)
+        else:
+            store.write_checkpoint()
+        put(node, store, b"b", b"2")
+    assert reported == ([error] if error else [])
+    assert recovered(pool, make_store("store")) == {b"a": b"1", b"b": b"2"}
