@@ -465,7 +465,7 @@ int32_t cnb_snapshot_add(cnb_snapshot* snapshot, const cnb_bytes* fields, size_t
 // the transaction will write the keys, so that two such transactions queue instead of deadlocking.
 
 // LoggedState::look_up. `look` gets only the transaction's records whose keys overlap `keys`,
-// oldest first. The cost does not grow with the transaction.
+// oldest first. Its cost does not grow with the writes of other single keys.
 int32_t cnb_state_look_up(cnb_participant* state, cnb_tid tid, const cnb_keys* keys, uint32_t mode,
                           void (*look)(void* context, const cnb_fields* own, size_t count),
                           void* context);
