@@ -42,10 +42,11 @@ def win_a_deadlock(store: Any, winner: cnb.Tid, loser: cnb.Transaction) -> None:
 
     store.lock(winner, b"a")
     store.lock(loser.tid, b"b")
-    with concurrent.futures.ThreadPoolExecutor() as threads:
-        lost = threads.submit(lose)
-        store.lock(winner, b"b")
-        lost.result()
+    threads = concurrent.futures.ThreadPoolExecutor()
+    lost = threads.submit(lose)
+    threads.shutdown(wait=False)  # If `winner` loses, the thread ends only after its abort.
+    store.lock(winner, b"b")
+    lost.result()
 
 
 def test_threads_that_deadlock_all_commit(node: cnb.Node, store: Any) -> None:
@@ -83,6 +84,7 @@ def test_each_attempt_has_the_age_of_the_first(node: cnb.Node, store: Any) -> No
         others.append(node.begin())
         if len(others) < 3:
             raise cnb.Aborted("again")
+        assert len(others) == 3
         win_a_deadlock(store, tid, others[0])
         return len(others)
 
@@ -129,23 +131,27 @@ def test_ctrl_c_ends_the_body(node: cnb.Node, store: Any) -> None:
         tids.append(tid)
         store.put(tid, b"a", b"")
         signal.raise_signal(signal.SIGINT)
-        pytest.fail("the signal was deferred")
+        tids.clear()  # The signal was deferred.
 
     pytest.raises(KeyboardInterrupt, node.run_transaction, body)
     assert [node.outcome(tid) for tid in tids] == [cnb.Outcome.ABORTED]
 
 
 def test_ctrl_c_ends_a_pause(node: cnb.Node, monkeypatch: pytest.MonkeyPatch) -> None:
+    whole_pauses = []
+
     def sleep(seconds: float) -> None:
         signal.raise_signal(signal.SIGINT)
-        pytest.fail("the signal was deferred")
+        whole_pauses.append(seconds)
 
     def body(tid: cnb.Tid) -> None:
         node.on_end(tid, lambda outcome: None)  # The abort defers signals for this callback.
-        give_up(tid)
+        if not whole_pauses:
+            give_up(tid)
 
     monkeypatch.setattr(time, "sleep", sleep)
     pytest.raises(KeyboardInterrupt, node.run_transaction, body)
+    assert not whole_pauses
 
 
 def test_the_body_may_close_the_node(node: cnb.Node) -> None:
