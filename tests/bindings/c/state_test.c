@@ -146,6 +146,10 @@ static cnb_transaction* younger;
 static cnb_tid younger_tid;
 static atomic_int attempts;
 
+static void begin_younger(void) {
+    usleep(1000);  // Ages have the resolution of a clock, and may be equal without this.
+    OK(cnb_transaction_begin(store.node, 0, &younger, &younger_tid));
+}
 static void* lose_the_deadlock(void* unused) {
     FAILS(ABORTED, put(younger_tid, "x0"));
     EXPECT(cnb_can_retry_help(CNB_E_ABORTED, cnb_error_message()));
@@ -162,7 +166,7 @@ static void win_a_deadlock(cnb_tid tid) {
 }
 static int32_t win_at_the_third_attempt(void* context, cnb_tid tid) {
     (void)context;
-    if (++attempts == 1) OK(cnb_transaction_begin(store.node, 0, &younger, &younger_tid));
+    if (++attempts == 1) begin_younger();
     if (attempts < 3) return CNB_E_ABORTED;
     win_a_deadlock(tid);
     return CNB_OK;
@@ -175,7 +179,7 @@ static void a_retry_keeps_its_age(void) {
     cnb_transaction *failed, *again;
     cnb_tid tid;
     OK(cnb_transaction_begin(store.node, 0, &failed, NULL));
-    OK(cnb_transaction_begin(store.node, 0, &younger, &younger_tid));
+    begin_younger();
     OK(cnb_transaction_abort(failed));
     OK(cnb_transaction_retry(store.node, failed, 0, &again, &tid));
     OK(cnb_close(failed));

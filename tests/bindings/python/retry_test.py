@@ -35,6 +35,11 @@ def node(pool: pathlib.Path, store: Any) -> Iterator[cnb.Node]:
         yield opened
 
 
+def begin_younger(node: cnb.Node) -> cnb.Transaction:
+    time.sleep(0.001)  # Ages have the resolution of a clock, and may be equal without this.
+    return node.begin()
+
+
 def win_a_deadlock(store: Any, winner: cnb.Tid, loser: cnb.Transaction) -> None:
     def lose() -> None:
         with pytest.raises(cnb.Aborted, match="deadlock"), loser:
@@ -67,7 +72,7 @@ def test_a_refused_commit_is_retried() -> None:
 
 
 def test_a_retry_has_the_age_of_the_failed_transaction(node: cnb.Node, store: Any) -> None:
-    failed, younger = node.begin(), node.begin()
+    failed, younger = node.begin(), begin_younger(node)
     failed.abort()
     with node.retry(failed) as again:
         assert again.tid != failed.tid
@@ -81,7 +86,7 @@ def test_each_attempt_has_the_age_of_the_first(node: cnb.Node, store: Any) -> No
     others = []
 
     def body(tid: cnb.Tid) -> int:
-        others.append(node.begin())
+        others.append(begin_younger(node))
         if len(others) < 3:
             raise cnb.Aborted("again")
         assert len(others) == 3
