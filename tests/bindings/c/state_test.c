@@ -54,7 +54,7 @@ static void* commit_meanwhile(void* record) {
 }
 static int32_t save_copy(void* context, void* copy, cnb_snapshot* snapshot) {
     EXPECT(context == &store);
-    pthread_t other;
+    pthread_t other = 0;
     pthread_create(&other, NULL, commit_meanwhile, "m1");
     pthread_join(other, NULL);
     if (store.save_result == CNB_OK) add_all(copy, snapshot);
@@ -105,7 +105,7 @@ static int32_t read_own_records(void* context, cnb_tid tid) {
 
 // Can another transaction read the key before its deadline?
 static int is_readable(const cnb_keys* keys, uint32_t deadline_ms) {
-    cnb_transaction* reader;
+    cnb_transaction* reader = NULL;
     cnb_tid tid;
     OK(cnb_transaction_begin(store.node, deadline_ms, &reader, &tid));
     const int32_t result = cnb_state_read(store.self, tid, keys, expect_records, "");
@@ -159,7 +159,7 @@ static void* lose_the_deadlock(void* unused) {
 static void win_a_deadlock(cnb_tid tid) {
     OK(put(tid, "x1"));
     OK(put(younger_tid, "y0"));
-    pthread_t other;
+    pthread_t other = 0;
     pthread_create(&other, NULL, lose_the_deadlock, NULL);
     OK(put(tid, "y1"));
     pthread_join(other, NULL);
@@ -176,7 +176,7 @@ static void a_retry_keeps_its_age(void) {
     OK(cnb_run_transaction(store.node, 0, win_at_the_third_attempt, NULL));
     EXPECT(attempts == 3 && store.values['x'] == '1' && store.values['y'] == '1');
 
-    cnb_transaction *failed, *again;
+    cnb_transaction *failed = NULL, *again = NULL;
     cnb_tid tid;
     OK(cnb_transaction_begin(store.node, 0, &failed, NULL));
     begin_younger();
@@ -222,7 +222,7 @@ static void* retry_until_closed(void* unused) {
 }
 static void closing_the_node_ends_the_retries(void) {
     attempts = 0;
-    pthread_t other;
+    pthread_t other = 0;
     pthread_create(&other, NULL, retry_until_closed, NULL);
     while (attempts < 2) usleep(1000);
     OK(cnb_close(store.node));
