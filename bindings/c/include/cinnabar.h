@@ -494,7 +494,7 @@ typedef struct cnb_edit cnb_edit;
 
 typedef struct cnb_memory_region {
     const char* path;
-    uint64_t bytes;
+    uint64_t bytes;  // A larger size than before enlarges the region. A smaller one is refused.
 } cnb_memory_region;
 
 enum { CNB_MEMORY_IN_PLACE = 1, CNB_MEMORY_NO_LOCKS = 2, CNB_MEMORY_CHECK_STORES = 4 };

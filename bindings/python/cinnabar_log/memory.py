@@ -69,7 +69,8 @@ class Edit:
 
 class RecoverableMemory:
     """A participant for one Node, once. Each region is a path and a size, and its file is created
-    at first use. The options are those of MemoryOptions in C++."""
+    at first use. A larger size than before adds zeros, and a smaller one is refused. The options
+    are those of MemoryOptions in C++."""
 
     _cinnabar_handle: _native.Handle | None = None
 

@@ -503,6 +503,7 @@ void Memory::recover_files(Replay& replay, std::optional<Written> first) {
         possible.add(in_doubt.state->last_record.value(), in_doubt.state->redo.size());
     });
     regions_->require_not_after(possible);
+    regions_->accept();
 
     for (size_t index = 0; index < regions_->count(); ++index) regions_->announce(index, progress_);
     for_each_change(redo, [&](uint64_t address, std::string_view bytes) {

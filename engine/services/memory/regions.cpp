@@ -9,6 +9,7 @@
 #include <atomic>
 #include <cerrno>
 #include <cstdio>
+#include <tuple>
 #include <unordered_set>
 
 #include "services/memory/memory_changes.hpp"
@@ -22,10 +23,33 @@ constexpr uint64_t kRegionHeaderBytes = 64 << 10;
 constexpr uint64_t kRegionBytesMax = uint64_t{1} << 46;
 constexpr uint64_t kOffsetMask = (uint64_t{1} << kRegionShift) - 1;
 
-constexpr uint64_t kRunsOffset = 40, kEditsOffset = 56;
+constexpr uint64_t kBytesOffset = 24, kRunsOffset = 40, kEditsOffset = 56, kNoteOffset = 64;
+
+// The last bytes of a trailer.
+struct TrailerEnd {
+    uint64_t id = 0;
+    Progress progress;
+};
+
+// The bytes after the file's end read as zeros.
+template <class T>
+T read_object(const OpenFile& file, uint64_t offset) {
+    T object;
+    file.read(offset, sizeof object).copy(reinterpret_cast<char*>(&object), sizeof object);
+    return object;
+}
+
+template <class T>
+void write_object(const OpenFile& file, uint64_t offset, const T& object) {
+    file.write(offset, {reinterpret_cast<const char*>(&object), sizeof object});
+}
 
 uint64_t file_bytes_for(uint64_t region_bytes) {
     return kRegionHeaderBytes + (region_bytes + 4095) / 4096 * 4096 + 4096;
+}
+
+uint64_t offset_of_trailer_end(uint64_t region_bytes) {
+    return file_bytes_for(region_bytes) - sizeof(TrailerEnd);
 }
 
 uint64_t offset_of_run(uint64_t generation) {
@@ -40,10 +64,10 @@ uint64_t random_id() {
 }
 
 // The blocks are allocated at once, because a full disk would later kill the program with SIGBUS.
-void allocate(const OpenFile& file, const RegionOptions& region) {
+void allocate(const OpenFile& file, uint64_t region_bytes, const std::string& path) {
     errno =
-        ::posix_fallocate(file.descriptor(), 0, static_cast<off_t>(file_bytes_for(region.bytes)));
-    if (errno != 0) throw_errno("allocate", region.path.native());
+        ::posix_fallocate(file.descriptor(), 0, static_cast<off_t>(file_bytes_for(region_bytes)));
+    if (errno != 0) throw_errno("allocate " + std::to_string(region_bytes) + " bytes for", path);
 }
 
 [[noreturn]] void refuse_moment(const OpenFile& file, const char* relation) {
@@ -66,7 +90,7 @@ void create_region_file(const RegionOptions& region) {
     const std::string name = region.path.filename(), draft = name + ".cinnabar-creating";
     const OpenFile file = directory.open(draft, O_WRONLY | O_CREAT | O_TRUNC);
     const Result<void> made = caught([&] {
-        allocate(file, region);
+        allocate(file, region.bytes, region.path);
         file.write(0, region_header(random_id(), region.bytes, 0));
         file.sync();
         checked(::linkat(directory.descriptor(), draft.c_str(), directory.descriptor(),
@@ -101,6 +125,38 @@ Progress& Regions::File::trailer() const {
     return reinterpret_cast<Progress*>(shared.get() + file_bytes_for(view.size()))[-1];
 }
 
+// Release 0.2.0 made files without room for a trailer.
+bool Regions::File::must_extend() const {
+    return stated_bytes > found_bytes || found_file_bytes < file_bytes_for(stated_bytes);
+}
+
+void Regions::File::read_trailer() {
+    found = read_object<TrailerNote>(file, kNoteOffset);
+    const auto end = read_object<TrailerEnd>(file, offset_of_trailer_end(found_bytes));
+    if (found.has_trailer != 0 && end.id != listing.id) refuse_moment(file, "newer than");
+    found.progress = {std::max(found.progress.lsn, end.progress.lsn),
+                      std::max(found.progress.redo_bytes, end.progress.redo_bytes)};
+}
+
+// These are steps 2 to 4. An interrupted growth may have left the file longer than this one needs.
+void Regions::File::grow() const {
+    checked(::ftruncate(file.descriptor(), static_cast<off_t>(file_bytes_for(stated_bytes))),
+            "resize", file.path());
+    write_object(file, kNoteOffset, TrailerNote{found.progress, 0});
+    file.sync();
+    write_object(file, offset_of_trailer_end(found_bytes), TrailerEnd{});
+    file.sync();
+    write_object(file, kBytesOffset, stated_bytes);
+}
+
+// This is step 5. The first sync also covers step 4 of a process that was killed.
+void Regions::File::write_trailer() const {
+    file.sync();
+    write_object(file, offset_of_trailer_end(stated_bytes), TrailerEnd{listing.id, found.progress});
+    file.sync();
+    write_object(file, kNoteOffset, TrailerNote{found.progress, 1});
+}
+
 void Regions::File::flush(const void* first, size_t bytes) const {
     if (is_persistent_memory)
         ::pmem_flush(first, bytes);
@@ -119,13 +175,55 @@ Regions::Regions(const MemoryOptions& options, std::optional<std::string_view> c
         options.regions.size() < listings.size() / sizeof(Listing))
         throw_error(Errc::invalid_argument,
                     "a recoverable memory needs 1 to 1024 regions, and all that its pool has had");
-    for (const RegionOptions& region : options.regions) {
-        std::optional<Listing> listed;
-        if (!listings.empty()) listed = Listing{take_number(listings), take_number(listings)};
-        map(files_.emplace_back(open_file(region, listed)), region.bytes, options);
-        // Release 0.2.0 may have used the file since the trailer was written.
-        if (!listed || listed_run_ == 0) files_.back().trailer() = {};
+    try {
+        for (const RegionOptions& region : options.regions) {
+            std::optional<Listing> listed;
+            if (!listings.empty()) listed = Listing{take_number(listings), take_number(listings)};
+            map(files_.emplace_back(open_file(region, listed)), options);
+        }
+    } catch (...) {
+        close_and_remove_new_files();
+        throw;
     }
+}
+
+void Regions::accept() {
+    try {
+        extend_files();
+        for (File& opened : files_) {
+            const bool grows = opened.stated_bytes > opened.found_bytes;
+            if (grows) opened.grow();
+            if (grows || opened.found.has_trailer == 0) opened.write_trailer();
+            opened.view = {opened.copy ? opened.copy.get() + kRegionHeaderBytes : opened.data(),
+                           opened.stated_bytes};
+        }
+    } catch (...) {
+        close_and_remove_new_files();
+        throw;
+    }
+}
+
+// This is step 1, for all files or none. A file that cannot be cut back is still valid.
+void Regions::extend_files() const {
+    try {
+        for (const File& opened : files_)
+            if (opened.must_extend()) {
+                allocate(opened.file, opened.stated_bytes, opened.file.path());
+                opened.file.sync();
+            }
+    } catch (...) {
+        for (const File& opened : files_)
+            if (opened.must_extend())
+                std::ignore = ::ftruncate(opened.file.descriptor(),
+                                          static_cast<off_t>(opened.found_file_bytes));
+        throw;
+    }
+}
+
+void Regions::close_and_remove_new_files() {
+    for (const File& opened : files_)
+        if (opened.is_new) ::unlink(opened.file.path().c_str());
+    files_.clear();
 }
 
 Regions::File Regions::open_file(const RegionOptions& region,
@@ -135,7 +233,8 @@ Regions::File Regions::open_file(const RegionOptions& region,
     };
     if (region.bytes == 0 || region.bytes > kRegionBytesMax)
         refuse(Errc::invalid_argument, "must have from 1 byte to 64 TiB");
-    if (::access(region.path.c_str(), F_OK) != 0 && errno == ENOENT) {
+    const bool is_new = ::access(region.path.c_str(), F_OK) != 0 && errno == ENOENT;
+    if (is_new) {
         if (listed) refuse(Errc::not_found, "is missing: put the file back, or correct the path");
         create_region_file(region);
     }
@@ -164,28 +263,39 @@ Regions::File Regions::open_file(const RegionOptions& region,
         refuse(Errc::wrong_layout, "belongs to another pool, or to another place in the list");
     if (listed && generation - listed->generation > 1)
         refuse_moment(opened.file, generation < listed->generation ? "older than" : "newer than");
-    if (bytes != region.bytes)
-        refuse(Errc::invalid_argument, "has " + std::to_string(bytes) + " bytes: state that size");
+    if (bytes > region.bytes)
+        refuse(Errc::invalid_argument, "has " + std::to_string(bytes) +
+                                           " bytes, and cannot shrink: state at least that size");
+    // Release 0.2.0 may have used the file since a trailer was written, so that one is ignored.
     const bool has_trailer = listed && listed_run_ != 0;
     if (status.stx_size < (has_trailer ? file_bytes_for(bytes) : kRegionHeaderBytes + bytes))
         refuse(Errc::truncated, "is shorter than its header says: restore it with its pool");
+    // After an interrupted growth, the excess has only zeros.
+    if (status.stx_size >= file_bytes_for(bytes) + sizeof(TrailerEnd) &&
+        opened.file.read(status.stx_size - sizeof(TrailerEnd)).find_first_not_of('\0') !=
+            std::string::npos)
+        refuse(Errc::wrong_layout, "is longer than its header says: restore it with its pool");
+    opened.listing = listed.value_or(Listing{id, 0});
+    opened.is_listed = listed.has_value();
+    opened.is_new = is_new;
+    opened.found_bytes = bytes;
+    opened.found_file_bytes = status.stx_size;
+    opened.stated_bytes = region.bytes;
     if (has_trailer) {
         std::string run;
         put_number(run, listed_run_);
         if (opened.file.read(offset_of_run(listed->generation), run.size()) != run)
             refuse_moment(opened.file, "from another copy of");
-    } else if (status.stx_size < file_bytes_for(bytes)) {
-        allocate(opened.file, region);
+        opened.read_trailer();
     }
     if (!listed) sync_name_of(region.path);
-    opened.listing = listed.value_or(Listing{id, 0});
-    opened.is_listed = listed.has_value();
     return opened;
 }
 
-void Regions::map(File& opened, uint64_t bytes, const MemoryOptions& options) {
+// The mappings have the stated size already, so that a lack of address space changes no file.
+void Regions::map(File& opened, const MemoryOptions& options) {
     const auto try_map = [&](int flags) {
-        const uint64_t length = file_bytes_for(bytes);
+        const uint64_t length = file_bytes_for(opened.stated_bytes);
         void* const address =
             ::mmap(nullptr, length, PROT_READ | PROT_WRITE, flags, opened.file.descriptor(), 0);
         return Mapping(address == MAP_FAILED ? nullptr : static_cast<char*>(address), {length});
@@ -199,13 +309,12 @@ void Regions::map(File& opened, uint64_t bytes, const MemoryOptions& options) {
         throw_error(Errc::cannot_map,
                     "cannot map the region " + in_quotes(opened.file.path()) +
                         ": its file system or the address space does not allow it");
-    opened.view = {options.in_place ? opened.data() : opened.copy.get() + kRegionHeaderBytes,
-                   bytes};
 }
 
 void Regions::require_not_after(const Progress& logged) const {
     for (const File& opened : files_)
-        if (opened.trailer().lsn > logged.lsn || opened.trailer().redo_bytes > logged.redo_bytes)
+        if (const Progress& reached = opened.found.progress;
+            reached.lsn > logged.lsn || reached.redo_bytes > logged.redo_bytes)
             refuse_moment(opened.file, "newer than");
 }
 

@@ -4,11 +4,20 @@
 // id, the region's size, a generation, the runs that wrote the last even and the last odd
 // generation, and a count of finished edits in place. The generation is 0 until a checkpoint has
 // listed the file, and then counts truncations. It is written before the checkpoint, so it may be
-// one ahead. A run is a random number. After the pages of the region comes one of 4096 bytes, the
-// trailer, which ends with a Progress.
+// one ahead. A run is a random number. A TrailerNote follows these numbers. After the pages of the
+// region comes one of 4096 bytes, the trailer, which ends with the id and a Progress.
 //
 // The header changes after the data, and the trailer before it. So the header shows that a file is
 // too old for its pool and the trailer that it is too new, even if it was copied while it changed.
+//
+// A region grows in these steps, each of which is durable before the next:
+//   1. The file is extended with zeros. Until step 4, a file may be longer than its header says.
+//   2. The note gets the trailer's Progress, and says that there may be no trailer.
+//   3. The old trailer is zeroed, because it will be part of the region.
+//   4. The header gets the new size.
+//   5. The new trailer is written, and then the note says so.
+// After a crash the region therefore has its old or its new size, and the Progress is never lost. A
+// copy with the header from before a growth and later data lacks its trailer, or has a second one.
 //
 // The checkpoint has kCheckpointMagic, the run, a Progress, and then the id and the generation of
 // each file. Version 1 has kRegionMagic, no run and no Progress, and its files have no trailer.
@@ -43,9 +52,16 @@ struct Progress {
     }
 };
 
+// Files from before there was such a note have zeros in its place, and no id in the trailer.
+struct TrailerNote {
+    Progress progress;         // The file has reached at least this.
+    uint64_t has_trailer = 0;  // If it is 1, the trailer is where the size says, and has the id.
+};
+
 class Regions {
   public:
-    // `checkpoint` is the state of the participant's last checkpoint.
+    // `checkpoint` is the state of the participant's last checkpoint. This creates the files that
+    // are new, and changes no others.
     Regions(const MemoryOptions& options, std::optional<std::string_view> checkpoint);
 
     // These are for recovery, before it changes a file. They throw `wrong_layout` if a file is from
@@ -53,6 +69,10 @@ class Regions {
     const Progress& at_checkpoint() const { return at_checkpoint_; }
     void require_not_after(const Progress& logged) const;
     void require_edits(uint64_t index, uint64_t count) const;
+    // Recovery calls this after those checks, and before any method below. It gives the regions
+    // their stated sizes. If the disk has no room for all of them, no file changes. After any error
+    // there are no regions.
+    void accept();
 
     // These may be called by any thread.
     size_t count() const { return files_.size(); }
@@ -92,20 +112,30 @@ class Regions {
         OpenFile file;
         std::unique_ptr<FileLock> lock = {};
         Listing listing = {};
-        bool is_listed = false;
+        bool is_listed = false, is_new = false;
+        // These describe the file as it was opened.
+        uint64_t found_bytes = 0, found_file_bytes = 0;
+        TrailerNote found = {};  // Its Progress includes the trailer's.
+        uint64_t stated_bytes = 0;
         bool is_persistent_memory = false;
         Mapping shared = {nullptr, {}}, copy = {nullptr, {}};
-        std::span<char> view = {};
+        std::span<char> view = {};  // It is empty until accept().
 
         char* data() const;
         uint64_t& edits() const;
         Progress& trailer() const;
+        bool must_extend() const;
+        void read_trailer();
+        void grow() const;
+        void write_trailer() const;
         void flush(const void* first, size_t bytes) const;
         uint64_t next_generation() const { return is_listed ? listing.generation + 1 : 0; }
     };
 
     File open_file(const RegionOptions& region, const std::optional<Listing>& listed) const;
-    static void map(File& opened, uint64_t bytes, const MemoryOptions& options);
+    static void map(File& opened, const MemoryOptions& options);
+    void extend_files() const;
+    void close_and_remove_new_files();
     const File& file_of(uint64_t address, uint64_t bytes) const;
 
     std::vector<File> files_;
