@@ -6,7 +6,7 @@ cinnabar_room(services
             files/files.cpp files/file_view.cpp files/original_files.cpp files/staging.cpp
             files/inode.cpp
             memory/memory.cpp memory/memory_core.cpp memory/regions.cpp memory/store_checker.cpp
-            memory/heap.cpp
+            memory/heap.cpp memory/heap_blocks.cpp memory/free_tree.cpp
     USES node LIBRARIES Threads::Threads PkgConfig::PMEM)
 
 cinnabar_tune_for_commits(cinnabar_services)

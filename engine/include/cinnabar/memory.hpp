@@ -30,10 +30,12 @@ struct EditState;
 }  // namespace services
 
 // A file is created, full of zeros, when its pool first opens it. It has a header of 64 KiB,
-// and a short trailer.
+// and a short trailer. A later open with a larger size adds zeros at the region's end, durably. A
+// smaller size is refused. After a crash or an `io` error during the growth, each region has its
+// old or its new size, so state the new sizes again.
 struct RegionOptions {
     std::filesystem::path path;
-    uint64_t bytes = 0;  // From 1 byte to 64 TiB. It cannot change later.
+    uint64_t bytes = 0;  // From 1 byte to 64 TiB.
 };
 
 struct MemoryOptions {
@@ -103,12 +105,14 @@ class RecoverableMemory final : public Service {
   public:
     using Body = std::function<Result<void>(MemoryEdit&)>;
 
-    // Node::open maps the regions, and recovers them. It fails with not_found (a file is missing),
-    // truncated (it is too short), wrong_layout (it is no region, is another pool's, or is from
-    // another backup than the pool), locked, permission, disk_full, io, cannot_map, corrupt,
-    // invalid_argument (a size is wrong; a file is named twice; a region was left out; in_place was
-    // changed while a transaction is in doubt), or unsupported_version (the log's records of this
-    // name are of another kind of participant).
+    // Node::open maps the regions, enlarges them to their stated sizes, and recovers them. It fails
+    // with not_found (a file is missing), truncated (it is too short), wrong_layout (it is no
+    // region, is another pool's, or is from another backup than the pool), locked, permission,
+    // disk_full, io, cannot_map, corrupt, invalid_argument (a size is out of range, or smaller than
+    // the region; a file is named twice; a region was left out; in_place was changed while a
+    // transaction is in doubt), or unsupported_version (the log's records of this name are of
+    // another kind of participant). If one region is refused, or the disk has no room for it, no
+    // region of this memory grows.
     RecoverableMemory(std::string name, MemoryOptions options);
     ~RecoverableMemory() override;
 
@@ -185,6 +189,11 @@ class OffsetPointer {
 // region. A transaction that allocates or frees locks the heap until it ends. Without
 // MemoryOptions::lock_ranges it cannot, so the program must run such transactions one at a time.
 //
+// The heap takes 2 KiB of the region, and uses the new bytes of one that has grown. A block takes
+// its size, rounded up to 16 bytes, and 16 or 32 more. Free blocks are split and joined, but no
+// block moves. A call takes amortised logarithmic time. The first change of a heap that release
+// 0.2.0 wrote converts it, and that release then refuses it.
+//
 // Errors: as MemoryEdit::declare, and they also doom the transaction; invalid_argument (the region
 // is no heap, is under 4 KiB, or is in use by another transaction without locks); corrupt (a store
 // has overwritten the heap's own data).
@@ -195,7 +204,8 @@ class RecoverableHeap {
     // The object from which the program finds all others. The first call allocates it. Later ones
     // neither lock nor declare it. Errors: invalid_argument (it was made with another size).
     Result<void*> root(MemoryEdit& edit, size_t bytes) const;
-    // The block is zeroed, declared, and aligned to 16 bytes. Errors: no_memory (the heap is full).
+    // The block is zeroed, declared, and aligned to 16 bytes.
+    // Errors: no_memory (no contiguous free space is large enough).
     Result<void*> allocate(MemoryEdit& edit, size_t bytes) const;
     // The block keeps its content, and is not reused, until the transaction has committed. A null
     // pointer is ignored. Errors: invalid_argument (it is no allocated block, or is the root).

@@ -1,191 +1,233 @@
-// RecoverableHeap: segregated free lists, and a frontier beyond which the region is unused.
+// RecoverableHeap: best fit among the free blocks, and otherwise the space after the frontier.
 //
 // All of its state is in the region and is changed by the caller's transaction, so an abort or a
-// crash restores it with everything else. The layout is stored: HeapHeader, then the blocks, each
-// of which starts with a BlockHeader. Positions are offsets from the region's start, and 0 is none.
+// crash restores it with everything else. heap_blocks.hpp has the layout.
+//
+// free() only puts a block on a list. A transaction holds the heap until it ends, so the next one
+// knows that the blocks on the list were freed by commits. It *releases* them: it joins each with
+// its free neighbours, and enters the result in the tree or moves the frontier back.
 #include <algorithm>
+#include <cstddef>
+#include <utility>
 
 #include "cinnabar/memory.hpp"
+#include "services/memory/free_tree.hpp"
+#include "services/memory/heap_blocks.hpp"
 #include "services/memory/memory_core.hpp"
 
 namespace cinnabar {
 
+namespace services {
 namespace {
 
-using services::throw_error;
-using services::value_of;
-
-constexpr uint64_t kHeapMagic = 0x31'70'61'65'68'62'6E'63;  // "cnbheap1"
-constexpr uint32_t kSizeClasses = 168;
-constexpr uint64_t kFirstBlock = 2048, kHeapBytesMin = 4096;
-
-// 32, 48 and so on to 128 bytes, and then four sizes for each power of two.
-constexpr uint64_t bytes_of_class(uint32_t size_class) {
-    return size_class < 6 ? 32 + 16 * uint64_t{size_class}
-                          : uint64_t{4 + (size_class - 6) % 4} << (5 + (size_class - 6) / 4);
-}
-static_assert(bytes_of_class(kSizeClasses - 1) >= uint64_t{1} << 46);
-
-struct HeapRoot {
-    uint64_t block, bytes;
-};
-struct HeapState {
-    uint64_t magic, frontier;
-    // The blocks that the transaction `freer` has freed. A later one moves them to the free lists.
-    uint64_t freed;
-    uint64_t freer[3];
-    friend bool operator==(const HeapState&, const HeapState&) = default;
-};
-struct HeapHeader {
-    HeapRoot root;
-    HeapState state;
-    uint64_t free_lists[kSizeClasses];
-};
-static_assert(sizeof(HeapHeader) <= kFirstBlock);
-
-struct BlockHeader {
-    uint32_t tag;  // It depends on the block's position and state, so other data rarely has it.
-    uint32_t size_class;
-    uint64_t next;
-};
-
-constexpr uint32_t tag_of(uint64_t block, bool is_free) {
-    return static_cast<uint32_t>((block + (is_free ? 1 : 0)) * 0x9E3779B97F4A7C15 >> 32) | 1;
-}
+constexpr uint64_t kHeapBytesMin = 4096;
+// A transaction releases more only as it frees blocks or needs space. Releasing logs more than
+// freeing, so without a limit one large transaction could make every later one outgrow the log.
+constexpr size_t kReleasesAtOnce = 1024;
 
 // An edit with its private parts. `state` is null once the edit has ended.
 struct HeapUser {
     MemoryEdit& edit;
     const Tid& tid;
-    services::Memory* memory;
-    services::EditState* state;
+    Memory* memory;
+    EditState* state;
 };
 
 // One call of the heap. Errors are thrown.
 class HeapCall {
   public:
     HeapCall(std::span<std::byte> region, const HeapUser& user)
-        : region_(region),
-          user_(user),
-          edit_(user.edit),
-          tid_(user.tid),
-          header_(reinterpret_cast<HeapHeader*>(region.data())) {
+        : region_(region), user_(user), blocks_(region, user.edit), tree_(blocks_) {
         if (region.size() < kHeapBytesMin)
             throw_error(Errc::invalid_argument, "a heap needs an open region of at least 4 KiB");
     }
 
     void* root(size_t bytes) {
-        HeapRoot& root = header_->root;
-        value_of(edit_.lock_for_reading(&root, sizeof root));
+        HeapRoot& root = blocks_.heap().root;
+        value_of(user_.edit.lock_for_reading(&root, sizeof root));
         if (root.block == 0) {
             claim();
-            value_of(edit_.declare(root));
+            value_of(user_.edit.declare(root));
             root = {allocate(bytes), bytes};
         }
         if (root.bytes != bytes || root.block < kFirstBlock || root.block > region_.size() ||
-            bytes + sizeof(BlockHeader) > region_.size() - root.block)
+            bytes + kBlockHeaderBytes > region_.size() - root.block)
             throw_error(Errc::invalid_argument, "the heap has no root object of this size");
         return payload_of(root.block);
     }
 
     uint64_t allocate(size_t bytes) {
-        HeapState& state = begin();
-        uint32_t size_class = 0;
-        while (bytes_of_class(size_class) - sizeof(BlockHeader) < std::min(bytes, region_.size()))
-            ++size_class;
-        // A larger free block is the last resort, because blocks are never split.
-        const bool has_room = bytes_of_class(size_class) <= region_.size() - state.frontier;
-        while (!has_room && header_->free_lists[size_class] == 0)
-            if (++size_class == kSizeClasses)
-                throw_error(Errc::no_memory, "the heap has no room for " + std::to_string(bytes) +
-                                                 " bytes: free blocks, or use a larger region");
-        uint64_t block = header_->free_lists[size_class];
-        if (block != 0) {
-            store(header_->free_lists[size_class], free_block(block).next);
-        } else {
-            block = state.frontier;
-            state.frontier += bytes_of_class(size_class);
-        }
-        value_of(edit_.declare(&region_[block], sizeof(BlockHeader) + bytes));
-        header_at(block) = {tag_of(block, false), size_class, 0};
-        std::fill_n(payload_of(block), bytes, std::byte{0});
-        return block;
+        begin();
+        if (bytes > region_.size() - kFirstBlock - kBlockHeaderBytes) throw_no_room(bytes);
+        const uint64_t needed =
+            std::max(kBlockBytesMin, (kBlockHeaderBytes + bytes + kBlockAlignment - 1) /
+                                         kBlockAlignment * kBlockAlignment);
+        FreeTree::Block block = take(needed);
+        for (; !block; block = take(needed))
+            if (!release_up_to(kReleasesAtOnce)) throw_no_room(bytes);
+        value_of(user_.edit.declare(&region_[block.position], kBlockHeaderBytes + bytes));
+        blocks_.set_header(block.position, {block.bytes, BlockState::allocated});
+        std::fill_n(payload_of(block.position), bytes, std::byte{0});
+        return block.position;
     }
 
     void free(const void* payload) {
-        HeapState& state = begin();
+        begin();
+        release_up_to(1);  // The list then never outgrows the frees of one transaction.
         const uint64_t block = reinterpret_cast<uintptr_t>(payload) -
-                               reinterpret_cast<uintptr_t>(region_.data()) - sizeof(BlockHeader);
-        if (is_block(block, true))
-            throw_error(Errc::invalid_argument, "double free of " + describe(block));
-        if (!is_block(block, false) || block == header_->root.block)
-            throw_error(Errc::invalid_argument,
-                        "cannot free " + describe(block) + ": it is not allocated, or is the root");
-        BlockHeader& header = header_at(block);
-        store(header, {tag_of(block, true), header.size_class, state.freed});
-        state.freed = block;
+                               reinterpret_cast<uintptr_t>(region_.data()) - kBlockHeaderBytes;
+        const std::optional<BlockHeader> found = blocks_.find_header(block);
+        if (found && found->state != BlockState::allocated)
+            throw_error(Errc::invalid_argument, "double free of " + HeapBlocks::describe(block));
+        if (!found || block >= state().frontier || block == blocks_.heap().root.block)
+            throw_error(Errc::invalid_argument, "cannot free " + HeapBlocks::describe(block) +
+                                                    ": it is not allocated, or is the root");
+        const BlockHeader header = blocks_.header(block);
+        blocks_.set_header(block,
+                           {header.bytes, BlockState::freed, header.follows_free, state().freed});
+        state().freed = block;
+        if (state().first_of_freer == 0) state().first_of_freer = block;
     }
 
-    std::byte* payload_of(uint64_t block) const { return &region_[block + sizeof(BlockHeader)]; }
+    std::byte* payload_of(uint64_t block) const { return &region_[block + kBlockHeaderBytes]; }
 
   private:
+    HeapState& state() const { return blocks_.heap().state; }
+
     void claim() const {
         if (user_.state != nullptr) user_.memory->claim_heap(*user_.state, region_.data());
     }
 
-    // Locks the heap, and releases the blocks that an earlier transaction has freed.
-    HeapState& begin() {
-        HeapState& state = header_->state;
+    // Locks the heap. The first call of a transaction releases blocks that earlier ones have freed.
+    void begin() {
         claim();
-        value_of(edit_.declare(state));
-        if (state == HeapState{}) state = {kHeapMagic, kFirstBlock, 0, {}};
-        if (state.magic != kHeapMagic || state.frontier > region_.size())
-            throw_error(Errc::invalid_argument, "the region holds other data than a heap");
-        const uint64_t own[] = {tid_.birth.node.value, tid_.birth.incarnation, tid_.sequence};
-        if (std::ranges::equal(own, state.freer)) return state;
-        std::ranges::copy(own, state.freer);
-        while (const uint64_t block = state.freed) {
-            BlockHeader& header = free_block(block);
-            state.freed = header.next;
-            store(header.next, header_->free_lists[header.size_class]);
-            store(header_->free_lists[header.size_class], block);
+        value_of(user_.edit.declare(state()));
+        if (state() == HeapState{}) {
+            state().magic = kHeapMagic2;
+            state().frontier = kFirstBlock;
+            tree_.create();
         }
-        return state;
+        if (state().magic == kHeapMagic1) convert_version_1();
+        if (state().magic != kHeapMagic2 || state().frontier > region_.size())
+            throw_error(Errc::invalid_argument, "the region holds other data than a heap");
+        if (state().frontier < kFirstBlock || state().frontier % kBlockAlignment != 0 ||
+            state().freed > state().frontier || state().class_lists_left > ClassLists().size())
+            throw_error(Errc::corrupt, "the start of the heap's region was overwritten");
+        const Tid& tid = user_.tid;
+        const std::array<uint64_t, 3> own{tid.birth.node.value, tid.birth.incarnation,
+                                          tid.sequence};
+        if (state().freer == own) return;
+        state().freer = own;
+        state().first_of_freer = 0;
+        release_up_to(kReleasesAtOnce);
     }
 
-    template <class T>
-    void store(T& place, const T& value) {
-        value_of(edit_.declare(place));
-        place = value;
+    void convert_version_1() {
+        ClassLists& lists = blocks_.heap().class_lists;
+        value_of(user_.edit.declare(lists));
+        constexpr size_t kOldLists =
+            offsetof(HeapHeader, state) + offsetof(HeapState, first_of_freer);
+        // The two places overlap.
+        const auto* const old = reinterpret_cast<const uint64_t*>(&region_[kOldLists]);
+        std::copy_backward(old, old + lists.size(), lists.end());
+        state().magic = kHeapMagic2;
+        state().freer = {};
+        state().class_lists_left = lists.size();
+        tree_.create();
     }
-    BlockHeader& header_at(uint64_t block) const {
-        return *reinterpret_cast<BlockHeader*>(&region_[block]);
+
+    // Returns space of at least this size that is neither in the tree nor unused any more, or none.
+    FreeTree::Block take(uint64_t bytes) {
+        const FreeTree::Block fit = tree_.best_fit(bytes);
+        if (!fit) {
+            if (bytes > region_.size() - state().frontier) return {};
+            state().frontier += bytes;
+            return {bytes, state().frontier - bytes};
+        }
+        tree_.remove(fit);
+        if (fit.bytes - bytes < kBlockBytesMin) {
+            set_follows_free(fit.position + fit.bytes, false);
+            return fit;
+        }
+        tree_.insert({fit.bytes - bytes, fit.position + bytes});
+        return {bytes, fit.position};
     }
-    bool is_block(uint64_t block, bool is_free) const {
-        return block >= kFirstBlock && block < header_->state.frontier && block % 16 == 0 &&
-               header_at(block).tag == tag_of(block, is_free) &&
-               header_at(block).size_class < kSizeClasses;
+
+    // Returns whether there was a block to release.
+    bool release_up_to(size_t count_max) {
+        size_t count = 0;
+        for (; count < count_max; ++count) {
+            const uint64_t block = unlink_releasable();
+            if (block == 0) break;
+            release(block);
+        }
+        return count > 0;
     }
-    BlockHeader& free_block(uint64_t block) const {
-        if (!is_block(block, true))
-            throw_error(Errc::corrupt, "the header of " + describe(block) + " was overwritten");
-        return header_at(block);
+
+    // Takes a block that an earlier transaction has freed off its list. Returns 0 if there is none.
+    uint64_t unlink_releasable() {
+        const auto pop = [&](uint64_t& list) {
+            return list == 0 ? 0
+                             : std::exchange(list, blocks_.header(list, BlockState::freed).link);
+        };
+        if (const uint64_t own = state().first_of_freer; own != 0) {
+            BlockHeader header = blocks_.header(own, BlockState::freed);
+            if (const uint64_t block = pop(header.link)) {
+                blocks_.set_header(own, header);
+                return block;
+            }
+        } else if (state().freed != 0) {
+            return pop(state().freed);
+        }
+        for (uint64_t& left = state().class_lists_left; left > 0; --left)
+            if (uint64_t& list = blocks_.heap().class_lists[left - 1]; list != 0) {
+                value_of(user_.edit.declare(list));
+                return pop(list);
+            }
+        return 0;
     }
-    static std::string describe(uint64_t block) {
-        return "the block at offset " +
-               std::to_string(static_cast<int64_t>(block + sizeof(BlockHeader))) + " of the heap";
+
+    void release(uint64_t block) {
+        const BlockHeader header = blocks_.header(block, BlockState::freed);
+        uint64_t begin = block, end = block + header.bytes;
+        if (header.follows_free) {
+            begin = blocks_.free_block_before(block);
+            tree_.remove({block - begin, begin});
+        }
+        if (end == state().frontier) {
+            state().frontier = begin;
+            return;
+        }
+        if (const BlockHeader next = blocks_.header(end); next.state == BlockState::free) {
+            tree_.remove({next.bytes, end});
+            end += next.bytes;
+        } else {
+            set_follows_free(end, true);
+        }
+        tree_.insert({end - begin, begin});
+    }
+
+    void set_follows_free(uint64_t block, bool follows_free) {
+        BlockHeader header = blocks_.header(block);
+        if (header.state == BlockState::free) HeapBlocks::throw_overwritten(block);
+        header.follows_free = follows_free;
+        blocks_.set_header(block, header);
+    }
+
+    [[noreturn]] static void throw_no_room(size_t bytes) {
+        throw_error(Errc::no_memory, "the heap has no room for " + std::to_string(bytes) +
+                                         " bytes: free blocks, or open it with a larger region");
     }
 
     std::span<std::byte> region_;
     const HeapUser& user_;
-    MemoryEdit& edit_;
-    const Tid& tid_;
-    HeapHeader* header_;
+    const HeapBlocks blocks_;
+    const FreeTree tree_;
 };
 
 template <class Call>
 auto call_heap(std::span<std::byte> region, const HeapUser& user, const Call& call) {
-    auto result = services::caught([&] {
+    auto result = caught([&] {
         HeapCall heap(region, user);
         return call(heap);
     });
@@ -194,6 +236,10 @@ auto call_heap(std::span<std::byte> region, const HeapUser& user, const Call& ca
 }
 
 }  // namespace
+}  // namespace services
+
+using services::call_heap;
+using services::HeapCall;
 
 Result<void*> RecoverableHeap::root(MemoryEdit& edit, size_t bytes) const {
     return call_heap(region_, {edit, edit.tid_, edit.memory_, edit.state_.get()},
