@@ -1,11 +1,13 @@
 # The ready-made participants.
 cinnabar_test(services SOURCES locks_test.cpp logged_state_test.cpp files_test.cpp memory_test.cpp
-              golden_test.cpp serialisable_test.cpp large_state_test.cpp
+              heap_test.cpp region_growth_test.cpp golden_test.cpp serialisable_test.cpp
+              large_state_test.cpp
               LIBRARIES services UNOPTIMISED FULL "*Mutant.*")
-target_link_options(test_services PRIVATE LINKER:--wrap=fsync,--wrap=renameat)
+target_link_options(test_services PRIVATE LINKER:--wrap=fsync,--wrap=renameat
+                    LINKER:--wrap=posix_fallocate)
 if(TARGET cinnabar_crash_directory AND NOT CINNABAR_SANITIZE)
     target_sources(test_services PRIVATE power_failure_test.cpp files_crash_test.cpp
-                   memory_crash_test.cpp)
+                   memory_crash_test.cpp heap_crash_test.cpp)
     set(append_committed
         _ZN8cinnabar7Service16append_committedESt4spanIKSt4byteLm18446744073709551615EEt)
     set(force _ZN8cinnabar7Service5forceENS_3LsnE)

@@ -8,9 +8,15 @@ namespace cinnabar::services_test {
 
 inline constexpr size_t kRegionBytes = 64 << 10;
 
-inline MemoryOptions two_regions(const std::filesystem::path& folder, bool in_place) {
-    return {.regions = {{folder / "first", kRegionBytes}, {folder / "second", kRegionBytes}},
+inline MemoryOptions two_regions(const std::filesystem::path& folder, bool in_place,
+                                 uint64_t bytes = kRegionBytes) {
+    return {.regions = {{folder / "first", bytes}, {folder / "second", bytes}},
             .in_place = in_place};
+}
+
+inline bool is_zero(std::span<const std::byte> bytes) {
+    return std::string_view(reinterpret_cast<const char*>(bytes.data()), bytes.size())
+               .find_first_not_of('\0') == std::string_view::npos;
 }
 
 inline Result<void> store(MemoryEdit& edit, std::span<std::byte> region, size_t offset,
