@@ -109,6 +109,7 @@ TEST_P(RegionGrowth, KeepsATransactionInDoubt) {
         callee_->decide(call.tag.tid, outcome);
         EXPECT_EQ(text_in(*memory_), outcome == Outcome::committed ? "oNE." : "old.");
         EXPECT_EQ(memory_->region()[bytes / 2 - 1], std::byte{'x'});
+        EXPECT_TRUE(is_zero(memory_->region().subspan(bytes / 2)));
     }
 }
 
@@ -196,6 +197,9 @@ TEST_P(RegionGrowth, ACopyThatBeganBeforeItIsRefused) {
 TEST_P(RegionGrowth, ACorruptSizeInTheHeaderIsNotTakenForASmallerRegion) {
     close();
     std::fstream(folder_ / "first").seekp(24).write("\0\x10\0", 3);
+    EXPECT_EQ(refusal_of(with_size(kRegionBytes), path_), Errc::wrong_layout);
+    // An earlier release wrote no note that says where the trailer is.
+    std::fstream(folder_ / "first").seekp(80).put(0);
     EXPECT_EQ(refusal_of(with_size(kRegionBytes), path_), Errc::wrong_layout);
 }
 
