@@ -6,8 +6,8 @@
 // more, because each change is locked and logged.
 #pragma once
 
-#include <compare>
 #include <cstdint>
+#include <tuple>
 
 #include "services/memory/heap_blocks.hpp"
 
@@ -18,7 +18,10 @@ class FreeTree {
     struct Block {
         uint64_t bytes = 0, position = 0;
         explicit operator bool() const { return position != 0; }
-        friend auto operator<=>(const Block&, const Block&) = default;
+        bool operator==(const Block&) const = default;
+        bool operator<(const Block& other) const {
+            return std::tie(bytes, position) < std::tie(other.bytes, other.position);
+        }
     };
 
     explicit FreeTree(const HeapBlocks& blocks) : blocks_(blocks) {}
