@@ -50,6 +50,7 @@ if(CINNABAR_BUILD_BENCH AND EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/micro/CMakeLists.
 endif()
 if(CINNABAR_BUILD_BENCH)
     add_subdirectory(disk)
+    add_subdirectory(store)
     add_executable(cinnabar_service_bench service/main.cpp service/large.cpp service/beside.cpp
                    force/statistics.cpp)
     target_include_directories(cinnabar_service_bench PRIVATE ${CMAKE_CURRENT_SOURCE_DIR})

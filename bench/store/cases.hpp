@@ -1,0 +1,44 @@
+// The cases of cinnabar_store_bench. Each starts with new stores in an empty directory, sets the
+// counters of `state`, and fails if a store does not hold what was committed.
+#pragma once
+
+#include <benchmark/benchmark.h>
+
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "force/stop.hpp"
+#include "store/states.hpp"
+#include "store/store.hpp"
+#include "store/workload.hpp"
+
+namespace cinnabar::store_bench {
+
+struct StoreKind {
+    std::string name;
+    OpenStore open = nullptr;
+};
+
+struct Setup {
+    Site site;
+    uint32_t keys = 0;
+    uint64_t slice_ns = 0;
+    const bench::StopBySignal& stop;
+};
+
+// Compares the first store's rate of transactions with that of the others.
+Result<void> compare_puts(benchmark::State& state, const Setup& setup,
+                          const std::vector<StoreKind>& kinds, Distribution distribution,
+                          unsigned threads);
+// Compares two threads that use different keys with one thread.
+Result<void> compare_threads(benchmark::State& state, const Setup& setup);
+// Eight threads transfer between four accounts, with exclusive reads and with plain ones.
+Result<void> compare_transfers(benchmark::State& state, const Setup& setup);
+// One thread commits without a pause. An iteration lasts until the node, short of space, has saved
+// the state once more.
+Result<void> time_checkpoints(benchmark::State& state, const Setup& setup,
+                              std::unique_ptr<KeyValueState> participant);
+
+}  // namespace cinnabar::store_bench

@@ -1,0 +1,209 @@
+// Measures a key-value store on LoggedState beside RocksDB's TransactionDB and LMDB.
+// engine/doc/BENCHMARKS.md describes the method, and --help the options.
+#include <benchmark/benchmark.h>
+
+#include <algorithm>
+#include <charconv>
+#include <cstdio>
+#include <optional>
+
+#include "force/place.hpp"
+#include "store/cases.hpp"
+#include "store/cinnabar_store.hpp"
+
+namespace cinnabar::store_bench {
+namespace {
+
+void print_help() {
+    std::puts(
+        "usage: cinnabar_store_bench [OPTION...]\n"
+        "  --tmpfs=FOLDER, --disk=FOLDER  where the stores keep their files\n"
+        "  --keys=N        keys of the cases `puts` and `different_keys` (default: 100000)\n"
+        "  --rounds=N      rounds of each case but `checkpoint` (default: 9)\n"
+        "  --no_baselines  run only cinnabar, for example under a profiler\n"
+        "  --quick         small states and short rounds, whose figures mean nothing\n"
+        "and the options of Google Benchmark:");
+    benchmark::PrintDefaultHelp();
+}
+
+struct Options {
+    std::vector<std::string> tmpfs = bench::usual_directories();
+    std::vector<std::string> disk = bench::usual_disk_directories();
+    bool has_baselines = true;
+    bool is_quick = false;
+    uint32_t keys = 100'000;
+    uint32_t rounds = 9;
+    uint64_t slice_ns = 100'000'000;
+    uint32_t checkpoint_keys = 200'000'000 / kSavedEntryBytes;
+    uint32_t checkpoints = 2;
+    uint64_t pool_bytes_min = CreateOptions{}.pool_bytes;
+};
+
+Result<void> parse_count(const std::string& name, std::string_view text, uint32_t& count) {
+    constexpr uint32_t kCountMax = 100'000'000;
+    const auto [end, error] = std::from_chars(text.begin(), text.end(), count);
+    if (error == std::errc() && end == text.end() && count >= 1 && count <= kCountMax) return {};
+    return fail(Errc::invalid_argument,
+                name + " takes a number from 1 to " + std::to_string(kCountMax));
+}
+
+Result<Options> parse_options(const std::vector<std::string>& words) {
+    Options options;
+    if (std::ranges::count(words, "--quick") != 0) {
+        options = {.is_quick = true,
+                   .keys = 1000,
+                   .rounds = 2,
+                   .slice_ns = 5'000'000,
+                   .checkpoint_keys = 10'000,
+                   .checkpoints = 1,
+                   .pool_bytes_min = 0};
+    }
+    for (const std::string& word : words) {
+        const std::string name = word.substr(0, word.find('='));
+        const std::string value = word.substr(std::min(word.size(), name.size() + 1));
+        Result<void> parsed;
+        if (name == "--tmpfs")
+            options.tmpfs = {value};
+        else if (name == "--disk")
+            options.disk = {value};
+        else if (name == "--keys")
+            parsed = parse_count(name, value, options.keys);
+        else if (name == "--rounds")
+            parsed = parse_count(name, value, options.rounds);
+        else if (word == "--no_baselines")
+            options.has_baselines = false;
+        else if (word != "--quick")
+            parsed = fail(Errc::invalid_argument, "unknown option " + word + "; see --help");
+        if (!parsed) return fail(parsed.error());
+    }
+    return options;
+}
+
+// Returns the stores to compare, and describes them in the output.
+std::vector<StoreKind> choose_stores(const Options& options) {
+    std::vector<StoreKind> kinds = {{"cinnabar", open_cinnabar}};
+    benchmark::AddCustomContext("cinnabar",
+                                "a LoggedState over std::unordered_map. It keeps all its data in "
+                                "memory, while RocksDB and LMDB can hold more than fits there.");
+    if (!options.has_baselines) return kinds;
+#if CINNABAR_BENCH_ROCKSDB
+    kinds.push_back({"rocksdb", open_rocksdb});
+    benchmark::AddCustomContext("rocksdb", rocksdb_version() + ", TransactionDB with sync");
+#else
+    benchmark::AddCustomContext("rocksdb", "not measured: the build lacked librocksdb-dev");
+#endif
+#if CINNABAR_BENCH_LMDB
+    kinds.push_back({"lmdb", open_lmdb});
+    benchmark::AddCustomContext("lmdb", lmdb_version() + ", with sync; MDB_WRITEMAP on tmpfs");
+#else
+    benchmark::AddCustomContext("lmdb", "not measured: the build lacked liblmdb-dev");
+#endif
+    return kinds;
+}
+
+// Registers the cases with Google Benchmark, and gives each a directory of its own when it runs.
+class Suite {
+  public:
+    explicit Suite(Options options)
+        : options_(std::move(options)), kinds_(choose_stores(options_)) {}
+
+    void add_cases(bool is_tmpfs) {
+        const std::string medium = is_tmpfs ? "/tmpfs" : "/disk";
+        const Shape usual = {is_tmpfs, options_.keys, options_.rounds};
+        for (const Distribution distribution : {Distribution::uniform, Distribution::skewed}) {
+            const std::string name =
+                "puts" + medium + (distribution == Distribution::uniform ? "/uniform" : "/skewed");
+            for (const unsigned threads : {1U, 2U, 8U, kThreadsMax}) {
+                add(name + "/threads:" + std::to_string(threads), usual,
+                    [=, this](benchmark::State& state, const Setup& setup) {
+                        return compare_puts(state, setup, kinds_, distribution, threads);
+                    });
+            }
+        }
+        add("different_keys" + medium, usual, compare_threads);
+        add("transfers" + medium, usual, compare_transfers);
+    }
+
+    // These run only on tmpfs. On a disk, one thread takes minutes to fill the log often enough.
+    void add_checkpoint_cases() {
+        const Shape large = {true, options_.checkpoint_keys, options_.checkpoints};
+        add("checkpoint/tmpfs/save", large, [](benchmark::State& state, const Setup& setup) {
+            return time_checkpoints(state, setup, std::make_unique<MapState>());
+        });
+    }
+
+    bool has_failed() const { return has_failed_; }
+
+  private:
+    using Case = std::function<Result<void>(benchmark::State&, const Setup&)>;
+    struct Shape {
+        bool is_tmpfs;
+        uint32_t keys;
+        uint32_t iterations;
+    };
+
+    void add(const std::string& name, const Shape& shape, const Case& body) {
+        const auto run_or_report = [=, this](benchmark::State& state) {
+            const auto done = run(state, shape, body);
+            if (done) return;
+            state.SkipWithError(done.error().message.c_str());
+            has_failed_ = true;
+        };
+        // NOLINTNEXTLINE(clang-analyzer-cplusplus.NewDeleteLeaks): the library owns the case.
+        benchmark::RegisterBenchmark(name.c_str(), run_or_report)
+            ->Iterations(shape.iterations)
+            ->UseRealTime()
+            ->Unit(benchmark::kMillisecond);
+    }
+
+    Result<void> run(benchmark::State& state, const Shape& shape, const Case& body) const {
+        if (auto ok = stop_.go_on(); !ok) return ok;
+        const uint32_t keys = (shape.keys + kThreadsMax - 1) / kThreadsMax * kThreadsMax;
+        const uint64_t pool_bytes =
+            std::max(options_.pool_bytes_min, advised_pool_bytes(keys * kSavedEntryBytes));
+        constexpr uint64_t kBaselineBytes = uint64_t{256} << 20;
+        const auto place = bench::choose_place(shape.is_tmpfs ? options_.tmpfs : options_.disk, 1,
+                                               {pool_bytes, pool_bytes, true, kBaselineBytes, ""});
+        if (!place) return fail(place.error());
+        const auto scratch = bench::ScratchDirectory::make(place->directory);
+        if (!scratch) return fail(scratch.error());
+        std::string label = shape.is_tmpfs ? "pool emulated on " : "on ";
+        label += place->file_system;
+        if (bench::is_memory(place->file_system) != shape.is_tmpfs)
+            label += shape.is_tmpfs ? ", NOT TMPFS" : ", NOT A DISK";
+        state.SetLabel(label + (options_.is_quick ? ", too quick to mean anything" : ""));
+        const Site site = {scratch->path(), shape.is_tmpfs, pool_bytes};
+        return body(state, {site, keys, options_.slice_ns, stop_});
+    }
+
+    const Options options_;
+    const std::vector<StoreKind> kinds_;
+    const bench::StopBySignal stop_;
+    bool has_failed_ = false;
+};
+
+int run_suite(int argc, char** argv) {
+    benchmark::Initialize(&argc, argv, print_help);
+    const auto options = parse_options({argv + 1, argv + argc});
+    if (!options) {
+        std::fprintf(stderr, "cinnabar_store_bench: %s\n", options.error().message.c_str());
+        return 1;
+    }
+    benchmark::AddCustomContext(
+        "transaction", "four puts of 100 B among " + std::to_string(options->keys) + " keys");
+    Suite suite(*options);
+    suite.add_cases(true);
+    suite.add_cases(false);
+    suite.add_checkpoint_cases();
+    const size_t cases = benchmark::RunSpecifiedBenchmarks();
+    benchmark::Shutdown();
+    if (cases == 0) return 1;
+    return suite.has_failed() ? 2 : 0;
+}
+
+}  // namespace
+}  // namespace cinnabar::store_bench
+
+int main(int argc, char** argv) {
+    return cinnabar::store_bench::run_suite(argc, argv);
+}
