@@ -12,6 +12,9 @@ Json = Any
 RECORD_BYTES = (64, 256, 1024, 4096, 65536)
 # A file's physical pages change its speed, so the force benchmark is repeated with new files.
 FORCE_RUNS = 7
+STORE_CASES = ("puts/tmpfs/uniform/threads:1/", "puts/tmpfs/skewed/threads:8/",
+               "puts/disk/uniform/threads:1/", "puts/disk/uniform/threads:32/",
+               "different_keys/tmpfs/", "transfers/tmpfs/", "checkpoint/tmpfs/")
 
 
 class NotMeasured(Exception):
@@ -100,3 +103,9 @@ class Runs:
     def rocksdb(self) -> Json:
         return json.loads(self._run("cinnabar_rocksdb_bench",
                                     "bench/disk/cinnabar_rocksdb_bench --benchmark_format=json"))
+
+    @cached_property
+    def store(self) -> Json:
+        return json.loads(self._run("cinnabar_store_bench",
+                                    "bench/store/cinnabar_store_bench --benchmark_format=json "
+                                    "--rounds=7 --benchmark_filter=" + "|".join(STORE_CASES)))

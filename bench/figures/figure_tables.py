@@ -141,6 +141,47 @@ def memory(runs: Runs) -> Table:
         for row in runs.memory["results"]]
 
 
+def store_result(runs: Runs, case: str, counter: str) -> float:
+    for row in runs.store["benchmarks"]:
+        if row["name"].startswith(case + "/") and counter in row and "NOT " not in row["label"]:
+            return float(row[counter])
+    raise NotMeasured(f"{case} has no {counter}; is a baseline, a tmpfs or a disk missing?")
+
+
+def store(runs: Runs) -> Table:
+    def rate(case: str, name: str) -> str:
+        return number(store_result(runs, case, name + "_per_s"))
+
+    def ratio(case: str, baseline: str) -> str:
+        return times(store_result(runs, case, "ratio_to_" + baseline))
+
+    def wait(case: str, prefix: str = "") -> str:
+        return number(store_result(runs, case, prefix + "longest_wait_ms")) + " ms"
+
+    def puts(medium: str, keys: str, count: int) -> list[str]:
+        case = f"puts/{medium}/{keys}/threads:{count}"
+        return [f"{medium}, {keys}, {count} thread{'s' * (count > 1)}", rate(case, "cinnabar"),
+                ratio(case, "rocksdb"), ratio(case, "lmdb"), "", "", ""]
+
+    def transfers(reads: str) -> list[str]:
+        case = "transfers/tmpfs"
+        aborted = store_result(runs, case, reads + "_aborted_percent")
+        return [f"transfers, {reads} reads", rate(case, reads), "", "", "", f"{aborted:.1f} %",
+                wait(case, reads + "_")]
+
+    def checkpoint(method: str) -> list[str]:
+        case = "checkpoint/tmpfs/" + method
+        return [f"checkpoints by `{method}`", rate(case, "commits"), "", "", "", "", wait(case)]
+
+    return [["case", "commits/s", "against `TransactionDB`", "against LMDB", "against one thread",
+             "attempts aborted", "longest wait"],
+            puts("tmpfs", "uniform", 1), puts("tmpfs", "skewed", 8),
+            puts("disk", "uniform", 1), puts("disk", "uniform", 32),
+            ["different keys, 2 threads", rate("different_keys/tmpfs", "two_threads"), "", "",
+             ratio("different_keys/tmpfs", "one_thread"), "", ""],
+            transfers("plain"), transfers("exclusive"), checkpoint("save")]
+
+
 def readme(runs: Runs) -> Table:
     return [["256 B records", "compared with", "ratio"],
             ["time of a forced append on emulated persistent memory", "a bare copy and fence",
@@ -153,4 +194,5 @@ def readme(runs: Runs) -> Table:
 
 TABLES: dict[str, Callable[[Runs], Table]] = {
     table.__name__: table for table in (machine, force, batch, recovery, disk, group_commit, local,
-                                        threads, processes, calls, memory, readme)}
+                                        threads, processes, calls, store, memory,
+                                        readme)}

@@ -33,7 +33,9 @@ struct Options {
     bool is_quick = false;
     uint32_t keys = 100'000;
     uint32_t rounds = 9;
-    uint64_t slice_ns = 100'000'000;
+    // On tmpfs a slice must span a checkpoint, or the median would leave out their cost.
+    uint64_t tmpfs_slice_ns = 200'000'000;
+    uint64_t disk_slice_ns = 100'000'000;
     uint32_t checkpoint_keys = 200'000'000 / kSavedEntryBytes;
     uint32_t checkpoints = 2;
     uint64_t pool_bytes_min = CreateOptions{}.pool_bytes;
@@ -53,7 +55,8 @@ Result<Options> parse_options(const std::vector<std::string>& words) {
         options = {.is_quick = true,
                    .keys = 1000,
                    .rounds = 2,
-                   .slice_ns = 5'000'000,
+                   .tmpfs_slice_ns = 5'000'000,
+                   .disk_slice_ns = 5'000'000,
                    .checkpoint_keys = 10'000,
                    .checkpoints = 1,
                    .pool_bytes_min = 0};
@@ -173,7 +176,8 @@ class Suite {
             label += shape.is_tmpfs ? ", NOT TMPFS" : ", NOT A DISK";
         state.SetLabel(label + (options_.is_quick ? ", too quick to mean anything" : ""));
         const Site site = {scratch->path(), shape.is_tmpfs, pool_bytes};
-        return body(state, {site, keys, options_.slice_ns, stop_});
+        const uint64_t slice_ns = shape.is_tmpfs ? options_.tmpfs_slice_ns : options_.disk_slice_ns;
+        return body(state, {site, keys, slice_ns, stop_});
     }
 
     const Options options_;

@@ -15,6 +15,16 @@ if(TARGET cinnabar_rocksdb_bench)
                          PASS_REGULAR_EXPRESSION "writers:8.* ratio=[0-9]")
 endif()
 
+if(TARGET cinnabar_store_bench)
+    cinnabar_test(bench_store
+        SOURCES store_workload_test.cpp ${cinnabar_SOURCE_DIR}/bench/store/workload.cpp
+        LIBRARIES cinnabar_bench_force)
+    add_test(NAME bench.store COMMAND ${Python3_EXECUTABLE} -B
+             ${CMAKE_CURRENT_SOURCE_DIR}/store_test.py $<TARGET_FILE:cinnabar_store_bench>)
+    set_tests_properties(bench.store PROPERTIES TIMEOUT 300
+                         ENVIRONMENT PYTHONPATH=${cinnabar_SOURCE_DIR}/bench/figures)
+endif()
+
 if(TARGET cinnabar_program)    # It builds that program, which other tests must not be running.
     add_test(NAME bench.figures COMMAND ${Python3_EXECUTABLE} -B
              ${CMAKE_CURRENT_SOURCE_DIR}/figures_test.py ${CMAKE_BINARY_DIR})
