@@ -108,4 +108,4 @@ class Runs:
     def store(self) -> Json:
         return json.loads(self._run("cinnabar_store_bench",
                                     "bench/store/cinnabar_store_bench --benchmark_format=json "
-                                    "--rounds=7 --benchmark_filter=" + "|".join(STORE_CASES)))
+                                    "--rounds=5 --benchmark_filter=" + "|".join(STORE_CASES)))

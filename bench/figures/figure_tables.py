@@ -179,7 +179,8 @@ def store(runs: Runs) -> Table:
             puts("disk", "uniform", 1), puts("disk", "uniform", 32),
             ["different keys, 2 threads", rate("different_keys/tmpfs", "two_threads"), "", "",
              ratio("different_keys/tmpfs", "one_thread"), "", ""],
-            transfers("plain"), transfers("exclusive"), checkpoint("save")]
+            transfers("plain"), transfers("exclusive"), checkpoint("save"),
+            checkpoint("snapshot")]
 
 
 def readme(runs: Runs) -> Table:

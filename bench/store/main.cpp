@@ -133,6 +133,9 @@ class Suite {
         add("checkpoint/tmpfs/save", large, [](benchmark::State& state, const Setup& setup) {
             return time_checkpoints(state, setup, std::make_unique<MapState>());
         });
+        add("checkpoint/tmpfs/snapshot", large, [](benchmark::State& state, const Setup& setup) {
+            return time_checkpoints(state, setup, std::make_unique<SnapshotState>());
+        });
     }
 
     bool has_failed() const { return has_failed_; }
@@ -146,17 +149,18 @@ class Suite {
     };
 
     void add(const std::string& name, const Shape& shape, const Case& body) {
-        const auto run_or_report = [=, this](benchmark::State& state) {
+        [[maybe_unused]] const auto run_or_report = [=, this](benchmark::State& state) {
             const auto done = run(state, shape, body);
             if (done) return;
             state.SkipWithError(done.error().message.c_str());
             has_failed_ = true;
         };
-        // NOLINTNEXTLINE(clang-analyzer-cplusplus.NewDeleteLeaks): the library owns the case.
+#ifndef __clang_analyzer__  // It does not see that the library takes ownership of the case.
         benchmark::RegisterBenchmark(name.c_str(), run_or_report)
             ->Iterations(shape.iterations)
             ->UseRealTime()
             ->Unit(benchmark::kMillisecond);
+#endif
     }
 
     Result<void> run(benchmark::State& state, const Shape& shape, const Case& body) const {

@@ -2,8 +2,11 @@
 #pragma once
 
 #include <atomic>
+#include <bitset>
+#include <memory>
 #include <string>
 #include <unordered_map>
+#include <vector>
 
 #include "cinnabar/logged_state.hpp"
 #include "force/clock.hpp"
@@ -26,9 +29,7 @@ class KeyValueState : public LoggedState {
             const Map& map = map_of(key);
             if (const auto found = map.find(key); found != map.end()) value = found->second;
         };
-        if (mode == LockMode::exclusive)
-            if (auto locked = lock(tid, key, mode); !locked) return fail(locked.error());
-        return read(tid, key, look).map([&] { return value; });
+        return read(tid, key, look, mode).map([&] { return value; });
     }
     Result<void> scan(const Tid& tid, const Store::Visit& visit) {
         return read(tid, KeyRange::with_prefix(""), [&](std::span<const Fields>) {
@@ -71,6 +72,44 @@ class MapState final : public KeyValueState {
     }
 
     Map map_;
+};
+
+// The design of bindings/examples/large_store.hpp: many small hash maps, which a snapshot shares.
+// The first change of a shared map copies it.
+class SnapshotState final : public KeyValueState {
+  public:
+    SnapshotState() {
+        for (std::shared_ptr<Map>& map : maps_) map = std::make_shared<Map>();
+    }
+
+  private:
+    static constexpr size_t kMaps = 4096;
+    using Maps = std::vector<std::shared_ptr<Map>>;
+
+    static size_t index_of(const std::string& key) { return std::hash<std::string>()(key) % kMaps; }
+    static void emit_maps(const Maps& maps, const Emit& emit) {
+        for (const std::shared_ptr<Map>& map : maps)
+            for (const auto& [key, value] : *map) emit({key, value});
+    }
+
+    void apply(const Fields& record) override {
+        const size_t index = index_of(record[0]);
+        if (is_shared_[index]) maps_[index] = std::make_shared<Map>(*maps_[index]);
+        is_shared_[index] = false;
+        (*maps_[index])[record[0]] = record[1];
+    }
+    Snapshot snapshot() override {
+        is_shared_.set();
+        return [this, maps = maps_, start_ns = bench::Clock::monotonic_ns()](const Emit& emit) {
+            emit_maps(maps, emit);
+            count_save(start_ns);
+        };
+    }
+    const Map& map_of(const std::string& key) const override { return *maps_[index_of(key)]; }
+    void emit_all(const Emit& emit) const override { emit_maps(maps_, emit); }
+
+    Maps maps_{kMaps};
+    std::bitset<kMaps> is_shared_;
 };
 
 }  // namespace cinnabar::store_bench
