@@ -1,6 +1,8 @@
 // How long a transaction waits while the node checkpoints a large state because it is low on space.
 #include <algorithm>
+#include <utility>
 
+#include "cinnabar/retry.hpp"
 #include "force/clock.hpp"
 #include "force/statistics.hpp"
 #include "store/cases.hpp"
@@ -9,8 +11,8 @@
 namespace cinnabar::store_bench {
 namespace {
 
-// The time from the end of one save to the end of the next. It includes the end of the first
-// checkpoint, so consecutive cycles miss no wait.
+// The time from the end of one save to the end of the next. What a checkpoint does after its save
+// falls into the next cycle.
 struct Cycle {
     double longest_wait_ms = 0;
     double commits_per_s = 0;
@@ -41,10 +43,10 @@ Result<void> time_checkpoints(benchmark::State& state, const Setup& setup,
     if (!store) return fail(store.error());
     const Draws draws(setup.keys, Distribution::uniform);
     Workload workload(draws);
-    if (auto loaded = workload.load(**store); !loaded) return loaded;
+    auto filled = run_transaction(
+        (*store)->node(), [&](const Tid& tid) { return (*store)->state().fill(tid, setup.keys); });
+    if (!filled) return filled;
     workload.begin_slice(1, Sharing::same_keys);
-    // The first checkpoint may have begun before the state was complete.
-    if (auto first = run_cycle(**store, workload, setup.stop); !first) return fail(first.error());
 
     std::vector<double> waits, rates, saves;
     while (state.KeepRunning()) {

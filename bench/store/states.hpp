@@ -11,6 +11,7 @@
 #include "cinnabar/logged_state.hpp"
 #include "force/clock.hpp"
 #include "store/store.hpp"
+#include "store/workload.hpp"
 
 namespace cinnabar::store_bench {
 
@@ -34,6 +35,20 @@ class KeyValueState : public LoggedState {
     Result<void> scan(const Tid& tid, const Store::Visit& visit) {
         return read(tid, KeyRange::with_prefix(""), [&](std::span<const Fields>) {
             emit_all([&](const Fields& record) { visit(record[0], record[1]); });
+        });
+    }
+    // Does what Workload::load() does, in a fraction of the time: it changes the state without the
+    // log, and then saves it. No other transaction may run, and `tid` holds all keys afterwards.
+    Result<void> fill(const Tid& tid, uint32_t keys) {
+        const auto set_all = [&](std::span<const Fields>) {
+            Fields record = {"", first_value()};
+            for (uint32_t number = 0; number < keys; ++number) {
+                record[0] = key_of(number);
+                apply(record);
+            }
+        };
+        return read(tid, KeyRange::with_prefix(""), set_all, LockMode::exclusive).and_then([this] {
+            return write_checkpoint();
         });
     }
 

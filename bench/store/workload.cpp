@@ -59,6 +59,12 @@ std::string key_of(uint32_t number) {
     return {bytes.data(), bytes.size()};
 }
 
+std::string first_value() {
+    std::string value;
+    stamp_value(value, {});
+    return value;
+}
+
 Draws::Draws(uint32_t keys, Distribution distribution) : keys_(keys), cycle_(kCycle) {
     CNB_CHECK(keys != 0 && keys % kThreadsMax == 0);
     std::mt19937_64 random(1);  // NOLINT(cert-msc32-c,cert-msc51-cpp): all runs use the same keys.
@@ -79,8 +85,7 @@ Draws::Draws(uint32_t keys, Distribution distribution) : keys_(keys), cycle_(kCy
 
 Result<void> Workload::load(Store& store) const {
     constexpr size_t kKeysPerCommit = 256;
-    std::string value;
-    stamp_value(value, {});
+    const std::string value = first_value();
     std::vector<std::string> keys;
     for (uint32_t number = 0; number < draws_.keys(); ++number) {
         keys.push_back(key_of(number));

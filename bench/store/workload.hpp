@@ -21,6 +21,8 @@ inline constexpr size_t kSavedEntryBytes = kKeyBytes + kValueBytes + 3;
 
 // Keys sort as their numbers do.
 std::string key_of(uint32_t number);
+// Returns the value of a key that no transaction of the workload has written.
+std::string first_value();
 
 enum class Distribution : uint8_t {
     uniform,
