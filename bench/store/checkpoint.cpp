@@ -61,7 +61,7 @@ Result<void> time_checkpoints(benchmark::State& state, const Setup& setup,
     state.counters["median_longest_wait_ms"] = bench::quartiles(waits).median;
     state.counters["commits_per_s"] = bench::quartiles(rates).median;
     state.counters["save_ms"] = bench::quartiles(saves).median;
-    return workload.check_and_recover(std::move(*store), open_cinnabar, setup.site);
+    return workload.check(**store);
 }
 
 }  // namespace cinnabar::store_bench

@@ -148,7 +148,7 @@ class Suite {
         uint32_t iterations;
     };
 
-    void add(const std::string& name, const Shape& shape, const Case& body) {
+    void add([[maybe_unused]] const std::string& name, const Shape& shape, const Case& body) {
         [[maybe_unused]] const auto run_or_report = [=, this](benchmark::State& state) {
             const auto done = run(state, shape, body);
             if (done) return;
