@@ -113,7 +113,7 @@ class SnapshotState final : public KeyValueState {
         is_shared_[index] = false;
         (*maps_[index])[record[0]] = record[1];
     }
-    Snapshot snapshot() override {
+    CheckpointSnapshot snapshot_for_checkpoint() override {
         is_shared_.set();
         return [this, maps = maps_, start_ns = bench::Clock::monotonic_ns()](const Emit& emit) {
             emit_maps(maps, emit);

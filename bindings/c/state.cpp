@@ -105,7 +105,7 @@ class State final : public LoggedState, public Member {
         const InCallback inside(InCallback::a_node);
         check_result(callbacks_.save(callbacks_.context, lent.get()));
     }
-    Snapshot snapshot() override {
+    CheckpointSnapshot snapshot_for_checkpoint() override {
         if (snapshots_.take == nullptr) return {};
         const InCallback inside(InCallback::a_node);
         void* taken = nullptr;

@@ -49,7 +49,7 @@ class LargeStore : public cinnabar::LoggedState {
         is_shared_[index] = false;
         (*part)[record[0]] = record[1];
     }
-    Snapshot snapshot() override {
+    CheckpointSnapshot snapshot_for_checkpoint() override {
         is_shared_.set();
         return [parts = parts_](const Emit& emit) { emit_all(parts, emit); };
     }

@@ -1,6 +1,6 @@
 // A LoggedState with large transactions, deferred records, and checkpoints beside its commits.
-#include "../../bindings/examples/large_store.hpp"
 #include "cinnabar/retry.hpp"
+#include "examples/large_store.hpp"
 #include "fixture.hpp"
 
 namespace cinnabar::services_test {
@@ -15,7 +15,7 @@ class HeldStore final : public Store {
     std::promise<void> is_saving, may_save;
 
   private:
-    Snapshot snapshot() override {
+    CheckpointSnapshot snapshot_for_checkpoint() override {
         if (std::this_thread::get_id() == test_thread_ || std::exchange(has_waited_, true))
             return {};
         return [this, frozen = data](const Emit& emit) {

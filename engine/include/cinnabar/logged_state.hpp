@@ -8,9 +8,9 @@
 // its record changes. Recovery applies records in the order of the log, so records of concurrent
 // transactions that hold no conflicting lock must commute.
 //
-// Threads. Any thread may call any method. apply(), save(), snapshot(), load() and the functions
-// passed to read() and look_up() run one at a time, so the state needs no mutex. They must not call
-// the node or a participant. Commits and reads pause during save(); snapshot() avoids that.
+// Threads. Any thread may call any method. The virtual functions, and those passed to read() and
+// look_up(), run one at a time, so the state needs no mutex. They must not call the node or a
+// participant. Commits and reads pause during save(), which snapshot_for_checkpoint() avoids.
 //
 // Durability. A record is durable, and visible to other transactions, when its commit returns. A
 // transaction that is in doubt after a restart holds the locks that it had at its last write.
@@ -32,6 +32,10 @@
 
 namespace cinnabar {
 
+namespace services {
+struct StateParts;
+}  // namespace services
+
 // A record is a list of byte strings, such as a key and a value.
 using Fields = std::vector<std::string>;
 
@@ -40,7 +44,7 @@ class LoggedState : public Service {
     using Emit = std::function<void(const Fields&)>;
     using Look = std::function<void(std::span<const Fields> own_records)>;
     using LookUp = std::function<void(std::span<const Fields* const> own_records)>;
-    using Snapshot = std::function<void(const Emit&)>;
+    using CheckpointSnapshot = std::function<void(const Emit&)>;
 
     explicit LoggedState(std::string name);
     ~LoggedState() override;
@@ -59,7 +63,7 @@ class LoggedState : public Service {
     virtual void save(const Emit& emit) const = 0;
     // Returns a function that is used in place of save(). It must emit the state as it is now, but
     // runs and is destroyed while transactions go on. By default it is empty, and save() is called.
-    virtual Snapshot snapshot() { return {}; }
+    virtual CheckpointSnapshot snapshot_for_checkpoint() { return {}; }
     // Receives the records of the last checkpoint, in order. By default it calls apply().
     virtual void load(const Fields& record) { apply(record); }
 
@@ -79,8 +83,6 @@ class LoggedState : public Service {
     Result<void> write(const Tid& tid, const KeyRange& keys, Fields record);
 
   private:
-    struct Parts;
-
     Result<void> recover(Replay& replay) final;
     std::optional<Vote> vote(const Question& question) final;
     void end(const Tid& tid, Ending how) final;
@@ -93,7 +95,7 @@ class LoggedState : public Service {
     Result<void> replay_record(const Written& written);
     Result<void> check_state() const;
 
-    const std::unique_ptr<Parts> parts_;
+    const std::unique_ptr<services::StateParts> parts_;
 };
 
 }  // namespace cinnabar

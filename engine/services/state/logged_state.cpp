@@ -47,8 +47,8 @@ Error foreign_format(const std::string& name, std::optional<Lsn> lsn) {
 }  // namespace
 
 // The mutexes are taken in this order: `checkpointing`, `subclass`, and those of `pending`.
-struct LoggedState::Parts {
-    explicit Parts(LockTable::Enter enter) : locks(std::move(enter)) {}
+struct services::StateParts {
+    explicit StateParts(LockTable::Enter enter) : locks(std::move(enter)) {}
 
     services::LockManager locks;
     services::TransactionStates<PendingWrites> pending;
@@ -59,7 +59,8 @@ struct LoggedState::Parts {
 
 LoggedState::LoggedState(std::string name)
     : Service(std::move(name), ServiceClass::two_phase, Keeps::records),
-      parts_(std::make_unique<Parts>([this](const Tid& tid) { return enter(tid); })) {}
+      parts_(
+          std::make_unique<services::StateParts>([this](const Tid& tid) { return enter(tid); })) {}
 LoggedState::~LoggedState() = default;
 
 // --- Calls of transactions ----------------------------------------------------------------------
@@ -222,7 +223,7 @@ Result<void> LoggedState::write_checkpoint() {
     put(services::kStateMagic);
     try {
         const InSubclass inside;
-        if (const Snapshot frozen = snapshot()) {
+        if (const CheckpointSnapshot frozen = snapshot_for_checkpoint()) {
             guard.unlock();
             frozen(emit);
         } else {
