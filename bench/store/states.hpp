@@ -2,11 +2,9 @@
 #pragma once
 
 #include <atomic>
-#include <bitset>
 #include <memory>
 #include <string>
 #include <unordered_map>
-#include <vector>
 
 #include "cinnabar/logged_state.hpp"
 #include "force/clock.hpp"
@@ -89,42 +87,44 @@ class MapState final : public KeyValueState {
     Map map_;
 };
 
-// The design of bindings/examples/large_store.hpp: many small hash maps, which a snapshot shares.
-// The first change of a shared map copies it.
+// The design of bindings/examples/large_store.hpp: the map is frozen while it is saved, and changes
+// go into a second one.
 class SnapshotState final : public KeyValueState {
-  public:
-    SnapshotState() {
-        for (std::shared_ptr<Map>& map : maps_) map = std::make_shared<Map>();
-    }
-
-  private:
-    static constexpr size_t kMaps = 4096;
-    using Maps = std::vector<std::shared_ptr<Map>>;
-
-    static size_t index_of(const std::string& key) { return std::hash<std::string>()(key) % kMaps; }
-    static void emit_maps(const Maps& maps, const Emit& emit) {
-        for (const std::shared_ptr<Map>& map : maps)
-            for (const auto& [key, value] : *map) emit({key, value});
-    }
-
     void apply(const Fields& record) override {
-        const size_t index = index_of(record[0]);
-        if (is_shared_[index]) maps_[index] = std::make_shared<Map>(*maps_[index]);
-        is_shared_[index] = false;
-        (*maps_[index])[record[0]] = record[1];
+        if (is_frozen_) {
+            recent_[record[0]] = record[1];
+            return;
+        }
+        merge(2);  // A little at a time, so that no commit waits for long.
+        if (!recent_.empty()) recent_.erase(record[0]);
+        data_[record[0]] = record[1];
     }
     CheckpointSnapshot snapshot_for_checkpoint() override {
-        is_shared_.set();
-        return [this, maps = maps_, start_ns = bench::Clock::monotonic_ns()](const Emit& emit) {
-            emit_maps(maps, emit);
+        merge(recent_.size());
+        is_frozen_ = true;
+        const std::shared_ptr<void> thaw(nullptr, [this](void*) { is_frozen_ = false; });
+        return [this, thaw, start_ns = bench::Clock::monotonic_ns()](const Emit& emit) {
+            for (const auto& [key, value] : data_) emit({key, value});
             count_save(start_ns);
         };
     }
-    const Map& map_of(const std::string& key) const override { return *maps_[index_of(key)]; }
-    void emit_all(const Emit& emit) const override { emit_maps(maps_, emit); }
+    void merge(size_t entries) {
+        for (; entries > 0 && !recent_.empty(); --entries) {
+            auto entry = recent_.extract(recent_.begin());
+            data_[entry.key()] = std::move(entry.mapped());
+        }
+    }
+    const Map& map_of(const std::string& key) const override {
+        return recent_.contains(key) ? recent_ : data_;
+    }
+    void emit_all(const Emit& emit) const override {
+        for (const auto& [key, value] : data_)
+            if (!recent_.contains(key)) emit({key, value});
+        for (const auto& [key, value] : recent_) emit({key, value});
+    }
 
-    Maps maps_{kMaps};
-    std::bitset<kMaps> is_shared_;
+    Map data_, recent_;
+    std::atomic<bool> is_frozen_ = false;
 };
 
 }  // namespace cinnabar::store_bench

@@ -1,9 +1,8 @@
-// A key-value store that goes on committing while it is saved. Its keys are spread over many small
-// maps. A snapshot shares them, and the first change of a shared map copies that one.
+// A key-value store that goes on committing while it is saved. Its map is frozen meanwhile, and
+// changes go into a second one, which later commits merge into the first.
 #pragma once
 
-#include <array>
-#include <bitset>
+#include <atomic>
 #include <cinnabar/logged_state.hpp>
 #include <memory>
 #include <string>
@@ -21,40 +20,44 @@ class LargeStore : public cinnabar::LoggedState {
     cinnabar::Result<std::string> get(const cinnabar::Tid& tid, const std::string& key) {
         std::string value;
         const auto look = [&](std::span<const cinnabar::Fields* const> own_writes) {
-            const std::shared_ptr<Map>& part = parts_[index_of(key)];
-            if (part && part->contains(key)) value = part->at(key);
+            for (const Map* map : {&data_, &recent_})
+                if (const auto found = map->find(key); found != map->end()) value = found->second;
             if (!own_writes.empty()) value = own_writes.back()->at(1);
         };
         return look_up(tid, key, look).map([&] { return value; });
     }
 
   private:
-    static constexpr size_t kParts = 4096;
     using Map = std::unordered_map<std::string, std::string>;
-    using Maps = std::array<std::shared_ptr<Map>, kParts>;
-
-    static size_t index_of(const std::string& key) {
-        return std::hash<std::string>()(key) % kParts;
-    }
-    static void emit_all(const Maps& parts, const Emit& emit) {
-        for (const std::shared_ptr<Map>& part : parts)
-            if (part)
-                for (const auto& [key, value] : *part) emit({key, value});
-    }
 
     void apply(const cinnabar::Fields& record) override {
-        const size_t index = index_of(record[0]);
-        std::shared_ptr<Map>& part = parts_[index];
-        if (!part || is_shared_[index]) part = std::make_shared<Map>(part ? *part : Map());
-        is_shared_[index] = false;
-        (*part)[record[0]] = record[1];
+        if (is_frozen_) {
+            recent_[record[0]] = record[1];
+            return;
+        }
+        merge(2);  // A little at a time, so that no commit waits for long.
+        if (!recent_.empty()) recent_.erase(record[0]);
+        data_[record[0]] = record[1];
     }
     CheckpointSnapshot snapshot_for_checkpoint() override {
-        is_shared_.set();
-        return [parts = parts_](const Emit& emit) { emit_all(parts, emit); };
+        merge(recent_.size());
+        is_frozen_ = true;
+        const std::shared_ptr<void> thaw(nullptr, [this](void*) { is_frozen_ = false; });
+        return [this, thaw](const Emit& emit) {
+            for (const auto& [key, value] : data_) emit({key, value});
+        };
     }
-    void save(const Emit& emit) const override { emit_all(parts_, emit); }
+    void save(const Emit& emit) const override {
+        for (const Map* map : {&data_, &recent_})
+            for (const auto& [key, value] : *map) emit({key, value});
+    }
+    void merge(size_t entries) {
+        for (; entries > 0 && !recent_.empty(); --entries) {
+            auto entry = recent_.extract(recent_.begin());
+            data_[entry.key()] = std::move(entry.mapped());
+        }
+    }
 
-    Maps parts_;
-    std::bitset<kParts> is_shared_;
+    Map data_, recent_;
+    std::atomic<bool> is_frozen_ = false;  // The thread that writes the checkpoint clears it.
 };
