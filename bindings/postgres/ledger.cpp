@@ -19,7 +19,13 @@ std::string line_of(const Entry& entry) {
 }
 
 std::string fields_of(const WalPosition& position) {
-    return " " + std::to_string(position.timeline) + " " + std::to_string(position.lsn);
+    return " " + std::to_string(position.timeline) + " " + std::to_string(position.lsn) + " " +
+           std::to_string(position.server_start);
+}
+
+bool read_position(std::istream& in, WalPosition& position) {
+    if (in >> position.timeline >> position.lsn && in.peek() == ' ') in >> position.server_start;
+    return !in.fail();
 }
 
 bool read_line(std::istream& in, Entry& entry) {
@@ -46,8 +52,7 @@ Result<void> Ledger::read_checkpoint(Bytes state) {
     if (!(in >> format >> identity_) || format < 1 || format > kFormat ||
         !history_.read(in, format))
         return foreign_records();
-    if (format > 1 &&
-        !(in >> newest_.server >> newest_.xid >> newest_.position.timeline >> newest_.position.lsn))
+    if (format > 1 && !(in >> newest_.server >> newest_.xid && read_position(in, newest_.position)))
         return foreign_records();
     for (char letter = 0; in >> letter;) {
         Entry entry;
@@ -87,7 +92,7 @@ Result<void> Ledger::read_record(const Written& record) {
     }
     Entry entry;
     if (record.kind != kBranchRecord || !read_line(in, entry)) return foreign_records();
-    in >> entry.position.timeline >> entry.position.lsn;
+    read_position(in, entry.position);
     if (record.outcome == Outcome::undecided) {
         undecided_.emplace(record.tid, entry);
     } else {

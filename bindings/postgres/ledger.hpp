@@ -7,10 +7,11 @@
 // aborted. A branch stays in every checkpoint until the server has confirmed its outcome, and then
 // moves to the history.
 //
-// A record of kind 1 is the line "XID SERVER GID TIMELINE LSN". One of kind 2 is the gid of a
-// confirmed branch. A checkpoint is the line "2 IDENTITY HISTORY SERVER XID TIMELINE LSN", followed
-// by a line "STATE XID SERVER GID" for each branch of an ended transaction. Version 1 has no kind
-// 2, no timelines and LSNs, and the first line "1 IDENTITY RECONCILED".
+// A record of kind 1 is the line "XID SERVER GID POSITION". One of kind 2 is the gid of a confirmed
+// branch. A checkpoint is the line "2 IDENTITY HISTORY SERVER XID POSITION", followed by a line
+// "STATE XID SERVER GID" for each branch of an ended transaction. A position is "TIMELINE LSN", and
+// optionally " SERVER_START". Version 1 has no kind 2, no positions, and the first line
+// "1 IDENTITY RECONCILED".
 //
 // Any thread. The ledger calls the node with its mutex held, as Service::checkpoint requires.
 #pragma once

@@ -49,19 +49,25 @@ Result<std::unique_ptr<Session>> ResourceManager::connect(const std::string& nam
     auto session = Session::connect(options_, name);
     if (!session || newest.xid == 0) return session;
     const bool is_same = (*session)->server() == newest.server;
-    const auto has_kept =
-        is_same ? (*session)->has_kept(newest.xid, newest.position) : std::nullopt;
-    if (has_kept == true || !ledger_.drop_newest_commit(newest)) return session;
+    std::optional<bool> has_kept;
+    if (is_same) has_kept = (*session)->has_kept(newest.xid, newest.position);
+    const bool has_lost = !has_kept.value_or(true), has_all = has_kept.value_or(false);
+    const bool is_reloaded = is_same ? (*session)->has_only_tables_after(newest.xid)
+                                     : (*session)->is_in_cluster_of(newest.server);
+    // A check that was interrupted has proved nothing, and the next session repeats it.
+    if ((*session)->is_lost())
+        return fail(Errc::unavailable, "the connection was lost while the server was checked");
+    if ((has_all && !is_reloaded) || !ledger_.drop_newest_commit(newest)) return session;
     const std::string advice = ": compare its data with that of the other participants";
-    if (has_kept == false)
+    if (has_lost)
         reporter_.alarm(
             "the server has lost committed branches, as after a restore or a failover "
             "to an asynchronous standby" +
             advice + ", and repair it by hand");
-    else if (!is_same && (*session)->is_in_cluster_of(newest.server))
+    else if (is_reloaded)
         reporter_.alarm(
-            "the database is another one than at the last commit, and may have been "
-            "restored from an older dump" +
+            "the database or all its tables were created after the last commit, and may have "
+            "been restored from an older dump" +
             advice);
     else
         reporter_.notice(

@@ -165,23 +165,58 @@ Result<void> Session::check_server() {
 void Session::read_wal_position() {
     const auto facts = query(
         "SELECT pg_catalog.left(pg_catalog.pg_walfile_name(lsn), 8), lsn,"
-        " pg_catalog.pg_last_wal_replay_lsn()"
+        " pg_catalog.pg_last_wal_replay_lsn(), pg_catalog.pg_last_wal_receive_lsn(),"
+        " (EXTRACT(epoch FROM pg_catalog.pg_postmaster_start_time()) * 1000000)::bigint"
         " FROM pg_catalog.pg_current_wal_insert_lsn() AS lsn");
     if (!facts) return;
     const std::vector<Value>& row = facts->values.at(0);
-    connected_at_ = {number_of(row[0], 16), lsn_of(row[1])};
+    connected_at_ = {number_of(row[0], 16), lsn_of(row[1]),
+                     std::strtoull(row[4].value_or("0").c_str(), nullptr, 10)};
     replayed_to_ = lsn_of(row[2]);
+    was_standby_ = row[3].has_value();
+}
+
+// Unless it is promoted, a server accepts connections only after a checkpoint at the end of its
+// WAL. The next checkpoint erases that evidence, but the end of a recovery is known until a
+// restart.
+bool Session::has_started_before(uint64_t lsn) {
+    if (replayed_to_ != 0) return replayed_to_ <= lsn;
+    const auto checkpoint = query("SELECT redo_lsn FROM pg_catalog.pg_control_checkpoint()");
+    return checkpoint && lsn_of(checkpoint->values.at(0).at(0)) <= lsn;
 }
 
 // The server refuses an id that it has not assigned. Others may have reused the id since, which the
-// position shows.
+// position shows: a later run of the server must have started after it. A start after it proves
+// nothing on a new timeline, unless that start is the only promotion since.
 std::optional<bool> Session::has_kept(uint64_t xid, const WalPosition& position) {
     const auto status = query("SELECT pg_catalog.pg_xact_status($1)", {std::to_string(xid)});
     if (status ? status->values.at(0).at(0) == "aborted" : sqlstate_of(status.error()) == "22023")
         return false;
     if (connected_at_.timeline == 0 || position.timeline == 0) return true;
-    if (connected_at_.timeline <= position.timeline) return connected_at_ > position;
-    return replayed_to_ == 0 ? std::nullopt : std::optional(replayed_to_ > position.lsn);
+    if (connected_at_.timeline < position.timeline || connected_at_.lsn <= position.lsn)
+        return false;
+    const bool is_promoted = connected_at_.timeline > position.timeline;
+    const bool has_restarted =
+        position.server_start != 0 && position.server_start != connected_at_.server_start;
+    if ((is_promoted || has_restarted) && has_started_before(position.lsn)) return false;
+    if (!is_promoted || (was_standby_ && connected_at_.timeline == position.timeline + 1))
+        return true;
+    return std::nullopt;
+}
+
+// No command rewrites the catalogue's row for a table's column ctid. A table that was created while
+// the transaction ran, perhaps by a subtransaction of it, starts with a relfrozenxid that is no
+// later.
+bool Session::has_only_tables_after(uint64_t xid) {
+    const auto answer = query(
+        "WITH tables AS NOT MATERIALIZED (SELECT pg_catalog.age(a.xmin) >= 0 AND"
+        " GREATEST(pg_catalog.age(a.xmin), pg_catalog.age(relfrozenxid)) <"
+        " pg_catalog.age($1::pg_catalog.xid8::pg_catalog.xid) AS is_later"
+        " FROM pg_catalog.pg_class c JOIN pg_catalog.pg_attribute a ON attrelid = c.oid"
+        " WHERE c.oid >= 16384 AND relkind = 'r' AND relpersistence = 'p' AND attname = 'ctid')"
+        " SELECT NOT EXISTS (SELECT FROM tables WHERE NOT is_later) AND EXISTS (TABLE tables)",
+        {std::to_string(xid)});
+    return answer && answer->values.at(0).at(0) == "t";
 }
 
 // RESET ALL would also undo what a pooler has set for this session, and the level that on_notice()
@@ -226,7 +261,7 @@ void Session::send_prepare(const std::string& gid) {
 
 WalPosition Session::accept_prepared(const Rows& answer) {
     has_other_role_ = answer.values.at(0).at(2) != role_;
-    return {connected_at_.timeline, lsn_of(answer.values[0][1])};
+    return {connected_at_.timeline, lsn_of(answer.values[0][1]), connected_at_.server_start};
 }
 
 void Session::reset_role() {

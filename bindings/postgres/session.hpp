@@ -21,6 +21,7 @@ namespace cinnabar::postgres {
 struct WalPosition {
     uint32_t timeline = 0;  // 0 means that the position is unknown.
     uint64_t lsn = 0;
+    uint64_t server_start = 0;  // When the server had started, in microseconds. 0 means unknown.
 
     // NOLINTNEXTLINE(modernize-use-nullptr): clang-tidy 14 misreads the generated comparison.
     friend auto operator<=>(const WalPosition&, const WalPosition&) = default;
@@ -45,6 +46,8 @@ class Session {
     // Returns whether the server still has a transaction that it prepared after this position,
     // before this session began. Returns nothing if it cannot tell.
     std::optional<bool> has_kept(uint64_t xid, const WalPosition& position);
+    // Returns whether the database has tables, and all were created after this transaction ended.
+    bool has_only_tables_after(uint64_t xid);
     // The most connections that the server, the database and the role allow.
     uint32_t connection_limit() const { return connection_limit_; }
     // After a failure of the connection, the last command may or may not have run, or may still.
@@ -84,6 +87,7 @@ class Session {
     static void on_notice(void* session, const pg_result* notice);
     Result<void> check_server();
     void read_wal_position();
+    bool has_started_before(uint64_t lsn);
     Result<void> read_settings();
     std::string_view reported(const char* setting) const;
     Result<Rows> receive(std::chrono::milliseconds timeout, const std::atomic<bool>* cancelled);
@@ -96,7 +100,8 @@ class Session {
     std::string server_, user_;
     uint32_t connection_limit_ = 0;
     WalPosition connected_at_;
-    uint64_t replayed_to_ = 0;  // The earlier timelines end here or before. A restart makes it 0.
+    uint64_t replayed_to_ = 0;  // The server's last recovery ended here. A clean start makes it 0.
+    bool was_standby_ = false;  // That recovery ended in the promotion of a streaming standby.
     std::string reset_;         // Commands that restore the state of a new session.
     Value role_;
     const char* unlock_ = "NULL";  // An expression that releases the advisory locks, if it may.

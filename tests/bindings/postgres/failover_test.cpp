@@ -28,6 +28,15 @@ std::future<bool> interrupt_wait_for_standby(const Server& server, const std::st
     });
 }
 
+// Other clients reuse the transaction ids and WAL positions of the lost commits.
+void write_past_the_loss(const Server& server) {
+    server.sql(
+        "DO $$ BEGIN FOR i IN 1..50 LOOP INSERT INTO items VALUES (gen_random_uuid()); COMMIT;"
+        " END LOOP; END $$");
+    for (int i = 0; i < 3; ++i)
+        server.sql("INSERT INTO items VALUES (gen_random_uuid()); SELECT pg_switch_wal()", "admin");
+}
+
 TEST_F(Postgres, ACommitIsKeptUntilTheSynchronousStandbyHasIt) {
     Server standby(server.get());
     server->set_synchronous(true);
@@ -92,6 +101,85 @@ TEST_F(Postgres, AFailoverThatLosesACommitRaisesOneAlarm) {
     fail_over(*server, standby);
     standby.sql("INSERT INTO items SELECT generate_series(1, 1000)");
     EXPECT_TRUE(contains(Program(settings).alarms.text(), "has lost committed branches"));
+    EXPECT_EQ(Program(settings).alarms.text(), "");
+}
+
+TEST_F(Postgres, ARestoreRaisesOneAlarmAlthoughOthersWriteFirst) {
+    for (const auto kind : {Server::Backup::base, Server::Backup::cold}) {
+        SCOPED_TRACE(kind == Server::Backup::base ? "base backup" : "cold copy");
+        server->back_up(kind);
+        if (kind == Server::Backup::base)
+            must(Program(settings).commit("lost"));
+        else
+            run_until_killed(settings, [](Program& run) { must(run.commit("lost")), die(); });
+        server->restore();
+        write_past_the_loss(*server);
+        if (kind == Server::Backup::base) server->sql("CHECKPOINT", "admin");
+        EXPECT_TRUE(contains(Program(settings).alarms.text(), "has lost committed branches"));
+        EXPECT_EQ(Program(settings).alarms.text(), "");
+    }
+}
+
+TEST_F(Postgres, RestartsAndCrashesRaiseNoAlarmAndNoNotice) {
+    for (const std::string how : {"crash", "stop", "crash twice", "stop twice"}) {
+        SCOPED_TRACE(how);
+        must(Program(settings).commit("before " + how));
+        for (int left = how.ends_with("twice") ? 2 : 1; left > 0; --left) {
+            how.starts_with("crash") ? server->crash() : server->stop();
+            server->start();
+        }
+        for (const std::string run : {"first after ", "second after "}) {
+            Program program(settings);
+            must(program.commit(run + how));
+            EXPECT_EQ(program.alarms.text() + program.notices.text(), "");
+        }
+    }
+}
+
+TEST_F(Postgres, APromotionThatLosesNothingIsSilent) {
+    Server standby(server.get());
+    settings.connection = server->connection_with(standby);
+    must(Program(settings).commit("kept"));
+    stop_when_caught_up(*server, standby);
+    fail_over(*server, standby);
+    const Program program(settings);
+    EXPECT_EQ(program.alarms.text() + program.notices.text(), "");
+}
+
+TEST_F(Postgres, APromotedServerThatHasCrashedSinceCannotShowItsCommits) {
+    Server standby(server.get());
+    settings.connection = server->connection_with(standby);
+    standby.crash();
+    must(Program(settings).commit("lost"));
+    fail_over(*server, standby);
+    write_past_the_loss(standby);
+    standby.crash();
+    standby.start();
+    EXPECT_TRUE(contains(Program(settings).notices.text(), "cannot show that it has all"));
+    EXPECT_EQ(Program(settings).notices.text(), "");
+}
+
+TEST_F(Postgres, ADumpThatIsLoadedIntoTheSameDatabaseRaisesOneAlarm) {
+    const std::string database = "--dbname=" + server->connection();
+    server->run_tool({"pg_dump", "--format=custom", "--file=dump", "--no-sync", database});
+    must(Program(settings).commit("after the dump"));
+    server->sql("CREATE TABLE later (); ALTER TABLE items ADD price int");
+    server->sql("VACUUM (FULL, FREEZE) items");
+    EXPECT_EQ(Program(settings).alarms.text(), "");
+    server->run_tool({"pg_restore", "--clean", database, "dump"});
+    EXPECT_TRUE(contains(Program(settings).alarms.text(), "restored from an older dump"));
+    EXPECT_EQ(Program(settings).alarms.text(), "");
+}
+
+TEST_F(Postgres, TablesThatTheNewestCommitCreatedRaiseNoAlarm) {
+    server->sql("DROP TABLE items");
+    {
+        Program program(settings);
+        Transaction transaction = program.node->begin();
+        for (const char* sql : {"SAVEPOINT inner_part", "CREATE TABLE items ()"})
+            must(program.database().execute(transaction.tid(), sql));
+        must(transaction.commit());
+    }
     EXPECT_EQ(Program(settings).alarms.text(), "");
 }
 

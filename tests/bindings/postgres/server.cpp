@@ -124,6 +124,30 @@ void Server::follow(const Server& primary) {
     start();
 }
 
+void Server::stop() {
+    ::kill(postmaster_, SIGINT);
+    reap(std::exchange(postmaster_, 0));
+}
+
+void Server::back_up(Backup kind) {
+    if (kind == Backup::base)
+        return run_tool({"pg_basebackup", "--pgdata=backup", "--no-sync", "--checkpoint=fast",
+                         "--dbname=" + connection("admin")});
+    stop();
+    const std::filesystem::path& folder = folder_.path();
+    const Spawn copy = {
+        {"/bin/cp", "-a", "data", "backup"}, folder / "log", SIGKILL, true, "", folder};
+    if (reap(spawn(copy)) != 0) throw std::runtime_error(content_of(folder / "log"));
+    start();
+}
+
+void Server::restore() {
+    crash();
+    std::filesystem::remove_all(folder_.path() / "data");
+    std::filesystem::rename(folder_.path() / "backup", folder_.path() / "data");
+    start();
+}
+
 void Server::set_synchronous(bool waits) const {
     const std::string names = waits ? "walreceiver" : "";
     sql("ALTER SYSTEM SET synchronous_standby_names = '" + names + "'", "admin");
@@ -137,8 +161,7 @@ void Server::upgrade() {
     admin.sql("ALTER DATABASE shop RENAME TO template1");
     admin.sql("CREATE DATABASE shop TEMPLATE template1 OWNER app");
     admin.sql("ALTER DATABASE template1 IS_TEMPLATE true");
-    ::kill(postmaster_, SIGINT);
-    reap(std::exchange(postmaster_, 0));
+    stop();
     std::filesystem::rename(folder_.path() / "data", folder_.path() / "old");
     create_cluster();
     run_tool({"pg_upgrade", "--username=admin", "--old-datadir=old", "--new-datadir=data",

@@ -70,6 +70,15 @@ class Server {
     void start(const std::vector<std::string>& settings = {});
     // Stops the server without a checkpoint, so that its next start is a crash recovery.
     void crash();
+    // Shuts the server down with a checkpoint.
+    void stop();
+    // A base backup is taken of the running server. A cold copy stops it, and starts it again.
+    enum class Backup : uint8_t { base, cold };
+    void back_up(Backup kind);
+    // Replaces the data by the backup, and starts on the same timeline.
+    void restore();
+    // Runs a program of PostgreSQL in the server's folder.
+    void run_tool(std::vector<std::string> command) const;
     // Replaces the data by a base backup of the primary, and starts as its standby.
     void follow(const Server& primary);
     void promote() const { sql("SELECT pg_promote()", "admin"); }
@@ -87,7 +96,6 @@ class Server {
     std::string prepared() const { return sql("SELECT gid FROM pg_prepared_xacts ORDER BY gid"); }
 
   private:
-    void run_tool(std::vector<std::string> command) const;
     void create_cluster() const;
 
     Folder folder_;
