@@ -7,6 +7,18 @@ namespace cinnabar::postgres {
 
 namespace {
 
+// The second field shows, at the cost of a stat call, whether there may be foreign tables.
+constexpr const char* kProbe =
+    "SELECT pg_catalog.pg_current_xact_id_if_assigned(),"
+    " pg_catalog.pg_relation_size('pg_catalog.pg_foreign_table')";
+// A write to a foreign table assigns no transaction id, but holds a lock. This assigns one, so the
+// branch goes on to PREPARE TRANSACTION, which the foreign-data wrapper can refuse.
+constexpr const char* kForeignProbe =
+    "SELECT CASE WHEN EXISTS (SELECT FROM pg_catalog.pg_locks"
+    " JOIN pg_catalog.pg_foreign_table ON ftrelid = relation"
+    " WHERE pid = pg_catalog.pg_backend_pid() AND mode NOT IN ('AccessShareLock', 'RowShareLock'))"
+    " THEN pg_catalog.pg_current_xact_id() END";
+
 bool reports_changed_rows(const Rows& rows) {
     const std::string& tag = rows.command;
     return rows.count > 0 && (tag.starts_with("INSERT") || tag.starts_with("UPDATE") ||
@@ -80,14 +92,18 @@ void Branch::start_prepare() {
         session_->send_prepare(entry_.gid);
         stage_ = Stage::preparing;
     } else {
-        session_->send("SELECT pg_catalog.pg_current_xact_id_if_assigned()");
+        session_->send(kProbe);
         stage_ = Stage::probing;
     }
 }
 
 void Branch::await_prepare() {
     if (stage_ != Stage::probing && stage_ != Stage::preparing) return;
-    const auto answer = receive();
+    auto answer = receive();
+    if (answer && !answer->values.at(0).at(0) && answer->values[0].at(1) != "0") {
+        session_->send(kForeignProbe);
+        answer = receive();
+    }
     if (!answer) return fail_prepare(answer.error());
     const Value& xid = answer->values.at(0).at(0);
     if (!xid) {
@@ -169,10 +185,9 @@ void Branch::finish(Ending how) {
     if (!answer && stage_ == Stage::ending) {
         if (session_) parts_.pool.discard(std::move(session_));  // Its state was not reset.
         if (how == Ending::committed)
-            parts_.reporter.alarm("COMMIT of the read-only branch " + entry_.gid +
-                                  " failed, so its notifications or writes to foreign tables may "
-                                  "be lost: " +
-                                  answer.error().message);
+            parts_.reporter.alarm(
+                "COMMIT of the read-only branch " + entry_.gid +
+                " failed, so its notifications may be lost: " + answer.error().message);
     }
     if (session_) parts_.pool.give_back(std::move(session_));
     const bool may_have_prepared = stage_ == Stage::resolving || stage_ == Stage::unknown;

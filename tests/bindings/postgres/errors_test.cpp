@@ -42,6 +42,39 @@ TEST_F(Postgres, ALostOrRefusedConnectionHasAnSqlstate) {
     EXPECT_TRUE(refused.message.ends_with("a retry cannot help (SQLSTATE 28000)"));
 }
 
+TEST_F(Postgres, EveryWriteToAForeignTableIsRefusedAndAReadIsNot) {
+    server->sql(
+        "CREATE EXTENSION postgres_fdw; CREATE SERVER self FOREIGN DATA WRAPPER postgres_fdw;"
+        " DO $$ BEGIN EXECUTE format('ALTER SERVER self OPTIONS (host %L, dbname ''shop'')',"
+        " current_setting('unix_socket_directories')); END $$;"
+        " CREATE USER MAPPING FOR app SERVER self OPTIONS (user 'app', password_required 'false');"
+        " GRANT USAGE ON FOREIGN SERVER self TO app",
+        "admin");
+    Program program(settings);
+    const auto run = [&](const std::string& sql) {
+        Transaction transaction = program.node->begin();
+        must(program.database().execute(transaction.tid(), sql));
+        return transaction.commit();
+    };
+    must(program.commit("kept"));
+    must(run("SELECT 1"));  // The session is older than the foreign table.
+    server->sql(
+        "CREATE TABLE parted (name text) PARTITION BY LIST (name);"
+        " CREATE FOREIGN TABLE far PARTITION OF parted DEFAULT SERVER self"
+        " OPTIONS (table_name 'items');"
+        " CREATE FUNCTION add() RETURNS int LANGUAGE sql"
+        " AS 'INSERT INTO far VALUES (''new'') RETURNING 1'");
+    for (const char* sql : {"INSERT INTO far VALUES ('new')", "SELECT add()",
+                            "WITH gone AS (DELETE FROM far RETURNING 1) SELECT * FROM gone",
+                            "DO $$ BEGIN INSERT INTO parted VALUES ('new'); END $$"}) {
+        const auto committed = run(sql);
+        EXPECT_EQ(committed ? "committed" : postgres::sqlstate_of(committed.error()), "0A000")
+            << sql;
+    }
+    must(run("SELECT * FROM far"));
+    EXPECT_EQ(items(), "kept");
+}
+
 TEST_F(Postgres, AFailedCommitOfAReadOnlyBranchRaisesAnAlarm) {
     Program program(settings);
     Transaction transaction = program.node->begin();
