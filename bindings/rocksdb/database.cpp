@@ -53,21 +53,94 @@ uint64_t unused_file_number(const Path& database) {
     return highest + 1'000'000;
 }
 
+// The two need not exist.
+bool is_same_path(const Path& one, const Path& other) {
+    return !one.empty() && !other.empty() &&
+           fs::weakly_canonical(fs::absolute(one)) == fs::weakly_canonical(fs::absolute(other));
+}
+
+void check_no_other_user(const Owner& owner, const Path& pool, const Path& folder,
+                         const std::string& advice) {
+    if (!is_same(owner.pool, pool) || is_same(owner.database, folder)) return;
+    const uint64_t token = CurrentFile::read(owner.database / "CURRENT").token;
+    if (token != kNoToken && owner.accepts(token))
+        refuse(Errc::invalid_argument, shown(folder) + " is a copy of the database " +
+                                           shown(owner.database) +
+                                           ", or has been given its pool: " + advice);
+}
+
+// A mistyped path must not cost the writes in the pool that CURRENT names.
+void check_named_pool_is_useless(const CurrentFile& current, const Path& pool) {
+    if (is_same_path(current.pool, pool) || !fs::exists(current.pool)) return;
+    bool is_useful = true;
+    (void)attempt([&] {
+        is_useful =
+            WalPool({current.pool}, WalPool::Access::read).last_owner().accepts(current.token);
+    });
+    if (is_useful)
+        refuse(Errc::invalid_argument, "the pool " + shown(pool) +
+                                           " does not exist or does not fit: use the database's "
+                                           "pool " +
+                                           shown(current.pool));
+}
+
+void set_aside(const Path& pool, const std::string& suffix) {
+    Path name = pool.native() + suffix;
+    for (int number = 2; fs::exists(name); ++number)
+        name = pool.native() + suffix + std::to_string(number);
+    fs::rename(pool, name);
+    sync_folder(folder_of(pool));
+}
+
+// Without CURRENT no token proves whose pool it is, so only the operator can ask for this.
+Exported export_without_current(const Path& pool, const Path& folder, Path wal_folder) {
+    WalPool source({pool}, WalPool::Access::salvage);
+    Owner owner = source.last_owner();
+    if (!is_same(owner.database, folder) && !fs::exists(folder / "IDENTITY"))
+        refuse(Errc::not_found,
+               shown(folder) + " is not a RocksDB database: it has no file CURRENT or IDENTITY");
+    check_no_other_user(owner, pool, folder, "use a copy of the pool");
+    const StdioFile lock = lock_database(folder);
+    if (owner.accepts(kNoToken)) return {};
+    if (is_same(wal_folder, folder))
+        wal_folder = wal_folder_of(owner, pool, folder).value_or(folder);
+    Exported exported{{}, source.corruption()};
+    std::map<uint64_t, Path> placeholders;
+    for (const auto& [file, wal] : Placeholder::all_in(wal_folder)) placeholders[wal.id] = file;
+    uint64_t number = unused_file_number(folder);
+    for (const auto& [name, wal] : source.written_files(owner.pool_id)) {
+        Path file = wal_folder / name;
+        if (placeholders.contains(wal.id))
+            file = placeholders[wal.id];
+        else if (name.empty() || fs::exists(file))  // A repair can replay a write twice.
+            file = wal_folder / (std::to_string(number++) + ".log");
+        exported.sizes[file] = copy_out(source, wal, folder / "IDENTITY", file);
+    }
+    owner.tokens = {kNoToken, kNoToken};
+    if (!exported.corruption) WalPool({pool}, WalPool::Access::write).set_owner(owner);
+    return exported;
+}
+
 }  // namespace
+
+void check_pool_exists(const Path& pool, const Path& folder) {
+    const CurrentFile current = CurrentFile::read(folder / "CURRENT");
+    const bool exists = fs::exists(pool);
+    if (current.token == kNoToken || (exists && !fs::is_empty(pool))) return;
+    refuse(Errc::not_found, "the pool " + shown(pool) +
+                                (exists ? " is empty: " : " does not exist: ") +
+                                "this database's WAL was in " + shown(current.pool) +
+                                "; if that is lost, repair the database with the plugin, which "
+                                "loses the writes since the last flush");
+}
 
 Database::Database(const PoolOptions& options, const Path& folder, bool invents_names)
     : pool_path_(fs::absolute(options.path)),
       folder_(fs::absolute(folder)),
       current_(folder_ / "CURRENT"),
       token_(CurrentFile::read(current_).token) {
-    const bool exists = fs::exists(pool_path_);
-    if (token_ != kNoToken && (!exists || fs::is_empty(pool_path_)))
-        refuse(Errc::not_found, "the pool " + shown(pool_path_) +
-                                    (exists ? " is empty: " : " does not exist: ") +
-                                    shown(current_) +
-                                    " names the one that has this database's WAL; if that is lost, "
-                                    "repair the database with the plugin");
-    if (!exists) unwrap(Log::create(pool_path_, options.create));
+    check_pool_exists(pool_path_, folder_);
+    if (!fs::exists(pool_path_)) unwrap(Log::create(pool_path_, options.create));
     pool_ = std::make_shared<WalPool>(options, WalPool::Access::write);
     owner_ = pool_->last_owner();
     // If CURRENT was lost, the placeholders prove whose pool it is. RepairDB then gets its writes.
@@ -75,13 +148,9 @@ Database::Database(const PoolOptions& options, const Path& folder, bool invents_
         is_same(owner_.database, folder_) && pool_->has_writes_of(owner_.wal_folder))
         disown();
     pool_->checked_owner(folder_, token_);
-    if (token_ != kNoToken && is_same(owner_.pool, pool_path_) &&
-        !is_same(owner_.database, folder_) &&
-        CurrentFile::read(owner_.database / "CURRENT").token == token_)
-        refuse(Errc::invalid_argument, shown(folder_) + " is a copy of the database " +
-                                           shown(owner_.database) +
-                                           ": open it with a copy of the pool");
-    if (token_ != kNoToken) restore_placeholders(invents_names);
+    if (token_ == kNoToken) return;
+    check_no_other_user(owner_, pool_path_, folder_, "open it with a copy of the pool");
+    restore_placeholders(invents_names);
 }
 
 // A crash between a deletion and its release brings back an obsolete file, which RocksDB ignores.
@@ -211,9 +280,13 @@ Exported export_database(const Path& pool, const Path& folder, const Path& wal_f
                          bool salvage) {
     const Path path = folder / "CURRENT";
     const CurrentFile current = CurrentFile::read(path);
+    if (salvage && current.token == kNoToken && !current.names_manifest_in(folder))
+        return export_without_current(pool, folder, wal_folder);
     if (current.original.empty())
-        refuse(Errc::not_found,
-               shown(folder) + " is not a RocksDB database: it has no file CURRENT");
+        refuse(Errc::not_found, shown(folder) +
+                                    " is not a RocksDB database: it has no file CURRENT; if that "
+                                    "was lost, use --salvage, and then repair the database");
+    check_pool_exists(pool, folder);
     const StdioFile lock = lock_database(folder);
     if (current.token == kNoToken && Placeholder::all_in(wal_folder).empty()) return {};
     if (!has_wal_file(wal_folder)) (void)attempt([&] { Database({pool}, folder, salvage); });
@@ -236,15 +309,16 @@ Exported export_database(const Path& pool, const Path& folder, const Path& wal_f
     return {Database({pool}, folder).export_wals(wal_folder), {}};
 }
 
-void abandon_pool(const Path& pool, const Path& folder, const Error& refusal) {
+void abandon_pool(const Path& pool, const Path& folder, const Error& refusal, bool is_repair) {
     const Path path = folder / "CURRENT";
     const CurrentFile current = CurrentFile::read(path);
     const std::set causes = {Errc::not_found, Errc::corrupt, Errc::gap, Errc::truncated,
                              Errc::not_a_pool};
-    if (!causes.contains(refusal.code) || current.pool.empty() ||
-        fs::weakly_canonical(fs::absolute(current.pool)) !=
-            fs::weakly_canonical(fs::absolute(pool)))
-        throw Error(refusal);
+    const bool is_named = is_same_path(current.pool, pool);
+    const bool is_unmatched = refusal.code == Errc::invalid_argument && current.token != kNoToken;
+    const bool is_damaged = causes.contains(refusal.code);
+    if (is_repair ? !is_damaged && !is_unmatched : !is_damaged || !is_named) throw Error(refusal);
+    check_named_pool_is_useless(current, pool);
     if (fs::exists(pool)) {
         const Path copy = pool.native() + ".cinnabar-new";
         fs::remove(copy);
@@ -254,20 +328,29 @@ void abandon_pool(const Path& pool, const Path& folder, const Error& refusal) {
         };
         auto opened = open(pool);
         if (!opened) opened = salvage_pool(pool, copy).and_then([&](auto&&) { return open(copy); });
-        if (!opened && !causes.contains(opened.error().code)) throw Error(opened.error());
-        if (damaged) {
-            Owner owner;
-            (void)attempt([&] { owner = damaged->last_owner(); });
-            for (const auto& [file, wal] :
-                 Placeholder::all_in(wal_folder_of(owner, pool, folder).value_or(folder)))
-                if (attempt([&, lost = wal] { damaged->size_of(lost); }))
-                    copy_out(*damaged, wal, file, file);
-        }
         fs::remove(copy);
-        fs::rename(pool, pool.native() + ".corrupt");
-        sync_folder(folder_of(pool));
+        if (!opened && !causes.contains(opened.error().code)) throw Error(opened.error());
+        Owner owner;
+        if (damaged) (void)attempt([&] { owner = damaged->last_owner(); });
+        if (is_unmatched && owner.accepts(current.token)) throw Error(refusal);
+        if (is_unmatched)
+            check_no_other_user(owner, pool, folder, "repair it with a copy of the pool");
+        const auto wals = Placeholder::all_in(wal_folder_of(owner, pool, folder).value_or(folder));
+        const auto is_in_pool = [&](const auto& wal) {
+            return wal.second.pool_id == owner.pool_id;
+        };
+        if (!is_named && !is_same(owner.database, folder) &&
+            !is_same_path(current.pool, owner.pool) && std::ranges::none_of(wals, is_in_pool))
+            refuse(Errc::invalid_argument,
+                   "nothing shows that " + shown(pool) + " is the pool of " + shown(folder) +
+                       ": correct the path; if the pool is lost, repair the database with the path "
+                       "of a new pool, which loses the writes since the last flush");
+        for (const auto& [file, wal] : wals)
+            if (damaged && attempt([&, lost = wal] { damaged->size_of(lost); }))
+                copy_out(*damaged, wal, file, file);
+        set_aside(pool, is_unmatched ? ".unmatched" : ".corrupt");
     }
-    replace_file(path, path, current.original);
+    if (current.token != kNoToken) replace_file(path, path, current.original);
 }
 
 }  // namespace cinnabar::rocks

@@ -51,6 +51,9 @@ class Database {
     bool is_claimed_ = false;
 };
 
+// Throws `not_found` if the database has its WAL in a pool, and this file is missing or empty.
+void check_pool_exists(const Path& pool, const Path& folder);
+
 // Writes the content of the placeholder `from` to an ordinary file, durably. Returns its size.
 uint64_t copy_out(WalPool& pool, const Placeholder& wal, const Path& from, const Path& to);
 
@@ -63,13 +66,16 @@ struct Exported {
     std::optional<Error> corruption;  // The writes from there on are lost.
 };
 // Moves a closed database off its pool. It can be repeated after a crash. With `salvage`, a corrupt
-// pool is exported up to the corruption, and is left unchanged.
+// pool is exported up to the corruption, and is left unchanged. A database that has lost CURRENT
+// then gets all WAL files of the pool, for a repair.
 Exported export_database(const Path& pool, const Path& folder, const Path& wal_folder,
                          bool salvage);
 
 // Frees a database that is repaired, destroyed or restored from a pool that is lost or corrupt. The
 // writes before the corruption become ordinary files, and the pool is renamed to POOL.corrupt. It
 // throws `refusal`, the error of the open, if that has another cause or the pool is another's.
-void abandon_pool(const Path& pool, const Path& folder, const Error& refusal);
+// A repair also gives up a pool from another moment than the database, as POOL.unmatched, and needs
+// no pool at the path that CURRENT names.
+void abandon_pool(const Path& pool, const Path& folder, const Error& refusal, bool is_repair);
 
 }  // namespace cinnabar::rocks

@@ -78,6 +78,11 @@ std::string CurrentFile::text(const Path& pool_path) const {
            "Editing this file, or a repair without the plugin, loses the writes in the pool.";
 }
 
+bool CurrentFile::names_manifest_in(const Path& folder) const {
+    return original.starts_with("MANIFEST-") &&
+           std::filesystem::exists(folder / original.substr(0, original.find('\n')));
+}
+
 uint64_t draw_number() {
     std::random_device random;
     return std::uniform_int_distribution<uint64_t>(1)(random);

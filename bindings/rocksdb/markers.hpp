@@ -39,6 +39,7 @@ struct CurrentFile {
 
     static CurrentFile read(const Path& file);
     std::string text(const Path& pool_path) const;
+    bool names_manifest_in(const Path& folder) const;
 };
 
 // A random id or token, which is not kNoToken.

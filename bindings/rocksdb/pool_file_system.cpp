@@ -63,6 +63,11 @@ class PoolFileSystem final : public rocksdb::FileSystemWrapper {
     IOStatus NewWritableFile(File name, const FileOptions& options, Writable* file,
                              Debug debug) override {
         return guarded([&] {
+            // A repair that finds no MANIFEST begins here. An open reads CURRENT first.
+            if (const auto refusal = refused_.find(name); refusal && !refusal->is_reported)
+                if (const auto current = marked_current(refusal->folder / "CURRENT");
+                    current && !current->names_manifest_in(refusal->folder))
+                    begin_repair(*refusal);
             refused_.check(name);
             const auto open = database();
             const auto wal = open && is_live_wal(name) ? open->create_wal(name) : std::nullopt;
@@ -222,7 +227,7 @@ class PoolFileSystem final : public rocksdb::FileSystemWrapper {
 
     void begin_repair(RefusedFolders::Refusal refusal) {
         const auto begun = attempt([&] {
-            abandon_pool(settings_.path, refusal.folder, refusal.error);
+            abandon_pool(settings_.path, refusal.folder, refusal.error, true);
             open_database(refusal.folder, refusal.lock);
         });
         if (begun) return refused_.remove(refusal.lock);
@@ -233,7 +238,7 @@ class PoolFileSystem final : public rocksdb::FileSystemWrapper {
     // A restore takes no lock. Like DestroyDB, it must also work if the pool is lost or corrupt.
     void free_pool_of(const Path& folder) const {
         if (const auto freed = attempt([&] { Database(settings_, folder).disown(); }); !freed)
-            (void)attempt([&] { abandon_pool(settings_.path, folder, freed.error()); });
+            (void)attempt([&] { abandon_pool(settings_.path, folder, freed.error(), false); });
     }
 
     std::optional<Placeholder> placeholder_at(const Path& name) const {
@@ -261,6 +266,7 @@ class PoolFileSystem final : public rocksdb::FileSystemWrapper {
 
     // A writer in another process may change the token meanwhile.
     void check_owner(const Path& current) {
+        if (!database()) check_pool_exists(settings_.path, folder_of(current));
         for (;;) {
             const uint64_t token = CurrentFile::read(current).token;
             const auto checked = attempt([&] { pool()->checked_owner(folder_of(current), token); });

@@ -103,19 +103,27 @@ Owner WalPool::checked_owner(const Path& database, uint64_t token) const {
     Owner owner = last_owner();
     if (owner.accepts(token)) return owner;
     const std::string pool = "the pool " + shown(path_);
+    const std::string salvage = "has lost its file CURRENT, run cinnabar export-rocksdb " +
+                                shown(path_) + " " + shown(database) +
+                                " --salvage, and then repair it";
     if (token == kNoToken && is_same(owner.database, database))
         refuse(Errc::invalid_argument,
-               pool +
-                   " belongs to another database, which was in this same directory: if it was "
-                   "deleted, delete the pool too; if it was repaired without the plugin, copy "
-                   "lost/*.log back, and repair it with the plugin");
+               pool + " belongs to another database, which was in this same directory: if that " +
+                   salvage +
+                   "; if it was repaired without the plugin, copy lost/*.log back, and repair it "
+                   "with the plugin; if it was deleted or replaced, delete the pool, and with it "
+                   "the unflushed writes");
     if (token == kNoToken)
-        refuse(Errc::invalid_argument,
-               pool + " belongs to another database, which was at " + shown(owner.database) +
-                   ": name a new pool, or delete this one if that database is gone");
+        refuse(Errc::invalid_argument, pool + " belongs to another database, which was at " +
+                                           shown(owner.database) +
+                                           ": name a new pool; but if that database has moved "
+                                           "here and " +
+                                           salvage);
     refuse(Errc::invalid_argument,
            pool + " belongs to another database than " + shown(database) +
-               ", or to an older or newer copy of it: its file CURRENT names the right pool");
+               ", or to an older or newer copy of it: use the pool that its file CURRENT names, "
+               "from the same moment; if there is none, repair the database with the plugin, which "
+               "loses the unflushed writes that this pool lacks");
 }
 
 void WalPool::set_owner(const Owner& owner) {
@@ -202,9 +210,11 @@ uint64_t WalPool::size_of(const Placeholder& wal) {
                                           "; if the database is a copy, it is older than the pool: "
                                           "repair it to go on without that file");
     if (wal.durable > wals_.published() && !corruption_)
-        refuse(Errc::invalid_argument,
-               "the pool " + shown(path_) +
-                   " is older than its database: restore both from one backup");
+        refuse(
+            Errc::invalid_argument,
+            "the pool " + shown(path_) +
+                " is older than its database: restore both from one backup, or repair the "
+                "database with the plugin, which loses the unflushed writes that this pool lacks");
     return 0;  // None of it was durable.
 }
 

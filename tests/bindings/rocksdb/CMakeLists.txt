@@ -20,7 +20,7 @@ set(environment PYTHONPATH=${cinnabar_SOURCE_DIR}/tests/cli
     CINNABAR_PROGRAM=$<TARGET_FILE:cinnabar_program> PLUGIN=$<TARGET_FILE:cinnabar_rocksdb>
     MUTANT_PLUGIN=$<TARGET_FILE:rocksdb_mutant> CLIENT=$<TARGET_FILE:rocksdb_client>
     OTHER_VERSION=$<TARGET_FILE:rocksdb_other_version>)
-foreach(name Tools Kills PowerFailures Mutants)
+foreach(name Tools Advice Kills PowerFailures Mutants)
     add_test(NAME rocksdb.${name}
              COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/programs_test.py ${name})
     set_tests_properties(rocksdb.${name} PROPERTIES TIMEOUT 900 ENVIRONMENT "${environment}")

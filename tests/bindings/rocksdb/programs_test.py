@@ -2,6 +2,7 @@
 import os
 import pathlib
 import random
+import re
 import shlex
 import shutil
 import subprocess
@@ -164,6 +165,103 @@ class Tools(PluginTest):
                 self.ok("export-rocksdb", "data/pool", "data/db", "--salvage")
             self.assertIn("Keys in range: 50", self.ldb("dump", "--count_only"))
             self.call(*PLUGIN, CLIENT, "check", "data", given="49")
+
+
+class Advice(PluginTest):
+    """Each test does what an error says. An open flushes the write of the open before it."""
+
+    def setUp(self) -> None:
+        super().setUp()
+        for key in "ab":
+            self.ldb("--create_if_missing", "put", key, "1")
+
+    def at(self, pool: str, database: str, *words: str, code: int = 0) -> str:
+        return self.call(*PLUGIN, "ldb", f"--fs_uri=cinnabar://{pool}?size_mb=16",
+                         f"--db={database}", *words, code=code)
+
+    def check_works(self, keys: str, pool: str = "data/pool", database: str = "data/db") -> None:
+        self.at(pool, database, "put", "z", "1")
+        self.assertEqual(self.at(pool, database, "scan"),
+                         "".join(f"{key} : 1\n" for key in keys + "z"))
+
+    def repair_as_advised(self, pool: str = "data/pool", database: str = "data/db") -> None:
+        for words in ["scan"], ["put", "x", "1"]:
+            self.assertIn("repair the database with the plugin, which loses",
+                          self.at(pool, database, *words, code=1))
+        self.at(pool, database, "repair")
+
+    def test_an_older_copy_of_the_database(self) -> None:
+        shutil.copytree("data/db", "old")
+        for aside in "pool.unmatched", "pool.unmatched2":
+            self.ldb("put", "c", "1")
+            shutil.rmtree("data/db")
+            shutil.copytree("old", "data/db")
+            self.repair_as_advised()
+            self.check_works("a")
+            self.assertTrue(b"\x01c\x011" in pathlib.Path("data", aside).read_bytes())
+
+    def test_an_older_copy_keeps_the_writes_that_the_pool_has_and_spares_the_original(self) -> None:
+        shutil.copytree("data/db", "old")
+        current = pathlib.Path("old/CURRENT")  # As if the original had been closed since.
+        current.write_text(re.sub(r"pool-1 \d+", "pool-1 7", current.read_text()))
+        self.assertIn("repair it with a copy of the pool",
+                      self.at("data/pool", "old", "repair", code=1))
+        shutil.copy("data/pool", "copy")
+        self.repair_as_advised("copy", "old")
+        self.check_works("ab", "copy", "old")
+        self.check_works("ab")
+
+    def test_an_older_copy_of_the_pool(self) -> None:
+        shutil.copy("data/pool", "old")
+        self.ldb("put", "c", "1")
+        self.assertIn("use the database's pool", self.at("old", "data/db", "repair", code=1))
+        os.replace("old", "data/pool")
+        self.repair_as_advised()
+        self.check_works("ab")
+
+    def test_a_database_that_has_lost_its_pool_and_its_manifest(self) -> None:
+        for file in "data/pool", *pathlib.Path("data/db").glob("MANIFEST-*"):
+            os.remove(file)
+        self.repair_as_advised()
+        self.check_works("a")
+
+    def test_a_moved_database_whose_pool_is_lost(self) -> None:
+        os.rename("data/db", "db")
+        shutil.rmtree("data")
+        self.at("other.pool", "other", "--create_if_missing", "put", "o", "1")
+        os.rename("other", "renamed")
+        pathlib.Path("notes").write_text("no pool")
+        for wrong in "other.pool", "notes":
+            self.assertIn("the path of a new pool", self.at(wrong, "db", "repair", code=1))
+        self.repair_as_advised("pool", "db")
+        self.check_works("a", "pool", "db")
+        self.check_works("o", "other.pool", "renamed")
+        self.assertEqual(pathlib.Path("notes").read_text(), "no pool")
+
+    def test_a_moved_database_whose_pool_is_cut_short(self) -> None:
+        os.rename("data", "moved")
+        os.truncate("moved/pool", 12 << 20)
+        self.assertIn("repair the database", self.at("moved/pool", "moved/db", "scan", code=1))
+        self.at("moved/pool", "moved/db", "repair")
+        self.check_works("ab", "moved/pool", "moved/db")
+
+    def test_a_database_that_has_lost_current(self) -> None:
+        keys, database = "ab", "data/db"
+        for moves_to, deletes_logs in ("data/db", True), ("one", True), ("two", False):
+            os.rename(database, moves_to)
+            database = moves_to
+            os.remove(f"{database}/CURRENT")
+            for log in pathlib.Path(database).glob("*.log") if deletes_logs else ():
+                log.unlink()
+            error = self.at("data/pool", database, "repair", code=1)
+            advice = re.search("run cinnabar (.*), and then repair it", error)
+            assert advice, error
+            self.expect(IO, "export-rocksdb", "data/pool", "data", "--salvage")
+            self.call(PROGRAM, *shlex.split(advice[1]))
+            self.at("data/pool", database, "repair")
+            keys += chr(ord(keys[-1]) + 1)
+            self.at("data/pool", database, "put", keys[-1], "1")
+        self.check_works(keys, database=database)
 
 
 class Kills(PluginTest):
