@@ -5,6 +5,7 @@ import random
 import re
 import shlex
 import shutil
+import signal
 import subprocess
 import tarfile
 import time
@@ -218,6 +219,26 @@ class Advice(PluginTest):
         os.replace("old", "data/pool")
         self.repair_as_advised()
         self.check_works("ab")
+
+    def test_a_copy_of_the_pool_from_earlier_in_a_run_that_crashed(self) -> None:
+        shutil.rmtree("data")
+        os.mkdir("data")
+        with self.writer(5, 1) as writer:
+            try:
+                writer.stdout.readline()
+                writer.send_signal(signal.SIGSTOP)
+                os.waitpid(writer.pid, os.WUNTRACED)
+                shutil.copy("data/pool", "old")
+                copied = max(pathlib.Path("data/db").glob("*.log"))
+                writer.send_signal(signal.SIGCONT)
+                while int(min(pathlib.Path("data/db").glob("*.log")).stem) < int(copied.stem) + 20:
+                    self.assertTrue(writer.stdout.readline())
+            finally:
+                writer.kill()
+        os.replace("old", "data/pool")
+        self.repair_as_advised()
+        self.ldb("put", "z", "1")
+        self.assertEqual(self.ldb("get", "0"), "a\n")
 
     def test_a_database_that_has_lost_its_pool_and_its_manifest(self) -> None:
         for file in "data/pool", *pathlib.Path("data/db").glob("MANIFEST-*"):
