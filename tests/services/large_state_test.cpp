@@ -119,7 +119,7 @@ TEST_P(LargeState, TransactionsCommitWhileTheNodeSavesASnapshot) {
         HeldStore store("store");
         const auto node = open_node({&store}, pool);
         const std::future<void> is_saving = store.is_saving.get_future();
-        while (is_saving.wait_for({}) != std::future_status::ready)
+        while (is_saving.wait_for(milliseconds(0)) != std::future_status::ready)
             put_and_commit(*node, store, "before", std::string(1000, 'x'));
         put_and_commit(*node, store, "before", "changed");
         put_and_commit(*node, store, "during", "added");
