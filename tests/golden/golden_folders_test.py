@@ -120,6 +120,36 @@ class Golden(EtcdNodesTest):
         self.ok("atomic", "files1", "--recover")
         self.assertEqual((os.listdir("files1"), self.files(1)), (["ore"], RED))
 
+    def test_a_plan_of_release_0_2_destroys_no_later_file(self) -> None:
+        self.unpack("atomic-1", None)
+        pathlib.Path("files1/ore").write_text("later")
+        refused = subprocess.run([self.program, "atomic", "files1", "--recover"],
+                                 capture_output=True)
+        self.assertIn(b"ore' has changed", refused.stderr)
+        os.rename("files1/ore", "saved")
+        self.ok("atomic", "files1", "--recover")
+        self.assertEqual(self.files(1), RED)
+
+    def test_an_interrupted_commit_with_fingerprints(self) -> None:
+        def write() -> list[str]:
+            os.makedirs("files1", exist_ok=True)
+            for name in "ore", "gone":
+                pathlib.Path("files1", name).write_text("old\n")
+            script = 'cd "$CINNABAR_VIEW" && rm gone && echo red > ore'
+            killed = self.start("atomic", self.program, "atomic", "files1", "--copy", "--",
+                                "sh", "-c", script, crash_at="forced")
+            self.assertEqual(killed.wait(20), -signal.SIGKILL)
+            return ["files1"]
+
+        self.unpack("atomic-3", write)
+        pathlib.Path("files1/ore").write_text("own\n")
+        refused = subprocess.run([self.program, "atomic", "files1", "--recover"],
+                                 capture_output=True)
+        self.assertIn(b"ore' has changed", refused.stderr)
+        pathlib.Path("files1/ore").write_text("old\n")
+        self.ok("atomic", "files1", "--recover")
+        self.assertEqual(self.files(1), RED)
+
     @unittest.skipUnless(os.getuid() == 0, "the plan gives a directory to another user")
     def test_an_interrupted_commit_that_sets_metadata(self):
         def write():

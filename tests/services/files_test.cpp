@@ -328,6 +328,32 @@ TEST_P(Files, ATransactionInDoubtKeepsItsLocksAndItsDataOverARestart) {
     }
 }
 
+TEST_P(Files, ALateCommitDestroysNoChangeSinceTheVote) {
+    uint64_t number = 0;
+    for (const char* late : {"replaced", "removed", "new", "from/inner", "from/added"}) {
+        for (const char* path : {"replaced", "removed", "from/inner"})
+            put_file(root_ / path, "old");
+        const node::Call call = callee_->admit(++number);
+        const Tid& tid = call.tag.tid;
+        must(files_->remove(tid, "removed"));
+        must(files_->rename(tid, "from", "to"));
+        for (const char* path : {"replaced", "new", "to/inner", "to/added"})
+            must(files_->write(tid, path, "1"));
+        ASSERT_FALSE(callee_->reply_with_early_vote(call));
+        ASSERT_TRUE(callee_->prepare(tid));
+        put_file(root_ / late, "own");
+        const std::string before = listing_of(root_);
+        callee_->decide(tid, Outcome::committed);
+        EXPECT_EQ(code_of(files_->finish_commits()), Errc::already_exists);
+        EXPECT_PRED2(contains, std::exchange(alarms_, ""), std::string(late) + "' has changed");
+        EXPECT_EQ(listing_of(root_), before);
+        fs::rename(root_ / late, folder_ / "saved");
+        must(files_->finish_commits());
+        EXPECT_EQ(listing_of(root_), "new=1 replaced=1 to/ to/added=1 to/inner=1");
+        for (const char* path : {"new", "to"}) fs::remove_all(root_ / path);
+    }
+}
+
 TEST_P(Files, ItRunsForEverInAFixedPoolAndCommitsWithOtherParticipants) {
     callee_.reset();
     files_.reset();

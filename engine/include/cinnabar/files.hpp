@@ -56,7 +56,7 @@ class TransactionalFiles final : public Service {
     // folder does not exist), locked (another object of this class has it open), undecided (it has
     // a prepared transaction of another pool or name), permission, disk_full, io, corrupt (staged
     // data is damaged or gone), or unsupported_version (the log's records of this name are of
-    // another kind of participant).
+    // another kind of participant). It also fails with the errors of finish_commits().
     TransactionalFiles(std::string name, std::filesystem::path folder);
     ~TransactionalFiles() override;
 
@@ -110,7 +110,8 @@ class TransactionalFiles final : public Service {
 
     // If the system refused to move a committed transaction's changes into the folder, the node has
     // raised an alarm, and the transaction keeps its locks. This tries again, as every other call
-    // and the next Node::open do. Errors: disk_full, permission, not_found, already_exists, io.
+    // and the next Node::open do. Errors: disk_full, permission, not_found, io; already_exists or
+    // locked if another program has changed a file since the vote, or has opened it for writing.
     Result<void> finish_commits();
 
   private:

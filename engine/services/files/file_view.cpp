@@ -411,13 +411,23 @@ struct FileView::Planning {
     std::map<const Entry*, uint64_t> kept;  // Originals, and for renamed ones their numbers.
     std::vector<const Entry*> staged_files;
     std::vector<Step> attaches, chmods;
+    std::map<std::string, size_t> attach_at;  // By the path of its place before the commit.
 };
+
+Fingerprint FileView::fingerprint_for_metadata(const Entry& entry) const {
+    uint64_t budget_bytes = 0;
+    return originals_.fingerprint(entry.origin, budget_bytes);
+}
 
 void FileView::plan_metadata(const Entry& entry, const std::string& path, Planning& planning) {
     if (!entry.metadata) return;
     Metadata last = *entry.metadata;
     last.mode = entry.status.mode;
-    planning.chmods.push_back({Step::Kind::set_metadata, path, 0, std::move(last)});
+    if (entry.number != 0)
+        planning.chmods.push_back({Step::Kind::set_metadata, path, 0, std::move(last)});
+    else
+        planning.chmods.push_back({Step::Kind::reset_metadata, path, 0, std::move(last),
+                                   fingerprint_for_metadata(entry)});
 }
 
 void FileView::plan_entries(const Entry& directory, const std::string& path, Planning& planning) {
@@ -430,12 +440,23 @@ void FileView::plan_entries(const Entry& directory, const std::string& path, Pla
                 number = ++last_number_;
             planning.kept[entry] = number;
         }
-        if (number != 0) planning.attaches.push_back({Step::Kind::attach, place, number});
+        if (number != 0) {
+            planning.attaches.push_back({Step::Kind::attach, place, number, {}, Fingerprint()});
+            if (directory.number == 0)
+                planning.attach_at[child_path(directory.origin, name)] =
+                    planning.attaches.size() - 1;
+        }
         plan_entries(*entry, place, planning);
         if (entry->number != 0 && entry->status.type == Type::regular)
             planning.staged_files.push_back(entry);
         else if (entry->is_mode_changed && !entry->metadata)
-            planning.chmods.push_back({Step::Kind::chmod, place, entry->status.mode});
+            planning.chmods.push_back({Step::Kind::chmod,
+                                       place,
+                                       entry->status.mode,
+                                       {},
+                                       entry->number == 0
+                                           ? std::optional(fingerprint_for_metadata(*entry))
+                                           : std::nullopt});
         plan_metadata(*entry, place, planning);
     }
 }
@@ -446,6 +467,7 @@ std::vector<Step> FileView::prepare() {
     plan_entries(entries_.front(), "", planning);
     plan_metadata(entries_.front(), ".", planning);
 
+    uint64_t budget_bytes = 32 << 20;  // A vote reads no more than this of the files that go.
     // An entry is looked up after its parent, so the reverse order is deepest first.
     std::vector<Step> steps;
     for (size_t index = entries_.size(); index-- > 0;) {
@@ -460,9 +482,17 @@ std::vector<Step> FileView::prepare() {
         }
         // A file that another replaces is not removed first, so its name is never missing.
         const Entry* const successor = entry->origin_parent->children.at(last_name(entry->origin));
-        if (is_directory || successor == nullptr || successor->is_directory())
-            steps.push_back(
-                {is_directory ? Kind::remove_directory : Kind::remove_file, entry->origin});
+        if (is_directory)
+            steps.push_back({Kind::remove_directory, entry->origin});
+        else if (successor == nullptr || successor->is_directory())
+            steps.push_back({Kind::remove_file,
+                             entry->origin,
+                             0,
+                             {},
+                             originals_.fingerprint(entry->origin, budget_bytes)});
+        else
+            planning.attaches[planning.attach_at.at(entry->origin)].original =
+                originals_.fingerprint(entry->origin, budget_bytes);
     }
     steps.insert(steps.end(), planning.attaches.begin(), planning.attaches.end());
     steps.insert(steps.end(), planning.chmods.begin(), planning.chmods.end());

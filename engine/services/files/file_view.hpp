@@ -78,7 +78,8 @@ class FileView {
     Metadata metadata_in_view(const Entry& entry);
     OpenFile open_staged(const Entry& entry, int flags);
     static void put(const Place& place, Entry* entry);
-    static void plan_metadata(const Entry& entry, const std::string& path, Planning& planning);
+    Fingerprint fingerprint_for_metadata(const Entry& entry) const;
+    void plan_metadata(const Entry& entry, const std::string& path, Planning& planning);
     void plan_entries(const Entry& directory, const std::string& path, Planning& planning);
 
     OriginalFiles originals_;

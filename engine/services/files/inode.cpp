@@ -1,6 +1,7 @@
 #include "services/files/inode.hpp"
 
 #include <fcntl.h>
+#include <linux/fiemap.h>
 #include <linux/fs.h>
 #include <linux/magic.h>
 #include <sys/ioctl.h>
@@ -11,6 +12,8 @@
 #include <algorithm>
 #include <cerrno>
 #include <csignal>
+#include <functional>
+#include <span>
 #include <sstream>
 #include <tuple>
 
@@ -29,29 +32,66 @@ uint32_t all_flags_of(const OpenFile& file) {
 
 // Asks for the size, and then for the bytes.
 template <class Get>
-std::string read_sized(const OpenFile& file, const Get& get) {
+std::string read_sized(const std::string& path, const Get& get) {
     for (;;) {
         ssize_t size = get(nullptr, 0);
         if (size == 0 || (size < 0 && errno == ENOTSUP)) return {};
         std::string bytes(static_cast<size_t>(std::max<ssize_t>(size, 0)), '\0');
         if (size > 0) size = get(bytes.data(), bytes.size());
         if (size >= 0) return bytes.substr(0, static_cast<size_t>(size));
-        if (errno != ERANGE) throw_errno("read the extended attributes of", file.path());
+        if (errno != ERANGE) throw_errno("read the extended attributes of", path);
     }
 }
 
-Attributes attributes_of(const OpenFile& file) {
-    const std::string names = read_sized(
-        file, [&](char* to, size_t size) { return ::flistxattr(file.descriptor(), to, size); });
+template <class List, class Get>
+Attributes read_attributes(const std::string& path, const List& list, const Get& get) {
+    const std::string names = read_sized(path, list);
     Attributes attributes;
     for (size_t at = 0; at < names.size(); at = names.find('\0', at) + 1) {
         const std::string name = &names[at];
         if (name == "security.ima" || name == "security.evm") continue;  // The kernel derives them.
-        attributes[name] = read_sized(file, [&](char* to, size_t size) {
-            return ::fgetxattr(file.descriptor(), name.c_str(), to, size);
-        });
+        attributes[name] =
+            read_sized(path, [&](char* to, size_t size) { return get(name.c_str(), to, size); });
     }
     return attributes;
+}
+
+Attributes attributes_of(const OpenFile& file) {
+    return read_attributes(file.path(), std::bind_front(::flistxattr, file.descriptor()),
+                           std::bind_front(::fgetxattr, file.descriptor()));
+}
+
+uint64_t end_of_last_block(const struct statx& file) {
+    constexpr uint64_t kBlockBytes = 4096;
+    return (file.stx_size + kBlockBytes - 1) / kBlockBytes * kBlockBytes;
+}
+
+// The ranges from `begin` on that have blocks but no data. Where the file system does not list
+// them, as tmpfs, the number of blocks has to tell.
+DataRanges reserved_ranges_of(const OpenFile& file, uint64_t begin) {
+    constexpr uint32_t kExtentsMax = 64;
+    std::vector<uint64_t> buffer((sizeof(fiemap) + kExtentsMax * sizeof(fiemap_extent)) / 8);
+    auto* const map = reinterpret_cast<fiemap*>(buffer.data());
+    DataRanges ranges;
+    for (uint64_t at = begin;;) {
+        map->fm_start = at;
+        map->fm_length = FIEMAP_MAX_OFFSET - at;
+        map->fm_extent_count = kExtentsMax;
+        if (::ioctl(file.descriptor(), FS_IOC_FIEMAP, map) != 0) break;
+        for (const fiemap_extent& extent : std::span(+map->fm_extents, map->fm_mapped_extents)) {
+            at = extent.fe_logical + extent.fe_length;
+            if ((extent.fe_flags & FIEMAP_EXTENT_UNWRITTEN) != 0)
+                ranges.emplace_back(std::max<uint64_t>(extent.fe_logical, begin), at);
+        }
+        if (map->fm_mapped_extents < kExtentsMax) return ranges;
+    }
+    struct statfs system = {};
+    const bool counts_only_data =
+        ::fstatfs(file.descriptor(), &system) == 0 && system.f_type == TMPFS_MAGIC;
+    const struct statx status = file.status().value();
+    const uint64_t end = counts_only_data ? status.stx_blocks * 512 : status.stx_size;
+    if (is_allocated(file) && begin < end) return {{begin, end}};
+    return {};
 }
 
 }  // namespace
@@ -139,6 +179,22 @@ Result<void> set_metadata(const OpenFile& file, const Metadata& wanted, std::str
     return done;
 }
 
+Attributes attributes_at(const std::string& path) {
+    return read_attributes(path, std::bind_front(::llistxattr, path.c_str()),
+                           std::bind_front(::lgetxattr, path.c_str()));
+}
+
+void set_attributes_at(const std::string& path, const Attributes& wanted) {
+    const Attributes now = attributes_at(path);
+    for (const auto& [name, value] : now)
+        if (!wanted.contains(name) && name != "security.selinux")
+            checked(::lremovexattr(path.c_str(), name.c_str()), "keep the attributes of", path);
+    for (const auto& [name, value] : wanted)
+        if (!now.contains(name) || now.at(name) != value)
+            checked(::lsetxattr(path.c_str(), name.c_str(), value.data(), value.size(), 0),
+                    "keep the attribute " + in_quotes(name) + " of", path);
+}
+
 DataRanges data_ranges_of(const OpenFile& file) {
     DataRanges ranges;
     for (off_t end = 0;;) {
@@ -155,39 +211,57 @@ bool is_allocated(const OpenFile& file) {
     return status.stx_blocks * 512 >= status.stx_size;
 }
 
+uint64_t bytes_reserved_after_end(const OpenFile& file) {
+    uint64_t bytes = 0;
+    for (const auto& [begin, end] :
+         reserved_ranges_of(file, end_of_last_block(file.status().value())))
+        bytes += end - begin;
+    return bytes;
+}
+
 uint64_t copy_with_holes(const OpenFile& from, const OpenFile& to) {
     constexpr uint64_t kPieceBytes = 1 << 20;
-    const uint64_t size = from.status().value().stx_size;
+    const struct statx status = from.status().value();
+    const uint64_t size = status.stx_size;
     uint64_t copied = 0;
     for (const auto& [begin, end] : data_ranges_of(from)) {
         for (uint64_t at = begin; at < end; at += kPieceBytes)
             to.write(at, from.read(at, std::min(kPieceBytes, end - at)));
         copied += end - begin;
     }
-    if (copied == size) return size;
+    if (copied == size && status.stx_blocks * 512 <= end_of_last_block(status)) return size;
     checked(::ftruncate(to.descriptor(), static_cast<off_t>(size)), "write", to.path());
-    if (is_allocated(from) && ::fallocate(to.descriptor(), 0, 0, static_cast<off_t>(size)) != 0 &&
-        errno != EOPNOTSUPP)
-        throw_errno("allocate", to.path());
+    for (const auto& [begin, end] : reserved_ranges_of(from, 0))
+        if (::fallocate(to.descriptor(), FALLOC_FL_KEEP_SIZE, static_cast<off_t>(begin),
+                        static_cast<off_t>(end - begin)) != 0 &&
+            errno != EOPNOTSUPP)
+            throw_errno("allocate", to.path());
     return size;
 }
 
 // A read lease is refused while there is a writer. One that arrives during the lease causes a
 // signal, which must be one that is ignored by default.
-void require_no_writer(const OpenFile& file) {
+Writer writer_of(const OpenFile& file) {
     constexpr uint32_t kCifs = 0xFF534D42, kSmb2 = 0xFE534D42;
-    if (::fcntl(file.descriptor(), F_SETSIG, SIGURG) != 0) return;
+    if (::fcntl(file.descriptor(), F_SETSIG, SIGURG) != 0) return Writer::unknown;
     if (::fcntl(file.descriptor(), F_SETLEASE, F_RDLCK) == 0) {
         ::fcntl(file.descriptor(), F_SETLEASE, F_UNLCK);
-        return;
+        return Writer::none;
     }
     struct statfs system = {};
-    if (errno != EAGAIN || ::fstatfs(file.descriptor(), &system) != 0) return;
+    if (errno != EAGAIN || ::fstatfs(file.descriptor(), &system) != 0) return Writer::unknown;
     const auto type = static_cast<uint32_t>(system.f_type);
-    if (type != NFS_SUPER_MAGIC && type != kCifs && type != kSmb2)
+    const bool is_remote = type == NFS_SUPER_MAGIC || type == kCifs || type == kSmb2;
+    return is_remote ? Writer::unknown : Writer::present;
+}
+
+Writer require_no_writer(const OpenFile& file) {
+    const Writer writer = writer_of(file);
+    if (writer == Writer::present)
         throw_error(Errc::locked, in_quotes(file.path()) +
                                       " is open for writing, and later writes to it would be "
                                       "lost: stop the program that has it open, and try again");
+    return writer;
 }
 
 }  // namespace cinnabar::services

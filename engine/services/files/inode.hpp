@@ -39,16 +39,25 @@ Metadata metadata_of(const OpenFile& file);
 // Sets all that it can, and returns the first failure. `shown` names the file in the message.
 Result<void> set_metadata(const OpenFile& file, const Metadata& wanted, std::string_view shown);
 
+// These do not follow a symbolic link.
+Attributes attributes_at(const std::string& path);
+void set_attributes_at(const std::string& path, const Attributes& wanted);
+
 // The begin and the end of each range between holes.
 using DataRanges = std::vector<std::pair<uint64_t, uint64_t>>;
 DataRanges data_ranges_of(const OpenFile& file);
 // Returns whether the file has blocks for its whole size, as after fallocate.
 bool is_allocated(const OpenFile& file);
-// Gives an empty file the content and the holes of another. Returns the size.
+// The space that fallocate has reserved after the end of the file.
+uint64_t bytes_reserved_after_end(const OpenFile& file);
+// Gives an empty file the content, the holes and the reserved space of another. Returns the size.
 uint64_t copy_with_holes(const OpenFile& from, const OpenFile& to);
 
-// Throws `locked` if a process has the file open or mapped for writing. `file` is open read-only.
-// The kernel tells only root and the file's owner, and not on a network file system.
-void require_no_writer(const OpenFile& file);
+// Whether a process has the file open or mapped for writing. `file` is open read-only. The kernel
+// tells only root and the file's owner, and not on a network file system.
+enum class Writer { none, present, unknown };
+Writer writer_of(const OpenFile& file);
+// Throws `locked` if one is present.
+Writer require_no_writer(const OpenFile& file);
 
 }  // namespace cinnabar::services

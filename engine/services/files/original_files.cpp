@@ -122,6 +122,13 @@ void OriginalFiles::verify_all() const {
         if (directory(path).names() != names) throw_changed(folder_, path);
 }
 
+Fingerprint OriginalFiles::fingerprint(const std::string& path, uint64_t& budget_bytes) const {
+    const OpenFile parent = directory(parent_path(path));
+    auto taken = caught([&] { return Fingerprint(parent, last_name(path), budget_bytes); });
+    if (!taken && !path.empty()) compare(path, parent.status(last_name(path)));
+    return value_of(std::move(taken));
+}
+
 void OriginalFiles::require_access(const std::string& path, int rights) const {
     const OpenFile parent = directory(parent_path(path));
     checked(::faccessat(parent.descriptor(), path.empty() ? "." : last_name(path).c_str(), rights,

@@ -10,7 +10,7 @@
 #include <string>
 #include <vector>
 
-#include "services/folder.hpp"
+#include "services/files/fingerprint.hpp"
 
 namespace cinnabar::services {
 
@@ -27,6 +27,7 @@ class OriginalFiles {
     // Checks that an open file is still the one that was looked up, with the same content.
     void verify(const std::string& path, const OpenFile& file) const;
     void verify_all() const;
+    Fingerprint fingerprint(const std::string& path, uint64_t& budget_bytes) const;
 
     // A commit cannot be refused, so these throw now what it would run into.
     void require_access(const std::string& path, int rights) const;

@@ -9,6 +9,7 @@
 #include <cstdio>
 #include <filesystem>
 #include <map>
+#include <set>
 
 #include "services/state/state_format.hpp"
 
@@ -43,13 +44,115 @@ Plan read_plan(const OpenFile& staging) {
         if (step.kind == Kind::set_metadata) step.metadata = Metadata::decode(number);
         const auto parsed =
             std::from_chars(number.data(), number.data() + number.size(), step.number);
-        const bool has_number = kind.find_first_of("rRdDac") == 0 && parsed.ec == std::errc();
+        const bool has_number = kind.find_first_of("rRdDacM") == 0 && parsed.ec == std::errc();
         if (kind.size() != 1 || !(has_number || step.metadata) || !stays_in_folder(step.path))
             refuse();
+        const std::string_view rest(parsed.ptr, number.data() + number.size());
+        if (has_number && !rest.empty()) {
+            step.original = Fingerprint::decode(rest);
+            if (!step.original) refuse();
+        }
+        if (step.kind == Kind::reset_metadata) {
+            step.metadata = Metadata::decode(rest.substr(rest.find('\n') + 1));
+            if (!step.original || !step.metadata) refuse();
+        }
         plan.steps.push_back(std::move(step));
     }
     return plan;
 }
+
+std::string third_field_of(const Step& step) {
+    if (step.kind == Kind::set_metadata) return step.metadata.value().encode();
+    return std::to_string(step.number) + (step.original ? step.original->encode() : "") +
+           (step.metadata ? '\n' + step.metadata->encode() : "");
+}
+
+bool is_in_second_phase(const Step& step) {
+    return step.kind == Kind::attach || step.kind == Kind::chmod || step.metadata;
+}
+
+// Refuses the steps that would destroy the work of another program.
+class LateChanges {
+  public:
+    LateChanges(const OpenFile& folder, const OpenFile& staging)
+        : folder_(folder), staging_(staging) {}
+
+    // In a moved directory, it may miss what an earlier attempt has left to check().
+    void check_all(const std::vector<Step>& steps) const {
+        const bool has_begun = staging_.status("begun").has_value();
+        const bool is_detached =
+            steps.empty() || is_in_second_phase(steps.front()) || staging_.status("detached");
+        std::set<std::string> vacated;
+        std::map<uint64_t, std::string> detached;
+        // For each attached path, the path before the commit, unless the entry is new.
+        std::map<std::string, std::optional<std::string>> sources;
+        const auto source_of = [&](const std::string& path) -> std::optional<std::string> {
+            for (std::string top = path; !top.empty(); top = parent_path(top))
+                if (const auto found = sources.find(top); found != sources.end())
+                    return found->second ? std::optional(*found->second + path.substr(top.size()))
+                                         : std::nullopt;
+            return path;
+        };
+        for (const Step& step : steps) {
+            if (!is_in_second_phase(step)) {
+                if (is_detached) continue;
+                vacated.insert(step.path);
+                if (step.number != 0) detached[step.number] = step.path;
+                if (step.kind == Kind::remove_file) check_at(step, step.path);
+            } else if (step.kind == Kind::attach) {
+                const auto moved = detached.find(step.number);
+                const bool is_moved = moved != detached.end();
+                if (!is_moved && !staging_.status(std::to_string(step.number))) continue;
+                if (const auto place = source_of(step.path); place && !vacated.contains(*place))
+                    check_at(step, *place);
+                sources[step.path] = is_moved ? std::optional(moved->second) : std::nullopt;
+            } else if (const auto place = source_of(step.path); place && !has_begun) {
+                check_at(step, *place);  // An earlier attempt may have set half of the metadata.
+            }
+        }
+    }
+
+    void check(const Step& step, const OpenFile& parent, const std::string& name) const {
+        const auto found = parent.status(name);
+        if (!found) return;
+        if (step.kind == Kind::chmod || step.metadata) {
+            const bool changes_nothing =
+                step.metadata ? step.original && step.original->had_metadata(*step.metadata)
+                              : (found->stx_mode & 07777U) == step.number;
+            if (step.original && !changes_nothing &&
+                !step.original->has_same_metadata(parent, name))
+                refuse(parent, name);
+            return;
+        }
+        if (step.original ? !step.original->has_same_content(parent, name) ||
+                                !step.original->has_same_metadata(parent, name)
+                          : is_written_after(staging_.open("plan", O_RDONLY), parent, name))
+            refuse(parent, name);
+        if (!S_ISREG(found->stx_mode) || (step.original && step.original->had_writer())) return;
+        if (const auto file = caught([&] { return parent.open(name, O_RDONLY); }))
+            require_no_writer(*file);
+    }
+
+  private:
+    void check_at(const Step& step, const std::string& path) const {
+        if (const auto parent = folder_.find_directory(parent_path(path)))
+            check(step, *parent, last_name(path));
+    }
+
+    [[noreturn]] void refuse(const OpenFile& parent, const std::string& name) const {
+        std::string message = in_quotes(child_path(parent.path(), name)) +
+                              " has changed since an unfinished commit was prepared, and finishing "
+                              "that would destroy the change: move it out of the folder, and try "
+                              "again";
+        if (!staging_.status("begun"))
+            message += "; or delete " + in_quotes(staging_.path()) +
+                       " to keep the folder as it is, without that commit";
+        throw_error(Errc::already_exists, std::move(message));
+    }
+
+    const OpenFile& folder_;
+    const OpenFile& staging_;
+};
 
 // Runs the steps of a plan, and syncs the directories that they change.
 class Applier {
@@ -64,6 +167,8 @@ class Applier {
         const OpenFile* const parent = parent_of(step.path);
         if (parent == nullptr) return;
         const std::string name = last_name(step.path), staged = std::to_string(step.number);
+        if (step.kind == Kind::remove_file)
+            LateChanges(folder_, staging_).check(step, *parent, name);
         int result = 0;
         if (step.kind == Kind::remove_file || step.kind == Kind::remove_directory) {
             result = ::unlinkat(parent->descriptor(), name.c_str(),
@@ -88,6 +193,7 @@ class Applier {
         if (parent == nullptr)
             throw_error(Errc::not_found,
                         "the directory of " + in_quotes(shown) + " is gone: create it again");
+        LateChanges(folder_, staging_).check(step, *parent, last_name(step.path));
         checked(::renameat(staging_.descriptor(), staged.c_str(), parent->descriptor(),
                            last_name(step.path).c_str()),
                 "create", shown);
@@ -101,7 +207,16 @@ class Applier {
         const std::string shown = child_path(folder_.path(), step.path);
         if (step.metadata) {
             const OpenFile file = parent->open(name, O_RDONLY);
-            value_of(set_metadata(file, *step.metadata, shown));
+            Metadata wanted = *step.metadata;
+            if (step.original && step.original->had_metadata(wanted)) {  // Only the times change.
+                wanted = metadata_of(file);
+                wanted.accessed = step.metadata->accessed;
+                wanted.modified = step.metadata->modified;
+            }
+            if (step.original && S_ISREG(found->stx_mode) &&
+                !step.original->has_same_size_and_time(*found))
+                wanted.omit_times();  // An older time would hide a later write.
+            value_of(set_metadata(file, wanted, shown));
             return file.sync();
         }
         checked(::fchmodat(parent->descriptor(), name.c_str(), static_cast<mode_t>(step.number),
@@ -143,9 +258,8 @@ class Applier {
 
 void apply_plan(const OpenFile& folder, const OpenFile& staging) {
     const std::vector<Step> steps = read_plan(staging).steps;
-    const auto second_phase = std::ranges::find_if(steps, [](const Step& step) {
-        return step.kind == Kind::attach || step.kind == Kind::chmod || step.metadata;
-    });
+    const auto second_phase = std::ranges::find_if(steps, is_in_second_phase);
+    LateChanges(folder, staging).check_all(steps);
     Applier applier(folder, staging);
     staging.open("begun", O_WRONLY | O_CREAT);
     if (second_phase != steps.begin()) {
@@ -184,9 +298,8 @@ OpenFile Staging::directory() {
 void Staging::prepare(const std::vector<Step>& steps, const std::vector<Lock>& locks) {
     Fields fields{std::string(kPlanMagic)};
     for (const Step& step : steps)
-        fields.insert(fields.end(),
-                      {std::string(1, static_cast<char>(step.kind)), step.path,
-                       step.metadata ? step.metadata->encode() : std::to_string(step.number)});
+        fields.insert(fields.end(), {std::string(1, static_cast<char>(step.kind)), step.path,
+                                     third_field_of(step)});
     const OpenFile staging = directory();
     const OpenFile plan = staging.open("plan", O_WRONLY | O_CREAT | O_EXCL);
     plan.write(0, encode_record(locks, fields));

@@ -15,6 +15,10 @@
 //   3. The first phase is durable before `detached`, and that before the second phase.
 //   4. The second phase is durable before the plan is removed.
 //   5. The plan's removal is durable before `detached` goes, and before the locks are released.
+//
+// Other programs may use the folder between the vote and the commit, above all after a crash. So a
+// step that destroys something has the fingerprint of what it may destroy. All steps are checked
+// before the first runs, and each again when it runs.
 #pragma once
 
 #include <optional>
@@ -22,7 +26,7 @@
 #include <vector>
 
 #include "cinnabar/locks.hpp"
-#include "services/files/inode.hpp"
+#include "services/files/fingerprint.hpp"
 
 namespace cinnabar::services {
 
@@ -37,12 +41,16 @@ struct Step {
         detach_directory = 'D',
         attach = 'a',
         chmod = 'c',
-        set_metadata = 'm',  // Its third field is the encoded Metadata. Release 0.2.0 refuses it.
+        set_metadata = 'm',    // Its third field is the encoded Metadata. Release 0.2.0 refuses it.
+        reset_metadata = 'M',  // The same for an original, after the fingerprint and a newline.
     };
     Kind kind;
     std::string path;     // Before the commit for the first phase, and after it for the second.
     uint64_t number = 0;  // Of the staged entry; for chmod, the mode.
     std::optional<Metadata> metadata = {};
+    // What the step removes, replaces or changes. It is stored after the number, where release
+    // 0.2.0 neither writes nor reads it.
+    std::optional<Fingerprint> original = {};
 };
 
 // One thread at a time. It holds no descriptor between calls.
@@ -63,7 +71,8 @@ class Staging {
     // The locks of a prepared transaction.
     std::vector<Lock> locks() const;
     // Applies the plan durably, if there is one, and removes the directory. It may be repeated
-    // after an error or a crash.
+    // after an error or a crash. It throws `already_exists` or `locked` rather than destroy what
+    // another program has written since the vote, or is writing.
     void commit();
     void discard();
 
