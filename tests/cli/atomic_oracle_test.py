@@ -76,6 +76,7 @@ class Oracle(ProgramTest):
         if done.returncode == 0:
             self.call(twin, *script).check_returncode()
         elif seed % 11 != 0:
+            self.assertTrue("cross-device" not in done.stderr or "--overlay" in command, done.stderr)
             self.assertRegex(done.stderr, NAMED_REFUSAL)
         found, expected = state_of(own), state_of(twin)
         for name in {*found, *expected}:
@@ -88,6 +89,8 @@ class Oracle(ProgramTest):
         dice = random.Random(seed)
         atomic = shutil.copy(PROGRAM, self.folder), "atomic"
         commands = [atomic, (*atomic, "--copy")]
+        if self.user:
+            commands.append((*atomic, "--overlay"))
         if WITHOUT_CALL:
             commands.append((shutil.copy(WITHOUT_CALL, self.folder), "unshare", *atomic))
         rounds = 200 if IS_FULL_SUITE else 10

@@ -6,6 +6,7 @@ import pathlib
 import shutil
 import signal
 import subprocess
+import sys
 import unittest
 
 from program import IO, LOCKED, OK, PROGRAM, REFUSED, TIMEOUT_S, USAGE, ProgramTest
@@ -23,11 +24,12 @@ EVERY_CHANGE = """echo more >> kept/appended; chmod 600 kept/private; : >> kept/
     touch -d @1000 'new,:\x1b'; mkdir ro; touch ro/file; chmod 555 ro; ls -A > listing"""
 
 
-def tree(root):
+def tree(root, staged=True):
     """Everything that a commit carries, but for the times."""
     return {str(path.relative_to(root)): (
         os.readlink(path) if path.is_symlink() else path.is_file() and path.read_bytes(),
-        path.lstat().st_mode) for path in root.rglob("*")}
+        path.lstat().st_mode) for path in root.rglob("*")
+        if staged or ".cinnabar-files" not in path.parts}
 
 
 class Atomic(ProgramTest):
@@ -158,6 +160,98 @@ class Atomic(ProgramTest):
         self.assertFalse((self.dir / "new").exists())
         self.assertIn("interrupted", self.atomic(OK, "test -e new; test ! -e old").stderr)
 
+    def kill_after_commit(self, script: str) -> None:
+        self.atomic(-signal.SIGKILL, script, env={**os.environ, "CINNABAR_CRASH_AT": "forced"})
+
+    def shell(self, script: str) -> None:
+        subprocess.run(["sh", "-ec", script], cwd=self.dir, check=True)
+
+    def test_recovery_destroys_no_later_change(self) -> None:
+        for name, script, later in (("a", "echo 2 > a", "echo 3 >> a"),
+                                    ("a", "echo 2 > a", "echo 3 > t; touch -r a t; mv t a"),
+                                    ("a", "echo 2 > a", "chmod 600 a"),
+                                    ("a", "chmod 666 a", "chmod 600 a"),
+                                    ("a", "rm a", "echo 3 > a"),
+                                    ("b", "mv a b", "echo 3 > b"),
+                                    ("link", "rm link", "ln -sfn gone link")):
+            self.shell("echo 1 > a; rm -f b done")
+            self.kill_after_commit(script + "; : > done")
+            self.shell(later)
+            before = tree(self.dir, staged=False)
+            for words in (None, "--recover"), ("true", "--dry-run"):
+                self.assertIn(f"/{name}' has changed", self.atomic(REFUSED, *words).stderr)
+            self.assertEqual(tree(self.dir, staged=False), before)
+            (self.dir / name).rename(self.top / "saved")
+            self.atomic(OK, None, "--recover")
+            self.shell("test -e done; rm -f a")
+
+    def test_recovery_waits_for_a_writer_or_can_be_given_up(self) -> None:
+        self.kill_after_commit("echo 1 > was_file")
+        with open(self.dir / "was_file", "a"):
+            self.assertIn("open for writing", self.atomic(LOCKED, None, "--recover").stderr)
+        self.shell("echo own > was_file")
+        shutil.rmtree(self.atomic(REFUSED, None, "--recover").stderr.split("'")[-2])
+        self.atomic(OK, "grep own was_file")
+
+    def test_recovery_keeps_later_metadata_that_the_command_did_not_change(self) -> None:
+        self.kill_after_commit(": > kept/new; chmod 600 kept/private")
+        self.shell("chmod 700 kept; echo later >> kept/private")
+        self.atomic(OK, None, "--recover")
+        self.assertEqual((self.dir / "kept").stat().st_mode, 0o40700)
+        status = (self.dir / "kept/private").stat()
+        self.assertEqual((status.st_mode, status.st_mtime > 5), (0o100600, True))
+
+    def test_a_copy_of_an_interrupted_folder_recovers_unless_it_has_changed(self) -> None:
+        self.kill_after_commit("echo 1 > was_file; rm -r old link")
+        self.shell("cp -r . ../same; cp -a . ../other; printf WAS_FILE > ../other/was_file;"
+                   "touch -r was_file ../other/was_file")
+        self.expect(REFUSED, "atomic", "--recover", self.top / "other")
+        self.ok("atomic", "--recover", self.top / "same")
+        self.assertEqual((self.top / "same/was_file").read_text(), "1\n")
+
+    def test_reserved_space_is_kept(self) -> None:
+        for size in 4 << 20, 8192:
+            self.shell(f"echo 1 > a; fallocate -nl {size} a; echo 1 > c")
+            if json.loads(self.atomic(OK, "true", "--json").stdout)["view"] == "overlay":
+                self.assertIn("use --copy", self.atomic(USAGE, "echo 2 >> a").stderr)
+            else:
+                self.atomic(OK, "echo 2 >> a")
+            self.atomic(OK, f"fallocate -nl {size} c; mv a b", "--copy")
+            for name in "bc":
+                self.assertGreaterEqual((self.dir / name).stat().st_blocks * 512, size)
+                (self.dir / name).unlink()
+
+    @unittest.skipUnless(os.getuid() == 0, "needs root to set these attributes")
+    def test_attributes_of_links_and_with_the_names_of_overlayfs_are_kept(self) -> None:
+        try:
+            os.setxattr(self.dir / "link", "trusted.a", b"1", follow_symlinks=False)
+        except OSError:
+            self.skipTest("needs extended attributes")
+        self.atomic(OK, "mv link renamed")
+        self.assertEqual(os.listxattr(self.dir / "renamed", follow_symlinks=False), ["trusted.a"])
+        names = ["trusted.overlay.a", "user.overlay.a"]
+        self.atomic(OK, f"{sys.executable} -c \"import os; open('new', 'w'); os.link('new', 'twin');"
+                        f"[os.setxattr('new', name, b'1') for name in {names}]\" || rm new")
+        if (self.dir / "new").exists():  # Older kernels refuse the names.
+            (self.dir / "twin").unlink()
+            self.atomic(OK, "echo 1 >> new")
+            self.assertEqual(sorted(os.listxattr(self.dir / "new")), names)
+
+    def test_directories_can_be_renamed(self) -> None:
+        script = (f"{sys.executable} -c \"import os; os.remove('kept/opened'); os.mkdir('n');"
+                  "[os.rename(*pair.split()) for pair in ('old/a n/a', 'kept t', 'moved kept',"
+                  "'t moved', 'gone t', 't gone', 'old moved/old')]\"; echo 1 >> n/a/b")
+        twin = shutil.copytree(self.dir, self.top / "twin", symlinks=True)
+        subprocess.run(["sh", "-ec", script], cwd=twin, check=True)
+        self.atomic(OK, script)
+        self.assertEqual(tree(self.dir), tree(twin))
+
+    def test_a_lock_of_another_process_gets_a_warning(self) -> None:
+        with open(self.dir / "kept/opened") as held:
+            self.assertNotIn("warning", self.atomic(OK, "true").stderr)
+            fcntl.flock(held, fcntl.LOCK_EX)
+            self.assertIn("lock on 'kept/opened'", self.atomic(OK, "true").stderr)
+
     @unittest.skipUnless(WITHOUT_CALL, "needs libseccomp")
     def test_recover_finishes_a_commit_that_was_half_applied(self):
         said = self.atomic(IO, "rm -r old; mkdir new", before=(WITHOUT_CALL, "renameat")).stderr
@@ -193,6 +287,12 @@ class WithoutMounts(Atomic):
     def test_a_path_to_the_real_folder_is_refused(self):
         self.assertIn("names the folder", self.atomic(USAGE, f"rm -r '{self.dir}/old'").stderr)
         self.assertEqual(tree(self.dir), self.before)
+
+    def test_changes_of_the_real_folder_are_named_after_a_failure(self) -> None:
+        script = 'cd "$REAL"; echo 1 >> was_file; rm gone/c; : > kept/new; exit 1'
+        said = self.atomic(REFUSED, script, env={**os.environ, "REAL": str(self.dir)}).stderr
+        self.assertIn("check 'gone/c', 'kept/new', 'was_file'", said)
+        self.assertNotIn("nothing was committed", said)
 
     def test_what_depends_on_the_place_of_the_copy_is_refused(self):
         for script in "pwd > here", 'ln -s "$PWD/kept" here', "ln -sr /etc here", ": > ../here":
@@ -253,9 +353,11 @@ class OrdinaryUser(ProgramTest):
             os.chown(path, 65534, 65534)
 
     def atomic(self, script, *options):
-        return subprocess.run([self.program, "atomic", *options, ".", "--", "sh", "-ec", script],
+        done = subprocess.run([self.program, "atomic", *options, ".", "--", "sh", "-ec", script],
                               cwd=self.dir, user=65534, group=65534, extra_groups=[4321],
-                              timeout=TIMEOUT_S).returncode
+                              timeout=TIMEOUT_S, stderr=subprocess.PIPE, text=True)
+        self.said = done.stderr
+        return done.returncode
 
     def test_an_unreadable_result_is_not_taken_for_a_removal(self):
         self.assertEqual(self.atomic("mkdir ro; echo 1 > ro/f; chmod 444 ro/f; chmod 555 ro"), OK)
@@ -273,6 +375,42 @@ class OrdinaryUser(ProgramTest):
             self.assertEqual(self.atomic(script, "--copy"), USAGE)
         self.assertEqual(self.atomic("cp shared own", "--copy"), OK)
         self.assertEqual((shared.read_text(), shared.stat().st_uid), ("", 1234))
+
+    def add(self, name: str, owner: int, group: int) -> pathlib.Path:
+        """Makes a directory with a file, and returns the file."""
+        file = self.dir / name / "f"
+        file.parent.mkdir()
+        file.write_text("1")
+        for path, mode in (file, 0o664), (file.parent, 0o775):
+            os.chown(path, owner, group)
+            path.chmod(mode)
+        return file
+
+    def test_a_second_group_is_kept(self) -> None:
+        file = self.add("shared", 65534, 4321)
+        for options in (), ("--copy",):
+            self.assertEqual(self.atomic("cd shared; sed -i s/1/11/ f; cp -p f g", *options), OK)
+            self.assertEqual([path.stat().st_gid for path in file.parent.iterdir()], [4321] * 2)
+        self.assertEqual(file.read_text(), "111")
+
+    def test_a_write_below_a_directory_of_another_group_is_not_lost(self) -> None:
+        file = self.add("other", 65534, 7)
+        os.chown(file, 65534, 65534)
+        for number in range(5001):
+            (self.dir / str(number)).touch()
+        self.assertEqual(self.atomic("printf 2 >> other/f || true"), OK)
+        self.assertEqual(file.read_text(), "12")
+
+    def test_a_directory_can_be_renamed(self) -> None:
+        self.add("old", 65534, 65534)
+        python = shutil.which("python3", path=os.defpath)
+        self.assertEqual(self.atomic(f"{python} -c \"import os; os.rename('old', 'new')\""), OK)
+        self.assertEqual(os.listdir(self.dir), ["new"])
+
+    def test_a_file_that_cannot_be_tested_for_a_writer_gets_a_warning(self) -> None:
+        os.chown(self.add("own", 65534, 65534), 0, 0)
+        self.assertEqual(self.atomic("rm -f own/f"), OK)
+        self.assertIn("cannot tell whether a process has 'own/f' open", self.said)
 
 
 if __name__ == "__main__":

@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include <cerrno>
+#include <set>
 
 #include "cinnabar/files.hpp"
 #include "interruption.hpp"
@@ -34,9 +35,21 @@ services::OpenFile open_entry(const fs::path& path) {
     return {services::checked(opened, "open", path.native()), path};
 }
 
+bool has_changed_since(const struct statx& file, std::chrono::system_clock::time_point time) {
+    return std::chrono::system_clock::from_time_t(file.stx_ctime.tv_sec) +
+               std::chrono::nanoseconds(file.stx_ctime.tv_nsec) >
+           time;
+}
+
 void FolderCopy::copy_all() {
     origins_.clear();
     copy_entry("");
+}
+
+void FolderCopy::copy_exactly(const std::vector<std::string>& names) {
+    for (const std::string& name : names) copy_entry(name);
+    for (const auto& [id, origin] : origins_)
+        if (!origin.flaw.empty()) services::throw_error(Errc::permission, origin.flaw);
 }
 
 void FolderCopy::copy_top() {
@@ -48,13 +61,37 @@ const FolderCopy::Origin* FolderCopy::origin_of(const struct statx& in_copy) con
     return found == origins_.end() ? nullptr : &found->second;
 }
 
+std::vector<std::string> FolderCopy::changed_originals(
+    std::chrono::system_clock::time_point start) const {
+    std::set<std::string> changed;
+    const auto has_changed = [&](const std::string& path) {
+        const auto now = services::caught([&] { return examine(folder_ / path); });
+        return !now || !*now || has_changed_since(**now, start);
+    };
+    for (const auto& [id, origin] : origins_) {
+        if (!has_changed(origin.path)) continue;
+        changed.insert(origin.path);
+        std::error_code error;
+        for (fs::directory_iterator entry(folder_ / origin.path, error), end;
+             !error && entry != end; entry.increment(error))
+            if (const auto path =
+                    services::child_path(origin.path, entry->path().filename().native());
+                path != TransactionalFiles::kStagingName && has_changed(path))
+                changed.insert(path);
+    }
+    for (const std::string& path : std::set(changed))
+        if (!path.empty()) changed.erase(services::parent_path(path));
+    if (changed.erase("") != 0) changed.insert(".");
+    return {changed.begin(), changed.end()};
+}
+
 // An entry that another program removes meanwhile is left out, and is a conflict later.
 void FolderCopy::copy_entry(const std::string& path) {
     if (Interruption::has_come())
         services::throw_error(Errc::io, "cannot copy the folder: " + Interruption::text());
     const fs::path from = folder_ / path, to = copy_ / path;
     const auto status = examine(from);
-    if (!status || path == TransactionalFiles::kStagingName) return;
+    if (!status) return;
     if (S_ISLNK(status->stx_mode)) symbolic_links_.push_back(path);
     if (const auto first = linked_.find(id_of(*status)); first != linked_.end()) {
         --first->second->links_outside;
@@ -63,7 +100,8 @@ void FolderCopy::copy_entry(const std::string& path) {
     if (S_ISDIR(status->stx_mode)) {
         fs::create_directory(to);
         for (const std::string& name : open_entry(from).names())
-            copy_entry(services::child_path(path, name));
+            if (!path.empty() || name != TransactionalFiles::kStagingName)
+                copy_entry(services::child_path(path, name));
     } else if (S_ISREG(status->stx_mode)) {
         const int made = ::open(to.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
         const services::OpenFile file(services::checked(made, "create", to.native()), to);
@@ -92,6 +130,10 @@ void FolderCopy::finish_entry(const std::string& path, const struct statx& origi
     } else {
         if (::lchown(to.c_str(), original.stx_uid, original.stx_gid) != 0)
             origin.flaw = "cannot keep the owner of " + services::in_quotes(from.native());
+        if (const auto set = services::caught(
+                [&] { services::set_attributes_at(to, services::attributes_at(from)); });
+            !set)
+            origin.flaw = set.error().message;
         const timespec times[] = {{original.stx_atime.tv_sec, original.stx_atime.tv_nsec},
                                   {original.stx_mtime.tv_sec, original.stx_mtime.tv_nsec}};
         ::utimensat(AT_FDCWD, to.c_str(), times, AT_SYMLINK_NOFOLLOW);

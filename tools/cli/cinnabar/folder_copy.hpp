@@ -2,6 +2,7 @@
 // from. Errors are thrown.
 #pragma once
 
+#include <chrono>
 #include <filesystem>
 #include <map>
 #include <optional>
@@ -19,6 +20,7 @@ FileId id_of(const struct statx& file);
 // It does not follow a link, and returns nothing if the name does not exist.
 std::optional<struct statx> examine(const std::filesystem::path& path);
 services::OpenFile open_entry(const std::filesystem::path& path);
+bool has_changed_since(const struct statx& file, std::chrono::system_clock::time_point time);
 
 class FolderCopy {
   public:
@@ -36,12 +38,17 @@ class FolderCopy {
 
     // It leaves out the staging directory.
     void copy_all();
+    // Copies these entries into the existing directory, and fails if it cannot keep all metadata.
+    void copy_exactly(const std::vector<std::string>& names);
     // Gives the existing directory of the copy the metadata of the folder.
     void copy_top();
 
     // Returns null for a file that was created later.
     const Origin* origin_of(const struct statx& in_copy) const;
     const std::vector<std::string>& symbolic_links() const { return symbolic_links_; }
+    // The sorted entries of the folder that were added, changed or removed after `start`, which was
+    // before copy_all(). A directory is named only if none of its entries is.
+    std::vector<std::string> changed_originals(std::chrono::system_clock::time_point start) const;
 
   private:
     void copy_entry(const std::string& path);

@@ -7,6 +7,7 @@
 #include <sys/prctl.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -22,6 +23,7 @@
 #include "interruption.hpp"
 #include "leftover_processes.hpp"
 #include "output.hpp"
+#include "view_choice.hpp"
 #include "view_limits.hpp"
 
 namespace cinnabar::tool {
@@ -65,7 +67,8 @@ struct Launch {
     PrivateView::Kind kind;
     std::string folder, scratch, working_directory;
     std::vector<std::string> command, environment;
-    bool output_to_stderr;
+    bool output_to_stderr, is_trusted;
+    bool is_privileged = may_mount();
     std::string user_map = std::to_string(::geteuid()) + " " + std::to_string(::geteuid()) + " 1";
     std::string group_map = std::to_string(::getegid()) + " " + std::to_string(::getegid()) + " 1";
 };
@@ -78,10 +81,11 @@ bool write_setting(const char* path, std::string_view text) {
 // A privileged process needs no user namespace, and so keeps all user ids. The options of the mount
 // have relative paths, which need no quoting.
 bool mount_view(const Launch& launch) {
-    if (::unshare(CLONE_NEWNS) != 0 && !(::unshare(CLONE_NEWUSER | CLONE_NEWNS) == 0 &&
-                                         write_setting("/proc/self/setgroups", "deny") &&
-                                         write_setting("/proc/self/uid_map", launch.user_map) &&
-                                         write_setting("/proc/self/gid_map", launch.group_map)))
+    if (::unshare(launch.is_privileged ? CLONE_NEWNS : CLONE_NEWUSER | CLONE_NEWNS) != 0)
+        return false;
+    if (!launch.is_privileged && !(write_setting("/proc/self/setgroups", "deny") &&
+                                   write_setting("/proc/self/uid_map", launch.user_map) &&
+                                   write_setting("/proc/self/gid_map", launch.group_map)))
         return false;
     if (::mount(nullptr, "/", nullptr, MS_REC | MS_SLAVE, nullptr) != 0 ||
         ::chdir(launch.scratch.c_str()) != 0)
@@ -89,7 +93,10 @@ bool mount_view(const Launch& launch) {
     if (launch.kind == PrivateView::Kind::mounted_copy)
         return ::mount("result", launch.folder.c_str(), nullptr, MS_BIND, nullptr) == 0;
     return ::mount("cinnabar", launch.folder.c_str(), "overlay", 0,
-                   "userxattr,lowerdir=../../..,upperdir=result,workdir=work") == 0;
+                   launch.is_trusted
+                       ? "redirect_dir=on,metacopy=off,index=off,"
+                         "lowerdir=../../..,upperdir=result,workdir=work"
+                       : "userxattr,lowerdir=../../..,upperdir=result,workdir=work") == 0;
 }
 
 std::vector<char*> pointers_to(std::vector<std::string>& words) {
@@ -215,9 +222,9 @@ void PrivateView::make_copy() {
 
 // Without a mount, a path to the folder leads to the real one. This catches the usual cases.
 void PrivateView::check_that_copy_is_reached(const std::vector<std::string>& command) const {
-    const std::string advice =
-        "this system allows no private mount, so the command must reach the folder by relative "
-        "paths from within it, or by $CINNABAR_VIEW";
+    const std::string advice = why_unmounted_ +
+                               ", so the command must reach the folder by relative "
+                               "paths from within it, or by $CINNABAR_VIEW";
     const bool starts_inside = is_within(fs::current_path(), folder_);
     for (const std::string& word : command) {
         std::error_code no_path;
@@ -243,7 +250,8 @@ void PrivateView::check_that_copy_was_not_left() const {
                              "name files outside the folder by absolute paths");
 }
 
-int PrivateView::run(const std::vector<std::string>& command, Kind first, bool output_to_stderr) {
+int PrivateView::run(const std::vector<std::string>& command, std::optional<Kind> first,
+                     bool output_to_stderr) {
     require_no_mounts(folder_);
     const LeftoverProcesses leftovers;
     if (const int status = run_in_first_view(command, first, output_to_stderr); status != 0)
@@ -254,8 +262,8 @@ int PrivateView::run(const std::vector<std::string>& command, Kind first, bool o
     return 0;
 }
 
-int PrivateView::run_in_first_view(const std::vector<std::string>& command, Kind first,
-                                   bool output_to_stderr) {
+int PrivateView::run_in_first_view(const std::vector<std::string>& command,
+                                   std::optional<Kind> first, bool output_to_stderr) {
     const auto attempt = [&](Kind kind) {
         kind_ = kind;
         const fs::path view = kind == Kind::copy ? result() : folder_;
@@ -263,12 +271,25 @@ int PrivateView::run_in_first_view(const std::vector<std::string>& command, Kind
         if (kind == Kind::copy && is_within(start, folder_))
             start = (view / start.lexically_relative(folder_)).lexically_normal();
         return launch_and_wait({kind, folder_, scratch_, start, command,
-                                environment_with(view, start), output_to_stderr});
+                                environment_with(view, start), output_to_stderr, is_trusted_});
     };
-    if (first == Kind::overlay && !is_better_copied(folder_) && make_overlay())
+    fs::create_directories(scratch_);
+    is_trusted_ = may_mount() && ::setxattr(scratch_.c_str(), "trusted.cinnabar", "", 0, 0) == 0;
+    const FolderSurvey survey = survey_folder(folder_, is_trusted_);
+    if (!survey.locked.empty())
+        say("warning: another process has a lock on " + some_of(survey.locked) +
+            ", which the command will not see");
+    if (!first) first = survey.is_better_copied ? Kind::mounted_copy : Kind::overlay;
+    if (!survey.unmapped.empty()) {
+        first = Kind::copy;
+        why_unmounted_ = "a private mount by this user would hide the owner or group of " +
+                         services::in_quotes(survey.unmapped);
+    }
+    if (first == Kind::overlay && make_overlay())
         if (const auto status = attempt(Kind::overlay)) return *status;
     make_copy();
-    if (const auto status = attempt(Kind::mounted_copy)) return *status;
+    if (first != Kind::copy)
+        if (const auto status = attempt(Kind::mounted_copy)) return *status;
     check_that_copy_is_reached(command);
     return attempt(Kind::copy).value();
 }

@@ -3,6 +3,7 @@
 
 #include <chrono>
 #include <filesystem>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -30,9 +31,11 @@ class PrivateView {
     PrivateView(const PrivateView&) = delete;
     ~PrivateView();
 
-    // Runs the command with the first kind of view from `first` on that the system allows, and
-    // returns its wait status. A signal that an Interruption has noted is passed on as SIGTERM.
-    int run(const std::vector<std::string>& command, Kind first, bool output_to_stderr);
+    // Runs the command, and returns its wait status. It takes the first kind of view from `first`
+    // on that the system allows; without `first`, the first that suits the folder. A signal that an
+    // Interruption has noted is passed on as SIGTERM.
+    int run(const std::vector<std::string>& command, std::optional<Kind> first,
+            bool output_to_stderr);
 
     Kind kind() const { return kind_; }
     // The upper layer of the overlay, or the copy.
@@ -43,11 +46,21 @@ class PrivateView {
     }
     // The copy was complete at this time, as mark_file_times() gives it.
     std::chrono::system_clock::time_point copied_at() const { return copied_at_; }
+    // The names of the extended attributes that overlayfs keeps for itself begin with this.
+    const char* overlay_prefix() const {
+        return is_trusted_ ? "trusted.overlay." : "user.overlay.";
+    }
+    // For Kind::copy, as a clause.
+    const std::string& why_unmounted() const { return why_unmounted_; }
+    // Without a mount, the command may have reached the folder itself. Otherwise this is empty.
+    std::vector<std::string> changed_originals(std::chrono::system_clock::time_point start) const {
+        return kind_ == Kind::copy ? copy_.changed_originals(start) : std::vector<std::string>();
+    }
 
   private:
     bool make_overlay();
     void make_copy();
-    int run_in_first_view(const std::vector<std::string>& command, Kind first,
+    int run_in_first_view(const std::vector<std::string>& command, std::optional<Kind> first,
                           bool output_to_stderr);
     void check_that_copy_is_reached(const std::vector<std::string>& command) const;
     void check_that_copy_was_not_left() const;
@@ -56,6 +69,9 @@ class PrivateView {
     FolderCopy copy_;
     std::chrono::system_clock::time_point copied_at_;
     Kind kind_ = Kind::overlay;
+    bool is_trusted_ =
+        false;  // It can set "trusted." attributes, which renaming a directory needs.
+    std::string why_unmounted_ = "this system allows no private mount";
 };
 
 const char* name_of(PrivateView::Kind kind);

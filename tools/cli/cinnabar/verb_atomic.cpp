@@ -16,6 +16,7 @@
 #include "pool_options.hpp"
 #include "user_text.hpp"
 #include "view_changes.hpp"
+#include "view_limits.hpp"
 
 namespace cinnabar::tool {
 
@@ -107,7 +108,7 @@ class AtomicFolder {
 struct Atomic {
     std::string folder;
     std::vector<std::string> command;
-    bool dry_run = false, recover = false, copy = false, json = false;
+    bool dry_run = false, recover = false, copy = false, overlay = false, json = false;
 
     ExitCode run() const {
         if (recover == !command.empty())
@@ -144,10 +145,21 @@ struct Atomic {
 
         const auto start = mark_file_times();
         using Kind = PrivateView::Kind;
-        const int status =
-            view.run(command, copy ? Kind::mounted_copy : Kind::overlay, json || dry_run);
-        out["view"] = name_of(view.kind());
-        if (status != 0 || Interruption::has_come()) return refuse(status, out);
+        std::optional<Kind> first;
+        if (copy || overlay) first = copy ? Kind::mounted_copy : Kind::overlay;
+        const Result<int> ran =
+            services::caught([&] { return view.run(command, first, json || dry_run); });
+        if (ran) out["view"] = name_of(view.kind());
+        if (const auto changed = view.changed_originals(start); !changed.empty()) {
+            if (!ran) say(ran.error().message);
+            out["changed_outside"] = changed;
+            return refuse(ran.value_or(0), out,
+                          "the private view was dropped, but the command or another program has "
+                          "changed the folder itself, which cannot be undone: check " +
+                              some_of(changed));
+        }
+        if (!ran) return fail(ran.error());
+        if (*ran != 0 || Interruption::has_come()) return refuse(*ran, out);
 
         Transaction transaction = opened.node().begin();
         const auto changes = transfer_changes(view, start, opened.files(), transaction.tid());
@@ -166,14 +178,15 @@ struct Atomic {
         return {};
     }
 
-    static tl::unexpected<Error> refuse(int status, Json& out) {
+    static tl::unexpected<Error> refuse(int status, Json& out,
+                                        const std::string& effect = "nothing was committed") {
         std::string why = Interruption::has_come() ? Interruption::text() : "";
         if (WIFSIGNALED(status))
             why = std::string("the command was killed (") + ::strsignal(WTERMSIG(status)) + ")";
         else if (status != 0)
             why = "the command exited with " + std::to_string(WEXITSTATUS(status));
         if (WIFEXITED(status)) out["exit_code"] = WEXITSTATUS(status);
-        return fail(Errc::aborted, why + "; nothing was committed");
+        return fail(Errc::aborted, why.empty() ? effect : why + "; " + effect);
     }
 };
 
@@ -195,7 +208,10 @@ void add_atomic(CLI::App& program, Chosen& chosen, int& argc, char** argv) {
         app->add_flag("--dry-run", verb->dry_run, "List the changes, and do not commit them");
     app->add_flag("--recover", verb->recover, "Only finish or undo an interrupted run")
         ->excludes(dry_run);
-    app->add_flag("--copy", verb->copy, "Give the command a copy of the folder, not an overlay");
+    auto* copy = app->add_flag("--copy", verb->copy,
+                               "Give the command a copy of the folder, not an overlay");
+    app->add_flag("--overlay", verb->overlay, "Prefer an overlay even where a copy is more exact")
+        ->excludes(copy);
     add_json_option(*app, verb->json);
     run_when_chosen(*app, chosen, [verb] { return verb->run(); });
 }

@@ -8,6 +8,7 @@
 #include <set>
 #include <utility>
 
+#include "upper_layer.hpp"
 #include "view_limits.hpp"
 
 namespace cinnabar::tool {
@@ -22,12 +23,6 @@ using FileType = std::filesystem::file_type;
 // More new blocks of 512 bytes than this are preallocated space, and not extended attributes.
 constexpr uint64_t kAttributeBlocks = 16;
 
-bool has_changed_since(const struct statx& file, system_clock::time_point time) {
-    return system_clock::from_time_t(file.stx_ctime.tv_sec) +
-               std::chrono::nanoseconds(file.stx_ctime.tv_nsec) >
-           time;
-}
-
 bool has_same_bytes(const OpenFile& one, const OpenFile& other) {
     constexpr uint64_t kPieceBytes = 1 << 20;
     for (const auto& [begin, end] : data_ranges_of(one))
@@ -38,20 +33,7 @@ bool has_same_bytes(const OpenFile& one, const OpenFile& other) {
     return true;
 }
 
-// Removes the attributes that overlayfs has added. Returns whether a directory is opaque.
-bool strip_overlay_attributes(const OpenFile& file, const std::string& path) {
-    Metadata metadata = metadata_of(file);
-    if (metadata.attributes.contains("user.overlay.protattr"))
-        refuse_entry(path, "is immutable or append-only: run chattr outside cinnabar atomic");
-    const bool is_opaque = metadata.attributes.contains("user.overlay.opaque");
-    if (std::erase_if(metadata.attributes,
-                      [](const auto& one) { return one.first.starts_with("user.overlay."); }) != 0)
-        services::value_of(set_metadata(file, metadata, path));
-    return is_opaque;
-}
-
-// In the upper layer of overlayfs, a removed name is a character device 0:0. A directory that was
-// removed and made again is marked opaque, and hides everything below its name.
+// In the upper layer of overlayfs, a removed name is a character device 0:0.
 //
 // A walk removes names and makes directories. Then each file is kept or replaced, under all of its
 // names. Moving a file changes its directory in the view, so the moves come last.
@@ -68,6 +50,7 @@ class Transfer {
           limits_(view) {}
 
     std::vector<FileChange> run() {
+        if (is_overlay_) opaque_ = flatten_upper_layer(view_);
         walk_directory({"", examine(result_).value(), true}, !is_overlay_);
         std::vector<Entry> moved;
         for (const auto& [id, names] : inodes_)
@@ -103,7 +86,7 @@ class Transfer {
         if (directory.has_existed &&
             (!is_overlay_ || (!path.empty() && has_changed(services::parent_path(path)))))
             require_unchanged(path);
-        if (is_overlay_) is_complete |= strip_overlay_attributes(open_entry(result_ / path), path);
+        is_complete |= opaque_.contains(path);
         directories_.push_back(directory);
         std::set<std::string> names;
         for (std::string& name : open_entry(result_ / path).names()) names.insert(std::move(name));
@@ -135,8 +118,6 @@ class Transfer {
         if (!old && parent_has_existed) require_unchanged(services::parent_path(path));
         if (old && old->type != type) remove(path, *std::exchange(old, std::nullopt));
         const Entry entry{path, *now, old.has_value()};
-        if (is_overlay_ && type == FileType::regular)
-            strip_overlay_attributes(open_entry(result_ / path), path);
         if (type != FileType::directory) return inodes_[id_of(*now)].push_back(entry);
         if (!old) {
             services::value_of(files_.make_directory(tid_, path));
@@ -175,6 +156,12 @@ class Transfer {
                                    is_allocated(file) != is_allocated(before) ||
                                    now.stx_blocks > old->stx_blocks + kAttributeBlocks))
             return false;
+        if (!is_untouched(now)) {
+            // An overlay copies a file without this space.
+            const uint64_t reserved = bytes_reserved_after_end(file);
+            if (reserved != bytes_reserved_after_end(before) && (reserved != 0 || !is_overlay_))
+                return false;
+        }
         if (!has_same_bytes(file, before)) return false;
         if (!is_untouched(now)) transfer_metadata(names.front());
         return true;
@@ -186,6 +173,7 @@ class Transfer {
         const FolderCopy::Origin* const origin = view_.origin_of(entry.now);
         if (is_directory && !is_copy_of(path, entry.now)) limits_.check_new(path, entry.now);
         if (entry.has_existed) {
+            limits_.check_attributes(path);
             const Metadata now = metadata_of(open_entry(result_ / path));
             const Metadata old = metadata_of(open_entry(view_.folder() / path));
             const bool is_flawed = origin != nullptr && !origin->flaw.empty();
@@ -214,12 +202,14 @@ class Transfer {
 
     void take_out(const std::string& path) {
         require_unchanged(path);
+        limits_.check_attributes(path);
         limits_.note_old(path);
     }
 
     void remove(const std::string& path, const FileStatus& old) {
         const bool is_directory = old.type == FileType::directory;
         is_directory ? require_unchanged(path) : take_out(path);
+        if (is_directory) limits_.check_attributes(path);
         if (is_directory)
             for (const std::string& name : services::value_of(files_.list(tid_, path))) {
                 const std::string child = services::child_path(path, name);
@@ -261,6 +251,7 @@ class Transfer {
     TransactionalFiles& files_;
     const Tid tid_;
     ViewLimits limits_;
+    std::set<std::string> opaque_;
     std::vector<Entry> directories_;
     std::map<FileId, std::vector<Entry>> inodes_;  // The names of each file and link.
     std::set<std::string> touched_;  // The commit changes entries of these directories.

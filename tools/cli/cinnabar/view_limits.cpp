@@ -7,14 +7,13 @@
 #include <memory>
 
 #include "cinnabar/files.hpp"
+#include "output.hpp"
 
 namespace cinnabar::tool {
 
 namespace fs = std::filesystem;
 
 namespace {
-
-constexpr const char* kNoMount = "this system allows no private mount";
 
 fs::path resolved(fs::path path) {
     std::error_code error;
@@ -46,6 +45,16 @@ void refuse_entry(const std::string& path, const std::string& why) {
                           "nothing was committed, because '" + path + "' " + why);
 }
 
+std::string some_of(const std::vector<std::string>& paths) {
+    constexpr size_t kShownMax = 10;
+    std::string text;
+    for (size_t index = 0; index < std::min(paths.size(), kShownMax); ++index)
+        text += (index == 0 ? "" : ", ") + services::in_quotes(paths[index]);
+    if (paths.size() > kShownMax)
+        text += " and " + std::to_string(paths.size() - kShownMax) + " more";
+    return text;
+}
+
 // The table also lists mounts that a later one hides.
 void require_no_mounts(const fs::path& folder) {
     const std::unique_ptr<FILE, int (*)(FILE*)> table(::setmntent("/proc/self/mounts", "re"),
@@ -62,32 +71,13 @@ void require_no_mounts(const fs::path& folder) {
     }
 }
 
-bool is_better_copied(const fs::path& folder) {
-    constexpr uint64_t kEntriesMax = 5000, kBytesMax = 256 << 20;
-    uint64_t entries = 0, bytes = 0;
-    bool is_inexact = false;
-    std::error_code error;
-    for (fs::recursive_directory_iterator entry(folder, error), end; !error && entry != end;
-         entry.increment(error)) {
-        if (entry->path().filename() == TransactionalFiles::kStagingName)
-            entry.disable_recursion_pending();
-        struct stat status = {};
-        if (::lstat(entry->path().c_str(), &status) != 0) return false;
-        bytes += static_cast<uint64_t>(status.st_blocks) * 512;
-        if (++entries > kEntriesMax || bytes > kBytesMax) return false;
-        if (!S_ISDIR(status.st_mode)) is_inexact |= status.st_nlink > 1;
-        if (S_ISREG(status.st_mode)) is_inexact |= status.st_blocks * 512 + 4096 <= status.st_size;
-    }
-    return is_inexact && !error;
-}
-
 void require_same_target(const PrivateView& view, const std::string& link) {
     fs::path expected = resolved(view.folder() / link);
     if (is_within(expected, view.folder()))
         expected =
             (view.result() / expected.lexically_relative(view.folder()) / "").lexically_normal();
     if (resolved(view.result() / link) != expected)
-        refuse_entry(link, std::string("would lead to the wrong file, since ") + kNoMount +
+        refuse_entry(link, "would lead to the wrong file, since " + view.why_unmounted() +
                                ": make links within the folder relative, and others absolute");
 }
 
@@ -99,9 +89,10 @@ void ViewLimits::note_old(const std::string& path) {
         --linked_.try_emplace(id_of(*old), path, old->stx_nlink).first->second.second;
     if (!S_ISREG(old->stx_mode)) return;
     const auto file = services::caught([&] { return open_entry(view_.folder() / path); });
-    if (!file) return;
+    if (!file) return untested_.push_back(path);
     // The command did not see the writer's locks, and a renamed file is committed as a copy.
-    require_no_writer(*file);
+    if (require_no_writer(*file) == services::Writer::unknown) untested_.push_back(path);
+    if (bytes_reserved_after_end(*file) != 0) reserved_ = path;
     const services::DataRanges ranges = data_ranges_of(*file);
     if (!is_allocated(*file)) {
         for (const auto& [begin, end] : ranges)
@@ -111,11 +102,25 @@ void ViewLimits::note_old(const std::string& path) {
     }
 }
 
+void ViewLimits::check_attributes(const std::string& path) const {
+    if (view_.kind() != PrivateView::Kind::overlay) return;
+    const auto attributes =
+        services::caught([&] { return services::attributes_at(view_.folder() / path); });
+    for (const auto& [name, value] : attributes.value_or(services::Attributes()))
+        if (name.starts_with(view_.overlay_prefix()))
+            refuse_entry(path.empty() ? "." : path, "has the attribute " +
+                                                        services::in_quotes(name) +
+                                                        ", which an overlay hides: use --copy");
+}
+
 // The command may have changed the file before it removed one of its names.
 void ViewLimits::check_old() const {
     for (const auto& [id, names] : linked_)
         if (names.second != 0 && view_.kind() == PrivateView::Kind::overlay)
             refuse_entry(names.first, "has hard links that an overlay does not keep: use --copy");
+    if (!untested_.empty())
+        say("warning: this user cannot tell whether a process has " + some_of(untested_) +
+            " open for writing; its later writes would be lost");
 }
 
 void ViewLimits::check_new(const std::string& path, const struct statx& now) const {
@@ -139,6 +144,8 @@ void ViewLimits::check_copied_up(const std::string& path, const struct statx& no
     if (!preallocated_.empty() && S_ISREG(now.stx_mode) && now.stx_blocks * 512 < now.stx_size)
         refuse_entry(preallocated_,
                      "has preallocated space that an overlay does not keep: use --copy");
+    if (!reserved_.empty() && S_ISREG(now.stx_mode))
+        refuse_entry(reserved_, "has preallocated space that an overlay does not keep: use --copy");
     if (holes_.empty() || !S_ISREG(now.stx_mode)) return;
     const services::OpenFile file = open_entry(view_.result() / path);
     for (const auto& [begin, end] : data_ranges_of(file))
@@ -166,10 +173,11 @@ void ViewLimits::check_path_of_view(const std::string& path, const struct statx&
     }
     if (text.find(name) != std::string::npos ||
         (S_ISREG(now.stx_mode) && file_contains(open_entry(entry), name)))
-        refuse_entry(path, std::string("holds the path of the private view, which will not exist "
-                                       "afterwards, and ") +
-                               kNoMount +
-                               ": make the command store relative paths, or allow user namespaces");
+        refuse_entry(
+            path,
+            "holds the path of the private view, which will not exist afterwards, and " +
+                view_.why_unmounted() +
+                ": make the command store relative paths, or run it where it can have a mount");
 }
 
 }  // namespace cinnabar::tool

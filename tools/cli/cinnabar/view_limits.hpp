@@ -13,12 +13,11 @@ namespace cinnabar::tool {
 
 bool is_within(const std::filesystem::path& path, const std::filesystem::path& folder);
 [[noreturn]] void refuse_entry(const std::string& path, const std::string& why);
+// The first few paths in quotes, and the number of the others.
+std::string some_of(const std::vector<std::string>& paths);
 
 // No view shows what is mounted within the folder.
 void require_no_mounts(const std::filesystem::path& folder);
-// Returns whether the folder has files that an overlay would not keep exactly, and is cheap to
-// copy.
-bool is_better_copied(const std::filesystem::path& folder);
 // For a copy without a mount: a symbolic link must lead to the same file as in the folder.
 void require_same_target(const PrivateView& view, const std::string& link);
 
@@ -29,7 +28,9 @@ class ViewLimits {
 
     // The entry is not a directory. An overlay has copied it if the command changed or renamed it.
     void note_old(const std::string& path);
-    // Call these after all calls of note_old().
+    // For any entry of the folder that the commit takes out or changes.
+    void check_attributes(const std::string& path) const;
+    // Call these after all calls of note_old(). The first also prints the warnings.
     void check_old() const;
     void check_new(const std::string& path, const struct statx& now) const;
 
@@ -41,8 +42,10 @@ class ViewLimits {
     std::string inexact_;  // An old entry with hard links or flags, which an overlay does not keep.
     // The old files with several names: one that goes, and the number that stay.
     std::map<FileId, std::pair<std::string, uint32_t>> linked_;
-    std::string preallocated_;  // An old file with blocks that an overlay does not copy.
-    std::set<uint64_t> holes_;  // The offsets at which holes of old files follow data.
+    std::string preallocated_;           // An old file with blocks that an overlay does not copy.
+    std::string reserved_;               // An old file with such blocks after its end.
+    std::vector<std::string> untested_;  // The old files that may have a writer.
+    std::set<uint64_t> holes_;           // The offsets at which holes of old files follow data.
 };
 
 }  // namespace cinnabar::tool
