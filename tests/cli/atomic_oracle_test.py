@@ -76,7 +76,8 @@ class Oracle(ProgramTest):
         if done.returncode == 0:
             self.call(twin, *script).check_returncode()
         elif seed % 11 != 0:
-            self.assertTrue("cross-device" not in done.stderr or "--overlay" in command, done.stderr)
+            if "--overlay" not in command:
+                self.assertNotIn("cross-device", done.stderr)
             self.assertRegex(done.stderr, NAMED_REFUSAL)
         found, expected = state_of(own), state_of(twin)
         for name in {*found, *expected}:

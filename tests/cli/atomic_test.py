@@ -230,7 +230,8 @@ class Atomic(ProgramTest):
         self.atomic(OK, "mv link renamed")
         self.assertEqual(os.listxattr(self.dir / "renamed", follow_symlinks=False), ["trusted.a"])
         names = ["trusted.overlay.a", "user.overlay.a"]
-        self.atomic(OK, f"{sys.executable} -c \"import os; open('new', 'w'); os.link('new', 'twin');"
+        self.atomic(OK, f"{sys.executable} -c \"import os; open('new', 'w');"
+                        "os.link('new', 'twin');"
                         f"[os.setxattr('new', name, b'1') for name in {names}]\" || rm new")
         if (self.dir / "new").exists():  # Older kernels refuse the names.
             (self.dir / "twin").unlink()
@@ -400,6 +401,10 @@ class OrdinaryUser(ProgramTest):
             (self.dir / str(number)).touch()
         self.assertEqual(self.atomic("printf 2 >> other/f || true"), OK)
         self.assertEqual(file.read_text(), "12")
+        shutil.rmtree(file.parent)
+        os.chown(self.dir / "1", 0, 0)
+        self.assertEqual(self.atomic("echo 1 > new; mv -f new 1 || true"), OK)
+        self.assertEqual((self.dir / "1").read_text(), "1\n")
 
     def test_a_directory_can_be_renamed(self) -> None:
         self.add("old", 65534, 65534)

@@ -120,8 +120,11 @@ class Golden(EtcdNodesTest):
         self.ok("atomic", "files1", "--recover")
         self.assertEqual((os.listdir("files1"), self.files(1)), (["ore"], RED))
 
+    @unittest.skipIf(KEEP, "needs the plan of that release")
     def test_a_plan_of_release_0_2_destroys_no_later_file(self) -> None:
         self.unpack("atomic-1", None)
+        (plan,) = pathlib.Path("files1").rglob("plan")
+        os.utime(plan, (0, 0))  # The clock here may be behind that of the release.
         pathlib.Path("files1/ore").write_text("later")
         refused = subprocess.run([self.program, "atomic", "files1", "--recover"],
                                  capture_output=True)

@@ -57,11 +57,13 @@ class Surveyor {
             is_foreign(status) && can_keep_ids(status))
             survey_.unmapped = ".";
         visit_entries(top, "", false);
-        if (is_small() && is_copyable_)
-            survey_.is_better_copied |=
-                is_inexact_ || std::ranges::any_of(paths_, [&](const std::string& path) {
-                    return has_overlay_attributes(folder / path);
-                });
+        const auto is_hidden = [&](const std::string& path) {
+            return has_overlay_attributes(folder / path);
+        };
+        if (is_copyable_ && !survey_.is_better_copied)
+            survey_.is_better_copied =
+                has_foreign_ ||
+                (is_small() && (is_inexact_ || std::ranges::any_of(paths_, is_hidden)));
         return std::move(survey_);
     }
 
@@ -97,23 +99,23 @@ class Surveyor {
         if (locked_.contains({entry.st_dev, entry.st_ino})) survey_.locked.push_back(path);
         if (is_foreign(entry) && survey_.unmapped.empty() && can_keep_ids(entry))
             survey_.unmapped = path;
-        // An overlay cannot copy up an entry with an unmapped id, nor anything below it.
+        // An overlay cannot rename or change an entry with an unmapped id, nor anything below it.
         is_below_foreign |= is_foreign(entry);
         if (is_below_foreign && !survey_.is_better_copied)
             survey_.is_better_copied = entry.st_uid == user_ || allows(W_OK);
+        has_foreign_ |= is_below_foreign;
+        if (S_ISREG(entry.st_mode) && user_ != 0 &&
+            (entry.st_uid != user_ || (entry.st_mode & S_IRUSR) == 0))
+            is_copyable_ &= allows(R_OK);
+        is_copyable_ &= may_mount_ || !(S_ISCHR(entry.st_mode) || S_ISBLK(entry.st_mode));
         if (is_small()) {
             const int64_t allocated = entry.st_blocks * 512;
             paths_.push_back(path);
             bytes_ += allocated;
-            is_inexact_ |= is_below_foreign ||
-                           (S_ISDIR(entry.st_mode) ? !renames_directories_ : entry.st_nlink > 1);
-            if (S_ISREG(entry.st_mode)) {
+            is_inexact_ |= S_ISDIR(entry.st_mode) ? !renames_directories_ : entry.st_nlink > 1;
+            if (S_ISREG(entry.st_mode))
                 is_inexact_ |=
                     allocated + 4096 <= entry.st_size || allocated >= entry.st_size + 8192;
-                if (user_ != 0 && (entry.st_uid != user_ || (entry.st_mode & S_IRUSR) == 0))
-                    is_copyable_ &= allows(R_OK);
-            }
-            is_copyable_ &= may_mount_ || !(S_ISCHR(entry.st_mode) || S_ISBLK(entry.st_mode));
         }
         if (!S_ISDIR(entry.st_mode)) return;
         is_copyable_ &=
@@ -127,9 +129,11 @@ class Surveyor {
     const gid_t group_ = ::getegid();
     const std::set<std::pair<dev_t, ino_t>> locked_ = files_locked_by_others();
     FolderSurvey survey_;
-    std::vector<std::string> paths_;  // These and the members below are kept while it is small.
+    bool has_foreign_ = false, is_copyable_ = true;
+    // These are kept only while the folder is small.
+    std::vector<std::string> paths_;
     int64_t bytes_ = 0;
-    bool is_inexact_ = false, is_copyable_ = true;
+    bool is_inexact_ = false;
 };
 
 }  // namespace
