@@ -112,6 +112,30 @@ TEST_P(LargeState, ACommitWhoseDeferredRecordsFindTheLogFullAborts) {
     EXPECT_TRUE(store.data.empty());
 }
 
+// Listing the transactions promotes them, and the node then counts every participant as notified.
+TEST_P(LargeState, ACheckpointBetweenTheDecisionAndApplyLosesNothing) {
+    for (const bool is_promoted : {false, true}) {
+        const auto pool = make_pool(is_promoted ? 1 : 2);
+        {
+            Store store("store");
+            SlowToEnd slow;
+            const auto node = open_node({&slow, &store}, pool);
+            Transaction transaction = node->begin();
+            (void)must(slow.enter(transaction.tid()));
+            must(store.put(transaction.tid(), "key", "value"));
+            auto commit = std::async(std::launch::async, [&] { must(transaction.commit()); });
+            slow.entered.get_future().wait();
+            if (is_promoted) (void)node->transactions();
+            EXPECT_TRUE(store.write_checkpoint());
+            slow.released.set_value();
+            commit.get();
+        }
+        Store store("store");
+        const auto node = open_node({&store}, pool);
+        EXPECT_EQ(store.data, (Data{{"key", "value"}})) << is_promoted;
+    }
+}
+
 TEST_P(LargeState, TransactionsCommitWhileTheNodeSavesASnapshot) {
     const auto pool = make_pool(1);
     Data expected;
