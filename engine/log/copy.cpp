@@ -167,11 +167,17 @@ Result<CopyReport> restore(const std::filesystem::path& backup,
                      {options.pool_bytes}, {});
 }
 
-// Only libpmemobj knows the device's count. The answer is no if it cannot open the pool.
-bool had_unsafe_shutdown(const std::filesystem::path& path, const CopyOptions& options) {
-    if (!pool::was_left_open(path)) return false;
+// Only libpmemobj knows the device's count. Returns the warning, if there is one.
+std::optional<std::string> shutdown_warning(const std::filesystem::path& path,
+                                            const CopyOptions& options) {
+    if (!pool::was_left_open(path)) return {};
     const auto opened = pool::PoolView::open(path, {.lock_timeout = options.lock_timeout});
-    return opened && (*opened)->had_unsafe_shutdown();
+    if (!opened)
+        return pool::quoted(path) +
+               " was not closed, and is too corrupt to tell whether its device had an unsafe "
+               "shutdown; on persistent memory, acknowledged records may be missing without a gap";
+    if (!(*opened)->had_unsafe_shutdown()) return {};
+    return pool::quoted(path) + " " + pool::kUnsafeShutdown;
 }
 
 Result<CopyReport> copy_corrupt(const std::filesystem::path& from, const std::filesystem::path& to,
@@ -183,12 +189,12 @@ Result<CopyReport> copy_corrupt(const std::filesystem::path& from, const std::fi
         if (auto copied = copy_sound(from, to, options);
             copied || copied.error().code != Errc::corrupt)
             return copied;
-    const bool is_unsafe = had_unsafe_shutdown(from, options);
+    const auto warning = shutdown_warning(from, options);
     auto old = pool::RawPool::open(from, options.lock_timeout);
     if (!old) return fail(std::move(old.error()));
     CopyReport report;
     report.notes = old->notes();
-    if (is_unsafe) report.notes.push_back(pool::quoted(from) + " " + pool::kUnsafeShutdown);
+    if (warning) report.notes.push_back(*warning);
     if (has_mirror)
         report.notes.push_back(
             "only " + pool::quoted(from) +

@@ -179,6 +179,18 @@ class Salvage(ProgramTest):
         self.assertEqual(waiting.wait(timeout=30), OK)
         self.assertTrue(self.dump_new().stdout.endswith(b"held\n"))
 
+    def test_an_unsafe_shutdown_count_that_cannot_be_read_is_reported(self) -> None:
+        with subprocess.Popen([PROGRAM, "append", self.pool, "--stream", "s", "--ack"],
+                              stdin=subprocess.PIPE, stdout=subprocess.PIPE) as writer:
+            writer.stdin.write(b"held\n")
+            writer.stdin.flush()
+            writer.stdout.readline()
+            writer.kill()
+        self.assertNotIn(b"shutdown", self.expect(OK, "salvage", self.pool, self.new).stderr)
+        self.patch(4096, b"?")  # The layout name of libpmemobj.
+        self.assertIn(b"whether its device had an unsafe shutdown",
+                      self.expect(OK, "salvage", self.pool, self.new + "2").stderr)
+
     def test_killed_at_any_moment_leaves_no_half_pool(self):
         """Under the name stands nothing, or all of it; under the other name what the kill left."""
         self.append(b"".join(self.lines), "--force", "end", "--emulate", "cache_line")
