@@ -65,7 +65,8 @@ struct Superblock {
     std::array<Extent, kExtentsMax> extents = {};
     uint64_t max_pool_bytes = 0;  // The pool grows by itself up to this size.
     PoolId copied_from = {};      // Of a pool that a copy or a salvage made.
-    std::array<uint8_t, 148> zero1 = {};
+    uint64_t run = 0;             // The last open for writing (log/runs.hpp), or 0.
+    std::array<uint8_t, 140> zero1 = {};
     uint32_t sum = 0;  // CRC32C, seed 0xFFFFFFFF, of all bytes before it
     friend bool operator==(const Superblock&, const Superblock&) = default;
 };
@@ -111,7 +112,9 @@ struct ServiceRow {
     std::array<char, kNameBytesMax + 1> name = {};
     uint32_t lives = 0;     // begun: Log::new_life
     uint32_t restored = 0;  // the last of them before the pool was restored: Log::skip_lives
-    std::array<uint8_t, 44> zero1 = {};
+    // In a copy: the first bytes of the id of the pool in which the last of them was begun.
+    std::array<uint8_t, 8> begun_in = {};
+    std::array<uint8_t, 36> zero1 = {};
     uint32_t sum = 0;
 
     friend bool operator==(const ServiceRow&, const ServiceRow&) = default;

@@ -5,7 +5,7 @@ cinnabar_room(log
             stream_core_base.cpp survey.cpp
             grower.cpp read_only_engine.cpp read_only_stream.cpp
             archive.cpp archiver.cpp log_core_release.cpp restore.cpp same_history.cpp
-            source_segment.cpp
+            runs.cpp source_segment.cpp
             log_core_mirrored.cpp mirror.cpp page_preparer.cpp
     USES pool
     LIBRARIES Threads::Threads)

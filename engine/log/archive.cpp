@@ -2,13 +2,16 @@
 
 #include <fcntl.h>
 #include <sys/mman.h>
+#include <sys/resource.h>
 #include <sys/stat.h>
 
 #include <algorithm>
 #include <cerrno>
 #include <charconv>
 #include <cstring>
+#include <sstream>
 #include <system_error>
+#include <tuple>
 
 #include "base/crc32c.hpp"
 #include "pool/durable_file.hpp"
@@ -24,6 +27,8 @@ using pool::Descriptor;
 
 constexpr const char* kOwnerFile = "pool-id";
 constexpr const char* kTablesFile = "tables";
+constexpr const char* kRunsFile = "runs";
+constexpr const char* kEndsFile = "ends";
 constexpr const char* kUnfinishedFile = "unfinished";
 constexpr std::string_view kSegmentSuffix = ".segment";
 constexpr size_t kLsnDigits = 20;
@@ -39,7 +44,9 @@ struct SegmentFileHeader {
     uint32_t segment = 0;
     uint64_t successor_end_lsn = 0;
     uint32_t successor_sum = 0;
-    std::array<uint8_t, 48> zero = {};
+    uint32_t zero0 = 0;
+    uint64_t run = 0;
+    std::array<uint8_t, 36> zero1 = {};
     uint32_t sum = 0;
 
     uint32_t checksum() const { return crc32c(format::kSumSeed, this, sizeof *this - sizeof sum); }
@@ -75,6 +82,18 @@ Result<void> read_start(const fs::path& path, std::span<std::byte> to) {
     if (static_cast<size_t>(got) == to.size()) return {};
     return fail(Errc::corrupt,
                 pool::quoted(path) + " of the archive is too short; restore it from a backup");
+}
+
+// Returns what can be read of the file.
+std::string read_whole(const fs::path& path) {
+    const Descriptor file = open_for_reading(path);
+    struct stat status = {};
+    if (!file.valid() || ::fstat(file.get(), &status) != 0) return {};
+    constexpr off_t kBytesMax = off_t{1} << 30;
+    std::string text(static_cast<size_t>(std::min(status.st_size, kBytesMax)), '\0');
+    const ssize_t got = ::pread(file.get(), text.data(), text.size(), 0);
+    text.resize(got < 0 ? 0 : static_cast<size_t>(got));
+    return text;
 }
 
 }  // namespace
@@ -180,7 +199,7 @@ Result<void> Archive::write_file(const fs::path& path, std::initializer_list<Byt
 }
 
 Result<void> Archive::store(uint32_t stream, const format::SegmentLife& life, uint64_t end_lsn,
-                            const Beginning& successor) const {
+                            const Beginning& successor, uint64_t run) const {
     const fs::path path = path_of(stream, life.base_lsn);
     if (const auto old = open(stream, life.base_lsn); old && !is_later_state_of(**old, life))
         return fail(foreign(stream, life.base_lsn));
@@ -192,19 +211,70 @@ Result<void> Archive::store(uint32_t stream, const format::SegmentLife& life, ui
                              .stream = stream,
                              .segment = life.segment,
                              .successor_end_lsn = successor.end_lsn,
-                             .successor_sum = successor.sum};
+                             .successor_sum = successor.sum,
+                             .run = run};
     header.sum = header.checksum();
     return write_file(path, {bytes_of_value(header), Bytes(life.base, life.segment_bytes)});
 }
 
 Result<void> Archive::store_tables(const ArchivedTables& tables) const {
-    // A job that deletes old segments by their age must not take these two.
-    for (const char* name : {kOwnerFile, kTablesFile})
+    // A job that deletes old segments by their age must not take these.
+    for (const char* name : {kOwnerFile, kTablesFile, kRunsFile})
         ::utimensat(AT_FDCWD, (folder_ / name).c_str(), nullptr, AT_SYMLINK_NOFOLLOW);
     const auto old = read_tables();
     if (old && *old && (*old)->streams == tables.streams && (*old)->services == tables.services)
         return {};
     return write_file(folder_ / kTablesFile, {bytes_of_value(tables)});
+}
+
+Result<void> Archive::write_into(const char* name, std::optional<uint64_t> offset,
+                                 Bytes bytes) const {
+    const fs::path path = folder_ / name;
+    if (std::error_code ignored; !fs::exists(path, ignored))
+        if (auto made = write_file(path, {}); !made) return fail(std::move(made.error()));
+    const Descriptor file(::open(path.c_str(), O_WRONLY | O_CLOEXEC | O_NONBLOCK | O_NOFOLLOW |
+                                                   (offset ? 0 : O_APPEND | O_DSYNC)));
+    struct stat status = {};
+    if (!file.valid() || ::fstat(file.get(), &status) != 0) return archive_error("open", path);
+    const uint64_t at = offset.value_or(static_cast<uint64_t>(status.st_size));
+    // The kernel would refuse the size with SIGXFSZ, which ends the process.
+    if (rlimit limit = {};
+        ::getrlimit(RLIMIT_FSIZE, &limit) == 0 && at + bytes.size() > limit.rlim_cur)
+        return archive_error("write", path, EFBIG);
+    const ssize_t written = TEMP_FAILURE_RETRY(
+        ::pwrite(file.get(), bytes.data(), bytes.size(), static_cast<off_t>(at)));
+    if (written == std::ssize(bytes)) return {};
+    return archive_error("write", path, written < 0 ? errno : ENOSPC);
+}
+
+// The newline comes first, so that a line that a crash has torn does not spoil the next.
+Result<void> Archive::store_run(const WriterRun& run) const {
+    const std::string line = '\n' + run.line();
+    return write_into(kRunsFile, {}, std::as_bytes(std::span(line)));
+}
+
+WriterRuns Archive::read_runs() const {
+    WriterRuns runs;
+    std::istringstream lines(read_whole(folder_ / kRunsFile));
+    for (std::string line; std::getline(lines, line);)
+        if (const auto run = WriterRun::from_line(line)) runs.emplace(run->id, *run);
+    return runs;
+}
+
+void Archive::note_end(uint32_t stream, uint64_t end_lsn) const {
+    const format::RegisterSlot slot = format::register_slot(pool_, stream, end_lsn);
+    std::ignore = write_into(kEndsFile, uint64_t{stream} * sizeof slot, bytes_of_value(slot));
+}
+
+StreamEnds Archive::read_ends() const {
+    StreamEnds ends;
+    const std::string bytes = read_whole(folder_ / kEndsFile);
+    format::RegisterSlot slot;
+    for (uint32_t stream = 1; stream < bytes.size() / sizeof slot; ++stream) {
+        std::memcpy(&slot, &bytes[stream * sizeof slot], sizeof slot);
+        if (const uint64_t end = format::lsn_in(slot, pool_, stream); end != 0) ends[stream] = end;
+    }
+    return ends;
 }
 
 Result<std::optional<ArchivedTables>> Archive::read_tables() const {
@@ -272,6 +342,7 @@ Result<std::shared_ptr<const ArchivedSegment>> Archive::open(uint32_t stream,
     segment->mapping = std::move(*mapping);
     segment->file_offset = sizeof header;
     segment->end_lsn = header.end_lsn;
+    segment->run = header.run;
     segment->successor = {header.successor_end_lsn, header.successor_sum};
     const std::byte* const base = segment->mapping->base() + sizeof header;
     segment->life = {base,

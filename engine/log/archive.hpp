@@ -14,6 +14,7 @@
 
 #include "cinnabar/result.hpp"
 #include "format/verdict.hpp"
+#include "log/runs.hpp"
 #include "pool/durable_file.hpp"
 #include "pool/file_mapping.hpp"
 #include "pool/space.hpp"
@@ -34,6 +35,7 @@ struct ArchivedSegment {
     uint64_t file_offset = 0;
     uint64_t end_lsn = 0;  // It is the segment's end, except for the last one of a removed stream.
     Beginning successor;
+    uint64_t run = 0;  // The run that archived it, or 0.
 };
 
 // Returns whether a segment of the pool is the archived one, perhaps truncated or continued.
@@ -70,8 +72,11 @@ class Archive {
     // These are durable at return. Errors: already_exists (the archive holds other records at these
     // LSNs), and those of the system.
     Result<void> store(uint32_t stream, const format::SegmentLife& life, uint64_t end_lsn,
-                       const Beginning& successor) const;
+                       const Beginning& successor, uint64_t run) const;
     Result<void> store_tables(const ArchivedTables& tables) const;
+    Result<void> store_run(const WriterRun& run) const;
+    // Records how far a stream is archived. It is not synced, and a failure only loses a check.
+    void note_end(uint32_t stream, uint64_t end_lsn) const;
 
     // The base LSNs of a stream's segments, in order.
     Result<std::vector<uint64_t>> list(uint32_t stream) const;
@@ -82,6 +87,9 @@ class Archive {
     Result<std::shared_ptr<const ArchivedSegment>> open(uint32_t stream, uint64_t base_lsn) const;
     // Returns nothing if no segment has been archived.
     Result<std::optional<ArchivedTables>> read_tables() const;
+    // These leave out what is missing or corrupt.
+    WriterRuns read_runs() const;
+    StreamEnds read_ends() const;
 
     // The error for a segment that should be there.
     Error missing(const std::string& stream_name, uint32_t stream, uint64_t base_lsn) const;
@@ -93,6 +101,9 @@ class Archive {
     std::filesystem::path path_of(uint32_t stream, uint64_t base_lsn) const;
     Result<void> write_file(const std::filesystem::path& path,
                             std::initializer_list<Bytes> parts) const;
+
+    // Writes at `offset`, or appends durably. Creates the file if it is missing.
+    Result<void> write_into(const char* name, std::optional<uint64_t> offset, Bytes bytes) const;
 
     std::filesystem::path folder_;
     format::PoolId pool_;

@@ -4,6 +4,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/check.hpp"
 #include "log/same_history.hpp"
 #include "pool/compare_copies.hpp"
 #include "pool/system.hpp"
@@ -22,7 +23,7 @@ class ArchivePins {
         for (const uint64_t ordinal : ordinals_) stream_.unpin(ordinal);
     }
 
-    Result<void> copy(const Archive& archive, format::LsnRange range, uint64_t span) {
+    Result<void> copy(const Archive& archive, format::LsnRange range, uint64_t span, uint64_t run) {
         for (uint64_t lsn = range.begin; lsn < range.end; lsn += span) {
             auto pinned = stream_.pin(lsn);
             if (!pinned) return fail(pinned.error());
@@ -30,7 +31,7 @@ class ArchivePins {
             const auto repaired = pool::repaired_copy(*stream_.space(), pinned->life, range.end);
             if (auto done =
                     archive.store(stream_.stream(), pinned->life, std::min(range.end, lsn + span),
-                                  beginning_at(lsn + span));
+                                  beginning_at(lsn + span), run);
                 !done)
                 return done;
         }
@@ -113,7 +114,9 @@ Result<void> Archiver::archive_then(std::shared_ptr<StreamCoreBase> stream,
         if (done && last_seen_ != state_of_folder(**archive))
             done = check_continues(**archive, *space, source.stream);
         if (done) done = (*archive)->store_tables(source.tables());
-        if (done) done = pins->copy(**archive, {begin, end}, span);
+        if (done) done = store_run(**archive);
+        if (done) done = pins->copy(**archive, {begin, end}, span, run_.id);
+        if (done) (*archive)->note_end(stream->stream(), end);
         if (done) last_seen_ = state_of_folder(**archive);
         note(done ? "" : "; the archive holds space back: " + done.error().message);
     }
@@ -128,6 +131,12 @@ Result<void> Archiver::archive_then(std::shared_ptr<StreamCoreBase> stream,
         stream.reset();
     }
     return change();
+}
+
+Result<void> Archiver::store_run(const Archive& archive) {
+    CNB_CHECK(has_run());
+    if (has_run_ == archive.folder()) return {};
+    return archive.store_run(run_).map([&] { has_run_ = archive.folder(); });
 }
 
 void Archiver::note(std::string state) {

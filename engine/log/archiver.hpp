@@ -36,6 +36,12 @@ class Archiver {
     Result<void> archive_then(std::shared_ptr<StreamCoreBase> stream, std::optional<uint64_t> mark,
                               const Source& source, const std::function<Result<void>()>& change);
 
+    // The caller holds lock() for these three, unless the pool is still being opened.
+    bool has_run() const { return run_.id != 0; }
+    void begin_run(WriterRun run) { run_ = std::move(run); }
+    // Stores the run in the archive, unless it is there. Errors: as Archive::store_run.
+    Result<void> store_run(const Archive& archive);
+
     // The end of the error of a full pool. It is empty if the archive holds no space back.
     std::string why_held() const;
 
@@ -43,6 +49,8 @@ class Archiver {
     void note(std::string state);
 
     std::mutex changes_;
+    WriterRun run_;
+    std::filesystem::path has_run_;  // The folder in which the run was stored last.
     // The folder after the last copy. It is listed again only if another program has changed it.
     std::pair<std::filesystem::path, std::filesystem::file_time_type> last_seen_;
     mutable std::mutex state_mutex_;

@@ -337,6 +337,8 @@ void store_superblocks(const pool::Space& old, const PoolSurvey& survey, FreshPo
     format::Catalogue& to = *fresh.space().catalogue;
     format::Superblock superblock = to.superblock_a;
     superblock.copied_from = old.id;
+    // A restored pool has more than the backup's run wrote.
+    if (!survey.archive) superblock.run = format::superblock_of(*old.catalogue).run;
     if (needs_runs_feature(survey, fresh)) superblock.incompatible_features |= format::kRunsFeature;
     superblock.sum = format::superblock_sum(superblock);
     fresh.store(&to.superblock_a, superblock);
@@ -383,8 +385,8 @@ Result<void> copy_pool_into(const pool::Space& old, const PoolSurvey& survey,
         report.notes.emplace_back("the new pool has no mirror");
     if (std::ranges::count(report.streams, format::kNodeStream, &StreamCopy::name) != 0)
         report.notes.emplace_back(
-            "the new pool is a node's; if it lacks anything that the node did, open it once as "
-            "restored, or the node may report committed transactions as aborted");
+            "the new pool is a node's, which will open it as restored and presume no abort for "
+            "earlier transactions; with etcd or with gaps, open it once as restored yourself");
     report.segments_used = fresh.segments_used();
     return {};
 }

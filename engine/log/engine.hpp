@@ -152,6 +152,10 @@ class Engine final : public EngineBase, public Grower::Target {
         return medium_.change_archive(row);
     }
 
+    Result<void> change_run(uint64_t run) override {
+        return medium_.change_superblock([run](format::Superblock& to) { to.run = run; });
+    }
+
     Lsn mark(ServiceId service) const override {
         std::lock_guard lock(mutex_);
         return Lsn{mark_of(row_of(service))};

@@ -42,6 +42,7 @@ class EngineBase {
     virtual Result<void> release(ServiceId service, Lsn to) = 0;
     // Errors: read_only, failed, io.
     virtual Result<void> change_archive(const format::ArchiveRow& row) = 0;
+    virtual Result<void> change_run(uint64_t run) = 0;
     virtual Lsn mark(ServiceId service) const = 0;
 
     // Errors: failed (a write-back failed; the pool takes no change until it is opened again).

@@ -111,7 +111,11 @@ std::vector<Damage> LogCore::check_mirror_files() const {
 Result<void> LogCore::start(Result<std::unique_ptr<log::EngineBase>> engine) {
     if (!engine) return fail(std::move(engine.error()));
     engine_ = std::move(*engine);
-    return recover_archive_row();
+    return recover_archive_row().and_then([this] { return resume_archive(); });
+}
+
+bool LogCore::is_newly_copied(const Log& log, ServiceId service) {
+    return log.core_->writable() && log.core_->pool_->is_newly_copied(service);
 }
 
 Result<void> LogCore::usable() const {

@@ -30,6 +30,13 @@ class LogCore {
     // For whoever brings a core of his own: tests, on media of theirs.
     static Log as_log(std::shared_ptr<LogCore> core) { return Log(std::move(core)); }
 
+    // Whether the pool was made by a copy, a restore or a salvage, and the service began its last
+    // incarnation in the original.
+    static bool is_newly_copied(const Log& log, ServiceId service);
+
+    // The start of the note of an open that finds released records missing from the archive.
+    static constexpr std::string_view kArchiveHole = "the archive lacks";
+
     const OpenReport& report() const { return report_; }
     // Only after writable() has succeeded.
     pool::Pool& pool() { return *pool_; }
@@ -92,6 +99,9 @@ class LogCore {
   private:
     explicit LogCore(std::shared_ptr<pool::PoolView> view);
     Result<void> recover_archive_row();
+    Result<void> begin_run();
+    Result<void> resume_archive();
+    void note_holes(const log::Archive& archive);
     std::optional<uint64_t> lowest_mark_without(const pool::ServiceInfo& service) const;
     Result<void> archive_then(uint32_t stream, std::optional<uint64_t> mark,
                               const std::function<Result<void>()>& change);

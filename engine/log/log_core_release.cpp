@@ -1,6 +1,10 @@
 // LogCore: the changes that let a pool reuse segments, and the archive that gets them first.
+#include <sys/random.h>
+
 #include <algorithm>
+#include <cerrno>
 #include <system_error>
+#include <tuple>
 
 #include "log/log_core.hpp"
 #include "pool/system.hpp"
@@ -136,7 +140,59 @@ Result<void> LogCore::set_archive(const std::filesystem::path& folder) {
             return log::Archiver::check_continues(archive, pool_->space(),
                                                   stream_finder(streams(), *engine_));
         })
+        .and_then([&] { return archiver_.has_run() ? Result<void>{} : begin_run(); })
+        .and_then([&] { return archiver_.store_run(archive); })
         .and_then([&] { return engine_->change_archive(row); });
+}
+
+Result<void> LogCore::begin_run() {
+    const pool::Space& space = pool_->space();
+    log::WriterRun run;
+    while (run.id == 0)
+        if (TEMP_FAILURE_RETRY(::getrandom(&run.id, sizeof run.id, 0)) < 0)
+            return fail(pool::system_error(errno, "draw an id for this run of the pool"));
+    run.parent = format::superblock_of(*space.catalogue).run;
+    pool_->hold_tables([&] {
+        const uint32_t key = format::register_key(format::RegisterRole::last_stream);
+        if (const auto last = format::read_register(space.id, key, space.catalogue->last_stream))
+            run.last_stream = last->value;
+    });
+    for (const pool::StreamInfo& info : streams())
+        if (const auto stream = engine_->stream(info.name))
+            run.start[info.stream] = stream->published();
+    return engine_->change_run(run.id).map([&] { archiver_.begin_run(std::move(run)); });
+}
+
+// A pool that has inherited a run must leave it before it changes, even if it has no archive.
+// An archive that is gone does not prevent the open, and the next release stores the run.
+Result<void> LogCore::resume_archive() {
+    const format::Superblock superblock = format::superblock_of(*pool_->space().catalogue);
+    if (superblock.run == 0 && (superblock.incompatible_features & format::kArchiveFeature) == 0)
+        return {};
+    if (auto begun = begin_run(); !begun) return begun;
+    auto archive = log::Archive::of_pool(pool_->space());
+    if (!archive || !*archive || !(*archive)->check_owner()) return {};
+    (*archive)->create_for(pool_->other_owner());
+    std::ignore = archiver_.store_run(**archive);
+    note_holes(**archive);
+    return {};
+}
+
+void LogCore::note_holes(const log::Archive& archive) {
+    const log::StreamEnds ends = archive.read_ends();
+    const uint64_t span = format::frame_space(segment_bytes_);
+    for (const pool::StreamInfo& info : streams()) {
+        const uint64_t retained = engine_->stream(info.name)->low_water() / span * span;
+        const auto end = ends.find(info.stream);
+        if (end == ends.end() || end->second >= retained ||
+            archive.open(info.stream, retained - span))
+            continue;
+        report_.notes.push_back(
+            std::string(kArchiveHole) + " the released records of stream '" + info.name +
+            "' from LSN " + std::to_string(end->second) + " to " + std::to_string(retained) + ": " +
+            pool::quoted(archive.folder()) +
+            " is an older copy, or was not in use meanwhile; make a new backup");
+    }
 }
 
 // A crash or bit rot may have left the two copies of the archive's name different.

@@ -44,6 +44,7 @@ class ReadOnlyEngine final : public EngineBase {
     Result<void> remove_service(uint32_t, ServiceId, const Change&) override { return refuse(); }
     Result<void> release(ServiceId, Lsn) override { return refuse(); }
     Result<void> change_archive(const format::ArchiveRow&) override { return refuse(); }
+    Result<void> change_run(uint64_t) override { return refuse(); }
 
   private:
     static tl::unexpected<Error> refuse() {

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "format/node_names.hpp"
+#include "log/runs.hpp"
 #include "log/same_history.hpp"
 #include "log/scan.hpp"
 #include "pool/system.hpp"
@@ -14,6 +15,15 @@ namespace {
 
 constexpr OldSegment kInArchive{format::kNoSegment, 0};
 
+// A salvage makes the streams 'segment-N' of segments that other streams wrote.
+StreamEnds ends_of(const PoolSurvey& survey) {
+    StreamEnds ends;
+    for (const StreamSurvey& stream : survey.streams)
+        if (!pool::name_in(stream.entry).starts_with("segment-"))
+            ends[stream.entry.stream] = stream.end;
+    return ends;
+}
+
 class Restorer {
   public:
     Restorer(const pool::Space& backup, const Archive& archive, const RestoreOptions& options,
@@ -22,7 +32,10 @@ class Restorer {
           archive_(archive),
           options_(options),
           survey_(survey),
-          span_(format::frame_space(backup.segment_bytes)) {}
+          span_(format::frame_space(backup.segment_bytes)),
+          archived_ends_(archive.read_ends()),
+          lineage_(archive.read_runs(), format::superblock_of(*backup.catalogue).run,
+                   ends_of(survey)) {}
 
     Result<void> run() {
         const auto tables = archive_.read_tables();
@@ -30,6 +43,7 @@ class Restorer {
         auto listing = archive_.list();
         if (!listing) return fail(listing.error());
         listing_ = std::move(*listing);
+        for (const auto& [number, end] : archived_ends_) listing_.try_emplace(number);
         if (auto added = add_later_streams(*tables); !added) return added;
         if (*tables)
             if (auto added = add_later_services(**tables); !added) return added;
@@ -42,6 +56,12 @@ class Restorer {
             if (auto done = restore(stream, is_target ? options_.until : std::nullopt); !done)
                 return done;
         }
+        if (is_unproved_)
+            survey_.notes.emplace_back(
+                "nothing proves that the archive continues this backup: one of them is from an "
+                "earlier release or from before the archive was set, the backup was opened for "
+                "writing, or the archive's file 'runs' is incomplete. If the pool was ever rolled "
+                "back or cloned, the new pool may mix two histories; check its records");
         if (has_target) return {};
         if (options_.stream.empty())
             return fail(Errc::invalid_argument, "an LSN belongs to one stream, and the pool has " +
@@ -78,14 +98,13 @@ class Restorer {
             if (number <= last_of_backup || stream_of(number) != nullptr) continue;
             survey_.notes.push_back(
                 "the archive has " + std::to_string(lsns.size()) + " segments of a stream that " +
-                "was added after the backup, but not its name; " +
-                (lsns.front() == 0 ? "it is restored as '" + numbered_name(number) + "'"
-                                   : "it is not restored, because its first segment is missing"));
+                "was added after the backup, but not its name; it is restored as '" +
+                numbered_name(number) + "'");
             format::StreamRow entry;
             entry.stream = number;
             entry.flags = format::kStreamShared;
             pool::put_name(entry, numbered_name(number));
-            if (lsns.front() == 0) add_stream(entry);
+            add_stream(entry);
         }
         return {};
     }
@@ -157,10 +176,13 @@ class Restorer {
         if (options_.with_released)
             if (auto same = compare_with_archive(backup_, survey_, stream, lsns, false); !same)
                 return fail(std::move(same.error()));
+        std::optional<uint64_t> discarded;
         if (!lsns.empty() && (!until || until->value >= stream.end))
-            if (auto extended = extend(stream, lsns); !extended) return extended;
+            if (auto extended = extend(stream, lsns, discarded); !extended) return extended;
+        if (!until || until->value >= stream.end)
+            if (auto reached = check_reaches_archived_end(stream); !reached) return reached;
         if (!lsns.empty() && options_.with_released) lower_marks(stream, lsns.front() / span_);
-        const auto end = find_end(stream, until);
+        const auto end = find_end(stream, until, discarded);
         if (!end) return fail(end.error());
         const std::string name = "stream '" + pool::name_in(stream.entry) + "'";
         if (until && until->value >= stream.end)
@@ -184,19 +206,46 @@ class Restorer {
         return {};
     }
 
+    Result<void> check_reaches_archived_end(const StreamSurvey& stream) const {
+        const auto archived = archived_ends_.find(stream.entry.stream);
+        if (archived == archived_ends_.end() || archived->second <= stream.end) return {};
+        Error error = archive_.missing(pool::name_in(stream.entry), stream.entry.stream,
+                                       stream.end / span_ * span_);
+        error.message += ". The stream was archived up to LSN " + std::to_string(archived->second) +
+                         "; to restore only what is left, remove the archive's file 'ends'";
+        return fail(std::move(error));
+    }
+
+    // The records alone are proof enough if there is one stream, and none of them was discarded.
+    Result<void> check_run(const StreamSurvey& stream, const ArchivedSegment& segment,
+                           std::optional<uint64_t> discarded) {
+        const bool truncates = discarded && *discarded < segment.end_lsn;
+        const Kinship kinship =
+            lineage_.of_segment(segment.run, {{stream.entry.stream, segment.end_lsn}}, truncates);
+        if (kinship == Kinship::other_history)
+            return fail(other_history(pool::quoted(segment.path) +
+                                          " and the backup were written by runs of the pool of "
+                                          "which neither continued the other",
+                                      Lsn{segment.life.base_lsn}));
+        is_unproved_ |= kinship == Kinship::unproved && (truncates || survey_.streams.size() > 1);
+        return {};
+    }
+
     // An archive that reaches the backup's last segment is newer than the backup. Its segments are
     // preferred, because a truncation may have changed them.
-    Result<void> extend(StreamSurvey& stream, const std::vector<uint64_t>& lsns) {
+    Result<void> extend(StreamSurvey& stream, const std::vector<uint64_t>& lsns,
+                        std::optional<uint64_t>& discarded) {
         const uint64_t first = stream.first_ordinal;
         const uint64_t next = lsns.back() / span_ + 1;
         if (next < first + stream.segments.size() || next <= first) return {};
-        const auto discarded = compare_with_archive(backup_, survey_, stream, lsns, true);
-        if (!discarded) return fail(discarded.error());
-        if (*discarded)
+        const auto compared = compare_with_archive(backup_, survey_, stream, lsns, true);
+        if (!compared) return fail(compared.error());
+        discarded = *compared;
+        if (discarded)
             survey_.notes.push_back("stream '" + pool::name_in(stream.entry) +
                                     "' was truncated after the backup, so the backup's records "
                                     "from LSN " +
-                                    std::to_string(**discarded) + " on are not restored");
+                                    std::to_string(*discarded) + " on are not restored");
         const size_t complete = stream.end / span_ - first;
         // A hole ends the search before the list can outgrow the files that exist.
         stream.segments.resize(
@@ -219,7 +268,8 @@ class Restorer {
     }
 
     // Verifies the frames up to the first record after `until`. A run is never cut.
-    Result<uint64_t> find_end(StreamSurvey& stream, std::optional<Lsn> until) {
+    Result<uint64_t> find_end(StreamSurvey& stream, std::optional<Lsn> until,
+                              std::optional<uint64_t> discarded) {
         LastRun run;
         std::shared_ptr<const ArchivedSegment> previous;
         uint64_t lsn = stream.first_ordinal * span_;
@@ -240,6 +290,9 @@ class Restorer {
                         " does not continue " + pool::quoted(previous->path),
                     Lsn{lsn}));
             previous = source->archived;
+            if (previous)
+                if (auto same = check_run(stream, *previous, discarded); !same)
+                    return fail(std::move(same.error()));
             if (previous && previous->end_lsn < source->life.end_lsn())
                 stream.end = previous->end_lsn;
             while (lsn < std::min(stream.end, source->life.end_lsn())) {
@@ -266,7 +319,10 @@ class Restorer {
     const RestoreOptions& options_;
     PoolSurvey& survey_;
     const uint64_t span_;
+    const StreamEnds archived_ends_;
+    Lineage lineage_;
     Archive::Listing listing_;
+    bool is_unproved_ = false;
 };
 
 }  // namespace

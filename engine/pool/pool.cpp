@@ -549,6 +549,8 @@ Result<uint32_t> Pool::new_life(ServiceId service) {
         return fail(Errc::full,
                     "service '" + name_in(row) + "' has run out of incarnation numbers");
     ++row.lives;
+    if (impl_->superblock.copied_from != format::PoolId{})
+        std::copy_n(impl_->superblock.pool_id.begin(), row.begun_in.size(), row.begun_in.begin());
     row.sum = row_sum(impl_->superblock.pool_id, row);
     if (auto done = impl_->change(impl_->catalogue().services[*index], row); !done)
         return fail(done.error());
@@ -569,6 +571,15 @@ Result<void> Pool::skip_lives(ServiceId service, uint32_t last) {
     row.lives = row.restored = last;
     row.sum = row_sum(impl_->superblock.pool_id, row);
     return impl_->change(impl_->catalogue().services[*index], row);
+}
+
+bool Pool::is_newly_copied(ServiceId service) const {
+    const std::lock_guard lock(impl_->tables);
+    const auto index = impl_->find_service(service);
+    if (!index || impl_->superblock.copied_from == format::PoolId{}) return false;
+    const ServiceRow& row = impl_->catalogue().services[*index];
+    return row.lives != 0 &&
+           !std::equal(row.begun_in.begin(), row.begun_in.end(), impl_->superblock.pool_id.begin());
 }
 
 void Pool::hold_tables(const std::function<void()>& look) const {

@@ -1,6 +1,10 @@
 """The archive: setting it, dumping across it, and restoring from it."""
+import json
 import os
+import shutil
 import unittest
+from itertools import groupby
+from pathlib import Path
 
 from program import CORRUPT, IO, OK, REFUSED, USAGE, ProgramTest
 
@@ -82,6 +86,134 @@ class Archived(ProgramTest):
         self.expect(CORRUPT, *restore)
         self.expect(CORRUPT, "dump", self.pool, "--stream", "s", "--archived")
         self.assertEqual(sorted(os.listdir(self.folder)), ["archive", "backup", "pool"])
+
+
+class Histories(ProgramTest):
+    """Streams s and t each begin with 100 records. Every command is a run of its own."""
+
+    def setUp(self) -> None:
+        super().setUp()
+        self.archive, self.backup, self.new, self.snapshot = (
+            Path(self.folder, name) for name in ("archive", "backup", "new", "snapshot"))
+        self.create("--archive", self.archive)
+        self.ok("stream", "add", self.pool, "t")
+        for stream in "st":
+            self.ok("service", "add", self.pool, stream, "--stream", stream)
+            self.add("base", 100, stream)
+        shutil.copy(self.pool, self.snapshot)
+        self.restore = "restore", self.backup, self.archive, self.new
+
+    def add(self, word: str, count: int, stream: str = "s") -> None:
+        self.append(f"{word} {0:0990}\n".encode() * count, "--force", "end", stream=stream)
+
+    def last(self, stream: str = "s") -> int:
+        return json.loads(self.dump("--backwards", "--count", 1, "--json", stream=stream))["lsn"]
+
+    def release(self, stream: str = "s") -> bytes:
+        return self.expect(OK, "release", self.pool, "--service", stream, "--to",
+                           self.last(stream)).stderr
+
+    def roll_back_and_copy(self, count: int) -> None:
+        shutil.copy(self.snapshot, self.pool)
+        self.add("current", count)
+        self.ok("copy", self.pool, self.backup)
+
+    def restored(self) -> tuple[list[bytes], bytes]:
+        """Returns the kinds of records in s, and the warnings."""
+        said = self.expect(OK, *self.restore).stderr
+        lines = self.ok("dump", self.new, "--stream", "s").splitlines()
+        self.new.unlink()
+        return [word for word, _ in groupby(line.split()[0] for line in lines)], said
+
+    def expect_refusal(self, code: int, words: bytes) -> None:
+        self.assertIn(words, self.expect(code, *self.restore).stderr)
+        self.assertFalse(self.new.exists())
+
+    def truncate_and_release(self, lsn: int) -> None:
+        self.ok("truncate", self.pool, "--stream", "s", "--after", lsn)
+        self.add("later", 400)
+        self.release()
+
+    def test_a_truncation_after_the_backup_is_followed(self) -> None:
+        base = self.last()
+        self.add("mistake", 200)
+        self.ok("copy", self.pool, self.backup)
+        self.add("mistake", 100)
+        with open(self.archive / "runs", "ab") as runs:
+            runs.write(b"\n17 4 torn")
+        self.truncate_and_release(base)
+        kinds, said = self.restored()
+        self.assertEqual(kinds, [b"base", b"later"])
+        self.assertNotIn(b"nothing proves", said)
+        (self.archive / "runs").unlink()
+        self.assertIn(b"nothing proves", self.restored()[1])
+
+    def test_a_truncation_of_another_history_is_refused(self) -> None:
+        base = self.last()
+        self.add("mistake", 300)
+        self.truncate_and_release(base)
+        self.roll_back_and_copy(200)
+        self.expect_refusal(USAGE, b"two histories")
+
+    def test_a_stream_of_another_history_is_refused(self) -> None:
+        self.add("abandoned", 20)
+        self.add("abandoned", 400, "t")
+        self.release("t")
+        for count in (200, 20, 1):
+            self.backup.unlink(missing_ok=True)
+            self.roll_back_and_copy(count)
+            self.expect_refusal(USAGE, b"two histories")
+        shutil.copy(self.snapshot, self.backup)
+        kinds, said = self.restored()
+        self.assertEqual(kinds, [b"base"])
+        self.assertNotIn(b"nothing proves", said)
+
+    def test_the_history_that_has_the_archive_is_restored(self) -> None:
+        self.add("abandoned", 20)
+        self.roll_back_and_copy(20)
+        self.add("later", 400)
+        self.release()
+        kinds, said = self.restored()
+        self.assertEqual(kinds, [b"base", b"current", b"later"])
+        self.assertNotIn(b"nothing proves", said)
+
+    def test_a_backup_that_was_written_to_is_not_trusted(self) -> None:
+        self.ok("copy", self.pool, self.backup)
+        self.add("later", 400, "t")
+        self.release("t")
+        self.ok("append", self.backup, "--stream", "s", stdin=b"own\n")
+        self.assertIn(b"nothing proves", self.restored()[1])
+
+    def test_a_later_stream_without_its_name_and_first_segment_is_refused(self) -> None:
+        self.ok("copy", self.pool, self.backup)
+        self.ok("stream", "add", self.pool, "u")
+        self.ok("service", "add", self.pool, "u", "--stream", "u")
+        self.add("later", 400, "u")
+        self.release("u")
+        first, *others = sorted(self.archive.glob("3-*.segment"))
+        for files in ([self.archive / "tables", first], others):
+            for file in files:
+                file.unlink()
+            self.expect_refusal(CORRUPT, first.name.encode())
+
+    def test_an_archive_without_its_newest_files_is_refused(self) -> None:
+        self.ok("copy", self.pool, self.backup)
+        self.add("later", 400)
+        self.release()
+        newest = max(self.archive.glob("1-*.segment"))
+        newest.unlink()
+        self.expect_refusal(CORRUPT, newest.name.encode())
+        (self.archive / "ends").unlink()
+        self.assertEqual(self.restored()[0], [b"base", b"later"])
+
+    def test_an_archive_that_was_put_back_is_reported(self) -> None:
+        self.release()
+        older = shutil.copytree(self.archive, Path(self.folder, "older"))
+        self.add("later", 400)
+        self.assertNotIn(b"lacks", self.release())
+        shutil.rmtree(self.archive)
+        older.rename(self.archive)
+        self.assertIn(b"lacks the released records of stream 's'", self.release())
 
 
 if __name__ == "__main__":

@@ -141,6 +141,21 @@ class GoldenPools(unittest.TestCase):
             self.assertEqual((without_known_durable(stream["records"]), stream["losses"]),
                              (without_known_durable(expected["records"]), []))
 
+    def test_the_runs_and_ends_of_an_archive_are_read(self) -> None:
+        subprocess.run(["tar", "-xof", os.path.join(HERE, "archive-runs-1.tar.xz")],
+                       cwd=self.folder, check=True)
+
+        def restore(backup: str) -> str:
+            return subprocess.run([PROGRAM, "restore", backup, "archive", "new"], cwd=self.folder,
+                                  capture_output=True, text=True,
+                                  timeout=agreement.TIMEOUT_S).stderr
+
+        self.assertIn("two histories", restore("other"))
+        self.assertNotIn("nothing proves", restore("backup"))
+        Path(self.folder, "new").unlink()
+        max(Path(self.folder, "archive").glob("*.segment")).unlink()
+        self.assertIn("missing_segment", restore("backup"))
+
     def test_the_node_recovers_its_large_checkpoint(self):
         self.unpack(os.path.join(FEATURES, "node-checkpoint.pool.xz"))
         state = "".join(f"second key {key};" for key in range(2000))

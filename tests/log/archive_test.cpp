@@ -227,6 +227,7 @@ TEST_P(Archived, RestoreRefusesTheBackupOfAnotherHistory) {
     append(150);
     must(log_->release(service_, lsns_.back()));
     Log other = open_at(clone);
+    fs::remove(archive_ / "runs");  // Only the records can tell then.
     Stream its = must(other.stream("s"));
     for (const bool differs : {false, true}) {
         auto record = payload(differs ? 51 : 50);
@@ -238,6 +239,23 @@ TEST_P(Archived, RestoreRefusesTheBackupOfAnotherHistory) {
         EXPECT_EQ(code_of(restored({})), differs ? Errc::invalid_argument : Errc{});
     }
     EXPECT_FALSE(fs::exists(folder_ / "restored"));
+}
+
+// The backup is of the very run that the archive's writer followed, but from after the snapshot.
+TEST_P(Archived, RestoreRefusesAHistoryThatBeganWithinTheRunOfTheBackup) {
+    must(log_->add_stream("second", Writers::one));
+    const ServiceId its = must(log_->add_service("second", "its"));
+    append(5);
+    const fs::path snapshot = as_killed();
+    must(copy_pool(path_, folder_ / "backup"));
+    append(1);
+    Log other = open_at(snapshot);
+    Stream second = must(other.stream("second"));
+    must(other.release(its, append_patterns(second, 0, 50, 1000).back()));
+    expect_records(must(restored({})), 0, 5);
+    fs::remove(folder_ / "backup");
+    must(copy_pool(path_, folder_ / "backup"));
+    EXPECT_EQ(code_of(restored({})), Errc::invalid_argument);
 }
 
 TEST_P(Archived, APoolThatWasRolledBackAddsNoOtherStreamToIt) {
@@ -303,8 +321,8 @@ TEST_P(Archived, WhatRootCreatesBelongsToTheOwnerOfThePool) {
     must(restored({}));
     must(salvage_pool(folder_ / "backup", folder_ / "salvaged"));
     for (const fs::path& made :
-         {archive_, archive_ / "pool-id", archive_ / "tables", segment_files()[0],
-          folder_ / "backup", folder_ / "restored", folder_ / "salvaged"}) {
+         {archive_, archive_ / "pool-id", archive_ / "tables", archive_ / "runs", archive_ / "ends",
+          segment_files()[0], folder_ / "backup", folder_ / "restored", folder_ / "salvaged"}) {
         struct stat status = {};
         ::stat(made.c_str(), &status);
         EXPECT_EQ(std::pair(status.st_uid, status.st_gid), std::pair(4001U, 4002U)) << made;

@@ -22,6 +22,8 @@ struct Release {
         if (!found) return end_with(found.error(), pool.json);
         if (auto free = check_not_of_node(*log, found->stream); !free)
             return end_with(free.error(), pool.json);
+        // They include a hole in the archive, which no open finds after this release.
+        for (const std::string& note : log->report().notes) say(note);
         if (auto done = log->release(found->service, Lsn{*to}); !done)
             return end_with(done.error(), pool.json);
         const uint32_t free = log->segments_free();
