@@ -5,6 +5,7 @@
 #include <thread>
 
 #include "cinnabar/node.hpp"
+#include "log/log_core.hpp"
 #include "node/records.hpp"
 
 namespace cinnabar::node {
@@ -46,7 +47,11 @@ Result<NodePool> NodePool::claim(Log log, NodeId id, bool is_restored,
 
     NodePool pool(std::move(log), std::move(*stream), id);
     if (auto done = pool.ensure_manager_row(); !done) return fail(std::move(done.error()));
-    if (is_restored)
+    // The original may have gone on after the copy was made. Recovery refuses a gap until the
+    // caller has said once that the pool is restored, so that is not said for the caller.
+    pool.is_found_copy_ = !is_restored && LogCore::is_newly_copied(pool.log_, pool.manager_id_) &&
+                          (pool.restored() != 0 || !pool.has_gap());
+    if (is_restored || pool.is_found_copy_)
         if (auto done = pool.skip_incarnations(last_incarnation); !done)
             return fail(std::move(done.error()));
     const auto incarnation = pool.log_.new_life(pool.manager_id_);
@@ -79,6 +84,15 @@ Result<void> NodePool::ensure_manager_row() {
     }
     if (manager_id_.value != 0) return {};
     return log_.add_service(kStream, name).map([&](ServiceId added) { manager_id_ = added; });
+}
+
+bool NodePool::has_gap() const {
+    auto reader = stream_.read();
+    while (reader) {
+        const auto next = reader->next_in_pieces();
+        if (!next || !*next) return !next && next.error().code == Errc::gap;
+    }
+    return false;
 }
 
 // The pool may have been opened as restored a moment ago, so the clock gets a few seconds to pass

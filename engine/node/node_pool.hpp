@@ -29,7 +29,8 @@ class NodePool {
   public:
     // Creates the stream and the manager's row if the pool is new, and begins a new incarnation.
     // A pool that was restored from a copy first skips all incarnations up to `last_incarnation`,
-    // which defaults to the seconds since 1970. Errors: invalid_argument (the id is invalid, the
+    // which defaults to the seconds since 1970. So does a pool that a copy, a restore or a
+    // salvage made, at its first claim. Errors: invalid_argument (the id is invalid, the
     // pool is another node's, or the clock is behind); as Log::add_stream.
     static Result<NodePool> claim(Log log, NodeId id, bool is_restored = false,
                                   std::optional<uint32_t> last_incarnation = {});
@@ -40,6 +41,9 @@ class NodePool {
     bool is_read_only() const { return life_.incarnation == 0; }
     // The last incarnation that was skipped after a restore; 0 if the pool was never restored.
     uint32_t restored() const { return row_of(manager_id_).restored; }
+
+    // Whether the pool was found to be a new copy, and treated as restored without being told.
+    bool is_found_copy() const { return is_found_copy_; }
 
     Log& log() { return log_; }
     const Log& log() const { return log_; }
@@ -59,12 +63,14 @@ class NodePool {
 
     ServiceInfo row_of(ServiceId service) const;
     Result<void> ensure_manager_row();
+    bool has_gap() const;
     Result<void> skip_incarnations(std::optional<uint32_t> last);
 
     Log log_;
     Stream stream_;
     NodeLife life_;
     ServiceId manager_id_;
+    bool is_found_copy_ = false;
 };
 
 }  // namespace cinnabar::node

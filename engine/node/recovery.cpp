@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "log/log_core.hpp"
 #include "node/last_checkpoint.hpp"
 #include "node/records.hpp"
 
@@ -237,6 +238,12 @@ Result<void> replay_participant(ServiceId service, const History& history,
 Result<RecoveredState> recover(const NodePool& pool, const commit::Options& options,
                                Reporter& reporter) {
     RecoveredState state{ShardedMachine(options), Sharded<OutcomeCache>(options.self.node)};
+    for (const std::string& note : pool.log().report().notes)
+        if (note.starts_with(LogCore::kArchiveHole)) reporter.alarm(note);
+    if (pool.is_found_copy())
+        reporter.notice(
+            "the pool is a copy, so it was opened as restored: what the original did since the "
+            "copy was made is lost, and no abort is presumed for earlier transactions");
     const Lsn low_water = pool.stream().low_water();
     auto reader = pool.stream().read();
     if (!reader) return fail(std::move(reader.error()));

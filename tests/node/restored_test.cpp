@@ -48,6 +48,26 @@ TEST_P(Restored, T24_ACoordinatorDoesNotSayAborted) {
     }
 }
 
+// The caller does not say that the pool is restored. The second round copies a copy.
+TEST_P(Restored, APoolThatACopyMadeIsRestoredAtItsFirstOpen) {
+    open(false);
+    for (const auto make : {copy_pool, salvage_pool}) {
+        must(make(pool_, copy_, {}));
+        const Tid tid = open(false).commit_there();
+        restore();
+        uint32_t first = 0;
+        for (const uint32_t opened : {0u, 1u}) {
+            Doubtful node = open(false);
+            if (opened == 0) first = node.manager->life().incarnation;
+            EXPECT_GT(first, tid.birth.incarnation);
+            node.manager->receive(kOther, commit::Inquiry{tid, tid.birth, true});
+            EXPECT_EQ(node.deaf.answer, commit::Answer::ask_operator);
+            EXPECT_EQ(node.alarms, "");
+            EXPECT_EQ(node.manager->node_log().pool().restored(), first - 1);
+        }
+    }
+}
+
 // It heard that the transaction has committed, acknowledged that, and was forgotten.
 TEST_P(Restored, T24_AVoterDoesNotBelieveWhoHasForgottenIt) {
     const Tid tid = open(false).vote(1, 5);
@@ -145,6 +165,25 @@ TEST_P(Restored, ASalvagedPoolMayHaveGaps) {
         void end(const Tid&, Ending) override {}
     } indifferent;
     must(Node::open(copy_, node_options({&indifferent})));
+}
+
+TEST_P(Restored, AnArchiveThatWasPutBackRaisesAnAlarm) {
+    const auto archive = folder_ / "archive", older = folder_ / "older";
+    {
+        Log log = must(Log::open(pool_, options()));
+        must(log.set_archive(archive));
+        Stream stream = must(log.add_stream("s", Writers::one));
+        const ServiceId keeper = must(log.add_service("s", "keeper"));
+        for (const bool is_first : {true, false}) {
+            must(stream.append(std::vector<std::byte>(300'000)));
+            must(log.release(keeper, stream.durable()));
+            if (is_first) std::filesystem::copy(archive, older);
+        }
+    }
+    EXPECT_EQ(open(false).alarms, "");
+    std::filesystem::remove_all(archive);
+    std::filesystem::rename(older, archive);
+    EXPECT_TRUE(contains(open(false).alarms, "the archive lacks the released records"));
 }
 
 // As after a crash that comes at once.
