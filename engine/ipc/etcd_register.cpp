@@ -261,7 +261,10 @@ Result<etcd::NodeEntry> EtcdRegister::claim_entry(const etcd::RangeResponse& fou
                         node + " is registered in etcd under '" + prefix_ +
                             "' with another pool: if this pool replaces that one, open it as "
                             "restored; otherwise use another id or prefix");
-        if (last > self_.incarnation ||
+        // A copy skips incarnations by itself, but only an operator may let it fence its original.
+        const bool is_outdated = !claim.replaces_pool && claim.since <= claim.skipped_to &&
+                                 claim.copied_after < last && last <= claim.skipped_to;
+        if (is_outdated || last > self_.incarnation ||
             (last == self_.incarnation && entry.process_token() != process_token_))
             return fail(Errc::already_exists,
                         node + " has incarnation " + std::to_string(self_.incarnation) +

@@ -41,6 +41,8 @@ class EtcdRegister {
         uint64_t pool_token = 0;
         uint32_t since = 0;  // All its incarnations from this one on have decided in the register.
         bool replaces_pool = false;  // It may take the node id over from another pool.
+        // The pool is a copy, and has skipped the incarnations after the first up to the second.
+        uint32_t copied_after = 0, skipped_to = 0;
     };
     struct Question {
         commit::Inquiry inquiry;

@@ -168,8 +168,12 @@ Result<void> RegisterDriver::ensure_met(const std::set<Tid>& acknowledged) {
                                            registration_.own_writes};
         if (auto attached = register_->attach(expected, replaces_pool_); !attached) return attached;
     }
-    const auto reminders =
-        register_->meet({registration_.pool_token, registration_.since, replaces_pool_});
+    EtcdRegister::Claim claim{registration_.pool_token, registration_.since, replaces_pool_};
+    if (node::NodeLog& log = manager_->node_log(); log.has_pool()) {
+        claim.copied_after = log.pool().copied_after();
+        claim.skipped_to = log.pool().restored();
+    }
+    const auto reminders = register_->meet(claim);
     if (!reminders) return fail(reminders.error());
     is_met_ = true;
     for (const commit::Decide& reminder : *reminders)

@@ -114,8 +114,8 @@ Result<void> LogCore::start(Result<std::unique_ptr<log::EngineBase>> engine) {
     return recover_archive_row().and_then([this] { return resume_archive(); });
 }
 
-bool LogCore::is_newly_copied(const Log& log, ServiceId service) {
-    return log.core_->writable() && log.core_->pool_->is_newly_copied(service);
+uint32_t LogCore::last_life_in_original(const Log& log, ServiceId service) {
+    return log.core_->writable() ? log.core_->pool_->last_life_in_original(service) : 0;
 }
 
 Result<void> LogCore::usable() const {

@@ -30,9 +30,9 @@ class LogCore {
     // For whoever brings a core of his own: tests, on media of theirs.
     static Log as_log(std::shared_ptr<LogCore> core) { return Log(std::move(core)); }
 
-    // Whether the pool was made by a copy, a restore or a salvage, and the service began its last
-    // incarnation in the original.
-    static bool is_newly_copied(const Log& log, ServiceId service);
+    // The service's last incarnation, if a copy, a restore or a salvage has made the pool since it
+    // began. Otherwise it is 0.
+    static uint32_t last_life_in_original(const Log& log, ServiceId service);
 
     // The start of the note of an open that finds released records missing from the archive.
     static constexpr std::string_view kArchiveHole = "the archive lacks";

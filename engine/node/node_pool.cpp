@@ -49,9 +49,10 @@ Result<NodePool> NodePool::claim(Log log, NodeId id, bool is_restored,
     if (auto done = pool.ensure_manager_row(); !done) return fail(std::move(done.error()));
     // The original may have gone on after the copy was made. Recovery refuses a gap until the
     // caller has said once that the pool is restored, so that is not said for the caller.
-    pool.is_found_copy_ = !is_restored && LogCore::is_newly_copied(pool.log_, pool.manager_id_) &&
-                          (pool.restored() != 0 || !pool.has_gap());
-    if (is_restored || pool.is_found_copy_)
+    const uint32_t in_original = LogCore::last_life_in_original(pool.log_, pool.manager_id_);
+    if (!is_restored && in_original != 0 && (pool.restored() != 0 || !pool.has_gap()))
+        pool.copied_after_ = in_original;
+    if (is_restored || pool.copied_after_ != 0)
         if (auto done = pool.skip_incarnations(last_incarnation); !done)
             return fail(std::move(done.error()));
     const auto incarnation = pool.log_.new_life(pool.manager_id_);

@@ -42,8 +42,9 @@ class NodePool {
     // The last incarnation that was skipped after a restore; 0 if the pool was never restored.
     uint32_t restored() const { return row_of(manager_id_).restored; }
 
-    // Whether the pool was found to be a new copy, and treated as restored without being told.
-    bool is_found_copy() const { return is_found_copy_; }
+    // If the pool was found to be a new copy, and treated as restored without being told: the last
+    // incarnation that it has from its original. Otherwise it is 0.
+    uint32_t copied_after() const { return copied_after_; }
 
     Log& log() { return log_; }
     const Log& log() const { return log_; }
@@ -70,7 +71,7 @@ class NodePool {
     Stream stream_;
     NodeLife life_;
     ServiceId manager_id_;
-    bool is_found_copy_ = false;
+    uint32_t copied_after_ = 0;
 };
 
 }  // namespace cinnabar::node

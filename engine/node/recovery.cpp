@@ -240,7 +240,7 @@ Result<RecoveredState> recover(const NodePool& pool, const commit::Options& opti
     RecoveredState state{ShardedMachine(options), Sharded<OutcomeCache>(options.self.node)};
     for (const std::string& note : pool.log().report().notes)
         if (note.starts_with(LogCore::kArchiveHole)) reporter.alarm(note);
-    if (pool.is_found_copy())
+    if (pool.copied_after() != 0)
         reporter.notice(
             "the pool is a copy, so it was opened as restored: what the original did since the "
             "copy was made is lost, and no abort is presumed for earlier transactions");

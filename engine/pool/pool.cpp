@@ -573,13 +573,13 @@ Result<void> Pool::skip_lives(ServiceId service, uint32_t last) {
     return impl_->change(impl_->catalogue().services[*index], row);
 }
 
-bool Pool::is_newly_copied(ServiceId service) const {
+uint32_t Pool::last_life_in_original(ServiceId service) const {
     const std::lock_guard lock(impl_->tables);
     const auto index = impl_->find_service(service);
-    if (!index || impl_->superblock.copied_from == format::PoolId{}) return false;
+    if (!index || impl_->superblock.copied_from == format::PoolId{}) return 0;
     const ServiceRow& row = impl_->catalogue().services[*index];
-    return row.lives != 0 &&
-           !std::equal(row.begun_in.begin(), row.begun_in.end(), impl_->superblock.pool_id.begin());
+    const auto& id = impl_->superblock.pool_id;
+    return std::equal(row.begun_in.begin(), row.begun_in.end(), id.begin()) ? 0 : row.lives;
 }
 
 void Pool::hold_tables(const std::function<void()>& look) const {

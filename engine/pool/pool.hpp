@@ -185,8 +185,8 @@ class Pool {
     // The next life gets a greater number than `last`, which `services()` tells from then on as
     // `restored`. not_found, invalid_argument (not above the lives that were begun).
     Result<void> skip_lives(ServiceId service, uint32_t last);
-    // Whether the service began its last incarnation in a pool that this one is a copy of.
-    bool is_newly_copied(ServiceId service) const;
+    // The service's last incarnation, if it began in a pool that this one is a copy of; else 0.
+    uint32_t last_life_in_original(ServiceId service) const;
 
     // Runs `look` while no row changes.
     void hold_tables(const std::function<void()>& look) const;

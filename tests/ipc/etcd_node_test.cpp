@@ -4,6 +4,7 @@
 #include <thread>
 
 #include "certified.hpp"
+#include "cinnabar/copy.hpp"
 #include "etcd_server.hpp"
 
 namespace cinnabar::ipc_test {
@@ -386,6 +387,28 @@ TEST_P(WithEtcd, AnEmptyPoolTakesAnIdOverOnlyAsRestored) {
     one_.reset();
     std::filesystem::rename(old_pool, town_.pool({1}));
     expect_refusal(1, etcd_->options(), Errc::already_exists, "with another pool");
+}
+
+TEST_P(WithEtcd, AnOutdatedCopyFencesItsOriginalOnlyAsRestored) {
+    start_etcd();
+    start_nodes();
+    one_.reset();
+    const auto pool = town_.pool({1}), backup = folder_ / "backup", moved = folder_ / "moved";
+    must(copy_pool(pool, backup));
+    start_coordinator(etcd_->options());
+    one_.reset();
+    std::filesystem::rename(pool, moved);
+    std::filesystem::rename(backup, pool);
+    for (int i = 0; i < 2; ++i)
+        expect_refusal(1, etcd_->options(), Errc::already_exists, "open it as restored");
+
+    std::filesystem::remove(pool);
+    must(copy_pool(moved, pool));  // This copy lacks no incarnation.
+    for (int i = 0; i < 2; ++i) {
+        one_.reset();
+        start_coordinator(etcd_->options());
+        EXPECT_TRUE(transfer());
+    }
 }
 
 TEST_P(WithEtcd, APoolLeavesEtcdOnlyAsRestored) {
