@@ -126,8 +126,9 @@ bool LocalPath::make_durable(Branch& branch, std::unique_lock<std::mutex>& lock)
 bool LocalPath::notify_all(Branch& branch, std::unique_lock<std::mutex>& lock) const {
     std::vector<Participation>& parts = branch.participations;
     const Ending how = branch.local.stage == Stage::committed ? Ending::committed : Ending::aborted;
+    const size_t enlisted = parts.size();  // The list may move while the mutex is free.
     for (const bool delayed : {false, true})
-        for (size_t i = 0; i < parts.size(); ++i) {
+        for (size_t i = 0; i < enlisted; ++i) {
             if (is_delayed(parts[i]) != delayed || !needs_outcome(parts[i])) continue;
             const Actions::Notify notification{branch.tid, parts[i].service, how};
             parts[i].is_notified = true;

@@ -40,7 +40,8 @@ struct LockOwner {
 // A table has either keys or addresses.
 class LockManager {
   public:
-    LockManager(LockTable::Enter enter, std::chrono::milliseconds patience = LockTable::kPatience)
+    explicit LockManager(LockTable::Enter enter,
+                         std::chrono::milliseconds patience = LockTable::kPatience)
         : enter_(std::move(enter)), queue_(patience) {}
 
     Result<Work> acquire(const Tid& tid, const LockView& lock);
