@@ -13,6 +13,7 @@
 #include <cstdio>
 #include <cstdlib>
 #include <deque>
+#include <mutex>
 #include <string>
 #include <thread>
 
@@ -110,7 +111,9 @@ class Writer {
                 std::this_thread::sleep_for(std::chrono::milliseconds(20));
                 release_oldest();
             } else if (done_) {
-                die("full, and nobody releases any more");
+                // The last run may have found the log almost full.
+                const std::lock_guard lock(releasing_after_first_);
+                release_oldest();
             } else {
                 std::this_thread::sleep_for(std::chrono::milliseconds(1));
             }
@@ -145,6 +148,7 @@ class Writer {
     std::deque<Lsn> behind_;  // of the first thread's records, oldest first
     Lsn released_;
     std::atomic<bool> done_ = false;
+    std::mutex releasing_after_first_;
 };
 
 int run(int argc, char** argv) {
