@@ -84,9 +84,12 @@ void Transaction::hand_over(const NodeLife& to, const Step& step) {
 
 void Transaction::on_hand_over(const HandedOver& message, const Step& step) {
     const bool is_coordinator = decides(step);
-    if (outcome() == Outcome::aborted && message.owner == step.node.self && !is_coordinator)
+    if (outcome() == Outcome::aborted && message.owner == step.node.self && !is_coordinator) {
+        // This node may have refused the call that named it the coordinator.
+        if (message.coordinator.node == step.node.self.node) return;
         return step.out.send(message.coordinator.node,
                              Ended{tid_, Outcome::aborted, step.here(Reason::unknown)}, {});
+    }
     if (is_decided() || !roles_.on_hand_over(message, step.node.self)) return;
     if (is_coordinator) {
         calls_.merge_reports(message.reports);

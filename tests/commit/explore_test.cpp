@@ -258,6 +258,12 @@ std::string run(uint64_t seed, bool telling, std::optional<Outcome>* result = nu
 }
 
 // CINNABAR_SEED begins with another seed, CINNABAR_RUNS makes more of them.
+// A node gets a hand-over after it has refused the call that named it the coordinator.
+TEST(RandomCommit, AnAbortedCoordinatorSendsItselfNothing) {
+    std::optional<Outcome> result;
+    EXPECT_EQ(run(3283986887, false, &result), "");
+}
+
 TEST(RandomCommit, EndsWell) {
     const char* seed = std::getenv("CINNABAR_SEED");
     const char* runs = std::getenv("CINNABAR_RUNS");
