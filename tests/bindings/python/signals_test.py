@@ -42,18 +42,22 @@ def interrupt_often(kind, step):
     def handler(*_):
         raise kind
 
+    # In Python 3.13, `try` misses a signal at the end of a loop of its own function (gh-130279).
+    def step_until_interrupted():
+        deadline = time.monotonic() + 20
+        signal.setitimer(signal.ITIMER_REAL, dice.uniform(1e-5, 5e-4))
+        while time.monotonic() < deadline:
+            step()
+        pytest.fail("the signal was lost")
+
     seed = int(os.environ.get("CINNABAR_SEED", 1))
     print(f"CINNABAR_SEED={seed}")
     dice, caught = random.Random(seed), []
     gc.collect()  # Python would drop an exception in the finalizers of earlier tests.
     signal.signal(signal.SIGALRM, handler)
     for _ in range(1000):
-        deadline = time.monotonic() + 20
         try:
-            signal.setitimer(signal.ITIMER_REAL, dice.uniform(1e-5, 5e-4))
-            while time.monotonic() < deadline:
-                step()
-            pytest.fail("the signal was lost")
+            step_until_interrupted()
         except kind as raised:
             caught.append(raised)
 
