@@ -1,10 +1,11 @@
 // A map from transactions to their state, for a thread that usually runs one transaction at a time.
-// The newest entry is found without hashing, and the memory of an erased entry serves the next one.
+// The newest entry is kept outside of the hash table, and its memory serves the next one.
 //
 // T has a default constructor, and a method clear() that restores that state. References stay valid
 // until their entry is erased. The caller provides the locking.
 #pragma once
 
+#include <memory>
 #include <unordered_map>
 #include <utility>
 
@@ -22,45 +23,63 @@ class TidMap {
 
     // Returns null if there is no entry.
     T* find(const Tid& tid) const {
-        if (newest_ != nullptr && newest_->first == tid) return &newest_->second;
-        if (entries_.empty()) return nullptr;
-        const auto found = entries_.find(tid);
-        return found == entries_.end() ? nullptr : const_cast<T*>(&found->second);
+        if (has_newest_ && newest_tid_ == tid) return newest_.get();
+        return older_.empty() ? nullptr : find_older(tid);
     }
 
     // Adds the entry if it does not exist.
     T& operator[](const Tid& tid) {
         if (T* const known = find(tid)) return *known;
-        if (spare_.empty()) return (newest_ = &*entries_.try_emplace(tid).first)->second;
-        spare_.key() = tid;
-        return (newest_ = &*entries_.insert(std::move(spare_)).position)->second;
+        if (has_newest_ || !newest_) replace_newest();
+        newest_tid_ = tid;
+        has_newest_ = true;
+        return *newest_;
     }
 
     // The entry must exist. The Tid is copied, because it may be part of the entry.
     void erase(Tid tid) {
-        if (newest_ != nullptr && newest_->first == tid) newest_ = nullptr;
-        spare_ = entries_.extract(tid);
-        CNB_CHECK(!spare_.empty(), {"transaction", tid.sequence});
-        spare_.mapped().clear();
+        if (!has_newest_ || newest_tid_ != tid) return erase_older(tid);
+        has_newest_ = false;
+        newest_->clear();
     }
 
-    bool empty() const { return entries_.empty(); }
-    auto begin() { return entries_.begin(); }
-    auto end() { return entries_.end(); }
+    bool empty() const { return !has_newest_ && older_.empty(); }
+    // Calls `visit` with each Tid and its state. It must not add or erase an entry.
+    template <class Visit>
+    void for_each(const Visit& visit) {
+        for (const auto& [tid, state] : older_) visit(tid, *state);
+        if (has_newest_) visit(newest_tid_, *newest_);
+    }
 
   private:
-    using Entries = std::unordered_map<Tid, T>;
+    [[gnu::noinline]] T* find_older(const Tid& tid) const {
+        const auto found = older_.find(tid);
+        return found == older_.end() ? nullptr : found->second.get();
+    }
+    [[gnu::noinline]] void replace_newest() {
+        std::unique_ptr<T> next = spare_ ? std::move(spare_) : std::make_unique<T>();
+        if (has_newest_) older_[newest_tid_] = std::move(newest_);
+        newest_ = std::move(next);
+    }
+    [[gnu::noinline]] void erase_older(const Tid& tid) {
+        auto entry = older_.extract(tid);
+        CNB_CHECK(!entry.empty(), {"transaction", tid.sequence});
+        spare_ = std::move(entry.mapped());
+        spare_->clear();
+    }
 
-    Entries entries_;
-    typename Entries::value_type* newest_ = nullptr;
-    typename Entries::node_type spare_;
+    bool has_newest_ = false;  // Otherwise `newest_` is null or cleared.
+    Tid newest_tid_;
+    std::unique_ptr<T> newest_;
+    std::unordered_map<Tid, std::unique_ptr<T>> older_;
+    std::unique_ptr<T> spare_;
 };
 
 // Empties a buffer for its next use. A large one gives its memory back.
 template <class Buffer>
 void clear_for_reuse(Buffer& buffer) {
     constexpr size_t kKeptBytesMax = 32 << 10;
-    if (buffer.capacity() * sizeof(buffer[0]) > kKeptBytesMax) Buffer().swap(buffer);
+    if (buffer.capacity() * sizeof(*buffer.data()) > kKeptBytesMax) Buffer().swap(buffer);
     buffer.clear();
 }
 

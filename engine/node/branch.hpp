@@ -3,6 +3,7 @@
 #pragma once
 
 #include <algorithm>
+#include <atomic>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -54,8 +55,10 @@ struct LocalState {
         uint32_t request = 0;    // After a promotion, the machine's number for kLocalRequest.
     };
 
-    Stage stage = Stage::promoted;
+    std::atomic<Stage> stage = Stage::promoted;  // A Work reads it without the mutex.
     std::optional<Lsn> commit_record = {};
+
+    void move_to(Stage next) { stage.store(next, std::memory_order_relaxed); }
 };
 
 // What one participant has done in one transaction.
@@ -126,7 +129,11 @@ struct Branch {
     void clear() {
         participations.clear();
         attached.clear();
-        *this = {.attached = std::move(attached), .participations = std::move(participations)};
+        auto kept_batch = std::move(attached);
+        auto kept_list = std::move(participations);
+        this->~Branch();
+        new (this)
+            Branch{.attached = std::move(kept_batch), .participations = std::move(kept_list)};
     }
 
     // Appends the attached records lazily. Errors: as Stream::append_batch.

@@ -1,11 +1,10 @@
 // The handle through which a Question reaches the manager. A Question may outlive its node, so it
-// shares the gate instead of pointing at the manager. The gate has a mutex of its own. Each
-// shard has a gate, because every Question writes to the reference count.
+// shares the gate instead of pointing at the manager. Each shard has a gate, because
+// every Question writes to the reference count.
 #pragma once
 
-#include <condition_variable>
+#include <atomic>
 #include <cstdint>
-#include <mutex>
 
 #include "base/fork_guard.hpp"
 #include "node/shards.hpp"
@@ -21,33 +20,38 @@ class alignas(kFalseSharingBytes) Gate {
     template <class Visit>
     bool pass(const Visit& visit) {
         if (alive_word() != process_) return false;
-        Manager* manager = nullptr;
-        {
-            std::lock_guard lock(mutex_);
-            manager = manager_;
-            if (manager == nullptr) return false;
-            ++inside_;
-        }
-        visit(*manager);
-        std::lock_guard lock(mutex_);
-        --inside_;
-        left_.notify_all();
-        return true;
+        const Caller caller(state_);
+        if (caller.is_admitted) visit(*manager_);
+        return caller.is_admitted;
     }
 
-    void open(Manager& manager) { manager_ = &manager; }
+    void open(Manager& manager) {
+        manager_ = &manager;
+        state_ |= kOpen;
+    }
     // Returns when all calls of pass() have returned.
     void close() {
-        std::unique_lock lock(mutex_);
-        manager_ = nullptr;
-        left_.wait(lock, [&] { return inside_ == 0; });
+        for (uint32_t callers = state_ &= ~kOpen; callers != 0; callers = state_)
+            state_.wait(callers);
     }
 
   private:
-    std::mutex mutex_;
-    std::condition_variable left_;
+    static constexpr uint32_t kOpen = uint32_t{1} << 31;
+
+    struct Caller {
+        explicit Caller(std::atomic<uint32_t>& of_gate)
+            : state(of_gate), is_admitted((state++ & kOpen) != 0) {}
+        Caller(const Caller&) = delete;
+        ~Caller() {
+            if (--state == 0) state.notify_all();
+        }
+
+        std::atomic<uint32_t>& state;
+        const bool is_admitted;
+    };
+
     Manager* manager_ = nullptr;
-    uint32_t inside_ = 0;
+    std::atomic<uint32_t> state_ = 0;  // kOpen, and the number of callers of pass().
     const uint32_t process_ = begin_life();
 };
 

@@ -42,15 +42,14 @@ bool LocalPath::enter(Branch& branch, ServiceId service, ServiceClass role) cons
     return true;
 }
 
-std::optional<End> LocalPath::finish(Branch& branch, bool commit,
-                                     std::unique_lock<std::mutex>& lock) const {
+std::optional<End> LocalPath::finish(Branch& branch, bool commit, ShardLock& lock) const {
     LocalState& local = branch.local;
     if (local.stage != Stage::working || !can_finish_locally(branch, commit)) {
         promote(branch);
         return {};
     }
     if (commit && !decide(branch, lock)) return {};
-    local.stage = commit ? Stage::committed : Stage::aborted;
+    local.move_to(commit ? Stage::committed : Stage::aborted);
     const Tid& tid = branch.tid;
     if (local.commit_record && !make_durable(branch, lock)) return {};
     if (!notify_all(branch, lock)) return {};
@@ -69,9 +68,9 @@ std::optional<End> LocalPath::finish(Branch& branch, bool commit,
 
 // Collects the votes, and logs the commit if one of them needs it. A participant may add entries to
 // the list while the mutex is free, so the list is walked by index.
-bool LocalPath::decide(Branch& branch, std::unique_lock<std::mutex>& lock) const {
+bool LocalPath::decide(Branch& branch, ShardLock& lock) const {
     std::vector<Participation>& parts = branch.participations;
-    branch.local.stage = Stage::voting;
+    branch.local.move_to(Stage::voting);
     auto missing = std::ranges::count_if(parts, votes);
     bool needs_record = false;
     for (size_t i = 0; missing > 0; ++i) {
@@ -108,7 +107,7 @@ bool LocalPath::log_commit(Branch& branch) const {
 }
 
 // Rule 2. After a failed force the machine forces again, and reports that the log has failed.
-bool LocalPath::make_durable(Branch& branch, std::unique_lock<std::mutex>& lock) const {
+bool LocalPath::make_durable(Branch& branch, ShardLock& lock) const {
     to_.outcomes.of(branch.tid).remember(branch.tid, Outcome::undecided);
     const bool is_release_due = to_.log.is_release_due(branch.tid);
     const Lsn record = *branch.local.commit_record;
@@ -123,7 +122,7 @@ bool LocalPath::make_durable(Branch& branch, std::unique_lock<std::mutex>& lock)
     return branch.is_local();
 }
 
-bool LocalPath::notify_all(Branch& branch, std::unique_lock<std::mutex>& lock) const {
+bool LocalPath::notify_all(Branch& branch, ShardLock& lock) const {
     std::vector<Participation>& parts = branch.participations;
     const Ending how = branch.local.stage == Stage::committed ? Ending::committed : Ending::aborted;
     const size_t enlisted = parts.size();  // The list may move while the mutex is free.
@@ -156,7 +155,8 @@ void LocalPath::promote_all() const {
 
 void LocalPath::promote(Branch& branch) const {
     if (!branch.is_local() || branch.is_forgotten) return;
-    const Stage stage = std::exchange(branch.local.stage, Stage::promoted);
+    const Stage stage = branch.local.stage;
+    branch.local.move_to(Stage::promoted);
     const Tid& tid = branch.tid;
     Actions none;
     stepper_.step(commit::Begin{tid}, none);

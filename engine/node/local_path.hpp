@@ -33,8 +33,7 @@ class LocalPath {
     // Commits or aborts, and releases the mutex while it forces the log or calls a participant. It
     // returns nothing if the transaction was promoted. The machine then has the owner's request if
     // `branch.resumed` is set, and the caller must run those actions.
-    std::optional<End> finish(Branch& branch, bool commit,
-                              std::unique_lock<std::mutex>& lock) const;
+    std::optional<End> finish(Branch& branch, bool commit, ShardLock& lock) const;
 
     // These do nothing to a transaction that the machine has. The last one needs the whole mutex.
     void promote(Branch& branch) const;
@@ -45,11 +44,11 @@ class LocalPath {
     void take_vote(commit::VoteGiven vote, Actions& actions) const;
 
   private:
-    bool decide(Branch& branch, std::unique_lock<std::mutex>& lock) const;
+    bool decide(Branch& branch, ShardLock& lock) const;
     bool is_usual(commit::VoteGiven vote, const Participation& part) const;
     bool log_commit(Branch& branch) const;
-    bool make_durable(Branch& branch, std::unique_lock<std::mutex>& lock) const;
-    bool notify_all(Branch& branch, std::unique_lock<std::mutex>& lock) const;
+    bool make_durable(Branch& branch, ShardLock& lock) const;
+    bool notify_all(Branch& branch, ShardLock& lock) const;
     void replay_votes(Branch& branch) const;
     void replay_notifications(Branch& branch) const;
 

@@ -315,7 +315,7 @@ Branch& Manager::begin(std::optional<std::chrono::milliseconds> deadline, uint64
     const Tid tid = tids_.next();
     std::lock_guard lock(mutex_.of(tid));
     Branch& branch = table_.open_branch(tid);
-    branch.local.stage = LocalState::Stage::working;
+    branch.local.move_to(LocalState::Stage::working);
     branch.since = now;
     branch.began_us = began_us != 0
                           ? began_us
@@ -325,8 +325,7 @@ Branch& Manager::begin(std::optional<std::chrono::milliseconds> deadline, uint64
     return branch;
 }
 
-std::optional<End> Manager::finish_locally(Branch& branch, bool commit,
-                                           std::unique_lock<std::mutex>& lock,
+std::optional<End> Manager::finish_locally(Branch& branch, bool commit, ShardLock& lock,
                                            std::unique_ptr<Error>* abort_reason) {
     branch.abort_reason = abort_reason;
     const std::optional<End> end = local_.finish(branch, commit, lock);
@@ -336,8 +335,7 @@ std::optional<End> Manager::finish_locally(Branch& branch, bool commit,
     return end;
 }
 
-Result<void> Manager::finish_in_machine(Branch& branch, bool commit,
-                                        std::unique_lock<std::mutex>& lock,
+Result<void> Manager::finish_in_machine(Branch& branch, bool commit, ShardLock& lock,
                                         std::function<void(const End&)> then) {
     Actions actions;
     const Tid tid = branch.tid;
@@ -420,18 +418,19 @@ Result<Work> Manager::enter(const Service& service, const Tid& tid) {
     std::lock_guard lock(mutex_.of(tid));
     if (Branch* branch = table_.find_branch(tid);
         branch != nullptr && local_.enter(*branch, service.id_, service.role_))
-        return Work(*this, tid, service.id_);
+        return Work(*this, *branch, service.id_);
     Actions actions;
     const auto refusal = step(commit::Enter{tid, service.id_, service.role_}, actions).refusal;
     run_elsewhere(std::move(actions));
     if (refusal) return fail(error_of(tid, *refusal, table_));
-    table_.branch(tid).participation_of(service.id_).begin_enlistment(log_);
-    return Work(*this, tid, service.id_);
+    Branch& branch = table_.branch(tid);
+    branch.participation_of(service.id_).begin_enlistment(log_);
+    return Work(*this, branch, service.id_);
 }
 
 void Manager::leave(const Work& work) {
     std::lock_guard lock(mutex_.of(work.tid_));
-    Branch& branch = table_.branch(work.tid_);
+    Branch& branch = *work.branch_;
     Participation& part = branch.participation_of(work.service_);
     part.end_enlistment();
     for (const Lsn record : work.earlier_records_) part.records.push_back(record);

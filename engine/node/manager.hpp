@@ -213,11 +213,10 @@ class Manager {
     void on_timer(Time scheduled);
     Result<void> decide(const Tid& tid, const commit::Event& decision, const std::string& reason);
     // It releases the lock, which is that of the transaction's shard.
-    Result<void> finish_in_machine(Branch& branch, bool commit, std::unique_lock<std::mutex>& lock,
+    Result<void> finish_in_machine(Branch& branch, bool commit, ShardLock& lock,
                                    std::function<void(const End&)> then);
     // Returns the outcome, without the lock, if the transaction ends on the local path.
-    std::optional<End> finish_locally(Branch& branch, bool commit,
-                                      std::unique_lock<std::mutex>& lock,
+    std::optional<End> finish_locally(Branch& branch, bool commit, ShardLock& lock,
                                       std::unique_ptr<Error>* abort_reason);
     // Promotes the event's transaction if it is local, and steps the machine. The caller holds the
     // mutex that the event needs.

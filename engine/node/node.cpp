@@ -26,10 +26,11 @@ tl::unexpected<Error> closed() {
 }  // namespace
 
 // --- Work ---------------------------------------------------------------------------------------
-Work::Work(node::Manager& manager, const Tid& tid, ServiceId service)
-    : manager_(&manager), tid_(tid), service_(service) {}
+Work::Work(node::Manager& manager, node::Branch& branch, ServiceId service)
+    : manager_(&manager), branch_(&branch), tid_(branch.tid), service_(service) {}
 Work::Work(Work&& other) noexcept
     : manager_(std::exchange(other.manager_, nullptr)),
+      branch_(other.branch_),
       tid_(other.tid_),
       service_(other.service_),
       last_record_(other.last_record_),
@@ -55,6 +56,9 @@ void Work::doom() {
 }
 Seniority Work::seniority() const {
     return manager_->is_forked() ? Seniority{} : manager_->seniority(tid_);
+}
+bool Work::is_surely_active() const {
+    return !manager_->is_forked() && branch_->local.stage == node::LocalState::Stage::working;
 }
 
 // --- Service ------------------------------------------------------------------------------------
@@ -121,6 +125,9 @@ Result<void> Service::read_back(const Tid& tid,
                                 const std::function<void(const Written&)>& look) const {
     if (auto done = check_node(); !done) return done;
     return manager_->participant_log().read_back(tid, id_, look);
+}
+std::optional<Lsn> Service::last_record(const Tid& tid) const {
+    return check_node() ? manager_->participant_log().last_record(tid, id_) : std::nullopt;
 }
 Result<void> Service::checkpoint(Bytes state, std::span<const Tid> open) {
     if (auto done = check_node(); !done) return done;

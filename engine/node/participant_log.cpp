@@ -102,6 +102,15 @@ Result<void> ParticipantLog::attach(const Tid& tid, ServiceId service, uint32_t 
     return {};
 }
 
+std::optional<Lsn> ParticipantLog::last_record(const Tid& tid, ServiceId service) {
+    std::lock_guard lock(mutex_.of(tid));
+    if (const Branch* branch = table_.find_branch(tid))
+        for (const Participation& part : branch->participations)
+            if (part.service == service && !part.records.empty())
+                return std::ranges::max(part.records);
+    return {};
+}
+
 Result<void> ParticipantLog::read_back(const Tid& tid, ServiceId service,
                                        const std::function<void(const Written&)>& visit) {
     std::vector<Lsn> origins;

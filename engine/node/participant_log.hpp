@@ -21,12 +21,14 @@ class ParticipantLog {
                    const Participants& participants)
         : mutex_(mutex), table_(table), log_(log), participants_(participants) {}
 
-    // These implement Work::append, Question::append, Question::attach and Service::read_back.
+    // These implement Work::append, Question::append, Question::attach, Service::last_record and
+    // Service::read_back.
     Result<Lsn> append(const Tid& tid, ServiceId service, Bytes record, uint16_t kind);
     Result<Lsn> append_before_vote(const Tid& tid, ServiceId service, uint32_t request,
                                    Bytes record, uint16_t kind);
     Result<void> attach(const Tid& tid, ServiceId service, uint32_t request,
                         std::span<const Bytes> records, uint16_t kind);
+    std::optional<Lsn> last_record(const Tid& tid, ServiceId service);
     Result<void> read_back(const Tid& tid, ServiceId service,
                            const std::function<void(const Written&)>& visit);
 

@@ -5,6 +5,7 @@
 #include <span>
 #include <vector>
 
+#include "base/byte_buffer.hpp"
 #include "cinnabar/log.hpp"
 
 namespace cinnabar::node {
@@ -13,15 +14,15 @@ class RecordBatch {
   public:
     // The record consists of both parts.
     void add(RecordLabel label, Bytes prefix, Bytes rest = {}) {
-        bytes_.insert(bytes_.end(), prefix.begin(), prefix.end());
-        bytes_.insert(bytes_.end(), rest.begin(), rest.end());
+        bytes_.append(prefix.data(), prefix.size());
+        bytes_.append(rest.data(), rest.size());
         labels_.push_back(label);
         ends_.push_back(bytes_.size());
     }
     void remove_last() {
         labels_.pop_back();
         ends_.pop_back();
-        bytes_.resize(empty() ? 0 : ends_.back());
+        bytes_.truncate(empty() ? 0 : ends_.back());
     }
     // Keeps the memory.
     void clear() {
@@ -39,7 +40,7 @@ class RecordBatch {
         records_.resize(size());
         lsns_.resize(size());
         for (size_t i = 0, begin = 0; i < size(); begin = ends_[i++])
-            records_[i] = Bytes(bytes_.data() + begin, ends_[i] - begin);
+            records_[i] = std::as_bytes(std::span(bytes_.data() + begin, ends_[i] - begin));
         return stream.append_batch(records_, {.durability = durability, .labels = labels_}, lsns_);
     }
     // After append_to(), calls `visit` with the service, the LSN and the length of each record.
@@ -49,7 +50,7 @@ class RecordBatch {
     }
 
   private:
-    std::vector<std::byte> bytes_;
+    ByteBuffer bytes_;
     std::vector<RecordLabel> labels_;
     std::vector<size_t> ends_;
     std::vector<Bytes> records_;

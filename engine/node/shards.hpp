@@ -4,8 +4,11 @@
 #include <mutex>
 
 #include "base/shards.hpp"
+#include "base/spinning_mutex.hpp"
 
 namespace cinnabar::node {
+
+using ShardLock = std::unique_lock<SpinningMutex>;
 
 // The node's mutex consists of one mutex for each shard.
 //
@@ -15,17 +18,17 @@ namespace cinnabar::node {
 // under any shard's.
 class NodeMutex {
   public:
-    std::mutex& of(const Tid& tid) { return shards_.of(tid); }
+    SpinningMutex& of(const Tid& tid) { return shards_.of(tid); }
 
     void lock() {
-        for (std::mutex& shard : shards_.all()) shard.lock();
+        for (SpinningMutex& shard : shards_.all()) shard.lock();
     }
     void unlock() {
-        for (std::mutex& shard : shards_.all()) shard.unlock();
+        for (SpinningMutex& shard : shards_.all()) shard.unlock();
     }
 
   private:
-    Sharded<std::mutex> shards_;
+    Sharded<SpinningMutex> shards_;
 };
 
 }  // namespace cinnabar::node

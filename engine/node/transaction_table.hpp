@@ -54,7 +54,7 @@ class TransactionTable {
     std::vector<std::reference_wrapper<Branch>> branches() {
         std::vector<std::reference_wrapper<Branch>> all;
         for (Shard& shard : shards_.all())
-            for (auto& [tid, branch] : shard) all.emplace_back(branch);
+            shard.for_each([&](const Tid&, Branch& branch) { all.emplace_back(branch); });
         return all;
     }
     bool has_branch(const Tid& tid) const { return shards_.of(tid).find(tid) != nullptr; }

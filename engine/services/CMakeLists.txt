@@ -1,6 +1,6 @@
 # Ready-made participants. Of the node, they use only the public headers.
 cinnabar_room(services
-    SOURCES retry.cpp file_lock.cpp folder.cpp spinning_mutex.cpp
+    SOURCES retry.cpp file_lock.cpp folder.cpp
             locks/locks.cpp locks/lock_manager.cpp locks/lock_queue.cpp
             state/logged_state.cpp state/pending_writes.cpp state/state_format.cpp
             files/files.cpp files/file_view.cpp files/original_files.cpp files/staging.cpp

@@ -5,6 +5,7 @@
 #include <mutex>
 
 #include "base/shards.hpp"
+#include "base/spinning_mutex.hpp"
 #include "base/tid_map.hpp"
 
 namespace cinnabar::services {
@@ -13,7 +14,7 @@ template <class T>
 class TransactionStates {
   public:
     struct Shard {
-        std::mutex mutex;  // It guards the map.
+        SpinningMutex mutex;  // It guards the map.
         TidMap<T> states;
     };
 
@@ -32,8 +33,7 @@ class TransactionStates {
     // Calls `visit` with each Tid and its state. The caller has locked all shards, or is alone.
     template <class Visit>
     void for_each(const Visit& visit) {
-        for (Shard& shard : shards())
-            for (const auto& [tid, state] : shard.states) visit(tid, state);
+        for (Shard& shard : shards()) shard.states.for_each(visit);
     }
 
   private:

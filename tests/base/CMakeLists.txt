@@ -1,3 +1,3 @@
 cinnabar_test(base SOURCES crc32c_test.cpp result_test.cpp small_vector_test.cpp
-                           thread_slot_test.cpp
+                           spinning_mutex_test.cpp thread_slot_test.cpp tid_map_test.cpp
               LIBRARIES base)

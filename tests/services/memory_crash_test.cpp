@@ -1,5 +1,6 @@
 // Power fails at every point of commits, an abort and a truncation of RecoverableMemory. Each
-// mutant breaks one ordering rule of engine/services/memory/memory_core.hpp.
+// mutant breaks one ordering rule of engine/services/memory/memory_core.hpp, or of
+// engine/node/local_path.hpp.
 #include "cinnabar/crash_directory.hpp"
 #include "files_fixture.hpp"
 #include "memory_fixture.hpp"
@@ -66,7 +67,9 @@ void run_transactions(OpenMemory& open, const std::string& variant, crash::Histo
         const size_t operation = history.begin(result);
         Transaction transaction = open.node->begin();
         edit(transaction.tid(), text);
+        skips_log_force = variant == "local_path_rule_2";
         must(transaction.commit());
+        skips_log_force = false;
         history.acknowledge(operation);
     };
     commit("1111", "1111");
@@ -137,7 +140,8 @@ INSTANTIATE_TEST_SUITE_P(Services, MemoryCrash, testing::Values("redo", "in_plac
                          name_of_variant);
 INSTANTIATE_TEST_SUITE_P(Services, MemoryMutant,
                          testing::Values("redo_rule_1", "redo_rule_2", "in_place_rule_3",
-                                         "in_place_rule_4", "one_phase_rule_5", "one_phase_force"),
+                                         "in_place_rule_4", "one_phase_rule_5", "one_phase_force",
+                                         "local_path_rule_2"),
                          name_of_variant);
 
 TEST_P(MemoryCrash, LeavesTheStateAfterSomeCommit) {

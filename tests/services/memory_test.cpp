@@ -6,6 +6,7 @@
 #include "files_fixture.hpp"
 #include "memory_fixture.hpp"
 #include "services/memory/memory_changes.hpp"
+#include "services/memory/regions.hpp"
 
 namespace cinnabar::services_test {
 namespace {
@@ -127,6 +128,56 @@ TEST_P(Memory, ADeadlineUndoesNothingUntilTheEditHasEnded) {
     EXPECT_EQ(code_of(edit.finish()), Errc::ended);
     commit(2, "!");  // It waits for the lock.
     EXPECT_EQ(text_in(*memory_), "ol!.");
+}
+
+TEST_P(Memory, ADeclarationAfterTheDeadlineFails) {
+    Transaction transaction = node().begin(milliseconds(2000));
+    MemoryEdit edit = must(memory_->edit(transaction.tid()));
+    must(store_in_both(*memory_, edit, 0, "new"));
+    EXPECT_TRUE(soon([&] { return node().transactions().at(0).outcome == Outcome::aborted; }));
+    EXPECT_FALSE(store_in_both(*memory_, edit, 3, "!"));
+    commit(0, "a");
+    EXPECT_EQ(text_in(*memory_), "a...");
+}
+
+// Small edits wait for the commit, and a large one takes those before it into the log.
+TEST_P(Memory, SmallAndLargeEditsOfATransactionAreRecoveredInTheirOrder) {
+    for (const bool truncates : {false, true}) {
+        commit(0, "----");
+        Transaction transaction = node().begin();
+        edit_both(*memory_, transaction.tid(), 0, "aaaa");
+        edit_both(*memory_, transaction.tid(), 1, std::string(5000, 'b'));
+        edit_both(*memory_, transaction.tid(), 2, "cc");
+        if (truncates) must(memory_->truncate());
+        edit_both(*memory_, transaction.tid(), 3, "d");
+        EXPECT_EQ(text_after_kill(), "----");
+        must(transaction.commit());
+        EXPECT_EQ(text_after_kill(), "abcd");
+    }
+}
+
+// Recovery needs the LSN to refuse files that are newer than a pool with as many bytes of commits.
+TEST_P(RedoMemory, TheFilesNoteTheLsnOfARecordThatWasLoggedByTheCommit) {
+    commit(0, "a");
+    close();
+    const fs::path other = folder_ / "other";
+    fs::create_directory(other);
+    for (const char* name : {"first", "second", "pool"}) fs::copy(folder_ / name, other / name);
+    const auto commit_after = [](const fs::path& folder, size_t aborted_bytes) {
+        RecoverableMemory memory("memory", two_regions(folder, false));
+        const auto node = must(Node::open(folder / "pool", {.services = {&memory}}));
+        edit_both(memory, node->begin().tid(), 0, std::string(aborted_bytes, 'x'));
+        commit_in_both(*node, memory, 0, "b");
+        must(memory.truncate());
+        std::ifstream file(folder / "first");
+        services::Progress reached;
+        file.seekg(-std::streamoff{sizeof reached}, std::ios::end);
+        file.read(reinterpret_cast<char*>(&reached), sizeof reached);
+        return reached;
+    };
+    const services::Progress early = commit_after(folder_, 1), late = commit_after(other, 5000);
+    EXPECT_EQ(early.redo_bytes, late.redo_bytes);
+    EXPECT_GT(late.lsn, early.lsn + 10'000);
 }
 
 TEST_P(Memory, ARangeOutsideOrAnExceptionAbortsAndLeavingTheScopeFinishes) {

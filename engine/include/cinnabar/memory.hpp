@@ -81,7 +81,8 @@ class [[nodiscard]] MemoryEdit {
     }
     // Takes a shared lock. Reading without one may see uncommitted stores. Errors: as declare().
     Result<void> lock_for_reading(const void* address, size_t bytes);
-    // Logs the new values. The transaction can then commit, or begin another edit.
+    // Logs the new values, or keeps them for the commit if they are few and the log has plenty of
+    // space. The transaction can then commit, or begin another edit.
     // Errors: ended; invalid_argument (check_stores has found a store, and the message has its
     // address); as Work::append and RecoverableMemory::flush.
     Result<void> finish();

@@ -81,12 +81,16 @@ class [[nodiscard]] Work {
     // hears it when he commits.
     void doom();
     Seniority seniority() const;
+    // If this is true, the transaction has not been doomed or aborted, and Service::enter would
+    // succeed. If it is false, only entering again tells. It takes no lock.
+    bool is_surely_active() const;
 
   private:
     friend class node::Manager;
-    Work(node::Manager& manager, const Tid& tid, ServiceId service);
+    Work(node::Manager& manager, node::Branch& branch, ServiceId service);
 
     node::Manager* manager_;
+    node::Branch* branch_;
     Tid tid_;
     ServiceId service_;
     std::optional<Lsn> last_record_;
@@ -276,6 +280,9 @@ class Service {
     // Calls `look` with each record that the service wrote for a transaction under way, newest
     // first: to undo them. Within end(). Errors: as Reader::next.
     Result<void> read_back(const Tid& tid, const std::function<void(const Written&)>& look) const;
+    // Returns the LSN of the newest of those records, if there is one. It includes those that were
+    // attached to a vote. Call it within end().
+    std::optional<Lsn> last_record(const Tid& tid) const;
 
     // Writes the service's state down, durably, and releases the log before it. `state` is what the
     // transactions have left that have committed, and nothing of those under way; `open` are those

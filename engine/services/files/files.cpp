@@ -11,6 +11,7 @@
 #include <set>
 #include <stdexcept>
 
+#include "base/check.hpp"
 #include "services/file_lock.hpp"
 #include "services/files/file_view.hpp"
 #include "services/log_space.hpp"
@@ -163,6 +164,9 @@ void TransactionalFiles::Transactions::end(const Tid& tid, Ending how) {
     const std::shared_ptr<State> state = find(tid);
     if (!state) return;
     std::unique_lock guard(state->mutex);
+    const Vote vote = state->vote;
+    CNB_CHECK(!has_committed || vote == Vote::recoverable || vote == Vote::volatile_state,
+              {"transaction", tid.sequence});
     state->is_closed = true;
     const Result<void> done =
         caught([&] { has_committed ? state->staging.commit() : state->staging.discard(); });

@@ -8,8 +8,8 @@
 #include <mutex>
 #include <unordered_map>
 
+#include "base/spinning_mutex.hpp"
 #include "cinnabar/locks.hpp"
-#include "services/spinning_mutex.hpp"
 
 namespace cinnabar::services {
 

@@ -5,6 +5,7 @@
 #include <string_view>
 #include <vector>
 
+#include "base/byte_buffer.hpp"
 #include "base/tid_map.hpp"
 #include "cinnabar/locks.hpp"
 
@@ -52,12 +53,12 @@ class LockList {
   public:
     void push_back(const LockView& lock) {
         const size_t offset = keys_.size();
-        keys_.append(lock.begin);
-        if (!lock.end.empty()) keys_.append(lock.end);
+        keys_ += lock.begin;
+        keys_ += lock.end;
         entries_.push_back({offset, lock.begin.size(), lock.end.size(), lock.extent, lock.mode});
     }
     void pop_back() {
-        keys_.resize(entries_.back().offset);
+        keys_.truncate(entries_.back().offset);
         entries_.pop_back();
     }
     void clear() {
@@ -82,7 +83,7 @@ class LockList {
         LockMode mode;
     };
 
-    std::string keys_;
+    ByteBuffer keys_;
     std::vector<Entry> entries_;
 };
 

@@ -89,6 +89,14 @@ Result<Work> LockManager::acquire(const Tid& tid, uint64_t begin, uint64_t end, 
     return work;
 }
 
+bool LockManager::try_acquire(const Work& work, uint64_t begin, uint64_t end, LockMode mode) {
+    bool is_granted = true;
+    split(begin, end, mode, [&](const Request& request) {
+        return is_granted = request.range && try_claim(work, request);
+    });
+    return is_granted;
+}
+
 // The request is granted or queued during an enlistment, so release() comes after it.
 void LockManager::acquire(Result<Work>& work, const Request& request) {
     if (!request.range || !try_claim(*work, request)) acquire_in_queue(work, request);
@@ -186,9 +194,10 @@ void LockManager::announce(const LockQueue::Age& age, const Request& request) {
     if (!is_first_wide) return;
     for (auto& shard : owners_.shards()) {
         std::lock_guard guard(shard.mutex);
-        for (auto& [tid, owner] : shard.states)
+        shard.states.for_each([this](const Tid&, LockOwner& owner) {
             for (; owner.first_unmoved < owner.locks.size(); ++owner.first_unmoved)
                 move_to_queue(owner, owner.first_unmoved);
+        });
     }
 }
 

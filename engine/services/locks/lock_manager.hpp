@@ -48,6 +48,8 @@ class LockManager {
     void restore(const Tid& tid, const LockView& lock);
     // The same for the addresses from `begin` up to, but without, `end`.
     Result<Work> acquire(const Tid& tid, uint64_t begin, uint64_t end, LockMode mode);
+    // Returns false if it needs acquire(). It may have locked a first part of the range then.
+    bool try_acquire(const Work& work, uint64_t begin, uint64_t end, LockMode mode);
     void restore(const Tid& tid, uint64_t begin, uint64_t end, LockMode mode);
     void release(const Tid& tid);
 

@@ -15,6 +15,7 @@
 #include <string>
 #include <string_view>
 
+#include "base/byte_buffer.hpp"
 #include "services/errors.hpp"
 
 namespace cinnabar::services {
@@ -76,9 +77,12 @@ inline uint64_t take_number(std::string_view& in) {
     return number;
 }
 
-inline void put_change(std::string& list, uint64_t address, std::string_view bytes) {
+// The list is a ByteBuffer or a string.
+template <class List>
+void put_change(List& list, uint64_t address, std::string_view bytes) {
     const uint64_t header[] = {address, bytes.size()};
-    list.append(reinterpret_cast<const char*>(header), sizeof header).append(bytes);
+    list.append(reinterpret_cast<const char*>(header), sizeof header);
+    list += bytes;
 }
 
 // Calls `visit` with each address and its bytes.

@@ -18,6 +18,8 @@ constexpr uint16_t kRedoRecord = 0x4D01, kUndoRecord = 0x4D02;
 constexpr uint16_t kEditsRecord = 0x4D03;
 // Lazy commits are flushed beyond this size, and a larger one is made an ordinary commit.
 constexpr size_t kLazyBytesMax = 256 << 10;
+// Up to this size, the new values are logged together with the commit record.
+constexpr size_t kDeferredBytesMax = 2048;
 constexpr size_t kUsualListBytes = 1000;  // A small transaction then needs no reallocation.
 
 std::string_view chars_of(std::span<char> bytes) {
@@ -30,8 +32,15 @@ void MemoryTransaction::begin_undo_list() {
     if (undo.empty() || !undo.back().empty()) undo.emplace_back().reserve(kUsualListBytes);
 }
 
+std::string_view MemoryTransaction::take_deferred() {
+    CNB_CHECK(deferred_bytes <= redo.size(), {"bytes", deferred_bytes});
+    return std::string_view(redo).substr(redo.size() - std::exchange(deferred_bytes, 0));
+}
+
 void MemoryTransaction::clear() {
     clear_for_reuse(redo);
+    deferred_bytes = 0;
+    has_attached = false;
     if (undo.size() == 1)
         clear_for_reuse(undo.front());
     else
@@ -102,9 +111,10 @@ MemoryEdit Memory::edit(const Tid& tid, Restore restore, bool is_lazy) {
     auto& shard = open_.of(tid);
     std::lock_guard guard(shard.mutex);
     const std::shared_ptr<MemoryTransaction>& transaction = shard.states[tid].state;
-    if (transaction->is_being_edited.exchange(true))
+    if (transaction->is_being_edited)
         throw_error(Errc::working,
                     "transaction " + text_of(tid) + " has an edit: finish that first");
+    transaction->is_being_edited.store(true, std::memory_order_relaxed);
     if (checker_) checker_->begin_edit(tid);
     transaction->begin_undo_list();
     return {*this, tid,
@@ -113,6 +123,9 @@ MemoryEdit Memory::edit(const Tid& tid, Restore restore, bool is_lazy) {
 
 void Memory::lock(const Tid& tid, EditState& edit, uint64_t address, size_t bytes, LockMode mode) {
     if (!options_.lock_ranges) return;
+    if (edit.work && edit.work->is_surely_active() &&
+        locks_.try_acquire(*edit.work, address, address + bytes, mode))
+        return;
     edit.work.reset();
     edit.work.emplace(value_of(locks_.acquire(tid, address, address + bytes, mode)));
 }
@@ -142,7 +155,7 @@ void Memory::declare(const Tid& tid, EditState& edit, const void* pointer, size_
     if (edit.restore == Restore::from_file && !options_.in_place) {
         transaction.without_undo.add(address, address + bytes);
     } else {
-        std::string& undo = transaction.undo.back();
+        ByteBuffer& undo = transaction.undo.back();
         const size_t known = undo.size();
         edit.declared.for_each_gap(address, address + bytes, [&](uint64_t begin, uint64_t end) {
             put_change(undo, begin, chars_of(regions_->in_view(begin, end - begin)));
@@ -191,24 +204,31 @@ void Memory::finish_in_place(const Tid& tid, EditState& edit) {
     if (!counts.empty()) append(tid, edit, counts, kEditsRecord);
 }
 
+// Nothing is deferred while the log is nearly full, because a vote cannot wait for room.
+void Memory::log_redo(const Tid& tid, EditState& edit, size_t new_bytes) {
+    MemoryTransaction& transaction = *edit.transaction;
+    transaction.deferred_bytes += new_bytes;
+    if (transaction.deferred_bytes <= kDeferredBytesMax && !owner_.is_log_nearly_full()) return;
+    transaction.last_record = append(tid, edit, transaction.take_deferred(), kRedoRecord);
+}
+
 void Memory::finish(const Tid& tid, EditState& edit) {
     if (checker_) checker_->check(tid);
     if (options_.in_place) {
         finish_in_place(tid, edit);
     } else {
-        std::string& all = edit.transaction->redo;
-        const size_t earlier_bytes = all.size();
-        all.reserve(kUsualListBytes);
+        ByteBuffer& redo = edit.transaction->redo;
+        const size_t earlier_bytes = redo.size();
+        redo.reserve(kUsualListBytes);
         for (const auto& [begin, end] : edit.declared.ranges())
-            put_change(all, begin, chars_of(regions_->in_view(begin, end - begin)));
-        const std::string_view redo = std::string_view(all).substr(earlier_bytes);
-        if (redo.size() > kLazyBytesMax) edit.is_lazy = false;
+            put_change(redo, begin, chars_of(regions_->in_view(begin, end - begin)));
+        const size_t new_bytes = redo.size() - earlier_bytes;
+        if (new_bytes > kLazyBytesMax) edit.is_lazy = false;
         if (!edit.is_lazy && has_lazy_commits_) flush();  // Rule 2.
-        if (!edit.is_lazy && !edit.is_one_phase && !redo.empty())
-            edit.transaction->last_record = append(tid, edit, redo, kRedoRecord);
+        if (!edit.is_lazy && !edit.is_one_phase && new_bytes != 0) log_redo(tid, edit, new_bytes);
     }
     if (checker_) checker_->seal(tid);
-    edit.transaction->is_being_edited = false;
+    edit.transaction->is_being_edited.store(false, std::memory_order_release);
 }
 
 // An edit that waits holds no Work, so a commit can come meanwhile. is_being_edited aborts it.
@@ -220,17 +240,29 @@ void Memory::abandon(const Tid& tid, EditState& edit) {
 
 // --- The commit ---------------------------------------------------------------------------------
 
-// A restart would lose read locks, so a transaction that has some does not vote early.
+// A restart would lose read locks, so a transaction that has some does not vote early. The mutex
+// keeps an edit from beginning meanwhile.
 Vote Memory::vote(const Question& question) {
-    const MemoryTransaction* const transaction = find(question.tid());
-    if (transaction == nullptr || transaction->is_being_edited || has_failed_) return Vote::abort;
+    auto& shard = open_.of(question.tid());
+    std::lock_guard guard(shard.mutex);
+    const OpenMemoryTransaction* const known = shard.states.find(question.tid());
+    if (known == nullptr || known->state->is_being_edited || has_failed_) return Vote::abort;
+    MemoryTransaction& transaction = *known->state;
+    const auto refuse = [&](const Result<void>& failed) {
+        question.explain_abort(failed.error());
+        return Vote::abort;
+    };
     if (checker_)
-        if (const auto clean = caught([&] { checker_->check(question.tid()); }); !clean) {
-            question.explain_abort(clean.error());
-            return Vote::abort;
-        }
-    if (question.is_early() && transaction->has_read_locks) return Vote::none;
-    return transaction->last_record ? Vote::recoverable : Vote::volatile_state;
+        if (const auto clean = caught([&] { checker_->check(question.tid()); }); !clean)
+            return refuse(clean);
+    if (question.is_early() && transaction.has_read_locks) return Vote::none;
+    if (const Bytes deferred = as_bytes(transaction.take_deferred()); !deferred.empty()) {
+        transaction.has_attached = true;
+        if (const auto done = question.attach({&deferred, 1}, kRedoRecord); !done)
+            return refuse(done);
+    }
+    return transaction.last_record || transaction.has_attached ? Vote::recoverable
+                                                               : Vote::volatile_state;
 }
 
 // A truncation sees a commit either in the epoch or among the open transactions.
@@ -242,11 +274,16 @@ void Memory::end(const Tid& tid, Ending how) {
     }
     if (checker_) checker_->close(tid);
     if (own != nullptr) {
+        const bool is_logged_if_committed = how != Ending::committed || own->deferred_bytes == 0;
+        CNB_CHECK(is_logged_if_committed, {"transaction", tid.sequence});
+        const bool needs_lsn = own->has_attached && how == Ending::committed;
+        const std::optional<Lsn> last_record =
+            needs_lsn ? owner_.last_record(tid).value() : own->last_record;
         std::lock_guard guard(mutex_);
         if (how == Ending::committed)
-            add_commit(own->redo, own->last_record);
+            add_commit(own->redo, last_record);
         else if (options_.in_place)
-            progress_.add(own->last_record.value_or(Lsn()), 0);
+            progress_.add(last_record.value_or(Lsn()), 0);
         auto& shard = open_.of(tid);
         std::lock_guard shard_guard(shard.mutex);
         shard.states.erase(tid);

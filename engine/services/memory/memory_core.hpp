@@ -1,10 +1,10 @@
 // The transactions of a RecoverableMemory. Errors are thrown.
 //
-// With redo logging, an edit logs its new values, and a commit adds them to the *epoch*. Truncation
-// copies the epoch to the files, so they get only committed and durable values. Recovery copies the
-// logged commits to the files, and can be repeated. In place, an edit logs the old values instead,
-// and recovery undoes the transactions that did not commit. An abort need not be durable, because
-// its records stay until a truncation. The ordering rules are:
+// With redo logging, an edit or its vote logs the new values, and a commit adds them to the
+// *epoch*. Truncation copies the epoch to the files, so they get only committed and durable values.
+// Recovery copies the logged commits to the files, and can be repeated. In place, an edit logs the
+// old values instead, and recovery undoes the transactions that did not commit. An abort need not
+// be durable, because its records stay until a truncation. The ordering rules are:
 //   1. The files are durable before the checkpoint that releases their records.
 //   2. Lazy commits are logged before any later ordinary one.
 //   3. In place, an old value is durable before the declaration returns.
@@ -21,20 +21,22 @@
 #include <string>
 #include <vector>
 
+#include "base/spinning_mutex.hpp"
 #include "cinnabar/memory.hpp"
 #include "services/locks/lock_manager.hpp"
 #include "services/memory/memory_changes.hpp"
 #include "services/memory/regions.hpp"
 #include "services/memory/store_checker.hpp"
-#include "services/spinning_mutex.hpp"
 #include "services/transaction_states.hpp"
 
 namespace cinnabar::services {
 
-// An edit uses it only while it holds a Work, so never during the vote or the end.
+// An edit uses it only while it holds a Work, so never during the end.
 struct MemoryTransaction {
-    std::string redo;               // The new values of its finished edits.
-    std::vector<std::string> undo;  // Lists of old values, to be restored from the last one on.
+    ByteBuffer redo;            // The new values of its finished edits.
+    size_t deferred_bytes = 0;  // So many at the end of `redo` wait to be attached to the vote.
+    bool has_attached = false;
+    std::vector<ByteBuffer> undo;  // Lists of old values, to be restored from the last one on.
     RangeSet without_undo;
     std::optional<Lsn> last_record;
     // Without locks: the flags of the heaps that it uses, which are cleared when it ends.
@@ -44,6 +46,7 @@ struct MemoryTransaction {
     std::atomic<bool> is_being_edited = false;
 
     void begin_undo_list();
+    std::string_view take_deferred();
     // Makes it a new transaction, but keeps the memory of small lists.
     void clear();
 };
@@ -114,6 +117,7 @@ class Memory {
     void write_back_slowly(std::span<const uint64_t> pages);
     void truncate_locked();
     void lock(const Tid& tid, EditState& edit, uint64_t address, size_t bytes, LockMode mode);
+    void log_redo(const Tid& tid, EditState& edit, size_t new_bytes);
     void finish_in_place(const Tid& tid, EditState& edit);
     Lsn append(const Tid& tid, EditState& edit, std::string_view list, uint16_t kind);
     void undo(const MemoryTransaction& transaction);

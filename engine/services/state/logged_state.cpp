@@ -5,8 +5,8 @@
 #include <mutex>
 #include <utility>
 
+#include "base/spinning_mutex.hpp"
 #include "services/log_space.hpp"
-#include "services/spinning_mutex.hpp"
 #include "services/state/pending_writes.hpp"
 #include "services/state/state_format.hpp"
 
@@ -16,6 +16,8 @@ using services::LockView;
 using services::PendingWrites;
 
 namespace {
+
+constexpr size_t kCheckpointPieceBytes = 128 << 10;
 
 // Marks a thread that runs the subclass's code, and so holds a mutex of the participant.
 class InSubclass {
@@ -54,7 +56,7 @@ struct services::StateParts {
     services::TransactionStates<PendingWrites> pending;
     std::atomic<bool> has_missed_a_commit = false;
     std::mutex checkpointing;
-    alignas(kFalseSharingBytes) services::SpinningMutex subclass;
+    alignas(kFalseSharingBytes) SpinningMutex subclass;
 };
 
 LoggedState::LoggedState(std::string name)
@@ -208,19 +210,16 @@ Result<void> LoggedState::write_checkpoint() {
     if (!writer) return fail(writer.error());
 
     Result<void> done;
-    std::string entry, fields;
-    const auto put = [&](std::string_view text) {
-        entry.clear();
-        services::put_string(entry, text);
-        done = writer->write(services::as_bytes(entry));
+    ByteBuffer entries;
+    const auto write_entries = [&] {
+        if (done) done = writer->write(services::as_bytes(entries));
+        entries.clear();
     };
     const Emit emit = [&](const Fields& record) {
-        if (!done) return;
-        fields.clear();
-        services::put_fields(fields, record);
-        put(fields);
+        services::put_entry(entries, record);
+        if (entries.size() >= kCheckpointPieceBytes) write_entries();
     };
-    put(services::kStateMagic);
+    services::put_string(entries, services::kStateMagic);
     try {
         const InSubclass inside;
         if (const CheckpointSnapshot frozen = snapshot_for_checkpoint()) {
@@ -236,6 +235,7 @@ Result<void> LoggedState::write_checkpoint() {
     } catch (...) {
         return fail(Errc::failed, "save() of participant '" + name() + "' failed");
     }
+    write_entries();
     return done.and_then([&] { return writer->finish(); });
 }
 

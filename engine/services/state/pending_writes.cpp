@@ -20,7 +20,7 @@ Result<void> PendingWrites::add(Work& work, LockManager& locks, const LockView& 
     encoded_locks_.clear();
     const size_t new_locks = locks.for_each_held(
         work.tid(), logged_locks_, [&](const LockView& lock) { put_lock(encoded_locks_, lock); });
-    encoded_.resize(ends_.empty() ? 0 : ends_.back());  // An earlier call may have failed.
+    encoded_.truncate(ends_.empty() ? 0 : ends_.back());  // An earlier call may have failed.
     put_string(encoded_, encoded_locks_);
     put_fields(encoded_, record);
     ends_.push_back(encoded_.size());

@@ -52,11 +52,11 @@ class PendingWrites {
     size_t logged_locks_ = 0;  // The encoded records name so many of the transaction's locks.
 
     // Encoded records, their ends, and the first of them that the log does not have.
-    std::string encoded_;
+    ByteBuffer encoded_;
     std::vector<size_t> ends_;
     size_t first_unlogged_ = 0;
     // These only keep their memory between calls.
-    std::string encoded_locks_;
+    ByteBuffer encoded_locks_;
     std::vector<Bytes> attached_;
 };
 

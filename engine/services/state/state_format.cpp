@@ -25,13 +25,6 @@ std::optional<Lock> take_lock(std::string_view& in) {
 
 }  // namespace
 
-void put_string(std::string& out, std::string_view text) {
-    size_t length = text.size();
-    for (; length >= 0x80; length >>= 7) out += static_cast<char>(length | 0x80);
-    out += static_cast<char>(length);
-    out += text;
-}
-
 std::optional<std::string_view> take_string(std::string_view& in) {
     constexpr size_t kLengthBytesMax = 9;
     uint64_t length = 0;
@@ -47,7 +40,7 @@ std::optional<std::string_view> take_string(std::string_view& in) {
     return {};
 }
 
-void put_lock(std::string& out, const LockView& lock) {
+void put_lock(ByteBuffer& out, const LockView& lock) {
     using Extent = LockView::Extent;
     const char extent = lock.extent == Extent::single_key ? kSingleKey
                         : lock.extent == Extent::bounded  ? kBounded
@@ -58,8 +51,18 @@ void put_lock(std::string& out, const LockView& lock) {
     if (extent == kBounded) put_string(out, lock.end);
 }
 
-void put_fields(std::string& out, const Fields& fields) {
+void put_fields(ByteBuffer& out, const Fields& fields) {
     for (const std::string& field : fields) put_string(out, field);
+}
+
+void put_entry(ByteBuffer& out, const Fields& fields) {
+    size_t bytes = 0;
+    for (const std::string& field : fields) {
+        bytes += 1 + field.size();
+        for (size_t length = field.size(); length >= 0x80; length >>= 7) ++bytes;
+    }
+    put_length(out, bytes);
+    put_fields(out, fields);
 }
 
 std::optional<Fields> parse_fields(std::string_view in) {
@@ -70,12 +73,12 @@ std::optional<Fields> parse_fields(std::string_view in) {
 }
 
 std::string encode_record(std::span<const Lock> locks, const Fields& fields) {
-    std::string encoded_locks;
+    ByteBuffer encoded_locks;
     for (const Lock& lock : locks) put_lock(encoded_locks, LockView::of(lock.keys, lock.mode));
-    std::string out;
+    ByteBuffer out;
     put_string(out, encoded_locks);
     put_fields(out, fields);
-    return out;
+    return std::string(out);
 }
 
 std::optional<StateRecord> parse_record(std::string_view in) {

@@ -16,6 +16,7 @@
 #include <string_view>
 #include <vector>
 
+#include "base/byte_buffer.hpp"
 #include "cinnabar/logged_state.hpp"
 #include "services/locks/lock_list.hpp"
 
@@ -31,18 +32,27 @@ inline Bytes as_bytes(std::string_view text) {
     return std::as_bytes(std::span(text));
 }
 
-void put_string(std::string& out, std::string_view text);
+inline void put_length(ByteBuffer& out, size_t length) {
+    for (; length >= 0x80; length >>= 7) out += static_cast<char>(length | 0x80);
+    out += static_cast<char>(length);
+}
+inline void put_string(ByteBuffer& out, std::string_view text) {
+    put_length(out, text.size());
+    out += text;
+}
 // Removes a string from the front of `in`. If there is no whole one, `in` stays as it is.
 std::optional<std::string_view> take_string(std::string_view& in);
 
-void put_fields(std::string& out, const Fields& fields);
+void put_fields(ByteBuffer& out, const Fields& fields);
+// Adds the fields as one string of a checkpoint.
+void put_entry(ByteBuffer& out, const Fields& fields);
 std::optional<Fields> parse_fields(std::string_view in);
 
 struct StateRecord {
     std::vector<Lock> locks;
     Fields fields;
 };
-void put_lock(std::string& out, const LockView& lock);
+void put_lock(ByteBuffer& out, const LockView& lock);
 std::string encode_record(std::span<const Lock> locks, const Fields& fields);
 std::optional<StateRecord> parse_record(std::string_view in);
 
