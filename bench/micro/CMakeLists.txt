@@ -3,3 +3,8 @@ target_link_libraries(cinnabar_micro PRIVATE cinnabar_flags cinnabar::medium
                       benchmark::benchmark_main)
 # Its subjects are the engine's inner rooms, which no installed header shows.
 target_include_directories(cinnabar_micro PRIVATE ${PROJECT_SOURCE_DIR}/engine)
+if(TBB_FOUND)
+    target_sources(cinnabar_micro PRIVATE claims_bench.cpp)
+    set_source_files_properties(claims_bench.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+    target_link_libraries(cinnabar_micro PRIVATE PkgConfig::TBB)
+endif()
