@@ -3,7 +3,7 @@
 #include <cstdio>
 #include <random>
 
-#include "ipc/etcd_client.hpp"
+#include "ipc/etcd/etcd_client.hpp"
 #include "nodes/waiting.hpp"
 
 namespace cinnabar::bench {

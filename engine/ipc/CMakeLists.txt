@@ -5,11 +5,13 @@ endif()
 cinnabar_proto(cinnabar_ipc_proto ${cinnabar_SOURCE_DIR}/engine
     ipc/peer.proto ipc/operator.proto ipc/etcd.proto)
 cinnabar_room(ipc
-    SOURCES calls.cpp certificate_watcher.cpp etcd_client.cpp
-            etcd_quota.cpp etcd_register.cpp grpc.cpp
-            hand_overs.cpp headroom.cpp operator.cpp orders.cpp peers.cpp pem_files.cpp
-            register_driver.cpp registration.cpp relay.cpp route.cpp seal.cpp session.cpp trust.cpp
-            tunnel.cpp ways.cpp wire.cpp
+    SOURCES etcd/etcd_client.cpp etcd/etcd_quota.cpp etcd/etcd_register.cpp
+            etcd/register_driver.cpp etcd/registration.cpp
+            grpc/calls.cpp grpc/grpc.cpp grpc/grpc_session.cpp grpc/headroom.cpp grpc/operator.cpp
+            relay/relay.cpp relay/route.cpp relay/tunnel.cpp
+            session/hand_overs.cpp session/orders.cpp session/peers.cpp session/ways.cpp
+            session/wire.cpp
+            tls/certificate_watcher.cpp tls/pem_files.cpp tls/seal.cpp tls/trust.cpp
             $<TARGET_OBJECTS:cinnabar_ipc_proto>
     USES node
     LIBRARIES PkgConfig::GRPC)

@@ -22,6 +22,6 @@ endif()
 if(TARGET cinnabar_ipc)
     # The rest of cinnabar::ipc would take minutes to compile.
     set(ipc ${cinnabar_SOURCE_DIR}/engine/ipc)
-    cinnabar_fuzzer(rpc_tags SOURCES rpc_tags.cpp ${ipc}/route.cpp ${ipc}/wire.cpp
+    cinnabar_fuzzer(rpc_tags SOURCES rpc_tags.cpp ${ipc}/relay/route.cpp ${ipc}/session/wire.cpp
                     LIBRARIES cinnabar::node cinnabar_ipc_proto)
 endif()

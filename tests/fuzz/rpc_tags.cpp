@@ -3,8 +3,8 @@
 #include <string_view>
 
 #include "commit/describe.hpp"
-#include "ipc/route.hpp"
-#include "ipc/wire.hpp"
+#include "ipc/relay/route.hpp"
+#include "ipc/session/wire.hpp"
 #include "support.hpp"
 
 namespace cinnabar::fuzz {

@@ -7,7 +7,7 @@
 #include "commit/describe.hpp"
 #include "commit/register_contract.hpp"
 #include "etcd_server.hpp"
-#include "ipc/etcd_register.hpp"
+#include "ipc/etcd/etcd_register.hpp"
 
 namespace cinnabar::commit::contract {
 

@@ -5,7 +5,7 @@
 
 #include "branches.hpp"
 #include "commit/describe.hpp"
-#include "ipc/wire.hpp"
+#include "ipc/session/wire.hpp"
 #include "node/opening.hpp"
 
 namespace cinnabar::ipc_test {

@@ -6,8 +6,8 @@
 #include <string>
 
 #include "ipc/peer.grpc.pb.h"
-#include "ipc/trust.hpp"
-#include "ipc/wire.hpp"
+#include "ipc/session/wire.hpp"
+#include "ipc/tls/trust.hpp"
 
 namespace cinnabar::ipc_test {
 

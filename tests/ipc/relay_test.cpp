@@ -2,7 +2,7 @@
 #include <optional>
 
 #include "certified.hpp"
-#include "ipc/tunnel.hpp"
+#include "ipc/relay/tunnel.hpp"
 #include "opening.hpp"
 
 namespace cinnabar::ipc_test {

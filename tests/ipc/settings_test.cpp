@@ -10,7 +10,7 @@
 #include "branches.hpp"
 #include "ipc/operator.grpc.pb.h"
 #include "ipc/peer.grpc.pb.h"
-#include "ipc/trust.hpp"
+#include "ipc/tls/trust.hpp"
 
 namespace cinnabar::ipc_test {
 namespace {

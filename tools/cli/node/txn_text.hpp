@@ -1,5 +1,5 @@
-// What a node says of its transactions (ipc/orders.cpp), for people. Each throws Json::exception if
-// it has another shape.
+// What a node says of its transactions (ipc/session/orders.cpp), for people. Each throws
+// Json::exception if it has another shape.
 #pragma once
 
 #include <string>

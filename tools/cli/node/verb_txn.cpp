@@ -2,8 +2,8 @@
 #include <memory>
 #include <thread>
 
-#include "ipc/operator.hpp"
-#include "ipc/registration.hpp"
+#include "ipc/etcd/registration.hpp"
+#include "ipc/grpc/operator.hpp"
 #include "node/opening.hpp"
 #include "node_verbs.hpp"
 #include "option_checks.hpp"

@@ -1,0 +1,334 @@
+#include "ipc/grpc/calls.hpp"
+
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "base/crash_place.hpp"
+#include "cinnabar/grpc.hpp"
+#include "ipc/session/peers.hpp"
+#include "ipc/session/wire.hpp"
+#include "ipc/tls/trust.hpp"
+
+namespace cinnabar::ipc {
+
+using grpc::experimental::ClientRpcInfo;
+using grpc::experimental::InterceptionHookPoints;
+using grpc::experimental::Interceptor;
+using grpc::experimental::InterceptorBatchMethods;
+using grpc::experimental::ServerRpcInfo;
+
+using Services = node::Manager::Services;
+
+namespace {
+
+constexpr const char* kCallKey = "cinnabar-call-bin";
+constexpr const char* kReplyKey = "cinnabar-reply-bin";
+
+std::optional<std::string_view> value_at(
+    const std::multimap<grpc::string_ref, grpc::string_ref>& metadata, const char* key) {
+    const auto found = metadata.find(key);
+    if (found == metadata.end()) return {};
+    return std::string_view(found->second.data(), found->second.size());
+}
+
+}  // namespace
+
+// --- where calls leave --------------------------------------------------------------------------
+
+// What the calling thread works for says which transaction a call belongs to. It is counted when
+// the stub makes it, and once more when its status has come, or never will.
+class ClientCall final : public Interceptor {
+  public:
+    ClientCall(Calls& calls, const std::string& address) : calls_(calls) {
+        refusal_ = count(address);
+    }
+    ~ClientCall() override { has_returned({}); }
+
+    void Intercept(InterceptorBatchMethods* methods) override {
+        if (methods->QueryInterceptionHookPoint(
+                InterceptionHookPoints::PRE_SEND_INITIAL_METADATA) &&
+            call_)
+            methods->GetSendInitialMetadata()->emplace(kCallKey, encode(*call_));
+        if (methods->QueryInterceptionHookPoint(InterceptionHookPoints::POST_RECV_STATUS)) {
+            if (refusal_)
+                *methods->GetRecvStatus() = *refusal_;
+            else if (call_)
+                has_returned(value_at(*methods->GetRecvTrailingMetadata(), kReplyKey));
+        }
+        // A cancel comes from any thread, and cannot be hijacked.
+        const bool is_cancel =
+            methods->QueryInterceptionHookPoint(InterceptionHookPoints::PRE_SEND_CANCEL);
+        if (refusal_ && !is_cancel) return refuse(methods);
+        methods->Proceed();
+    }
+
+  private:
+    // Why the call cannot be.
+    std::optional<grpc::Status> count(const std::string& address) {
+        const Tid tid = current_tid();
+        if (!tid) return {};
+        const auto peer = calls_.peers_.find(address);
+        if (!peer)
+            return grpc::Status(
+                grpc::StatusCode::UNAVAILABLE,
+                "no node answers at " + address + calls_.peers_.last_failure(address));
+        const auto made = calls_.manager_->make_call(tid, peer->life, peer->can_coordinate);
+        if (!made) return status_of(made.error());
+        call_ = TaggedCall{*made, peer->session};
+        return {};
+    }
+
+    // Nothing of it leaves this process. Of a stream nothing can be written, nor read.
+    void refuse(InterceptorBatchMethods* methods) {
+        if (methods->QueryInterceptionHookPoint(InterceptionHookPoints::PRE_SEND_MESSAGE))
+            methods->FailHijackedSendMessage();
+        if (methods->QueryInterceptionHookPoint(InterceptionHookPoints::PRE_RECV_MESSAGE))
+            methods->FailHijackedRecvMessage();
+        if (std::exchange(is_hijacked_, true))
+            methods->Proceed();
+        else
+            methods->Hijack();
+    }
+
+    void has_returned(std::optional<std::string_view> stated) {
+        const auto call = std::exchange(call_, std::nullopt);
+        if (!call) return;
+        const commit::CallTag& tag = call->call.tag;
+        std::optional<commit::ReplyTag> reply;
+        if (auto read = stated ? decode_reply(*stated) : std::nullopt) {
+            calls_.peers_.hear_of(std::move(read->addresses), tag.callee.node);
+            reply = std::move(read->tag);
+        }
+        const auto tell = [&](const std::optional<commit::ReplyTag>& heard) {
+            calls_.manager_->call_returned(tag, heard, Services::elsewhere);
+        };
+        if (!calls_.peers_.during(tag.callee, call->session, [&] { tell(reply); })) tell({});
+    }
+
+    Calls& calls_;
+    std::optional<TaggedCall> call_;
+    std::optional<grpc::Status> refusal_;
+    bool is_hijacked_ = false;
+};
+
+// --- where they arrive --------------------------------------------------------------------------
+
+// An interceptor cannot keep a handler from running. So a call that is refused runs, and finds no
+// transaction; whatever it answers, its caller hears the refusal.
+class ServerCall final : public Interceptor {
+  public:
+    ServerCall(Calls& calls, ServerRpcInfo& info)
+        : calls_(calls), info_(info), context_(*info.server_context()) {}
+    ~ServerCall() override {
+        if (is_handled_) end_handling();
+        if (is_inside_) calls_.manager_->leave(call_.call.tag, EarlyVote::off, Services::elsewhere);
+    }
+
+    const Result<Tid>& tid() const { return tid_; }
+    Result<Tid> client() {
+        if (!tid_) return tid_;
+        const NodeLife& caller = call_.call.tag.caller;
+        const auto enter = [&] { standing_.emplace(calls_.manager_->enter_standing(caller.node)); };
+        if (!standing_ && !calls_.peers_.during(caller, call_.session, enter))
+            return session_over();
+        return standing_->map(&Work::tid);
+    }
+
+    void Intercept(InterceptorBatchMethods* methods) override {
+        if (methods->QueryInterceptionHookPoint(InterceptionHookPoints::POST_RECV_INITIAL_METADATA))
+            if (const auto stated = value_at(*methods->GetRecvInitialMetadata(), kCallKey))
+                admit(*stated);
+        if (methods->QueryInterceptionHookPoint(InterceptionHookPoints::PRE_SEND_STATUS) &&
+            is_handled_) {
+            end_handling();
+            if (!tid_) methods->ModifySendStatus(status_of(tid_.error()));
+            if (is_inside_) return leave(methods);
+        }
+        methods->Proceed();
+    }
+
+  private:
+    void admit(std::string_view stated) {
+        tid_ = try_to_admit(stated);
+        is_inside_ = tid_.has_value();
+        is_handled_ = true;
+        std::lock_guard lock(calls_.mutex_);
+        calls_.handled_[&context_] = this;
+    }
+    Result<Tid> try_to_admit(std::string_view stated) {
+        const auto other = calls_.trust_.is_plain() ? nullptr : context_.auth_context();
+        const auto call = calls_.read_tag(stated, other.get());
+        if (!call) return fail(call.error());
+        call_ = *call;
+        const commit::CallTag& tag = call_.call.tag;
+        Result<void> admitted;
+        if (!calls_.peers_.during(tag.caller, call_.session,
+                                  [&] { admitted = calls_.manager_->admit(call_.call); }))
+            return session_over();
+        if (!admitted) return fail(admitted.error());
+        return tag.tid;
+    }
+
+    tl::unexpected<Error> session_over() const {
+        return fail(Errc::ended, "the session with node " + text_of(call_.call.tag.caller.node) +
+                                     " in which the call was made has ended");
+    }
+
+    // gRPC may keep this longer than the context, in whose place there is another one then.
+    void end_handling() {
+        is_handled_ = false;
+        standing_.reset();
+        std::lock_guard lock(calls_.mutex_);
+        const auto handled = calls_.handled_.find(&context_);
+        if (handled != calls_.handled_.end() && handled->second == this)
+            calls_.handled_.erase(handled);
+    }
+
+    // Nobody binds himself to a coordinator that he could not ask, and that does not know where he
+    // is.
+    EarlyVote early_vote() const {
+        const commit::CallTag& tag = call_.call.tag;
+        const bool is_linked =
+            tag.coordinator == tag.caller || calls_.peers_.is_linked(tag.coordinator.node);
+        return is_linked && info_.method() != nullptr ? calls_.early_votes_(info_.method())
+                                                      : EarlyVote::off;
+    }
+
+    // The status waits until Calls::reply says what goes with it.
+    void leave(InterceptorBatchMethods* methods) {
+        is_inside_ = false;
+        // Once it is among those that leave, another thread may let it go, and this object with it.
+        const commit::CallTag tag = call_.call.tag;
+        const EarlyVote early = early_vote();
+        const Services called = services_called();
+        node::Manager& manager = *calls_.manager_;
+        bool is_closed = false;
+        {
+            std::lock_guard lock(calls_.mutex_);
+            is_closed = calls_.is_closed_;
+            if (!is_closed) calls_.leaving_[Calls::name_of(tag)] = methods;
+        }
+        manager.leave(tag, early, called);
+        if (is_closed) methods->Proceed();
+    }
+
+    // A callback service ends its calls in threads of gRPC.
+    Services services_called() const {
+        const auto* callback = dynamic_cast<const grpc::CallbackServerContext*>(&context_);
+        return callback != nullptr ? Services::elsewhere : Services::in_this_thread;
+    }
+
+    Calls& calls_;
+    ServerRpcInfo& info_;
+    const grpc::ServerContextBase& context_;
+    TaggedCall call_;
+    Result<Tid> tid_;
+    std::optional<Result<Work>> standing_;  // keeps its client's breadcrumbs while the handler runs
+    bool is_handled_ = false;
+    bool is_inside_ = false;  // counted in, and not out yet
+};
+
+void Calls::reply(const commit::CallTag& call, const commit::ReplyTag& tag) {
+    InterceptorBatchMethods* methods = nullptr;
+    {
+        std::lock_guard lock(mutex_);
+        const auto leaving = leaving_.extract(name_of(call));
+        if (!leaving) return;  // its handler was given up
+        methods = leaving.mapped();
+    }
+    Addresses addresses;
+    peers_.introduce(tag.reports, addresses);
+    std::string bytes = encode(tag, addresses);
+    if (bytes.size() <= kTagBytesMax)
+        methods->GetSendTrailingMetadata()->emplace(kReplyKey, std::move(bytes));
+    crash_place("reply");
+    methods->Proceed();
+    crash_place("replied");
+}
+
+void Calls::close() {
+    decltype(leaving_) leaving;
+    {
+        std::lock_guard lock(mutex_);
+        is_closed_ = true;
+        leaving.swap(leaving_);
+    }
+    for (const auto& [name, methods] : leaving) methods->Proceed();
+}
+
+// `other`: null in plain text.
+Result<TaggedCall> Calls::read_tag(std::string_view stated, const grpc::AuthContext* other) const {
+    const auto call = decode_call(stated);
+    if (!call)
+        return manager_->admission().refuse(node::Refused::malformed, Errc::invalid_argument,
+                                            "the call's transaction tag is malformed");
+    const NodeId caller = call->call.tag.caller.node;
+    if (!trust_.may_be(identity_of(other), caller))
+        return manager_->admission().refuse(
+            node::Refused::identity, Errc::permission,
+            "the certificate does not belong to node " + text_of(caller) + ", the caller");
+    return *call;
+}
+
+Result<ServerCall*> Calls::handled_in(const grpc::ServerContextBase& context) const {
+    std::lock_guard lock(mutex_);
+    const auto call = handled_.find(&context);
+    if (call == handled_.end())
+        return fail(Errc::not_found,
+                    "the call belongs to no transaction: the caller is not attached to one, or "
+                    "does not use a node's channel");
+    return call->second;
+}
+
+Result<Tid> Calls::current(const grpc::ServerContextBase& context) const {
+    return handled_in(context).and_then([](ServerCall* call) { return call->tid(); });
+}
+Result<Tid> Calls::client(const grpc::ServerContextBase& context) const {
+    return handled_in(context).and_then([](ServerCall* call) { return call->client(); });
+}
+
+// --- factories ----------------------------------------------------------------------------------
+
+std::unique_ptr<grpc::experimental::ClientInterceptorFactoryInterface> Calls::client_side(
+    const std::string& address) {
+    struct Factory final : grpc::experimental::ClientInterceptorFactoryInterface {
+        Factory(Calls& calls_of, std::string to) : calls(calls_of), address(std::move(to)) {}
+        Interceptor* CreateClientInterceptor(ClientRpcInfo*) override {
+            return new ClientCall(calls, address);
+        }
+        Calls& calls;
+        const std::string address;
+    };
+    return std::make_unique<Factory>(*this, address);
+}
+
+std::unique_ptr<grpc::experimental::ServerInterceptorFactoryInterface> Calls::server_side() {
+    struct Factory final : grpc::experimental::ServerInterceptorFactoryInterface {
+        explicit Factory(Calls& calls_of) : calls(calls_of) {}
+        Interceptor* CreateServerInterceptor(ServerRpcInfo* info) override {
+            return new ServerCall(calls, *info);
+        }
+        Calls& calls;
+    };
+    return std::make_unique<Factory>(*this);
+}
+
+std::shared_ptr<grpc::AuthMetadataProcessor> Calls::doorkeeper() {
+    struct Doorkeeper final : grpc::AuthMetadataProcessor {
+        explicit Doorkeeper(Calls& calls_of) : calls(calls_of) {}
+        bool IsBlocking() const override { return false; }
+        grpc::Status Process(const InputMetadata& metadata, grpc::AuthContext* other,
+                             OutputMetadata*, OutputMetadata*) override {
+            const auto stated = value_at(metadata, kCallKey);
+            if (!stated) return grpc::Status::OK;
+            const auto call = calls.read_tag(*stated, other);
+            return call ? grpc::Status::OK : status_of(call.error());
+        }
+        Calls& calls;
+    };
+    return std::make_shared<Doorkeeper>(*this);
+}
+
+}  // namespace cinnabar::ipc

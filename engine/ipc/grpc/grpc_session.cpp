@@ -1,0 +1,166 @@
+#include "ipc/session/session.hpp"
+
+#include <deque>
+#include <mutex>
+#include <utility>
+
+namespace cinnabar::ipc {
+
+namespace {
+
+// Some megabytes: who leaves that unread is not there.
+constexpr size_t kWaitingMax = 20'000;
+
+// What both sides have in common. A read is always open, until one fails: nothing comes after that,
+// and the stream is over.
+template <class Reactor>
+class Stream : public Session,
+               public Reactor,
+               public std::enable_shared_from_this<Stream<Reactor>> {
+  public:
+    explicit Stream(Session::Hearer& hearer) : hearer_(hearer) {}
+
+    void start() {
+        self_ = this->shared_from_this();
+        this->StartRead(&incoming_);
+    }
+
+    void send(v1::Packet packet) override {
+        std::lock_guard lock(mutex_);
+        if (is_over_) return;
+        waiting_.push_back(std::move(packet));
+        if (waiting_.size() == 1) this->StartWrite(&waiting_.front());
+        if (waiting_.size() > kWaitingMax) cancel();
+    }
+    bool is_congested() const override {
+        std::lock_guard lock(mutex_);
+        return waiting_.size() > kWaitingMax / 2;
+    }
+    void close() override {
+        std::lock_guard lock(mutex_);
+        if (std::exchange(is_over_, true)) return;
+        is_closing_ = true;
+        if (waiting_.empty()) finish();
+    }
+
+  protected:
+    virtual void cancel() = 0;  // what is open fails, soon
+    // No write is open, and none will be.
+    virtual void finish() = 0;
+
+    void stop(const std::string& why = {}) {
+        std::lock_guard lock(mutex_);
+        const bool was_over = std::exchange(is_over_, true);
+        is_closing_ = false;
+        if (!was_over) why_ = why;
+        if (!waiting_.empty())
+            cancel();
+        else if (!was_over)
+            finish();
+    }
+    void tell_end(const std::string& why) {
+        hearer_.hear_end(self_, why);
+        self_.reset();
+    }
+
+    std::string why_;          // it was stopped, by this side; under the lock
+    bool is_closing_ = false;  // what waits is still written
+
+  private:
+    void OnReadDone(bool ok) override {
+        if (!ok) return stop();
+        hearer_.hear(self_, incoming_);
+        this->StartRead(&incoming_);
+    }
+    void OnWriteDone(bool ok) override {
+        std::lock_guard lock(mutex_);
+        waiting_.pop_front();
+        if (!ok || (is_over_ && !is_closing_)) waiting_.clear();
+        if (!waiting_.empty())
+            this->StartWrite(&waiting_.front());
+        else if (is_over_)
+            finish();
+    }
+
+    Session::Hearer& hearer_;
+    v1::Packet incoming_;
+    mutable std::mutex mutex_;
+    std::deque<v1::Packet> waiting_;  // the first is being written
+    bool is_over_ = false;
+    std::shared_ptr<Session> self_;  // until all is done
+};
+
+class Caller final : public Stream<grpc::ClientBidiReactor<v1::Packet, v1::Packet>> {
+  public:
+    Caller(const std::shared_ptr<grpc::Channel>& channel, Session::Hearer& hearer)
+        : Stream(hearer), stub_(v1::Peer::NewStub(channel)) {}
+
+    void call() {
+        stub_->async()->Session(&context_, this);
+        start();
+        StartCall();
+    }
+    void end(const std::string&) override { context_.TryCancel(); }
+    Identity other() const override { return identity_of(context_.auth_context().get()); }
+
+  private:
+    void cancel() override { context_.TryCancel(); }
+    void finish() override {
+        if (is_closing_) StartWritesDone();
+    }
+    void OnDone(const grpc::Status& status) override { tell_end(status.error_message()); }
+
+    const std::unique_ptr<v1::Peer::Stub> stub_;
+    grpc::ClientContext context_;
+};
+
+class Callee final : public Stream<grpc::ServerBidiReactor<v1::Packet, v1::Packet>> {
+  public:
+    Callee(grpc::CallbackServerContext& context, Session::Hearer& hearer)
+        : Stream(hearer), context_(context) {}
+
+    void end(const std::string& why) override { stop(why); }
+    Identity other() const override { return identity_of(context_.auth_context().get()); }
+
+  private:
+    void cancel() override { context_.TryCancel(); }
+    void finish() override {
+        Finish(why_.empty() ? grpc::Status::OK
+                            : grpc::Status(grpc::StatusCode::FAILED_PRECONDITION, why_));
+    }
+    void OnDone() override { tell_end("the incoming session has ended"); }
+
+    grpc::CallbackServerContext& context_;
+};
+
+}  // namespace
+
+std::shared_ptr<Session> open_session(const std::shared_ptr<grpc::Channel>& channel,
+                                      Session::Hearer& hearer) {
+    auto session = std::make_shared<Caller>(channel, hearer);
+    session->call();
+    return session;
+}
+
+grpc::ServerBidiReactor<v1::Packet, v1::Packet>* SessionService::Session(
+    grpc::CallbackServerContext* context) {
+    struct Refusal final : grpc::ServerBidiReactor<v1::Packet, v1::Packet> {
+        explicit Refusal(const Error& error) { Finish(status_of(error)); }
+        void OnDone() override { delete this; }
+    };
+    if (const auto local = trust_.check_caller(context->peer()); !local)
+        return new Refusal(local.error());
+    const auto session = std::make_shared<Callee>(*context, hearer_);
+    hearer_.hear_begin(session);
+    session->start();
+    return session.get();
+}
+
+grpc::ServerUnaryReactor* SessionService::Join(grpc::CallbackServerContext* context,
+                                               const v1::Nothing*, v1::Nothing*) {
+    grpc::ServerUnaryReactor* reactor = context->DefaultReactor();
+    reactor->Finish(grpc::Status::OK);
+    return reactor;
+}
+
+}  // namespace cinnabar::ipc

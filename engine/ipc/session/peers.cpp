@@ -1,0 +1,510 @@
+#include "ipc/session/peers.hpp"
+
+#include <algorithm>
+#include <span>
+#include <utility>
+
+#include "base/crash_place.hpp"
+#include "ipc/session/wire.hpp"
+
+namespace cinnabar::ipc {
+
+namespace {
+
+using std::chrono::milliseconds;
+
+// Of the protocol between nodes: what this build speaks.
+constexpr uint32_t kVersionMin = 1;
+constexpr uint32_t kVersionMax = 1;
+
+// As few packets as can be: each is far below what gRPC takes.
+constexpr size_t kMessagesInPacket = 1000;
+// So long a node that closes waits for others to take its last words.
+constexpr milliseconds kFarewell{1000};
+
+}  // namespace
+
+Peers::Peers(const GrpcOptions& options, Connect connect, const Trust& trust, Observe observe)
+    : connect_(std::move(connect)),
+      trust_(trust),
+      observe_(std::move(observe)),
+      peers_only_(options.peers_only),
+      takes_over_(options.on_handed_over != nullptr) {
+    for (const std::string& address : options.peers) way_at(address).is_configured = true;
+}
+
+void Peers::open(node::Manager& manager, uint64_t register_id) {
+    std::lock_guard lock(mutex_);
+    manager_ = &manager;
+    register_id_ = register_id;
+    const auto seals = trust_.is_plain() ? nullptr
+                                         : std::make_shared<Seals>(trust_.watcher().validated(),
+                                                                   trust_.watcher().revocations());
+    relay_.emplace(Tunnel::Around{*this, manager, seals}, [this](NodeId node) {
+        const Line* line = line_to(node);
+        return line != nullptr && line->is_ready ? line->session : nullptr;
+    });
+    writer_ = std::thread([this] { write_messages(); });
+    recall_ways();
+    for (auto& [address, way] : ways_) call(way);
+}
+
+void Peers::close() {
+    {
+        // An outcome may be waiting for the last packet of a handshake.
+        Lock lock(mutex_);
+        changed_.wait_for(lock, kFarewell, [&] {
+            return std::ranges::all_of(lines_, [](const auto& line) {
+                return !line.second.session || line.second.held.empty();
+            });
+        });
+    }
+    {
+        std::lock_guard lock(sending_);
+        is_sending_ = false;
+        more_to_send_.notify_one();
+    }
+    if (writer_.joinable()) writer_.join();
+    Lock lock(mutex_);
+    is_closing_ = true;
+    for (const auto& [node, line] : lines_)
+        if (line.session) line.session->close();
+    changed_.wait_for(lock, kFarewell, [&] { return nodes_.empty(); });
+    for (const auto& session : sessions_) session->end("this node is shutting down");
+    changed_.wait(lock, [&] {
+        return sessions_.empty() && std::ranges::none_of(lines_, [](const auto& line) {
+                   return line.second.is_tended || line.second.visitors > 0;
+               });
+    });
+    // The last channel of a process joins the threads of gRPC, so none of these may be who drops
+    // it.
+    for (const auto& [address, way] : ways_)
+        while (way.channel.use_count() > 1) changed_.wait_for(lock, milliseconds(1));
+}
+
+void Peers::in_a_while(milliseconds time, const std::function<void(Peers&)>& what) {
+    Executor& executor = manager_->executor();
+    executor.run_at(executor.now() + time, [what, weak = weak_from_this()] {
+        if (const auto peers = weak.lock()) what(*peers);
+    });
+}
+
+// --- opening ------------------------------------------------------------------------------------
+
+v1::Packet Peers::hello(uint64_t session) const {
+    v1::Packet packet;
+    v1::Hello& hello = *packet.mutable_hello();
+    hello.set_version_min(kVersionMin);
+    hello.set_version_max(kVersionMax);
+    *hello.mutable_life() = encode(manager_->life());
+    hello.set_can_coordinate(manager_->can_coordinate());
+    hello.set_session(session);
+    hello.set_salt(trust_.salt());
+    hello.set_register_id(register_id_);
+    hello.set_knows_hand_over(true);
+    hello.set_takes_over(takes_over_);
+    return packet;
+}
+
+// Takes part in the opening of a session, or says why not.
+std::string Peers::called(const std::shared_ptr<Session>& session, const v1::Packet& packet) {
+    const auto caller = callers_.find(session.get());
+    if (packet.has_ready() && caller != callers_.end()) {
+        const Peer peer = caller->second;
+        callers_.erase(caller);
+        if (is_taken(peer.life))
+            return "another process has taken this node id during the handshake";
+        if (const auto unique = check_unique(peer); !unique) return unique.error().message;
+        const Line& line = lines_[peer.life.node];
+        const bool is_alike = line.session && line.session->is_relayed() == session->is_relayed();
+        if (line.session && !is_alike && session->is_relayed()) return "a session already exists";
+        const bool at_once = is_alike && !line.is_ready;
+        if (at_once && line.peer.life == peer.life && manager_->life().node < peer.life.node)
+            return "both nodes opened a session; the other session is kept";
+        take(session, peer, {});
+        return {};
+    }
+    const auto peer = check_hello(*session, packet);
+    if (!peer) return peer.error().message;
+    if (Way* way = way_of(session)) return answered(*way, session, *peer);
+    if (!callers_.emplace(session.get(), *peer).second)
+        return "duplicate hello message in one session";
+    session->send(hello(peer->session));
+    return {};
+}
+
+// A salt can be found that gives the 47 bits of another's name, but none for all 79 of its life.
+bool Peers::is_taken(const NodeLife& life) const {
+    const auto line = lines_.find(life.node);
+    return !life.node.has_log() && line != lines_.end() && line->second.peer.life != life;
+}
+
+Result<Peer> Peers::check_hello(const Session& session, const v1::Packet& packet) {
+    const auto malformed = [&](const std::string& why) {
+        return manager_->admission().refuse(node::Refused::malformed, Errc::invalid_argument, why);
+    };
+    const v1::Hello& hello = packet.hello();
+    if (!packet.has_hello()) return malformed("a session must begin with a hello message");
+    if (hello.version_min() > kVersionMax || hello.version_max() < kVersionMin)
+        return malformed("incompatible protocol versions: one side supports " +
+                         std::to_string(hello.version_min()) + " to " +
+                         std::to_string(hello.version_max()) + ", the other " +
+                         std::to_string(kVersionMin) + " to " + std::to_string(kVersionMax));
+    const auto life = decode(hello.life());
+    if (!life) return malformed("invalid node id");
+    if (!trust_.is(session.other(), *life, hello.salt()) || is_taken(*life))
+        return manager_->admission().refuse(
+            node::Refused::identity, Errc::permission,
+            "the certificate does not belong to node " + text_of(life->node));
+    // Another node's "localhost" may lead back here.
+    if (*life == manager_->life() && hello.salt() == trust_.salt())
+        return fail(Errc::invalid_argument, "this is node " + text_of(life->node) + " itself");
+    // A participant would ask a register that its coordinator does not write to.
+    if (register_id_ != 0 && hello.register_id() != 0 && hello.register_id() != register_id_)
+        return manager_->admission().refuse(
+            node::Refused::identity, Errc::invalid_argument,
+            "nodes " + text_of(manager_->life().node) + " and " + text_of(life->node) +
+                " use different decision registers: give both the same etcd cluster and prefix");
+    const Peer peer{.life = *life,
+                    .can_coordinate = hello.can_coordinate() && life->node.has_log(),
+                    .session = hello.session(),
+                    .salt = hello.salt(),
+                    .register_id = hello.register_id(),
+                    .knows_hand_over = hello.knows_hand_over(),
+                    .takes_over = hello.takes_over()};
+    return check_unique(peer).map([&] { return peer; });
+}
+
+// A restarted node may replace its session, but it always has a higher incarnation. If that one is
+// in fact a second node, the first is refused when it reconnects.
+Result<void> Peers::check_unique(const Peer& peer) {
+    const auto line = lines_.find(peer.life.node);
+    const bool is_second =
+        line != lines_.end() && line->second.peer.salt != peer.salt &&
+        (line->second.session ? line->second.peer.life.incarnation >= peer.life.incarnation
+                              : line->second.peer.life == peer.life);
+    if (!is_second && peer.life.node != manager_->life().node) return {};
+    return manager_->admission().refuse(
+        node::Refused::identity, Errc::invalid_argument,
+        "two nodes have the same id " + text_of(peer.life.node) +
+            ": each needs its own id (NodeOptions::id, which defaults to 1) and its own pool; a "
+            "recreated pool must be opened as restored");
+}
+
+void Peers::take(const std::shared_ptr<Session>& session, const Peer& peer,
+                 const std::string& address) {
+    Line& line = lines_[peer.life.node];
+    if (line.session) line.session->end("replaced by a new session");
+    line.session = nullptr;
+    post_all(std::exchange(line.held, {}));  // they are lost with it
+    nodes_[session.get()] = peer.life.node;
+    line.session = session;
+    line.peer = peer;
+    line.address = address;
+    line.is_ready = address.empty();
+    line.drains = false;
+    if (session->is_relayed()) call_again(peer.life.node);  // it may have had an address just now
+    start_to_tend(peer.life.node, line);
+}
+
+// --- what the manager hears ---------------------------------------------------------------------
+
+void Peers::start_to_tend(NodeId node, Line& line) {
+    if (std::exchange(line.is_tended, true)) return;
+    manager_->executor().run_soon([this, node] { tend(node); });
+}
+
+// Tells the manager what has changed, one thing after another, until it knows what there is.
+void Peers::tend(NodeId node) {
+    Lock lock(mutex_);
+    Line& line = lines_[node];
+    for (;;) {
+        if (line.known && (!line.session || *line.known != line.peer)) {
+            const NodeLife lost = line.known->life;
+            line.known.reset();
+            changed_.wait(lock, [&] { return line.visitors == 0; });
+            lock.unlock();
+            manager_->peer_lost(lost);
+            lock.lock();
+        } else if (line.session && !line.known) {
+            meet(line, lock);
+        } else {
+            break;
+        }
+    }
+    line.is_tended = false;
+    changed_.notify_all();
+    if (line.session) return;
+    post_all(std::exchange(line.held, {}));
+    call_again(node);
+    if (!node.has_log()) lines_.erase(node);  // it never comes back
+}
+
+void Peers::meet(Line& line, Lock& lock) {
+    const auto session = line.session;
+    const Peer peer = line.peer;
+    auto met = note_ways(std::string(line.address), peer.life.node, lock);
+    if (met) {
+        lock.unlock();
+        met = manager_->peer_found(peer.life);
+        if (met) check_register(peer);
+        lock.lock();
+    }
+    if (!met) {
+        manager_->reporter().notice("no session with node " + text_of(peer.life) + ": " +
+                                    met.error().message);
+        if (line.session == session) line.session = nullptr;
+        session->end(met.error().message);
+        return;
+    }
+    line.known = peer;
+    if (line.session != session) return;
+    if (session->is_relayed() && !line.address.empty())
+        manager_->reporter().notice("node " + text_of(peer.life) + " is reached " + line.address);
+    v1::Packet ready;
+    ready.mutable_ready();
+    ready.set_drains(is_draining_);
+    session->send(std::move(ready));
+    post_all(std::exchange(line.held, {}));
+    changed_.notify_all();
+}
+
+// Such nodes can work together, so that a deployment can move to etcd one node at a time.
+void Peers::check_register(const Peer& peer) const {
+    if (register_id_ == 0 || peer.register_id != 0 || !peer.life.node.has_log()) return;
+    manager_->reporter().alarm("node " + text_of(peer.life.node) +
+                               " does not use etcd, so transactions with it block while their "
+                               "coordinator is down: configure etcd there");
+}
+
+// --- sessions -----------------------------------------------------------------------------------
+
+void Peers::hear_begin(const std::shared_ptr<Session>& session) {
+    std::lock_guard lock(mutex_);
+    sessions_.insert(session);
+    if (is_closing_) session->end("this node is shutting down");
+}
+
+void Peers::hear(const std::shared_ptr<Session>& session, const v1::Packet& packet) {
+    Lock lock(mutex_);
+    const auto node = nodes_.find(session.get());
+    if (node == nodes_.end()) {
+        const std::string why = called(session, packet);
+        if (!why.empty()) turn_away(session, why);
+        return;
+    }
+    Line* const line = line_to(node->second);
+    if (line == nullptr || line->session != session) return;  // another has taken its place
+    if (packet.has_piece()) return hear_piece(*line, packet.piece(), lock);
+    line->drains |= packet.drains();
+    if (packet.has_ready()) {
+        line->is_ready = true;
+        post_all(std::exchange(line->held, {}));
+        changed_.notify_all();
+    }
+    const Peer peer = line->peer;
+    lock.unlock();
+    hear_of(decode(packet.addresses()), peer.life.node);
+    for (const v1::Message& stated : packet.messages()) {
+        const auto message = decode(stated);
+        if (!message) {
+            const std::string why =
+                "malformed message from node " + text_of(peer.life) + "; closing the session";
+            manager_->admission().refuse(node::Refused::malformed, Errc::invalid_argument, why);
+            return session->end(why);
+        }
+        observe_(peer.life.node, *message);
+        during(peer.life, peer.session, [&] {
+            manager_->receive(peer.life, *message, node::Manager::Services::elsewhere,
+                              stated.proof());
+        });
+    }
+}
+
+void Peers::hear_piece(const Line& carrier, const v1::Piece& piece, Lock& lock) {
+    if (is_closing_ && piece.has_open()) return;
+    const auto tunnel =
+        relay_->hear(carrier.session, piece, is_serving_ && carrier.peer.life.node.has_log());
+    if (!tunnel) return;
+    if (piece.has_open()) sessions_.insert(tunnel);
+    lock.unlock();
+    if (piece.has_data()) tunnel->take(piece.data());
+}
+
+void Peers::turn_away(const std::shared_ptr<Session>& session, const std::string& why) {
+    session->end(why);
+    if (Way* way = way_of(session)) unanswered(*way, why);
+}
+
+void Peers::hear_end(const std::shared_ptr<Session>& session, const std::string& why) {
+    std::lock_guard lock(mutex_);
+    sessions_.erase(session);
+    callers_.erase(session.get());
+    relay_->hear_end(session);
+    changed_.notify_all();
+    if (Way* way = way_of(session)) unanswered(*way, why);
+    const auto node = nodes_.extract(session.get());
+    if (!node) return;
+    const auto line = lines_.find(node.mapped());
+    if (line == lines_.end() || line->second.session != session) return;
+    line->second.session = nullptr;
+    if (const auto way = ways_.find(line->second.address); way != ways_.end())
+        way->second.why = why;
+    start_to_tend(node.mapped(), line->second);
+}
+
+// --- messages -----------------------------------------------------------------------------------
+
+void Peers::send(Letter letter) {
+    Lock lock(mutex_);
+    if (manager_ == nullptr) return;  // it says all again to whom it meets
+    if (Line* line = line_to(letter.to)) return post(*line, std::move(letter));
+    if (Way* way = way_to(letter.to)) return hold(*way, std::move(letter));
+    lock.unlock();
+    manager_->undelivered(letter.to, letter.message);
+}
+
+void Peers::post(Line& line, Letter letter) {
+    // An older release would end the session. It takes part as before, without the notice.
+    if (!line.peer.knows_hand_over && std::holds_alternative<commit::HandedOver>(letter.message))
+        return;
+    // No message overtakes this node's Ready. The other node could not answer it before that.
+    if (!line.is_ready || line.known != line.peer) return line.held.push_back(std::move(letter));
+    std::lock_guard lock(sending_);
+    if (is_sending_) to_send_[line.session].push_back(std::move(letter));
+    more_to_send_.notify_one();
+}
+
+// Those that have waited for a session: now there is one, or none.
+void Peers::post_all(std::vector<Letter> letters) {
+    std::vector<Letter> lost;
+    for (Letter& letter : letters) {
+        if (Line* line = line_to(letter.to))
+            post(*line, std::move(letter));
+        else
+            lost.push_back(std::move(letter));
+    }
+    if (lost.empty()) return;
+    manager_->executor().run_soon([manager = manager_, lost = std::move(lost)] {
+        for (const Letter& letter : lost) manager->undelivered(letter.to, letter.message);
+    });
+}
+
+void Peers::write(Session& session, std::span<const Letter> letters) const {
+    while (!letters.empty()) {
+        const auto now = letters.first(std::min(letters.size(), kMessagesInPacket));
+        letters = letters.subspan(now.size());
+        v1::Packet packet;
+        Addresses addresses;
+        const auto name_nodes = [&](const auto& message) {
+            if constexpr (requires { message.reports; }) introduce(message.reports, addresses);
+        };
+        for (const auto& [to, message, key] : now) {
+            v1::Message& stated = *packet.add_messages();
+            encode(message, stated);
+            if (key != 0) stated.set_proof(proof_of_key(key, manager_->life().node));
+            std::visit(name_nodes, message);
+            if (const auto* handed = std::get_if<commit::HandedOver>(&message))
+                introduce({{.node = handed->owner}}, addresses);
+            crash_place("send", commit::kMessageNames[message.index()]);
+        }
+        encode(addresses, *packet.mutable_addresses());
+        session.send(std::move(packet));
+        for (const auto& [to, message, key] : now)
+            crash_place("sent", commit::kMessageNames[message.index()]);
+    }
+}
+
+void Peers::drains() {
+    std::lock_guard lock(mutex_);
+    if (std::exchange(is_draining_, true)) return;
+    v1::Packet packet;
+    packet.set_drains(true);
+    for (const auto& [node, line] : lines_)  // the others hear it with Ready
+        if (line.session && line.known == line.peer) line.session->send(packet);
+}
+
+void Peers::write_messages() {
+    std::unique_lock sending(sending_);
+    for (;;) {
+        more_to_send_.wait(sending, [&] { return !to_send_.empty() || !is_sending_; });
+        if (to_send_.empty()) return;
+        const auto now = std::exchange(to_send_, {});
+        sending.unlock();
+        for (const auto& [session, letters] : now) write(*session, letters);
+        sending.lock();
+    }
+}
+
+// --- who is there -------------------------------------------------------------------------------
+
+// Null: there is no session.
+Peers::Line* Peers::line_to(NodeId node) {
+    const auto line = lines_.find(node);
+    return line != lines_.end() && line->second.session ? &line->second : nullptr;
+}
+
+bool Peers::is_linked(NodeId node) const {
+    std::lock_guard lock(mutex_);
+    const auto line = lines_.find(node);
+    return line != lines_.end() && line->second.session && line->second.known;
+}
+
+bool Peers::is_draining(NodeId node) const {
+    std::lock_guard lock(mutex_);
+    const auto line = lines_.find(node);
+    return line != lines_.end() && line->second.drains;
+}
+
+std::optional<Peer> Peers::at(const std::string& address) const {
+    const auto way = ways_.find(address);
+    if (way == ways_.end()) return {};
+    const auto line = lines_.find(way->second.node);
+    const bool is_there = line != lines_.end() && line->second.session && line->second.is_ready;
+    return is_there ? line->second.known : std::nullopt;
+}
+
+std::optional<Peer> Peers::find(const std::string& address) const {
+    std::lock_guard lock(mutex_);
+    return at(address);
+}
+
+std::optional<Peer> Peers::find(NodeId node) const {
+    std::lock_guard lock(mutex_);
+    const auto line = lines_.find(node);
+    return line != lines_.end() && line->second.session ? line->second.known : std::nullopt;
+}
+
+std::string Peers::last_failure(const std::string& address) const {
+    std::lock_guard lock(mutex_);
+    const auto way = ways_.find(address);
+    return way == ways_.end() || way->second.why.empty() ? "" : ": " + way->second.why;
+}
+
+Result<void> Peers::wait_for(const std::string& address, milliseconds time) const {
+    Lock lock(mutex_);
+    const auto way = ways_.find(address);
+    if (way == ways_.end() || !way->second.is_configured)
+        return fail(Errc::invalid_argument,
+                    "'" + address + "' is not a configured peer of this node (GrpcOptions)");
+    if (changed_.wait_for(lock, time, [&] { return at(address).has_value(); })) return {};
+    return fail(Errc::timed_out, "no node answers at '" + address +
+                                     (way->second.why.empty() ? "'" : "': " + way->second.why));
+}
+
+bool Peers::during(const NodeLife& peer, uint64_t session, const std::function<void()>& what) {
+    Lock lock(mutex_);
+    const auto found = lines_.find(peer.node);
+    if (found == lines_.end()) return false;
+    Line& line = found->second;
+    if (!line.session || !line.known || line.known->life != peer || line.known->session != session)
+        return false;
+    ++line.visitors;
+    lock.unlock();
+    what();
+    lock.lock();
+    if (--line.visitors == 0) changed_.notify_all();
+    return true;
+}
+
+}  // namespace cinnabar::ipc

@@ -1,0 +1,198 @@
+// The sessions with other nodes: opens them, again and again, takes those that others open, and
+// tells the manager who is there.
+//
+// A session begins with four packets. Who opens it says Hello, and hears one. If it has no other
+// session with that node it tells its manager, and says Ready; the other one does the same. So
+// neither hears of a node, by a call or a message, that it has not met.
+//
+// Each pair of nodes has one session. Where both open one at once, that of the lower node stays.
+// Who opens another one later has lost the first. But one with a connection of its own always
+// takes the place of a relayed one, and never gives way to one: calls need the connection.
+#pragma once
+
+#include <atomic>
+#include <chrono>
+#include <condition_variable>
+#include <cstdint>
+#include <deque>
+#include <functional>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <span>
+#include <string>
+#include <thread>
+#include <unordered_map>
+#include <unordered_set>
+#include <vector>
+
+#include "ipc/relay/relay.hpp"
+#include "ipc/session/session.hpp"
+#include "ipc/session/wire.hpp"
+#include "ipc/tls/trust.hpp"
+#include "node/manager.hpp"
+#include "seam/executor.hpp"
+
+namespace cinnabar::ipc {
+
+// A node, as a session has made it known.
+struct Peer {
+    NodeLife life;
+    bool can_coordinate = false;
+    uint64_t session = 0;
+    uint64_t salt = 0;  // It is drawn by each process, and so tells two with one node id apart.
+    uint64_t register_id = 0;  // The decision register that it uses, or 0.
+    bool knows_hand_over = false;
+    bool takes_over = false;
+    friend bool operator==(const Peer&, const Peer&) = default;
+};
+
+class Peers final : public Session::Hearer, public std::enable_shared_from_this<Peers> {
+  public:
+    using Letter = node::Actions::Send;
+    using Connect = std::function<std::shared_ptr<grpc::Channel>(const std::string& address)>;
+    // It sees each message before the manager does, and must not block.
+    using Observe = std::function<void(NodeId from, const commit::Message& message)>;
+
+    // Whoever answers at an address of the options, this node keeps a session with it.
+    Peers(const GrpcOptions& options, Connect connect, const Trust& trust, Observe observe);
+
+    // From here on sessions begin, and the manager hears of them.
+    void open(node::Manager& manager, uint64_t register_id);
+    // Until then nobody can open a session with this node, nor have one relayed to it.
+    void serves() { is_serving_ = true; }
+    // Ends them all, behind what was sent. The manager has heard it at return, and hears no more.
+    void close();
+
+    // In the session that stands now, or is opened for it; or never, which the manager hears. A
+    // thread puts together what goes to one node: so who ends a transaction does not wait until all
+    // others are told.
+    void send(Letter letter);
+    // Adds where the nodes are that these reports name; and takes what another one says so.
+    void introduce(const std::vector<commit::Report>& reports, Addresses& addresses) const;
+    void hear_of(Addresses addresses, NodeId from);
+    // As node::Transport.
+    void drains();
+    void give_up(NodeId node);
+
+    // Both ends have met, and one of them will call the other again after any failure.
+    bool is_linked(NodeId node) const;
+    bool is_draining(NodeId node) const;
+    // Nothing: nobody is there.
+    std::optional<Peer> find(const std::string& address) const;
+    std::optional<Peer> find(NodeId node) const;
+    // Returns why the last session at this address failed, after ": ", or an empty text.
+    std::string last_failure(const std::string& address) const;
+    // Waits until somebody is. Errors: timed_out, with what was heard from there last.
+    Result<void> wait_for(const std::string& address, std::chrono::milliseconds time) const;
+    // Does this while the session stands: the manager does not hear of its end before. False: it
+    // has ended.
+    bool during(const NodeLife& peer, uint64_t session, const std::function<void()>& what);
+
+  private:
+    // To an address; or by other nodes, which makes it a detour.
+    struct Way {
+        std::string address;
+        Route route;                             // of a detour
+        std::shared_ptr<grpc::Channel> channel;  // of others
+        bool is_configured = false;
+        std::map<NodeId, Lsn> notes = {};       // in the log, that these were there
+        NodeId node = {};                       // that has answered last; to which a detour leads
+        std::shared_ptr<Session> opening = {};  // nobody has answered yet
+        std::vector<Letter> held = {};          // until then
+        uint32_t failures = 0;                  // since the last answer
+        std::string why = {};                   // it came to no session
+        bool will_call = false;
+    };
+    // What there is with one node. `known` follows `session`: tend().
+    struct Line {
+        std::shared_ptr<Session> session = {};
+        Peer peer = {};                 // its other end
+        std::string address = {};       // at which this node has opened it; or empty
+        bool is_ready = false;          // the other end has met this node
+        std::vector<Letter> held = {};  // until then
+        bool drains = false;
+
+        std::optional<Peer> known = {};  // whom the manager has met
+        uint32_t visitors = 0;           // of during()
+        bool is_tended = false;
+    };
+    using Lock = std::unique_lock<std::mutex>;
+
+    void hear_begin(const std::shared_ptr<Session>& session) override;
+    void hear(const std::shared_ptr<Session>& session, const v1::Packet& packet) override;
+    void hear_end(const std::shared_ptr<Session>& session, const std::string& why) override;
+
+    // ways.cpp
+    Way* way_to(NodeId node);
+    Way* detour_to(NodeId node);
+    Way* way_if_room(const std::string& address);
+    Route route_to(NodeId node, const Whereabouts& where) const;
+    bool may_connect(const std::string& address) const;
+    Way& way_at(const std::string& address);
+    Way* way_of(const std::shared_ptr<Session>& opening);
+    void recall_ways();
+    Result<void> note_ways(const std::string& address, NodeId node, Lock& lock);
+    Result<void> note_way(const std::string& address, NodeId node, Lock& lock);
+    void drop_notes(Way& way, const std::function<bool(NodeId)>& of);
+    bool waits_for_first(const Route& route);
+    void call(Way& way);
+    void hold(Way& way, Letter letter);
+    void release(Way& way);
+    void call_later(Way& way);
+    void call_again(NodeId lost);
+    std::string answered(Way& way, const std::shared_ptr<Session>& session, const Peer& peer);
+    void unanswered(Way& way, const std::string& why);
+
+    std::string called(const std::shared_ptr<Session>& session, const v1::Packet& packet);
+    bool is_taken(const NodeLife& life) const;
+    Result<void> check_unique(const Peer& peer);
+    Result<Peer> check_hello(const Session& session, const v1::Packet& packet);
+    void take(const std::shared_ptr<Session>& session, const Peer& peer,
+              const std::string& address);
+    void hear_piece(const Line& carrier, const v1::Piece& piece, Lock& lock);
+    Line* line_to(NodeId node);
+    void post(Line& line, Letter letter);
+    void post_all(std::vector<Letter> letters);
+    void write(Session& session, std::span<const Letter> letters) const;
+    void start_to_tend(NodeId node, Line& line);
+    void tend(NodeId node);
+    void meet(Line& line, Lock& lock);
+    void check_register(const Peer& peer) const;
+    v1::Packet hello(uint64_t session) const;
+    void in_a_while(std::chrono::milliseconds time, const std::function<void(Peers&)>& what);
+    void write_messages();
+    void turn_away(const std::shared_ptr<Session>& session, const std::string& why);
+    std::optional<Peer> at(const std::string& address) const;
+
+    const Connect connect_;
+    const Trust& trust_;
+    const Observe observe_;
+    const bool peers_only_;
+    const bool takes_over_;
+    node::Manager* manager_ = nullptr;
+    uint64_t register_id_ = 0;
+
+    mutable std::mutex mutex_;
+    mutable std::condition_variable changed_;
+    std::map<std::string, Way> ways_;
+    Addresses heard_;
+    std::deque<NodeId> heard_in_order_;
+    std::map<NodeId, Line> lines_;
+    std::optional<Relay> relay_;
+    std::unordered_map<const Session*, Peer> callers_;  // that have said no more than Hello
+    std::unordered_map<const Session*, NodeId> nodes_;  // of those that have been taken
+    std::unordered_set<std::shared_ptr<Session>> sessions_;
+    bool is_draining_ = false;
+    bool is_closing_ = false;
+    std::atomic<bool> is_serving_ = false;
+
+    std::mutex sending_;  // taken under the other one
+    std::condition_variable more_to_send_;
+    std::map<std::shared_ptr<Session>, std::vector<Letter>> to_send_;
+    bool is_sending_ = true;
+    std::thread writer_;
+};
+
+}  // namespace cinnabar::ipc

@@ -1,0 +1,76 @@
+#include "ipc/tls/seal.hpp"
+
+#include <openssl/err.h>
+
+namespace cinnabar::ipc {
+
+namespace {
+
+// gRPC finds the errors of this thread, if any are left.
+tl::unexpected<Error> tls_failure(const char* what) {
+    const char* const reason = ERR_reason_error_string(ERR_peek_error());
+    ERR_clear_error();
+    return fail(Errc::permission, what + (reason != nullptr ? ": " + std::string(reason) : ""));
+}
+
+Result<std::shared_ptr<SSL_CTX>> read_rules(const Certificates& files) {
+    std::shared_ptr<SSL_CTX> owned(SSL_CTX_new(TLS_method()), SSL_CTX_free);
+    SSL_CTX* const rules = owned.get();
+    if (rules == nullptr) return tls_failure("cannot initialise TLS");
+    SSL_CTX_set_default_passwd_cb(rules, [](char*, int, int, void*) { return 0; });
+    SSL_CTX_set_verify(rules, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, nullptr);
+    SSL_CTX_set_min_proto_version(rules, TLS1_3_VERSION);
+    SSL_CTX_set_num_tickets(rules, 0);
+    if (SSL_CTX_load_verify_locations(rules, files.authority.c_str(), nullptr) != 1 ||
+        SSL_CTX_use_certificate_chain_file(rules, files.certificate.c_str()) != 1 ||
+        SSL_CTX_use_PrivateKey_file(rules, files.key.c_str(), SSL_FILETYPE_PEM) != 1)
+        return tls_failure("cannot read the certificates");
+    return owned;
+}
+
+}  // namespace
+
+Result<Seal> Seals::make(Side side) {
+    std::lock_guard lock(mutex_);
+    if (const auto now = std::chrono::steady_clock::now(); now >= read_again_) {
+        rules_ = read_rules(files_);
+        read_again_ = now + std::chrono::seconds(1);
+    }
+    if (!rules_) return fail(rules_.error());
+    SSL* const tls = SSL_new(rules_->get());
+    if (tls == nullptr) return tls_failure("cannot initialise TLS");
+    SSL_set_bio(tls, BIO_new(BIO_s_mem()), BIO_new(BIO_s_mem()));
+    side == Side::opens ? SSL_set_connect_state(tls) : SSL_set_accept_state(tls);
+    return Seal(tls, revocations_);
+}
+
+Result<Seal::Turn> Seal::turn(std::string_view said, std::string_view carried) {
+    SSL* const tls = tls_.get();
+    Turn turn;
+    char buffer[4096];
+    size_t size = 0;
+    ERR_clear_error();
+    if (!carried.empty()) BIO_write_ex(SSL_get_rbio(tls), carried.data(), carried.size(), &size);
+    // Reading also shakes hands.
+    while (SSL_read_ex(tls, buffer, sizeof buffer, &size) == 1) turn.heard.append(buffer, size);
+    if (SSL_get_error(tls, 0) != SSL_ERROR_WANT_READ) return tls_failure("TLS failed");
+    unsaid_ += said;
+    if (SSL_is_init_finished(tls) == 1 && !unsaid_.empty()) {
+        if (SSL_write_ex(tls, unsaid_.data(), unsaid_.size(), &size) != 1)
+            return tls_failure("TLS failed");
+        unsaid_.clear();
+    }
+    while (BIO_read_ex(SSL_get_wbio(tls), buffer, sizeof buffer, &size) == 1)
+        turn.to_carry.append(buffer, size);
+    return turn;
+}
+
+Identity Seal::other() const {
+    const STACK_OF(X509)* const chain = SSL_get0_verified_chain(tls_.get());
+    for (int i = 0; revocations_ && i < sk_X509_num(chain); ++i)
+        if (revocations_->contains(*sk_X509_value(chain, i))) return {};
+    const X509* const certificate = SSL_get0_peer_certificate(tls_.get());
+    return certificate != nullptr ? identity_of(*certificate) : Identity{};
+}
+
+}  // namespace cinnabar::ipc

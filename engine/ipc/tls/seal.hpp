@@ -1,0 +1,57 @@
+// TLS over bytes that somebody else carries: he can neither read nor change them, and both ends
+// show their certificates as on a connection of their own. One thread at a time.
+#pragma once
+
+#include <openssl/ssl.h>
+
+#include <chrono>
+#include <memory>
+#include <mutex>
+#include <string>
+#include <string_view>
+
+#include "ipc/tls/trust.hpp"
+
+namespace cinnabar::ipc {
+
+enum class Side : uint8_t { opens, answers };
+
+class Seal {
+  public:
+    struct Turn {
+        std::string to_carry;  // to the other end
+        std::string heard;     // from there
+    };
+    // Takes what this end says, and what was carried here; either may be empty. What is said during
+    // the handshake waits for its end. Errors: permission; nothing passes after that.
+    Result<Turn> turn(std::string_view said, std::string_view carried);
+    // When something was heard. It is empty if the certificate is revoked.
+    Identity other() const;
+
+  private:
+    friend class Seals;
+    Seal(SSL* tls, std::shared_ptr<const Revocations> revocations)
+        : tls_(tls, SSL_free), revocations_(std::move(revocations)) {}
+
+    std::unique_ptr<SSL, decltype(&SSL_free)> tls_;
+    std::shared_ptr<const Revocations> revocations_;  // It may be null.
+    std::string unsaid_;
+};
+
+// Makes them, with the files as they were a second ago at most. Any thread.
+class Seals {
+  public:
+    explicit Seals(Certificates files, std::shared_ptr<const Revocations> revocations = {})
+        : files_(std::move(files)), revocations_(std::move(revocations)) {}
+    // Errors: permission.
+    Result<Seal> make(Side side);
+
+  private:
+    const Certificates files_;
+    const std::shared_ptr<const Revocations> revocations_;
+    std::mutex mutex_;
+    Result<std::shared_ptr<SSL_CTX>> rules_;
+    std::chrono::steady_clock::time_point read_again_;
+};
+
+}  // namespace cinnabar::ipc

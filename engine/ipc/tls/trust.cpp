@@ -1,0 +1,253 @@
+#include "ipc/tls/trust.hpp"
+
+#include <arpa/inet.h>
+#include <openssl/evp.h>
+#include <sys/random.h>
+
+#include <algorithm>
+#include <array>
+#include <cstdlib>
+#include <sstream>
+#include <string_view>
+
+#include <grpcpp/security/tls_certificate_provider.h>
+#include <grpcpp/security/tls_certificate_verifier.h>
+#include <grpcpp/security/tls_credentials_options.h>
+
+#include "base/check.hpp"
+
+namespace cinnabar::ipc {
+
+namespace {
+
+namespace tls = grpc::experimental;
+
+constexpr unsigned kReadAgainSeconds = 1;
+
+constexpr std::string_view kScheme = "cinnabar://";
+
+std::string name_in_certificate(NodeId node) {
+    return node.has_log() ? "node/" + std::to_string(node.value) : "client";
+}
+
+// The first URI with this name, or below it. Empty: there is none.
+std::string find_uri(const Identity& identity, const std::string& name) {
+    const std::string wanted = std::string(kScheme) + name + "/";
+    for (const std::string& uri : identity)
+        if ((uri + "/").starts_with(wanted)) return uri;
+    return {};
+}
+
+bool has_name(const Identity& identity, const std::string& name) {
+    return std::ranges::find(identity, std::string(kScheme) + name) != identity.end();
+}
+
+std::string is_not(const Identity& identity, const std::string& name) {
+    return "has " + (identity.empty() ? "no URI" : "the URI " + identity.front()) + " instead of " +
+           std::string(kScheme) + name;
+}
+
+std::array<uint64_t, 4> hash_of(uint64_t secret, std::string_view text) {
+    static const EVP_MD* const sha256 = EVP_MD_fetch(nullptr, "SHA256", nullptr);
+    const auto bytes =
+        std::string(reinterpret_cast<const char*>(&secret), sizeof secret).append(text);
+    std::array<uint64_t, 4> hash = {};
+    CNB_CHECK(EVP_Digest(bytes.data(), bytes.size(), reinterpret_cast<unsigned char*>(hash.data()),
+                         nullptr, sha256, nullptr) == 1);
+    return hash;
+}
+
+NodeLife life_of(const Identity& client, uint64_t salt) {
+    const auto hash = hash_of(salt, find_uri(client, "client"));
+    return {{NodeId::kWithoutLog | (hash[0] % NodeId::kWithoutLog)},
+            static_cast<uint32_t>(hash[1])};
+}
+
+// The resolver would take the number modulo 65536. A list has a port in each entry.
+bool has_port_out_of_range(const std::string& address) {
+    if (address.starts_with("unix:") || address.starts_with("unix-abstract:")) return false;
+    std::istringstream entries(address);
+    for (std::string entry; std::getline(entries, entry, ',');) {
+        const size_t colon = entry.rfind(':');
+        if (colon == std::string::npos) continue;
+        char* end = nullptr;
+        const long long port = std::strtoll(entry.c_str() + colon + 1, &end, 10);
+        if (*end == 0 && (port < 0 || port > UINT16_MAX)) return true;
+    }
+    return false;
+}
+
+Result<void> check_peer_options(const GrpcOptions& options) {
+    if (options.plain_text && !(options.peer_identities.empty() && options.revocation_list.empty()))
+        return fail(Errc::invalid_argument,
+                    "expected identities and a revocation list need certificates, not plain text");
+    for (const auto& [address, name] : options.peer_identities)
+        if (std::ranges::count(options.peers, address) == 0 ||
+            !(name.starts_with("node") || name.starts_with("client")))
+            return fail(Errc::invalid_argument,
+                        "cannot expect '" + name + "' at '" + address +
+                            "': give a peer's address, and a name such as node/9 or client/NAME");
+    return {};
+}
+
+// Checks a certificate that the authority has signed. An empty name accepts any.
+class PeerVerifier final : public tls::ExternalCertificateVerifier {
+  public:
+    PeerVerifier(std::string name, std::shared_ptr<const Revocations> revocations)
+        : name_(std::move(name)), revocations_(std::move(revocations)) {}
+
+    bool Verify(tls::TlsCustomVerificationCheckRequest* request, std::function<void(grpc::Status)>,
+                grpc::Status* verdict) override {
+        Identity other;
+        for (const grpc::string_ref& uri : request->uri_names())
+            other.emplace_back(uri.data(), uri.size());
+        if (!name_.empty() && find_uri(other, name_).empty())
+            *verdict = {grpc::StatusCode::UNAUTHENTICATED,
+                        "its certificate " + is_not(other, name_)};
+        for (const grpc::string_ref& pem : {request->peer_cert(), request->peer_cert_full_chain()})
+            for (const auto& certificate : parse_certificates({pem.begin(), pem.end()}))
+                if (revocations_->contains(*certificate))
+                    *verdict = {grpc::StatusCode::UNAUTHENTICATED, "its certificate is revoked"};
+        return true;  // at once
+    }
+    void Cancel(tls::TlsCustomVerificationCheckRequest*) override {}
+
+  private:
+    const std::string name_;
+    const std::shared_ptr<const Revocations> revocations_;
+};
+
+}  // namespace
+
+// The whole host: "127.example.org" is none of these, nor is a list.
+bool is_of_this_machine(std::string_view address) {
+    if (address.starts_with("unix:") || address.starts_with("unix-abstract:")) return true;
+    if (address.find(',') != std::string_view::npos) return false;
+    if (address.starts_with("ipv4:") || address.starts_with("ipv6:")) address.remove_prefix(5);
+    const std::string host(address.substr(0, address.rfind(':')));
+    in_addr number = {};
+    return host == "localhost" || host == "[::1]" ||
+           (host.starts_with("127.") && ::inet_pton(AF_INET, host.c_str(), &number) == 1);
+}
+
+Identity identity_of(const grpc::AuthContext* other) {
+    Identity identity;
+    if (other == nullptr) return identity;
+    for (const grpc::string_ref& name : other->FindPropertyValues("peer_uri"))
+        identity.emplace_back(name.data(), name.size());
+    return identity;
+}
+
+Result<Trust> Trust::make(const GrpcOptions& options, CertificateWatcher::Notify notify) {
+    if (options.plain_text == options.certificates.has_value())
+        return fail(Errc::invalid_argument,
+                    "configure either certificates or plain text (for this machine only): choose "
+                    "one of the two");
+    if (auto usable = check_peer_options(options); !usable) return fail(std::move(usable.error()));
+    // Otherwise OpenSSL takes itself apart at exit, under threads of gRPC that have not ended yet.
+    OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, nullptr);
+    Trust trust;
+    trust.certificates_ = options.certificates;
+    if (options.plain_text) {
+        trust.channels_ = grpc::InsecureChannelCredentials();
+        trust.server_ = grpc::InsecureServerCredentials();
+        return trust;
+    }
+    auto watcher = CertificateWatcher::start(*options.certificates, options.revocation_list,
+                                             std::move(notify));
+    if (!watcher) return fail(std::move(watcher.error()));
+    trust.watcher_ = std::move(*watcher);
+    trust.own_ = trust.watcher_->identity();
+    const Certificates& files = trust.watcher_->validated();
+    trust.provider_ = std::make_shared<tls::FileWatcherCertificateProvider>(
+        files.key, files.certificate, files.authority, kReadAgainSeconds);
+    trust.channels_ = trust.for_channels_to("");
+    tls::TlsServerCredentialsOptions serving(trust.provider_);
+    serving.set_cert_request_type(GRPC_SSL_REQUEST_AND_REQUIRE_CLIENT_CERTIFICATE_AND_VERIFY);
+    trust.demand_certificate(serving, "");
+    for (const auto& [address, name] : options.peer_identities)
+        trust.peer_channels_[address] = trust.for_channels_to(name);
+    trust.server_ = tls::TlsServerCredentials(serving);
+    return trust;
+}
+
+Result<void> Trust::check_address(const std::string& address) const {
+    if (has_port_out_of_range(address))
+        return fail(Errc::invalid_argument,
+                    "'" + address + "' has an invalid port: use 0 to 65535");
+    if (!is_plain() || is_of_this_machine(address)) return {};
+    return fail(
+        Errc::invalid_argument,
+        "plain text is allowed only on this machine, and '" + address +
+            "' is not a local address: use certificates, or an address such as localhost:7000");
+}
+
+Result<void> Trust::check_caller(std::string caller) const {
+    constexpr std::string_view kEscapedLoopback = "ipv6:%5B::1%5D:";
+    if (caller.starts_with(kEscapedLoopback)) caller.replace(0, kEscapedLoopback.size(), "[::1]:");
+    if (!is_plain() || is_of_this_machine(caller)) return {};
+    return fail(Errc::permission,
+                "this node uses plain text, so it accepts only callers on a "
+                "loopback address or a unix socket, not '" +
+                    caller + "'");
+}
+
+std::shared_ptr<grpc::ChannelCredentials> Trust::for_channels_to(const std::string& name) const {
+    if (is_plain()) return channels_;
+    tls::TlsChannelCredentialsOptions calling;
+    calling.set_certificate_provider(provider_);
+    calling.set_verify_server_certs(true);
+    calling.set_check_call_host(false);
+    demand_certificate(calling, name);
+    return tls::TlsCredentials(calling);
+}
+
+std::shared_ptr<grpc::ChannelCredentials> Trust::for_channels_at(const std::string& address) const {
+    const auto named = peer_channels_.find(address);
+    return named == peer_channels_.end() ? channels_ : named->second;
+}
+
+// The identity is in the certificate, not in the address.
+void Trust::demand_certificate(tls::TlsCredentialsOptions& options, const std::string& name) const {
+    options.watch_root_certs();
+    options.watch_identity_key_cert_pairs();
+    options.set_certificate_verifier(
+        tls::ExternalCertificateVerifier::Create<PeerVerifier>(name, watcher_->revocations()));
+}
+
+Result<void> Trust::check_own(NodeId self) const {
+    if (may_be(own_, self)) return {};
+    return fail(Errc::permission, "the certificate '" + certificates_->certificate + "' " +
+                                      is_not(own_, name_in_certificate(self)) +
+                                      ": issue one for this process");
+}
+
+NodeLife Trust::life_without_log() const {
+    return life_of(own_, salt_);
+}
+
+bool Trust::is(const Identity& other, const NodeLife& life, uint64_t salt) const {
+    return may_be(other, life.node) && (life.node.has_log() || life == life_of(other, salt));
+}
+
+bool Trust::may_be(const Identity& other, NodeId node) const {
+    if (is_plain()) return true;
+    const std::string name = name_in_certificate(node);
+    return node.has_log() ? has_name(other, name) : !find_uri(other, name).empty();
+}
+
+bool Trust::is_operator(const Identity& other) const {
+    return is_plain() || has_name(other, "operator");
+}
+
+uint64_t proof_of_key(uint64_t key, NodeId sender) {
+    return hash_of(key, text_of(sender))[0];
+}
+
+uint64_t draw_secret() {
+    uint64_t secret = 0;
+    while (secret == 0) CNB_CHECK(::getrandom(&secret, sizeof secret, 0) == sizeof secret);
+    return secret;
+}
+
+}  // namespace cinnabar::ipc

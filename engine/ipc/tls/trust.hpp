@@ -1,0 +1,84 @@
+// Whom a node believes: certificates say who somebody is, and only that node may speak for itself.
+// Plain text is for processes of one machine.
+#pragma once
+
+#include <openssl/types.h>
+
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include <grpcpp/grpcpp.h>
+
+#include "cinnabar/grpc.hpp"
+#include "cinnabar/result.hpp"
+#include "cinnabar/tid.hpp"
+#include "ipc/tls/certificate_watcher.hpp"
+
+namespace cinnabar::ipc {
+
+// A number that nobody can guess; never 0.
+uint64_t draw_secret();
+// node::Transport::proof_of: the first 8 bytes of SHA-256 over the key and text_of(sender).
+uint64_t proof_of_key(uint64_t key, NodeId sender);
+
+// Returns whether the address is a unix socket or on the loopback interface.
+bool is_of_this_machine(std::string_view address);
+
+// The identity of the other end of a connection; null: it has shown none.
+Identity identity_of(const grpc::AuthContext* other);
+
+class Trust {
+  public:
+    // Errors: invalid_argument (neither certificates nor plain text were chosen, or both; a file is
+    // no PEM of its kind), not_found (a file cannot be read), permission (the certificate is not
+    // valid now, or not of this key).
+    static Result<Trust> make(const GrpcOptions& options, CertificateWatcher::Notify notify = {});
+    // For who opens no session, in which he would learn who answers: channels take a server only
+    // with the URI "cinnabar://" + `name`, or one below that ("node" takes "node/3").
+    std::shared_ptr<grpc::ChannelCredentials> for_channels_to(const std::string& name) const;
+
+    // Errors: permission (this process's certificate is another's).
+    Result<void> check_own(NodeId self) const;
+    // No authority has signed the name of a process without a log. So that is a hash of the URI in
+    // its certificate and of a random salt, which it shows to those with whom it has a session.
+    NodeLife life_without_log() const;
+    uint64_t salt() const { return salt_; }
+
+    // Errors: invalid_argument (plain text, and the address is not this machine's).
+    Result<void> check_address(const std::string& address) const;
+    std::shared_ptr<grpc::ChannelCredentials> for_channels() const { return channels_; }
+    // The same, but they accept only the identity that the options expect at this address.
+    std::shared_ptr<grpc::ChannelCredentials> for_channels_at(const std::string& address) const;
+    std::shared_ptr<grpc::ServerCredentials> for_server() const { return server_; }
+
+    // May the other end of a session speak for this life?
+    bool is(const Identity& other, const NodeLife& life, uint64_t salt) const;
+    // Of a call, which has no salt: that it knows the name of the session tells the rest.
+    bool may_be(const Identity& other, NodeId node) const;
+    bool is_operator(const Identity& other) const;
+    // The program may serve further ports. `caller` is what ServerContext::peer() returns.
+    // Errors: permission (plain text, and the caller is not on a loopback address or unix socket).
+    Result<void> check_caller(std::string caller) const;
+    bool is_plain() const { return !certificates_; }
+    // Not with plain text.
+    const CertificateWatcher& watcher() const { return *watcher_; }
+
+  private:
+    void demand_certificate(grpc::experimental::TlsCredentialsOptions& options,
+                            const std::string& name) const;
+
+    std::shared_ptr<CertificateWatcher> watcher_;
+    std::map<std::string, std::shared_ptr<grpc::ChannelCredentials>> peer_channels_;
+    std::optional<Certificates> certificates_;
+    Identity own_;
+    uint64_t salt_ = draw_secret();
+    std::shared_ptr<grpc::experimental::CertificateProviderInterface> provider_;
+    std::shared_ptr<grpc::ChannelCredentials> channels_;
+    std::shared_ptr<grpc::ServerCredentials> server_;
+};
+
+}  // namespace cinnabar::ipc
