@@ -44,17 +44,21 @@ class Actor::Reads final : public cinnabar::Service {
 };
 
 Actor::Actor(const std::string& folder, NodeId id, std::vector<std::string> peers,
-             const std::optional<EtcdOptions>& etcd)
+             const std::optional<EtcdOptions>& etcd, Link link)
     : folder_(folder),
+      link_(std::move(link)),
       peers_(std::move(peers)),
       records_(std::make_unique<Records>()),
       reads_(std::make_unique<Reads>()) {
     const GrpcOptions calls{
         .peers = peers_,
-        .plain_text = true,
+        .certificates = link_.pem.empty() ? std::optional<Certificates>()
+                                          : Certificates{link_.pem, link_.pem, link_.pem},
+        .plain_text = link_.pem.empty(),
         .early_vote = EarlyVote::off,
         .early_votes = {{"/cinnabar.stage.Stage/WriteAndVote", EarlyVote::always},
-                        {"/cinnabar.stage.Stage/ReadAndVote", EarlyVote::always}},
+                        {"/cinnabar.stage.Stage/ReadAndVote", EarlyVote::always},
+                        {"write_and_vote", EarlyVote::always}},
         .peers_only = true,
         .etcd = etcd};
     if (id.value == 0) {
@@ -68,11 +72,26 @@ Actor::Actor(const std::string& folder, NodeId id, std::vector<std::string> peer
         node_ = or_throw(GrpcNode::open(pool, options, calls));
     }
     for (const std::string& peer : peers_)
-        stubs_.push_back(stage::Stage::NewStub(node_->channel(peer)));
+        if (!link_.is_direct) stubs_.push_back(stage::Stage::NewStub(node_->channel(peer)));
 }
 Actor::~Actor() = default;
 
+void Actor::add_handlers() {
+    RpcNode& rpc = node_->rpc();
+    or_throw(rpc.handle("empty", [](const RpcRequest&) { return std::string(); }));
+    or_throw(rpc.handle("write_and_vote", [this](const RpcRequest& request) {
+        return records_->write(request.tid).map([](Lsn) { return std::string(); });
+    }));
+    or_throw(
+        rpc.handle("count", [this](const RpcRequest&) { return count().SerializeAsString(); }));
+}
+
 std::string Actor::serve() {
+    if (link_.is_direct) {
+        add_handlers();
+        return "tcp://127.0.0.1:" +
+               std::to_string(or_throw(node_->rpc().serve("tcp://127.0.0.1:0")));
+    }
     grpc::ServerBuilder builder;
     builder.RegisterService(this);
     return "127.0.0.1:" + std::to_string(or_throw(node_->serve(builder, "127.0.0.1:0")));
@@ -84,6 +103,11 @@ void Actor::wait_for_peers() const {
 }
 
 grpc::Status Actor::call(size_t peer, Method method, uint32_t below) {
+    if (link_.is_direct) {
+        const auto reply = node_->rpc().call(
+            peers_.at(peer), method == &Stub::Empty ? "empty" : "write_and_vote", {});
+        return reply ? grpc::Status::OK : status_of(reply.error());
+    }
     grpc::ClientContext context;
     stage::Depth depth, ignored;
     depth.set_below(below);
@@ -130,7 +154,10 @@ stage::Counted Actor::count() {
 stage::Counted Actor::count_at(size_t peer) {
     grpc::ClientContext context;
     stage::Counted counted;
-    or_throw(stubs_.at(peer)->Count(&context, {}, &counted));
+    if (link_.is_direct)
+        counted.ParseFromString(or_throw(node_->rpc().call(peers_.at(peer), "count", {})));
+    else
+        or_throw(stubs_.at(peer)->Count(&context, {}, &counted));
     return counted;
 }
 
@@ -139,12 +166,17 @@ grpc::Status Actor::Count(Context*, const stage::Depth*, stage::Counted* counted
     return grpc::Status::OK;
 }
 
-// [etcd ENDPOINT PREFIX] ROLE FOLDER NODE PEER...: plays its role, says a line, and lives until its
-// input ends.
+// [etcd ENDPOINT PREFIX] [link grpc|tcp PEM] ROLE FOLDER NODE PEER...: plays its role, says a line,
+// and lives until its input ends.
 int actor_main(std::vector<std::string> words) try {
     std::optional<EtcdOptions> etcd;
     if (words.size() > 3 && words[0] == "etcd") {
         etcd = EtcdOptions{.endpoints = {words[1]}, .prefix = words[2]};
+        words.erase(words.begin(), words.begin() + 3);
+    }
+    Link link;
+    if (words.size() > 3 && words[0] == "link") {
+        link = {words[1] == "tcp", words[2]};
         words.erase(words.begin(), words.begin() + 3);
     }
     if (words.size() < 3) return 1;
@@ -152,7 +184,7 @@ int actor_main(std::vector<std::string> words) try {
     ::prctl(PR_SET_PDEATHSIG, SIGKILL);  // A stopped process would not see its input end.
     const std::string& role = words[0];
     Actor actor(words[1], parse_node(words[2]).value_or(NodeId{}), {words.begin() + 3, words.end()},
-                etcd);
+                etcd, link);
     if (role != "restart") actor.wait_for_peers();
     std::optional<Transaction> transaction;
     if (role == "commit" || role == "hold" || role == "prepare") {

@@ -25,11 +25,17 @@ void or_throw(const grpc::Status& status);
 using Stub = stage::Stage::Stub;
 using Method = grpc::Status (Stub::*)(grpc::ClientContext*, const stage::Depth&, stage::Depth*);
 
+// How actors reach each other.
+struct Link {
+    bool is_direct = false;  // It then offers only Empty, WriteAndVote and Count.
+    std::string pem = {};    // A file with one key and certificate for all. Empty: plain text.
+};
+
 class Actor final : public stage::Stage::Service {
   public:
     // Its pool is in the folder, and is made if need be. Node 0: it has none.
     Actor(const std::string& folder, NodeId id, std::vector<std::string> peers,
-          const std::optional<EtcdOptions>& etcd = {});
+          const std::optional<EtcdOptions>& etcd = {}, Link link = {});
     ~Actor() override;
 
     std::string serve();  // says where
@@ -67,7 +73,10 @@ class Actor final : public stage::Stage::Service {
     grpc::Status write(const Context& context, Method method, uint32_t below);
     grpc::Status read(const Context& context);
 
+    void add_handlers();
+
     const std::string folder_;
+    const Link link_;
     const std::vector<std::string> peers_;
     const std::unique_ptr<Records> records_;
     const std::unique_ptr<Reads> reads_;

@@ -73,7 +73,7 @@ int actor_main(std::vector<std::string> words);
 // "median (q1 to q3)"
 std::string with_spread(const Quartiles& q, int digits = 1);
 void print_heading(const Environment& environment, const std::string& medium, uint32_t rounds,
-                   std::ostream& out);
+                   std::ostream& out, const char* route = "plain text over loopback");
 void print_table(const NodesBenchReport& report, std::ostream& out);
 nlohmann::json to_json(const NodesBenchReport& report);
 

@@ -26,11 +26,11 @@ const char* way_of(const NodesRow& row) {
 }  // namespace
 
 void print_heading(const Environment& environment, const std::string& medium, uint32_t rounds,
-                   std::ostream& out) {
+                   std::ostream& out, const char* route) {
     const Environment& e = environment;
     out << "cinnabar " << e.version << ", transactions between processes on " << e.cpu
         << ", cores: " << e.cores << "\n"
-        << "logs: " << medium << "; plain text over loopback; build: " << e.build_type << "\n"
+        << "logs: " << medium << "; " << route << "; build: " << e.build_type << "\n"
         << "medians (quartiles) of " << rounds << " rounds; " << static_cast<int>(e.seconds)
         << " s\n";
 }

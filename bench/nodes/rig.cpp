@@ -7,19 +7,20 @@
 
 namespace cinnabar::bench {
 
-Rig::Rig(std::string folder, std::optional<EtcdOptions> etcd, const StopBySignal& stop)
-    : folder_(std::move(folder)), etcd_(std::move(etcd)), stop_(stop) {
+Rig::Rig(std::string folder, std::optional<EtcdOptions> etcd, const StopBySignal& stop, Link link)
+    : folder_(std::move(folder)), etcd_(std::move(etcd)), link_(std::move(link)), stop_(stop) {
     std::filesystem::create_directory(folder_);
     for (uint32_t id = 1; id <= kServerCount; ++id)
         addresses_.push_back(servers_.emplace_back(words_of("serve", id)).line());
-    owner_.emplace(folder_, NodeId{last_id_}, addresses_, etcd_);
+    owner_.emplace(folder_, NodeId{last_id_}, addresses_, etcd_, link_);
     owner_->wait_for_peers();
 }
 
 std::vector<std::string> Rig::words_of(const char* role, uint32_t id) const {
     std::vector<std::string> words;
     if (etcd_) words = {"etcd", etcd_->endpoints.front(), etcd_->prefix};
-    words.insert(words.end(), {role, folder_, std::to_string(id)});
+    words.insert(words.end(), {"link", link_.is_direct ? "tcp" : "grpc", link_.pem, role, folder_,
+                               std::to_string(id)});
     return words;
 }
 

@@ -33,7 +33,8 @@ class Rig {
     static constexpr uint32_t kServerCount = 4;
 
     // Creates the folder for its pools. With `etcd`, all its nodes decide there.
-    Rig(std::string folder, std::optional<EtcdOptions> etcd, const StopBySignal& stop);
+    Rig(std::string folder, std::optional<EtcdOptions> etcd, const StopBySignal& stop,
+        Link link = {});
 
     const MediumInfo& medium() { return owner_->node().log()->medium(); }
     // Each client is a thread that runs so many operations. The nodes are idle at return.
@@ -50,6 +51,7 @@ class Rig {
 
     const std::string folder_;
     const std::optional<EtcdOptions> etcd_;
+    const Link link_;
     const StopBySignal& stop_;
     std::deque<ActorProcess> servers_;
     std::vector<std::string> addresses_;

@@ -1,15 +1,21 @@
-# Calls between nodes, over gRPC.
+# Calls between nodes, over gRPC and the direct link.
 if(NOT CINNABAR_WITH_GRPC)
     return()
 endif()
 cinnabar_proto(cinnabar_ipc_proto ${cinnabar_SOURCE_DIR}/engine
     ipc/peer.proto ipc/operator.proto ipc/etcd.proto)
 cinnabar_room(ipc
-    SOURCES etcd/etcd_client.cpp etcd/etcd_quota.cpp etcd/etcd_register.cpp
+    SOURCES connected.cpp rpc_node.cpp
+            direct/connection.cpp direct/direct_link.cpp direct/direct_orders.cpp
+            direct/dispatcher.cpp
+            etcd/etcd_client.cpp etcd/etcd_quota.cpp etcd/etcd_register.cpp
             etcd/register_driver.cpp etcd/registration.cpp
-            grpc/calls.cpp grpc/grpc.cpp grpc/grpc_session.cpp grpc/headroom.cpp grpc/operator.cpp
+            grpc/calls.cpp grpc/grpc.cpp grpc/grpc_link.cpp grpc/grpc_session.cpp grpc/headroom.cpp
+            grpc/operator.cpp
             relay/relay.cpp relay/route.cpp relay/tunnel.cpp
-            session/hand_overs.cpp session/orders.cpp session/peers.cpp session/ways.cpp
+            session/address.cpp session/call_client.cpp session/call_parts.cpp
+            session/call_server.cpp session/call_tags.cpp session/hand_overs.cpp session/orders.cpp
+            session/packet_stream.cpp session/peers.cpp session/session_calls.cpp session/ways.cpp
             session/wire.cpp
             tls/certificate_watcher.cpp tls/pem_files.cpp tls/seal.cpp tls/trust.cpp
             $<TARGET_OBJECTS:cinnabar_ipc_proto>
@@ -20,4 +26,5 @@ target_link_libraries(cinnabar_ipc INTERFACE PkgConfig::GRPC)
 set_target_properties(cinnabar_ipc PROPERTIES UNITY_BUILD_BATCH_SIZE 0)
 target_include_directories(cinnabar_ipc
     PUBLIC $<BUILD_INTERFACE:${CMAKE_CURRENT_SOURCE_DIR}/include>)
-target_include_directories(cinnabar_ipc SYSTEM PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/generated)
+target_include_directories(cinnabar_ipc SYSTEM PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/generated
+                                                       ${CINNABAR_ASIO_DIR})

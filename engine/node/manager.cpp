@@ -4,6 +4,7 @@
 #include <condition_variable>
 #include <utility>
 
+#include "base/blocking.hpp"
 #include "base/check.hpp"
 #include "base/crash_place.hpp"
 #include "base/thread_slot.hpp"
@@ -51,6 +52,7 @@ class OutcomeWaiter {
 
     End wait() {
         if (from_owner_) return *from_owner_;
+        announce_blocking();
         std::unique_lock lock(mutex_);
         is_set_.wait(lock, [&] { return from_other_.has_value(); });
         return *from_other_;

@@ -139,6 +139,8 @@ class Manager {
     // Registers an outgoing call. Errors: ended, not_found, aborted (a node has restarted).
     Result<Call> make_call(const Tid& tid, const NodeLife& callee, bool can_coordinate);
     bool has_called(const Tid& tid, NodeId node);
+    // Returns the time until the transaction's deadline, or 0 if it has ended here.
+    std::chrono::milliseconds time_left(const Tid& tid);
     // `reply` is empty if the call failed and it is unknown how far it got.
     void call_returned(const commit::CallTag& call, const std::optional<commit::ReplyTag>& reply,
                        Services called = Services::in_this_thread);
@@ -151,6 +153,10 @@ class Manager {
     // `proof` is the value of Transport::proof_of that came with the message.
     void receive(const NodeLife& from, const commit::Message& message,
                  Services called = Services::in_this_thread, uint64_t proof = 0);
+    // The same in two halves. The first does not block. The caller passes its result to the second,
+    // in any thread that holds no mutex.
+    Actions accept(const NodeLife& from, const commit::Message& message, uint64_t proof);
+    void run(Actions&& actions, Services called = Services::in_this_thread);
     // There was no session to send the message in. Participants are called elsewhere.
     void undelivered(NodeId to, const commit::Message& message);
     // Errors: as PeerTable::connect. The transport must then end the session.
@@ -205,7 +211,6 @@ class Manager {
   private:
     // The caller must not hold the mutex.
     void submit(const commit::Event& event, Services called = Services::in_this_thread);
-    void run(Actions&& actions, Services called = Services::in_this_thread);
     void run_round(const Actions& actions, Actions& next, Actions::Finishes& commits);
     void prepare(const Actions::Prepare& request, Actions& next);
     void report_to_owner(const Actions::Finish& finish);

@@ -18,6 +18,7 @@
 #include <unordered_map>
 #include <vector>
 
+#include "base/blocking.hpp"
 #include "base/check.hpp"
 #include "commit/protocol.hpp"
 #include "node/node_pool.hpp"
@@ -53,7 +54,10 @@ class NodeLog {
     Lsn appended() const { return pool_ ? pool_->stream().appended() : Lsn{}; }
     Lsn durable() const { return pool_ ? pool_->stream().durable() : Lsn{}; }
 
-    Result<void> force(Lsn lsn) { return pool().stream().force(lsn); }
+    Result<void> force(Lsn lsn) {
+        if (commit_durability_ == Durability::lazy && lsn >= durable()) announce_blocking();
+        return pool().stream().force(lsn);
+    }
 
     // --- Recovery calls these before the node is in use. ---
 
@@ -127,7 +131,7 @@ class NodeLog {
     NodeMutex& mutex_;
     Executor& executor_;
     Reporter& reporter_;
-    const Durability commit_durability_;
+    const Durability commit_durability_;  // It is lazy on a disk.
     std::mutex release_mutex_;
 
     Sharded<Shard> shards_;

@@ -58,6 +58,12 @@ bool Manager::has_called(const Tid& tid, NodeId node) {
     return transaction != nullptr && transaction->has_called(node);
 }
 
+std::chrono::milliseconds Manager::time_left(const Tid& tid) {
+    std::lock_guard lock(mutex_.of(tid));
+    const Branch* const branch = table_.find_branch(tid);
+    return branch == nullptr ? std::chrono::milliseconds() : timers_.time_left(branch->timers);
+}
+
 void Manager::call_returned(const commit::CallTag& call,
                             const std::optional<commit::ReplyTag>& reply, Services called) {
     submit(commit::CallReturned{call.tid, call.callee, call.number, reply}, called);
@@ -122,6 +128,10 @@ void Manager::leave(const commit::CallTag& call, EarlyVote early, Services calle
 
 void Manager::receive(const NodeLife& from, const commit::Message& message, Services called,
                       uint64_t proof) {
+    run(accept(from, message, proof), called);
+}
+
+Actions Manager::accept(const NodeLife& from, const commit::Message& message, uint64_t proof) {
     const Tid& tid = subject_of(message);
     Actions actions;
     std::unique_lock lock(mutex_.of(tid));
@@ -138,15 +148,14 @@ void Manager::receive(const NodeLife& from, const commit::Message& message, Serv
                           "node " + text_of(from.node) + " is not authorised to send '" +
                               std::string(commit::kMessageNames[message.index()]) +
                               "' for transaction " + text_of(tid));
-        return;
+        return {};
     }
     if (const auto* handed = std::get_if<commit::HandedOver>(&message))
         if (Branch* branch = table_.find_branch(tid)) {
             if (branch->key == 0) branch->key = handed->key;
             adopt_deadline(*branch, executor_.now(), handed->time_left, timers_);
         }
-    lock.unlock();
-    run(std::move(actions), called);
+    return actions;
 }
 
 void Manager::undelivered(NodeId to, const commit::Message& message) {

@@ -1,5 +1,6 @@
-// Nodes of one process that call each other over gRPC. Each has accounts, a service that changes
-// them, and a socket in one folder, by which the others know it.
+// Nodes of one process that call each other. Each has accounts, a service that changes them, and a
+// socket in one folder, by which the others know it. They use gRPC, unless the environment has
+// CINNABAR_TEST_LINK=direct: then they use the direct link, and calls by name.
 #pragma once
 
 #include <algorithm>
@@ -28,6 +29,11 @@ using std::chrono::milliseconds;
 // The account in which an owner counts its transactions; money is in account 1.
 inline constexpr uint32_t kTransfers = 2;
 
+inline bool is_direct() {
+    const char* const link = std::getenv("CINNABAR_TEST_LINK");
+    return link != nullptr && link == std::string_view("direct");
+}
+
 inline bool is_soon_idle(Node& node) {
     return soon([&] { return node.transactions().empty(); });
 }
@@ -50,7 +56,13 @@ inline grpc::Status add(const std::shared_ptr<grpc::Channel>& channel, int32_t b
 inline grpc::Status add(const GrpcNode& from, const std::string& to, int32_t by,
                         const std::vector<uint64_t>& then_at = {},
                         milliseconds time = milliseconds(20'000)) {
-    return add(from.channel(to), by, then_at, time);
+    if (!is_direct()) return add(from.channel(to), by, then_at, time);
+    test::Change change;
+    change.set_by(by);
+    change.mutable_then_at()->Add(then_at.begin(), then_at.end());
+    const auto done =
+        const_cast<GrpcNode&>(from).rpc().call(to, "add", change.SerializeAsString(), time);
+    return done ? grpc::Status::OK : status_of(done.error());
 }
 
 // Where nodes have their sockets: number 3 at "unix:/folder/3".
@@ -61,8 +73,9 @@ class Town {
     explicit Town(std::filesystem::path folder, std::string subnet = {})
         : folder_(std::move(folder)), subnet_(std::move(subnet)) {}
     std::string address(NodeId node) const {
-        if (!subnet_.empty()) return subnet_ + text_of(node) + ":7000";
-        return "unix:" + (folder_ / text_of(node)).string();
+        if (!subnet_.empty())
+            return (is_direct() ? "tcp://" : "") + subnet_ + text_of(node) + ":7000";
+        return (is_direct() ? "ipc://" : "unix:") + (folder_ / text_of(node)).string();
     }
     std::filesystem::path pool(NodeId node) const { return folder_ / (text_of(node) + ".pool"); }
     GrpcOptions peers(const std::vector<NodeId>& nodes) const {
@@ -94,9 +107,15 @@ class Branch final : public test::Bank::Service {
         };
         owned_ = must(GrpcNode::open(town.pool(id), own, options));
         node = owned_.get();
+        must(node->rpc().handle("add", [this](const RpcRequest& request) {
+            test::Change change;
+            change.ParseFromString(std::string(request.payload));
+            return result_of_status(add_in(request.tid, change)).map([] { return std::string(); });
+        }));
         grpc::ServerBuilder builder;
         builder.RegisterService(this);
-        must(node->serve(builder, town.address(id)));
+        must(is_direct() ? node->rpc().serve(town.address(id))
+                         : node->serve(builder, town.address(id)));
     }
     ~Branch() override { owned_.reset(); }
 
@@ -144,13 +163,16 @@ class Branch final : public test::Bank::Service {
     grpc::Status add_here(const grpc::ServerContext& context, const test::Change& change) {
         const auto tid = node->current(context);
         if (!tid) return is_careless ? grpc::Status::OK : status_of(tid.error());
+        return add_in(*tid, change);
+    }
+    grpc::Status add_in(const Tid& tid, const test::Change& change) {
         if (!held_.empty())
-            if (const auto file = Breadcrumbs(node->node(), *tid).temporary_file(held_); !file)
+            if (const auto file = Breadcrumbs(node->node(), tid).temporary_file(held_); !file)
                 return status_of(file.error());
-        const auto added = accounts.add(*tid, 1, change.by());
+        const auto added = accounts.add(tid, 1, change.by());
         if (!added) return status_of(added.error());
         if (change.then_at().empty()) return grpc::Status::OK;
-        const Attachment attached(*tid);
+        const Attachment attached(tid);
         const auto& next = change.then_at();
         return add(*node, town_.address({next[0]}), change.by(), {next.begin() + 1, next.end()});
     }

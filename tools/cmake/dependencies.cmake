@@ -60,9 +60,10 @@ endif()
 if(CINNABAR_WITH_GRPC)
     find_program(CINNABAR_PROTOC protoc)
     find_program(CINNABAR_GRPC_PLUGIN grpc_cpp_plugin)
+    find_path(CINNABAR_ASIO_DIR asio/io_context.hpp)
     pkg_check_modules(GRPC QUIET IMPORTED_TARGET GLOBAL grpc++>=1.51 protobuf>=3.21 openssl>=3)
     cinnabar_part("transactions over gRPC" OPTION CINNABAR_WITH_GRPC
-        NEEDS GRPC_FOUND "libgrpc++-dev libprotobuf-dev libssl-dev"
+        NEEDS GRPC_FOUND "libgrpc++-dev libprotobuf-dev libssl-dev" CINNABAR_ASIO_DIR libasio-dev
               CINNABAR_PROTOC protobuf-compiler CINNABAR_GRPC_PLUGIN protobuf-compiler-grpc)
 endif()
 

@@ -62,11 +62,11 @@ cinnabar_pc(cinnabar-crash-interposer
             DESCRIPTION "Crash tests of structures of others, in files"
             REQUIRES cinnabar-crash = ${PROJECT_VERSION} LIBS -lcinnabar_crash_interposer)
 if(TARGET cinnabar_ipc)
-    install(FILES ${cinnabar_SOURCE_DIR}/engine/ipc/include/cinnabar/grpc.hpp
-            DESTINATION ${CMAKE_INSTALL_INCLUDEDIR}/cinnabar)
+    install(DIRECTORY ${cinnabar_SOURCE_DIR}/engine/ipc/include/cinnabar
+            DESTINATION ${CMAKE_INSTALL_INCLUDEDIR})
     install(TARGETS cinnabar_ipc EXPORT cinnabar-ipc ARCHIVE DESTINATION ${CMAKE_INSTALL_LIBDIR})
     install(EXPORT cinnabar-ipc NAMESPACE cinnabar:: DESTINATION ${folder})
-    cinnabar_pc(cinnabar-ipc DESCRIPTION "Calls that carry transactions, over gRPC"
+    cinnabar_pc(cinnabar-ipc DESCRIPTION "Calls that carry transactions"
                 REQUIRES cinnabar = ${PROJECT_VERSION} grpc++ protobuf openssl
                 LIBS -lcinnabar_ipc)
 endif()

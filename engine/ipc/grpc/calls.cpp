@@ -74,9 +74,9 @@ class ClientCall final : public Interceptor {
             return grpc::Status(
                 grpc::StatusCode::UNAVAILABLE,
                 "no node answers at " + address + calls_.peers_.last_failure(address));
-        const auto made = calls_.manager_->make_call(tid, peer->life, peer->can_coordinate);
+        const auto made = calls_.tags_.begin(tid, *peer);
         if (!made) return status_of(made.error());
-        call_ = TaggedCall{*made, peer->session};
+        call_ = *made;
         return {};
     }
 
@@ -93,18 +93,7 @@ class ClientCall final : public Interceptor {
     }
 
     void has_returned(std::optional<std::string_view> stated) {
-        const auto call = std::exchange(call_, std::nullopt);
-        if (!call) return;
-        const commit::CallTag& tag = call->call.tag;
-        std::optional<commit::ReplyTag> reply;
-        if (auto read = stated ? decode_reply(*stated) : std::nullopt) {
-            calls_.peers_.hear_of(std::move(read->addresses), tag.callee.node);
-            reply = std::move(read->tag);
-        }
-        const auto tell = [&](const std::optional<commit::ReplyTag>& heard) {
-            calls_.manager_->call_returned(tag, heard, Services::elsewhere);
-        };
-        if (!calls_.peers_.during(tag.callee, call->session, [&] { tell(reply); })) tell({});
+        if (const auto call = std::exchange(call_, std::nullopt)) calls_.tags_.end(*call, stated);
     }
 
     Calls& calls_;
@@ -123,16 +112,15 @@ class ServerCall final : public Interceptor {
         : calls_(calls), info_(info), context_(*info.server_context()) {}
     ~ServerCall() override {
         if (is_handled_) end_handling();
-        if (is_inside_) calls_.manager_->leave(call_.call.tag, EarlyVote::off, Services::elsewhere);
+        if (is_inside_)
+            calls_.tags_.manager().leave(call_.call.tag, EarlyVote::off, Services::elsewhere);
     }
 
     const Result<Tid>& tid() const { return tid_; }
     Result<Tid> client() {
         if (!tid_) return tid_;
         const NodeLife& caller = call_.call.tag.caller;
-        const auto enter = [&] { standing_.emplace(calls_.manager_->enter_standing(caller.node)); };
-        if (!standing_ && !calls_.peers_.during(caller, call_.session, enter))
-            return session_over();
+        if (!standing_) standing_.emplace(calls_.tags_.enter_standing(caller, call_.session));
         return standing_->map(&Work::tid);
     }
 
@@ -162,18 +150,7 @@ class ServerCall final : public Interceptor {
         const auto call = calls_.read_tag(stated, other.get());
         if (!call) return fail(call.error());
         call_ = *call;
-        const commit::CallTag& tag = call_.call.tag;
-        Result<void> admitted;
-        if (!calls_.peers_.during(tag.caller, call_.session,
-                                  [&] { admitted = calls_.manager_->admit(call_.call); }))
-            return session_over();
-        if (!admitted) return fail(admitted.error());
-        return tag.tid;
-    }
-
-    tl::unexpected<Error> session_over() const {
-        return fail(Errc::ended, "the session with node " + text_of(call_.call.tag.caller.node) +
-                                     " in which the call was made has ended");
+        return calls_.tags_.admit(call_).map([&] { return call_.call.tag.tid; });
     }
 
     // gRPC may keep this longer than the context, in whose place there is another one then.
@@ -186,29 +163,21 @@ class ServerCall final : public Interceptor {
             calls_.handled_.erase(handled);
     }
 
-    // Nobody binds himself to a coordinator that he could not ask, and that does not know where he
-    // is.
-    EarlyVote early_vote() const {
-        const commit::CallTag& tag = call_.call.tag;
-        const bool is_linked =
-            tag.coordinator == tag.caller || calls_.peers_.is_linked(tag.coordinator.node);
-        return is_linked && info_.method() != nullptr ? calls_.early_votes_(info_.method())
-                                                      : EarlyVote::off;
-    }
-
     // The status waits until Calls::reply says what goes with it.
     void leave(InterceptorBatchMethods* methods) {
         is_inside_ = false;
         // Once it is among those that leave, another thread may let it go, and this object with it.
         const commit::CallTag tag = call_.call.tag;
-        const EarlyVote early = early_vote();
+        const EarlyVote early = info_.method() == nullptr
+                                    ? EarlyVote::off
+                                    : calls_.tags_.early_vote(tag, info_.method());
         const Services called = services_called();
-        node::Manager& manager = *calls_.manager_;
+        node::Manager& manager = calls_.tags_.manager();
         bool is_closed = false;
         {
             std::lock_guard lock(calls_.mutex_);
             is_closed = calls_.is_closed_;
-            if (!is_closed) calls_.leaving_[Calls::name_of(tag)] = methods;
+            if (!is_closed) calls_.leaving_[name_of(tag)] = methods;
         }
         manager.leave(tag, early, called);
         if (is_closed) methods->Proceed();
@@ -238,11 +207,8 @@ void Calls::reply(const commit::CallTag& call, const commit::ReplyTag& tag) {
         if (!leaving) return;  // its handler was given up
         methods = leaving.mapped();
     }
-    Addresses addresses;
-    peers_.introduce(tag.reports, addresses);
-    std::string bytes = encode(tag, addresses);
-    if (bytes.size() <= kTagBytesMax)
-        methods->GetSendTrailingMetadata()->emplace(kReplyKey, std::move(bytes));
+    if (auto bytes = tags_.encode_reply(tag))
+        methods->GetSendTrailingMetadata()->emplace(kReplyKey, std::move(*bytes));
     crash_place("reply");
     methods->Proceed();
     crash_place("replied");
@@ -260,16 +226,14 @@ void Calls::close() {
 
 // `other`: null in plain text.
 Result<TaggedCall> Calls::read_tag(std::string_view stated, const grpc::AuthContext* other) const {
-    const auto call = decode_call(stated);
-    if (!call)
-        return manager_->admission().refuse(node::Refused::malformed, Errc::invalid_argument,
-                                            "the call's transaction tag is malformed");
+    auto call = tags_.read(stated);
+    if (!call) return call;
     const NodeId caller = call->call.tag.caller.node;
     if (!trust_.may_be(identity_of(other), caller))
-        return manager_->admission().refuse(
+        return tags_.manager().admission().refuse(
             node::Refused::identity, Errc::permission,
             "the certificate does not belong to node " + text_of(caller) + ", the caller");
-    return *call;
+    return call;
 }
 
 Result<ServerCall*> Calls::handled_in(const grpc::ServerContextBase& context) const {

@@ -2,7 +2,7 @@
 // arrive, and carry the protocol's tags in their metadata.
 #pragma once
 
-#include <functional>
+#include <map>
 #include <memory>
 #include <mutex>
 #include <string>
@@ -14,35 +14,17 @@
 #include <grpcpp/support/client_interceptor.h>
 #include <grpcpp/support/server_interceptor.h>
 
-#include "cinnabar/result.hpp"
-#include "cinnabar/tid.hpp"
-#include "cinnabar/vote.hpp"
-#include "commit/protocol.hpp"
-
-namespace cinnabar::node {
-class Manager;
-}
+#include "ipc/session/call_tags.hpp"
 
 namespace cinnabar::ipc {
 
-class Peers;
-class Trust;
 class ServerCall;
-struct TaggedCall;
-
-// Of a tag, in a call's metadata. A reply's that would be longer stays behind: the node is asked
-// for its vote then, as if the reply had been lost.
-inline constexpr size_t kTagBytesMax = size_t{32} << 10;
 
 class Calls {
   public:
-    using EarlyVotes = std::function<EarlyVote(std::string_view path)>;
-    Calls(Peers& peers, const Trust& trust) : peers_(peers), trust_(trust) {}
+    Calls(Peers& peers, const CallTags& tags, const Trust& trust)
+        : peers_(peers), tags_(tags), trust_(trust) {}
 
-    void open(node::Manager& manager, EarlyVotes early_votes) {
-        manager_ = &manager;
-        early_votes_ = std::move(early_votes);
-    }
     // Replies that wait for a vote leave without one.
     void close();
 
@@ -65,30 +47,16 @@ class Calls {
     friend class ClientCall;
     friend class ServerCall;
 
-    // By the calling node, and its number there.
-    struct Name {
-        Tid tid;
-        NodeLife caller;
-        uint32_t number = 0;
-        friend bool operator==(const Name&, const Name&) = default;
-    };
-    struct HashOfName {
-        size_t operator()(const Name& name) const {
-            return std::hash<Tid>()(name.tid) ^ (name.caller.node.value << 20) ^ name.number;
-        }
-    };
-    static Name name_of(const commit::CallTag& tag) { return {tag.tid, tag.caller, tag.number}; }
     Result<TaggedCall> read_tag(std::string_view stated, const grpc::AuthContext* other) const;
     Result<ServerCall*> handled_in(const grpc::ServerContextBase& context) const;
 
     Peers& peers_;
+    const CallTags& tags_;
     const Trust& trust_;
-    EarlyVotes early_votes_;
-    node::Manager* manager_ = nullptr;
 
     mutable std::mutex mutex_;
     std::unordered_map<const grpc::ServerContextBase*, ServerCall*> handled_;
-    std::unordered_map<Name, grpc::experimental::InterceptorBatchMethods*, HashOfName> leaving_;
+    std::map<CallName, grpc::experimental::InterceptorBatchMethods*> leaving_;
     bool is_closed_ = false;
 };
 

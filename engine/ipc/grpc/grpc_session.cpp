@@ -1,4 +1,4 @@
-#include "ipc/session/session.hpp"
+#include "ipc/grpc/grpc_session.hpp"
 
 #include <deque>
 #include <mutex>
@@ -10,6 +10,10 @@ namespace {
 
 // Some megabytes: who leaves that unread is not there.
 constexpr size_t kWaitingMax = 20'000;
+
+size_t data_bytes(const v1::Packet& packet) {
+    return packet.request().data().size() + packet.response().data().size();
+}
 
 // What both sides have in common. A read is always open, until one fails: nothing comes after that,
 // and the stream is over.
@@ -28,9 +32,14 @@ class Stream : public Session,
     void send(v1::Packet packet) override {
         std::lock_guard lock(mutex_);
         if (is_over_) return;
+        waiting_bytes_ += data_bytes(packet);
         waiting_.push_back(std::move(packet));
         if (waiting_.size() == 1) this->StartWrite(&waiting_.front());
         if (waiting_.size() > kWaitingMax) cancel();
+    }
+    size_t waiting_bytes() const override {
+        std::lock_guard lock(mutex_);
+        return is_over_ ? 0 : waiting_bytes_;
     }
     bool is_congested() const override {
         std::lock_guard lock(mutex_);
@@ -74,8 +83,12 @@ class Stream : public Session,
     }
     void OnWriteDone(bool ok) override {
         std::lock_guard lock(mutex_);
+        waiting_bytes_ -= data_bytes(waiting_.front());
         waiting_.pop_front();
-        if (!ok || (is_over_ && !is_closing_)) waiting_.clear();
+        if (!ok || (is_over_ && !is_closing_)) {
+            waiting_.clear();
+            waiting_bytes_ = 0;
+        }
         if (!waiting_.empty())
             this->StartWrite(&waiting_.front());
         else if (is_over_)
@@ -86,6 +99,7 @@ class Stream : public Session,
     v1::Packet incoming_;
     mutable std::mutex mutex_;
     std::deque<v1::Packet> waiting_;  // the first is being written
+    size_t waiting_bytes_ = 0;
     bool is_over_ = false;
     std::shared_ptr<Session> self_;  // until all is done
 };
@@ -133,13 +147,26 @@ class Callee final : public Stream<grpc::ServerBidiReactor<v1::Packet, v1::Packe
     grpc::CallbackServerContext& context_;
 };
 
+class ChannelDialer final : public Dialer {
+  public:
+    explicit ChannelDialer(std::shared_ptr<grpc::Channel> channel) : channel_(std::move(channel)) {}
+
+    std::shared_ptr<Session> open(Session::Hearer& hearer) override {
+        auto session = std::make_shared<Caller>(channel_, hearer);
+        session->call();
+        return session;
+    }
+    // The last channel of a process joins the threads of gRPC, so none of these may drop it.
+    bool is_in_use() const override { return channel_.use_count() > 1; }
+
+  private:
+    const std::shared_ptr<grpc::Channel> channel_;
+};
+
 }  // namespace
 
-std::shared_ptr<Session> open_session(const std::shared_ptr<grpc::Channel>& channel,
-                                      Session::Hearer& hearer) {
-    auto session = std::make_shared<Caller>(channel, hearer);
-    session->call();
-    return session;
+std::unique_ptr<Dialer> make_dialer(std::shared_ptr<grpc::Channel> channel) {
+    return std::make_unique<ChannelDialer>(std::move(channel));
 }
 
 grpc::ServerBidiReactor<v1::Packet, v1::Packet>* SessionService::Session(

@@ -1,7 +1,10 @@
 #include "ipc/grpc/operator.hpp"
 
+#include "ipc/direct/direct_orders.hpp"
 #include "ipc/grpc/headroom.hpp"
 #include "ipc/operator.grpc.pb.h"
+#include "ipc/session/address.hpp"
+#include "ipc/session/remote_orders.hpp"
 #include "node/manager.hpp"
 
 namespace cinnabar::ipc {
@@ -28,12 +31,8 @@ class OperatorService final : public v1::Operator::Service {
         if (const auto local = trust_.check_caller(context.peer()); !local)
             return manager_.admission().refuse(node::Refused::identity, Errc::permission,
                                                local.error().message);
-        if (!trust_.is_operator(identity_of(context.auth_context().get())))
-            return manager_.admission().refuse(
-                node::Refused::identity, Errc::permission,
-                "operator commands need a certificate with the URI cinnabar://operator");
-        return obey(node_,
-                    {static_cast<Order::Verb>(order.verb()), order.subject(), order.reason()});
+        return obey_operator(node_, manager_.admission(), trust_,
+                             identity_of(context.auth_context().get()), order);
     }
 
     Node& node_;
@@ -55,19 +54,16 @@ Result<std::string> send_order(const std::string& address, const std::string& na
     const auto trust = Trust::make(options);
     if (!trust) return fail(trust.error());
     if (auto right = trust->check_address(address); !right) return fail(right.error());
+    if (is_direct(address)) return send_direct_order(address, name, *trust, order, time);
     grpc::ChannelArguments arguments;
     arguments.SetMaxReceiveMessageSize(-1);  // a list is as long as it is
     arguments.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, 0);
     const auto stub = v1::Operator::NewStub(
         grpc::CreateCustomChannel(address, trust->for_channels_to(name), arguments));
-    v1::Order stated;
-    stated.set_verb(static_cast<uint32_t>(order.verb));
-    stated.set_subject(order.subject);
-    stated.set_reason(order.reason);
     grpc::ClientContext context;
     context.set_deadline(std::chrono::system_clock::now() + time);
     v1::Obeyed answer;
-    if (const grpc::Status status = stub->Obey(&context, stated, &answer); !status.ok())
+    if (const grpc::Status status = stub->Obey(&context, encode(order), &answer); !status.ok())
         return fail(Errc::unavailable,
                     "no node answers at '" + address + "' (" + status.error_message() +
                         "): check that it is running and that it accepts " +

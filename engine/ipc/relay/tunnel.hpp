@@ -5,12 +5,11 @@
 
 #include <memory>
 #include <mutex>
-#include <optional>
 #include <string>
 #include <string_view>
 
+#include "ipc/session/packet_stream.hpp"
 #include "ipc/session/session.hpp"
-#include "ipc/tls/seal.hpp"
 #include "node/manager.hpp"
 
 namespace cinnabar::ipc {
@@ -36,8 +35,7 @@ class Tunnel final : public Session, public std::enable_shared_from_this<Tunnel>
         std::shared_ptr<Seals> seals;  // null: plain text
     };
     static std::shared_ptr<Tunnel> make(const Around& around, Leg leg, Side side);
-    Tunnel(const Around& around, Leg leg, Side side)
-        : around_(around), leg_(std::move(leg)), side_(side) {}
+    Tunnel(const Around& around, Leg leg, Side side);
 
     // What the other end has sent. The hearer hears it in this thread.
     void take(std::string_view piece);
@@ -53,21 +51,16 @@ class Tunnel final : public Session, public std::enable_shared_from_this<Tunnel>
     void watch();
     void look();
     // Under the lock.
-    bool has_begun() const { return packets_ >= 2; }  // with Hello and Ready
-    Result<void> turn(std::string said, std::string_view carried);
-    Result<std::vector<v1::Packet>> whole_packets();
+    void carry(const std::string& bytes) const;
     void stop(const std::string& why);
 
     const Around around_;
     const Leg leg_;
-    const Side side_;
 
     std::mutex hearing_;  // while the hearer is called
     mutable std::mutex mutex_;
-    std::optional<Seal> seal_;
-    std::string heard_;     // and not yet a whole packet
-    uint64_t packets_ = 0;  // heard
-    uint32_t silent_ = 0;   // looks since the last one
+    PacketStream stream_;
+    uint32_t silent_ = 0;  // looks since the last packet
     bool is_over_ = false;
 };
 

@@ -22,25 +22,27 @@ constexpr size_t kMessagesInPacket = 1000;
 // So long a node that closes waits for others to take its last words.
 constexpr milliseconds kFarewell{1000};
 
-}  // namespace
-
-Peers::Peers(const GrpcOptions& options, Connect connect, const Trust& trust, Observe observe)
-    : connect_(std::move(connect)),
-      trust_(trust),
-      observe_(std::move(observe)),
-      peers_only_(options.peers_only),
-      takes_over_(options.on_handed_over != nullptr) {
-    for (const std::string& address : options.peers) way_at(address).is_configured = true;
+tl::unexpected<Error> not_configured(const std::string& address) {
+    return fail(Errc::invalid_argument,
+                "'" + address + "' is not a configured peer of this node: add it to `peers`");
 }
 
-void Peers::open(node::Manager& manager, uint64_t register_id) {
+}  // namespace
+
+Peers::Peers(const GrpcOptions& options, Connect connect, const Trust& trust, Listener& listener)
+    : connect_(std::move(connect)),
+      trust_(trust),
+      listener_(listener),
+      peers_only_(options.peers_only),
+      takes_over_(options.on_handed_over != nullptr) {}
+
+void Peers::open(node::Manager& manager, uint64_t register_id,
+                 const std::vector<std::string>& addresses) {
     std::lock_guard lock(mutex_);
+    for (const std::string& address : addresses) way_at(address).is_configured = true;
     manager_ = &manager;
     register_id_ = register_id;
-    const auto seals = trust_.is_plain() ? nullptr
-                                         : std::make_shared<Seals>(trust_.watcher().validated(),
-                                                                   trust_.watcher().revocations());
-    relay_.emplace(Tunnel::Around{*this, manager, seals}, [this](NodeId node) {
+    relay_.emplace(Tunnel::Around{*this, manager, make_seals(trust_)}, [this](NodeId node) {
         const Line* line = line_to(node);
         return line != nullptr && line->is_ready ? line->session : nullptr;
     });
@@ -76,10 +78,8 @@ void Peers::close() {
                    return line.second.is_tended || line.second.visitors > 0;
                });
     });
-    // The last channel of a process joins the threads of gRPC, so none of these may be who drops
-    // it.
     for (const auto& [address, way] : ways_)
-        while (way.channel.use_count() > 1) changed_.wait_for(lock, milliseconds(1));
+        while (way.dialer && way.dialer->is_in_use()) changed_.wait_for(lock, milliseconds(1));
 }
 
 void Peers::in_a_while(milliseconds time, const std::function<void(Peers&)>& what) {
@@ -103,6 +103,7 @@ v1::Packet Peers::hello(uint64_t session) const {
     hello.set_register_id(register_id_);
     hello.set_knows_hand_over(true);
     hello.set_takes_over(takes_over_);
+    hello.set_takes_calls(true);
     return packet;
 }
 
@@ -122,6 +123,10 @@ std::string Peers::called(const std::shared_ptr<Session>& session, const v1::Pac
         if (at_once && line.peer.life == peer.life && manager_->life().node < peer.life.node)
             return "both nodes opened a session; the other session is kept";
         take(session, peer, {});
+        return {};
+    }
+    if (packet.has_order() && session->threads() != nullptr && way_of(session) == nullptr) {
+        listener_.on_order(session, packet.order());
         return {};
     }
     const auto peer = check_hello(*session, packet);
@@ -171,7 +176,8 @@ Result<Peer> Peers::check_hello(const Session& session, const v1::Packet& packet
                     .salt = hello.salt(),
                     .register_id = hello.register_id(),
                     .knows_hand_over = hello.knows_hand_over(),
-                    .takes_over = hello.takes_over()};
+                    .takes_over = hello.takes_over(),
+                    .takes_calls = hello.takes_calls()};
     return check_unique(peer).map([&] { return peer; });
 }
 
@@ -203,6 +209,7 @@ void Peers::take(const std::shared_ptr<Session>& session, const Peer& peer,
     line.address = address;
     line.is_ready = address.empty();
     line.drains = false;
+    listener_.on_session(session, peer);
     if (session->is_relayed()) call_again(peer.life.node);  // it may have had an address just now
     start_to_tend(peer.life.node, line);
 }
@@ -296,6 +303,10 @@ void Peers::hear(const std::shared_ptr<Session>& session, const v1::Packet& pack
     Line* const line = line_to(node->second);
     if (line == nullptr || line->session != session) return;  // another has taken its place
     if (packet.has_piece()) return hear_piece(*line, packet.piece(), lock);
+    if (packet.has_request() || packet.has_response()) {
+        lock.unlock();
+        return listener_.on_call_part(*session, packet);
+    }
     line->drains |= packet.drains();
     if (packet.has_ready()) {
         line->is_ready = true;
@@ -305,20 +316,32 @@ void Peers::hear(const std::shared_ptr<Session>& session, const v1::Packet& pack
     const Peer peer = line->peer;
     lock.unlock();
     hear_of(decode(packet.addresses()), peer.life.node);
-    for (const v1::Message& stated : packet.messages()) {
-        const auto message = decode(stated);
-        if (!message) {
-            const std::string why =
-                "malformed message from node " + text_of(peer.life) + "; closing the session";
-            manager_->admission().refuse(node::Refused::malformed, Errc::invalid_argument, why);
-            return session->end(why);
-        }
-        observe_(peer.life.node, *message);
-        during(peer.life, peer.session, [&] {
-            manager_->receive(peer.life, *message, node::Manager::Services::elsewhere,
-                              stated.proof());
-        });
+    for (const v1::Message& stated : packet.messages())
+        if (!hear_message(*session, peer, stated)) return;
+}
+
+// Returns false if the message ends the session. Participants are called after during(), because
+// they may wait for something that only the end of the session releases.
+bool Peers::hear_message(Session& session, const Peer& peer, const v1::Message& stated) {
+    const auto message = decode(stated);
+    if (!message) {
+        const std::string why =
+            "malformed message from node " + text_of(peer.life) + "; closing the session";
+        manager_->admission().refuse(node::Refused::malformed, Errc::invalid_argument, why);
+        session.end(why);
+        return false;
     }
+    listener_.on_message(peer.life.node, *message);
+    during(peer.life, peer.session, [&] {
+        node::Actions actions = manager_->accept(peer.life, *message, stated.proof());
+        if (session.threads() == nullptr)
+            manager_->run(std::move(actions), node::Manager::Services::elsewhere);
+        else if (!actions.empty())
+            session.threads()->post([manager = manager_, later = std::move(actions)]() mutable {
+                manager->run(std::move(later));
+            });
+    });
+    return true;
 }
 
 void Peers::hear_piece(const Line& carrier, const v1::Piece& piece, Lock& lock) {
@@ -337,6 +360,7 @@ void Peers::turn_away(const std::shared_ptr<Session>& session, const std::string
 }
 
 void Peers::hear_end(const std::shared_ptr<Session>& session, const std::string& why) {
+    listener_.on_session_end(*session, why);
     std::lock_guard lock(mutex_);
     sessions_.erase(session);
     callers_.erase(session.get());
@@ -358,7 +382,13 @@ void Peers::hear_end(const std::shared_ptr<Session>& session, const std::string&
 void Peers::send(Letter letter) {
     Lock lock(mutex_);
     if (manager_ == nullptr) return;  // it says all again to whom it meets
-    if (Line* line = line_to(letter.to)) return post(*line, std::move(letter));
+    if (Line* line = line_to(letter.to)) {
+        const std::shared_ptr<Session> session = line->session;
+        if (session->threads() == nullptr || !line->is_ready || line->known != line->peer)
+            return post(*line, std::move(letter));
+        lock.unlock();
+        return write(*session, {&letter, 1});
+    }
     if (Way* way = way_to(letter.to)) return hold(*way, std::move(letter));
     lock.unlock();
     manager_->undelivered(letter.to, letter.message);
@@ -409,7 +439,10 @@ void Peers::write(Session& session, std::span<const Letter> letters) const {
             crash_place("send", commit::kMessageNames[message.index()]);
         }
         encode(addresses, *packet.mutable_addresses());
-        session.send(std::move(packet));
+        if (now.size() == 1 && std::holds_alternative<commit::Acknowledged>(now[0].message))
+            session.send_soon(std::move(packet));
+        else
+            session.send(std::move(packet));
         for (const auto& [to, message, key] : now)
             crash_place("sent", commit::kMessageNames[message.index()]);
     }
@@ -481,12 +514,22 @@ std::string Peers::last_failure(const std::string& address) const {
     return way == ways_.end() || way->second.why.empty() ? "" : ": " + way->second.why;
 }
 
+Result<std::shared_ptr<Session>> Peers::session_at(const std::string& address) const {
+    std::lock_guard lock(mutex_);
+    const auto way = ways_.find(address);
+    if (way == ways_.end() || !way->second.is_configured) return not_configured(address);
+    if (const auto peer = at(address))
+        if (const auto& session = lines_.at(peer->life.node).session; !session->is_relayed())
+            return session;
+    const std::string& why = way->second.why;
+    return fail(Errc::unavailable,
+                "no node answers at " + address + (why.empty() ? "" : ": ") + why);
+}
+
 Result<void> Peers::wait_for(const std::string& address, milliseconds time) const {
     Lock lock(mutex_);
     const auto way = ways_.find(address);
-    if (way == ways_.end() || !way->second.is_configured)
-        return fail(Errc::invalid_argument,
-                    "'" + address + "' is not a configured peer of this node (GrpcOptions)");
+    if (way == ways_.end() || !way->second.is_configured) return not_configured(address);
     if (changed_.wait_for(lock, time, [&] { return at(address).has_value(); })) return {};
     return fail(Errc::timed_out, "no node answers at '" + address +
                                      (way->second.why.empty() ? "'" : "': " + way->second.why));

@@ -45,29 +45,46 @@ struct Peer {
     uint64_t register_id = 0;  // The decision register that it uses, or 0.
     bool knows_hand_over = false;
     bool takes_over = false;
+    bool takes_calls = false;
     friend bool operator==(const Peer&, const Peer&) = default;
 };
 
 class Peers final : public Session::Hearer, public std::enable_shared_from_this<Peers> {
   public:
     using Letter = node::Actions::Send;
-    using Connect = std::function<std::shared_ptr<grpc::Channel>(const std::string& address)>;
-    // It sees each message before the manager does, and must not block.
-    using Observe = std::function<void(NodeId from, const commit::Message& message)>;
+    using Connect = std::function<std::unique_ptr<Dialer>(const std::string& address)>;
+    // Receives what the sessions carry beside the protocol. It must not block.
+    class Listener {
+      public:
+        // The session is with this node from now on. It must not call Peers.
+        virtual void on_session(const std::shared_ptr<Session>& session, const Peer& peer) = 0;
+        // It sees each message before the manager does.
+        virtual void on_message(NodeId from, const commit::Message& message) = 0;
+        // The packet has a part of a request or of a response.
+        virtual void on_call_part(const Session& session, const v1::Packet& packet) = 0;
+        // An operator has opened the session. It must not call Peers.
+        virtual void on_order(const std::shared_ptr<Session>& session,
+                              const std::string& order) = 0;
+        virtual void on_session_end(const Session& session, const std::string& why) = 0;
 
-    // Whoever answers at an address of the options, this node keeps a session with it.
-    Peers(const GrpcOptions& options, Connect connect, const Trust& trust, Observe observe);
+      protected:
+        ~Listener() = default;
+    };
 
-    // From here on sessions begin, and the manager hears of them.
-    void open(node::Manager& manager, uint64_t register_id);
+    Peers(const GrpcOptions& options, Connect connect, const Trust& trust, Listener& listener);
+
+    // From here on sessions begin, and the manager hears of them. This node keeps a session with
+    // whichever node answers at one of these addresses.
+    void open(node::Manager& manager, uint64_t register_id,
+              const std::vector<std::string>& addresses);
     // Until then nobody can open a session with this node, nor have one relayed to it.
     void serves() { is_serving_ = true; }
     // Ends them all, behind what was sent. The manager has heard it at return, and hears no more.
     void close();
 
-    // In the session that stands now, or is opened for it; or never, which the manager hears. A
-    // thread puts together what goes to one node: so who ends a transaction does not wait until all
-    // others are told.
+    // In the session that stands now, or is opened for it; or never, which the manager hears. On
+    // the direct link the calling thread writes it. On others a thread puts together what goes to
+    // one node: so who ends a transaction does not wait until all others are told.
     void send(Letter letter);
     // Adds where the nodes are that these reports name; and takes what another one says so.
     void introduce(const std::vector<commit::Report>& reports, Addresses& addresses) const;
@@ -82,6 +99,9 @@ class Peers final : public Session::Hearer, public std::enable_shared_from_this<
     // Nothing: nobody is there.
     std::optional<Peer> find(const std::string& address) const;
     std::optional<Peer> find(NodeId node) const;
+    // Returns the session with the node at a configured address, for calls.
+    // Errors: invalid_argument (it is not configured), unavailable.
+    Result<std::shared_ptr<Session>> session_at(const std::string& address) const;
     // Returns why the last session at this address failed, after ": ", or an empty text.
     std::string last_failure(const std::string& address) const;
     // Waits until somebody is. Errors: timed_out, with what was heard from there last.
@@ -94,8 +114,8 @@ class Peers final : public Session::Hearer, public std::enable_shared_from_this<
     // To an address; or by other nodes, which makes it a detour.
     struct Way {
         std::string address;
-        Route route;                             // of a detour
-        std::shared_ptr<grpc::Channel> channel;  // of others
+        Route route;                     // of a detour
+        std::unique_ptr<Dialer> dialer;  // of others
         bool is_configured = false;
         std::map<NodeId, Lsn> notes = {};       // in the log, that these were there
         NodeId node = {};                       // that has answered last; to which a detour leads
@@ -152,6 +172,7 @@ class Peers final : public Session::Hearer, public std::enable_shared_from_this<
     void take(const std::shared_ptr<Session>& session, const Peer& peer,
               const std::string& address);
     void hear_piece(const Line& carrier, const v1::Piece& piece, Lock& lock);
+    bool hear_message(Session& session, const Peer& peer, const v1::Message& stated);
     Line* line_to(NodeId node);
     void post(Line& line, Letter letter);
     void post_all(std::vector<Letter> letters);
@@ -168,7 +189,7 @@ class Peers final : public Session::Hearer, public std::enable_shared_from_this<
 
     const Connect connect_;
     const Trust& trust_;
-    const Observe observe_;
+    Listener& listener_;
     const bool peers_only_;
     const bool takes_over_;
     node::Manager* manager_ = nullptr;

@@ -2,19 +2,34 @@
 // until the other side takes them, and a session for which too many wait ends.
 #pragma once
 
+#include <atomic>
+#include <chrono>
+#include <functional>
 #include <memory>
 #include <string>
 
-#include <grpcpp/grpcpp.h>
-
-#include "ipc/peer.grpc.pb.h"
-#include "ipc/tls/trust.hpp"
+#include "ipc/peer.pb.h"
+#include "ipc/tls/pem_files.hpp"
 
 namespace cinnabar::ipc {
 
+// A link whose reading threads can do the work that a packet causes, so that no thread is woken.
+class SessionThreads {
+  public:
+    // Runs a task that may block. The thread that is reading runs it when it has finished.
+    virtual void post(std::function<void()> task) = 0;
+    // Reads the session in the calling thread until the flag is set, which only the hearer may do.
+    // Returns at once if another thread is reading, and may return early.
+    virtual void read_until(const std::atomic<bool>& is_done,
+                            std::chrono::steady_clock::time_point deadline) = 0;
+
+  protected:
+    ~SessionThreads() = default;
+};
+
 class Session {
   public:
-    // In threads of gRPC: it must not block.
+    // In threads of the link: it must not block.
     class Hearer {
       public:
         // Another node has opened it.
@@ -35,6 +50,12 @@ class Session {
 
     // Any thread. What is sent to the end, or later, is lost.
     virtual void send(v1::Packet packet) = 0;
+    // The same, but the packet may wait for others until this thread has nothing else to do.
+    virtual void send_soon(v1::Packet packet) { send(std::move(packet)); }
+    // The length of the packets that wait for the other side.
+    virtual size_t waiting_bytes() const { return 0; }
+    // Returns null if the link has no such threads.
+    virtual SessionThreads* threads() { return nullptr; }
     // Who the other side is, as far as it was proved. When something was heard.
     virtual Identity other() const = 0;
     // The other side hears why, if it has opened the session, and nothing is on its way to it.
@@ -47,23 +68,17 @@ class Session {
     virtual bool is_relayed() const { return false; }
 };
 
-// The hearer outlives the session.
-std::shared_ptr<Session> open_session(const std::shared_ptr<grpc::Channel>& channel,
-                                      Session::Hearer& hearer);
-
-// Takes the sessions that others open.
-class SessionService final : public v1::Peer::CallbackService {
+// Opens sessions at one address.
+class Dialer {
   public:
-    SessionService(ipc::Session::Hearer& hearer, const Trust& trust)
-        : hearer_(hearer), trust_(trust) {}
-    grpc::ServerBidiReactor<v1::Packet, v1::Packet>* Session(
-        grpc::CallbackServerContext* context) override;
-    grpc::ServerUnaryReactor* Join(grpc::CallbackServerContext* context, const v1::Nothing*,
-                                   v1::Nothing*) override;
+    Dialer() = default;
+    Dialer(const Dialer&) = delete;
+    virtual ~Dialer() = default;
 
-  private:
-    ipc::Session::Hearer& hearer_;
-    const Trust& trust_;
+    // Does not block, and does not call the hearer, which outlives the session.
+    virtual std::shared_ptr<Session> open(Session::Hearer& hearer) = 0;
+    // True while a session that has ended still shares something with this object.
+    virtual bool is_in_use() const { return false; }
 };
 
 }  // namespace cinnabar::ipc

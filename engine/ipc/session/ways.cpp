@@ -42,7 +42,7 @@ void Peers::introduce(const std::vector<commit::Report>& reports, Addresses& add
         if (node == manager_->life().node || addresses.contains(node)) return;
         std::lock_guard lock(mutex_);
         const auto way = std::ranges::find_if(
-            ways_, [&](const auto& one) { return one.second.node == node && one.second.channel; });
+            ways_, [&](const auto& one) { return one.second.node == node && one.second.dialer; });
         if (way != ways_.end())
             addresses.emplace(node, Whereabouts{way->first});
         else if (const auto heard = heard_.find(node); heard != heard_.end())
@@ -110,7 +110,7 @@ Peers::Way& Peers::way_at(const std::string& address) {
     way.address = address;
     way.route = route_at(address);
     if (way.route.empty())
-        way.channel = connect_(address);
+        way.dialer = connect_(address);
     else
         way.node = way.route.back();
     return way;
@@ -133,7 +133,7 @@ void Peers::recall_ways() {
 Result<void> Peers::note_ways(const std::string& address, NodeId node, Lock& lock) {
     if (auto noted = note_way(address, node, lock); !noted) return noted;
     const Way* const direct = route_at(address).empty() ? nullptr : way_to(node);
-    if (direct == nullptr || !direct->channel) return {};
+    if (direct == nullptr || !direct->dialer) return {};
     const std::string better = direct->address;
     (void)note_way(better, node, lock);  // nobody depends on this one
     call_later(way_at(better));
@@ -174,7 +174,7 @@ void Peers::drop_notes(Way& way, const std::function<bool(NodeId)>& of) {
 
 void Peers::hold(Way& way, Letter letter) {
     way.held.push_back(std::move(letter));
-    if (!way.channel && !line_to(way.route.front()))
+    if (!way.dialer && !line_to(way.route.front()))
         if (Way* first = way_to(way.route.front())) call(*first);
     call(way);
 }
@@ -183,7 +183,7 @@ void Peers::hold(Way& way, Letter letter) {
 void Peers::release(Way& way) {
     std::vector<Letter> rest;
     for (Letter& letter : std::exchange(way.held, {})) {
-        if (Way* detour = way.channel && !line_to(letter.to) ? detour_to(letter.to) : nullptr)
+        if (Way* detour = way.dialer && !line_to(letter.to) ? detour_to(letter.to) : nullptr)
             hold(*detour, std::move(letter));
         else
             rest.push_back(std::move(letter));
@@ -201,8 +201,8 @@ bool Peers::waits_for_first(const Route& route) {
 
 void Peers::call(Way& way) {
     if (is_closing_ || way.opening) return;
-    if (!way.channel && waits_for_first(way.route)) return call_later(way);
-    way.opening = way.channel ? open_session(way.channel, *this) : relay_->open(way.route);
+    if (!way.dialer && waits_for_first(way.route)) return call_later(way);
+    way.opening = way.dialer ? way.dialer->open(*this) : relay_->open(way.route);
     sessions_.insert(way.opening);
     way.opening->send(hello(draw_secret()));
     in_a_while(kAnswerMax, [opening = std::weak_ptr(way.opening)](Peers& peers) {
@@ -238,14 +238,14 @@ void Peers::call_later(Way& way) {
 void Peers::call_again(NodeId lost) {
     for (auto& [address, way] : ways_) {
         if (way.node != lost) continue;
-        if (way.channel) way.node = {};
+        if (way.dialer) way.node = {};
         if (!way.opening) call_later(way);
     }
 }
 
 // Whoever answers there may have opened a session itself.
 std::string Peers::answered(Way& way, const std::shared_ptr<Session>& session, const Peer& peer) {
-    if (!way.channel && way.node != peer.life.node) return "a different node answered";
+    if (!way.dialer && way.node != peer.life.node) return "a different node answered";
     way.opening = nullptr;
     way.node = peer.life.node;
     way.failures = 0;

@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "cinnabar/grpc.hpp"
+#include "cinnabar/rpc_options.hpp"
 
 namespace cinnabar::ipc {
 

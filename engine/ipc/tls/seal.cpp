@@ -30,6 +30,11 @@ Result<std::shared_ptr<SSL_CTX>> read_rules(const Certificates& files) {
 
 }  // namespace
 
+std::shared_ptr<Seals> make_seals(const Trust& trust) {
+    if (trust.is_plain()) return nullptr;
+    return std::make_shared<Seals>(trust.watcher().validated(), trust.watcher().revocations());
+}
+
 Result<Seal> Seals::make(Side side) {
     std::lock_guard lock(mutex_);
     if (const auto now = std::chrono::steady_clock::now(); now >= read_again_) {
@@ -51,18 +56,27 @@ Result<Seal::Turn> Seal::turn(std::string_view said, std::string_view carried) {
     size_t size = 0;
     ERR_clear_error();
     if (!carried.empty()) BIO_write_ex(SSL_get_rbio(tls), carried.data(), carried.size(), &size);
-    // Reading also shakes hands.
-    while (SSL_read_ex(tls, buffer, sizeof buffer, &size) == 1) turn.heard.append(buffer, size);
-    if (SSL_get_error(tls, 0) != SSL_ERROR_WANT_READ) return tls_failure("TLS failed");
+    if (!carried.empty() || !is_established()) {
+        // Reading also shakes hands.
+        while (SSL_read_ex(tls, buffer, sizeof buffer, &size) == 1) turn.heard.append(buffer, size);
+        if (SSL_get_error(tls, 0) != SSL_ERROR_WANT_READ) return tls_failure("TLS failed");
+    }
     unsaid_ += said;
     if (SSL_is_init_finished(tls) == 1 && !unsaid_.empty()) {
         if (SSL_write_ex(tls, unsaid_.data(), unsaid_.size(), &size) != 1)
             return tls_failure("TLS failed");
         unsaid_.clear();
     }
-    while (BIO_read_ex(SSL_get_wbio(tls), buffer, sizeof buffer, &size) == 1)
-        turn.to_carry.append(buffer, size);
+    turn.to_carry = take_output();
     return turn;
+}
+
+std::string Seal::take_output() {
+    BIO* const output = SSL_get_wbio(tls_.get());
+    std::string bytes(BIO_ctrl_pending(output), '\0');
+    size_t size = 0;
+    if (!bytes.empty()) BIO_read_ex(output, bytes.data(), bytes.size(), &size);
+    return bytes;
 }
 
 Identity Seal::other() const {

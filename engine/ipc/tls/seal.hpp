@@ -25,6 +25,9 @@ class Seal {
     // Takes what this end says, and what was carried here; either may be empty. What is said during
     // the handshake waits for its end. Errors: permission; nothing passes after that.
     Result<Turn> turn(std::string_view said, std::string_view carried);
+    bool is_established() const { return SSL_is_init_finished(tls_.get()) == 1; }
+    // After an error, this returns the alert that tells the other end why.
+    std::string take_output();
     // When something was heard. It is empty if the certificate is revoked.
     Identity other() const;
 
@@ -53,5 +56,8 @@ class Seals {
     Result<std::shared_ptr<SSL_CTX>> rules_;
     std::chrono::steady_clock::time_point read_again_;
 };
+
+// Returns null for plain text.
+std::shared_ptr<Seals> make_seals(const Trust& trust);
 
 }  // namespace cinnabar::ipc

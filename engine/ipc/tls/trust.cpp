@@ -15,6 +15,7 @@
 #include <grpcpp/security/tls_credentials_options.h>
 
 #include "base/check.hpp"
+#include "ipc/session/address.hpp"
 
 namespace cinnabar::ipc {
 
@@ -122,6 +123,8 @@ class PeerVerifier final : public tls::ExternalCertificateVerifier {
 // The whole host: "127.example.org" is none of these, nor is a list.
 bool is_of_this_machine(std::string_view address) {
     if (address.starts_with("unix:") || address.starts_with("unix-abstract:")) return true;
+    if (address.starts_with(kUnixScheme)) return true;
+    if (address.starts_with(kTcpScheme)) address.remove_prefix(kTcpScheme.size());
     if (address.find(',') != std::string_view::npos) return false;
     if (address.starts_with("ipv4:") || address.starts_with("ipv6:")) address.remove_prefix(5);
     const std::string host(address.substr(0, address.rfind(':')));
@@ -148,6 +151,7 @@ Result<Trust> Trust::make(const GrpcOptions& options, CertificateWatcher::Notify
     OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, nullptr);
     Trust trust;
     trust.certificates_ = options.certificates;
+    trust.peer_identities_ = options.peer_identities;
     if (options.plain_text) {
         trust.channels_ = grpc::InsecureChannelCredentials();
         trust.server_ = grpc::InsecureServerCredentials();
@@ -172,7 +176,8 @@ Result<Trust> Trust::make(const GrpcOptions& options, CertificateWatcher::Notify
 }
 
 Result<void> Trust::check_address(const std::string& address) const {
-    if (has_port_out_of_range(address))
+    if (auto usable = check_link_of(address); !usable) return usable;
+    if (!is_direct(address) && has_port_out_of_range(address))
         return fail(Errc::invalid_argument,
                     "'" + address + "' has an invalid port: use 0 to 65535");
     if (!is_plain() || is_of_this_machine(address)) return {};
@@ -234,6 +239,15 @@ bool Trust::may_be(const Identity& other, NodeId node) const {
     if (is_plain()) return true;
     const std::string name = name_in_certificate(node);
     return node.has_log() ? has_name(other, name) : !find_uri(other, name).empty();
+}
+
+Result<void> Trust::check_answerer(const Identity& other, const std::string& address,
+                                   const std::string& name) const {
+    if (other.empty()) return fail(Errc::permission, "its certificate is revoked, or has no URI");
+    const auto configured = peer_identities_.find(address);
+    const std::string& expected = configured == peer_identities_.end() ? name : configured->second;
+    if (expected.empty() || !find_uri(other, expected).empty()) return {};
+    return fail(Errc::permission, "its certificate " + is_not(other, expected));
 }
 
 bool Trust::is_operator(const Identity& other) const {

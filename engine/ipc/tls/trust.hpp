@@ -59,6 +59,10 @@ class Trust {
     bool is(const Identity& other, const NodeLife& life, uint64_t salt) const;
     // Of a call, which has no salt: that it knows the name of the session tells the rest.
     bool may_be(const Identity& other, NodeId node) const;
+    // For a connection to `address` that TLS has accepted. `name`, if given, is expected unless the
+    // options name an identity there. Errors: permission.
+    Result<void> check_answerer(const Identity& other, const std::string& address,
+                                const std::string& name = {}) const;
     bool is_operator(const Identity& other) const;
     // The program may serve further ports. `caller` is what ServerContext::peer() returns.
     // Errors: permission (plain text, and the caller is not on a loopback address or unix socket).
@@ -73,6 +77,7 @@ class Trust {
 
     std::shared_ptr<CertificateWatcher> watcher_;
     std::map<std::string, std::shared_ptr<grpc::ChannelCredentials>> peer_channels_;
+    std::map<std::string, std::string> peer_identities_;
     std::optional<Certificates> certificates_;
     Identity own_;
     uint64_t salt_ = draw_secret();

@@ -3,6 +3,7 @@
 #include <atomic>
 #include <utility>
 
+#include "base/blocking.hpp"
 #include "base/check.hpp"
 
 namespace cinnabar::services {
@@ -87,6 +88,7 @@ void LockQueue::break_deadlocks(Waiter& waiter) {
 // Every cycle through several nodes has a distributed transaction that waits for an older one,
 // perhaps by way of local ones. The test is repeated, because such a path can form later.
 void LockQueue::wait(Waiter& waiter, std::unique_lock<std::mutex>& guard) {
+    announce_blocking();
     for (break_deadlocks(waiter); !waiter.verdict; break_deadlocks(waiter)) {
         if (!waiter.is_distributed) {
             waiter.woken.wait(guard);

@@ -3,6 +3,7 @@
 #include <memory>
 
 #include "node_verbs.hpp"
+#include "nodes/links.hpp"
 #include "nodes/load.hpp"
 #include "nodes/nodes_bench.hpp"
 #include "option_checks.hpp"
@@ -22,13 +23,23 @@ struct BenchProcesses {
     bench::NodesBenchOptions options;
     bench::LoadOptions load;
     std::vector<std::string> postgres;
+    std::string link = "grpc";
     std::string json_file;
 
     ExitCode run() const {
+        if (link == "tcp") return run_links();
         if (!postgres.empty()) return run_postgres();
         if (load.clients.empty() && load.etcd.empty())
             return report_on([&](auto& progress) { return run_nodes_bench(options, progress); });
         return report_on([&](auto& progress) { return run_load_bench(options, load, progress); });
+    }
+
+    ExitCode run_links() const {
+        if (postgres.empty() && load.clients.empty() && load.etcd.empty())
+            return report_on([&](auto& progress) { return run_links_bench(options, progress); });
+        const char* const why =
+            "--link tcp cannot be combined with --clients, --etcd or --postgres";
+        return end_with(fail(Errc::invalid_argument, why).value(), json_file == "-");
     }
 
     ExitCode run_postgres() const {
@@ -79,6 +90,11 @@ void add_bench_processes(CLI::App& program, Chosen& chosen) {
                     "Measurement rounds per row, and kills of each kind [9]")
         ->check(number_between(1, 1000))
         ->type_name("N");
+    app->add_option("--link", verb->link,
+                    "With tcp, measure instead the direct link beside gRPC, with and without TLS "
+                    "[grpc]")
+        ->check(CLI::IsMember({"grpc", "tcp"}))
+        ->type_name("LINK");
     app->add_option("--clients", verb->load.clients,
                     "Measure instead the rate with so many concurrent clients, and with one, "
                     "beside the same calls without transactions")

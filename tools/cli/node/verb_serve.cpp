@@ -93,8 +93,7 @@ struct Serve {
                            ? std::unique_ptr<MetricsServer>()
                            : MetricsServer::open(node, config->metrics, add_handshakes);
         if (!metrics) return fail(metrics.error());
-        grpc::ServerBuilder builder;
-        const auto port = (*opened)->serve(builder, config->listen);
+        const auto port = (*opened)->rpc().serve(config->listen);
         if (!port) return fail(port.error());
         if (config->listen.ends_with(":0"))
             config->listen.replace(config->listen.size() - 1, 1, std::to_string(*port));

@@ -38,84 +38,17 @@
 
 #include <grpcpp/grpcpp.h>
 
-#include "cinnabar/node.hpp"
+#include "cinnabar/rpc.hpp"
 
 namespace cinnabar {
-
-namespace ipc {
-class Connected;
-}
-
-// Files of PEM. They are read again when they change, so certificates are renewed while a node
-// runs. A changed set that open() would refuse, or that has other URIs, is reported to
-// NodeOptions::on_notice, and the last valid set stays in use. Threads of gRPC may outlive main(),
-// so a node tells OpenSSL not to clean up at exit (OPENSSL_INIT_NO_ATEXIT); a program that uses
-// OpenSSL earlier has to tell it so itself.
-struct Certificates {
-    std::string authority = {};  // of those who sign for all nodes
-    // This process's, with the URI "cinnabar://node/3" for node 3, and "cinnabar://client/NAME" or
-    // "cinnabar://client" for one without a log. It may speak for no other; a renewed one has the
-    // same URI. Operators have "cinnabar://operator".
-    std::string certificate = {};
-    std::string key = {};
-};
-
-// An etcd cluster, version 3.4 or later, that stores a node's commit decisions in place of its log.
-// Prepared participants then finish without a coordinator that has died. All nodes of a transaction
-// should use the same cluster and prefix. See engine/doc/ETCD.md.
-struct EtcdOptions {
-    // The members' client addresses: "host:port", or a URL as etcdctl takes it.
-    std::vector<std::string> endpoints = {};
-    // All keys begin with this. Deployments that share a cluster need different prefixes.
-    std::string prefix = "cinnabar";
-    // `authority` has signed etcd's certificates, which must name the endpoints' hosts. Without it
-    // the connection is not encrypted, and the endpoints must be on this machine. The other two are
-    // for an etcd that requires client certificates. The files are read again after each failure.
-    Certificates certificates = {};
-    // After this time without an answer, the request is repeated at the next endpoint.
-    std::chrono::milliseconds timeout{2000};
-};
-
-// A node has certificates, or speaks plain text.
-struct GrpcOptions {
-    // Addresses where other nodes serve, as gRPC writes them ("host:port", "unix:/path"). This node
-    // keeps a session with each; those that it does not name may open one with it. Name
-    // those that it calls: of the others in its transactions it hears from their callers.
-    std::vector<std::string> peers = {};
-    std::optional<Certificates> certificates = {};
-    bool plain_text = false;  // between processes of this machine, which believe each other
-    // It has a log and an address that stays, and comes back after a crash: so it may decide for
-    // transactions of nodes that cannot. False: another one decides for its own, too.
-    bool can_coordinate = true;
-    // When it votes on the replies to calls that it serves; and of some of them, by their path
-    // ("/package.Service/Method"). Nothing: `leaf`, but `off` with a log in the page domain.
-    std::optional<EarlyVote> early_vote = {};
-    std::map<std::string, EarlyVote, std::less<>> early_votes = {};
-    // It connects to no address that it hears of: all that it has to say to other nodes than its
-    // peers is relayed by their callers. Else that is done only where no connection can be had.
-    // Addresses that earlier lives have written down are still called: a voter may wait there.
-    bool peers_only = false;
-    // For addresses in `peers`, the identity that must answer there: "node/3" or "client/NAME".
-    // At other addresses, any certificate of the authority is accepted.
-    std::map<std::string, std::string> peer_identities = {};
-    // A PEM file of certificate revocation lists, which is reread with the certificates. New
-    // connections with a listed certificate are refused. Signatures and dates are not checked.
-    std::string revocation_list = {};
-    // Adds arguments to every channel, such as SetMaxReceiveMessageSize for replies over 4 MiB. It
-    // cannot change those that the node sets (retries, keepalive, reconnection). Any thread.
-    std::function<void(grpc::ChannelArguments&)> channel_arguments = {};
-    // If it is set, commits between nodes are decided in etcd. Otherwise the log decides.
-    std::optional<EtcdOptions> etcd = {};
-    // Receives the transactions that other nodes hand over to this one, in a thread of the node. It
-    // may block, and may be called before open() has returned. The destructor waits for it. If it
-    // neither keeps nor commits the transaction, that aborts. It must not throw. Without it, the
-    // node refuses hand-overs.
-    std::function<void(Transaction)> on_handed_over = {};
-};
 
 // For a handler that cannot go on, with the error's words: RESOURCE_EXHAUSTED (over_limit),
 // UNAVAILABLE, PERMISSION_DENIED, and else ABORTED.
 grpc::Status status_of(const Error& error);
+// The inverse, for a caller. It returns success for OK, and keeps the message. The three codes
+// above become their errors, ABORTED `aborted`, DEADLINE_EXCEEDED `timed_out`, INVALID_ARGUMENT
+// `invalid_argument`, NOT_FOUND and UNIMPLEMENTED `not_found`, and all others `failed`.
+Result<void> result_of_status(const grpc::Status& status);
 
 class GrpcNode {
   public:
@@ -140,6 +73,8 @@ class GrpcNode {
 
     // Begins transactions, and knows what has become of them.
     Node& node();
+    // The same node, for calls by name and for the direct link.
+    RpcNode& rpc();
     // For a node that cannot coordinate: begins one that this peer coordinates, which takes one
     // call. (After Node::begin it is the first that is called, and can.) Errors: unavailable,
     // over_limit, invalid_argument (this node can; that is no peer, or does not coordinate).
@@ -162,11 +97,12 @@ class GrpcNode {
     // Once. The services outlive the node. It adds an interceptor to those of the builder, and
     // services for other nodes and for operators. With plain text, these refuse callers from other
     // machines on every port of the builder. Errors: io (the address cannot be had);
-    // invalid_argument (plain text, and others could reach it).
+    // invalid_argument (plain text, and others could reach it; the address is a direct one).
     Result<int> serve(grpc::ServerBuilder& builder, const std::string& address);
 
-    // To an address in GrpcOptions::peers; null: it is not there. Calls that a thread makes with it
-    // while it is attached to a transaction belong to that; others pass. No call outlives the node.
+    // To a gRPC address in GrpcOptions::peers; null: it is not there. Calls that a thread makes
+    // with it while it is attached to a transaction belong to that; others pass. No call outlives
+    // the node.
     std::shared_ptr<grpc::Channel> channel(const std::string& address) const;
     // To one of several servers of a service: to that which this thread's transaction has called,
     // else to one that is there and does not drain, each in its turn. Null: none is there.
@@ -185,11 +121,12 @@ class GrpcNode {
     Result<Tid> client(const grpc::ServerContextBase& context) const;
 
   private:
-    template <class Open>
-    static Result<std::unique_ptr<GrpcNode>> make(const GrpcOptions& calls, NodeId self,
-                                                  const NodeOptions& options, const Open& open);
-    explicit GrpcNode(std::unique_ptr<ipc::Connected> parts);
-    const std::unique_ptr<ipc::Connected> parts_;
+    explicit GrpcNode(std::unique_ptr<RpcNode> rpc);
+
+    // Handlers may use these two while the owner closes the node.
+    RpcNode& rpc_;
+    ipc::Connected* const parts_;
+    const std::unique_ptr<RpcNode> owner_;
 };
 
 }  // namespace cinnabar

@@ -1,0 +1,15 @@
+// A thread that has further work queued behind its present task can pass that work on before it
+// blocks. Code that is about to wait for a lock, a disk or another node therefore announces it.
+#pragma once
+
+namespace cinnabar {
+
+// A thread pool sets this in its threads. It may be called under any mutex but the pool's own.
+using BlockingHook = void (*)();
+inline constinit thread_local BlockingHook before_blocking = nullptr;
+
+inline void announce_blocking() {
+    if (before_blocking != nullptr) before_blocking();
+}
+
+}  // namespace cinnabar

@@ -1,0 +1,185 @@
+#include "ipc/connected.hpp"
+
+#include <utility>
+
+#include "base/refused_resource.hpp"
+#include "ipc/direct/direct_orders.hpp"
+#include "ipc/etcd/registration.hpp"
+#include "ipc/grpc/headroom.hpp"
+#include "ipc/session/address.hpp"
+
+namespace cinnabar::ipc {
+
+namespace {
+
+// It does nothing. As a transaction's first call, it names the callee as the coordinator.
+constexpr const char* kJoinMethod = "cinnabar.join";
+
+}  // namespace
+
+// --- Opening and closing ------------------------------------------------------------------------
+
+Connected::Connected(const RpcOptions& options, Trust trust, std::unique_ptr<RegisterDriver> driver)
+    : register_(std::move(driver)),
+      trust_(std::move(trust)),
+      peers_(std::make_shared<Peers>(
+          options,
+          [this](const std::string& address) {
+              return is_direct(address) ? direct_->dialer(address) : grpc_.dialer(address);
+          },
+          trust_, static_cast<Peers::Listener&>(*this))),
+      tags_(*peers_),
+      calls_(*peers_, tags_, options.payload_bytes_max),
+      grpc_(options, *peers_, tags_, trust_) {
+    (void)calls_.server().add_handler(kJoinMethod, [](const RpcRequest&) { return std::string(); });
+}
+
+Result<std::unique_ptr<Connected>> Connected::open(const RpcOptions& calls, NodeId self,
+                                                   const NodeOptions& options,
+                                                   const OpenManager& open_manager) {
+    if (auto enough = check_headroom(); !enough) return fail(std::move(enough.error()));
+    return catch_refusal("open the node", [&]() -> Result<std::unique_ptr<Connected>> {
+        auto trust = Trust::make(calls, options.on_notice);
+        if (!trust) return fail(std::move(trust.error()));
+        if (auto own = trust->check_own(self); !own) return fail(own.error());
+        for (const std::string& address : calls.peers)
+            if (auto right = trust->check_address(address); !right) return fail(right.error());
+        auto driver = calls.etcd ? RegisterDriver::make(*calls.etcd) : nullptr;
+        if (!driver) return fail(std::move(driver.error()));
+        std::unique_ptr<Connected> parts(
+            new Connected(calls, std::move(*trust), std::move(*driver)));
+        auto direct = DirectLink::start(parts->trust_);
+        if (!direct) return fail(std::move(direct.error()));
+        parts->direct_ = std::move(*direct);
+        auto manager = open_manager(parts->surroundings(calls), parts->trust_);
+        if (!manager) return fail(std::move(manager.error()));
+        if (auto begun = parts->begin(std::move(*manager), calls, options.restored); !begun)
+            return fail(std::move(begun.error()));
+        return parts;
+    });
+}
+
+node::Surroundings Connected::surroundings(const RpcOptions& options) {
+    node::Surroundings around{.transport = this,
+                              .decision_register = options.etcd ? kEtcdNode : NodeId{},
+                              .can_coordinate = options.can_coordinate};
+    if (options.on_handed_over)
+        around.on_handed_over = [this, take = options.on_handed_over](node::Branch& branch) {
+            hand_overs_.receive([&] { take(manager_->adopt(branch)); });
+        };
+    return around;
+}
+
+Result<void> Connected::begin(std::unique_ptr<node::Manager> manager, const RpcOptions& options,
+                              bool is_restored) {
+    const auto forward = [this](NodeId to, const commit::Message& message) {
+        peers_->send({to, message});
+    };
+    if (auto done = register_ ? register_->open(*manager, is_restored, forward)
+                              : leave_register(manager->node_log(), is_restored);
+        !done)
+        return done;
+    manager_ = manager.get();
+    node_ = node::Manager::face(std::move(manager));
+    tags_.open(*manager_, early_votes(options));
+    peers_->open(*manager_, register_ ? register_->register_id() : 0, options.peers);
+    return {};
+}
+
+// Where a force costs more than a message, one for each call is too many.
+CallTags::EarlyVotes Connected::early_votes(const RpcOptions& options) const {
+    const Log* log = manager_->node_log().log();
+    const bool is_slow = log != nullptr && log->medium().domain == Domain::page;
+    const EarlyVote usual = options.early_vote.value_or(is_slow ? EarlyVote::off : EarlyVote::leaf);
+    return [usual, some = options.early_votes](std::string_view method) {
+        const auto found = some.find(method);
+        return found == some.end() ? usual : found->second;
+    };
+}
+
+// Handlers are awaited after the sessions have ended, because that ends their waits.
+Connected::~Connected() {
+    if (!node_) return;
+    hand_overs_.close();
+    grpc_.calls().close();
+    calls_.server().close();
+    manager_->acks().flush();
+    peers_->close();
+    grpc_.stop_serving();
+    calls_.server().await_handlers();
+    direct_.reset();
+    if (register_) register_->close();
+    node_.reset();
+}
+
+// --- The program's calls ------------------------------------------------------------------------
+
+Result<int> Connected::serve(const std::string& address) {
+    if (!is_direct(address)) {
+        grpc::ServerBuilder builder;
+        return grpc_.serve(builder, address, *node_);
+    }
+    if (auto right = trust_.check_address(address); !right) return fail(right.error());
+    peers_->serves();
+    return direct_->listen(address, *peers_, [this](const Error& error) {
+        manager_->admission().refuse(
+            error.code == Errc::permission ? node::Refused::identity : node::Refused::malformed,
+            error.code, "a connection: " + error.message);
+    });
+}
+
+Result<void> Connected::check_configured(const std::string& address) const {
+    const auto session = peers_->session_at(address);
+    if (session || session.error().code != Errc::invalid_argument) return {};
+    return fail(session.error());
+}
+
+Result<Transaction> Connected::begin_at(const std::string& coordinator, RpcNode::Timeout deadline) {
+    if (manager_->can_coordinate())
+        return fail(Errc::invalid_argument,
+                    "this node coordinates its own transactions: use Node::begin");
+    if (auto known = check_configured(coordinator); !known) return fail(known.error());
+    if (const auto peer = peers_->find(coordinator); peer && !peer->can_coordinate)
+        return fail(Errc::invalid_argument,
+                    "the node at '" + coordinator + "' does not coordinate for others");
+    Transaction transaction = node_->begin(deadline);
+    const Attachment attached(transaction.tid());
+    const Result<void> joined =
+        is_direct(coordinator)
+            ? calls_.start(coordinator, kJoinMethod, {}, {}).and_then([](const auto& call) {
+                  return call->wait().map([](const std::string&) {});
+              })
+            : grpc_.join(coordinator);
+    if (joined) return transaction;
+    return fail(joined.error().code == Errc::over_limit ? Errc::over_limit : Errc::unavailable,
+                joined.error().message);
+}
+
+Result<void> Connected::hand_over(Transaction& transaction, const std::string& address) {
+    return check_configured(address).and_then(
+        [&] { return hand_overs_.run(*manager_, *peers_, transaction, address); });
+}
+
+// --- The manager's and the sessions' calls ------------------------------------------------------
+
+void Connected::send(NodeId to, const commit::Message& message, uint64_t key) {
+    if (to == kEtcdNode) return register_->send(message);
+    // A prepared node without etcd cannot follow the referral, so this node asks for it.
+    const auto* referral = std::get_if<commit::Unanswered>(&message);
+    if (referral != nullptr && referral->coordinator && to.has_log())
+        if (const auto peer = peers_->find(to); peer && peer->register_id == 0)
+            return register_->inquire_for(to, {referral->tid, referral->coordinator, true});
+    peers_->send({to, message, key});
+}
+
+void Connected::reply(const commit::CallTag& call, const commit::ReplyTag& tag) {
+    if (!calls_.server().reply(call, tag)) grpc_.calls().reply(call, tag);
+}
+
+void Connected::on_order(const std::shared_ptr<Session>& session, const std::string& order) {
+    session->threads()->post([this, session, order] {
+        answer_order(*session, order, *node_, manager_->admission(), trust_);
+    });
+}
+
+}  // namespace cinnabar::ipc

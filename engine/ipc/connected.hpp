@@ -1,0 +1,83 @@
+// The parts of a node that has sessions with others. This class creates them, connects them to each
+// other, and closes them in order. RpcNode and GrpcNode are its public interfaces.
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <string>
+
+#include "ipc/direct/direct_link.hpp"
+#include "ipc/etcd/register_driver.hpp"
+#include "ipc/grpc/grpc_link.hpp"
+#include "ipc/session/hand_overs.hpp"
+#include "ipc/session/session_calls.hpp"
+
+namespace cinnabar::ipc {
+
+class Connected final : private node::Transport, private Peers::Listener {
+  public:
+    using OpenManager = std::function<Result<std::unique_ptr<node::Manager>>(
+        const node::Surroundings&, const Trust&)>;
+
+    // Errors: as GrpcNode::open.
+    static Result<std::unique_ptr<Connected>> open(const RpcOptions& calls, NodeId self,
+                                                   const NodeOptions& options,
+                                                   const OpenManager& open_manager);
+    ~Connected() override;
+
+    Node& node() { return *node_; }
+    const Peers& peers() const { return *peers_; }
+    SessionCalls& calls() { return calls_; }
+    GrpcLink& grpc() { return grpc_; }
+
+    // As RpcNode.
+    Result<int> serve(const std::string& address);
+    Result<Transaction> begin_at(const std::string& coordinator, RpcNode::Timeout deadline);
+    Result<void> hand_over(Transaction& transaction, const std::string& address);
+
+  private:
+    Connected(const RpcOptions& options, Trust trust, std::unique_ptr<RegisterDriver> driver);
+    node::Surroundings surroundings(const RpcOptions& options);
+    Result<void> begin(std::unique_ptr<node::Manager> manager, const RpcOptions& options,
+                       bool is_restored);
+    CallTags::EarlyVotes early_votes(const RpcOptions& options) const;
+    Result<void> check_configured(const std::string& address) const;
+
+    // As node::Transport.
+    uint64_t draw_key() override { return draw_secret(); }
+    uint64_t proof_of(uint64_t key, NodeId sender) const override {
+        return proof_of_key(key, sender);
+    }
+    void drains() override { peers_->drains(); }
+    void give_up(NodeId node) override { peers_->give_up(node); }
+    void send(NodeId to, const commit::Message& message, uint64_t key) override;
+    void reply(const commit::CallTag& call, const commit::ReplyTag& tag) override;
+
+    // As Peers::Listener.
+    void on_session(const std::shared_ptr<Session>& session, const Peer& peer) override {
+        calls_.on_session(session, peer);
+    }
+    void on_message(NodeId from, const commit::Message& message) override {
+        hand_overs_.on_message(from, message);
+    }
+    void on_call_part(const Session& session, const v1::Packet& packet) override {
+        calls_.on_call_part(session, packet);
+    }
+    void on_order(const std::shared_ptr<Session>& session, const std::string& order) override;
+    void on_session_end(const Session& session, const std::string& why) override {
+        calls_.on_session_end(session, why);
+    }
+
+    const std::unique_ptr<RegisterDriver> register_;  // It is null without etcd.
+    const Trust trust_;
+    HandOvers hand_overs_;
+    const std::shared_ptr<Peers> peers_;
+    CallTags tags_;
+    SessionCalls calls_;
+    GrpcLink grpc_;
+    std::unique_ptr<DirectLink> direct_;
+    std::unique_ptr<Node> node_;
+    node::Manager* manager_ = nullptr;
+};
+
+}  // namespace cinnabar::ipc

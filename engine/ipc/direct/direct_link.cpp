@@ -1,0 +1,278 @@
+#include "ipc/direct/direct_link.hpp"
+
+#include <fcntl.h>
+#include <netinet/tcp.h>
+#include <sys/un.h>
+
+#include <asio/basic_socket_acceptor.hpp>
+#include <asio/connect.hpp>
+#include <asio/generic/stream_protocol.hpp>
+#include <asio/io_context.hpp>
+#include <asio/ip/tcp.hpp>
+#include <asio/local/stream_protocol.hpp>
+#include <asio/post.hpp>
+#include <asio/steady_timer.hpp>
+#include <filesystem>
+#include <list>
+#include <set>
+#include <utility>
+
+#include "base/refused_resource.hpp"
+#include "ipc/direct/connection.hpp"
+#include "ipc/session/address.hpp"
+
+namespace cinnabar::ipc {
+
+namespace {
+
+using Protocol = asio::generic::stream_protocol;
+using Endpoints = std::vector<Protocol::endpoint>;
+
+// An operator's order, which comes first, has a reason of any usual length.
+constexpr uint32_t kFirstPacketBytesMax = 64 << 10;
+constexpr std::chrono::milliseconds kPauseAfterFailedAccept{100};
+
+// Returns nothing if the host is a name.
+Endpoints literal_endpoints(const DirectAddress& address) {
+    if (!address.path.empty()) return {asio::local::stream_protocol::endpoint(address.path)};
+    asio::error_code is_name;
+    const asio::ip::address number = asio::ip::make_address(address.host, is_name);
+    if (is_name) return {};
+    return {asio::ip::tcp::endpoint(number, address.port)};
+}
+
+// Takes the socket away from Asio, whose thread would otherwise be woken for every packet.
+void hand_to(Connection& connection, Protocol::socket& socket) {
+    pool::Descriptor descriptor(socket.release());
+    const int yes = 1;
+    ::setsockopt(descriptor.get(), IPPROTO_TCP, TCP_NODELAY, &yes, sizeof yes);
+    ::fcntl(descriptor.get(), F_SETFD, FD_CLOEXEC);
+    connection.attach(std::move(descriptor));
+}
+
+}  // namespace
+
+struct Acceptor {
+    Acceptor(asio::io_context& context, Session::Hearer& to, Connection::OnRefusal refusal)
+        : socket(context), pause(context), hearer(to), on_refusal(std::move(refusal)) {}
+    Acceptor(const Acceptor&) = delete;
+    ~Acceptor() {
+        if (!path.empty()) ::unlink(path.c_str());
+    }
+
+    // Throws std::system_error.
+    void bind(const Protocol::endpoint& endpoint) {
+        socket.open(endpoint.protocol());
+        ::fcntl(socket.native_handle(), F_SETFD, FD_CLOEXEC);
+        socket.set_option(asio::socket_base::reuse_address(true));
+        socket.bind(endpoint);
+        socket.listen();
+    }
+    // The port is at the same place for IPv4 and IPv6.
+    uint16_t port() const {
+        const Protocol::endpoint own = socket.local_endpoint();
+        return ntohs(reinterpret_cast<const sockaddr_in*>(own.data())->sin_port);
+    }
+
+    asio::basic_socket_acceptor<Protocol> socket;
+    asio::steady_timer pause;
+    Session::Hearer& hearer;
+    const Connection::OnRefusal on_refusal;
+    std::filesystem::path path;  // The file of a Unix socket.
+};
+using Acceptors = std::list<Acceptor>;
+
+bool is_served_socket(const std::string& path) {
+    sockaddr_un name = {.sun_family = AF_UNIX, .sun_path = {}};
+    path.copy(name.sun_path, sizeof name.sun_path - 1);
+    const pool::Descriptor probe(::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
+    return ::connect(probe.get(), reinterpret_cast<sockaddr*>(&name), sizeof name) == 0 ||
+           errno == EAGAIN;
+}
+
+// Only Asio's thread uses `connections_` and the objects of Asio, once they are in use.
+class DirectLink::Parts {
+  public:
+    explicit Parts(const Trust& trust) : trust_(trust), seals_(make_seals(trust)) {}
+    Parts(const Parts&) = delete;
+    ~Parts() {
+        if (!thread_.joinable()) return;
+        asio::post(context_, [this] { context_.stop(); });
+        thread_.join();
+        for (const auto& connection : connections_) connection->end("this node is shutting down");
+    }
+
+    Result<void> start() {
+        check_connections();
+        return dispatcher_.start().map([this] { thread_ = std::thread([this] { run(); }); });
+    }
+
+    std::shared_ptr<Session> open(const std::string& address, const std::string& name,
+                                  Session::Hearer& hearer) {
+        const auto verify = [&trust = trust_, address, name](const Identity& other) {
+            return trust.check_answerer(other, address, name);
+        };
+        auto connection = std::make_shared<Connection>(
+            dispatcher_, hearer, PacketStream::Options{Side::opens, seals_, 0, verify}, nullptr);
+        asio::post(context_, [this, connection, parsed = parse_direct(address).value()] {
+            connections_.push_back(connection);
+            resolve(connection, parsed);
+        });
+        return connection;
+    }
+
+    // Throws std::system_error.
+    int listen(const DirectAddress& address, Session::Hearer& hearer,
+               const Connection::OnRefusal& on_refusal) {
+        const auto bound = std::make_shared<Acceptors>();
+        const auto add = [&]() -> Acceptor& {
+            return bound->emplace_back(context_, hearer, on_refusal);
+        };
+        int port = 0;
+        if (address.path.empty()) {
+            port = bind_all(address, add, *bound);
+        } else {
+            if (std::filesystem::is_socket(address.path) && !is_served_socket(address.path))
+                ::unlink(address.path.c_str());  // A process that was killed has left it.
+            add().bind(literal_endpoints(address).front());
+            bound->back().path = std::filesystem::absolute(address.path);
+        }
+        asio::post(context_, [this, bound] {
+            for (Acceptor& acceptor : *bound) accept(acceptor);
+            acceptors_.splice(acceptors_.end(), *bound);
+        });
+        return port;
+    }
+
+  private:
+    // Asio throws if it cannot start the resolver's thread. The connection then times out.
+    void run() {
+        while (
+            !catch_refusal("resolve a name", [this] { return Result<size_t>(context_.run()); })) {
+        }
+    }
+
+    // A name may have several addresses, of which this machine need not have all.
+    template <class Add>
+    int bind_all(const DirectAddress& address, const Add& add, Acceptors& bound) {
+        uint16_t port = address.port;
+        std::set<asio::ip::address> hosts;
+        for (const auto& entry : asio::ip::tcp::resolver(context_).resolve(address.host, "0"))
+            hosts.insert(entry.endpoint().address());
+        for (size_t left = hosts.size(); const asio::ip::address& host : hosts) {
+            --left;
+            try {
+                add().bind(asio::ip::tcp::endpoint(host, port));
+                port = bound.back().port();
+            } catch (const std::system_error& error) {
+                bound.pop_back();
+                if (error.code() == asio::error::address_in_use || (left == 0 && bound.empty()))
+                    throw;
+            }
+        }
+        return port;
+    }
+
+    void accept(Acceptor& acceptor) {
+        acceptor.socket.async_accept(
+            [this, &acceptor](const asio::error_code& error, Protocol::socket socket) {
+                if (error) {  // There may be no descriptor left.
+                    acceptor.pause.expires_after(kPauseAfterFailedAccept);
+                    return acceptor.pause.async_wait([this, &acceptor](auto) { accept(acceptor); });
+                }
+                accept(acceptor);
+                const auto& connection = connections_.emplace_back(std::make_shared<Connection>(
+                    dispatcher_, acceptor.hearer,
+                    PacketStream::Options{Side::answers, seals_, kFirstPacketBytesMax},
+                    acceptor.on_refusal));
+                acceptor.hearer.hear_begin(connection);
+                hand_to(*connection, socket);
+            });
+    }
+
+    void resolve(const std::shared_ptr<Connection>& connection, const DirectAddress& address) {
+        if (const Endpoints literal = literal_endpoints(address); !literal.empty())
+            return connect(connection, literal);
+        resolver_.async_resolve(
+            address.host, std::to_string(address.port),
+            [this, connection](const asio::error_code& error, const auto& entries) {
+                if (error) return connection->end("cannot resolve the name: " + error.message());
+                Endpoints endpoints;
+                for (const auto& entry : entries) endpoints.emplace_back(entry.endpoint());
+                connect(connection, endpoints);
+            });
+    }
+
+    // The timer closes a socket that still connects when its session has ended.
+    void connect(const std::shared_ptr<Connection>& connection, const Endpoints& endpoints) {
+        const auto socket = std::make_shared<Protocol::socket>(context_);
+        const auto limit = std::make_shared<asio::steady_timer>(context_, std::chrono::seconds(6));
+        limit->async_wait([socket](const asio::error_code& cancelled) {
+            if (!cancelled && socket->is_open()) socket->close();
+        });
+        asio::async_connect(
+            *socket, endpoints,
+            [connection, socket, limit](const asio::error_code& error, const auto&) {
+                if (error) return connection->end("cannot connect: " + error.message());
+                hand_to(*connection, *socket);
+            });
+    }
+
+    void check_connections() {
+        connections_.remove_if([](const auto& connection) { return !connection->check_alive(); });
+        each_second_.expires_after(std::chrono::seconds(1));
+        each_second_.async_wait([this](const asio::error_code&) { check_connections(); });
+    }
+
+    const Trust& trust_;
+    const std::shared_ptr<Seals> seals_;
+    Dispatcher dispatcher_;
+    asio::io_context context_;
+    asio::ip::tcp::resolver resolver_{context_};
+    asio::steady_timer each_second_{context_};
+    Acceptors acceptors_;
+    std::list<std::shared_ptr<Connection>> connections_;
+    std::thread thread_;
+};
+
+DirectLink::DirectLink(std::unique_ptr<Parts> parts) : parts_(std::move(parts)) {}
+DirectLink::~DirectLink() = default;
+
+Result<std::unique_ptr<DirectLink>> DirectLink::start(const Trust& trust) {
+    try {
+        auto parts = std::make_unique<Parts>(trust);
+        return parts->start().map(
+            [&] { return std::unique_ptr<DirectLink>(new DirectLink(std::move(parts))); });
+    } catch (const std::system_error& error) {
+        return fail(pool::system_error(error.code().value(), "start the direct link"));
+    }
+}
+
+std::unique_ptr<Dialer> DirectLink::dialer(const std::string& address, const std::string& name) {
+    class DirectDialer final : public Dialer {
+      public:
+        DirectDialer(Parts& parts, std::string address, std::string name)
+            : parts_(parts), address_(std::move(address)), name_(std::move(name)) {}
+        std::shared_ptr<Session> open(Session::Hearer& hearer) override {
+            return parts_.open(address_, name_, hearer);
+        }
+
+      private:
+        Parts& parts_;
+        const std::string address_, name_;
+    };
+    return std::make_unique<DirectDialer>(*parts_, address, name);
+}
+
+Result<int> DirectLink::listen(const std::string& address, Session::Hearer& hearer,
+                               const std::function<void(const Error&)>& on_refusal) {
+    try {
+        return parts_->listen(parse_direct(address).value(), hearer, on_refusal);
+    } catch (const std::system_error& error) {
+        const bool is_in_use = error.code() == asio::error::address_in_use;
+        return fail(Errc::io, "cannot serve at " + address + ": " +
+                                  (is_in_use ? "the address is in use" : error.code().message()));
+    }
+}
+
+}  // namespace cinnabar::ipc

@@ -1,0 +1,40 @@
+// Opens and accepts the connections of the direct link. One thread runs Asio, which resolves names,
+// connects and accepts, and has each connection check every second that its other side is alive.
+// An established connection is read by the Dispatcher. Any thread may call any method.
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <string>
+
+#include "ipc/session/session.hpp"
+#include "ipc/tls/trust.hpp"
+
+namespace cinnabar::ipc {
+
+class DirectLink {
+  public:
+    // The Trust outlives the link. Errors: no_resource, no_memory, io.
+    static Result<std::unique_ptr<DirectLink>> start(const Trust& trust);
+    DirectLink(const DirectLink&) = delete;
+    // Ends the sessions that are left, and waits for all tasks. Their hearers must still exist.
+    ~DirectLink();
+
+    // The address has passed Trust::check_address. `name` is as for Trust::check_answerer.
+    std::unique_ptr<Dialer> dialer(const std::string& address, const std::string& name = {});
+    // Returns the port, or 0 for a Unix socket. `on_refusal` is told of each connection that sends
+    // something unacceptable. Errors: io, no_resource.
+    Result<int> listen(const std::string& address, Session::Hearer& hearer,
+                       const std::function<void(const Error&)>& on_refusal);
+
+  private:
+    class Parts;
+    explicit DirectLink(std::unique_ptr<Parts> parts);
+
+    const std::unique_ptr<Parts> parts_;
+};
+
+// Returns whether a process accepts connections at this Unix socket.
+bool is_served_socket(const std::string& path);
+
+}  // namespace cinnabar::ipc

@@ -1,0 +1,90 @@
+// The threads that read a node's direct connections, and run the tasks that packets cause.
+//
+// All idle threads wait in one epoll set, and the kernel wakes one of them for each event. That
+// thread reads the connection, gives it up, and then runs the tasks itself. So no second thread is
+// woken in the usual case, and a task that blocks holds up no connection: a thread runs a task only
+// while another one is idle.
+//
+// One read can cause several tasks, and the same thread runs them in turn. It wakes a helper for
+// the rest when it announces that it will block (base/blocking.hpp). If it blocks or computes
+// without saying so, a timer wakes the helper after kPatience.
+//
+// Any thread may call any method. The mutex is the last in any order of locks.
+#pragma once
+
+#include <chrono>
+#include <condition_variable>
+#include <deque>
+#include <functional>
+#include <memory>
+#include <mutex>
+#include <thread>
+#include <unordered_map>
+#include <vector>
+
+#include "cinnabar/result.hpp"
+#include "pool/system.hpp"
+
+namespace cinnabar::ipc {
+
+class Dispatcher {
+  public:
+    class Source {
+      public:
+        // Several threads may call it at once, also without cause. `events` are epoll's.
+        virtual void on_ready(uint32_t events) = 0;
+        virtual void flush() = 0;
+
+      protected:
+        ~Source() = default;
+    };
+
+    Dispatcher() = default;
+    Dispatcher(const Dispatcher&) = delete;
+    // Runs the tasks that are left.
+    ~Dispatcher();
+    // Errors: no_resource, no_memory, io.
+    Result<void> start();
+
+    // Events are edge-triggered. A change of interest reports the present state again.
+    // Errors: no_memory, io.
+    Result<void> add(int descriptor, std::shared_ptr<Source> source);
+    void set_interest(int descriptor, bool reads, bool writes) const;
+    void remove(int descriptor);
+
+    void post(std::function<void()> task);
+    // In a thread of this object, it has the source flushed after the last task, and returns true.
+    bool flush_later(std::shared_ptr<Source> source);
+
+  private:
+    using Clock = std::chrono::steady_clock;
+    using Lock = std::unique_lock<std::mutex>;
+    static constexpr std::chrono::milliseconds kPatience{1};
+    struct Task {
+        std::function<void()> run;
+        Clock::time_point posted;
+    };
+
+    void work();
+    void pass_work_on();
+    // The caller of these holds the mutex.
+    void handle(int descriptor, uint32_t events, Lock& lock);
+    void run_tasks(Lock& lock);
+    void flush_all(Lock& lock);
+    bool keep_one_idle();
+    void set_timer();
+    void wake_one() const;
+
+    pool::Descriptor epoll_{-1}, wake_{-1}, timer_{-1};
+    std::mutex mutex_;
+    std::unordered_map<int, std::shared_ptr<Source>> sources_;
+    std::deque<Task> tasks_;
+    std::vector<std::shared_ptr<Source>> unflushed_;
+    std::vector<std::thread> threads_;
+    size_t idle_ = 0;  // These threads are waiting for an event, or are about to.
+    bool is_timer_set_ = false;
+    bool is_closing_ = false;
+    std::condition_variable all_idle_;
+};
+
+}  // namespace cinnabar::ipc

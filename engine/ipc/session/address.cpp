@@ -1,0 +1,45 @@
+#include "ipc/session/address.hpp"
+
+#include <sys/un.h>
+
+#include <charconv>
+
+namespace cinnabar::ipc {
+
+Result<DirectAddress> parse_direct(const std::string& address) {
+    const auto malformed = [&](const std::string& advice) {
+        return fail(Errc::invalid_argument, "'" + address + "' is no valid address: " + advice);
+    };
+    constexpr size_t kPathBytesMax = sizeof(sockaddr_un::sun_path) - 1;
+    DirectAddress parsed;
+    if (address.starts_with(kUnixScheme)) {
+        parsed.path = address.substr(kUnixScheme.size());
+        if (parsed.path.empty() || parsed.path.size() > kPathBytesMax ||
+            parsed.path.find('\0') != std::string::npos)
+            return malformed("give a path of at most " + std::to_string(kPathBytesMax) +
+                             " bytes, as in ipc:///run/bank.socket");
+        return parsed;
+    }
+    const std::string_view rest = std::string_view(address).substr(kTcpScheme.size());
+    const size_t colon = rest.rfind(':');
+    const std::string_view port = rest.substr(colon + 1);
+    std::string_view host = rest.substr(0, colon);
+    if (host.starts_with('[') && host.ends_with(']')) host = host.substr(1, host.size() - 2);
+    const auto [end, error] = std::from_chars(port.begin(), port.end(), parsed.port);
+    if (colon == std::string_view::npos || host.empty() || error != std::errc() ||
+        end != port.end())
+        return malformed("give a host and a port from 0 to 65535, as in tcp://localhost:7000");
+    parsed.host = host;
+    return parsed;
+}
+
+// gRPC would take an unknown scheme for a part of a host name, and fail much later.
+Result<void> check_link_of(const std::string& address) {
+    if (is_direct(address)) return parse_direct(address).map([](const DirectAddress&) {});
+    if (!address.starts_with("ucx://")) return {};
+    return fail(
+        Errc::invalid_argument,
+        "'" + address + "' needs the UCX link, which this build lacks: use tcp:// or ipc://");
+}
+
+}  // namespace cinnabar::ipc

@@ -1,0 +1,176 @@
+#include "ipc/session/call_client.hpp"
+
+#include <algorithm>
+#include <utility>
+
+#include "base/blocking.hpp"
+#include "ipc/session/call_parts.hpp"
+
+namespace cinnabar::ipc {
+
+namespace {
+
+// A longer time would overflow the clock.
+constexpr std::chrono::milliseconds kCallTimeMax = std::chrono::hours(24 * 365);
+// A call states its transaction's time in whole milliseconds.
+constexpr std::chrono::milliseconds kRounding{1};
+
+OutgoingCall::Clock::time_point deadline_after(std::chrono::milliseconds time) {
+    return OutgoingCall::Clock::now() + std::clamp(time, {}, kCallTimeMax);
+}
+
+}  // namespace
+
+// --- One call -----------------------------------------------------------------------------------
+
+Result<std::string> OutgoingCall::wait() {
+    if (!is_done_) announce_blocking();
+    // Only the reader finishes a call for another thread, so no wake-up is missed meanwhile.
+    if (SessionThreads* const threads = client_->session_->threads())
+        threads->read_until(is_done_, deadline_);
+    std::unique_lock lock(mutex_);
+    if (!done_.wait_until(lock, deadline_, [this] { return is_done_.load(); })) {
+        lock.unlock();
+        abandon();
+        lock.lock();
+    }
+    return std::move(result_);
+}
+
+void OutgoingCall::abandon() {
+    finish(fail(client_->timed_out()));
+    std::unique_lock lock(mutex_);
+    done_.wait(lock, [this] { return is_done_.load(); });
+}
+
+void OutgoingCall::finish(Result<std::string> result, std::optional<std::string_view> reply_tag) {
+    if (is_finishing_.exchange(true)) return;
+    if (tag_) client_->tags_.end(*tag_, reply_tag);
+    {
+        const std::lock_guard lock(mutex_);
+        result_ = std::move(result);
+        is_done_ = true;
+    }
+    done_.notify_one();
+}
+
+// --- Sending ------------------------------------------------------------------------------------
+
+Result<std::shared_ptr<OutgoingCall>> CallClient::start(
+    std::string_view name, std::string_view payload,
+    std::optional<std::chrono::milliseconds> timeout) {
+    if (!peer_.takes_calls)
+        return fail(Errc::unsupported_version,
+                    "node " + text_of(peer_.life.node) + " takes only gRPC calls: upgrade it");
+    if (payload.size() > payload_bytes_max_)
+        return fail(Errc::record_too_large, "a request of " + std::to_string(payload.size()) +
+                                                " bytes; the limit is " +
+                                                std::to_string(payload_bytes_max_) +
+                                                ": raise payload_bytes_max, or split it");
+    const Tid tid = current_tid();
+    auto call = std::make_shared<OutgoingCall>(shared_from_this());
+    call->request_bytes_ = payload.size();
+    call->deadline_ = deadline_after(timeout.value_or(kCallTimeMax));
+    if (auto room = await_room(*call, tid); !room) return fail(std::move(room.error()));
+    v1::Packet packet;
+    v1::CallPart& request = *packet.mutable_request();
+    request.set_name(name.data(), name.size());
+    if (tid) {
+        auto tag = tags_.begin(tid, peer_);
+        if (!tag) {
+            free_room(payload.size());
+            return fail(std::move(tag.error()));
+        }
+        call->deadline_ =
+            std::min(call->deadline_, deadline_after(tag->call.time_left + kRounding));
+        request.set_tag(encode(call->tag_.emplace(*tag)));
+    }
+    {
+        std::unique_lock lock(mutex_);
+        if (end_) {
+            lock.unlock();
+            call->finish(fail(*end_));
+            return fail(*end_);
+        }
+        request.set_id(++last_id_);
+        in_flight_[last_id_] = call;
+    }
+    send_in_parts(*session_, std::move(packet), payload);
+    return call;
+}
+
+// The call is not counted in its transaction yet, so giving up here leaves no trace.
+Result<void> CallClient::await_room(const OutgoingCall& call, const Tid& tid) {
+    const auto may_go_on = [&] { return end_ || window_.has_room_for(call.request_bytes_); };
+    std::unique_lock lock(mutex_);
+    if (!may_go_on()) {
+        lock.unlock();
+        announce_blocking();
+        const auto deadline = std::min(
+            call.deadline_, deadline_after(tid ? tags_.manager().time_left(tid) : kCallTimeMax));
+        lock.lock();
+        if (!has_room_.wait_until(lock, deadline, may_go_on)) return fail(timed_out());
+    }
+    if (end_) return fail(*end_);
+    window_.add(call.request_bytes_);
+    return {};
+}
+
+void CallClient::free_room(uint64_t request_bytes) {
+    const std::lock_guard lock(mutex_);
+    window_.remove(request_bytes);
+    has_room_.notify_all();
+}
+
+Error CallClient::timed_out() const {
+    return fail(Errc::timed_out, "node " + text_of(peer_.life.node) + " has not replied in time")
+        .value();
+}
+
+// --- Receiving ----------------------------------------------------------------------------------
+
+// An abandoned call stays in flight until its response is whole, because the callee counts it.
+bool CallClient::on_response(const v1::CallPart& part) {
+    std::unique_lock lock(mutex_);
+    const auto found = in_flight_.find(part.id());
+    if (found == in_flight_.end()) return false;
+    const std::shared_ptr<OutgoingCall> call = found->second;
+    lock.unlock();
+
+    if (part.has_size() == call->response_.has_value()) return false;
+    if (part.has_size()) call->missing_bytes_ = part.size();
+    if (part.data().size() > call->missing_bytes_) return false;
+    call->missing_bytes_ -= part.data().size();
+    v1::CallPart& response = part.has_size() ? call->response_.emplace(part) : *call->response_;
+    const bool is_too_long =
+        response.size() > (response.error() == 0 ? payload_bytes_max_ : kPartBytesMax);
+    if (!part.has_size() && !is_too_long) *response.mutable_data() += part.data();
+    if (call->missing_bytes_ != 0) return true;
+
+    lock.lock();
+    in_flight_.erase(part.id());
+    lock.unlock();
+    free_room(call->request_bytes_);
+    if (is_too_long && call->tag_) tags_.manager().doom(call->tag_->call.tag.tid);
+    call->finish(
+        is_too_long ? fail(Errc::record_too_large, "a reply of " + std::to_string(response.size()) +
+                                                       " bytes; the caller's limit is " +
+                                                       std::to_string(payload_bytes_max_) +
+                                                       ": raise payload_bytes_max")
+                    : result_of_response(response.error(), std::move(*response.mutable_data())),
+        response.has_tag() ? std::optional<std::string_view>(response.tag()) : std::nullopt);
+    return true;
+}
+
+void CallClient::on_session_end(const std::string& why) {
+    std::unique_lock lock(mutex_);
+    end_ = fail(Errc::unavailable,
+                "the session with node " + text_of(peer_.life.node) + " has ended: " + why)
+               .value();
+    const auto lost = std::exchange(in_flight_, {});
+    has_room_.notify_all();
+    lock.unlock();
+    for (const auto& [id, call] : lost) call->finish(fail(*end_));
+}
+
+}  // namespace cinnabar::ipc

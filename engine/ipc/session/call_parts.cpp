@@ -1,0 +1,50 @@
+#include "ipc/session/call_parts.hpp"
+
+#include <thread>
+#include <utility>
+
+#include "base/blocking.hpp"
+
+namespace cinnabar::ipc {
+
+void send_in_parts(Session& session, v1::Packet first, std::string_view data,
+                   const std::function<void()>& before_last) {
+    constexpr size_t kWaitingBytesMax = size_t{2} << 20;
+    constexpr std::chrono::microseconds kPause{200};
+    const bool is_request = first.has_request();
+    const uint64_t id = is_request ? first.request().id() : first.response().id();
+    const size_t size = data.size();
+    for (v1::Packet packet = std::move(first);; packet = {}) {
+        v1::CallPart& part = is_request ? *packet.mutable_request() : *packet.mutable_response();
+        const std::string_view piece = data.substr(0, kPartBytesMax);
+        part.set_id(id);
+        if (data.size() == size) part.set_size(size);
+        part.set_data(piece.data(), piece.size());
+        data.remove_prefix(piece.size());
+        if (data.empty() && before_last) before_last();
+        if (is_request || size > kPartBytesMax)
+            session.send(std::move(packet));
+        else
+            session.send_soon(std::move(packet));
+        if (data.empty()) return;
+        for (announce_blocking(); session.waiting_bytes() > kWaitingBytesMax;)
+            std::this_thread::sleep_for(kPause);
+    }
+}
+
+void send_error(Session& session, uint64_t id, const Error& error) {
+    v1::Packet packet;
+    packet.mutable_response()->set_id(id);
+    packet.mutable_response()->set_error(static_cast<int32_t>(error.code));
+    send_in_parts(session, std::move(packet),
+                  std::string_view(error.message).substr(0, kPartBytesMax));
+}
+
+// A later release may have codes that this one lacks.
+Result<std::string> result_of_response(int32_t error, std::string data) {
+    if (error == 0) return data;
+    const auto code = static_cast<Errc>(error);
+    return fail(cinnabar::name_of(code) == "unknown" ? Errc::failed : code, std::move(data));
+}
+
+}  // namespace cinnabar::ipc

@@ -1,0 +1,72 @@
+#include "ipc/session/call_tags.hpp"
+
+#include <utility>
+
+namespace cinnabar::ipc {
+
+namespace {
+
+tl::unexpected<Error> session_has_ended(const NodeLife& caller) {
+    return fail(Errc::ended, "the session with node " + text_of(caller.node) +
+                                 " in which the call was made has ended");
+}
+
+}  // namespace
+
+Result<TaggedCall> CallTags::begin(const Tid& tid, const Peer& callee) const {
+    return manager_->make_call(tid, callee.life, callee.can_coordinate)
+        .map([&](const node::Call& call) {
+            return TaggedCall{call, callee.session};
+        });
+}
+
+void CallTags::end(const TaggedCall& call, std::optional<std::string_view> reply) const {
+    const commit::CallTag& tag = call.call.tag;
+    std::optional<commit::ReplyTag> decoded;
+    if (auto read = reply ? decode_reply(*reply) : std::nullopt) {
+        peers_.hear_of(std::move(read->addresses), tag.callee.node);
+        decoded = std::move(read->tag);
+    }
+    const auto report = [&](const std::optional<commit::ReplyTag>& received) {
+        manager_->call_returned(tag, received, node::Manager::Services::elsewhere);
+    };
+    if (!peers_.during(tag.callee, call.session, [&] { report(decoded); })) report({});
+}
+
+Result<TaggedCall> CallTags::read(std::string_view tag) const {
+    if (const auto call = decode_call(tag)) return *call;
+    return manager_->admission().refuse(node::Refused::malformed, Errc::invalid_argument,
+                                        "the call's transaction tag is malformed");
+}
+
+Result<void> CallTags::admit(const TaggedCall& call) const {
+    const NodeLife& caller = call.call.tag.caller;
+    Result<void> admitted;
+    if (!peers_.during(caller, call.session, [&] { admitted = manager_->admit(call.call); }))
+        return session_has_ended(caller);
+    return admitted;
+}
+
+Result<Work> CallTags::enter_standing(const NodeLife& caller, uint64_t session) const {
+    std::optional<Result<Work>> work;
+    peers_.during(caller, session, [&] { work.emplace(manager_->enter_standing(caller.node)); });
+    if (!work) return session_has_ended(caller);
+    return std::move(*work);
+}
+
+// A node does not prepare for a coordinator that it cannot ask, and that does not know its address.
+EarlyVote CallTags::early_vote(const commit::CallTag& call, std::string_view method) const {
+    const bool is_linked =
+        call.coordinator == call.caller || peers_.is_linked(call.coordinator.node);
+    return is_linked ? early_votes_(method) : EarlyVote::off;
+}
+
+std::optional<std::string> CallTags::encode_reply(const commit::ReplyTag& reply) const {
+    Addresses addresses;
+    peers_.introduce(reply.reports, addresses);
+    std::string bytes = encode(reply, addresses);
+    if (bytes.size() > kTagBytesMax) return {};
+    return bytes;
+}
+
+}  // namespace cinnabar::ipc

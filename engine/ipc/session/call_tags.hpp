@@ -1,0 +1,61 @@
+// The part of a call that concerns its transaction, for gRPC calls and for calls within a session.
+// A call's *tag* tells the callee about the transaction, and the reply's tag brings back its vote.
+// Any thread may call any method.
+#pragma once
+
+#include <functional>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <tuple>
+
+#include "ipc/session/peers.hpp"
+
+namespace cinnabar::ipc {
+
+// A reply's tag that would be longer is left out. The node is then asked for its vote, as if the
+// reply had been lost.
+inline constexpr size_t kTagBytesMax = size_t{32} << 10;
+
+// It is unique among the calls that a node has admitted.
+using CallName = std::tuple<Tid, NodeLife, uint32_t>;
+inline CallName name_of(const commit::CallTag& tag) {
+    return {tag.tid, tag.caller, tag.number};
+}
+
+class CallTags {
+  public:
+    using EarlyVotes = std::function<EarlyVote(std::string_view method)>;
+
+    explicit CallTags(Peers& peers) : peers_(peers) {}
+    void open(node::Manager& manager, EarlyVotes early_votes) {
+        manager_ = &manager;
+        early_votes_ = std::move(early_votes);
+    }
+    node::Manager& manager() const { return *manager_; }
+
+    // --- At the caller ---
+
+    // Errors: as Manager::make_call.
+    Result<TaggedCall> begin(const Tid& tid, const Peer& callee) const;
+    // Call it once after begin(), with the reply's tag if one has arrived. It does not block.
+    void end(const TaggedCall& call, std::optional<std::string_view> reply) const;
+
+    // --- At the callee ---
+
+    // Errors: invalid_argument.
+    Result<TaggedCall> read(std::string_view tag) const;
+    // After a success, call Manager::leave. Errors: as Manager::admit; ended (the session).
+    Result<void> admit(const TaggedCall& call) const;
+    // Errors: ended (the session).
+    Result<Work> enter_standing(const NodeLife& caller, uint64_t session) const;
+    EarlyVote early_vote(const commit::CallTag& call, std::string_view method) const;
+    std::optional<std::string> encode_reply(const commit::ReplyTag& reply) const;
+
+  private:
+    Peers& peers_;
+    node::Manager* manager_ = nullptr;
+    EarlyVotes early_votes_;
+};
+
+}  // namespace cinnabar::ipc

@@ -1,0 +1,435 @@
+// Calls by name, on every link.
+#include <sys/socket.h>
+#include <sys/un.h>
+
+#include <future>
+#include <latch>
+#include <random>
+
+#include "certified.hpp"
+#include "ipc/session/packet_stream.hpp"
+#include "pool/system.hpp"
+#include "services/fixture.hpp"
+
+namespace cinnabar::ipc_test {
+namespace {
+
+using Reply = Result<std::string>;
+
+// A node with a key-value store. Its handler "put" stores the payload under the key "key".
+struct Member {
+    std::string notices() {
+        const std::lock_guard lock(mutex);
+        return notice_text;
+    }
+    bool has_noticed(const std::string& text) {
+        return soon([&] { return log_test::contains(notices(), text); });
+    }
+    std::string value() {
+        const Transaction reading = rpc->node().begin();
+        return must(store.get(reading.tid(), "key"));
+    }
+
+    std::mutex mutex;
+    std::string notice_text;
+    services_test::Store store{"store"};
+    std::string address;
+    std::unique_ptr<RpcNode> rpc;
+};
+
+enum class Link : uint8_t { tcp, tls, unix_socket, grpc };
+
+class Rpc : public CertifiedTest {
+  protected:
+    // Runs the body on each link, with new pools.
+    void on_every_link(const std::function<void()>& body) {
+        for (const Link link : {Link::tcp, Link::tls, Link::unix_socket, Link::grpc}) {
+            SCOPED_TRACE("link " + std::to_string(static_cast<int>(link)));
+            link_ = link;
+            body();
+        }
+    }
+    std::unique_ptr<Member> start(const std::vector<const Member*>& peers,
+                                  RpcOptions options = {}) {
+        auto member = std::make_unique<Member>();
+        const std::string id = std::to_string(++last_id_), name = "member" + id;
+        for (const Member* peer : peers) options.peers.push_back(peer->address);
+        if (link_ == Link::tls && !options.certificates)
+            options.certificates = sign(name, "node/" + id);
+        options.plain_text = !options.certificates;
+        NodeOptions own{.id = {last_id_}, .services = {&member->store}};
+        own.log.emulate = Emulate::cache_line;
+        own.on_notice = [&self = *member](const std::string& what) {
+            const std::lock_guard lock(self.mutex);
+            self.notice_text += what + "\n";
+        };
+        must(Log::create(file_at(name), {.pool_bytes = 8 << 20, .segment_bytes = 64 << 10}));
+        member->rpc = must(RpcNode::open(file_at(name), own, options));
+        must(member->rpc->handle("echo",
+                                 [](const RpcRequest& in) { return std::string(in.payload); }));
+        must(member->rpc->handle("put", [&store = member->store](const RpcRequest& in) {
+            return store.put(in.tid, "key", std::string(in.payload)).map([] {
+                return std::string();
+            });
+        }));
+        const std::string host = link_ == Link::grpc ? "127.0.0.1:" : "tcp://localhost:";
+        const std::string socket = "ipc://" + file_at(name + ".socket");
+        const int port = must(member->rpc->serve(link_ == Link::unix_socket ? socket : host + "0"));
+        member->address = port == 0 ? socket : host + std::to_string(port);
+        for (const Member* peer : peers) must(member->rpc->wait_for(peer->address, kLong));
+        return member;
+    }
+    // Returns why a node with these options finds no node at the address.
+    std::string refusal_at(const std::string& address, RpcOptions options, const std::string& why) {
+        options.peers = {address};
+        const auto client = start({}, options);
+        std::string message;
+        soon([&] {
+            message = client->rpc->call(address, "echo", "").error().message;
+            return log_test::contains(message, why);
+        });
+        return message;
+    }
+
+    static constexpr milliseconds kLong{60'000};
+    Link link_ = Link::tcp;
+    uint64_t last_id_ = 0;
+};
+INSTANTIATE_TEST_SUITE_P(Ipc, Rpc, testing::Values(log_test::kCacheLine), log_test::medium_name);
+
+TEST_P(Rpc, ATransactionCrossesLinksOfEveryKindToAnyDepth) {
+    std::vector<std::unique_ptr<Member>> chain;
+    chain.push_back(start({}));
+    for (const Link link : {Link::grpc, Link::unix_socket, Link::tcp}) {
+        link_ = link;
+        const Member& next = *chain.back();
+        Member& member = *chain.emplace_back(start({&next}));
+        must(next.rpc->handle("last", [](const RpcRequest&) { return std::string(); }));
+        must(member.rpc->handle("pass", [&, is_last = chain.size() == 2](const RpcRequest& in) {
+            must(member.rpc->call(next.address, "put", in.payload));
+            return member.rpc->call(next.address, is_last ? "last" : "pass", in.payload);
+        }));
+    }
+    const auto owner = start({chain.back().get()});
+    for (const std::string value : {"committed", "aborted"}) {
+        Transaction transaction = owner->rpc->node().begin();
+        const Attachment attached(transaction.tid());
+        must(owner->rpc->call(chain.back()->address, "pass", value));
+        if (value == "committed") must(transaction.commit());
+    }
+    for (size_t index = 0; index < 3; ++index) EXPECT_EQ(chain[index]->value(), "committed");
+    while (!chain.empty()) chain.pop_back();
+}
+
+TEST_P(Rpc, PayloadsOfAnyLengthArriveWhole) {
+    const uint64_t seed = number_from("CINNABAR_SEED", 1);
+    std::printf("CINNABAR_SEED=%lu\n", seed);
+    std::mt19937_64 random(seed);
+    std::string bytes(6 << 20, '\0');
+    for (size_t at = 0; at < bytes.size(); at += 61) bytes[at] = static_cast<char>(random());
+    on_every_link([&] {
+        const auto server = start({}), client = start({server.get()});
+        std::vector<std::pair<std::string_view, RpcCall>> calls;
+        for (const size_t size : {0, 1, (128 << 10) - 1, 128 << 10, (128 << 10) + 1, 6 << 20, 7}) {
+            const std::string_view payload(bytes.data(), size);
+            calls.emplace_back(payload,
+                               must(client->rpc->start_call(server->address, "echo", payload)));
+        }
+        for (auto& [payload, call] : calls) EXPECT_TRUE(must(call.wait()) == payload);
+        EXPECT_EQ(code_of(calls[0].second.wait()), Errc::invalid_argument);
+    });
+}
+
+TEST_P(Rpc, AFailedCallNamesItsCauseAndLeavesNoHalf) {
+    on_every_link([&] {
+        const auto server = start({}, {.payload_bytes_max = 1000});
+        const auto client = start({server.get()}, {.payload_bytes_max = 2000});
+        must(server->rpc->handle("refuse", [](const RpcRequest&) -> Reply {
+            return fail(Errc::disk_full, "its own words");
+        }));
+        must(server->rpc->handle(
+            "throw", [](const RpcRequest&) -> Reply { throw std::runtime_error("broken"); }));
+        must(server->rpc->handle("long", [](const RpcRequest&) { return std::string(1001, 'x'); }));
+        struct Case {
+            std::string name;
+            size_t bytes;
+            Errc code;
+            std::string text;
+            bool commits;
+        };
+        for (const Case& one : {Case{"refuse", 0, Errc::disk_full, "its own words", true},
+                                {"un\x1bknown", 0, Errc::not_found, "'un?known'", true},
+                                {"", 0, Errc::invalid_argument, "1 to 255", true},
+                                {"echo", 2001, Errc::record_too_large, "is 2000", true},
+                                {"echo", 1001, Errc::record_too_large, "is 1000", false},
+                                {"long", 0, Errc::record_too_large, "1001 bytes", false},
+                                {"throw", 0, Errc::failed, "threw: broken", false}}) {
+            Transaction transaction = client->rpc->node().begin();
+            const Attachment attached(transaction.tid());
+            must(client->rpc->call(server->address, "put", one.text));
+            const Reply reply =
+                client->rpc->call(server->address, one.name, std::string(one.bytes, 'x'));
+            ASSERT_EQ(code_of(reply), one.code) << one.name;
+            EXPECT_PRED2(log_test::contains, reply.error().message, one.text);
+            const bool has_committed = transaction.commit().has_value();
+            EXPECT_EQ(has_committed, one.commits) << one.text;
+            EXPECT_EQ(server->value() == one.text, has_committed) << one.text;
+        }
+        EXPECT_EQ(code_of(client->rpc->call("tcp://localhost:1", "echo", "")),
+                  Errc::invalid_argument);
+        EXPECT_EQ(code_of(server->rpc->handle("put", [](const RpcRequest&) { return Reply(); })),
+                  Errc::already_exists);
+    });
+}
+
+TEST_P(Rpc, AReplyOverTheCallersLimitDoomsTheTransaction) {
+    const auto server = start({}), client = start({server.get()}, {.payload_bytes_max = 10});
+    must(server->rpc->handle("long", [](const RpcRequest&) { return std::string(1 << 20, 'x'); }));
+    Transaction transaction = client->rpc->node().begin();
+    const Attachment attached(transaction.tid());
+    EXPECT_EQ(code_of(client->rpc->call(server->address, "long", "")), Errc::record_too_large);
+    EXPECT_EQ(code_of(transaction.commit()), Errc::aborted);
+}
+
+// No handler says that it blocks, and none returns before all have begun.
+TEST_P(Rpc, HandlersThatBlockRunInParallel) {
+    on_every_link([&] {
+        constexpr int kCalls = 40;
+        std::latch all_have_begun(kCalls);
+        const auto server = start({}), client = start({server.get()});
+        must(server->rpc->handle("meet", [&](const RpcRequest&) {
+            all_have_begun.arrive_and_wait();
+            return Reply();
+        }));
+        std::vector<RpcCall> calls;
+        while (calls.size() < kCalls)
+            calls.push_back(must(client->rpc->start_call(server->address, "meet", "", kLong)));
+        for (RpcCall& call : calls) must(call.wait());
+    });
+}
+
+TEST_P(Rpc, ManyClientsQueueForOneLockAndLoseNoUpdate) {
+    on_every_link([&] {
+        const auto server = start({}), client = start({server.get()});
+        must(server->rpc->handle("append", [&store = server->store](const RpcRequest& in) {
+            return store.lock(in.tid, "key", LockMode::exclusive)
+                .and_then([&] { return store.get(in.tid, "key"); })
+                .and_then(
+                    [&](const std::string& old) { return store.put(in.tid, "key", old + "+"); })
+                .map([] { return std::string(); });
+        }));
+        std::atomic<size_t> commits = 0;
+        const auto append = [&] {
+            for (int count = 0; count < 40; ++count) {
+                Transaction transaction = client->rpc->node().begin(kLong);
+                const Attachment attached(transaction.tid());
+                commits += client->rpc->call(server->address, "append", "") && transaction.commit();
+            }
+        };
+        std::vector<std::jthread> threads;
+        while (threads.size() < 8) threads.emplace_back(append);
+        threads.clear();
+        EXPECT_GE(commits, 40U);
+        EXPECT_EQ(server->value().size(), commits);
+    });
+}
+
+TEST_P(Rpc, ACallerWaitsWhenItsWindowIsFull) {
+    std::promise<void> gate;
+    const std::shared_future<void> opened = gate.get_future();
+    const auto server = start({}), client = start({server.get()});
+    must(server->rpc->handle("wait",
+                             [opened](const RpcRequest&) { return opened.wait(), Reply(); }));
+    std::vector<RpcCall> calls;
+    while (calls.size() < 256)
+        calls.push_back(must(client->rpc->start_call(server->address, "wait", "")));
+    EXPECT_EQ(code_of(client->rpc->start_call(server->address, "echo", "", milliseconds(20))),
+              Errc::timed_out);
+    EXPECT_EQ(must(start({server.get()})->rpc->call(server->address, "echo", "other")), "other");
+    gate.set_value();
+    while (calls.size() < 2000)
+        calls.push_back(must(client->rpc->start_call(server->address, "echo", "")));
+    for (RpcCall& call : calls) must(call.wait());
+}
+
+TEST_P(Rpc, TheCommitIncludesACallThatTimedOut) {
+    on_every_link([&] {
+        std::promise<void> begun, gate;
+        const auto server = start({}), client = start({server.get()});
+        must(server->rpc->handle("late", [&](const RpcRequest& in) {
+            begun.set_value();
+            gate.get_future().wait();
+            return server->store.put(in.tid, "key", "late").map([] { return std::string(); });
+        }));
+        Transaction transaction = client->rpc->node().begin(kLong);
+        const Attachment attached(transaction.tid());
+        RpcCall call = must(client->rpc->start_call(server->address, "late", "", milliseconds(20)));
+        begun.get_future().wait();
+        EXPECT_EQ(code_of(transaction.commit()), Errc::working);
+        EXPECT_EQ(code_of(call.wait()), Errc::timed_out);
+        gate.set_value();
+        must(transaction.commit());
+        EXPECT_EQ(server->value(), "late");
+    });
+}
+
+TEST_P(Rpc, TheEndOfASessionFailsItsCallsAndReclaimsItsBreadcrumbs) {
+    on_every_link([&] {
+        std::promise<void> begun, gate, reclaimed;
+        auto server = start({}), client = start({server.get()});
+        RpcNode& node = *server->rpc;
+        must(node.handle("hold", [&](const RpcRequest& in) {
+            must(Breadcrumbs(node.node(), must(in.client())).user("thing", [&] {
+                reclaimed.set_value();
+            }));
+            return Reply();
+        }));
+        must(node.handle("wait", [&](const RpcRequest&) {
+            begun.set_value();
+            return gate.get_future().wait(), Reply();
+        }));
+        must(start({server.get()})->rpc->call(server->address, "hold", ""));
+        reclaimed.get_future().wait();
+
+        RpcCall call = must(client->rpc->start_call(server->address, "wait", ""));
+        begun.get_future().wait();
+        const std::jthread closing([&] { server->rpc.reset(); });
+        EXPECT_EQ(code_of(call.wait()), Errc::unavailable);
+        gate.set_value();
+    });
+}
+
+TEST_P(Rpc, AWrongLinkOrCertificateIsNamed) {
+    const auto direct = start({});
+    link_ = Link::grpc;
+    const auto grpc = start({});
+    using log_test::contains;
+    EXPECT_PRED2(contains, refusal_at("tcp://" + grpc->address, {}, "gRPC"), "gRPC");
+    link_ = Link::tls;
+    EXPECT_PRED2(contains, refusal_at(direct->address, {}, "plain text"), "plain text");
+    const auto secure = start({});
+    EXPECT_PRED2(contains,
+                 refusal_at(secure->address, {.peer_identities = {{secure->address, "node/99"}}},
+                            "instead of"),
+                 "instead of cinnabar://node/99");
+    make_authority("other");
+    const Certificates stranger = sign("stranger", "node/" + std::to_string(last_id_ + 1), "other");
+    EXPECT_PRED2(contains, refusal_at(secure->address, {.certificates = stranger}, "unknown ca"),
+                 "unknown ca");
+    EXPECT_TRUE(secure->has_noticed("certificate verify failed")) << secure->notices();
+
+    link_ = Link::tcp;
+    const auto grpc_client = start({}, {.peers = {direct->address.substr(6)}});
+    EXPECT_TRUE(soon([&] { return direct->rpc->node().counters().refused.at("malformed") > 0; }));
+    for (const char* address : {"tcp://localhost", "tcp://:1", "tcp://localhost:65536", "ipc://",
+                                "tcp://example.org:1", "ucx://localhost:1"})
+        EXPECT_EQ(code_of(direct->rpc->serve(address)), Errc::invalid_argument) << address;
+    EXPECT_EQ(code_of(direct->rpc->serve(direct->address)), Errc::io);
+}
+
+// A node 99 that has opened a session, and then does only what the test makes it do.
+class RawPeer {
+  public:
+    RawPeer(const std::string& address, uint32_t incarnation) {
+        sockaddr_un name = {.sun_family = AF_UNIX, .sun_path = {}};
+        address.substr(6).copy(name.sun_path, sizeof name.sun_path - 1);
+        EXPECT_EQ(::connect(socket_.get(), reinterpret_cast<sockaddr*>(&name), sizeof name), 0);
+        send_bytes("cinnabar1P");
+        v1::Packet hello, ready;
+        hello.mutable_hello()->set_version_min(1);
+        hello.mutable_hello()->set_version_max(1);
+        hello.mutable_hello()->mutable_life()->set_node(99);
+        hello.mutable_hello()->mutable_life()->set_incarnation(incarnation);
+        ready.mutable_ready();
+        send(hello);
+        send(ready);
+    }
+    static v1::Packet request(uint64_t id, const std::string& name, uint64_t size,
+                              const std::string& data = {}) {
+        v1::Packet packet;
+        packet.mutable_request()->set_id(id);
+        packet.mutable_request()->set_name(name);
+        packet.mutable_request()->set_size(size);
+        packet.mutable_request()->set_data(data);
+        return packet;
+    }
+    // Several packets in one call are read together.
+    template <class... Packets>
+    bool send(const Packets&... packets) {
+        std::string bytes;
+        (must(stream_.put(packets, bytes)), ...);
+        return send_bytes(bytes);
+    }
+    bool send_bytes(std::string_view bytes) const {
+        return ::send(socket_.get(), bytes.data(), bytes.size(), MSG_NOSIGNAL) > 0;
+    }
+    // Reads until the text has arrived. Returns false if the connection ends before.
+    bool receives(const std::string& text) {
+        for (std::array<char, 4096> buffer = {}; !log_test::contains(received_, text);) {
+            const ssize_t count = ::recv(socket_.get(), buffer.data(), buffer.size(), 0);
+            if (count <= 0) return false;
+            received_.append(buffer.data(), static_cast<size_t>(count));
+        }
+        return true;
+    }
+
+  private:
+    pool::Descriptor socket_{::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0)};
+    ipc::PacketStream stream_{{}};
+    std::string received_;
+};
+
+TEST_P(Rpc, ABlockedHandlerHoldsUpNothingThatWasReadWithIt) {
+    link_ = Link::unix_socket;
+    std::promise<void> gate;
+    const auto server = start({});
+    must(server->rpc->handle("wait",
+                             [&](const RpcRequest&) { return gate.get_future().wait(), Reply(); }));
+    RawPeer peer(server->address, 1);
+    peer.send(RawPeer::request(1, "echo", 6, "before"), RawPeer::request(2, "wait", 0),
+              RawPeer::request(3, "echo", 6, "behind"));
+    EXPECT_TRUE(peer.receives("before") && peer.receives("behind"));
+    gate.set_value();
+}
+
+TEST_P(Rpc, AFaultyPeerLosesOnlyItsOwnSession) {
+    link_ = Link::unix_socket;
+    const auto server = start({}), client = start({server.get()});
+    must(server->rpc->handle("long", [](const RpcRequest&) { return std::string(100'000, 'x'); }));
+    const auto is_lost = [&](int incarnation) {
+        return server->has_noticed("lost node 99." + std::to_string(incarnation)) &&
+               client->rpc->call(server->address, "echo", "");
+    };
+    const auto connect = [&](int incarnation) {
+        auto peer = std::make_unique<RawPeer>(server->address, incarnation);
+        EXPECT_TRUE(server->has_noticed("connected to node 99." + std::to_string(incarnation)));
+        return peer;
+    };
+    connect(1)->send_bytes(std::string("\x40\0\0\0half", 8));
+    EXPECT_TRUE(is_lost(1));
+    const auto too_long = connect(2);
+    too_long->send_bytes("\xff\xff\xff\x7f");
+    EXPECT_TRUE(is_lost(2));
+    const auto overrun = connect(3);
+    overrun->send(RawPeer::request(1, "echo", 1, "two"));
+    EXPECT_TRUE(overrun->receives("malformed call") && is_lost(3));
+    const auto greedy = connect(4);
+    for (uint64_t id = 1; id <= 5; ++id) greedy->send(RawPeer::request(id, "echo", 64 << 20));
+    EXPECT_TRUE(greedy->receives("too many calls"));
+    EXPECT_TRUE(is_lost(4)) << "it is silent";
+    const auto deaf = connect(5);
+    for (uint64_t id = 1; deaf->send(RawPeer::request(id, "long", 0));) ++id;
+    EXPECT_TRUE(is_lost(5));
+}
+
+TEST(GrpcStatus, HasAnInverse) {
+    EXPECT_TRUE(result_of_status(grpc::Status::OK));
+    for (const Errc code : {Errc::over_limit, Errc::unavailable, Errc::permission, Errc::aborted}) {
+        const Result<void> back = result_of_status(status_of(fail(code, "why").value()));
+        EXPECT_EQ(code_of(back), code);
+        EXPECT_EQ(back.error().message, "why");
+    }
+}
+
+}  // namespace
+}  // namespace cinnabar::ipc_test
