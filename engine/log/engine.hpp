@@ -350,7 +350,8 @@ class Engine final : public EngineBase, public Grower::Target {
             else if (format::is_node_stream(name))
                 state = std::max(state, core->holding().segments);
         }
-        return logged + state + segments_.total() / format::kPoolPartBesideCheckpoint;
+        constexpr uint32_t kPart = format::kPoolPartBesideCheckpoint;
+        return logged + state + (segments_.total() + kPart - 1) / kPart;
     }
 
     LowSpace low_space(const std::string& stream) const {

@@ -193,6 +193,8 @@ void LocalPath::replay_votes(Branch& branch) const {
     stepper_.step(commit::RequestCommit{tid}, actions);
     // A vote is outstanding while records are attached, so the transaction can still be doomed.
     if (auto done = branch.log_attached(to_.log); !done) {
+        // As for a refused commit record: there may be room when the owner tries again.
+        if (done.error().code == Errc::full) done.error().code = Errc::aborted;
         branch.explain_abort(std::move(done.error()));
         stepper_.step(commit::RequestAbort{tid, false}, actions);
     }

@@ -91,6 +91,9 @@ Result<void> Service::await_space(uint64_t bytes) {
 bool Service::is_log_nearly_full() const {
     return manager_ != nullptr && manager_->space().is_nearly_full();
 }
+bool Service::shares_log() const {
+    return manager_ != nullptr && manager_->participants().record_keepers() > 1;
+}
 bool Service::is_space_awaited() const {
     return manager_ != nullptr && manager_->space().is_awaited();
 }

@@ -97,6 +97,7 @@ Result<void> Participants::add(Service& service) {
     if (by_id_.size() <= id->value) by_id_.resize(id->value + size_t{1});
     by_id_[id->value] = &service;
     Access::id(service) = *id;
+    record_keepers_ += Access::keeps_records(service) ? 1 : 0;
     return {};
 }
 

@@ -45,6 +45,7 @@ class Participants {
     std::vector<ServiceId> ids() const;
     // The participant must be registered.
     bool keeps_records(ServiceId id) const;
+    size_t record_keepers() const { return record_keepers_; }
     // True if the pool has records of a participant that the node runs without.
     bool is_any_absent() const;
     // Names those that hold the log from below this LSN, and the remedy. It is empty without any.
@@ -79,6 +80,7 @@ class Participants {
     NodeLog& log_;
 
     std::vector<Service*> by_id_;
+    size_t record_keepers_ = 0;
     Trail resources_;
 };
 

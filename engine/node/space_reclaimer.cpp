@@ -59,7 +59,7 @@ bool SpaceReclaimer::pace(uint64_t bytes, const NodeLog& log) {
         if (const Log& pool = *log.log(); !budget_)
             budget_ = {
                 Clock::now(), log.appended(),
-                pool.segments_total() / format::kPoolPartBesideCheckpoint * pool.segment_bytes()};
+                pool.segments_total() * pool.segment_bytes() / format::kPoolPartBesideCheckpoint};
         const uint64_t used = log.appended().value - budget_->from.value + bytes;
         const auto elapsed = Clock::now() - budget_->since;
         // The node's threads may all be blocked.

@@ -36,4 +36,10 @@ Result<void> retry_while_full(const AwaitSpace& await_space, const Append& appen
     return append_with_space(await_space, append);
 }
 
+// A vote cannot wait for room, so a full log aborts the transaction. Its retry then waits.
+inline Error as_abort_if_full(Error error) {
+    if (error.code == Errc::full) error.code = Errc::aborted;
+    return error;
+}
+
 }  // namespace cinnabar::services

@@ -180,6 +180,55 @@ TEST_P(RedoMemory, TheFilesNoteTheLsnOfARecordThatWasLoggedByTheCommit) {
     EXPECT_GT(late.lsn, early.lsn + 10'000);
 }
 
+TEST_P(RedoMemory, ALogThatFillsBeforeTheCommitGivesAnAbortThatCanBeRetried) {
+    struct Filler final : Service {
+        Filler() : Service("filler", ServiceClass::two_phase, Keeps::records) {}
+        using Service::enter;
+        void end(const Tid&, Ending) override {}
+    } filler;
+    close();
+    RecoverableMemory memory("memory", options_);
+    Store store("store");
+    const auto own = open_node({&memory, &store, &filler}, path_);
+    Transaction editing = own->begin(), writing = own->begin();
+    const Transaction filling = own->begin();
+    edit_both(memory, editing.tid(), 0, "new");
+    must(store.put(writing.tid(), "key", "value"));
+    Work work = must(filler.enter(filling.tid()));
+    const std::vector<std::byte> record(10'000);
+    for (const size_t bytes : {record.size(), size_t{1}})
+        while (work.append({record.data(), bytes})) continue;
+    (void)own->outcome(writing.tid());  // This promotes it, so its vote appends the record.
+    for (Transaction* transaction : {&editing, &writing}) {
+        const Result<void> done = transaction->commit();
+        ASSERT_EQ(code_of(done), Errc::aborted);
+        EXPECT_TRUE(can_retry_help(done.error()));
+    }
+}
+
+TEST_P(RedoMemory, EditsLeaveRoomForTheCheckpointOfAnotherParticipant) {
+    constexpr uint64_t kPoolBytes = 16 << 20, kEditBytes = 16 << 10;
+    const fs::path folder = folder_ / "shared";
+    fs::create_directory(folder);
+    must(Log::create(folder / "pool", {.pool_bytes = kPoolBytes, .segment_bytes = 256 << 10}));
+    RecoverableMemory memory("memory", two_regions(folder, false));
+    Store store("store");
+    std::atomic<uint64_t> edits = 0, edits_during_save = 0;
+    const auto writer = std::this_thread::get_id();
+    std::atomic<bool> has_saved_elsewhere = false;
+    store.before_save = [&] {
+        if (std::this_thread::get_id() == writer) return;
+        const uint64_t before = edits;
+        std::this_thread::sleep_for(milliseconds(300));
+        edits_during_save = edits - before;
+        has_saved_elsewhere = true;
+    };
+    const auto own = open_node({&memory, &store}, folder / "pool");
+    for (; !has_saved_elsewhere; ++edits)
+        commit_in_both(*own, memory, 0, std::string(kEditBytes / 2, 'x'));
+    EXPECT_LE(edits_during_save * kEditBytes, kPoolBytes / 32);
+}
+
 TEST_P(Memory, ARangeOutsideOrAnExceptionAbortsAndLeavingTheScopeFinishes) {
     const int outside = 0;
     const std::span<std::byte> region = memory_->region();

@@ -475,7 +475,7 @@ int32_t cnb_state_read_after(cnb_participant* state, cnb_tid tid, const cnb_keys
                              uint32_t mode, size_t skipped,
                              void (*look)(void* context, const cnb_fields* own, size_t count),
                              void* context);
-// LoggedState::snapshot: checkpoints that do not pause the participant. Call it before
+// LoggedState::snapshot_for_checkpoint, which does not pause the participant. Call it before
 // cnb_node_open, and not beside it. All three callbacks are required, and get the state's context.
 //   take     runs like the state's other callbacks, and sets `*copy` to a copy of the state. If it
 //            leaves NULL there, this checkpoint uses the `save` of cnb_state_options.

@@ -50,7 +50,7 @@ class Edit:
 
     @uninterrupted
     def finish(self) -> None:
-        """Logs the new values, after which the transaction can commit."""
+        """Logs the new values, or keeps a few for the commit, which can then follow."""
         try:
             _native.edit_finish(self._handle)
         finally:

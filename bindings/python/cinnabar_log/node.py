@@ -5,7 +5,7 @@ import logging
 import os
 import time
 import weakref
-from collections.abc import Callable, Iterable, MutableMapping
+from collections.abc import Callable, Coroutine, Iterable, MutableMapping
 from typing import Any, Literal, Self, TypeVar, get_args
 
 from . import _native
@@ -192,7 +192,9 @@ class Node(Closing):
         While the body or the commit raises Aborted and a retry can help, it starts over after a
         random pause, with the age of the first attempt, until `patience` has passed. So the body
         should have no effect outside its transaction. Any other exception aborts the transaction
-        and is passed on. After Undecided, the transaction may yet commit."""
+        and is passed on. After Undecided, the transaction may yet commit. A signal handler waits
+        for a commit that has begun, so after its exception ask outcome() with the body's last tid.
+        It raises TypeError for a body that is a coroutine."""
         # The loop of cnb_run_transaction would keep the node from closing while the body runs, and
         # signal handlers from running during a pause.
         milliseconds(patience)  # It refuses what is no duration.
@@ -201,7 +203,11 @@ class Node(Closing):
         while True:
             try:
                 with transaction:
-                    return body(transaction.tid)
+                    result = body(transaction.tid)
+                    if isinstance(result, Coroutine):
+                        result.close()
+                        raise TypeError("the body of a transaction cannot be an async function")
+                    return result
             except Aborted as aborted:
                 if not aborted.can_retry_help or time.monotonic() >= give_up_at:
                     raise

@@ -148,7 +148,7 @@ class Question {
     Result<Lsn> append(Bytes record, uint16_t kind = 0) const;
     // Appends these records, for a participant that does not need their LSNs. They are copied. The
     // node writes the small records of a local transaction together with its outcome, and aborts it
-    // with `full` if the log refuses them then. Errors: as append(); vote `abort` after any.
+    // if the log refuses them then. Errors: as append(); vote `abort` after any.
     Result<void> attach(std::span<const Bytes> records, uint16_t kind = 0) const;
 
     // For a vote that comes later, from any thread; only the first answer counts. If it is the last
@@ -255,6 +255,8 @@ class Service {
     // True if fewer than four segments were free at the last report of low space or the last
     // checkpoint for it. Otherwise a small record is unlikely to be refused. It only reads a flag.
     bool is_log_nearly_full() const;
+    // True if another participant of the node keeps records, and so may need room for a checkpoint.
+    bool shares_log() const;
     // True while a thread is held up in await_space(). A checkpoint that paces itself should hurry.
     bool is_space_awaited() const;
     // True if the last search for space ended with `pinned`. It never waits, so a writer that calls

@@ -98,7 +98,11 @@ MemoryTransaction* Memory::find(const Tid& tid) {
 void Memory::prepare_edit() {
     require_intact();
     if (!has_truncated_) prepare_first_edit();
-    if (must_await_space_) (void)owner_.await_space();
+    // A truncation needs almost no room, but another participant's checkpoint may need much.
+    if (must_await_space_)
+        (void)owner_.await_space();
+    else if (owner_.shares_log())
+        (void)owner_.await_space(kUsualListBytes);
     // What is left of a pinned log is needed for the checkpoints that will free it.
     if (owner_.is_log_pinned())
         value_of(append_with_space([this] { return owner_.await_space(); },
@@ -208,7 +212,9 @@ void Memory::finish_in_place(const Tid& tid, EditState& edit) {
 void Memory::log_redo(const Tid& tid, EditState& edit, size_t new_bytes) {
     MemoryTransaction& transaction = *edit.transaction;
     transaction.deferred_bytes += new_bytes;
-    if (transaction.deferred_bytes <= kDeferredBytesMax && !owner_.is_log_nearly_full()) return;
+    if (transaction.deferred_bytes <= kDeferredBytesMax && !owner_.is_log_nearly_full() &&
+        edit.work && edit.work->is_surely_active())
+        return;
     transaction.last_record = append(tid, edit, transaction.take_deferred(), kRedoRecord);
 }
 
@@ -249,7 +255,7 @@ Vote Memory::vote(const Question& question) {
     if (known == nullptr || known->state->is_being_edited || has_failed_) return Vote::abort;
     MemoryTransaction& transaction = *known->state;
     const auto refuse = [&](const Result<void>& failed) {
-        question.explain_abort(failed.error());
+        question.explain_abort(as_abort_if_full(failed.error()));
         return Vote::abort;
     };
     if (checker_)

@@ -157,7 +157,7 @@ std::optional<Vote> LoggedState::vote(const Question& question) {
     if (own == nullptr || own->records().empty()) return Vote::volatile_state;
     Result<void> done = own->attach_to(question);
     if (done) return Vote::recoverable;
-    question.explain_abort(std::move(done.error()));
+    question.explain_abort(services::as_abort_if_full(std::move(done.error())));
     return Vote::abort;
 }
 

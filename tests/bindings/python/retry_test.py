@@ -161,3 +161,10 @@ def test_ctrl_c_ends_a_pause(node: cnb.Node, monkeypatch: pytest.MonkeyPatch) ->
 
 def test_the_body_may_close_the_node(node: cnb.Node) -> None:
     pytest.raises(cnb.Closed, node.run_transaction, lambda tid: node.close())
+
+
+def test_an_async_body_is_refused(node: cnb.Node) -> None:
+    async def body(tid: cnb.Tid) -> None:
+        pass
+
+    pytest.raises(TypeError, node.run_transaction, body)
