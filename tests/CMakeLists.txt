@@ -52,6 +52,13 @@ function(cinnabar_test NAME)
     gtest_discover_tests(test_${NAME} ${discovery} PROPERTIES ${properties})
 endfunction()
 
+# Runs those cases of test_NAME again that match the filter, on the direct link (ipc/branches.hpp).
+function(cinnabar_test_on_direct_link NAME FILTER)
+    gtest_discover_tests(test_${NAME} DISCOVERY_MODE PRE_TEST DISCOVERY_TIMEOUT 60 NO_PRETTY_TYPES
+                         NO_PRETTY_VALUES TEST_PREFIX "direct." TEST_FILTER "${FILTER}"
+                         PROPERTIES TIMEOUT 900 ENVIRONMENT CINNABAR_TEST_LINK=direct)
+endfunction()
+
 # cinnabar_hooked_test(NAME SOURCES file ... [LIBRARIES target ...] [LABELS label]
 #                      [TIMEOUT seconds] [FULL pattern ...])
 # is the same with the sources and the engine in the hook build (engine/crashkit/sim/hooks.hpp);

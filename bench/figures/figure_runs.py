@@ -100,6 +100,11 @@ class Runs:
                                     "bench commit --processes --json -"))
 
     @cached_property
+    def links(self) -> Json:
+        return json.loads(self._run("cinnabar_node_program", "tools/cli/cinnabar/cinnabar-node "
+                                    "bench commit --processes --link tcp --json -"))
+
+    @cached_property
     def rocksdb(self) -> Json:
         return json.loads(self._run("cinnabar_rocksdb_bench",
                                     "bench/disk/cinnabar_rocksdb_bench --benchmark_format=json"))

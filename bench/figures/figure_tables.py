@@ -119,6 +119,14 @@ def processes(runs: Runs) -> Table:
         for row in runs.processes["results"] if row["participants"] in (1, 4, 8)]
 
 
+def links(runs: Runs) -> Table:
+    return [["operation", "TLS", "clients", "servers", "gRPC", "direct", "rate against gRPC"]] + [
+        [row["operation"], "yes" if row["tls"] else "no", str(row["clients"]),
+         str(row["participants"]), number(row["grpc_us"]["median"]) + " µs",
+         number(row["tcp_us"]["median"]) + " µs", times(row["ratio_to_grpc"]["median"])]
+        for row in runs.links["results"]]
+
+
 def calls(runs: Runs) -> Table:
     def median(key: str) -> str:
         return number(runs.processes[key]["median"])
@@ -195,5 +203,5 @@ def readme(runs: Runs) -> Table:
 
 TABLES: dict[str, Callable[[Runs], Table]] = {
     table.__name__: table for table in (machine, force, batch, recovery, disk, group_commit, local,
-                                        threads, processes, calls, store, memory,
+                                        threads, processes, calls, links, store, memory,
                                         readme)}

@@ -19,7 +19,7 @@ namespace {
 
 // Writes a new key, and a certificate for all nodes of a rig that is its own authority.
 void write_certificate(const std::string& path) {
-    std::string names = "DNS:localhost";
+    std::string names = "IP:127.0.0.1";
     for (uint32_t id = 1; id <= Rig::kServerCount + 1; ++id)
         names += ",URI:cinnabar://node/" + std::to_string(id);
     const std::shared_ptr<EVP_PKEY> key(EVP_EC_gen("P-256"), EVP_PKEY_free);

@@ -15,12 +15,13 @@ if(TARGET cinnabar_ipc)
     target_link_libraries(bank_node PRIVATE cinnabar::ipc cinnabar_branches cinnabar_flags
                                             GTest::gtest)
     add_dependencies(test_integration_commit bank_node)
+    cinnabar_test_on_direct_link(integration_commit "*")
 endif()
 
 if(TARGET cinnabar_node_program AND TARGET example_editor)
     add_executable(released_file_server released_file_server.cpp)
     target_link_libraries(released_file_server PRIVATE cinnabar::ipc example_proto cinnabar_flags)
-    foreach(name etcd exam file_server_upgrade hand_over serve txn word_count)
+    foreach(name direct etcd exam file_server_upgrade hand_over serve txn word_count)
         add_test(NAME integration.${name}
                  COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/${name}_test.py)
         set(programs "CINNABAR_PROGRAM=$<TARGET_FILE:cinnabar_program>"

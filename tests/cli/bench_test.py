@@ -203,6 +203,15 @@ class BenchUnderLoad(ProgramTest):
         self.assertEqual([(times["clients"], times["participants"])
                           for times in report["processor_times"]], [(1, 1), (1, 2), (4, 1), (4, 2)])
 
+    def test_the_direct_link_has_the_messages_and_forces_of_grpc(self):
+        rows = json.loads(self.ok(*self.WORDS, "--link", "tcp", "--json", "-"))["results"]
+        self.assertEqual([row["tls"] for row in rows], [False] * 4 + [True] * 4)
+        for row in rows:
+            servers = row["participants"] if row["operation"] == "transaction" else 0
+            self.assertGreaterEqual(row["messages_per_commit"], 2 * servers, row)
+            self.assertEqual(row["forces_per_commit"], servers and servers + 1, row)
+        self.expect(USAGE, *self.WORDS, "--link", "tcp", "--clients", 2)
+
     def test_numbers_of_clients_that_cannot_be(self):
         for word in ("0", "16,257", "x"):
             done = self.expect(USAGE, *self.WORDS, "--clients", word)

@@ -42,7 +42,7 @@ class Cluster:
                      f"subjectAltName=URI:cinnabar://node/{host},IP:{SUBNET}{host}")
         files = 'authority = "ca.pem"\ncertificate = "9.pem"\nkey = "9.key"\n'
         (self.folder / "9.toml").write_text(
-            f'id = 9\npool = "9.pool"\nlisten = "{SUBNET}9:7000"\nemulate = "cache_line"\n'
+            f'id = 9\npool = "9.pool"\nlisten = "{SCHEME}{SUBNET}9:7000"\nemulate = "cache_line"\n'
             f'[certificates]\n{files}[etcd]\nendpoints = "{ETCD}"\n{files}')
         for member in MEMBERS:
             self.start(member)

@@ -20,8 +20,6 @@ if(TARGET cinnabar_byte_log)
     cinnabar_fuzzer(pmemlog_import SOURCES pmemlog_import.cpp LIBRARIES cinnabar_byte_log)
 endif()
 if(TARGET cinnabar_ipc)
-    # The rest of cinnabar::ipc would take minutes to compile.
-    set(ipc ${cinnabar_SOURCE_DIR}/engine/ipc)
-    cinnabar_fuzzer(rpc_tags SOURCES rpc_tags.cpp ${ipc}/relay/route.cpp ${ipc}/session/wire.cpp
-                    LIBRARIES cinnabar::node cinnabar_ipc_proto)
+    cinnabar_fuzzer(rpc_tags SOURCES rpc_tags.cpp LIBRARIES cinnabar::ipc cinnabar_ipc_proto)
+    cinnabar_fuzzer(packets SOURCES packets.cpp LIBRARIES cinnabar::ipc cinnabar_ipc_proto)
 endif()

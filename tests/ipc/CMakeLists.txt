@@ -1,4 +1,4 @@
-# Nodes that call each other over gRPC, in one process.
+# Nodes that call each other, in one process.
 if(NOT TARGET cinnabar_ipc)
     return()
 endif()
@@ -18,6 +18,18 @@ cinnabar_test(ipc SOURCES calls_test.cpp clients_test.cpp fuzz_test.cpp handshak
                           ways_test.cpp duplicate_id_test.cpp hand_over_test.cpp deadlock_test.cpp
                           rpc_test.cpp
               LIBRARIES ipc services cinnabar_branches cinnabar_ipc_proto UNOPTIMISED)
+
+# The other cases use gRPC's own calls, or speak to its port.
+set(on_any_link
+    Calls.WhatACallDid Calls.TheyGoOn Calls.ATransactionThatHasEnded Calls.ANodeWithTwoParents
+    Calls.AServerThatRestarts Calls.AnAbortReaches Calls.EachOfMany Clients.EachHas
+    Clients.ANodeThatDrains DuplicateId. HandOver.The HandOver.ACoordinator HandOver.AClosing
+    Peers.All Peers.AnAddress Relayed.WhoDoesNotAnswer Relayed.TheAddress Relayed.AVoter
+    Relayed.ALaterLife Relayed.BothEnds Relayed.Nobody Relayed.TheRoute Trust.WhoHas
+    Trust.ANodeSpeaks Trust.AFile Trust.ARenewal Trust.OnlyTheExpected Trust.ARevoked
+    Trust.CertificatesAreRenewed Ways.)
+list(JOIN on_any_link "*:Ipc/" on_any_link)
+cinnabar_test_on_direct_link(ipc "Ipc/${on_any_link}*")
 
 # These start Debian's etcd on loopback.
 cinnabar_test(etcd SOURCES etcd_contract_test.cpp etcd_node_test.cpp

@@ -65,6 +65,10 @@ inline grpc::Status add(const GrpcNode& from, const std::string& to, int32_t by,
     return done ? grpc::Status::OK : status_of(done.error());
 }
 
+inline Result<int> serve(GrpcNode& node, grpc::ServerBuilder& builder, const std::string& address) {
+    return is_direct() ? node.rpc().serve(address) : node.serve(builder, address);
+}
+
 // Where nodes have their sockets: number 3 at "unix:/folder/3".
 class Town {
   public:
@@ -114,8 +118,7 @@ class Branch final : public test::Bank::Service {
         }));
         grpc::ServerBuilder builder;
         builder.RegisterService(this);
-        must(is_direct() ? node->rpc().serve(town.address(id))
-                         : node->serve(builder, town.address(id)));
+        must(serve(*node, builder, town.address(id)));
     }
     ~Branch() override { owned_.reset(); }
 

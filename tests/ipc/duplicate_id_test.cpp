@@ -10,7 +10,7 @@ class DuplicateId : public IpcTest {
     std::unique_ptr<GrpcNode> open_second(const std::vector<NodeId>& peers) {
         auto node = must(GrpcNode::open(town_.pool({3}), {}, town_.peers(peers)));
         grpc::ServerBuilder builder;
-        must(node->serve(builder, at(3)));
+        must(serve(*node, builder, at(3)));
         return node;
     }
 

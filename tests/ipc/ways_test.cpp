@@ -75,7 +75,7 @@ TEST_P(Ways, AnotherAtItsAddressDoesNotTakeAVotersNote) {
     chain_[4].reset();
     const auto other = must(GrpcNode::open_without_log({}, {.plain_text = true}));
     grpc::ServerBuilder builder;
-    must(other->serve(builder, at(4)));
+    must(serve(*other, builder, at(4)));
     ASSERT_TRUE(chain_[1]->has_noticed("connected to node ~"));
     chain_[1].reset();
     Accounts accounts("accounts");
@@ -119,7 +119,7 @@ TEST_P(Ways, AnAddressIsWhoeverAnswersThere) {
     EXPECT_FALSE(chain_[3]->node->wait_for(at(4), milliseconds(100)));
     const auto other = must(GrpcNode::open_without_log({}, {.plain_text = true}));
     grpc::ServerBuilder builder;
-    must(other->serve(builder, at(4)));
+    must(serve(*other, builder, at(4)));
     EXPECT_TRUE(chain_[3]->has_noticed("connected to node " + text_of(other->node().life())));
 }
 

@@ -1,0 +1,50 @@
+// A durable transfer between two processes. Start the server with `bank`, and the client without.
+#include <cinnabar/logged_state.hpp>
+#include <cinnabar/rpc.hpp>
+#include <cstdio>
+
+using namespace cinnabar;  // NOLINT(google-build-using-namespace)
+
+struct Account final : LoggedState {
+    Account() : LoggedState("account") {}
+    Result<std::string> add(const Tid& tid, long amount) {
+        std::string sum;
+        const auto look = [&](std::span<const Fields> own) {
+            sum = std::to_string(std::stol(own.empty() ? balance : own.back()[0]) + amount);
+        };
+        return read(tid, "balance", look, LockMode::exclusive)
+            .and_then([&] { return write(tid, "balance", {sum}); })
+            .map([&] { return sum; });
+    }
+    void apply(const Fields& record) override { balance = record[0]; }
+    void save(const Emit& emit) const override { emit({balance}); }
+    std::string balance = "100";
+};
+
+template <class T>
+T must(Result<T> result) {
+    if (!result) std::fprintf(stderr, "%s\n", result.error().message.c_str()), std::_Exit(1);
+    if constexpr (!std::is_void_v<T>) return std::move(*result);
+}
+
+int main(int argc, char** /*argv*/) {  // NOLINT(bugprone-exception-escape)
+    const bool is_bank = argc > 1;
+    const std::string pool = is_bank ? "bank.pool" : "client.pool", bank = "ipc://bank.socket";
+    (void)Log::create(pool);  // It may exist already.
+    Account account;
+    RpcOptions calls{.plain_text = true};
+    if (!is_bank) calls.peers = {bank};
+    const NodeId id{is_bank ? 1U : 2U};
+    auto rpc = must(RpcNode::open(pool, {.id = id, .services = {&account}}, calls));
+    must(rpc->handle("deposit", [&](const RpcRequest& request) {
+        return account.add(request.tid, std::stol(std::string(request.payload)));
+    }));
+    if (is_bank) return must(rpc->serve(bank)), std::getchar(), 0;  // It serves until Enter.
+    must(rpc->wait_for(bank, std::chrono::seconds(10)));
+    Transaction transfer = rpc->node().begin();
+    const Attachment attached(transfer.tid());  // This thread's calls now carry the transaction.
+    const std::string here = must(account.add(transfer.tid(), -10));
+    const std::string there = must(rpc->call(bank, "deposit", "10"));
+    must(transfer.commit());  // Both balances have changed, durably, or neither has.
+    std::printf("%s here, %s at the bank\n", here.c_str(), there.c_str());
+}
