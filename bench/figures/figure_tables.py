@@ -192,13 +192,16 @@ def store(runs: Runs) -> Table:
 
 
 def readme(runs: Runs) -> Table:
-    return [["256 B records", "compared with", "ratio"],
+    return [["case", "compared with", "ratio"],
             ["time of a forced append on emulated persistent memory", "a bare copy and fence",
              force_ratio(runs, "cinnabar", 256)],
             ["the same with libpmemlog", "a bare copy and fence",
              force_ratio(runs, "libpmemlog", 256)],
             ["rate of one writer on a disk", *disk_force(runs, 256)[1:]],
-            ["rate of 32 writers on a disk, with group commit", *shared_stream(runs, 32)[1:]]]
+            ["rate of 32 writers on a disk, with group commit", *shared_stream(runs, 32)[1:]],
+            ["rate of transactions between two processes, over TCP", "the same over gRPC",
+             times(row_in(runs.links["results"], operation="transaction", tls=False, clients=1,
+                          participants=1)["ratio_to_grpc"]["median"])]]
 
 
 TABLES: dict[str, Callable[[Runs], Table]] = {

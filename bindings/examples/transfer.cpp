@@ -28,18 +28,17 @@ T must(Result<T> result) {
 }
 
 int main(int argc, char** /*argv*/) {  // NOLINT(bugprone-exception-escape)
-    const bool is_bank = argc > 1;
-    const std::string pool = is_bank ? "bank.pool" : "client.pool", bank = "ipc://bank.socket";
+    const bool serves = argc > 1;
+    const std::string pool = serves ? "bank.pool" : "client.pool", bank = "ipc://bank.socket";
     (void)Log::create(pool);  // It may exist already.
     Account account;
     RpcOptions calls{.plain_text = true};
-    if (!is_bank) calls.peers = {bank};
-    const NodeId id{is_bank ? 1U : 2U};
-    auto rpc = must(RpcNode::open(pool, {.id = id, .services = {&account}}, calls));
+    if (!serves) calls.peers = {bank};
+    auto rpc = must(RpcNode::open(pool, {.id = {serves ? 1U : 2U}, .services = {&account}}, calls));
     must(rpc->handle("deposit", [&](const RpcRequest& request) {
         return account.add(request.tid, std::stol(std::string(request.payload)));
     }));
-    if (is_bank) return must(rpc->serve(bank)), std::getchar(), 0;  // It serves until Enter.
+    if (serves) return must(rpc->serve(bank)), std::getchar(), 0;  // It serves until Enter.
     must(rpc->wait_for(bank, std::chrono::seconds(10)));
     Transaction transfer = rpc->node().begin();
     const Attachment attached(transfer.tid());  // This thread's calls now carry the transaction.
@@ -47,4 +46,5 @@ int main(int argc, char** /*argv*/) {  // NOLINT(bugprone-exception-escape)
     const std::string there = must(rpc->call(bank, "deposit", "10"));
     must(transfer.commit());  // Both balances have changed, durably, or neither has.
     std::printf("%s here, %s at the bank\n", here.c_str(), there.c_str());
+    must(rpc->node().drain(std::chrono::seconds(10)));  // The bank acknowledges the outcome.
 }

@@ -52,6 +52,7 @@ class ByteBuffer {
     size_t size() const { return size_; }
     size_t capacity() const { return capacity_; }
     bool empty() const { return size_ == 0; }
+    // NOLINTNEXTLINE(google-explicit-constructor): std::string has the same conversion.
     operator std::string_view() const { return {data(), size_}; }
 
   private:

@@ -38,9 +38,9 @@ Result<std::unique_ptr<RpcNode>> RpcNode::open(const std::filesystem::path& path
     const auto open_manager = [&](const node::Surroundings& around, const ipc::Trust&) {
         return node::open_manager(path, options, around);
     };
-    return ipc::Connected::open(calls, options.id, options, open_manager).map([](auto parts) {
-        return std::unique_ptr<RpcNode>(new RpcNode(std::move(parts)));
-    });
+    auto parts = ipc::Connected::open(calls, options.id, options, open_manager);
+    if (!parts) return fail(std::move(parts.error()));
+    return std::unique_ptr<RpcNode>(new RpcNode(std::move(*parts)));
 }
 
 Result<std::unique_ptr<RpcNode>> RpcNode::open_without_log(const NodeOptions& options,
@@ -48,8 +48,9 @@ Result<std::unique_ptr<RpcNode>> RpcNode::open_without_log(const NodeOptions& op
     const auto open_manager = [&](const node::Surroundings& around, const ipc::Trust& trust) {
         return node::open_manager_without_log(trust.life_without_log(), options, around);
     };
-    return ipc::Connected::open(calls, {NodeId::kWithoutLog}, options, open_manager)
-        .map([](auto parts) { return std::unique_ptr<RpcNode>(new RpcNode(std::move(parts))); });
+    auto parts = ipc::Connected::open(calls, {NodeId::kWithoutLog}, options, open_manager);
+    if (!parts) return fail(std::move(parts.error()));
+    return std::unique_ptr<RpcNode>(new RpcNode(std::move(*parts)));
 }
 
 Node& RpcNode::node() {
@@ -58,8 +59,8 @@ Node& RpcNode::node() {
 
 Result<void> RpcNode::handle(const std::string& name, RpcHandler handler) {
     if (!handler) return fail(Errc::invalid_argument, "the handler is empty");
-    return check_method_name(name).and_then(
-        [&] { return parts_->calls().server().add_handler(name, std::move(handler)); });
+    if (auto valid = check_method_name(name); !valid) return valid;
+    return parts_->calls().server().add_handler(name, std::move(handler));
 }
 
 Result<int> RpcNode::serve(const std::string& address) {

@@ -36,11 +36,15 @@ if(TARGET cinnabar_node_program)
     add_executable(bank_host bank_host.cpp)
     target_link_libraries(bank_host PRIVATE cinnabar::ipc cinnabar_branches cinnabar_flags
                                             GTest::gtest)
-    add_test(NAME integration.hosts
-             COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/hosts_test.py)
-    set_tests_properties(integration.hosts PROPERTIES
-        LABELS integration TIMEOUT 3000 SKIP_RETURN_CODE 77 ENVIRONMENT
-        "CINNABAR_PROGRAM=$<TARGET_FILE:cinnabar_program>;BANK_HOST=$<TARGET_FILE:bank_host>")
+    foreach(name integration.hosts direct.hosts)
+        add_test(NAME ${name}
+                 COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/hosts_test.py)
+        set_tests_properties(${name} PROPERTIES
+            LABELS integration TIMEOUT 3000 SKIP_RETURN_CODE 77 ENVIRONMENT
+            "CINNABAR_PROGRAM=$<TARGET_FILE:cinnabar_program>;BANK_HOST=$<TARGET_FILE:bank_host>")
+    endforeach()
+    set_property(TEST direct.hosts APPEND PROPERTY ENVIRONMENT CINNABAR_TEST_LINK=direct)
+    set_property(TEST direct.hosts PROPERTY LABELS full)
 endif()
 
 if(TARGET cinnabar_program)

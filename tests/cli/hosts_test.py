@@ -20,6 +20,7 @@ from program import IS_FULL_SUITE, PROGRAM
 
 BANKS, COORDINATOR, MEMBERS = (1, 2, 3, 4), 9, (21, 22, 23)
 NODES = (*BANKS, COORDINATOR)
+SCHEME = "tcp://" if os.environ.get("CINNABAR_TEST_LINK") == "direct" else ""
 ETCD = ",".join(f"https://{SUBNET}{member}:2379" for member in MEMBERS)
 # Nodes notice a silent link after five seconds.
 LONG_FAULT_S = 6

@@ -241,8 +241,8 @@ DirectLink::~DirectLink() = default;
 Result<std::unique_ptr<DirectLink>> DirectLink::start(const Trust& trust) {
     try {
         auto parts = std::make_unique<Parts>(trust);
-        return parts->start().map(
-            [&] { return std::unique_ptr<DirectLink>(new DirectLink(std::move(parts))); });
+        if (auto started = parts->start(); !started) return fail(std::move(started.error()));
+        return std::unique_ptr<DirectLink>(new DirectLink(std::move(parts)));
     } catch (const std::system_error& error) {
         return fail(pool::system_error(error.code().value(), "start the direct link"));
     }

@@ -12,6 +12,7 @@ namespace cinnabar::ipc {
 namespace {
 
 // Gathers the response. The future is ready when it is whole, or when the session has ended.
+// NOLINTNEXTLINE(cppcoreguidelines-virtual-class-destructor): the class is final.
 class OrderHearer final : public Session::Hearer {
   public:
     explicit OrderHearer(std::string address) : address_(std::move(address)) {}

@@ -20,6 +20,10 @@ constexpr size_t kDispatcherThreadsMax = 1024;
 thread_local Dispatcher* own_dispatcher = nullptr;
 thread_local bool will_run_tasks = false;  // The thread is in on_ready().
 
+uint64_t last_errno() {
+    return static_cast<uint64_t>(errno);
+}
+
 bool control_epoll(int epoll, int operation, int descriptor, uint32_t events) {
     epoll_event event = {.events = events | EPOLLET, .data = {.fd = descriptor}};
     return ::epoll_ctl(epoll, operation, descriptor, &event) == 0;
@@ -63,12 +67,13 @@ Result<void> Dispatcher::add(int descriptor, std::shared_ptr<Source> source) {
 
 void Dispatcher::set_interest(int descriptor, bool reads, bool writes) const {
     const uint32_t events = (reads ? EPOLLIN | EPOLLRDHUP : 0U) | (writes ? EPOLLOUT : 0U);
-    CNB_CHECK(control_epoll(epoll_.get(), EPOLL_CTL_MOD, descriptor, events), {"errno", errno});
+    CNB_CHECK(control_epoll(epoll_.get(), EPOLL_CTL_MOD, descriptor, events),
+              {"errno", last_errno()});
 }
 
 void Dispatcher::remove(int descriptor) {
     const Lock lock(mutex_);
-    CNB_CHECK(control_epoll(epoll_.get(), EPOLL_CTL_DEL, descriptor, 0), {"errno", errno});
+    CNB_CHECK(control_epoll(epoll_.get(), EPOLL_CTL_DEL, descriptor, 0), {"errno", last_errno()});
     sources_.erase(descriptor);
 }
 
@@ -165,11 +170,11 @@ bool Dispatcher::keep_one_idle() {
 void Dispatcher::set_timer() {
     if (std::exchange(is_timer_set_, true)) return;
     const itimerspec once = {{}, {0, std::chrono::nanoseconds(kPatience).count()}};
-    CNB_CHECK(::timerfd_settime(timer_.get(), 0, &once, nullptr) == 0, {"errno", errno});
+    CNB_CHECK(::timerfd_settime(timer_.get(), 0, &once, nullptr) == 0, {"errno", last_errno()});
 }
 
 void Dispatcher::wake_one() const {
-    CNB_CHECK(::eventfd_write(wake_.get(), 1) == 0, {"errno", errno});
+    CNB_CHECK(::eventfd_write(wake_.get(), 1) == 0, {"errno", last_errno()});
 }
 
 }  // namespace cinnabar::ipc

@@ -151,7 +151,8 @@ bool CallClient::on_response(const v1::CallPart& part) {
     in_flight_.erase(part.id());
     lock.unlock();
     free_room(call->request_bytes_);
-    if (is_too_long && call->tag_) tags_.manager().doom(call->tag_->call.tag.tid);
+    if (is_too_long && call->tag_ && !call->is_finishing_)
+        tags_.manager().doom(call->tag_->call.tag.tid);
     call->finish(
         is_too_long ? fail(Errc::record_too_large, "a reply of " + std::to_string(response.size()) +
                                                        " bytes; the caller's limit is " +

@@ -23,9 +23,11 @@ std::string quoted_method(std::string name) {
 
 Result<void> CallServer::add_handler(const std::string& name, RpcHandler handler) {
     const std::lock_guard lock(mutex_);
-    if (handlers_.try_emplace(name, std::move(handler)).second) return {};
-    return fail(Errc::already_exists,
-                "there is a handler named " + quoted_method(name) + " already");
+    if (handlers_.contains(name))
+        return fail(Errc::already_exists,
+                    "there is a handler named " + quoted_method(name) + " already");
+    handlers_[name] = std::move(handler);
+    return {};
 }
 
 // --- Requests -----------------------------------------------------------------------------------
