@@ -29,7 +29,8 @@ Connected::Connected(const RpcOptions& options, Trust trust, std::unique_ptr<Reg
           },
           trust_, static_cast<Peers::Listener&>(*this))),
       tags_(*peers_),
-      calls_(*peers_, tags_, options.payload_bytes_max),
+      calls_(*peers_, tags_, options.payload_bytes_max,
+             [this](auto handler) { direct_->run_handler(std::move(handler)); }),
       grpc_(options, *peers_, tags_, trust_) {
     (void)calls_.server().add_handler(kJoinMethod, [](const RpcRequest&) { return std::string(); });
 }

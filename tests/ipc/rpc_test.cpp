@@ -7,6 +7,7 @@
 #include <random>
 
 #include "certified.hpp"
+#include "ipc/direct/dispatcher.hpp"
 #include "ipc/session/packet_stream.hpp"
 #include "pool/system.hpp"
 #include "services/fixture.hpp"
@@ -252,6 +253,45 @@ TEST_P(Rpc, ACallerWaitsWhenItsWindowIsFull) {
     for (RpcCall& call : calls) must(call.wait());
 }
 
+TEST_P(Rpc, ALockHolderPassesAWindowThatIsFullOfItsWaiters) {
+    const auto server = start({}), client = start({server.get()});
+    must(server->rpc->handle("get", [&store = server->store](const RpcRequest& in) {
+        return store.get(in.tid, "key");
+    }));
+    Transaction holder = client->rpc->node().begin(kLong);
+    const Attachment attached(holder.tid());
+    must(client->rpc->call(server->address, "put", "first"));
+    std::vector<Transaction> readers;
+    std::vector<RpcCall> calls;
+    while (calls.size() < 256) {
+        const Attachment reading(readers.emplace_back(client->rpc->node().begin(kLong)).tid());
+        calls.push_back(must(client->rpc->start_call(server->address, "get", "")));
+    }
+    must(client->rpc->call(server->address, "put", "second"));
+    must(holder.commit());
+    for (RpcCall& call : calls) (void)call.wait();  // A reader may have been aborted for its age.
+    EXPECT_EQ(server->value(), "second");
+}
+
+// The handlers block, and the test's own task stands for the outcome that would release them.
+TEST(Dispatcher, RefusesAHandlerRatherThanGiveItTheLastThreads) {
+    constexpr int kHandlers = 1030;
+    std::latch released(1), one_was_refused(1);
+    std::atomic<int> refused = 0;
+    ipc::Dispatcher dispatcher;
+    must(dispatcher.start());
+    for (int count = 0; count < kHandlers; ++count)
+        dispatcher.post_handler([&](bool has_thread) {
+            if (has_thread)
+                released.wait();
+            else if (refused++ == 0)
+                one_was_refused.count_down();
+        });
+    one_was_refused.wait();
+    EXPECT_LT(refused, kHandlers);
+    dispatcher.post([&] { released.count_down(); });
+}
+
 TEST_P(Rpc, TheCommitIncludesACallThatTimedOut) {
     on_every_link([&] {
         std::promise<void> begun, gate;
@@ -321,8 +361,9 @@ TEST_P(Rpc, AWrongLinkOrCertificateIsNamed) {
     link_ = Link::tcp;
     const auto grpc_client = start({}, {.peers = {direct->address.substr(6)}});
     EXPECT_TRUE(soon([&] { return direct->rpc->node().counters().refused.at("malformed") > 0; }));
-    for (const char* address : {"tcp://localhost", "tcp://:1", "tcp://localhost:65536", "ipc://",
-                                "tcp://example.org:1", "ucx://localhost:1"})
+    for (const char* address :
+         {"tcp://localhost", "tcp://:1", "tcp://localhost:65536", "ipc://", "tcp://example.org:1",
+          "tcp://ipv4:127.0.0.1:0", "ucx://localhost:1"})
         EXPECT_EQ(code_of(direct->rpc->serve(address)), Errc::invalid_argument) << address;
     EXPECT_EQ(code_of(direct->rpc->serve(direct->address)), Errc::io);
 }
@@ -414,7 +455,7 @@ TEST_P(Rpc, AFaultyPeerLosesOnlyItsOwnSession) {
     overrun->send(RawPeer::request(1, "echo", 1, "two"));
     EXPECT_TRUE(overrun->receives("malformed call") && is_lost(3));
     const auto greedy = connect(4);
-    for (uint64_t id = 1; id <= 5; ++id) greedy->send(RawPeer::request(id, "echo", 64 << 20));
+    for (uint64_t id = 1; id <= 9; ++id) greedy->send(RawPeer::request(id, "echo", 64 << 20));
     EXPECT_TRUE(greedy->receives("too many calls"));
     EXPECT_TRUE(is_lost(4)) << "it is silent";
     const auto deaf = connect(5);

@@ -182,7 +182,7 @@ void Connection::read_once(Lock& lock) {
     must_look_again_ |= bytes == buffer_.size();
     const auto packets = unpack({buffer_.data(), bytes});
     if (!packets) return refuse(packets.error(), lock);
-    if (stream_.has_begun()) silent_seconds_ = 0;
+    if (stream_.is_in_use()) silent_seconds_ = 0;
     if (!is_plain_ && !is_flush_due_) write(lock);  // The handshake may have an answer.
     deliver(*packets, lock);
 }

@@ -14,6 +14,7 @@
 #include <asio/steady_timer.hpp>
 #include <filesystem>
 #include <list>
+#include <map>
 #include <set>
 #include <utility>
 
@@ -39,6 +40,18 @@ Endpoints literal_endpoints(const DirectAddress& address) {
     const asio::ip::address number = asio::ip::make_address(address.host, is_name);
     if (is_name) return {};
     return {asio::ip::tcp::endpoint(number, address.port)};
+}
+
+// It may block for long.
+Result<Endpoints> look_up(const DirectAddress& address) {
+    asio::io_context unused;
+    asio::error_code error;
+    Endpoints endpoints;
+    for (const auto& entry :
+         asio::ip::tcp::resolver(unused).resolve(address.host, std::to_string(address.port), error))
+        endpoints.emplace_back(entry.endpoint());
+    if (error) return fail(Errc::unavailable, "cannot resolve the name: " + error.message());
+    return endpoints;
 }
 
 // Takes the socket away from Asio, whose thread would otherwise be woken for every packet.
@@ -86,8 +99,9 @@ bool is_served_socket(const std::string& path) {
     sockaddr_un name = {.sun_family = AF_UNIX, .sun_path = {}};
     path.copy(name.sun_path, sizeof name.sun_path - 1);
     const pool::Descriptor probe(::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
-    return ::connect(probe.get(), reinterpret_cast<sockaddr*>(&name), sizeof name) == 0 ||
-           errno == EAGAIN;
+    if (::connect(probe.get(), reinterpret_cast<sockaddr*>(&name), sizeof name) == 0) return true;
+    std::error_code ignored;
+    return errno != ECONNREFUSED && std::filesystem::is_socket(path, ignored);
 }
 
 // Only Asio's thread uses `connections_` and the objects of Asio, once they are in use.
@@ -97,20 +111,28 @@ class DirectLink::Parts {
     Parts(const Parts&) = delete;
     ~Parts() {
         if (!thread_.joinable()) return;
+        {
+            const std::lock_guard lock(lifetime_->mutex);
+            lifetime_->has_ended = true;
+        }
         asio::post(context_, [this] { context_.stop(); });
         thread_.join();
-        for (const auto& connection : connections_) connection->end("this node is shutting down");
+        for (const auto& weak : connections_)
+            if (const auto connection = weak.lock()) connection->end("this node is shutting down");
     }
+
+    Dispatcher& dispatcher() { return dispatcher_; }
 
     Result<void> start() {
         check_connections();
-        return dispatcher_.start().map([this] { thread_ = std::thread([this] { run(); }); });
+        return dispatcher_.start().map(
+            [this] { thread_ = std::thread([this] { context_.run(); }); });
     }
 
     std::shared_ptr<Session> open(const std::string& address, const std::string& name,
                                   Session::Hearer& hearer) {
         const auto verify = [&trust = trust_, address, name](const Identity& other) {
-            return trust.check_answerer(other, address, name);
+            return trust.check_peer(other, address, name);
         };
         auto connection = std::make_shared<Connection>(
             dispatcher_, hearer, PacketStream::Options{Side::opens, seals_, 0, verify}, nullptr);
@@ -145,12 +167,11 @@ class DirectLink::Parts {
     }
 
   private:
-    // Asio throws if it cannot start the resolver's thread. The connection then times out.
-    void run() {
-        while (
-            !catch_refusal("resolve a name", [this] { return Result<size_t>(context_.run()); })) {
-        }
-    }
+    // A lookup cannot be cancelled, so its thread may outlive the link.
+    struct Lifetime {
+        std::mutex mutex;
+        bool has_ended = false;
+    };
 
     // A name may have several addresses, of which this machine need not have all.
     template <class Add>
@@ -181,26 +202,44 @@ class DirectLink::Parts {
                     return acceptor.pause.async_wait([this, &acceptor](auto) { accept(acceptor); });
                 }
                 accept(acceptor);
-                const auto& connection = connections_.emplace_back(std::make_shared<Connection>(
+                const auto verify = [&trust = trust_](const Identity& other) {
+                    return trust.check_peer(other);
+                };
+                const auto connection = std::make_shared<Connection>(
                     dispatcher_, acceptor.hearer,
-                    PacketStream::Options{Side::answers, seals_, kFirstPacketBytesMax},
-                    acceptor.on_refusal));
+                    PacketStream::Options{Side::answers, seals_, kFirstPacketBytesMax, verify},
+                    acceptor.on_refusal);
+                connections_.push_back(connection);
                 acceptor.hearer.hear_begin(connection);
                 hand_to(*connection, socket);
             });
     }
 
+    // Asio would resolve all names in one thread, where a slow one holds up the others.
     void resolve(const std::shared_ptr<Connection>& connection, const DirectAddress& address) {
         if (const Endpoints literal = literal_endpoints(address); !literal.empty())
             return connect(connection, literal);
-        resolver_.async_resolve(
-            address.host, std::to_string(address.port),
-            [this, connection](const asio::error_code& error, const auto& entries) {
-                if (error) return connection->end("cannot resolve the name: " + error.message());
-                Endpoints endpoints;
-                for (const auto& entry : entries) endpoints.emplace_back(entry.endpoint());
-                connect(connection, endpoints);
-            });
+        const auto [entry, is_new] = resolving_.try_emplace({address.host, address.port});
+        entry->second.remove_if(std::mem_fn(&std::weak_ptr<Connection>::expired));
+        entry->second.push_back(connection);
+        if (!is_new) return;
+        const auto started = catch_refusal("resolve a name", [&] {
+            std::thread([this, lifetime = lifetime_, address] {
+                const Result<Endpoints> found = look_up(address);
+                const std::lock_guard lock(lifetime->mutex);
+                if (!lifetime->has_ended)
+                    asio::post(context_, [this, address, found] { on_resolved(address, found); });
+            }).detach();
+            return Result<void>();
+        });
+        if (!started) on_resolved(address, fail(started.error()));
+    }
+
+    void on_resolved(const DirectAddress& address, const Result<Endpoints>& found) {
+        const auto waiting = resolving_.extract({address.host, address.port});
+        for (const auto& weak : waiting.mapped())
+            if (const auto connection = weak.lock())
+                found ? connect(connection, *found) : connection->end(found.error().message);
     }
 
     // The timer closes a socket that still connects when its session has ended.
@@ -213,13 +252,19 @@ class DirectLink::Parts {
         asio::async_connect(
             *socket, endpoints,
             [connection, socket, limit](const asio::error_code& error, const auto&) {
+                if (error == asio::error::operation_aborted)
+                    return connection->end(
+                        "cannot connect: no answer, or no file descriptor is left (ulimit -n)");
                 if (error) return connection->end("cannot connect: " + error.message());
                 hand_to(*connection, *socket);
             });
     }
 
     void check_connections() {
-        connections_.remove_if([](const auto& connection) { return !connection->check_alive(); });
+        connections_.remove_if([](const std::weak_ptr<Connection>& weak) {
+            const auto connection = weak.lock();
+            return !connection || !connection->check_alive();
+        });
         each_second_.expires_after(std::chrono::seconds(1));
         each_second_.async_wait([this](const asio::error_code&) { check_connections(); });
     }
@@ -228,10 +273,12 @@ class DirectLink::Parts {
     const std::shared_ptr<Seals> seals_;
     Dispatcher dispatcher_;
     asio::io_context context_;
-    asio::ip::tcp::resolver resolver_{context_};
+    const std::shared_ptr<Lifetime> lifetime_ = std::make_shared<Lifetime>();
     asio::steady_timer each_second_{context_};
     Acceptors acceptors_;
-    std::list<std::shared_ptr<Connection>> connections_;
+    std::list<std::weak_ptr<Connection>> connections_;
+    // By host and port: the connections that wait for a lookup.
+    std::map<std::pair<std::string, uint16_t>, std::list<std::weak_ptr<Connection>>> resolving_;
     std::thread thread_;
 };
 
@@ -246,6 +293,10 @@ Result<std::unique_ptr<DirectLink>> DirectLink::start(const Trust& trust) {
     } catch (const std::system_error& error) {
         return fail(pool::system_error(error.code().value(), "start the direct link"));
     }
+}
+
+void DirectLink::run_handler(std::function<void(bool)> handler) {
+    parts_->dispatcher().post_handler(std::move(handler));
 }
 
 std::unique_ptr<Dialer> DirectLink::dialer(const std::string& address, const std::string& name) {

@@ -20,7 +20,9 @@ class DirectLink {
     // Ends the sessions that are left, and waits for all tasks. Their hearers must still exist.
     ~DirectLink();
 
-    // The address has passed Trust::check_address. `name` is as for Trust::check_answerer.
+    // As Dispatcher::post_handler. It serves the handlers of all links.
+    void run_handler(std::function<void(bool has_thread)> handler);
+    // The address has passed Trust::check_address. `name` is as for Trust::check_peer.
     std::unique_ptr<Dialer> dialer(const std::string& address, const std::string& name = {});
     // Returns the port, or 0 for a Unix socket. `on_refusal` is told of each connection that sends
     // something unacceptable. Errors: io, no_resource.
@@ -34,7 +36,7 @@ class DirectLink {
     const std::unique_ptr<Parts> parts_;
 };
 
-// Returns whether a process accepts connections at this Unix socket.
+// Returns whether a process may be accepting connections at this Unix socket.
 bool is_served_socket(const std::string& path);
 
 }  // namespace cinnabar::ipc

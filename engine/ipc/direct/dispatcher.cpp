@@ -41,7 +41,7 @@ Result<void> Dispatcher::start() {
         return fail(pool::system_error(errno, "start the direct link"));
     return catch_refusal("start the direct link", [this] {
         const Lock lock(mutex_);
-        for (; idle_ < 2; ++idle_) threads_.emplace_back([this] { work(); });
+        for (; idle_ < 3; ++idle_) threads_.emplace_back([this] { work(); });
         return Result<void>();
     });
 }
@@ -80,9 +80,17 @@ void Dispatcher::remove(int descriptor) {
 // --- Tasks --------------------------------------------------------------------------------------
 
 void Dispatcher::post(std::function<void()> task) {
+    add_task({[run = std::move(task)](bool /*has_thread*/) { run(); }});
+}
+
+void Dispatcher::post_handler(std::function<void(bool)> handler) {
+    add_task({std::move(handler), true});
+}
+
+void Dispatcher::add_task(Task task) {
     const Lock lock(mutex_);
     CNB_CHECK(!is_closing_);
-    tasks_.push_back({std::move(task), Clock::now()});
+    tasks_.push_back(std::move(task));
     if (own_dispatcher != this || !will_run_tasks) wake_one();
 }
 
@@ -103,7 +111,7 @@ void Dispatcher::work() {
         Lock lock(mutex_);
         if (is_closing_) return wake_one();
         --idle_;
-        keep_one_idle();
+        keep_idle(1);
         handle(event.data.fd, event.events, lock);
         run_tasks(lock);
         if (++idle_ == threads_.size()) all_idle_.notify_all();
@@ -127,13 +135,14 @@ void Dispatcher::handle(int descriptor, uint32_t events, Lock& lock) {
 }
 
 void Dispatcher::run_tasks(Lock& lock) {
-    while (!tasks_.empty() && keep_one_idle()) {
-        std::function<void()> task = std::move(tasks_.front().run);
+    while (!tasks_.empty() && keep_idle(1)) {
+        const bool has_thread = !tasks_.front().is_handler || keep_idle(2);
+        std::function<void(bool)> task = std::move(tasks_.front().run);
         tasks_.pop_front();
         if (!tasks_.empty())
             Clock::now() - tasks_.front().posted >= kPatience ? wake_one() : set_timer();
         lock.unlock();
-        std::exchange(task, nullptr)();
+        std::exchange(task, nullptr)(has_thread);
         lock.lock();
     }
     if (!tasks_.empty()) set_timer();  // There is no thread to be had now.
@@ -156,14 +165,14 @@ void Dispatcher::flush_all(Lock& lock) {
     }
 }
 
-bool Dispatcher::keep_one_idle() {
-    if (idle_ == 0 && threads_.size() < kDispatcherThreadsMax)
+bool Dispatcher::keep_idle(size_t threads) {
+    if (idle_ < threads && threads_.size() < kDispatcherThreadsMax)
         (void)catch_refusal("start a thread", [this] {
             threads_.emplace_back([this] { work(); });
             ++idle_;
             return Result<void>();
         });
-    return idle_ != 0;
+    return idle_ >= threads;
 }
 
 // The timer is never cancelled, so it costs a busy node one system call in each period.

@@ -53,6 +53,9 @@ class Dispatcher {
     void remove(int descriptor);
 
     void post(std::function<void()> task);
+    // A handler may wait for one of those tasks, so it must leave a second thread idle. If there is
+    // none to be had, it is called with false, and must not block.
+    void post_handler(std::function<void(bool has_thread)> handler);
     // In a thread of this object, it has the source flushed after the last task, and returns true.
     bool flush_later(std::shared_ptr<Source> source);
 
@@ -61,17 +64,19 @@ class Dispatcher {
     using Lock = std::unique_lock<std::mutex>;
     static constexpr std::chrono::milliseconds kPatience{1};
     struct Task {
-        std::function<void()> run;
-        Clock::time_point posted;
+        std::function<void(bool has_thread)> run;
+        bool is_handler = false;
+        Clock::time_point posted = Clock::now();
     };
 
+    void add_task(Task task);
     void work();
     void pass_work_on();
     // The caller of these holds the mutex.
     void handle(int descriptor, uint32_t events, Lock& lock);
     void run_tasks(Lock& lock);
     void flush_all(Lock& lock);
-    bool keep_one_idle();
+    bool keep_idle(size_t threads);
     void set_timer();
     void wake_one() const;
 

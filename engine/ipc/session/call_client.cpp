@@ -58,7 +58,7 @@ void OutgoingCall::finish(Result<std::string> result, std::optional<std::string_
 
 Result<std::shared_ptr<OutgoingCall>> CallClient::start(
     std::string_view name, std::string_view payload,
-    std::optional<std::chrono::milliseconds> timeout) {
+    std::optional<std::chrono::milliseconds> timeout, bool is_from_handler) {
     if (!peer_.takes_calls)
         return fail(Errc::unsupported_version,
                     "node " + text_of(peer_.life.node) + " takes only gRPC calls: upgrade it");
@@ -71,7 +71,8 @@ Result<std::shared_ptr<OutgoingCall>> CallClient::start(
     auto call = std::make_shared<OutgoingCall>(shared_from_this());
     call->request_bytes_ = payload.size();
     call->deadline_ = deadline_after(timeout.value_or(kCallTimeMax));
-    if (auto room = await_room(*call, tid); !room) return fail(std::move(room.error()));
+    if (auto room = await_room(*call, tid, is_from_handler); !room)
+        return fail(std::move(room.error()));
     v1::Packet packet;
     v1::CallPart& request = *packet.mutable_request();
     request.set_name(name.data(), name.size());
@@ -100,16 +101,24 @@ Result<std::shared_ptr<OutgoingCall>> CallClient::start(
 }
 
 // The call is not counted in its transaction yet, so giving up here leaves no trace.
-Result<void> CallClient::await_room(const OutgoingCall& call, const Tid& tid) {
+Result<void> CallClient::await_room(const OutgoingCall& call, const Tid& tid,
+                                    bool is_from_handler) {
     const auto may_go_on = [&] { return end_ || window_.has_room_for(call.request_bytes_); };
     std::unique_lock lock(mutex_);
     if (!may_go_on()) {
         lock.unlock();
-        announce_blocking();
-        const auto deadline = std::min(
-            call.deadline_, deadline_after(tid ? tags_.manager().time_left(tid) : kCallTimeMax));
+        node::Manager& manager = tags_.manager();
+        const bool may_be_awaited =
+            is_from_handler ||
+            (tid && (tid.birth != manager.life() || manager.has_called(tid, peer_.life.node)));
+        const auto deadline =
+            std::min(call.deadline_, deadline_after(tid ? manager.time_left(tid) : kCallTimeMax));
         lock.lock();
-        if (!has_room_.wait_until(lock, deadline, may_go_on)) return fail(timed_out());
+        if (may_be_awaited && !window_.has_reserve_for(call.request_bytes_))
+            return fail(Errc::over_limit, "too many calls are in flight to node " +
+                                              text_of(peer_.life.node) + ": wait for some first");
+        if (!may_be_awaited && !has_room_.wait_until(lock, deadline, may_go_on))
+            return fail(timed_out());
     }
     if (end_) return fail(*end_);
     window_.add(call.request_bytes_);

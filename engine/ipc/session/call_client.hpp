@@ -59,7 +59,8 @@ class CallClient : public std::enable_shared_from_this<CallClient> {
 
     // As RpcNode::start_call.
     Result<std::shared_ptr<OutgoingCall>> start(std::string_view name, std::string_view payload,
-                                                std::optional<std::chrono::milliseconds> timeout);
+                                                std::optional<std::chrono::milliseconds> timeout,
+                                                bool is_from_handler);
 
     // The session's reader calls these. The first returns false if the part is malformed.
     bool on_response(const v1::CallPart& part);
@@ -68,7 +69,7 @@ class CallClient : public std::enable_shared_from_this<CallClient> {
   private:
     friend class OutgoingCall;
 
-    Result<void> await_room(const OutgoingCall& call, const Tid& tid);
+    Result<void> await_room(const OutgoingCall& call, const Tid& tid, bool is_from_handler);
     void free_room(uint64_t request_bytes);
     Error timed_out() const;
 

@@ -1,5 +1,6 @@
 #include "ipc/session/call_parts.hpp"
 
+#include <algorithm>
 #include <thread>
 #include <utility>
 
@@ -10,7 +11,7 @@ namespace cinnabar::ipc {
 void send_in_parts(Session& session, v1::Packet first, std::string_view data,
                    const std::function<void()>& before_last) {
     constexpr size_t kWaitingBytesMax = size_t{2} << 20;
-    constexpr std::chrono::microseconds kPause{200};
+    constexpr std::chrono::microseconds kFirstPause{200}, kLongestPause{20'000};
     const bool is_request = first.has_request();
     const uint64_t id = is_request ? first.request().id() : first.response().id();
     const size_t size = data.size();
@@ -27,8 +28,10 @@ void send_in_parts(Session& session, v1::Packet first, std::string_view data,
         else
             session.send_soon(std::move(packet));
         if (data.empty()) return;
-        for (announce_blocking(); session.waiting_bytes() > kWaitingBytesMax;)
-            std::this_thread::sleep_for(kPause);
+        announce_blocking();
+        for (auto pause = kFirstPause; session.waiting_bytes() > kWaitingBytesMax;
+             pause = std::min(2 * pause, kLongestPause))
+            std::this_thread::sleep_for(pause);
     }
 }
 

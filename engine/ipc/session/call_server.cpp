@@ -12,6 +12,8 @@ namespace {
 // Each may need a thread.
 constexpr size_t kRunningHandlersMax = 768;
 
+thread_local bool runs_handler = false;
+
 // A name comes from another process, and may end up on a terminal.
 std::string quoted_method(std::string name) {
     for (char& letter : name)
@@ -61,7 +63,7 @@ Result<void> CallServer::check_size(Caller& caller, const v1::CallPart& first) {
                         text_of(tags_.manager().life().node) + " is " +
                         std::to_string(payload_bytes_max_) + ": raise its payload_bytes_max");
     const std::lock_guard lock(mutex_);
-    if (!caller.window.has_room_for(first.size()))
+    if (!caller.window.has_reserve_for(first.size()))
         return fail(Errc::over_limit, "the caller has too many calls in flight");
     caller.window.add(first.size());
     return {};
@@ -85,11 +87,7 @@ void CallServer::dispatch(const std::shared_ptr<Incoming>& call) {
         respond(call);
         return end_handler();
     }
-    const auto task = [this, call] { run(call); };
-    if (SessionThreads* const threads = call->caller->session->threads())
-        threads->post(task);
-    else
-        manager.executor().run_soon(task);
+    run_soon_([this, call](bool has_thread) { run(call, has_thread); });
 }
 
 Result<void> CallServer::admit(Incoming& call) const {
@@ -106,8 +104,20 @@ Result<void> CallServer::admit(Incoming& call) const {
 
 // --- Handlers -----------------------------------------------------------------------------------
 
-void CallServer::run(const std::shared_ptr<Incoming>& call) {
-    call->result = run_handler(*call);
+bool CallServer::is_in_handler() {
+    return runs_handler;
+}
+
+void CallServer::run(const std::shared_ptr<Incoming>& call, bool has_thread) {
+    node::Manager& manager = tags_.manager();
+    runs_handler = true;
+    call->result = has_thread ? run_handler(*call)
+                              : manager.admission().refuse(
+                                    node::Refused::limit, Errc::over_limit,
+                                    "node " + text_of(manager.life().node) +
+                                        " gets no thread for another handler: call it again later, "
+                                        "or raise its limit (ulimit -u, pids.max)");
+    runs_handler = false;
     if (!call->tag) {
         respond(call);
         return end_handler();
@@ -118,8 +128,9 @@ void CallServer::run(const std::shared_ptr<Incoming>& call) {
     if (!is_closed) awaiting_votes_[name_of(tag)] = call;
     lock.unlock();
     // After an error the caller will probably abort, so the vote is not worth a force.
-    tags_.manager().leave(
-        tag, call->result ? tags_.early_vote(tag, call->request.name()) : EarlyVote::off);
+    manager.leave(
+        tag, call->result ? tags_.early_vote(tag, call->request.name()) : EarlyVote::off,
+        has_thread ? node::Manager::Services::in_this_thread : node::Manager::Services::elsewhere);
     if (is_closed) respond(call);
     end_handler();
 }

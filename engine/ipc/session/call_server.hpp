@@ -30,8 +30,14 @@ class CallServer {
         std::map<uint64_t, std::shared_ptr<Incoming>> partial = {};
     };
 
-    CallServer(const CallTags& tags, uint64_t payload_bytes_max)
-        : tags_(tags), payload_bytes_max_(payload_bytes_max) {}
+    // It calls its argument soon, with true in a thread that may block, or else with false.
+    using RunHandler = std::function<void(std::function<void(bool has_thread)>)>;
+
+    CallServer(const CallTags& tags, uint64_t payload_bytes_max, RunHandler run_soon)
+        : tags_(tags), payload_bytes_max_(payload_bytes_max), run_soon_(std::move(run_soon)) {}
+
+    // True while the calling thread runs a handler.
+    static bool is_in_handler();
 
     // Errors: already_exists.
     Result<void> add_handler(const std::string& name, RpcHandler handler);
@@ -58,13 +64,14 @@ class CallServer {
     Result<void> check_size(Caller& caller, const v1::CallPart& first);
     void dispatch(const std::shared_ptr<Incoming>& call);
     Result<void> admit(Incoming& call) const;
-    void run(const std::shared_ptr<Incoming>& call);
+    void run(const std::shared_ptr<Incoming>& call, bool has_thread);
     Result<std::string> run_handler(const Incoming& call);
     void respond(const std::shared_ptr<Incoming>& call, std::optional<std::string> tag = {});
     void end_handler();
 
     const CallTags& tags_;
     const uint64_t payload_bytes_max_;
+    const RunHandler run_soon_;
 
     std::mutex mutex_;
     std::condition_variable all_have_ended_;

@@ -57,7 +57,7 @@ Result<void> PacketStream::pass_through_tls(std::string_view received, std::stri
 Result<std::vector<v1::Packet>> PacketStream::take_whole_packets() {
     std::vector<v1::Packet> packets;
     std::string_view rest = unread_;
-    for (PacketLength length = 0; rest.size() >= sizeof length; ++packets_taken_) {
+    for (PacketLength length = 0; rest.size() >= sizeof length;) {
         std::memcpy(&length, rest.data(), sizeof length);
         const bool is_trusted = has_begun() || options_.side == Side::opens;
         if (length > (is_trusted ? kPacketBytesMax : options_.first_bytes_max))
@@ -67,6 +67,7 @@ Result<std::vector<v1::Packet>> PacketStream::take_whole_packets() {
                                                    static_cast<int>(length)))
             return fail(Errc::invalid_argument, "a packet is malformed");
         rest.remove_prefix(sizeof length + length);
+        if (length != 0) ++packets_taken_;
     }
     unread_.erase(0, unread_.size() - rest.size());
     return packets;

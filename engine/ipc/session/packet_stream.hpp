@@ -33,6 +33,8 @@ class PacketStream {
     Result<void> put(const v1::Packet& packet, std::string& out);
     Result<std::vector<v1::Packet>> take(std::string_view received, std::string& out);
 
+    // False while the side that opens has sent nothing but empty packets.
+    bool is_in_use() const { return options_.side == Side::opens || packets_taken_ >= 1; }
     // True once Hello and Ready can have arrived.
     bool has_begun() const { return packets_taken_ >= 2; }
     Identity other() const { return seal_ ? seal_->other() : Identity{}; }
@@ -44,9 +46,9 @@ class PacketStream {
     const Options options_;
     std::optional<Seal> seal_;
     bool is_verified_ = false;
-    std::string unsent_;  // Packets that TLS has not taken yet.
-    std::string unread_;  // Plain bytes that are no whole packet yet.
-    uint64_t packets_taken_ = 0;
+    std::string unsent_;          // Packets that TLS has not taken yet.
+    std::string unread_;          // Plain bytes that are no whole packet yet.
+    uint64_t packets_taken_ = 0;  // Empty ones do not count.
 };
 
 }  // namespace cinnabar::ipc

@@ -8,7 +8,8 @@ Result<std::shared_ptr<OutgoingCall>> SessionCalls::start(const std::string& add
                                                           RpcNode::Timeout timeout) {
     const auto session = peers_.session_at(address);
     if (!session) return fail(session.error());
-    if (const auto client = find(**session).client) return client->start(name, payload, timeout);
+    if (const auto client = find(**session).client)
+        return client->start(name, payload, timeout, CallServer::is_in_handler());
     return fail(Errc::unavailable, "the session at " + address + " has just ended");
 }
 

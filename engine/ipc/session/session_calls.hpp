@@ -13,11 +13,12 @@ namespace cinnabar::ipc {
 
 class SessionCalls {
   public:
-    SessionCalls(const Peers& peers, const CallTags& tags, uint64_t payload_bytes_max)
+    SessionCalls(const Peers& peers, const CallTags& tags, uint64_t payload_bytes_max,
+                 CallServer::RunHandler run_soon)
         : peers_(peers),
           tags_(tags),
           payload_bytes_max_(payload_bytes_max),
-          server_(tags, payload_bytes_max) {}
+          server_(tags, payload_bytes_max, std::move(run_soon)) {}
 
     CallServer& server() { return server_; }
     // As RpcNode::start_call.

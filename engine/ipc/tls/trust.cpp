@@ -124,9 +124,11 @@ class PeerVerifier final : public tls::ExternalCertificateVerifier {
 bool is_of_this_machine(std::string_view address) {
     if (address.starts_with("unix:") || address.starts_with("unix-abstract:")) return true;
     if (address.starts_with(kUnixScheme)) return true;
-    if (address.starts_with(kTcpScheme)) address.remove_prefix(kTcpScheme.size());
     if (address.find(',') != std::string_view::npos) return false;
-    if (address.starts_with("ipv4:") || address.starts_with("ipv6:")) address.remove_prefix(5);
+    if (address.starts_with(kTcpScheme))
+        address.remove_prefix(kTcpScheme.size());
+    else if (address.starts_with("ipv4:") || address.starts_with("ipv6:"))
+        address.remove_prefix(5);
     const std::string host(address.substr(0, address.rfind(':')));
     in_addr number = {};
     return host == "localhost" || host == "[::1]" ||
@@ -241,8 +243,8 @@ bool Trust::may_be(const Identity& other, NodeId node) const {
     return node.has_log() ? has_name(other, name) : !find_uri(other, name).empty();
 }
 
-Result<void> Trust::check_answerer(const Identity& other, const std::string& address,
-                                   const std::string& name) const {
+Result<void> Trust::check_peer(const Identity& other, const std::string& address,
+                               const std::string& name) const {
     if (other.empty()) return fail(Errc::permission, "its certificate is revoked, or has no URI");
     const auto configured = peer_identities_.find(address);
     const std::string& expected = configured == peer_identities_.end() ? name : configured->second;

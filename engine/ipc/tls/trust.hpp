@@ -59,10 +59,10 @@ class Trust {
     bool is(const Identity& other, const NodeLife& life, uint64_t salt) const;
     // Of a call, which has no salt: that it knows the name of the session tells the rest.
     bool may_be(const Identity& other, NodeId node) const;
-    // For a connection to `address` that TLS has accepted. `name`, if given, is expected unless the
-    // options name an identity there. Errors: permission.
-    Result<void> check_answerer(const Identity& other, const std::string& address,
-                                const std::string& name = {}) const;
+    // For a connection that TLS has accepted, and that this side may have opened to `address`.
+    // `name`, if given, is expected unless the options name an identity there. Errors: permission.
+    Result<void> check_peer(const Identity& other, const std::string& address = {},
+                            const std::string& name = {}) const;
     bool is_operator(const Identity& other) const;
     // The program may serve further ports. `caller` is what ServerContext::peer() returns.
     // Errors: permission (plain text, and the caller is not on a loopback address or unix socket).

@@ -53,7 +53,7 @@ class [[nodiscard]] RpcCall {
     // Returns the reply, once. Errors: the handler's own; not_found (no handler has that name);
     // failed (it threw); record_too_large (the request or the reply is over the payload_bytes_max
     // of either node); timed_out; unavailable (the session has ended; the node drains or closes);
-    // over_limit (the transactions of this client, or the handlers that run at once); ended and
+    // over_limit (the transactions of this client, or the handlers or threads there); ended and
     // aborted (the transaction has ended there); invalid_argument (a second wait).
     Result<std::string> wait();
 
@@ -94,8 +94,10 @@ class RpcNode {
     // Errors: timed_out (with the cause of the last failure); invalid_argument (it is no peer).
     Result<void> wait_for(const std::string& peer, std::chrono::milliseconds time) const;
     // Sends a request in the transaction to which this thread is attached, if any. The call times
-    // out after `timeout` or at the transaction's deadline. With 256 calls or 256 MiB in flight to
-    // the peer, this waits for a reply first. After an error nothing was sent.
+    // out after `timeout` or at the transaction's deadline. With 256 calls or 256 MiB of requests
+    // in flight to the peer, this waits for a reply first. It does not wait in a handler, or in a
+    // transaction that has called the peer before, but fails with over_limit at twice those
+    // limits. After an error nothing was sent.
     // Errors: invalid_argument (the address is no peer; the name is invalid); unavailable (no node
     // answers there); unsupported_version (it runs release 0.2.0 or older); record_too_large;
     // timed_out; ended, aborted and not_found (the transaction has ended).
