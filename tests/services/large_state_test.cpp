@@ -102,7 +102,7 @@ TEST_P(LargeState, ACommitWhoseDeferredRecordsFindTheLogFullAborts) {
         must(store.put(deferred.tid(), "key", std::string(1000, 'x')));
         while (left_.add(filler.tid(), 1, 1)) continue;
         const Result<void> done = deferred.commit();
-        EXPECT_EQ(code_of(done), Errc::full);
+        EXPECT_EQ(code_of(done), Errc::aborted);
         EXPECT_EQ(deferred.end().outcome, Outcome::aborted);
         EXPECT_TRUE(store.data.empty());
     }
