@@ -453,7 +453,7 @@ TEST_P(Rpc, AFaultyPeerLosesOnlyItsOwnSession) {
     EXPECT_TRUE(is_lost(2));
     const auto overrun = connect(3);
     overrun->send(RawPeer::request(1, "echo", 1, "two"));
-    EXPECT_TRUE(overrun->receives("malformed call") && is_lost(3));
+    EXPECT_TRUE(server->has_noticed("malformed call") && is_lost(3));
     const auto greedy = connect(4);
     for (uint64_t id = 1; id <= 9; ++id) greedy->send(RawPeer::request(id, "echo", 64 << 20));
     EXPECT_TRUE(greedy->receives("too many calls"));
