@@ -47,7 +47,7 @@ struct EtcdOptions {
 };
 
 // A node has certificates, or speaks plain text.
-struct RpcOptions {
+struct GrpcOptions {
     // The addresses of the nodes that this one calls. It keeps a session with each, and learns of
     // the other nodes of its transactions from their callers. The address selects the link:
     // "tcp://host:port" and "ipc:///path" (a Unix socket) are direct, and all others are gRPC's,
@@ -85,6 +85,7 @@ struct RpcOptions {
     // The longest payload of a request or a reply that RpcNode sends or accepts.
     uint64_t payload_bytes_max = uint64_t{64} << 20;
 };
-using GrpcOptions = RpcOptions;
+// RpcNode takes the same options.
+using RpcOptions = GrpcOptions;
 
 }  // namespace cinnabar
