@@ -5,8 +5,8 @@
 namespace cinnabar::commit {
 
 bool CallSet::insert(uint32_t number) {
-    if (!runs_.empty() && runs_.back().last + 1 == number) {  // nearly always
-        runs_.back().last = number;
+    if (!runs_.empty() && (runs_.end() - 1)->last + 1 == number) {  // nearly always
+        (runs_.end() - 1)->last = number;
         return true;
     }
     for (const Run& run : runs_)
@@ -24,17 +24,29 @@ void CallSet::add(Run run) {
         run.first = std::min(run.first, end->first);
         run.last = std::max(run.last, end->last);
     }
-    runs_.insert(runs_.erase(begin, end), run);
+    if (begin == runs_.end())
+        runs_.push_back(run);
+    else
+        replace(begin, end, {&run, 1});
+}
+
+void CallSet::replace(const Run* begin, const Run* end, std::span<const Run> by) {
+    const std::span<const Run> old = runs();
+    SmallVector<Run, 1> all;
+    for (const auto part :
+         {std::span(old.data(), begin), by, std::span(end, old.data() + old.size())})
+        for (const Run& run : part) all.push_back(run);
+    runs_ = std::move(all);
 }
 
 void CallSet::erase(uint32_t number) {
     const auto holds = [&](const Run& run) { return run.first <= number && number <= run.last; };
     const auto found = std::ranges::find_if(runs_, holds);
     if (found == runs_.end()) return;
-    const Run run = *found;
-    auto at = runs_.erase(found);
-    if (number < run.last) at = runs_.insert(at, {number + 1, run.last});
-    if (run.first < number) runs_.insert(at, {run.first, number - 1});
+    SmallVector<Run, 2> rest;
+    if (found->first < number) rest.push_back({found->first, number - 1});
+    if (number < found->last) rest.push_back({number + 1, found->last});
+    replace(found, found + 1, {rest.begin(), rest.size()});
 }
 
 void CallSet::merge(const CallSet& other) {

@@ -2,9 +2,13 @@
 // that the set is one run, or few.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
+#include <span>
 #include <string>
 #include <vector>
+
+#include "base/small_vector.hpp"
 
 namespace cinnabar::commit {
 
@@ -24,14 +28,18 @@ class CallSet {
     void add(Run run);
 
     bool empty() const { return runs_.empty(); }
-    const std::vector<Run>& runs() const { return runs_; }
+    std::span<const Run> runs() const { return {runs_.begin(), runs_.size()}; }
     bool includes(const CallSet& other) const;
     // "1-3,5"
     std::string text() const;
-    friend bool operator==(const CallSet&, const CallSet&) = default;
+    friend bool operator==(const CallSet& one, const CallSet& other) {
+        return std::ranges::equal(one.runs(), other.runs());
+    }
 
   private:
-    std::vector<Run> runs_;  // in order, none touching the next
+    void replace(const Run* begin, const Run* end, std::span<const Run> by);
+
+    SmallVector<Run, 1> runs_;  // in order, none touching the next
 };
 
 }  // namespace cinnabar::commit

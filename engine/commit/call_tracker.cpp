@@ -73,7 +73,7 @@ bool CallTracker::is_first_caller(const NodeLife& node) const {
 
 bool CallTracker::is_only_call(uint32_t number) const {
     if (callers_.size() != 1) return false;
-    const std::vector<CallSet::Run>& runs = callers_.front().calls.runs();
+    const std::span<const CallSet::Run> runs = callers_.front().calls.runs();
     return runs.size() == 1 && runs.front() == CallSet::Run{number, number};
 }
 

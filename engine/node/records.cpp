@@ -13,8 +13,9 @@ class ByteWriter {
     explicit ByteWriter(size_t expected) { bytes_.reserve(expected); }
 
     void number(uint64_t value, size_t width) {
-        for (size_t i = 0; i < width; ++i)
-            bytes_.push_back(static_cast<std::byte>(value >> (8 * i)));
+        static_assert(std::endian::native == std::endian::little);
+        const auto* const first = reinterpret_cast<const std::byte*>(&value);
+        bytes_.insert(bytes_.end(), first, first + width);
     }
     void life(const NodeLife& life) {
         number(life.node.value, 6);
