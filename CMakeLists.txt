@@ -17,6 +17,7 @@ set(CINNABAR_BUILD_TOOLS ${wanted} CACHE STRING "Build the command-line program"
 set(CINNABAR_BUILD_BINDINGS ${wanted} CACHE STRING "Build the C ABI and libpmemlog's calls")
 set(CINNABAR_WITH_PYTHON ${wanted} CACHE STRING "Build the Python package with the bindings")
 set(CINNABAR_WITH_GRPC ${wanted} CACHE STRING "Build calls that carry transactions")
+set(CINNABAR_WITH_UCX AUTO CACHE STRING "Build the shared-memory link between nodes")
 set(CINNABAR_WITH_LIBPMEMOBJCPP AUTO CACHE STRING "Use libpmemobj++, and not libpmemobj's C API")
 
 option(CINNABAR_BUILD_EXAMPLES "Build the examples" ${PROJECT_IS_TOP_LEVEL})

@@ -52,11 +52,18 @@ function(cinnabar_test NAME)
     gtest_discover_tests(test_${NAME} ${discovery} PROPERTIES ${properties})
 endfunction()
 
-# Runs those cases of test_NAME again that match the filter, on the direct link (ipc/branches.hpp).
-function(cinnabar_test_on_direct_link NAME FILTER)
-    gtest_discover_tests(test_${NAME} DISCOVERY_MODE PRE_TEST DISCOVERY_TIMEOUT 60 NO_PRETTY_TYPES
-                         NO_PRETTY_VALUES TEST_PREFIX "direct." TEST_FILTER "${FILTER}"
-                         PROPERTIES TIMEOUT 900 ENVIRONMENT CINNABAR_TEST_LINK=direct)
+# The links beside gRPC, as CINNABAR_TEST_LINK names them (ipc/branches.hpp).
+set(other_links direct)
+if(CINNABAR_WITH_UCX)
+    list(APPEND other_links ucx)
+endif()
+# Runs those cases of test_NAME again that match the filter, on each of them.
+function(cinnabar_test_on_other_links NAME FILTER)
+    foreach(link IN LISTS other_links)
+        gtest_discover_tests(test_${NAME} DISCOVERY_MODE PRE_TEST DISCOVERY_TIMEOUT 60
+            NO_PRETTY_TYPES NO_PRETTY_VALUES TEST_PREFIX "${link}." TEST_FILTER "${FILTER}"
+            PROPERTIES TIMEOUT 900 ENVIRONMENT CINNABAR_TEST_LINK=${link})
+    endforeach()
 endfunction()
 
 # cinnabar_hooked_test(NAME SOURCES file ... [LIBRARIES target ...] [LABELS label]

@@ -6,7 +6,7 @@ namespace cinnabar {
 
 // A thread pool sets this in its threads. It may be called under any mutex but the pool's own.
 using BlockingHook = void (*)();
-inline constinit thread_local BlockingHook before_blocking = nullptr;
+extern constinit thread_local BlockingHook before_blocking;
 
 inline void announce_blocking() {
     if (before_blocking != nullptr) before_blocking();

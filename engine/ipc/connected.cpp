@@ -1,5 +1,6 @@
 #include "ipc/connected.hpp"
 
+#include <algorithm>
 #include <utility>
 
 #include "base/refused_resource.hpp"
@@ -49,9 +50,11 @@ Result<std::unique_ptr<Connected>> Connected::open(const RpcOptions& calls, Node
         if (!driver) return fail(std::move(driver.error()));
         std::unique_ptr<Connected> parts(
             new Connected(calls, std::move(*trust), std::move(*driver)));
-        auto direct = DirectLink::start(parts->trust_);
+        auto direct = DirectLink::start(parts->trust_, calls.ucx_transports);
         if (!direct) return fail(std::move(direct.error()));
         parts->direct_ = std::move(*direct);
+        if (std::ranges::any_of(calls.peers, is_ucx))
+            if (auto usable = parts->direct_->check_ucx(); !usable) return fail(usable.error());
         auto manager = open_manager(parts->surroundings(calls), parts->trust_);
         if (!manager) return fail(std::move(manager.error()));
         if (auto begun = parts->begin(std::move(*manager), calls, options.restored); !begun)

@@ -44,7 +44,7 @@ class Connected final : private node::Transport, private Peers::Listener {
     Result<void> check_configured(const std::string& address) const;
 
     // As node::Transport.
-    uint64_t draw_key() override { return draw_secret(); }
+    uint64_t draw_key() override { return keys_.draw(); }
     uint64_t proof_of(uint64_t key, NodeId sender) const override {
         return proof_of_key(key, sender);
     }
@@ -70,6 +70,7 @@ class Connected final : private node::Transport, private Peers::Listener {
 
     const std::unique_ptr<RegisterDriver> register_;  // It is null without etcd.
     const Trust trust_;
+    Secrets keys_;
     HandOvers hand_overs_;
     const std::shared_ptr<Peers> peers_;
     CallTags tags_;

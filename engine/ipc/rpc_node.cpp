@@ -28,6 +28,10 @@ Result<std::string> RpcCall::wait() {
     return std::exchange(call_, nullptr)->wait();
 }
 
+bool RpcCall::wait_for(std::chrono::milliseconds time) {
+    return !call_ || call_->wait_for(time);
+}
+
 RpcNode::RpcNode(std::unique_ptr<ipc::Connected> parts)
     : parts_(parts.get()), owner_(std::move(parts)) {}
 RpcNode::~RpcNode() = default;

@@ -15,7 +15,7 @@ if(TARGET cinnabar_ipc)
     target_link_libraries(bank_node PRIVATE cinnabar::ipc cinnabar_branches cinnabar_flags
                                             GTest::gtest)
     add_dependencies(test_integration_commit bank_node)
-    cinnabar_test_on_direct_link(integration_commit "*")
+    cinnabar_test_on_other_links(integration_commit "*")
 endif()
 
 if(TARGET cinnabar_node_program AND TARGET example_editor)
@@ -36,15 +36,18 @@ if(TARGET cinnabar_node_program)
     add_executable(bank_host bank_host.cpp)
     target_link_libraries(bank_host PRIVATE cinnabar::ipc cinnabar_branches cinnabar_flags
                                             GTest::gtest)
-    foreach(name integration.hosts direct.hosts)
+    foreach(link integration ${other_links})
+        set(name ${link}.hosts)
         add_test(NAME ${name}
                  COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/hosts_test.py)
         set_tests_properties(${name} PROPERTIES
             LABELS integration TIMEOUT 3000 SKIP_RETURN_CODE 77 ENVIRONMENT
             "CINNABAR_PROGRAM=$<TARGET_FILE:cinnabar_program>;BANK_HOST=$<TARGET_FILE:bank_host>")
+        if(link IN_LIST other_links)
+            set_property(TEST ${name} APPEND PROPERTY ENVIRONMENT CINNABAR_TEST_LINK=${link})
+            set_property(TEST ${name} PROPERTY LABELS full)
+        endif()
     endforeach()
-    set_property(TEST direct.hosts APPEND PROPERTY ENVIRONMENT CINNABAR_TEST_LINK=direct)
-    set_property(TEST direct.hosts PROPERTY LABELS full)
 endif()
 
 if(TARGET cinnabar_program)
@@ -67,6 +70,7 @@ if(TARGET cinnabar_program)
                      "BLIND_TO_HOLES=$<TARGET_FILE:blind_to_holes>"
                      "SIGNAL_AT_FORK=$<TARGET_FILE:signal_at_fork>"
                      "FAILING_MSYNC=$<TARGET_FILE:failing_msync>")
+        list(APPEND programs "CINNABAR_LINKS=tcp$<$<BOOL:${CINNABAR_WITH_UCX}>:,ucx>")
         if(TARGET without_call)
             list(APPEND programs "WITHOUT_CALL=$<TARGET_FILE:without_call>")
         endif()

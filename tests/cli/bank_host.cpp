@@ -85,13 +85,13 @@ void serve(const std::vector<std::string>& words) {
         if (id != self.value) peers.push_back({id});
     const Certificates files{folder / "ca.pem", folder / (name + ".pem"), folder / (name + ".key")};
     const auto report = [](const std::string& what) { std::cerr << what + "\n"; };
-    ipc_test::Branch branch(
-        town, self, peers,
-        {.certificates = files,
-         .can_coordinate = self.value <= 2,
-         .early_vote = self.value % 2 == 0 ? EarlyVote::off : EarlyVote::always,
-         .etcd = EtcdOptions{.endpoints = {words.at(3)}, .certificates = files}},
-        {.on_alarm = report, .on_notice = report});
+    ipc_test::Branch branch(town, self, peers,
+                            {.certificates = files,
+                             .can_coordinate = self.value <= 2,
+                             .early_vote = self.value % 2 == 0 ? EarlyVote::off : EarlyVote::always,
+                             .etcd = EtcdOptions{.endpoints = {words.at(3)}, .certificates = files},
+                             .ucx_transports = "tcp"},
+                            {.on_alarm = report, .on_notice = report});
     Clients clients(branch, town, static_cast<uint32_t>(std::stoul(words.at(4))));
     for (std::string command; std::getline(std::cin, command);) {
         if (command == "go") clients.go();

@@ -20,7 +20,7 @@ from program import IS_FULL_SUITE, PROGRAM
 
 BANKS, COORDINATOR, MEMBERS = (1, 2, 3, 4), 9, (21, 22, 23)
 NODES = (*BANKS, COORDINATOR)
-SCHEME = "tcp://" if os.environ.get("CINNABAR_TEST_LINK") == "direct" else ""
+SCHEME = {"direct": "tcp://", "ucx": "ucx://"}.get(os.environ.get("CINNABAR_TEST_LINK"), "")
 ETCD = ",".join(f"https://{SUBNET}{member}:2379" for member in MEMBERS)
 # Nodes notice a silent link after five seconds.
 LONG_FAULT_S = 6
@@ -44,6 +44,7 @@ class Cluster:
         files = 'authority = "ca.pem"\ncertificate = "9.pem"\nkey = "9.key"\n'
         (self.folder / "9.toml").write_text(
             f'id = 9\npool = "9.pool"\nlisten = "{SCHEME}{SUBNET}9:7000"\nemulate = "cache_line"\n'
+            f'ucx_transports = "tcp"\n'
             f'[certificates]\n{files}[etcd]\nendpoints = "{ETCD}"\n{files}')
         for member in MEMBERS:
             self.start(member)

@@ -17,8 +17,8 @@ std::optional<std::string> read_in_pieces(std::string_view bytes, size_t piece_b
     for (size_t at = 0; at < bytes.size(); at += piece_bytes) {
         const auto packets = reader.take(bytes.substr(at, piece_bytes), answer);
         if (!packets) return {};
-        for (const v1::Packet& packet : *packets)
-            CNB_CHECK(writer.put(packet, written).has_value());
+        for (const v1::Packet* packet : *packets)
+            CNB_CHECK(writer.put(*packet, written).has_value());
     }
     CNB_CHECK(answer.empty());
     return written;

@@ -18,6 +18,7 @@ cinnabar_test(ipc SOURCES calls_test.cpp clients_test.cpp fuzz_test.cpp handshak
                           ways_test.cpp duplicate_id_test.cpp hand_over_test.cpp deadlock_test.cpp
                           rpc_test.cpp
               LIBRARIES ipc services cinnabar_branches cinnabar_ipc_proto UNOPTIMISED)
+target_compile_definitions(test_ipc PRIVATE CINNABAR_WITH_UCX=$<BOOL:${CINNABAR_WITH_UCX}>)
 
 # The other cases use gRPC's own calls, or speak to its port.
 set(on_any_link
@@ -29,7 +30,7 @@ set(on_any_link
     Trust.ANodeSpeaks Trust.AFile Trust.ARenewal Trust.OnlyTheExpected Trust.ARevoked
     Trust.CertificatesAreRenewed Ways.)
 list(JOIN on_any_link "*:Ipc/" on_any_link)
-cinnabar_test_on_direct_link(ipc "Ipc/${on_any_link}*")
+cinnabar_test_on_other_links(ipc "Ipc/${on_any_link}*")
 
 # These start Debian's etcd on loopback.
 cinnabar_test(etcd SOURCES etcd_contract_test.cpp etcd_node_test.cpp

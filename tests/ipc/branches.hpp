@@ -1,6 +1,6 @@
 // Nodes of one process that call each other. Each has accounts, a service that changes them, and a
-// socket in one folder, by which the others know it. They use gRPC, unless the environment has
-// CINNABAR_TEST_LINK=direct: then they use the direct link, and calls by name.
+// socket in one folder, by which the others know it. They use gRPC, unless the variable
+// CINNABAR_TEST_LINK is `direct` or `ucx`: then they use that link, and calls by name.
 #pragma once
 
 #include <algorithm>
@@ -29,9 +29,12 @@ using std::chrono::milliseconds;
 // The account in which an owner counts its transactions; money is in account 1.
 inline constexpr uint32_t kTransfers = 2;
 
-inline bool is_direct() {
+inline bool is_link(std::string_view name) {
     const char* const link = std::getenv("CINNABAR_TEST_LINK");
-    return link != nullptr && link == std::string_view("direct");
+    return link != nullptr && link == name;
+}
+inline bool is_direct() {
+    return is_link("direct") || is_link("ucx");
 }
 
 inline bool is_soon_idle(Node& node) {
@@ -77,9 +80,12 @@ class Town {
     explicit Town(std::filesystem::path folder, std::string subnet = {})
         : folder_(std::move(folder)), subnet_(std::move(subnet)) {}
     std::string address(NodeId node) const {
-        if (!subnet_.empty())
-            return (is_direct() ? "tcp://" : "") + subnet_ + text_of(node) + ":7000";
-        return (is_direct() ? "ipc://" : "unix:") + (folder_ / text_of(node)).string();
+        const bool is_file = subnet_.empty();
+        const std::string scheme = is_link("ucx")      ? "ucx://"
+                                   : is_link("direct") ? (is_file ? "ipc://" : "tcp://")
+                                                       : (is_file ? "unix:" : "");
+        return scheme +
+               (is_file ? (folder_ / text_of(node)).string() : subnet_ + text_of(node) + ":7000");
     }
     std::filesystem::path pool(NodeId node) const { return folder_ / (text_of(node) + ".pool"); }
     GrpcOptions peers(const std::vector<NodeId>& nodes) const {

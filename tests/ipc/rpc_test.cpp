@@ -1,12 +1,16 @@
 // Calls by name, on every link.
+#include <dlfcn.h>
 #include <sys/socket.h>
 #include <sys/un.h>
+#include <sys/wait.h>
 
+#include <csignal>
 #include <future>
 #include <latch>
 #include <random>
 
 #include "certified.hpp"
+#include "ipc/direct/backoff.hpp"
 #include "ipc/direct/dispatcher.hpp"
 #include "ipc/session/packet_stream.hpp"
 #include "pool/system.hpp"
@@ -38,13 +42,16 @@ struct Member {
     std::unique_ptr<RpcNode> rpc;
 };
 
-enum class Link : uint8_t { tcp, tls, unix_socket, grpc };
+enum class Link : uint8_t { tcp, tls, unix_socket, grpc, ucx, ucx_tls, ucx_over_tcp };
+constexpr bool kHasUcx = CINNABAR_WITH_UCX;
 
 class Rpc : public CertifiedTest {
   protected:
     // Runs the body on each link, with new pools.
     void on_every_link(const std::function<void()>& body) {
-        for (const Link link : {Link::tcp, Link::tls, Link::unix_socket, Link::grpc}) {
+        for (const Link link : {Link::tcp, Link::tls, Link::unix_socket, Link::grpc, Link::ucx,
+                                Link::ucx_tls, Link::ucx_over_tcp}) {
+            if (link >= Link::ucx && !kHasUcx) continue;
             SCOPED_TRACE("link " + std::to_string(static_cast<int>(link)));
             link_ = link;
             body();
@@ -55,7 +62,8 @@ class Rpc : public CertifiedTest {
         auto member = std::make_unique<Member>();
         const std::string id = std::to_string(++last_id_), name = "member" + id;
         for (const Member* peer : peers) options.peers.push_back(peer->address);
-        if (link_ == Link::tls && !options.certificates)
+        if (link_ == Link::ucx_over_tcp) options.ucx_transports = "tcp";
+        if ((link_ == Link::tls || link_ == Link::ucx_tls) && !options.certificates)
             options.certificates = sign(name, "node/" + id);
         options.plain_text = !options.certificates;
         NodeOptions own{.id = {last_id_}, .services = {&member->store}};
@@ -73,7 +81,9 @@ class Rpc : public CertifiedTest {
                 return std::string();
             });
         }));
-        const std::string host = link_ == Link::grpc ? "127.0.0.1:" : "tcp://localhost:";
+        const std::string host = link_ == Link::grpc  ? "127.0.0.1:"
+                                 : link_ >= Link::ucx ? "ucx://localhost:"
+                                                      : "tcp://localhost:";
         const std::string socket = "ipc://" + file_at(name + ".socket");
         const int port = must(member->rpc->serve(link_ == Link::unix_socket ? socket : host + "0"));
         member->address = port == 0 ? socket : host + std::to_string(port);
@@ -101,7 +111,7 @@ INSTANTIATE_TEST_SUITE_P(Ipc, Rpc, testing::Values(log_test::kCacheLine), log_te
 TEST_P(Rpc, ATransactionCrossesLinksOfEveryKindToAnyDepth) {
     std::vector<std::unique_ptr<Member>> chain;
     chain.push_back(start({}));
-    for (const Link link : {Link::grpc, Link::unix_socket, Link::tcp}) {
+    for (const Link link : {Link::grpc, Link::unix_socket, kHasUcx ? Link::ucx : Link::tcp}) {
         link_ = link;
         const Member& next = *chain.back();
         Member& member = *chain.emplace_back(start({&next}));
@@ -363,9 +373,107 @@ TEST_P(Rpc, AWrongLinkOrCertificateIsNamed) {
     EXPECT_TRUE(soon([&] { return direct->rpc->node().counters().refused.at("malformed") > 0; }));
     for (const char* address :
          {"tcp://localhost", "tcp://:1", "tcp://localhost:65536", "ipc://", "tcp://example.org:1",
-          "tcp://ipv4:127.0.0.1:0", "ucx://localhost:1"})
+          "tcp://ipv4:127.0.0.1:0", "ucx://example.org:1", "ucx://"})
         EXPECT_EQ(code_of(direct->rpc->serve(address)), Errc::invalid_argument) << address;
     EXPECT_EQ(code_of(direct->rpc->serve(direct->address)), Errc::io);
+}
+
+// The first calls let both sides begin to poll and to pause.
+TEST_P(Rpc, AConnectionIsReadAgainAfterItsReadersStayAway) {
+    on_every_link([&] {
+        std::promise<void> begun, gate;
+        auto server = start({});
+        const auto client = start({server.get()});
+        must(server->rpc->handle("wait", [&](const RpcRequest&) {
+            begun.set_value();
+            return gate.get_future().wait(), Reply();
+        }));
+        const auto call_often = [&] {
+            for (int count = 0; count < 600; ++count)
+                must(client->rpc->call(server->address, "echo", ""));
+        };
+        call_often();
+        RpcCall blocked = must(client->rpc->start_call(server->address, "wait", ""));
+        begun.get_future().wait();
+        EXPECT_FALSE(blocked.wait_for(milliseconds(1)));
+        EXPECT_EQ(must(client->rpc->call(server->address, "echo", "passes", kLong)), "passes");
+        gate.set_value();
+        EXPECT_TRUE(blocked.wait_for(kLong) && blocked.wait());
+        call_often();
+        server.reset();
+        EXPECT_TRUE(client->has_noticed("lost node")) << client->notices();
+    });
+}
+
+TEST(Backoff, TriesEveryTimeOnlyWhileFailuresAreRare) {
+    const auto attempts_if_failing_every = [](int period) {
+        ipc::Backoff backoff;
+        int attempts = 0;
+        for (int occasion = 0; occasion < 10'000; ++occasion)
+            if (backoff.should_try()) backoff.record(++attempts % period != 0);
+        return attempts;
+    };
+    EXPECT_GT(attempts_if_failing_every(100), 9'500);
+    EXPECT_LT(attempts_if_failing_every(2), 200);
+}
+
+TEST_P(Rpc, UcxChangesNoSignalAndNoCodeAndOpensNoPort) {
+    if (!kHasUcx) {
+        const Result<int> served = start({})->rpc->serve("ucx://localhost:0");
+        EXPECT_PRED2(log_test::contains, served.error().message, "libucx-dev");
+        return;
+    }
+    const auto state_of_process = [] {
+        std::string state(static_cast<const char*>(::dlsym(RTLD_NEXT, "mmap")), 16);
+        for (const int signal : {SIGHUP, SIGSEGV, SIGBUS, SIGILL, SIGFPE}) {
+            struct sigaction action = {};
+            ::sigaction(signal, nullptr, &action);
+            state += std::to_string(reinterpret_cast<uintptr_t>(action.sa_handler)) + " ";
+        }
+        return state + (std::getenv("UCX_MEM_EVENTS") != nullptr ? "leaked" : "");
+    };
+    const auto network_sockets = [] {
+        int count = 0;
+        for (int descriptor = 0; descriptor < 1024; ++descriptor) {
+            sockaddr_storage name = {};
+            socklen_t length = sizeof name;
+            if (::getsockname(descriptor, reinterpret_cast<sockaddr*>(&name), &length) == 0)
+                count += name.ss_family != AF_UNIX ? 1 : 0;
+        }
+        return count;
+    };
+    link_ = Link::unix_socket;
+    const auto server = start({});
+    const std::string before = state_of_process();
+    const int sockets_before = network_sockets();
+    server->address = "ucx://" + file_at("ucx.socket");
+    must(server->rpc->serve(server->address));
+    const auto client = start({server.get()});
+    EXPECT_EQ(must(client->rpc->call(server->address, "echo", "shared")), "shared");
+    EXPECT_EQ(state_of_process(), before);
+    EXPECT_EQ(network_sockets(), sockets_before);
+
+    const pid_t child = ::fork();
+    if (child == 0) ::_exit(0);
+    EXPECT_EQ(::waitpid(child, nullptr, 0), child);
+    EXPECT_EQ(must(client->rpc->call(server->address, "echo", "still")), "still");
+}
+
+TEST_P(Rpc, AUcxPortTakesDirectSessionsAndNamesAMismatch) {
+    if (!kHasUcx) GTEST_SKIP() << "the UCX link was not built";
+    using log_test::contains;
+    const auto direct = start({});
+    link_ = Link::ucx;
+    const auto server = start({});
+    EXPECT_PRED2(contains, refusal_at("ucx" + direct->address.substr(3), {}, "serve UCX"),
+                 "does not serve UCX");
+    EXPECT_PRED2(contains, refusal_at(server->address, {.ucx_transports = "tcp"}, "alike"),
+                 "ucx_transports");
+    const auto unknown = RpcNode::open_without_log(
+        {}, {.peers = {server->address}, .plain_text = true, .ucx_transports = "pigeon"});
+    EXPECT_EQ(code_of(unknown), Errc::invalid_argument);
+    server->address.replace(0, 3, "tcp");
+    EXPECT_EQ(must(start({server.get()})->rpc->call(server->address, "echo", "plain")), "plain");
 }
 
 // A node 99 that has opened a session, and then does only what the test makes it do.

@@ -66,6 +66,10 @@ if(CINNABAR_WITH_GRPC)
         NEEDS GRPC_FOUND "libgrpc++-dev libprotobuf-dev libssl-dev" CINNABAR_ASIO_DIR libasio-dev
               CINNABAR_PROTOC protobuf-compiler CINNABAR_GRPC_PLUGIN protobuf-compiler-grpc)
 endif()
+if(CINNABAR_WITH_GRPC AND CINNABAR_WITH_UCX)
+    find_path(CINNABAR_UCX_DIR ucp/api/ucp.h)    # The library is loaded at run time.
+    cinnabar_part("the UCX link" OPTION CINNABAR_WITH_UCX NEEDS CINNABAR_UCX_DIR libucx-dev)
+endif()
 
 if(NOT CMAKE_CROSSCOMPILING)
     pkg_check_modules(PROMETHEUS QUIET IMPORTED_TARGET GLOBAL prometheus-cpp-pull)

@@ -1,12 +1,17 @@
-// A session on a TCP or Unix socket.
+// A session on a Carrier: a TCP or Unix socket, or UCX.
 //
 // Each side first sends a preamble of ten bytes: "cinnabar", the digit 1, and P for plain text or T
 // for TLS. A PacketStream follows. Empty packets show that the other side is alive.
 //
-// A sender writes to the socket itself. Packets that arrive during its system call leave together
-// in its next one, and what the socket does not take waits for a thread of the Dispatcher. One
-// thread at a time is the *reader*, and only the reader calls the hearer. It is a thread of the
-// Dispatcher, or a caller that waits for its reply.
+// Writing. A sender writes to the carrier itself. Packets that arrive meanwhile leave together in
+// its next write, and what the carrier does not take waits for a thread of the Dispatcher.
+//
+// Reading. One thread at a time is the *reader*, and only the reader calls the hearer. It is a
+// thread of the Dispatcher, or a caller that waits for its reply. A reader polls briefly before it
+// sleeps. Without a reader, the connection is *watched*: new bytes wake the Dispatcher. Watching
+// costs both sides system calls, so a reader that has been returning quickly may *pause* instead.
+// A pause ends when the reader returns or announces that it will block, when a packet is sent that
+// needs an answer, or at the Dispatcher's timer.
 //
 // Any thread may call any method. Once it has ended, the session uses nothing that it was given.
 #pragma once
@@ -15,8 +20,11 @@
 #include <functional>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <string>
 
+#include "ipc/direct/backoff.hpp"
+#include "ipc/direct/carrier.hpp"
 #include "ipc/direct/dispatcher.hpp"
 #include "ipc/session/packet_stream.hpp"
 #include "ipc/session/session.hpp"
@@ -34,13 +42,13 @@ class Connection final : public Session,
     Connection(Dispatcher& dispatcher, Hearer& hearer, PacketStream::Options options,
                OnRefusal on_refusal);
 
-    // Gives it its socket. Packets wait until then.
-    void attach(pool::Descriptor socket);
+    // Packets wait until it has a carrier.
+    void attach(std::shared_ptr<Carrier> carrier);
     // Call it every second. It returns false once the session has ended.
     bool check_alive();
 
-    void send(v1::Packet packet) override;
-    void send_soon(v1::Packet packet) override;
+    void send(const v1::Packet& packet) override;
+    void send_soon(const v1::Packet& packet) override;
     size_t waiting_bytes() const override;
     SessionThreads* threads() override { return this; }
     Identity other() const override;
@@ -49,25 +57,36 @@ class Connection final : public Session,
     bool is_congested() const override;
 
     void post(std::function<void()> task) override { dispatcher_.post(std::move(task)); }
-    void read_until(const std::atomic<bool>& is_done,
-                    std::chrono::steady_clock::time_point deadline) override;
+    void read_until(const std::atomic<bool>& is_done, Clock::time_point deadline) override;
+    void on_caller_woken() override;
+    void on_caller_resumed() override;
 
   private:
     using Lock = std::unique_lock<std::mutex>;
 
     void on_ready(uint32_t events) override;
+    bool poll() override;
+    void end_pause() override;
+    void check_pause() override;
     void flush() override;
 
     // The caller of these holds the mutex. Those that take the lock may release it meanwhile.
     bool enqueue(const v1::Packet& packet);
     void write(Lock& lock);
-    void read_once(Lock& lock);
-    Result<std::vector<v1::Packet>> unpack(std::string_view bytes);
-    void deliver(const std::vector<v1::Packet>& packets, Lock& lock);
+    void resume_writing(Lock& lock);
+    bool start_reading();
+    bool poll_briefly(const std::atomic<bool>* is_done, Lock& lock);
+    void sleep_and_read(Clock::duration time, Lock& lock);
+    bool read_once(Lock& lock);
+    Result<PacketStream::Packets> unpack(std::string_view bytes);
+    void deliver(const PacketStream::Packets& packets, Lock& lock);
     void refuse(const Error& error, Lock& lock);
-    void stop_reading(Lock& lock);
-    void stop(const std::string& why);
+    void stop_reading(bool may_pause, Lock& lock);
+    void watch(Lock& lock);
+    void unwatch();
     void update_interest() const;
+    void say_farewell(const std::string& why, Lock& lock);
+    void stop(const std::string& why);
     size_t backlog() const { return queued_.size() + writing_.size() - written_; }
 
     Dispatcher& dispatcher_;
@@ -76,7 +95,7 @@ class Connection final : public Session,
     const bool is_plain_;
 
     mutable std::mutex mutex_;
-    pool::Descriptor socket_{-1};  // Once it is valid, it does not change.
+    std::shared_ptr<Carrier> carrier_;  // Once it is set, it does not change.
     PacketStream stream_;
     bool is_over_ = false;
     std::string why_;  // The reason for its end.
@@ -84,16 +103,23 @@ class Connection final : public Session,
     std::string queued_;   // These bytes follow `writing_`.
     std::string writing_;  // While a thread is writing, only that one changes it.
     size_t written_ = 0;   // So much of `writing_` has left.
-    bool is_writing_ = false, is_socket_full_ = false, is_flush_due_ = false, is_closing_ = false;
+    bool is_writing_ = false, is_full_ = false, is_flush_due_ = false, is_closing_ = false;
+    uint32_t woken_callers_ = 0;  // They have not run yet. The last one to run writes for all.
 
-    bool has_reader_ = false;          // It stays set after the end.
-    bool is_reader_a_caller_ = false;  // The Dispatcher is then not woken for data.
-    bool must_look_again_ = false;     // The socket may have more than the reader has taken.
+    bool has_reader_ = false;       // It stays set after the end.
+    bool wakes_dispatcher_ = true;  // The epoll set asks for input.
+    bool must_look_again_ = false;  // The carrier may have more than the reader has taken.
     bool is_delivering_ = false;
     std::string preamble_;               // That of the other side, as far as it has arrived.
     std::array<char, 64 << 10> buffer_;  // Only the reader uses it.
 
-    // The calls of check_alive() since the socket last gave bytes, and since it last took some.
+    Backoff polls_, spins_, pauses_;
+    std::optional<Clock::time_point> paused_since_;
+    bool is_check_due_ = false;    // The Dispatcher will call check_pause().
+    bool has_served_ = false;      // The other side has made a call.
+    int64_t awaited_replies_ = 0;  // These have not begun to arrive.
+
+    // The calls of check_alive() since the carrier last gave bytes, and since it last took some.
     uint32_t silent_seconds_ = 0, stuck_seconds_ = 0;
 };
 

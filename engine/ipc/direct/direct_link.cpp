@@ -21,6 +21,7 @@
 #include "base/refused_resource.hpp"
 #include "ipc/direct/connection.hpp"
 #include "ipc/session/address.hpp"
+#include "ipc/ucx/ucx_control.hpp"
 
 namespace cinnabar::ipc {
 
@@ -32,6 +33,7 @@ using Endpoints = std::vector<Protocol::endpoint>;
 // An operator's order, which comes first, has a reason of any usual length.
 constexpr uint32_t kFirstPacketBytesMax = 64 << 10;
 constexpr std::chrono::milliseconds kPauseAfterFailedAccept{100};
+constexpr const char* kShuttingDown = "this node is shutting down";
 
 // Returns nothing if the host is a name.
 Endpoints literal_endpoints(const DirectAddress& address) {
@@ -60,14 +62,21 @@ void hand_to(Connection& connection, Protocol::socket& socket) {
     const int yes = 1;
     ::setsockopt(descriptor.get(), IPPROTO_TCP, TCP_NODELAY, &yes, sizeof yes);
     ::fcntl(descriptor.get(), F_SETFD, FD_CLOEXEC);
-    connection.attach(std::move(descriptor));
+    connection.attach(std::make_shared<SocketCarrier>(std::move(descriptor)));
 }
 
 }  // namespace
 
+// What the connections at one address are accepted for.
+struct Reception {
+    Session::Hearer& hearer;
+    Connection::OnRefusal on_refusal;
+    std::shared_ptr<UcxContext> ucx;  // It is null unless the address begins with ucx://.
+};
+
 struct Acceptor {
-    Acceptor(asio::io_context& context, Session::Hearer& to, Connection::OnRefusal refusal)
-        : socket(context), pause(context), hearer(to), on_refusal(std::move(refusal)) {}
+    Acceptor(asio::io_context& context, Reception its_reception)
+        : socket(context), pause(context), reception(std::move(its_reception)) {}
     Acceptor(const Acceptor&) = delete;
     ~Acceptor() {
         if (!path.empty()) ::unlink(path.c_str());
@@ -89,8 +98,7 @@ struct Acceptor {
 
     asio::basic_socket_acceptor<Protocol> socket;
     asio::steady_timer pause;
-    Session::Hearer& hearer;
-    const Connection::OnRefusal on_refusal;
+    const Reception reception;
     std::filesystem::path path;  // The file of a Unix socket.
 };
 using Acceptors = std::list<Acceptor>;
@@ -104,21 +112,20 @@ bool is_served_socket(const std::string& path) {
     return errno != ECONNREFUSED && std::filesystem::is_socket(path, ignored);
 }
 
-// Only Asio's thread uses `connections_` and the objects of Asio, once they are in use.
+// Only Asio's thread uses the objects of Asio, once they are in use.
 class DirectLink::Parts {
   public:
-    explicit Parts(const Trust& trust) : trust_(trust), seals_(make_seals(trust)) {}
+    Parts(const Trust& trust, std::string ucx_transports)
+        : trust_(trust), seals_(make_seals(trust)), ucx_transports_(std::move(ucx_transports)) {}
     Parts(const Parts&) = delete;
     ~Parts() {
         if (!thread_.joinable()) return;
-        {
-            const std::lock_guard lock(lifetime_->mutex);
-            lifetime_->has_ended = true;
-        }
         asio::post(context_, [this] { context_.stop(); });
         thread_.join();
+        const std::lock_guard lock(lifetime_->mutex);
+        lifetime_->has_ended = true;
         for (const auto& weak : connections_)
-            if (const auto connection = weak.lock()) connection->end("this node is shutting down");
+            if (const auto connection = weak.lock()) connection->end(kShuttingDown);
     }
 
     Dispatcher& dispatcher() { return dispatcher_; }
@@ -129,27 +136,36 @@ class DirectLink::Parts {
             [this] { thread_ = std::thread([this] { context_.run(); }); });
     }
 
+    Result<std::shared_ptr<UcxContext>> ucx() {
+        const std::lock_guard lock(ucx_mutex_);
+        if (!ucx_) ucx_ = UcxContext::open(ucx_transports_, trust_.is_plain());
+        return *ucx_;
+    }
+
     std::shared_ptr<Session> open(const std::string& address, const std::string& name,
                                   Session::Hearer& hearer) {
         const auto verify = [&trust = trust_, address, name](const Identity& other) {
             return trust.check_peer(other, address, name);
         };
-        auto connection = std::make_shared<Connection>(
-            dispatcher_, hearer, PacketStream::Options{Side::opens, seals_, 0, verify}, nullptr);
-        asio::post(context_, [this, connection, parsed = parse_direct(address).value()] {
-            connections_.push_back(connection);
-            resolve(connection, parsed);
+        const PacketStream::Options options{Side::opens, seals_, 0, verify};
+        auto session = make_connection(hearer, options, nullptr);
+        asio::post(context_, [this, session, options, address] {
+            const DirectAddress parsed = parse_direct(address).value();
+            if (!is_ucx(address)) return resolve(session, parsed);
+            const auto context = ucx();
+            if (!context) return session->end(context.error().message);
+            UcxControl& setup = UcxControl::for_opening(*context, session);
+            const auto control = make_connection(setup, options, nullptr);
+            setup.hear_begin(control);
+            resolve(control, parsed);
         });
-        return connection;
+        return session;
     }
 
     // Throws std::system_error.
-    int listen(const DirectAddress& address, Session::Hearer& hearer,
-               const Connection::OnRefusal& on_refusal) {
+    int listen(const DirectAddress& address, const Reception& reception) {
         const auto bound = std::make_shared<Acceptors>();
-        const auto add = [&]() -> Acceptor& {
-            return bound->emplace_back(context_, hearer, on_refusal);
-        };
+        const auto add = [&]() -> Acceptor& { return bound->emplace_back(context_, reception); };
         int port = 0;
         if (address.path.empty()) {
             port = bind_all(address, add, *bound);
@@ -195,24 +211,44 @@ class DirectLink::Parts {
     }
 
     void accept(Acceptor& acceptor) {
-        acceptor.socket.async_accept(
-            [this, &acceptor](const asio::error_code& error, Protocol::socket socket) {
-                if (error) {  // There may be no descriptor left.
-                    acceptor.pause.expires_after(kPauseAfterFailedAccept);
-                    return acceptor.pause.async_wait([this, &acceptor](auto) { accept(acceptor); });
-                }
-                accept(acceptor);
-                const auto verify = [&trust = trust_](const Identity& other) {
-                    return trust.check_peer(other);
-                };
-                const auto connection = std::make_shared<Connection>(
-                    dispatcher_, acceptor.hearer,
-                    PacketStream::Options{Side::answers, seals_, kFirstPacketBytesMax, verify},
-                    acceptor.on_refusal);
-                connections_.push_back(connection);
-                acceptor.hearer.hear_begin(connection);
-                hand_to(*connection, socket);
-            });
+        acceptor.socket.async_accept([this, &acceptor](const asio::error_code& error,
+                                                       Protocol::socket socket) {
+            if (error) {  // There may be no descriptor left.
+                acceptor.pause.expires_after(kPauseAfterFailedAccept);
+                return acceptor.pause.async_wait([this, &acceptor](auto) { accept(acceptor); });
+            }
+            accept(acceptor);
+            const Reception& reception = acceptor.reception;
+            const auto session = [this, reception] {
+                return begin_accepted(reception.hearer, reception);
+            };
+            hand_to(reception.ucx ? *begin_accepted(UcxControl::for_accepting(
+                                                        reception.ucx, session, reception.hearer),
+                                                    reception)
+                                  : *session(),
+                    socket);
+        });
+    }
+
+    std::shared_ptr<Connection> begin_accepted(Session::Hearer& hearer,
+                                               const Reception& reception) {
+        const auto verify = [&trust = trust_](const Identity& other) {
+            return trust.check_peer(other);
+        };
+        auto connection = make_connection(
+            hearer, {Side::answers, seals_, kFirstPacketBytesMax, verify}, reception.on_refusal);
+        hearer.hear_begin(connection);
+        return connection;
+    }
+
+    std::shared_ptr<Connection> make_connection(Session::Hearer& hearer,
+                                                const PacketStream::Options& options,
+                                                const Connection::OnRefusal& on_refusal) {
+        auto connection = std::make_shared<Connection>(dispatcher_, hearer, options, on_refusal);
+        const std::lock_guard lock(lifetime_->mutex);
+        connections_.push_back(connection);
+        if (lifetime_->has_ended) connection->end(kShuttingDown);
+        return connection;
     }
 
     // Asio would resolve all names in one thread, where a slow one holds up the others.
@@ -261,6 +297,7 @@ class DirectLink::Parts {
     }
 
     void check_connections() {
+        const std::lock_guard lock(lifetime_->mutex);
         connections_.remove_if([](const std::weak_ptr<Connection>& weak) {
             const auto connection = weak.lock();
             return !connection || !connection->check_alive();
@@ -271,12 +308,15 @@ class DirectLink::Parts {
 
     const Trust& trust_;
     const std::shared_ptr<Seals> seals_;
+    const std::string ucx_transports_;
+    std::mutex ucx_mutex_;
+    std::optional<Result<std::shared_ptr<UcxContext>>> ucx_;
+    const std::shared_ptr<Lifetime> lifetime_ = std::make_shared<Lifetime>();
+    std::list<std::weak_ptr<Connection>> connections_;  // The mutex of `lifetime_` guards it.
     Dispatcher dispatcher_;
     asio::io_context context_;
-    const std::shared_ptr<Lifetime> lifetime_ = std::make_shared<Lifetime>();
     asio::steady_timer each_second_{context_};
     Acceptors acceptors_;
-    std::list<std::weak_ptr<Connection>> connections_;
     // By host and port: the connections that wait for a lookup.
     std::map<std::pair<std::string, uint16_t>, std::list<std::weak_ptr<Connection>>> resolving_;
     std::thread thread_;
@@ -285,9 +325,10 @@ class DirectLink::Parts {
 DirectLink::DirectLink(std::unique_ptr<Parts> parts) : parts_(std::move(parts)) {}
 DirectLink::~DirectLink() = default;
 
-Result<std::unique_ptr<DirectLink>> DirectLink::start(const Trust& trust) {
+Result<std::unique_ptr<DirectLink>> DirectLink::start(const Trust& trust,
+                                                      std::string ucx_transports) {
     try {
-        auto parts = std::make_unique<Parts>(trust);
+        auto parts = std::make_unique<Parts>(trust, std::move(ucx_transports));
         if (auto started = parts->start(); !started) return fail(std::move(started.error()));
         return std::unique_ptr<DirectLink>(new DirectLink(std::move(parts)));
     } catch (const std::system_error& error) {
@@ -297,6 +338,10 @@ Result<std::unique_ptr<DirectLink>> DirectLink::start(const Trust& trust) {
 
 void DirectLink::run_handler(std::function<void(bool)> handler) {
     parts_->dispatcher().post_handler(std::move(handler));
+}
+
+Result<void> DirectLink::check_ucx() {
+    return parts_->ucx().map([](const auto& /*context*/) {});
 }
 
 std::unique_ptr<Dialer> DirectLink::dialer(const std::string& address, const std::string& name) {
@@ -317,8 +362,10 @@ std::unique_ptr<Dialer> DirectLink::dialer(const std::string& address, const std
 
 Result<int> DirectLink::listen(const std::string& address, Session::Hearer& hearer,
                                const std::function<void(const Error&)>& on_refusal) {
+    const auto ucx = is_ucx(address) ? parts_->ucx() : nullptr;
+    if (!ucx) return fail(ucx.error());
     try {
-        return parts_->listen(parse_direct(address).value(), hearer, on_refusal);
+        return parts_->listen(parse_direct(address).value(), {hearer, on_refusal, *ucx});
     } catch (const std::system_error& error) {
         const bool is_in_use = error.code() == asio::error::address_in_use;
         return fail(Errc::io, "cannot serve at " + address + ": " +

@@ -15,17 +15,20 @@ namespace cinnabar::ipc {
 class DirectLink {
   public:
     // The Trust outlives the link. Errors: no_resource, no_memory, io.
-    static Result<std::unique_ptr<DirectLink>> start(const Trust& trust);
+    static Result<std::unique_ptr<DirectLink>> start(const Trust& trust,
+                                                     std::string ucx_transports = {});
     DirectLink(const DirectLink&) = delete;
     // Ends the sessions that are left, and waits for all tasks. Their hearers must still exist.
     ~DirectLink();
 
     // As Dispatcher::post_handler. It serves the handlers of all links.
     void run_handler(std::function<void(bool has_thread)> handler);
+    // UCX is loaded by this call, or for the first ucx:// address. Errors: as UcxContext::open.
+    Result<void> check_ucx();
     // The address has passed Trust::check_address. `name` is as for Trust::check_peer.
     std::unique_ptr<Dialer> dialer(const std::string& address, const std::string& name = {});
     // Returns the port, or 0 for a Unix socket. `on_refusal` is told of each connection that sends
-    // something unacceptable. Errors: io, no_resource.
+    // something unacceptable. Errors: io, no_resource, and those of check_ucx().
     Result<int> listen(const std::string& address, Session::Hearer& hearer,
                        const std::function<void(const Error&)>& on_refusal);
 

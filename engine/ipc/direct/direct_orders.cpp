@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "ipc/direct/direct_link.hpp"
+#include "ipc/session/address.hpp"
 #include "ipc/session/call_parts.hpp"
 #include "ipc/session/remote_orders.hpp"
 
@@ -54,8 +55,7 @@ void answer_order(Session& session, const std::string& encoded, Node& node,
                                "an operator's order is malformed");
     v1::Packet packet;
     packet.mutable_response();
-    answer ? send_in_parts(session, std::move(packet), *answer)
-           : send_error(session, 0, answer.error());
+    answer ? send_in_parts(session, packet, *answer) : send_error(session, 0, answer.error());
     session.close();
 }
 
@@ -66,10 +66,11 @@ Result<std::string> send_direct_order(const std::string& address, const std::str
     auto answer = hearer.answer();
     const auto link = DirectLink::start(trust);
     if (!link) return fail(link.error());
-    const std::shared_ptr<Session> session = (*link)->dialer(address, name)->open(hearer);
+    const std::shared_ptr<Session> session =
+        (*link)->dialer(without_ucx(address), name)->open(hearer);
     v1::Packet packet;
     packet.set_order(encode(order).SerializeAsString());
-    session->send(std::move(packet));
+    session->send(packet);
     if (answer.wait_for(time) == std::future_status::timeout) session->end("the time is over");
     return answer.get();
 }

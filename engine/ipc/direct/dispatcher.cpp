@@ -18,7 +18,8 @@ namespace {
 constexpr size_t kDispatcherThreadsMax = 1024;
 
 thread_local Dispatcher* own_dispatcher = nullptr;
-thread_local bool will_run_tasks = false;  // The thread is in on_ready().
+thread_local bool will_run_tasks = false;  // The thread is in on_ready() or poll().
+thread_local Dispatcher::Source* polled_source = nullptr;
 
 uint64_t last_errno() {
     return static_cast<uint64_t>(errno);
@@ -102,6 +103,12 @@ bool Dispatcher::flush_later(std::shared_ptr<Source> source) {
     return true;
 }
 
+void Dispatcher::check_later(std::shared_ptr<Source> source) {
+    const Lock lock(mutex_);
+    unchecked_.push_back(std::move(source));
+    set_timer();
+}
+
 void Dispatcher::work() {
     own_dispatcher = this;
     before_blocking = [] { own_dispatcher->pass_work_on(); };
@@ -120,17 +127,45 @@ void Dispatcher::work() {
 
 // Each write to the eventfd and each expiry of the timer is an edge, so neither has to be read.
 void Dispatcher::handle(int descriptor, uint32_t events, Lock& lock) {
-    if (descriptor == timer_.get()) {
-        is_timer_set_ = false;
-        return flush_all(lock);
-    }
+    if (descriptor == timer_.get()) return on_timer(lock);
     const auto found = sources_.find(descriptor);
     if (found == sources_.end()) return;
     std::shared_ptr<Source> source = found->second;
     lock.unlock();
     will_run_tasks = true;
-    std::exchange(source, nullptr)->on_ready(events);
+    source->on_ready(events);
     will_run_tasks = false;
+    lock.lock();
+    if (!tasks_.empty()) keep_polling(*source, lock);
+    lock.unlock();
+    source.reset();
+    lock.lock();
+}
+
+void Dispatcher::on_timer(Lock& lock) {
+    is_timer_set_ = false;
+    std::vector<std::shared_ptr<Source>> sources = std::exchange(unchecked_, {});
+    lock.unlock();
+    for (std::shared_ptr<Source>& source : sources) std::exchange(source, nullptr)->check_pause();
+    lock.lock();
+}
+
+void Dispatcher::keep_polling(Source& source, Lock& lock) {
+    polled_source = &source;
+    run_tasks(lock);
+    for (bool has_read = true; has_read && pollers_left_ > 0;) {
+        --pollers_left_;
+        lock.unlock();
+        will_run_tasks = true;
+        has_read = source.poll();
+        will_run_tasks = false;
+        lock.lock();
+        ++pollers_left_;
+        run_tasks(lock);
+    }
+    polled_source = nullptr;
+    lock.unlock();
+    source.end_pause();
     lock.lock();
 }
 
@@ -150,6 +185,7 @@ void Dispatcher::run_tasks(Lock& lock) {
 }
 
 void Dispatcher::pass_work_on() {
+    if (polled_source != nullptr) polled_source->end_pause();
     Lock lock(mutex_);
     if (!tasks_.empty()) wake_one();
     flush_all(lock);

@@ -9,9 +9,12 @@
 // the rest when it announces that it will block (base/blocking.hpp). If it blocks or computes
 // without saying so, a timer wakes the helper after kPatience.
 //
+// After its tasks, the thread polls the connection that woke it, for as long as that pays.
+//
 // Any thread may call any method. The mutex is the last in any order of locks.
 #pragma once
 
+#include <algorithm>
 #include <chrono>
 #include <condition_variable>
 #include <deque>
@@ -33,6 +36,11 @@ class Dispatcher {
       public:
         // Several threads may call it at once, also without cause. `events` are epoll's.
         virtual void on_ready(uint32_t events) = 0;
+        // Waits briefly for input and reads it. After true, the source may be paused: it then
+        // reports no event until end_pause(), check_pause() or the next poll().
+        virtual bool poll() = 0;
+        virtual void end_pause() = 0;
+        virtual void check_pause() = 0;
         virtual void flush() = 0;
 
       protected:
@@ -58,6 +66,8 @@ class Dispatcher {
     void post_handler(std::function<void(bool has_thread)> handler);
     // In a thread of this object, it has the source flushed after the last task, and returns true.
     bool flush_later(std::shared_ptr<Source> source);
+    // Has check_pause() called within kPatience.
+    void check_later(std::shared_ptr<Source> source);
 
   private:
     using Clock = std::chrono::steady_clock;
@@ -74,6 +84,8 @@ class Dispatcher {
     void pass_work_on();
     // The caller of these holds the mutex.
     void handle(int descriptor, uint32_t events, Lock& lock);
+    void on_timer(Lock& lock);
+    void keep_polling(Source& source, Lock& lock);
     void run_tasks(Lock& lock);
     void flush_all(Lock& lock);
     bool keep_idle(size_t threads);
@@ -84,9 +96,11 @@ class Dispatcher {
     std::mutex mutex_;
     std::unordered_map<int, std::shared_ptr<Source>> sources_;
     std::deque<Task> tasks_;
-    std::vector<std::shared_ptr<Source>> unflushed_;
+    std::vector<std::shared_ptr<Source>> unflushed_, unchecked_;
     std::vector<std::thread> threads_;
     size_t idle_ = 0;  // These threads are waiting for an event, or are about to.
+    // Half of the cores are left to the threads for which the others poll.
+    size_t pollers_left_ = std::max(1U, std::thread::hardware_concurrency() / 2);
     bool is_timer_set_ = false;
     bool is_closing_ = false;
     std::condition_variable all_idle_;

@@ -29,11 +29,11 @@ class Stream : public Session,
         this->StartRead(&incoming_);
     }
 
-    void send(v1::Packet packet) override {
+    void send(const v1::Packet& packet) override {
         std::lock_guard lock(mutex_);
         if (is_over_) return;
         waiting_bytes_ += data_bytes(packet);
-        waiting_.push_back(std::move(packet));
+        waiting_.push_back(packet);
         if (waiting_.size() == 1) this->StartWrite(&waiting_.front());
         if (waiting_.size() > kWaitingMax) cancel();
     }

@@ -19,7 +19,7 @@ void Leg::send(v1::Piece piece) const {
     v1::Packet packet;
     piece.set_tunnel(tunnel);
     *packet.mutable_piece() = std::move(piece);
-    if (carrier) carrier->send(std::move(packet));
+    if (carrier) carrier->send(packet);
 }
 
 void Leg::end(const std::string& why) const {
@@ -56,7 +56,7 @@ void Tunnel::look() {
     send({});
 }
 
-void Tunnel::send(v1::Packet packet) {
+void Tunnel::send(const v1::Packet& packet) {
     std::lock_guard lock(mutex_);
     if (is_over_) return;
     std::string out;
@@ -74,7 +74,7 @@ void Tunnel::take(std::string_view piece) {
     if (packets && !packets->empty()) silent_ = 0;
     lock.unlock();
     if (packets) {
-        for (const v1::Packet& packet : *packets) around_.hearer.hear(shared_from_this(), packet);
+        for (const v1::Packet* packet : *packets) around_.hearer.hear(shared_from_this(), *packet);
         return;
     }
     const Error& error = packets.error();

@@ -40,7 +40,7 @@ class Tunnel final : public Session, public std::enable_shared_from_this<Tunnel>
     // What the other end has sent. The hearer hears it in this thread.
     void take(std::string_view piece);
 
-    void send(v1::Packet packet) override;
+    void send(const v1::Packet& packet) override;
     Identity other() const override;
     void end(const std::string& why) override;
     void close() override { end("the other end is closing"); }

@@ -12,7 +12,7 @@ Result<DirectAddress> parse_direct(const std::string& address) {
     };
     constexpr size_t kPathBytesMax = sizeof(sockaddr_un::sun_path) - 1;
     DirectAddress parsed;
-    if (address.starts_with(kUnixScheme)) {
+    if (without_ucx(address).starts_with(kUnixScheme)) {
         parsed.path = address.substr(kUnixScheme.size());
         if (parsed.path.empty() || parsed.path.size() > kPathBytesMax ||
             parsed.path.find('\0') != std::string::npos)
@@ -33,13 +33,10 @@ Result<DirectAddress> parse_direct(const std::string& address) {
     return parsed;
 }
 
-// gRPC would take an unknown scheme for a part of a host name, and fail much later.
-Result<void> check_link_of(const std::string& address) {
-    if (is_direct(address)) return parse_direct(address).map([](const DirectAddress&) {});
-    if (!address.starts_with("ucx://")) return {};
-    return fail(
-        Errc::invalid_argument,
-        "'" + address + "' needs the UCX link, which this build lacks: use tcp:// or ipc://");
+std::string without_ucx(std::string_view address) {
+    if (!is_ucx(address)) return std::string(address);
+    address.remove_prefix(kUcxScheme.size());
+    return std::string(address.starts_with('/') ? kUnixScheme : kTcpScheme).append(address);
 }
 
 }  // namespace cinnabar::ipc

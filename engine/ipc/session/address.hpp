@@ -1,4 +1,5 @@
-// The addresses of the direct link. Any other address is gRPC's.
+// The addresses of the direct link, and of the UCX link, which begins with it. Any other address is
+// gRPC's.
 #pragma once
 
 #include <cstdint>
@@ -9,10 +10,14 @@
 
 namespace cinnabar::ipc {
 
-inline constexpr std::string_view kTcpScheme = "tcp://", kUnixScheme = "ipc://";
+inline constexpr std::string_view kTcpScheme = "tcp://", kUnixScheme = "ipc://",
+                                  kUcxScheme = "ucx://";
 
+inline bool is_ucx(std::string_view address) {
+    return address.starts_with(kUcxScheme);
+}
 inline bool is_direct(std::string_view address) {
-    return address.starts_with(kTcpScheme) || address.starts_with(kUnixScheme);
+    return address.starts_with(kTcpScheme) || address.starts_with(kUnixScheme) || is_ucx(address);
 }
 
 // It has a path, or else a host and a port.
@@ -21,9 +26,9 @@ struct DirectAddress {
     std::string host;
     uint16_t port = 0;
 };
-// The address must have one of the two schemes. Errors: invalid_argument.
+// The address must have one of the schemes. Errors: invalid_argument.
 Result<DirectAddress> parse_direct(const std::string& address);
-// Errors: invalid_argument (it is a malformed direct address, or names a link that does not exist).
-Result<void> check_link_of(const std::string& address);
+// Returns a direct address with tcp:// or ipc:// in place of ucx://, and any other as it is.
+std::string without_ucx(std::string_view address);
 
 }  // namespace cinnabar::ipc

@@ -5,6 +5,7 @@
 
 #include "base/blocking.hpp"
 #include "ipc/session/call_parts.hpp"
+#include "ipc/session/message_arena.hpp"
 
 namespace cinnabar::ipc {
 
@@ -24,17 +25,27 @@ OutgoingCall::Clock::time_point deadline_after(std::chrono::milliseconds time) {
 // --- One call -----------------------------------------------------------------------------------
 
 Result<std::string> OutgoingCall::wait() {
-    if (!is_done_) announce_blocking();
-    // Only the reader finishes a call for another thread, so no wake-up is missed meanwhile.
-    if (SessionThreads* const threads = client_->session_->threads())
-        threads->read_until(is_done_, deadline_);
-    std::unique_lock lock(mutex_);
-    if (!done_.wait_until(lock, deadline_, [this] { return is_done_.load(); })) {
-        lock.unlock();
-        abandon();
-        lock.lock();
-    }
+    if (!wait_until(deadline_)) abandon();
     return std::move(result_);
+}
+
+bool OutgoingCall::wait_for(std::chrono::milliseconds time) {
+    return wait_until(std::min(deadline_, deadline_after(time))) || Clock::now() >= deadline_;
+}
+
+bool OutgoingCall::wait_until(Clock::time_point end) {
+    SessionThreads* const threads = client_->session_->threads();
+    // Only the reader finishes a call for another thread, so no wake-up is missed meanwhile.
+    if (!is_done_) threads != nullptr ? threads->read_until(is_done_, end) : announce_blocking();
+    if (is_done_) return true;
+    std::unique_lock lock(mutex_);
+    if (is_done_) return true;
+    is_sleeping_ = true;
+    const bool was_woken = done_.wait_until(lock, end, [this] { return is_done_.load(); });
+    is_sleeping_ = false;
+    lock.unlock();
+    if (was_woken && threads != nullptr) threads->on_caller_resumed();
+    return was_woken;
 }
 
 void OutgoingCall::abandon() {
@@ -48,6 +59,8 @@ void OutgoingCall::finish(Result<std::string> result, std::optional<std::string_
     if (tag_) client_->tags_.end(*tag_, reply_tag);
     {
         const std::lock_guard lock(mutex_);
+        SessionThreads* const threads = client_->session_->threads();
+        if (is_sleeping_ && threads != nullptr) threads->on_caller_woken();
         result_ = std::move(result);
         is_done_ = true;
     }
@@ -73,7 +86,8 @@ Result<std::shared_ptr<OutgoingCall>> CallClient::start(
     call->deadline_ = deadline_after(timeout.value_or(kCallTimeMax));
     if (auto room = await_room(*call, tid, is_from_handler); !room)
         return fail(std::move(room.error()));
-    v1::Packet packet;
+    MessageArena arena;
+    auto& packet = arena.make<v1::Packet>();
     v1::CallPart& request = *packet.mutable_request();
     request.set_name(name.data(), name.size());
     if (tid) {
@@ -96,7 +110,7 @@ Result<std::shared_ptr<OutgoingCall>> CallClient::start(
         request.set_id(++last_id_);
         in_flight_[last_id_] = call;
     }
-    send_in_parts(*session_, std::move(packet), payload);
+    send_in_parts(*session_, packet, payload);
     return call;
 }
 

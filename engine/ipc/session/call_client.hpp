@@ -26,10 +26,12 @@ class OutgoingCall {
     // As RpcCall::wait. Call this or abandon(), once.
     Result<std::string> wait();
     void abandon();
+    bool wait_for(std::chrono::milliseconds time);
 
   private:
     friend class CallClient;
 
+    bool wait_until(Clock::time_point end);
     // Only the first call counts. It tells the manager, and then wakes the caller.
     void finish(Result<std::string> result, std::optional<std::string_view> reply_tag = {});
 
@@ -45,6 +47,7 @@ class OutgoingCall {
     std::atomic<bool> is_finishing_ = false, is_done_ = false;
     std::mutex mutex_;
     std::condition_variable done_;
+    bool is_sleeping_ = false;  // The caller is in wait_until().
     Result<std::string> result_;
 };
 

@@ -11,9 +11,10 @@ namespace cinnabar::ipc {
 
 inline constexpr size_t kPartBytesMax = size_t{128} << 10;
 
-// `first` has a request or a response without data. After the first part, this waits while the
-// session has much to send. It calls `before_last`, if it is given, before it sends the last part.
-void send_in_parts(Session& session, v1::Packet first, std::string_view data,
+// The packet has a request or a response without data, and is reused for each part. After the first
+// part, this waits while the session has much to send. It calls `before_last`, if it is given,
+// before it sends the last part.
+void send_in_parts(Session& session, v1::Packet& packet, std::string_view data,
                    const std::function<void()>& before_last = {});
 // Sends a response of one part.
 void send_error(Session& session, uint64_t id, const Error& error);

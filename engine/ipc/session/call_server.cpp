@@ -4,6 +4,7 @@
 
 #include "base/crash_place.hpp"
 #include "ipc/session/call_parts.hpp"
+#include "ipc/session/message_arena.hpp"
 
 namespace cinnabar::ipc {
 
@@ -171,6 +172,9 @@ Result<std::string> CallServer::run_handler(const Incoming& call) {
         return doom(Errc::record_too_large,
                     "returned " + std::to_string(result->size()) + " bytes; the limit is " +
                         std::to_string(payload_bytes_max_) + ": raise payload_bytes_max");
+    } catch (const Error& thrown) {
+        if (tid) manager.doom(tid);
+        return fail(thrown);
     } catch (const std::exception& thrown) {
         return doom(Errc::failed, std::string("threw: ") + thrown.what());
     } catch (...) {
@@ -200,7 +204,8 @@ bool CallServer::reply(const commit::CallTag& call, const commit::ReplyTag& tag)
 void CallServer::respond(const std::shared_ptr<Incoming>& call, std::optional<std::string> tag) {
     auto send = [this, call, tag = std::move(tag)]() mutable {
         const Result<std::string>& result = call->result;
-        v1::Packet packet;
+        MessageArena arena;
+        auto& packet = arena.make<v1::Packet>();
         v1::CallPart& response = *packet.mutable_response();
         response.set_id(call->request.id());
         if (tag) response.set_tag(std::move(*tag));
@@ -210,7 +215,7 @@ void CallServer::respond(const std::shared_ptr<Incoming>& call, std::optional<st
         }
         const std::string_view data =
             result ? *result : std::string_view(result.error().message).substr(0, kPartBytesMax);
-        send_in_parts(*call->caller->session, std::move(packet), data, [this, &call] {
+        send_in_parts(*call->caller->session, packet, data, [this, &call] {
             const std::lock_guard lock(mutex_);
             call->caller->window.remove(call->request.size());
         });

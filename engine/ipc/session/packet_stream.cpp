@@ -23,7 +23,7 @@ Result<void> PacketStream::put(const v1::Packet& packet, std::string& out) {
     return options_.seals ? pass_through_tls({}, out) : Result<void>();
 }
 
-Result<std::vector<v1::Packet>> PacketStream::take(std::string_view received, std::string& out) {
+Result<PacketStream::Packets> PacketStream::take(std::string_view received, std::string& out) {
     if (!options_.seals)
         unread_ += received;
     else if (auto done = pass_through_tls(received, out); !done)
@@ -54,8 +54,9 @@ Result<void> PacketStream::pass_through_tls(std::string_view received, std::stri
     return done;
 }
 
-Result<std::vector<v1::Packet>> PacketStream::take_whole_packets() {
-    std::vector<v1::Packet> packets;
+Result<PacketStream::Packets> PacketStream::take_whole_packets() {
+    packets_.clear();
+    arena_.reset();
     std::string_view rest = unread_;
     for (PacketLength length = 0; rest.size() >= sizeof length;) {
         std::memcpy(&length, rest.data(), sizeof length);
@@ -63,14 +64,18 @@ Result<std::vector<v1::Packet>> PacketStream::take_whole_packets() {
         if (length > (is_trusted ? kPacketBytesMax : options_.first_bytes_max))
             return fail(Errc::invalid_argument, "a packet is too long");
         if (rest.size() < sizeof length + length) break;
-        if (!packets.emplace_back().ParseFromArray(rest.data() + sizeof length,
-                                                   static_cast<int>(length)))
-            return fail(Errc::invalid_argument, "a packet is malformed");
+        const char* const body = rest.data() + sizeof length;
         rest.remove_prefix(sizeof length + length);
-        if (length != 0) ++packets_taken_;
+        packets_.push_back(&v1::Packet::default_instance());
+        if (length == 0) continue;
+        auto& packet = arena_.make<v1::Packet>();
+        if (!packet.ParseFromArray(body, static_cast<int>(length)))
+            return fail(Errc::invalid_argument, "a packet is malformed");
+        packets_.back() = &packet;
+        ++packets_taken_;
     }
     unread_.erase(0, unread_.size() - rest.size());
-    return packets;
+    return Packets(packets_);
 }
 
 }  // namespace cinnabar::ipc

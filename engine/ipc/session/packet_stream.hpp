@@ -6,11 +6,13 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "ipc/peer.pb.h"
+#include "ipc/session/message_arena.hpp"
 #include "ipc/tls/seal.hpp"
 
 namespace cinnabar::ipc {
@@ -26,12 +28,15 @@ class PacketStream {
         std::function<Result<void>(const Identity&)> verify = {};
     };
 
+    // They are valid until the next take(). An empty packet is v1::Packet::default_instance().
+    using Packets = std::span<const v1::Packet* const>;
+
     explicit PacketStream(Options options) : options_(std::move(options)) {}
 
     // Both add bytes for the other end to `out`, also if they fail.
     // Errors: permission (TLS has failed); invalid_argument (a packet is too long or malformed).
     Result<void> put(const v1::Packet& packet, std::string& out);
-    Result<std::vector<v1::Packet>> take(std::string_view received, std::string& out);
+    Result<Packets> take(std::string_view received, std::string& out);
 
     // False while the side that opens has sent nothing but empty packets.
     bool is_in_use() const { return options_.side == Side::opens || packets_taken_ >= 1; }
@@ -41,7 +46,7 @@ class PacketStream {
 
   private:
     Result<void> pass_through_tls(std::string_view received, std::string& out);
-    Result<std::vector<v1::Packet>> take_whole_packets();
+    Result<Packets> take_whole_packets();
 
     const Options options_;
     std::optional<Seal> seal_;
@@ -49,6 +54,8 @@ class PacketStream {
     std::string unsent_;          // Packets that TLS has not taken yet.
     std::string unread_;          // Plain bytes that are no whole packet yet.
     uint64_t packets_taken_ = 0;  // Empty ones do not count.
+    MessageArena arena_;
+    std::vector<const v1::Packet*> packets_;
 };
 
 }  // namespace cinnabar::ipc

@@ -1,10 +1,8 @@
 #include "ipc/session/peers.hpp"
 
 #include <algorithm>
-#include <span>
 #include <utility>
 
-#include "base/crash_place.hpp"
 #include "ipc/session/wire.hpp"
 
 namespace cinnabar::ipc {
@@ -17,8 +15,6 @@ using std::chrono::milliseconds;
 constexpr uint32_t kVersionMin = 1;
 constexpr uint32_t kVersionMax = 1;
 
-// As few packets as can be: each is far below what gRPC takes.
-constexpr size_t kMessagesInPacket = 1000;
 // So long a node that closes waits for others to take its last words.
 constexpr milliseconds kFarewell{1000};
 
@@ -39,16 +35,15 @@ Peers::Peers(const GrpcOptions& options, Connect connect, const Trust& trust, Li
 void Peers::open(node::Manager& manager, uint64_t register_id,
                  const std::vector<std::string>& addresses) {
     std::lock_guard lock(mutex_);
-    for (const std::string& address : addresses) way_at(address).is_configured = true;
     manager_ = &manager;
     register_id_ = register_id;
     relay_.emplace(Tunnel::Around{*this, manager, make_seals(trust_)}, [this](NodeId node) {
         const Line* line = line_to(node);
         return line != nullptr && line->is_ready ? line->session : nullptr;
     });
-    writer_ = std::thread([this] { write_messages(); });
-    recall_ways();
-    for (auto& [address, way] : ways_) call(way);
+    outbox_.emplace(manager.life().node, std::bind_front(&Peers::introduce, this));
+    ways_.emplace(static_cast<Ways::Sessions&>(*this), manager, trust_, connect_, peers_only_);
+    ways_->open(addresses);
 }
 
 void Peers::close() {
@@ -61,14 +56,10 @@ void Peers::close() {
             });
         });
     }
-    {
-        std::lock_guard lock(sending_);
-        is_sending_ = false;
-        more_to_send_.notify_one();
-    }
-    if (writer_.joinable()) writer_.join();
+    if (outbox_) outbox_->close();
     Lock lock(mutex_);
     is_closing_ = true;
+    if (ways_) ways_->close();
     for (const auto& [node, line] : lines_)
         if (line.session) line.session->close();
     changed_.wait_for(lock, kFarewell, [&] { return nodes_.empty(); });
@@ -78,18 +69,27 @@ void Peers::close() {
                    return line.second.is_tended || line.second.visitors > 0;
                });
     });
-    for (const auto& [address, way] : ways_)
-        while (way.dialer && way.dialer->is_in_use()) changed_.wait_for(lock, milliseconds(1));
+    while (ways_ && ways_->has_dialer_in_use()) changed_.wait_for(lock, milliseconds(1));
 }
 
-void Peers::in_a_while(milliseconds time, const std::function<void(Peers&)>& what) {
+void Peers::in_a_while(milliseconds time, std::function<void()> what) {
     Executor& executor = manager_->executor();
-    executor.run_at(executor.now() + time, [what, weak = weak_from_this()] {
-        if (const auto peers = weak.lock()) what(*peers);
+    executor.run_at(executor.now() + time, [what = std::move(what), weak = weak_from_this()] {
+        const auto peers = weak.lock();
+        if (!peers) return;
+        const std::lock_guard lock(peers->mutex_);
+        what();
     });
 }
 
 // --- opening ------------------------------------------------------------------------------------
+
+std::shared_ptr<Session> Peers::open_session(Dialer* dialer, const Route& route) {
+    auto session = dialer != nullptr ? dialer->open(*this) : relay_->open(route);
+    sessions_.insert(session);
+    session->send(hello(draw_secret()));
+    return session;
+}
 
 v1::Packet Peers::hello(uint64_t session) const {
     v1::Packet packet;
@@ -125,17 +125,31 @@ std::string Peers::called(const std::shared_ptr<Session>& session, const v1::Pac
         take(session, peer, {});
         return {};
     }
-    if (packet.has_order() && session->threads() != nullptr && way_of(session) == nullptr) {
+    if (packet.has_order() && session->threads() != nullptr && !ways_->is_opening(session)) {
         listener_.on_order(session, packet.order());
         return {};
     }
     const auto peer = check_hello(*session, packet);
     if (!peer) return peer.error().message;
-    if (Way* way = way_of(session)) return answered(*way, session, *peer);
+    if (ways_->is_opening(session)) return answered(session, *peer);
     if (!callers_.emplace(session.get(), *peer).second)
         return "duplicate hello message in one session";
     session->send(hello(peer->session));
     return {};
+}
+
+// The node that answers may have opened a session itself.
+std::string Peers::answered(const std::shared_ptr<Session>& session, const Peer& peer) {
+    const Line* line = line_to(peer.life.node);
+    const bool is_second = line != nullptr && (line->session->is_relayed() == session->is_relayed()
+                                                   ? line->peer.life == peer.life
+                                                   : session->is_relayed());
+    const auto accept = [&](const std::string& address) {
+        if (!is_second) take(session, peer, address);
+    };
+    if (!ways_->on_answer(session, peer.life.node, accept)) return "a different node answered";
+    changed_.notify_all();
+    return is_second ? "a session already exists" : "";
 }
 
 // A salt can be found that gives the 47 bits of another's name, but none for all 79 of its life.
@@ -149,6 +163,7 @@ Result<Peer> Peers::check_hello(const Session& session, const v1::Packet& packet
         return manager_->admission().refuse(node::Refused::malformed, Errc::invalid_argument, why);
     };
     const v1::Hello& hello = packet.hello();
+    if (packet.has_ucx()) return malformed("this port does not serve UCX: use tcp://, not ucx://");
     if (!packet.has_hello()) return malformed("a session must begin with a hello message");
     if (hello.version_min() > kVersionMax || hello.version_max() < kVersionMin)
         return malformed("incompatible protocol versions: one side supports " +
@@ -210,7 +225,8 @@ void Peers::take(const std::shared_ptr<Session>& session, const Peer& peer,
     line.is_ready = address.empty();
     line.drains = false;
     listener_.on_session(session, peer);
-    if (session->is_relayed()) call_again(peer.life.node);  // it may have had an address just now
+    if (session->is_relayed())
+        ways_->call_again(peer.life.node);  // it may have had an address just now
     start_to_tend(peer.life.node, line);
 }
 
@@ -243,14 +259,14 @@ void Peers::tend(NodeId node) {
     changed_.notify_all();
     if (line.session) return;
     post_all(std::exchange(line.held, {}));
-    call_again(node);
+    ways_->call_again(node);
     if (!node.has_log()) lines_.erase(node);  // it never comes back
 }
 
 void Peers::meet(Line& line, Lock& lock) {
     const auto session = line.session;
     const Peer peer = line.peer;
-    auto met = note_ways(std::string(line.address), peer.life.node, lock);
+    auto met = ways_->note(std::string(line.address), peer.life.node, lock);
     if (met) {
         lock.unlock();
         met = manager_->peer_found(peer.life);
@@ -271,7 +287,7 @@ void Peers::meet(Line& line, Lock& lock) {
     v1::Packet ready;
     ready.mutable_ready();
     ready.set_drains(is_draining_);
-    session->send(std::move(ready));
+    session->send(ready);
     post_all(std::exchange(line.held, {}));
     changed_.notify_all();
 }
@@ -297,8 +313,9 @@ void Peers::hear(const std::shared_ptr<Session>& session, const v1::Packet& pack
     const auto node = nodes_.find(session.get());
     if (node == nodes_.end()) {
         const std::string why = called(session, packet);
-        if (!why.empty()) turn_away(session, why);
-        return;
+        if (why.empty()) return;
+        session->end(why);
+        return ways_->on_failure(session, why);
     }
     Line* const line = line_to(node->second);
     if (line == nullptr || line->session != session) return;  // another has taken its place
@@ -354,11 +371,6 @@ void Peers::hear_piece(const Line& carrier, const v1::Piece& piece, Lock& lock) 
     if (piece.has_data()) tunnel->take(piece.data());
 }
 
-void Peers::turn_away(const std::shared_ptr<Session>& session, const std::string& why) {
-    session->end(why);
-    if (Way* way = way_of(session)) unanswered(*way, why);
-}
-
 void Peers::hear_end(const std::shared_ptr<Session>& session, const std::string& why) {
     listener_.on_session_end(*session, why);
     std::lock_guard lock(mutex_);
@@ -366,14 +378,13 @@ void Peers::hear_end(const std::shared_ptr<Session>& session, const std::string&
     callers_.erase(session.get());
     relay_->hear_end(session);
     changed_.notify_all();
-    if (Way* way = way_of(session)) unanswered(*way, why);
+    ways_->on_failure(session, why);
     const auto node = nodes_.extract(session.get());
     if (!node) return;
     const auto line = lines_.find(node.mapped());
     if (line == lines_.end() || line->second.session != session) return;
     line->second.session = nullptr;
-    if (const auto way = ways_.find(line->second.address); way != ways_.end())
-        way->second.why = why;
+    ways_->on_session_end(line->second.address, why);
     start_to_tend(node.mapped(), line->second);
 }
 
@@ -387,9 +398,9 @@ void Peers::send(Letter letter) {
         if (session->threads() == nullptr || !line->is_ready || line->known != line->peer)
             return post(*line, std::move(letter));
         lock.unlock();
-        return write(*session, {&letter, 1});
+        return outbox_->write(*session, {&letter, 1});
     }
-    if (Way* way = way_to(letter.to)) return hold(*way, std::move(letter));
+    if (ways_->take_for_later(letter)) return;
     lock.unlock();
     manager_->undelivered(letter.to, letter.message);
 }
@@ -400,9 +411,7 @@ void Peers::post(Line& line, Letter letter) {
         return;
     // No message overtakes this node's Ready. The other node could not answer it before that.
     if (!line.is_ready || line.known != line.peer) return line.held.push_back(std::move(letter));
-    std::lock_guard lock(sending_);
-    if (is_sending_) to_send_[line.session].push_back(std::move(letter));
-    more_to_send_.notify_one();
+    outbox_->post(line.session, std::move(letter));
 }
 
 // Those that have waited for a session: now there is one, or none.
@@ -420,34 +429,6 @@ void Peers::post_all(std::vector<Letter> letters) {
     });
 }
 
-void Peers::write(Session& session, std::span<const Letter> letters) const {
-    while (!letters.empty()) {
-        const auto now = letters.first(std::min(letters.size(), kMessagesInPacket));
-        letters = letters.subspan(now.size());
-        v1::Packet packet;
-        Addresses addresses;
-        const auto name_nodes = [&](const auto& message) {
-            if constexpr (requires { message.reports; }) introduce(message.reports, addresses);
-        };
-        for (const auto& [to, message, key] : now) {
-            v1::Message& stated = *packet.add_messages();
-            encode(message, stated);
-            if (key != 0) stated.set_proof(proof_of_key(key, manager_->life().node));
-            std::visit(name_nodes, message);
-            if (const auto* handed = std::get_if<commit::HandedOver>(&message))
-                introduce({{.node = handed->owner}}, addresses);
-            crash_place("send", commit::kMessageNames[message.index()]);
-        }
-        encode(addresses, *packet.mutable_addresses());
-        if (now.size() == 1 && std::holds_alternative<commit::Acknowledged>(now[0].message))
-            session.send_soon(std::move(packet));
-        else
-            session.send(std::move(packet));
-        for (const auto& [to, message, key] : now)
-            crash_place("sent", commit::kMessageNames[message.index()]);
-    }
-}
-
 void Peers::drains() {
     std::lock_guard lock(mutex_);
     if (std::exchange(is_draining_, true)) return;
@@ -457,16 +438,31 @@ void Peers::drains() {
         if (line.session && line.known == line.peer) line.session->send(packet);
 }
 
-void Peers::write_messages() {
-    std::unique_lock sending(sending_);
-    for (;;) {
-        more_to_send_.wait(sending, [&] { return !to_send_.empty() || !is_sending_; });
-        if (to_send_.empty()) return;
-        const auto now = std::exchange(to_send_, {});
-        sending.unlock();
-        for (const auto& [session, letters] : now) write(*session, letters);
-        sending.lock();
+// --- addresses ----------------------------------------------------------------------------------
+
+void Peers::introduce(const std::vector<commit::Report>& reports, Addresses& addresses) const {
+    const auto add = [&](NodeId node) {
+        if (node == manager_->life().node || addresses.contains(node)) return;
+        const std::lock_guard lock(mutex_);
+        ways_->introduce(node, addresses);
+    };
+    for (const commit::Report& report : reports) {
+        add(report.node.node);
+        for (const commit::Edge& edge : report.made) add(edge.node.node);
     }
+}
+
+void Peers::hear_of(Addresses addresses, NodeId from) {
+    for (auto& [node, where] : addresses) {
+        where.via.insert(where.via.begin(), from);
+        const std::lock_guard lock(mutex_);
+        ways_->learn(node, where);
+    }
+}
+
+void Peers::give_up(NodeId node) {
+    const std::lock_guard lock(mutex_);
+    if (ways_) ways_->give_up(node);
 }
 
 // --- who is there -------------------------------------------------------------------------------
@@ -475,6 +471,11 @@ void Peers::write_messages() {
 Peers::Line* Peers::line_to(NodeId node) {
     const auto line = lines_.find(node);
     return line != lines_.end() && line->second.session ? &line->second : nullptr;
+}
+
+Ways::Sessions::State Peers::state_of(NodeId node) {
+    const Line* const line = line_to(node);
+    return line == nullptr ? State::none : line->is_ready ? State::ready : State::beginning;
 }
 
 bool Peers::is_linked(NodeId node) const {
@@ -490,9 +491,7 @@ bool Peers::is_draining(NodeId node) const {
 }
 
 std::optional<Peer> Peers::at(const std::string& address) const {
-    const auto way = ways_.find(address);
-    if (way == ways_.end()) return {};
-    const auto line = lines_.find(way->second.node);
+    const auto line = lines_.find(ways_->status_of(address).node);
     const bool is_there = line != lines_.end() && line->second.session && line->second.is_ready;
     return is_there ? line->second.known : std::nullopt;
 }
@@ -510,29 +509,28 @@ std::optional<Peer> Peers::find(NodeId node) const {
 
 std::string Peers::last_failure(const std::string& address) const {
     std::lock_guard lock(mutex_);
-    const auto way = ways_.find(address);
-    return way == ways_.end() || way->second.why.empty() ? "" : ": " + way->second.why;
+    const std::string why(ways_->status_of(address).why);
+    return why.empty() ? "" : ": " + why;
 }
 
 Result<std::shared_ptr<Session>> Peers::session_at(const std::string& address) const {
     std::lock_guard lock(mutex_);
-    const auto way = ways_.find(address);
-    if (way == ways_.end() || !way->second.is_configured) return not_configured(address);
+    if (!ways_->status_of(address).is_configured) return not_configured(address);
     if (const auto peer = at(address))
         if (const auto& session = lines_.at(peer->life.node).session; !session->is_relayed())
             return session;
-    const std::string& why = way->second.why;
+    const std::string why(ways_->status_of(address).why);
     return fail(Errc::unavailable,
                 "no node answers at " + address + (why.empty() ? "" : ": ") + why);
 }
 
 Result<void> Peers::wait_for(const std::string& address, milliseconds time) const {
     Lock lock(mutex_);
-    const auto way = ways_.find(address);
-    if (way == ways_.end() || !way->second.is_configured) return not_configured(address);
+    if (!ways_->status_of(address).is_configured) return not_configured(address);
     if (changed_.wait_for(lock, time, [&] { return at(address).has_value(); })) return {};
-    return fail(Errc::timed_out, "no node answers at '" + address +
-                                     (way->second.why.empty() ? "'" : "': " + way->second.why));
+    const std::string why(ways_->status_of(address).why);
+    return fail(Errc::timed_out,
+                "no node answers at '" + address + (why.empty() ? "'" : "': " + why));
 }
 
 bool Peers::during(const NodeLife& peer, uint64_t session, const std::function<void()>& what) {

@@ -1,5 +1,5 @@
-// The sessions with other nodes: opens them, again and again, takes those that others open, and
-// tells the manager who is there.
+// The sessions with other nodes: their handshakes, and what the manager is told of them. Ways
+// decides where and when to open one, and Outbox writes the messages.
 //
 // A session begins with four packets. Who opens it says Hello, and hears one. If it has no other
 // session with that node it tells its manager, and says Ready; the other one does the same. So
@@ -14,21 +14,20 @@
 #include <chrono>
 #include <condition_variable>
 #include <cstdint>
-#include <deque>
 #include <functional>
 #include <map>
 #include <memory>
 #include <mutex>
 #include <optional>
-#include <span>
 #include <string>
-#include <thread>
 #include <unordered_map>
 #include <unordered_set>
 #include <vector>
 
 #include "ipc/relay/relay.hpp"
+#include "ipc/session/outbox.hpp"
 #include "ipc/session/session.hpp"
+#include "ipc/session/ways.hpp"
 #include "ipc/session/wire.hpp"
 #include "ipc/tls/trust.hpp"
 #include "node/manager.hpp"
@@ -49,10 +48,12 @@ struct Peer {
     friend bool operator==(const Peer&, const Peer&) = default;
 };
 
-class Peers final : public Session::Hearer, public std::enable_shared_from_this<Peers> {
+class Peers final : public Session::Hearer,
+                    private Ways::Sessions,
+                    public std::enable_shared_from_this<Peers> {
   public:
     using Letter = node::Actions::Send;
-    using Connect = std::function<std::unique_ptr<Dialer>(const std::string& address)>;
+    using Connect = Ways::Connect;
     // Receives what the sessions carry beside the protocol. It must not block.
     class Listener {
       public:
@@ -111,20 +112,6 @@ class Peers final : public Session::Hearer, public std::enable_shared_from_this<
     bool during(const NodeLife& peer, uint64_t session, const std::function<void()>& what);
 
   private:
-    // To an address; or by other nodes, which makes it a detour.
-    struct Way {
-        std::string address;
-        Route route;                     // of a detour
-        std::unique_ptr<Dialer> dialer;  // of others
-        bool is_configured = false;
-        std::map<NodeId, Lsn> notes = {};       // in the log, that these were there
-        NodeId node = {};                       // that has answered last; to which a detour leads
-        std::shared_ptr<Session> opening = {};  // nobody has answered yet
-        std::vector<Letter> held = {};          // until then
-        uint32_t failures = 0;                  // since the last answer
-        std::string why = {};                   // it came to no session
-        bool will_call = false;
-    };
     // What there is with one node. `known` follows `session`: tend().
     struct Line {
         std::shared_ptr<Session> session = {};
@@ -144,27 +131,13 @@ class Peers final : public Session::Hearer, public std::enable_shared_from_this<
     void hear(const std::shared_ptr<Session>& session, const v1::Packet& packet) override;
     void hear_end(const std::shared_ptr<Session>& session, const std::string& why) override;
 
-    // ways.cpp
-    Way* way_to(NodeId node);
-    Way* detour_to(NodeId node);
-    Way* way_if_room(const std::string& address);
-    Route route_to(NodeId node, const Whereabouts& where) const;
-    bool may_connect(const std::string& address) const;
-    Way& way_at(const std::string& address);
-    Way* way_of(const std::shared_ptr<Session>& opening);
-    void recall_ways();
-    Result<void> note_ways(const std::string& address, NodeId node, Lock& lock);
-    Result<void> note_way(const std::string& address, NodeId node, Lock& lock);
-    void drop_notes(Way& way, const std::function<bool(NodeId)>& of);
-    bool waits_for_first(const Route& route);
-    void call(Way& way);
-    void hold(Way& way, Letter letter);
-    void release(Way& way);
-    void call_later(Way& way);
-    void call_again(NodeId lost);
-    std::string answered(Way& way, const std::shared_ptr<Session>& session, const Peer& peer);
-    void unanswered(Way& way, const std::string& why);
+    // As Ways::Sessions.
+    State state_of(NodeId node) override;
+    std::shared_ptr<Session> open_session(Dialer* dialer, const Route& route) override;
+    void post_all(std::vector<Letter> letters) override;
+    void in_a_while(std::chrono::milliseconds time, std::function<void()> what) override;
 
+    std::string answered(const std::shared_ptr<Session>& session, const Peer& peer);
     std::string called(const std::shared_ptr<Session>& session, const v1::Packet& packet);
     bool is_taken(const NodeLife& life) const;
     Result<void> check_unique(const Peer& peer);
@@ -175,16 +148,11 @@ class Peers final : public Session::Hearer, public std::enable_shared_from_this<
     bool hear_message(Session& session, const Peer& peer, const v1::Message& stated);
     Line* line_to(NodeId node);
     void post(Line& line, Letter letter);
-    void post_all(std::vector<Letter> letters);
-    void write(Session& session, std::span<const Letter> letters) const;
     void start_to_tend(NodeId node, Line& line);
     void tend(NodeId node);
     void meet(Line& line, Lock& lock);
     void check_register(const Peer& peer) const;
     v1::Packet hello(uint64_t session) const;
-    void in_a_while(std::chrono::milliseconds time, const std::function<void(Peers&)>& what);
-    void write_messages();
-    void turn_away(const std::shared_ptr<Session>& session, const std::string& why);
     std::optional<Peer> at(const std::string& address) const;
 
     const Connect connect_;
@@ -197,9 +165,7 @@ class Peers final : public Session::Hearer, public std::enable_shared_from_this<
 
     mutable std::mutex mutex_;
     mutable std::condition_variable changed_;
-    std::map<std::string, Way> ways_;
-    Addresses heard_;
-    std::deque<NodeId> heard_in_order_;
+    std::optional<Ways> ways_;  // It exists from open() on, as do the relay and the outbox.
     std::map<NodeId, Line> lines_;
     std::optional<Relay> relay_;
     std::unordered_map<const Session*, Peer> callers_;  // that have said no more than Hello
@@ -208,12 +174,7 @@ class Peers final : public Session::Hearer, public std::enable_shared_from_this<
     bool is_draining_ = false;
     bool is_closing_ = false;
     std::atomic<bool> is_serving_ = false;
-
-    std::mutex sending_;  // taken under the other one
-    std::condition_variable more_to_send_;
-    std::map<std::shared_ptr<Session>, std::vector<Letter>> to_send_;
-    bool is_sending_ = true;
-    std::thread writer_;
+    std::optional<Outbox> outbox_;
 };
 
 }  // namespace cinnabar::ipc

@@ -16,12 +16,17 @@ namespace cinnabar::ipc {
 // A link whose reading threads can do the work that a packet causes, so that no thread is woken.
 class SessionThreads {
   public:
+    using Clock = std::chrono::steady_clock;
+
     // Runs a task that may block. The thread that is reading runs it when it has finished.
     virtual void post(std::function<void()> task) = 0;
     // Reads the session in the calling thread until the flag is set, which only the hearer may do.
     // Returns at once if another thread is reading, and may return early.
-    virtual void read_until(const std::atomic<bool>& is_done,
-                            std::chrono::steady_clock::time_point deadline) = 0;
+    virtual void read_until(const std::atomic<bool>& is_done, Clock::time_point deadline) = 0;
+    // Callers that were woken together will send again together. So from the first of these calls
+    // until the second, which the woken thread makes as soon as it runs, writes may be held back.
+    virtual void on_caller_woken() = 0;
+    virtual void on_caller_resumed() = 0;
 
   protected:
     ~SessionThreads() = default;
@@ -49,9 +54,9 @@ class Session {
     virtual ~Session() = default;
 
     // Any thread. What is sent to the end, or later, is lost.
-    virtual void send(v1::Packet packet) = 0;
+    virtual void send(const v1::Packet& packet) = 0;
     // The same, but the packet may wait for others until this thread has nothing else to do.
-    virtual void send_soon(v1::Packet packet) { send(std::move(packet)); }
+    virtual void send_soon(const v1::Packet& packet) { send(packet); }
     // The length of the packets that wait for the other side.
     virtual size_t waiting_bytes() const { return 0; }
     // Returns null if the link has no such threads.

@@ -1,17 +1,7 @@
-// The addresses at which this node opens sessions: those of its options, and those that it hears
-// of.
-//
-// A coordinator speaks with every node of a transaction, also with those that others have called.
-// So whoever passes on a report says where he has reached the nodes in it, and the first message
-// for one of them opens a session. That node may then wait for an outcome without knowing any
-// address: so the one that has answered is written down first, and later lives call there again.
-//
-// Where that node does not answer there, the session takes the way that the report has come:
-// a detour, which is written down and called like an address.
+#include "ipc/session/ways.hpp"
+
 #include <algorithm>
 #include <utility>
-
-#include "ipc/session/peers.hpp"
 
 namespace cinnabar::ipc {
 
@@ -26,8 +16,6 @@ constexpr uint32_t kShortPauses = 400;
 constexpr uint32_t kAttemptsWithoutLog = kShortPauses + 800;
 // Who has not answered a hello by then is not there.
 constexpr milliseconds kAnswerMax{2000};
-// Of what others say.
-constexpr size_t kAddressesMax = 4096;
 
 bool is_without_log(NodeId node) {
     return !node.has_log();
@@ -35,75 +23,72 @@ bool is_without_log(NodeId node) {
 
 }  // namespace
 
-// --- hearsay ------------------------------------------------------------------------------------
+Ways::Ways(Sessions& sessions, node::Manager& manager, const Trust& trust, Connect connect,
+           bool peers_only)
+    : sessions_(sessions),
+      manager_(manager),
+      trust_(trust),
+      connect_(std::move(connect)),
+      peers_only_(peers_only),
+      book_(manager.life().node) {}
 
-void Peers::introduce(const std::vector<commit::Report>& reports, Addresses& addresses) const {
-    const auto add = [&](NodeId node) {
-        if (node == manager_->life().node || addresses.contains(node)) return;
-        std::lock_guard lock(mutex_);
-        const auto way = std::ranges::find_if(
-            ways_, [&](const auto& one) { return one.second.node == node && one.second.dialer; });
-        if (way != ways_.end())
-            addresses.emplace(node, Whereabouts{way->first});
-        else if (const auto heard = heard_.find(node); heard != heard_.end())
-            addresses.insert(*heard);
-    };
-    for (const commit::Report& report : reports) {
-        add(report.node.node);
-        for (const commit::Edge& edge : report.made) add(edge.node.node);
-    }
+void Ways::open(const std::vector<std::string>& configured) {
+    for (const std::string& address : configured) way_at(address).is_configured = true;
+    recall_ways();
+    for (auto& [address, way] : ways_) call(way);
 }
 
-void Peers::hear_of(Addresses addresses, NodeId from) {
-    for (auto& [node, where] : addresses) {
-        where.via.insert(where.via.begin(), from);
-        std::lock_guard lock(mutex_);
-        const auto [known, is_new] = heard_.try_emplace(node, where);
-        if (known->second == where && !is_new) continue;
-        known->second.address = where.address;
-        const Route route = route_to(node, where);
-        if (route_to(node, known->second).empty() || (!route.empty() && line_to(route.front())))
-            known->second.via = where.via;
-        if (is_new) heard_in_order_.push_back(node);
-        if (heard_in_order_.size() <= kAddressesMax) continue;
-        heard_.erase(heard_in_order_.front());
-        heard_in_order_.pop_front();
-    }
+bool Ways::has_dialer_in_use() const {
+    return std::ranges::any_of(
+        ways_, [](const auto& way) { return way.second.dialer && way.second.dialer->is_in_use(); });
 }
 
-// Behind the last one that cannot relay for this node. Empty: that is none.
-Route Peers::route_to(NodeId node, const Whereabouts& where) const {
-    const auto cannot = [&](NodeId one) { return !one.has_log() || one == manager_->life().node; };
-    Route route(std::find_if(where.via.rbegin(), where.via.rend(), cannot).base(), where.via.end());
-    route.push_back(node);
-    return is_passable(route) ? route : Route{};
+Ways::Status Ways::status_of(const std::string& address) const {
+    const auto way = ways_.find(address);
+    if (way == ways_.end()) return {};
+    return {way->second.is_configured, way->second.node, way->second.why};
 }
 
-// To an address that is none of its options.
-bool Peers::may_connect(const std::string& address) const {
-    return !peers_only_ && trust_.check_address(address);
+// --- Finding a way ------------------------------------------------------------------------------
+
+void Ways::introduce(NodeId node, Addresses& addresses) const {
+    const auto way = std::ranges::find_if(
+        ways_, [&](const auto& one) { return one.second.node == node && one.second.dialer; });
+    if (way != ways_.end())
+        addresses.emplace(node, Whereabouts{way->first});
+    else if (const Whereabouts* const heard = book_.find(node))
+        addresses.emplace(node, *heard);
 }
 
-// Null: nobody has said where it is.
-Peers::Way* Peers::way_to(NodeId node) {
-    const auto heard = heard_.find(node);
-    if (heard == heard_.end()) return nullptr;
-    const std::string& address = heard->second.address;
-    return may_connect(address) ? way_if_room(address) : detour_to(node);
+void Ways::learn(NodeId node, const Whereabouts& where) {
+    book_.add(node, where, [this](NodeId first) { return has_session(first); });
 }
 
-Peers::Way* Peers::detour_to(NodeId node) {
-    const auto heard = heard_.find(node);
-    const Route route = heard == heard_.end() ? Route{} : route_to(node, heard->second);
+bool Ways::take_for_later(Letter& letter) {
+    Way* const way = way_to(letter.to);
+    if (way != nullptr) hold(*way, std::move(letter));
+    return way != nullptr;
+}
+
+// Returns null if no report has said where the node is.
+Ways::Way* Ways::way_to(NodeId node) {
+    const Whereabouts* const heard = book_.find(node);
+    if (heard == nullptr) return nullptr;
+    const bool may_connect = !peers_only_ && trust_.check_address(heard->address);
+    return may_connect ? way_if_room(heard->address) : detour_to(node);
+}
+
+Ways::Way* Ways::detour_to(NodeId node) {
+    const Route route = book_.route_to(node);
     return route.empty() ? nullptr : way_if_room(address_of(route));
 }
 
-Peers::Way* Peers::way_if_room(const std::string& address) {
+Ways::Way* Ways::way_if_room(const std::string& address) {
     if (is_closing_ || (ways_.size() >= kAddressesMax && !ways_.contains(address))) return nullptr;
     return &way_at(address);
 }
 
-Peers::Way& Peers::way_at(const std::string& address) {
+Ways::Way& Ways::way_at(const std::string& address) {
     const auto [found, is_new] = ways_.try_emplace(address);
     Way& way = found->second;
     if (!is_new) return way;
@@ -118,19 +103,19 @@ Peers::Way& Peers::way_at(const std::string& address) {
 
 // --- in the log ---------------------------------------------------------------------------------
 
-void Peers::recall_ways() {
-    for (const auto& [lsn, bytes] : manager_->node_log().metadata(node::kAddress)) {
+void Ways::recall_ways() {
+    for (const auto& [lsn, bytes] : manager_.node_log().metadata(node::kAddress)) {
         const auto noted = node::decode_address(bytes);
         // Also with peers_only: somebody may be in doubt there.
         if (!noted || (route_at(noted->address).empty() && !trust_.check_address(noted->address)))
             continue;
         if (!way_at(noted->address).notes.emplace(noted->node, lsn).second)
-            manager_->node_log().drop_metadata(lsn);
+            manager_.node_log().drop_metadata(lsn);
     }
 }
 
 // Behind a detour the node's address is tried again and again: it may have failed but once.
-Result<void> Peers::note_ways(const std::string& address, NodeId node, Lock& lock) {
+Result<void> Ways::note(const std::string& address, NodeId node, Lock& lock) {
     if (auto noted = note_way(address, node, lock); !noted) return noted;
     const Way* const direct = route_at(address).empty() ? nullptr : way_to(node);
     if (direct == nullptr || !direct->dialer) return {};
@@ -141,14 +126,14 @@ Result<void> Peers::note_ways(const std::string& address, NodeId node, Lock& loc
 }
 
 // Gives the lock up while the log is forced.
-Result<void> Peers::note_way(const std::string& address, NodeId node, Lock& lock) {
+Result<void> Ways::note_way(const std::string& address, NodeId node, Lock& lock) {
     auto way = ways_.find(address);
     if (way == ways_.end() || way->second.is_configured || way->second.notes.contains(node) ||
-        manager_->node_log().log() == nullptr)
+        manager_.node_log().log() == nullptr)
         return {};
     lock.unlock();
     const auto note =
-        manager_->node_log().add_metadata(node::kAddress, encode(node::Address{node, address}));
+        manager_.node_log().add_metadata(node::kAddress, encode(node::Address{node, address}));
     lock.lock();
     if (!note) return fail(note.error());
     Way& again = way_at(address);
@@ -159,83 +144,81 @@ Result<void> Peers::note_way(const std::string& address, NodeId node, Lock& lock
 }
 
 // The next failure of its ways is their last.
-void Peers::give_up(NodeId node) {
-    std::lock_guard lock(mutex_);
+void Ways::give_up(NodeId node) {
     for (auto& [address, way] : ways_) drop_notes(way, [&](NodeId one) { return one == node; });
 }
 
-void Peers::drop_notes(Way& way, const std::function<bool(NodeId)>& of) {
+void Ways::drop_notes(Way& way, const std::function<bool(NodeId)>& of) {
     for (const auto& [node, lsn] : way.notes)
-        if (of(node)) manager_->node_log().drop_metadata(lsn);
+        if (of(node)) manager_.node_log().drop_metadata(lsn);
     std::erase_if(way.notes, [&](const auto& note) { return of(note.first); });
 }
 
 // --- calling ------------------------------------------------------------------------------------
 
-void Peers::hold(Way& way, Letter letter) {
+void Ways::hold(Way& way, Letter letter) {
     way.held.push_back(std::move(letter));
-    if (!way.dialer && !line_to(way.route.front()))
+    if (!way.dialer && !has_session(way.route.front()))
         if (Way* first = way_to(way.route.front())) call(*first);
     call(way);
 }
 
 // The attempt is over. What is for a node that has not answered at this address takes a detour.
-void Peers::release(Way& way) {
+void Ways::release(Way& way) {
     std::vector<Letter> rest;
     for (Letter& letter : std::exchange(way.held, {})) {
-        if (Way* detour = way.dialer && !line_to(letter.to) ? detour_to(letter.to) : nullptr)
+        if (Way* detour = way.dialer && !has_session(letter.to) ? detour_to(letter.to) : nullptr)
             hold(*detour, std::move(letter));
         else
             rest.push_back(std::move(letter));
     }
-    post_all(std::move(rest));
+    sessions_.post_all(std::move(rest));
 }
 
 // A session with its first node is just beginning.
-bool Peers::waits_for_first(const Route& route) {
-    if (const Line* line = line_to(route.front())) return !line->is_ready;
-    const auto heard = heard_.find(route.front());
-    const auto way = heard == heard_.end() ? ways_.end() : ways_.find(heard->second.address);
+bool Ways::waits_for_first(const Route& route) {
+    if (const auto state = sessions_.state_of(route.front()); state != Sessions::State::none)
+        return state == Sessions::State::beginning;
+    const Whereabouts* const heard = book_.find(route.front());
+    const auto way = heard == nullptr ? ways_.end() : ways_.find(heard->address);
     return way != ways_.end() && way->second.opening && way->second.failures == 0;
 }
 
-void Peers::call(Way& way) {
+void Ways::call(Way& way) {
     if (is_closing_ || way.opening) return;
     if (!way.dialer && waits_for_first(way.route)) return call_later(way);
-    way.opening = way.dialer ? way.dialer->open(*this) : relay_->open(way.route);
-    sessions_.insert(way.opening);
-    way.opening->send(hello(draw_secret()));
-    in_a_while(kAnswerMax, [opening = std::weak_ptr(way.opening)](Peers& peers) {
+    way.opening = sessions_.open_session(way.dialer.get(), way.route);
+    sessions_.in_a_while(kAnswerMax, [this, opening = std::weak_ptr(way.opening)] {
+        const std::string why = "it did not answer within two seconds";
         const auto session = opening.lock();
-        std::lock_guard lock(peers.mutex_);
-        if (session && peers.way_of(session))
-            peers.turn_away(session, "it did not answer within two seconds");
+        if (!session || !is_opening(session)) return;
+        session->end(why);
+        on_failure(session, why);
     });
 }
 
-Peers::Way* Peers::way_of(const std::shared_ptr<Session>& opening) {
+Ways::Way* Ways::way_of(const std::shared_ptr<Session>& opening) {
     for (auto& [address, way] : ways_)
         if (way.opening == opening) return &way;
     return nullptr;
 }
 
-void Peers::call_later(Way& way) {
+void Ways::call_later(Way& way) {
     if (is_closing_ || std::exchange(way.will_call, true)) return;
     const milliseconds pause = way.failures < kShortPauses ? kPauseShort : kPauseLong;
-    in_a_while(pause, [address = way.address](Peers& peers) {
-        std::lock_guard lock(peers.mutex_);
-        const auto again = peers.ways_.find(address);
-        if (again == peers.ways_.end()) return;
+    sessions_.in_a_while(pause, [this, address = way.address] {
+        const auto again = ways_.find(address);
+        if (again == ways_.end()) return;
         again->second.will_call = false;
-        if (!peers.line_to(again->second.node))
-            peers.call(again->second);
+        if (!has_session(again->second.node))
+            call(again->second);
         else if (!again->second.opening)
-            peers.release(again->second);
+            release(again->second);
     });
 }
 
 // It may come back elsewhere, and another one here.
-void Peers::call_again(NodeId lost) {
+void Ways::call_again(NodeId lost) {
     for (auto& [address, way] : ways_) {
         if (way.node != lost) continue;
         if (way.dialer) way.node = {};
@@ -243,27 +226,31 @@ void Peers::call_again(NodeId lost) {
     }
 }
 
-// Whoever answers there may have opened a session itself.
-std::string Peers::answered(Way& way, const std::shared_ptr<Session>& session, const Peer& peer) {
-    if (!way.dialer && way.node != peer.life.node) return "a different node answered";
-    way.opening = nullptr;
-    way.node = peer.life.node;
-    way.failures = 0;
-    const Line* line = line_to(peer.life.node);
-    const bool is_second = line != nullptr && (line->session->is_relayed() == session->is_relayed()
-                                                   ? line->peer.life == peer.life
-                                                   : session->is_relayed());
-    if (!is_second) take(session, peer, way.address);
-    release(way);
-    changed_.notify_all();
-    return is_second ? "a session already exists" : "";
+bool Ways::on_answer(const std::shared_ptr<Session>& session, NodeId node,
+                     const std::function<void(const std::string&)>& accept) {
+    Way* const way = way_of(session);
+    CNB_CHECK(way != nullptr);
+    if (!way->dialer && way->node != node) return false;
+    way->opening = nullptr;
+    way->node = node;
+    way->failures = 0;
+    accept(way->address);
+    release(*way);
+    return true;
 }
 
-void Peers::unanswered(Way& way, const std::string& why) {
+void Ways::on_session_end(const std::string& address, const std::string& why) {
+    if (const auto way = ways_.find(address); way != ways_.end()) way->second.why = why;
+}
+
+void Ways::on_failure(const std::shared_ptr<Session>& session, const std::string& why) {
+    Way* const found = way_of(session);
+    if (found == nullptr) return;
+    Way& way = *found;
     way.opening = nullptr;
     way.why = why;
     if (way.failures++ == 0 && !is_closing_)
-        manager_->reporter().notice("no session with " + way.address + ": " + why);
+        manager_.reporter().notice("no session with " + way.address + ": " + why);
     release(way);
     if (way.failures > kAttemptsWithoutLog) drop_notes(way, is_without_log);
     if (way.is_configured || !way.notes.empty() || is_closing_) return call_later(way);

@@ -6,6 +6,7 @@
 
 #include "base/check.hpp"
 #include "ipc/relay/route.hpp"
+#include "ipc/session/message_arena.hpp"
 
 namespace cinnabar::ipc {
 
@@ -294,7 +295,8 @@ std::optional<NodeLife> decode(const v1::Life& stated) {
 }
 
 std::string encode(const TaggedCall& tagged) {
-    v1::Call out;
+    MessageArena arena;
+    auto& out = arena.make<v1::Call>();
     const commit::CallTag& tag = tagged.call.tag;
     write(*out.mutable_tid(), tag.tid);
     write(*out.mutable_caller(), tag.caller);
@@ -310,7 +312,8 @@ std::string encode(const TaggedCall& tagged) {
 }
 
 std::optional<TaggedCall> decode_call(std::string_view bytes) {
-    v1::Call stated;
+    MessageArena arena;
+    auto& stated = arena.make<v1::Call>();
     if (!stated.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) return {};
     WireReader in;
     TaggedCall tagged{{{.tid = in.tid(stated.tid()),
@@ -327,7 +330,8 @@ std::optional<TaggedCall> decode_call(std::string_view bytes) {
 }
 
 std::string encode(const commit::ReplyTag& reply, const Addresses& addresses) {
-    v1::Reply out;
+    MessageArena arena;
+    auto& out = arena.make<v1::Reply>();
     out.set_settled(reply.settled);
     out.set_needs_relay(reply.needs_relay);
     if (reply.doom) write(*out.mutable_doom(), reply.doom);
@@ -337,7 +341,8 @@ std::string encode(const commit::ReplyTag& reply, const Addresses& addresses) {
 }
 
 std::optional<TaggedReply> decode_reply(std::string_view bytes) {
-    v1::Reply stated;
+    MessageArena arena;
+    auto& stated = arena.make<v1::Reply>();
     if (!stated.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) return {};
     WireReader in;
     commit::ReplyTag reply{stated.settled(), in.cause(stated.doom()),

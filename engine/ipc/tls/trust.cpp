@@ -178,11 +178,12 @@ Result<Trust> Trust::make(const GrpcOptions& options, CertificateWatcher::Notify
 }
 
 Result<void> Trust::check_address(const std::string& address) const {
-    if (auto usable = check_link_of(address); !usable) return usable;
+    if (is_direct(address))
+        if (const auto parsed = parse_direct(address); !parsed) return fail(parsed.error());
     if (!is_direct(address) && has_port_out_of_range(address))
         return fail(Errc::invalid_argument,
                     "'" + address + "' has an invalid port: use 0 to 65535");
-    if (!is_plain() || is_of_this_machine(address)) return {};
+    if (!is_plain() || is_of_this_machine(without_ucx(address))) return {};
     return fail(
         Errc::invalid_argument,
         "plain text is allowed only on this machine, and '" + address +
@@ -258,6 +259,17 @@ bool Trust::is_operator(const Identity& other) const {
 
 uint64_t proof_of_key(uint64_t key, NodeId sender) {
     return hash_of(key, text_of(sender))[0];
+}
+
+uint64_t Secrets::draw() {
+    const std::lock_guard lock(mutex_);
+    for (;;) {
+        if (left_ == 0) {
+            CNB_CHECK(::getrandom(stock_.data(), sizeof stock_, 0) == sizeof stock_);
+            left_ = stock_.size();
+        }
+        if (const uint64_t secret = std::exchange(stock_.at(--left_), 0)) return secret;
+    }
 }
 
 uint64_t draw_secret() {

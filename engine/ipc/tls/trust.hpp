@@ -3,9 +3,11 @@
 #pragma once
 
 #include <openssl/types.h>
+#include <array>
 
 #include <map>
 #include <memory>
+#include <mutex>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -22,6 +24,17 @@ namespace cinnabar::ipc {
 
 // A number that nobody can guess; never 0.
 uint64_t draw_secret();
+
+// As draw_secret(), with one system call for many. Any thread may use it, but no forked child.
+class Secrets {
+  public:
+    uint64_t draw();
+
+  private:
+    std::mutex mutex_;
+    std::array<uint64_t, 32> stock_ = {};  // getrandom() never returns less for 256 bytes.
+    size_t left_ = 0;
+};
 // node::Transport::proof_of: the first 8 bytes of SHA-256 over the key and text_of(sender).
 uint64_t proof_of_key(uint64_t key, NodeId sender);
 

@@ -107,8 +107,9 @@ EtcdOptions etcd_of(const Section& table, const std::filesystem::path& folder) {
 }
 
 ServeConfig config_of(const toml::table& table, const std::filesystem::path& folder) {
-    const Section top(table, {"id", "pool", "listen", "peers", "peers_only", "plain_text",
-                              "metrics", "emulate", "drain_s", "certificates", "limits", "etcd"});
+    const Section top(
+        table, {"id", "pool", "listen", "peers", "peers_only", "plain_text", "metrics", "emulate",
+                "drain_s", "certificates", "limits", "etcd", "ucx_transports"});
     ServeConfig config;
     config.node.id = {top.number("id", 1, NodeId::kWithoutLog - 1)};
     config.pool = folder / top.text("pool");
@@ -124,6 +125,7 @@ ServeConfig config_of(const toml::table& table, const std::filesystem::path& fol
         top.wrong("emulate", R"(must be "no", "cache_line" or "byte")");
     top.read_peers("peers", config.calls);
     config.calls.peers_only = top.flag("peers_only");
+    config.calls.ucx_transports = trimmed(top.text("ucx_transports", ""));
     config.calls.plain_text = top.flag("plain_text");
     if (const auto files =
             top.section("certificates", {"authority", "certificate", "key", "revocation_list"})) {

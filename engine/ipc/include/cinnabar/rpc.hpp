@@ -38,7 +38,8 @@ struct RpcRequest {
 };
 
 // The caller receives the reply, or the error's code and message. An error does not abort the
-// transaction by itself. An exception dooms it, and the caller gets `failed`.
+// transaction by itself. An exception dooms it, and the caller gets `failed`, or the Error that was
+// thrown.
 using RpcHandler = std::function<Result<std::string>(const RpcRequest&)>;
 
 // A call in flight, for one thread at a time. Its transaction cannot commit (`working`) until the
@@ -56,6 +57,8 @@ class [[nodiscard]] RpcCall {
     // over_limit (the transactions of this client, or the handlers or threads there); ended and
     // aborted (the transaction has ended there); invalid_argument (a second wait).
     Result<std::string> wait();
+    // Waits at most this long, and returns true if wait() would now return at once.
+    bool wait_for(std::chrono::milliseconds time);
 
   private:
     friend class RpcNode;

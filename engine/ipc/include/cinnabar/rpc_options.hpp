@@ -50,8 +50,9 @@ struct EtcdOptions {
 struct GrpcOptions {
     // The addresses of the nodes that this one calls. It keeps a session with each, and learns of
     // the other nodes of its transactions from their callers. The address selects the link:
-    // "tcp://host:port" and "ipc:///path" (a Unix socket) are direct, and all others are gRPC's,
-    // such as "host:port" and "unix:/path".
+    // "tcp://host:port" and "ipc:///path" (a Unix socket) are direct. "ucx://host:port" and
+    // "ucx:///path" meet there, and then use shared memory through UCX. All others are gRPC's, such
+    // as "host:port" and "unix:/path".
     std::vector<std::string> peers = {};
     std::optional<Certificates> certificates = {};
     bool plain_text = false;  // between processes of this machine, which believe each other
@@ -84,6 +85,10 @@ struct GrpcOptions {
     std::function<void(Transaction)> on_handed_over = {};
     // The longest payload of a request or a reply that RpcNode sends or accepts.
     uint64_t payload_bytes_max = uint64_t{64} << 20;
+    // The transports of the UCX link, as UCX_TLS takes them, such as "tcp" or "rc". If it is empty,
+    // UCX uses shared memory and opens no network device. Otherwise UCX accepts connections of its
+    // own from any host, or with plain text from this machine. RDMA is untested.
+    std::string ucx_transports = {};
 };
 // RpcNode takes the same options.
 using RpcOptions = GrpcOptions;
