@@ -5,8 +5,8 @@ add_library(cinnabar_handles STATIC errors.cpp handles.cpp)
 target_include_directories(cinnabar_handles PUBLIC include)
 target_link_libraries(cinnabar_handles PUBLIC cinnabar::base PRIVATE cinnabar_flags)
 
-add_library(cinnabar_c_static STATIC crash.cpp log.cpp memory.cpp node.cpp participant.cpp
-            reports.cpp state.cpp stream.cpp)
+add_library(cinnabar_c_static STATIC breadcrumbs.cpp crash.cpp log.cpp memory.cpp node.cpp
+            participant.cpp reports.cpp state.cpp stream.cpp)
 set_target_properties(cinnabar_handles cinnabar_c_static PROPERTIES POSITION_INDEPENDENT_CODE ON)
 target_compile_definitions(cinnabar_c_static PRIVATE CINNABAR_VERSION="${PROJECT_VERSION}")
 target_link_libraries(cinnabar_c_static PUBLIC cinnabar_handles
@@ -28,4 +28,39 @@ if(CINNABAR_INSTALL)
     install(EXPORT cinnabar-c NAMESPACE cinnabar:: FILE cinnabar-c-targets.cmake
             DESTINATION ${CMAKE_INSTALL_LIBDIR}/cmake/cinnabar)
     cinnabar_pc(cinnabar-c DESCRIPTION "${PROJECT_DESCRIPTION}, for C" LIBS -lcinnabar)
+endif()
+
+# libcinnabar_rpc.so.0 is all of that, with calls between nodes and PostgreSQL.
+if(NOT TARGET cinnabar_ipc)
+    return()
+endif()
+add_library(cinnabar_c_rpc_objects OBJECT rpc.cpp)
+set_target_properties(cinnabar_c_rpc_objects PROPERTIES POSITION_INDEPENDENT_CODE ON)
+target_link_libraries(cinnabar_c_rpc_objects PUBLIC cinnabar_handles cinnabar::ipc
+                      PRIVATE cinnabar_flags)
+if(TARGET cinnabar_postgres)
+    target_sources(cinnabar_c_rpc_objects PRIVATE postgres.cpp)
+    target_link_libraries(cinnabar_c_rpc_objects PUBLIC cinnabar::postgres)
+endif()
+
+add_library(cinnabar_c_rpc SHARED $<TARGET_OBJECTS:cinnabar_c_static>)
+add_library(cinnabar::c_rpc ALIAS cinnabar_c_rpc)
+set_target_properties(cinnabar_c_rpc PROPERTIES OUTPUT_NAME cinnabar_rpc EXPORT_NAME c_rpc
+                      VERSION ${PROJECT_VERSION} SOVERSION 0)
+target_include_directories(cinnabar_c_rpc
+    INTERFACE $<BUILD_INTERFACE:${CMAKE_CURRENT_SOURCE_DIR}/include>)
+target_link_libraries(cinnabar_c_rpc
+    PRIVATE cinnabar_c_rpc_objects cinnabar::cinnabar cinnabar::crash)
+target_link_options(cinnabar_c_rpc PRIVATE LINKER:--as-needed)
+cinnabar_shows(cinnabar_c_rpc cinnabar.map)
+cinnabar_shows(cinnabar_c_rpc cinnabar_rpc.map)
+
+if(CINNABAR_INSTALL)
+    install(FILES include/cinnabar_rpc.h DESTINATION ${CMAKE_INSTALL_INCLUDEDIR})
+    install(TARGETS cinnabar_c_rpc EXPORT cinnabar-c-rpc
+            LIBRARY COMPONENT rpc NAMELINK_COMPONENT dev
+            INCLUDES DESTINATION ${CMAKE_INSTALL_INCLUDEDIR})
+    install(EXPORT cinnabar-c-rpc NAMESPACE cinnabar::
+            DESTINATION ${CMAKE_INSTALL_LIBDIR}/cmake/cinnabar)
+    cinnabar_pc(cinnabar-c-rpc DESCRIPTION "Transactions between nodes, for C" LIBS -lcinnabar_rpc)
 endif()

@@ -31,6 +31,15 @@ void refuse(int32_t code, std::string why) {
     throw Error{errc_of(code), std::move(why), {}, {}};
 }
 
+// The dynamic linker resolves this address as it resolves the program's calls.
+void check_only_library() {
+    const volatile auto linked = &cnb_error_message;
+    if (linked() != last_error.message)
+        refuse(CNB_E_FAILED,
+               "the program uses two libraries: link libcinnabar_rpc in place of "
+               "libcinnabar, or before it");
+}
+
 uint64_t count_failed_calls() {
     return last_error.count;
 }

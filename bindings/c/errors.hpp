@@ -30,6 +30,9 @@ T must(Result<T>&& result) {
     if constexpr (!std::is_void_v<T>) return std::move(*result);
 }
 
+// Refuses if the program's calls of cinnabar.h reach another copy of the library than this one.
+void check_only_library();
+
 // How many calls of this thread have failed.
 uint64_t count_failed_calls();
 // The error that a callback means by the negative result `code`. If the thread's last failed call

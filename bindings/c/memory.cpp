@@ -26,7 +26,7 @@ Restore restore_from(uint32_t flags) {
     return flags != 0 ? Restore::from_file : Restore::from_copy;
 }
 
-struct MemoryMember final : Member {
+struct MemoryMember final : ServiceMember {
     explicit MemoryMember(const cnb_memory_options& options)
         : memory(given(options.name, "name"), memory_options_of(options)) {}
     Service& service() override { return memory; }

@@ -11,9 +11,9 @@ namespace {
 constexpr Kind kTransaction{"transaction", Threads::one_at_a_time};
 using HeldTransaction = Held<Transaction, kTransaction>;
 
-NodeOptions node_options_of(const cnb_node_options& stated) {
-    NodeOptions options{.restored = stated.restored != 0,
-                        .log = open_options_of(stated.log, InCallback::a_node)};
+void take_node_options(NodeOptions& options, const cnb_node_options& stated) {
+    options.restored = stated.restored != 0;
+    options.log = open_options_of(stated.log, InCallback::a_node);
     take(options.id.value, stated.id);
     take(options.deadline, stated.deadline_ms);
     if (stated.on_alarm != nullptr)
@@ -21,25 +21,6 @@ NodeOptions node_options_of(const cnb_node_options& stated) {
             const InCallback inside(InCallback::a_node);
             stated.on_alarm(stated.context, what.c_str());
         };
-    return options;
-}
-
-void open_node(HeldNode& node, const char* path, const cnb_node_options& stated) try {
-    NodeOptions options = node_options_of(stated);
-    for (cnb_participant* handle :
-         list_of(stated.participants, stated.participant_count, "participants")) {
-        const auto one = Pin<HeldParticipant>(handle)->value;
-        if (one->is_taken.exchange(true))
-            refuse(CNB_E_INVALID_ARGUMENT,
-                   "participant '" + one->service().name() +
-                       "' has already been used by a node: create a new one");
-        options.services.push_back(&node.participants.emplace_back(one)->service());
-    }
-    node.value =
-        must(path != nullptr ? Node::open(path, options) : Node::open_without_log(options));
-} catch (...) {
-    for (const auto& one : node.participants) one->is_taken = false;
-    throw;
 }
 
 std::optional<std::chrono::milliseconds> deadline_from(uint32_t deadline_ms) {
@@ -50,17 +31,49 @@ std::optional<std::chrono::milliseconds> deadline_from(uint32_t deadline_ms) {
 
 }  // namespace
 
+constinit const Kind kParticipant{"participant"};
+constinit const Kind HeldNode::kKind{.name = "node", .has_threads = true};
+
+void open_node(const cnb_node_options& stated, NodeOptions options, cnb_node*& place,
+               const std::function<void(const NodeOptions&, HeldNode&)>& open) {
+    take_node_options(options, stated);
+    auto held = std::make_unique<HeldNode>();
+    try {
+        for (cnb_participant* handle :
+             list_of(stated.participants, stated.participant_count, "participants")) {
+            const auto one = Pin<HeldParticipant>(handle)->value;
+            if (one->is_taken.exchange(true))
+                refuse(CNB_E_INVALID_ARGUMENT,
+                       "participant '" + one->member_name() +
+                           "' has already been used by a node: create a new one");
+            held->participants.emplace_back(one)->add_to(options);
+        }
+        open(options, *held);
+    } catch (...) {
+        for (const auto& one : held->participants) one->is_taken = false;
+        throw;
+    }
+    const auto participants = held->participants;
+    for (const auto& one : participants) one->on_node_open(*held->value);
+    place = static_cast<cnb_node*>(add_object(std::move(held), HeldNode::kKind, nullptr));
+    for (const auto& one : participants) one->node = place;
+}
+
 extern "C" {
 
 int32_t cnb_node_open(const char* path, const cnb_node_options* options, cnb_node** node) {
     return guarded([&] {
         cnb_node*& place = place_for(node);
-        auto held = std::make_unique<HeldNode>();
-        open_node(*held, path, options_of(options));
-        const auto participants = held->participants;
-        place = static_cast<cnb_node*>(add_object(std::move(held), HeldNode::kKind, nullptr));
-        for (const auto& one : participants) one->node = place;
+        open_node(options_of(options), {}, place, [&](const NodeOptions& all, HeldNode& held) {
+            held.value =
+                must(path != nullptr ? Node::open(path, all) : Node::open_without_log(all));
+        });
     });
+}
+
+int32_t cnb_node_drain(cnb_node* node, uint32_t timeout_ms) {
+    return guarded(
+        [&] { must(Pin<HeldNode>(node)->value->drain(std::chrono::milliseconds(timeout_ms))); });
 }
 
 int32_t cnb_node_outcome(cnb_node* node, cnb_tid tid, uint32_t* outcome) {

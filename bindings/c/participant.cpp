@@ -64,7 +64,7 @@ std::vector<Tid> open_tids(const cnb_tid* open, size_t count) {
 cnb_node* node_of(Member& member) {
     if (cnb_node* const node = member.node) return node;
     refuse(CNB_E_FAILED,
-           "participant '" + member.service().name() + "' is not part of an open node yet");
+           "participant '" + member.member_name() + "' is not part of an open node yet");
 }
 
 Tid tid_from(const cnb_tid& tid) {

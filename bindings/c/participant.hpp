@@ -2,11 +2,16 @@
 #pragma once
 
 #include <atomic>
+#include <functional>
 #include <memory>
 #include <vector>
 
 #include "cinnabar/node.hpp"
 #include "handles.hpp"
+
+namespace cinnabar {
+class RpcNode;
+}
 
 namespace cinnabar::c {
 
@@ -18,13 +23,24 @@ ServiceClass role_from(uint32_t role);
 class Member {
   public:
     virtual ~Member() = default;
-    virtual Service& service() = 0;
+    virtual std::string member_name() = 0;
+    virtual void add_to(NodeOptions& options) = 0;
+    // The first may throw. The second is called before the node closes, also without the first.
+    virtual void on_node_open(Node& /*opened*/) {}
+    virtual void on_node_close() {}
 
     std::atomic<bool> is_taken = false;     // by a node, or by one that is being opened
     std::atomic<cnb_node*> node = nullptr;  // pinned by calls that need it
 };
 
-class Participant final : public Service, public Member {
+class ServiceMember : public Member {
+  public:
+    virtual Service& service() = 0;
+    std::string member_name() final { return service().name(); }
+    void add_to(NodeOptions& options) final { options.services.push_back(&service()); }
+};
+
+class Participant final : public Service, public ServiceMember {
   public:
     explicit Participant(const cnb_participant_options& options);
     using Service::begin_checkpoint;
@@ -42,14 +58,24 @@ class Participant final : public Service, public Member {
     const cnb_participant_options callbacks_;
 };
 
-inline constexpr Kind kParticipant{"participant"};
+// These two kinds are not inline, because the Python module and its plug-in compare their
+// addresses.
+extern const Kind kParticipant;
 using HeldParticipant = Held<std::shared_ptr<Member>, kParticipant>;
 
 struct HeldNode final : Object {
-    static constexpr Kind kKind{.name = "node", .has_threads = true};
+    static const Kind kKind;
+    ~HeldNode() override {
+        for (const auto& one : participants) one->on_node_close();
+    }
     std::vector<std::shared_ptr<Member>> participants;  // outlive it
-    std::unique_ptr<Node> value;
+    std::shared_ptr<Node> value;
+    RpcNode* rpc = nullptr;  // If it is set, `value` owns it.
 };
+
+// Completes the options from `stated`, and has `open` set the value of a new handle.
+void open_node(const cnb_node_options& stated, NodeOptions options, cnb_node*& place,
+               const std::function<void(const NodeOptions&, HeldNode&)>& open);
 
 cnb_node* node_of(Member& member);
 
@@ -57,7 +83,7 @@ template <class Type>
 Type& member_as(Member& member) {
     if (auto* const typed = dynamic_cast<Type*>(&member)) return *typed;
     refuse(CNB_E_INVALID_ARGUMENT,
-           "participant '" + member.service().name() + "' is of another kind than this call takes");
+           "participant '" + member.member_name() + "' is of another kind than this call takes");
 }
 
 // Pins a participant and its node for a call.

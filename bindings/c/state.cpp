@@ -75,7 +75,7 @@ struct SnapshotCallbacks {
     void (*release)(void* context, void* copy) = nullptr;
 };
 
-class State final : public LoggedState, public Member {
+class State final : public LoggedState, public ServiceMember {
   public:
     explicit State(const cnb_state_options& options)
         : LoggedState(given(options.name, "name")), callbacks_(options) {

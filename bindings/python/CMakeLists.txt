@@ -7,7 +7,7 @@ set(CINNABAR_PYTHON_DIR lib/python3/dist-packages CACHE STRING
 
 Python_add_library(cinnabar_python MODULE WITH_SOABI
     native/border.cpp native/crash.cpp native/log.cpp native/memory.cpp native/node.cpp
-    native/signals.cpp native/state.cpp)
+    native/rpc.cpp native/signals.cpp native/state.cpp)
 set_target_properties(cinnabar_python PROPERTIES OUTPUT_NAME _native UNITY_BUILD ON
     CXX_VISIBILITY_PRESET hidden LIBRARY_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR}/cinnabar_log)
 target_link_libraries(cinnabar_python PRIVATE cinnabar_c_static pybind11::headers cinnabar_flags)
@@ -16,7 +16,34 @@ if(TARGET cinnabar_crash_directory)
     set_source_files_properties(native/crash_directory.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
     target_link_libraries(cinnabar_python PRIVATE cinnabar_crash_directory)
 endif()
-target_link_options(cinnabar_python PRIVATE LINKER:--exclude-libs,ALL)
+set(map ${CMAKE_CURRENT_SOURCE_DIR}/native/native.map)
+set_property(TARGET cinnabar_python PROPERTY LINK_DEPENDS ${map})
+target_link_options(cinnabar_python
+    PRIVATE LINKER:--version-script=${map},-Bsymbolic,-soname,$<TARGET_FILE_NAME:cinnabar_python>)
+
+# The plug-in (native/rpc.cpp) has no engine of its own. So it takes the files of its libraries, and
+# not their targets, which would bring the engine with them.
+if(TARGET cinnabar_c_rpc_objects)
+    set_property(TARGET cinnabar_python PROPERTY LINK_LIBRARY_OVERRIDE
+        WHOLE_ARCHIVE,cinnabar_base,cinnabar_seam,cinnabar_pool,cinnabar_commit,cinnabar_node)
+    add_library(cinnabar_python_plugin MODULE $<TARGET_OBJECTS:cinnabar_c_rpc_objects>)
+    set_target_properties(cinnabar_python_plugin PROPERTIES PREFIX "" OUTPUT_NAME _rpc_plugin
+        LIBRARY_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR}/cinnabar_log LINKER_LANGUAGE CXX
+        INSTALL_RPATH "$ORIGIN" BUILD_WITH_INSTALL_RPATH ON)
+    if(TARGET cinnabar_postgres)
+        target_link_libraries(cinnabar_python_plugin
+            PRIVATE $<TARGET_FILE:cinnabar_postgres> PkgConfig::LIBPQ)
+        add_dependencies(cinnabar_python_plugin cinnabar_postgres)
+    endif()
+    target_link_libraries(cinnabar_python_plugin
+        PRIVATE $<TARGET_FILE:cinnabar_ipc> $<TARGET_FILE:cinnabar_python> PkgConfig::GRPC)
+    add_dependencies(cinnabar_python_plugin cinnabar_ipc cinnabar_python)
+    target_link_options(cinnabar_python_plugin PRIVATE LINKER:--as-needed,--allow-shlib-undefined)
+    cinnabar_shows(cinnabar_python_plugin native/plugin.map)
+    set(plugin cinnabar_python_plugin)
+endif()
+add_custom_target(cinnabar_python_package)
+add_dependencies(cinnabar_python_package cinnabar_python ${plugin})
 
 file(GLOB files CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} cinnabar_log/*.*)
 file(MAKE_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR}/cinnabar_log)
@@ -26,6 +53,6 @@ foreach(file IN LISTS files)
 endforeach()
 if(CINNABAR_INSTALL)
     set(folder ${CINNABAR_PYTHON_DIR}/cinnabar_log)
-    install(TARGETS cinnabar_python LIBRARY DESTINATION ${folder} COMPONENT python)
+    install(TARGETS cinnabar_python ${plugin} LIBRARY DESTINATION ${folder} COMPONENT python)
     install(FILES ${files} DESTINATION ${folder} COMPONENT python)
 endif()

@@ -15,17 +15,20 @@ SOURCE = pathlib.Path(__file__).resolve().parents[2]
 
 class BuildWithCMake(build_ext):
     def build_extension(self, extension):
-        without = "BUILD_TESTS", "BUILD_BENCH", "BUILD_TOOLS", "BUILD_EXAMPLES", "WITH_GRPC"
+        without = "BUILD_TESTS", "BUILD_BENCH", "BUILD_TOOLS", "BUILD_EXAMPLES"
         subprocess.run(["cmake", "-S", SOURCE, "-B", self.build_temp, "-G", "Ninja",
                         "-DCMAKE_BUILD_TYPE=Release", "-DCMAKE_UNITY_BUILD=ON",
                         f"-DPython_EXECUTABLE={sys.executable}",
                         "-DCINNABAR_BUILD_BINDINGS=ON", "-DCINNABAR_WITH_PYTHON=ON",
                         *(f"-DCINNABAR_{option}=OFF" for option in without),
                         *shlex.split(os.environ.get("CMAKE_ARGS", ""))], check=True)
-        subprocess.run(["cmake", "--build", self.build_temp, "-t", "cinnabar_python"], check=True)
+        subprocess.run(["cmake", "--build", self.build_temp, "-t", "cinnabar_python_package"],
+                       check=True)
         module = pathlib.Path(self.get_ext_fullpath(extension.name))
         module.parent.mkdir(parents=True, exist_ok=True)
-        shutil.copy(f"{self.build_temp}/bindings/python/cinnabar_log/{module.name}", module)
+        built = pathlib.Path(self.build_temp, "bindings/python/cinnabar_log")
+        for file in built / module.name, *built.glob("_rpc_plugin.so"):
+            shutil.copy(file, module.parent)
 
 
 setuptools.setup(

@@ -16,10 +16,15 @@ function(add_bindings_test NAME)
                          SKIP_RETURN_CODE 77)
 endfunction()
 
-foreach(name crash log memory misuse node state)
+set(names crash log memory misuse node state)
+if(TARGET cinnabar_c_rpc)
+    list(APPEND names rpc)
+endif()
+foreach(name IN LISTS names)
     add_executable(test_c_${name} c/${name}_test.c)
     target_compile_options(test_c_${name} PRIVATE -Wpedantic)
-    target_link_libraries(test_c_${name} PRIVATE cinnabar::c cinnabar_flags Threads::Threads)
+    target_link_libraries(test_c_${name} PRIVATE cinnabar_flags Threads::Threads
+                          $<IF:$<STREQUAL:${name},rpc>,cinnabar::c_rpc,cinnabar::c>)
     if(CINNABAR_SANITIZE)    # which has to find the functions that throw
         set_target_properties(test_c_${name} PROPERTIES LINKER_LANGUAGE CXX)
     endif()
@@ -38,6 +43,12 @@ set(files c/symbols python/crash python/log python/memory python/mirror python/n
 if(CINNABAR_BUILD_EXAMPLES)
     list(APPEND files python/retry python/signals python/state)
 endif()
+if(TARGET cinnabar_python_plugin AND CINNABAR_BUILD_EXAMPLES)
+    list(APPEND files python/rpc)
+    if(TARGET cinnabar_postgres AND CINNABAR_INITDB)
+        list(APPEND files python/postgres)
+    endif()
+endif()
 if(TARGET cinnabar_crash_directory AND NOT CINNABAR_SANITIZE)
     list(APPEND files python/crash_directory)
 endif()
@@ -54,6 +65,7 @@ foreach(file IN LISTS files)
     string(REPLACE / . name ${file})
     add_bindings_test(${name} ${CMAKE_COMMAND} -E env CINNABAR_BUILD=${cinnabar_BINARY_DIR}
         PYTHONPATH=${cinnabar_BINARY_DIR}/bindings/python PYTHONDONTWRITEBYTECODE=1
+        CINNABAR_LINKS=tcp$<$<BOOL:${CINNABAR_WITH_UCX}>:,ucx> CINNABAR_INITDB=${CINNABAR_INITDB}
         --modify PATH=path_list_prepend:${cinnabar_BINARY_DIR}/tools/cli/cinnabar
         ${CINNABAR_PYTHON} -X dev -m pytest -q --tb=short -p no:cacheprovider
         -W error::pytest.PytestUnraisableExceptionWarning --confcutdir=${CMAKE_CURRENT_SOURCE_DIR}

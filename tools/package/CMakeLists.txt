@@ -43,17 +43,18 @@ deb(RUNTIME libcinnabar0 libs "C library" "The C ABI, and a library with the cal
 deb(DEV libcinnabar-dev libdevel "development files" "Headers and libraries for C and C++.")
 deb(TOOLS cinnabar utils "command line" "Benchmarks, crash tests, and tools for pools and nodes.")
 deb(PYTHON python3-cinnabar-log python "Python 3" "The package cinnabar_log.")
+deb(RPC libcinnabar-rpc0 libs "C library for nodes" "The C ABI, with calls between nodes.")
 deb(ROCKSDB libcinnabar-rocksdb0 libs "RocksDB plugin" "It keeps the WAL of RocksDB in a pool.")
 
 set(CPACK_DEBIAN_DEV_PACKAGE_DEPENDS "libcinnabar0 (= ${PROJECT_VERSION}), libexpected-dev, \
 libpmem-dev, libpmemobj-dev, pkgconf | pkg-config")
 set(CPACK_DEBIAN_DEV_PACKAGE_SUGGESTS "libgrpc++-dev, libpq-dev, libprotobuf-dev, \
 libseccomp-dev, libssl-dev, prometheus-cpp-dev, protobuf-compiler-grpc, libcinnabar-rocksdb0, \
-librocksdb-dev")
+librocksdb-dev, libcinnabar-rpc0")
 math(EXPR next "${CINNABAR_PYTHON_MINOR} + 1")
 set(CPACK_DEBIAN_PYTHON_PACKAGE_DEPENDS
     "python3 (>= 3.${CINNABAR_PYTHON_MINOR}~), python3 (<< 3.${next})")
-set(CPACK_DEBIAN_PYTHON_PACKAGE_SUGGESTS "cinnabar, python3-matplotlib")
+set(CPACK_DEBIAN_PYTHON_PACKAGE_SUGGESTS "cinnabar, libucx0, python3-matplotlib")
 set(CPACK_DEBIAN_PYTHON_PACKAGE_CONTROL_EXTRA ${CMAKE_CURRENT_SOURCE_DIR}/prerm)
 # CPack's own would name the private libpmemlog.so.1, too.
 file(WRITE ${CMAKE_CURRENT_BINARY_DIR}/shlibs
@@ -74,6 +75,14 @@ if(TARGET cinnabar_rocksdb)
          "libcinnabar_rocksdb 0 libcinnabar-rocksdb0 (>= ${PROJECT_VERSION})\n")
     set(CPACK_DEBIAN_ROCKSDB_PACKAGE_CONTROL_EXTRA
         ${CMAKE_CURRENT_BINARY_DIR}/rocksdb/shlibs ${CMAKE_CURRENT_BINARY_DIR}/triggers)
+endif()
+if(TARGET cinnabar_c_rpc)
+    list(APPEND CPACK_COMPONENTS_ALL rpc)
+    set(CPACK_DEBIAN_RPC_PACKAGE_SUGGESTS libucx0)
+    file(WRITE ${CMAKE_CURRENT_BINARY_DIR}/rpc/shlibs
+         "libcinnabar_rpc 0 libcinnabar-rpc0 (>= ${PROJECT_VERSION})\n")
+    set(CPACK_DEBIAN_RPC_PACKAGE_CONTROL_EXTRA
+        ${CMAKE_CURRENT_BINARY_DIR}/rpc/shlibs ${CMAKE_CURRENT_BINARY_DIR}/triggers)
 endif()
 set(CPACK_PACKAGE_DESCRIPTION_SUMMARY "")
 set(CPACK_DEBIAN_PACKAGE_SOURCE cinnabar)

@@ -1,6 +1,7 @@
 // cinnabar for C, and for languages that call C: the log, transactions, and the crash kit. Link
 // -lcinnabar (CMake: cinnabar::c; pkg-config: cinnabar-c). Each call is the one of the C++ headers
 // that its comment names: what that promises, and each error that it has, holds here.
+// cinnabar_rpc.h adds calls between nodes.
 //
 //  1. Results. A call returns CNB_OK, CNB_END where it says so, or an error, which is negative.
 //     cnb_error_message() then has a sentence. Nothing throws. Any call may give CNB_E_CLOSED,
@@ -38,7 +39,7 @@ extern "C" {
 
 // --- versions, errors, handles ------------------------------------------------------------------
 
-#define CNB_ABI_VERSION 6
+#define CNB_ABI_VERSION 7
 // Of the library that runs: it has all that a header of this version or an earlier one names.
 uint32_t cnb_abi_version(void);
 const char* cnb_version(void);  // such as "0.3.0"
@@ -566,6 +567,8 @@ int32_t cnb_node_on_end(cnb_node* node, cnb_tid tid, uint32_t when,
                         void (*handler)(void* context, uint32_t how), void* context);
 // Node::remove_service: durable at return.
 int32_t cnb_node_remove_participant(cnb_node* node, const char* name);
+// Node::drain (since ABI version 7).
+int32_t cnb_node_drain(cnb_node* node, uint32_t timeout_ms);
 
 // Node::begin; `deadline_ms` 0: the node's. Close it, also after its commit or abort.
 int32_t cnb_transaction_begin(cnb_node* node, uint32_t deadline_ms, cnb_transaction** transaction,
@@ -595,6 +598,16 @@ int32_t cnb_transaction_retry(cnb_node* node, cnb_transaction* failed, uint32_t 
                               cnb_transaction** transaction, cnb_tid* tid);
 // can_retry_help: 1 or 0, for an error and its cnb_error_message(), which may be NULL.
 uint32_t cnb_can_retry_help(int32_t code, const char* message);
+
+// --- breadcrumbs (cinnabar/breadcrumbs.hpp; since ABI version 7) --------------------------------
+
+// Each is the method of Breadcrumbs that has its name. `number` is for cnb_breadcrumb_reclaim().
+int32_t cnb_breadcrumb_user(cnb_node* node, cnb_tid tid, const char* what,
+                            void (*handler)(void* context), void* context, uint64_t* number);
+int32_t cnb_breadcrumb_temporary_file(cnb_node* node, cnb_tid tid, const char* folder, char** path,
+                                      uint64_t* number);
+int32_t cnb_breadcrumb_child_process(cnb_node* node, cnb_tid tid, int32_t pid, uint64_t* number);
+int32_t cnb_breadcrumb_reclaim(cnb_node* node, cnb_tid tid, uint64_t number);
 
 // --- crash tests (cinnabar/crash.hpp) -----------------------------------------------------------
 

@@ -1,28 +1,33 @@
 """A transactional log on storage-class memory, or on an ordinary file.
 
 Log, Stream and Reader are the log; Node, Transaction and Participant the transactions on it;
-cinnabar_log.crash tests recoveries, and cinnabar_log.bench measures. What each promises stands in
-the C++ header of its name. Times are seconds, sizes are bytes, and an LSN is an int.
+RpcNode carries them to other processes; cinnabar_log.crash tests recoveries, and cinnabar_log.bench
+measures. What each promises stands in the C++ header of its name. Times are seconds, sizes are
+bytes, and an LSN is an int.
 """
 from . import _native
+from .breadcrumbs import Breadcrumb, Breadcrumbs
 from .errors import (Aborted, AlreadyExists, BelowLowWater, Closed, Corrupt, Discarded, Error, Full,
                      Gap, InvalidArgument, Locked, MirrorLost, MirrorMismatch, NotFound, TimedOut,
-                     Undecided)
+                     Unavailable, Undecided)
 from .log import Log, Options, copy, create, repair, restore, salvage, set_mirror
 from .memory import Edit, RecoverableMemory
 from .node import Node, Transaction
 from .participant import (CheckpointReader, CheckpointWriter, Outcome, Participant, Question, Tid,
                           Vote, Work, Written)
+from .postgres import Postgres, Rows, sqlstate_of
+from .rpc import Call, Certificates, Etcd, Request, RpcNode
 from .state import Fields, KeyPrefix, KeyRange, LoggedState
 from .stream import Pieces, Reader, Record, RecordWriter, Reservation, State, Stream
 
 __version__ = _native.version()
 __all__ = [
-    "Aborted", "AlreadyExists", "BelowLowWater", "CheckpointReader", "CheckpointWriter", "Closed",
-    "Corrupt", "Discarded", "Edit", "Error", "Fields", "Full", "Gap", "InvalidArgument",
-    "KeyPrefix", "KeyRange", "Locked", "Log", "LoggedState", "MirrorLost", "MirrorMismatch", "Node",
-    "NotFound", "Options", "Outcome", "Participant", "Pieces", "Question", "Reader", "Record",
-    "RecordWriter", "RecoverableMemory", "Reservation", "State", "Stream", "Tid", "TimedOut",
-    "Transaction", "Undecided", "Vote", "Work", "Written", "copy", "create", "repair", "restore",
-    "salvage", "set_mirror",
+    "Aborted", "AlreadyExists", "BelowLowWater", "Breadcrumb", "Breadcrumbs", "Call",
+    "Certificates", "CheckpointReader", "CheckpointWriter", "Closed", "Corrupt", "Discarded",
+    "Edit", "Error", "Etcd", "Fields", "Full", "Gap", "InvalidArgument", "KeyPrefix", "KeyRange",
+    "Locked", "Log", "LoggedState", "MirrorLost", "MirrorMismatch", "Node", "NotFound", "Options",
+    "Outcome", "Participant", "Pieces", "Postgres", "Question", "Reader", "Record", "RecordWriter",
+    "RecoverableMemory", "Request", "Reservation", "Rows", "RpcNode", "State", "Stream", "Tid",
+    "TimedOut", "Transaction", "Unavailable", "Undecided", "Vote", "Work", "Written", "copy",
+    "create", "repair", "restore", "salvage", "set_mirror", "sqlstate_of",
 ]

@@ -5,11 +5,12 @@ import functools
 import math
 import mmap
 import os
+import time
 from collections.abc import Callable, Sequence
 from typing import Any, Self, TypeVar, Union, cast
 
 from . import _native
-from .errors import Error, InvalidArgument
+from .errors import Error, InvalidArgument, TimedOut
 
 Path = str | bytes | os.PathLike[str]
 # And all else with the buffer protocol whose bytes lie in one piece.
@@ -91,3 +92,15 @@ def milliseconds(seconds: float) -> int:
     if not seconds >= 0:
         raise InvalidArgument(f"{seconds} is not a valid duration")
     return max(1, math.ceil(min(seconds * 1000, 2**32 - 1)))
+
+
+def wait_in_slices(wait: Callable[[int], object], seconds: float) -> None:
+    """Repeats a wait of so many milliseconds that raises TimedOut, so that signal handlers run."""
+    end = time.monotonic() + milliseconds(seconds) / 1000
+    while end - time.monotonic() > 0.1:
+        try:
+            wait(100)
+            return
+        except TimedOut:
+            pass
+    wait(milliseconds(max(end - time.monotonic(), 0)))

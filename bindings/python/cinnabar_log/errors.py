@@ -77,6 +77,11 @@ class TimedOut(Error, TimeoutError):
     code = "timed_out"
 
 
+class Unavailable(Error):
+    """Another node or a database cannot be reached now."""
+    code = "unavailable"
+
+
 class Aborted(Error):
     """The transaction has left nothing."""
     code = "aborted"

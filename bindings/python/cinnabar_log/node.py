@@ -9,19 +9,22 @@ from collections.abc import Callable, Coroutine, Iterable, MutableMapping
 from typing import Any, Literal, Self, TypeVar, get_args
 
 from . import _native
-from ._common import Closing, Path, choice, milliseconds, uninterrupted, unless_forked
+from ._common import (Closing, Path, choice, milliseconds, uninterrupted, unless_forked,
+                      wait_in_slices)
 from .errors import Aborted, Closed, Error, InvalidArgument
 from .log import Options
 from .memory import MemoryOpener, RecoverableMemory
 from .own_records import OwnRecordCache
 from .participant import (CheckpointReader, Outcome, Participant, Question, Role, Tid, Vote,
                           written_of)
+from .postgres import Postgres, PostgresOpener
 from .state import LoggedState, StateCallbacks
 
 _logger = logging.getLogger("cinnabar_log")
 _FAILED = -1
 _FIRST_BACKOFF, _LAST_BACKOFF = 0.0002, 0.2
 _Result = TypeVar("_Result")
+AnyParticipant = Participant | LoggedState | RecoverableMemory | Postgres
 
 
 class Transaction:
@@ -119,6 +122,9 @@ class _Callbacks:
         self.participant.end(Tid(*tid), Outcome(outcome))
 
 
+_Opener = _Callbacks | StateCallbacks | MemoryOpener | PostgresOpener
+
+
 @uninterrupted
 def _close(node: _native.Handle, participants: Iterable[_native.Handle]) -> None:
     if node.close():
@@ -132,28 +138,29 @@ class Node(Closing):
     waits for commits that run, until their deadline at most, and aborts the rest. The interpreter's
     exit closes it."""
 
-    def __init__(self, path: Path | None,
-                 participants: Iterable[Participant | LoggedState | RecoverableMemory] = (), *,
+    def __init__(self, path: Path | None, participants: Iterable[AnyParticipant] = (), *,
                  id: int = 1, deadline: float = 60, restored: bool = False,
                  options: Options = Options()) -> None:
         if id == 0:
             raise InvalidArgument("a node id must be at least 1")
         self._owned: MutableMapping[Tid, Transaction] = {}  # those that are committing
-        taken: dict[_native.Handle, _Callbacks | StateCallbacks | MemoryOpener] = {}
+        taken: dict[_native.Handle, _Opener] = {}
         try:
             for one in participants:
                 if one._cinnabar_handle:
                     raise InvalidArgument(f"'{one.name}' was used by a node: create a new one")
-                callbacks: _Callbacks | StateCallbacks | MemoryOpener = (
+                callbacks: _Opener = (
                     StateCallbacks(one) if isinstance(one, LoggedState)
                     else MemoryOpener(one) if isinstance(one, RecoverableMemory)
+                    else PostgresOpener(one) if isinstance(one, Postgres)
                     else _Callbacks(one, self._owned))
                 one._cinnabar_handle = callbacks.open()
                 taken[one._cinnabar_handle] = callbacks
             self._participants = tuple(taken)
-            super().__init__(_native.node_open(
-                None if path is None else os.fsencode(path), id, restored, milliseconds(deadline),
-                options._for_c(), self._participants, _logger.error))
+            super().__init__(self._open_native(
+                None if path is None else os.fsencode(path),
+                (id, restored, milliseconds(deadline), options._for_c(), self._participants,
+                 _logger.error)))
         except BaseException as failure:
             if hasattr(self, "_handle"):
                 self._handle.close()
@@ -168,6 +175,14 @@ class Node(Closing):
                 callbacks.participant._cinnabar_own_records = OwnRecordCache(self._handle)
         self._finalizer = weakref.finalize(
             self, unless_forked, functools.partial(_close, self._handle, self._participants))
+
+    def _open_native(self, path: bytes | None, arguments: tuple[Any, ...]) -> _native.Handle:
+        return _native.node_open(path, arguments)
+
+    def drain(self, timeout: float = 10) -> None:
+        """Refuses calls of new transactions from now on, and waits until none is left, so that
+        closing the node leaves no other node waiting. Raises TimedOut."""
+        wait_in_slices(functools.partial(_native.node_drain, self._handle), timeout)
 
     def close(self) -> None:
         _close(self._handle, self._participants)

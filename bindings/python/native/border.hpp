@@ -27,6 +27,9 @@ void add_checkpoint(py::module_& module);
 void add_state(py::module_& module);
 void add_memory(py::module_& module);
 void add_node(py::module_& module);
+void add_breadcrumbs(py::module_& module);
+void add_rpc(py::module_& module);
+void add_postgres(py::module_& module);
 void add_crash(py::module_& module);
 void add_crash_directory(py::module_& module);
 
@@ -154,6 +157,22 @@ using Tid = std::tuple<uint64_t, uint64_t, uint64_t>;
 inline cnb_tid c_tid(const Tid& tid) {
     return {std::get<0>(tid), std::get<1>(tid), std::get<2>(tid)};
 }
+inline Tid tid_of(const cnb_tid& tid) {
+    return {tid.node, tid.incarnation, tid.sequence};
+}
+
+// The options of a node, from the tuple that the package makes, which outlives the node.
+class NodeArguments {
+  public:
+    explicit NodeArguments(const py::tuple& stated);
+    NodeArguments(const NodeArguments&) = delete;
+    const cnb_node_options* options() const { return &options_; }
+
+  private:
+    const cnb_open_options log_;
+    std::vector<cnb_participant*> participants_;
+    cnb_node_options options_ = {};
+};
 
 // Raises where C would read less.
 const char* c_text(const std::string& text);

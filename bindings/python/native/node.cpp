@@ -12,9 +12,6 @@ std::vector<cnb_tid> c_tids(const std::vector<Tid>& tids) {
     std::ranges::transform(tids, all.begin(), c_tid);
     return all;
 }
-Tid tid_of(const cnb_tid& tid) {
-    return {tid.node, tid.incarnation, tid.sequence};
-}
 py::object fields_of(const cnb_written& one) {
     const py::bytes payload = copy_of(one.payload);
     return py::make_tuple(one.lsn, payload, tid_of(one.tid), one.kind, one.outcome);
@@ -51,31 +48,33 @@ uint64_t append_to(const Handle& handle, py::handle record, uint16_t kind) {
     return lsn;
 }
 
-py::object open_node(const std::optional<std::string>& path, uint64_t id, bool restored,
-                     uint32_t deadline_ms, const py::tuple& log, const py::tuple& participants,
-                     const py::object& on_alarm) {
-    const cnb_open_options log_options = open_options_of(log);
-    std::vector<cnb_participant*> all;
-    for (const py::handle one : participants)
-        all.push_back(static_cast<cnb_participant*>(one.cast<const Handle&>()));
-    const auto alarm = [](void* context, const char* what) {
-        called_back_whole([&] { return call_python(object_at(context), str_of(what)), CNB_OK; });
-    };
-    const cnb_node_options options{.size = sizeof options,
-                                   .id = id,
-                                   .restored = restored,
-                                   .deadline_ms = deadline_ms,
-                                   .log = &log_options,
-                                   .participants = all.data(),
-                                   .participant_count = all.size(),
-                                   .on_alarm = alarm,
-                                   .context = on_alarm.ptr()};
+py::object open_node(const std::optional<std::string>& path, const py::tuple& stated) {
+    const NodeArguments arguments(stated);
     cnb_node* node = nullptr;
-    blocking(cnb_node_open, path ? c_text(*path) : nullptr, &options, &node);
-    return Handle::make(node, py::make_tuple(log, participants, on_alarm));
+    blocking(cnb_node_open, path ? c_text(*path) : nullptr, arguments.options(), &node);
+    return Handle::make(node, stated);
 }
 
 }  // namespace
+
+NodeArguments::NodeArguments(const py::tuple& stated) try : log_(open_options_of(stated[3])) {
+    for (const py::handle one : stated[4])
+        participants_.push_back(static_cast<cnb_participant*>(one.cast<const Handle&>()));
+    const auto alarm = [](void* context, const char* what) {
+        called_back_whole([&] { return call_python(object_at(context), str_of(what)), CNB_OK; });
+    };
+    options_ = {.size = sizeof options_,
+                .id = stated[0].cast<uint64_t>(),
+                .restored = stated[1].cast<bool>(),
+                .deadline_ms = stated[2].cast<uint32_t>(),
+                .log = &log_,
+                .participants = participants_.data(),
+                .participant_count = participants_.size(),
+                .on_alarm = alarm,
+                .context = stated[5].ptr()};
+} catch (const py::cast_error&) {
+    throw py::type_error("a node's id must be a positive integer, and `restored` a bool");
+}
 
 void add_participant(py::module_& module) {
     module.def("participant_open", [](const std::string& name, uint32_t role, bool keeps_records,
@@ -152,6 +151,42 @@ void add_checkpoint(py::module_& module) {
     });
 }
 
+void add_breadcrumbs(py::module_& module) {
+    module.def("breadcrumb_user", [](const Handle& node, const Tid& tid, const std::string& what,
+                                     py::object handler) {
+        const auto once = [](void* context) {
+            called_back_whole([&] {
+                call_python(py::reinterpret_steal<py::object>(static_cast<PyObject*>(context)));
+                return CNB_OK;
+            });
+        };
+        uint64_t number = 0;
+        const char* const text = c_text(what);
+        const int32_t result = without_gil([&] {
+            return cnb_breadcrumb_user(node, c_tid(tid), text, +once, handler.ptr(), &number);
+        });
+        if (result == CNB_OK) handler.release();  // `once` owns it now.
+        check(result);
+        return number;
+    });
+    module.def("breadcrumb_temporary_file", [](const Handle& node, const Tid& tid,
+                                               const std::string& folder) {
+        uint64_t number = 0;
+        char* path = nullptr;
+        blocking(cnb_breadcrumb_temporary_file, node, c_tid(tid), c_text(folder), &path, &number);
+        const std::unique_ptr<char, void (*)(void*)> owner(path, std::free);
+        return py::make_tuple(number, py::bytes(path));
+    });
+    module.def("breadcrumb_child_process", [](const Handle& node, const Tid& tid, int32_t pid) {
+        uint64_t number = 0;
+        blocking(cnb_breadcrumb_child_process, node, c_tid(tid), pid, &number);
+        return number;
+    });
+    module.def("breadcrumb_reclaim", [](const Handle& node, const Tid& tid, uint64_t number) {
+        blocking(cnb_breadcrumb_reclaim, node, c_tid(tid), number);
+    });
+}
+
 void add_node(py::module_& module) {
     module.def("node_open", open_node);
     module.def("node_outcome", [](const Handle& node, const Tid& tid) {
@@ -170,6 +205,9 @@ void add_node(py::module_& module) {
         };
         blocking(cnb_node_on_end, node, c_tid(tid), when, +once, handler.ptr());
         handler.release();  // to `once`
+    });
+    module.def("node_drain", [](const Handle& node, uint32_t time_ms) {
+        blocking(cnb_node_drain, node, time_ms);
     });
     module.def("node_remove_participant", [](const Handle& node, const std::string& name) {
         blocking(cnb_node_remove_participant, node, c_text(name));

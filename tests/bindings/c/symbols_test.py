@@ -2,6 +2,7 @@
 import ctypes
 import re
 import subprocess
+import sys
 
 import pytest
 
@@ -20,6 +21,9 @@ ADDED_IN_5 = """
 ADDED_IN_6 = """
     can_retry_help run_transaction state_look_up state_read_after state_use_snapshots
     transaction_retry""".split()
+ADDED_IN_7 = """
+    breadcrumb_child_process breadcrumb_reclaim breadcrumb_temporary_file breadcrumb_user
+    node_drain""".split()
 
 
 @pytest.fixture
@@ -39,7 +43,8 @@ def test_the_library_shows_what_the_header_names_and_no_more(header, source, lib
     added = {"cnb_stream_append_batch": 2} | {f"cnb_{name}": 4 for name in ADDED_IN_4}
     added |= {f"cnb_{name}": 5 for name in ADDED_IN_5}
     added |= {f"cnb_{name}": 6 for name in ADDED_IN_6}
-    assert set(shown.split()) == {*(f"CINNABAR_{version}" for version in (1, 2, 4, 5, 6)),
+    added |= {f"cnb_{name}": 7 for name in ADDED_IN_7}
+    assert set(shown.split()) == {*(f"CINNABAR_{version}" for version in (1, 2, 4, 5, 6, 7)),
                                   *(f"{name}@@CINNABAR_{added.get(name, 1)}" for name in named)}
 
 
@@ -64,3 +69,26 @@ def test_each_function_refuses_what_is_no_handle(header, library, handle, said):
         assert library[name](ctypes.c_void_p(handle), *others, *[None] * 9) < 0, name
         noun = kind.replace("_", " ").encode()
         assert library.cnb_error_message() == b"the %s %s" % (noun, said), name
+
+
+def test_the_library_for_nodes_adds_its_own_header(source, build, library):
+    def shown(file):
+        names = subprocess.check_output(["nm", "-Dj", "--defined-only", file], text=True).split()
+        return {name for name in names if "@" in name}
+
+    nodes = build / "bindings/c/libcinnabar_rpc.so"
+    if not nodes.exists():
+        pytest.skip("the calls between nodes were not built")
+    text = re.sub("//.*", "", (source / "bindings/c/include/cinnabar_rpc.h").read_text())
+    has_postgres = (build / "bindings/postgres/libcinnabar_postgres.a").exists()
+    added = {f"{name}@@CINNABAR_RPC_1" for name in re.findall(r"\b(cnb_\w+)\(", text)
+             if has_postgres or "postgres" not in name}
+    assert shown(nodes) == shown(library._name) | added
+    assert not re.search("grpc|libpq|libssl", subprocess.check_output(["ldd", library._name],
+                                                                      text=True))
+    both = f"""if True:
+        import ctypes
+        ctypes.CDLL({str(library._name)!r}, ctypes.RTLD_GLOBAL)
+        node = ctypes.byref(ctypes.c_void_p())
+        print(ctypes.CDLL({str(nodes)!r}).cnb_rpc_open(None, None, None, node))"""
+    assert subprocess.check_output([sys.executable, "-c", both]) == b"-310021\n"

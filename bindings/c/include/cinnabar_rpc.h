@@ -1,0 +1,135 @@
+// cinnabar for C: transactions between nodes, and PostgreSQL as a participant. The conventions of
+// cinnabar.h hold here, and each call is the one of the C++ headers that its comment names.
+//
+// Link -lcinnabar_rpc *in place of* -lcinnabar (CMake: cinnabar::c_rpc; pkg-config:
+// cinnabar-c-rpc). It has all of cinnabar.h too, and it loads gRPC, OpenSSL and libpq.
+#ifndef CINNABAR_RPC_H
+#define CINNABAR_RPC_H
+
+#include "cinnabar.h"
+
+#ifdef __cplusplus
+extern "C" {
+#endif
+
+// --- nodes (cinnabar/rpc.hpp, cinnabar/rpc_options.hpp) -----------------------------------------
+
+// The paths of PEM files, as in Certificates. All are NULL for none.
+typedef struct cnb_certificates {
+    const char* authority;
+    const char* certificate;
+    const char* key;
+} cnb_certificates;
+
+typedef struct cnb_peer {
+    const char* address;   // It selects the link: "tcp://host:port", "ucx://host:port", ...
+    const char* identity;  // It is NULL, or the one that must answer there, such as "node/3".
+} cnb_peer;
+
+enum {
+    CNB_RPC_PLAIN_TEXT = 1,  // A node has this flag or certificates.
+    CNB_RPC_CANNOT_COORDINATE = 2,
+    CNB_RPC_PEERS_ONLY = 4,
+};
+
+// RpcOptions.
+typedef struct cnb_rpc_options {
+    size_t size;
+    const cnb_peer* peers;
+    size_t peer_count;
+    uint32_t flags;
+    uint32_t etcd_timeout_ms;  // 2 s
+    cnb_certificates certificates;
+    const char* revocation_list;
+    const char* etcd_endpoints;  // They are separated by commas. With NULL, the log decides.
+    const char* etcd_prefix;     // "cinnabar"
+    cnb_certificates etcd_certificates;
+    uint64_t payload_bytes_max;  // 64 MiB
+    const char* ucx_transports;
+    // NodeOptions::on_notice: it must neither block nor call the library.
+    void (*on_notice)(void* context, const char* what);
+    void* context;
+} cnb_rpc_options;
+
+// RpcNode::open; without a path, RpcNode::open_without_log. The node takes all calls of cinnabar.h.
+// cnb_close() waits for its handlers, and ends the waits for its calls with CNB_E_CLOSED.
+// A further error is CNB_E_FAILED: the program has linked libcinnabar first.
+int32_t cnb_rpc_open(const char* path, const cnb_node_options* options, const cnb_rpc_options* rpc,
+                     cnb_node** node);
+// RpcNode::serve. These calls give CNB_E_INVALID_ARGUMENT for a node of cnb_node_open().
+int32_t cnb_rpc_serve(cnb_node* node, const char* address, uint32_t* port);
+// RpcNode::wait_for
+int32_t cnb_rpc_wait_for(cnb_node* node, const char* peer, uint32_t timeout_ms);
+
+// --- handlers -----------------------------------------------------------------------------------
+
+typedef struct cnb_request cnb_request;  // It belongs to the handler and its thread.
+
+// `tid` is the caller's transaction, or all 0. The handler returns CNB_OK, or one of CNB_E_*, which
+// the caller receives and which does not abort the transaction by itself. Its message is the reply,
+// or else that of the handler's last failed call. Any other result dooms the transaction, and the
+// caller gets CNB_E_FAILED.
+typedef int32_t (*cnb_handler)(void* context, cnb_request* request, cnb_tid tid, cnb_bytes payload);
+// RpcNode::handle. Handlers run concurrently, in threads of the node, until it is closed.
+int32_t cnb_rpc_handle(cnb_node* node, const char* name, cnb_handler handler, void* context);
+// Sets the reply, which is empty otherwise.
+int32_t cnb_request_reply(cnb_request* request, const void* data, size_t length);
+// If the handler now returns an error, the transaction can only abort.
+int32_t cnb_request_doom(cnb_request* request);
+// RpcRequest::caller
+int32_t cnb_request_get_caller(cnb_request* request, uint64_t* node, uint32_t* incarnation);
+// RpcRequest::client: breadcrumbs of this transaction last while the caller is connected.
+int32_t cnb_request_client(cnb_request* request, cnb_tid* tid);
+
+// --- calls --------------------------------------------------------------------------------------
+
+typedef struct cnb_call cnb_call;  // One thread at a time may use it. Closing it abandons the call.
+
+// RpcNode::start_call, in the transaction `tid`, or in none if that is all 0. With `timeout_ms` 0,
+// only the transaction's deadline limits it.
+int32_t cnb_rpc_start_call(cnb_node* node, cnb_tid tid, const char* peer, const char* name,
+                           const void* data, size_t length, uint32_t timeout_ms, cnb_call** call);
+// RpcCall::wait, but it may be repeated. The reply is valid until the call is closed. Unless
+// `wait_ms` is 0, it returns CNB_END after so long, and the call goes on.
+int32_t cnb_call_wait(cnb_call* call, uint32_t wait_ms, cnb_bytes* reply);
+// RpcNode::call. The reply is followed by a zero byte.
+int32_t cnb_rpc_call(cnb_node* node, cnb_tid tid, const char* peer, const char* name,
+                     const void* data, size_t length, uint32_t timeout_ms, char** reply,
+                     size_t* reply_length);
+
+// --- PostgreSQL (cinnabar/postgres.hpp; only in a build that has found libpq) -------------------
+
+typedef struct cnb_postgres_options {
+    size_t size;
+    const char* connection;
+    uint32_t timeout_ms;    // 10 s
+    uint32_t idle_time_ms;  // 10 s
+    uint32_t connections_max;
+    uint32_t reserved;  // It must be 0.
+} cnb_postgres_options;
+
+typedef struct cnb_postgres_rows cnb_postgres_rows;  // Its texts are valid until it is closed.
+
+// A participant for cnb_node_open() or cnb_rpc_open(), which then also do Database::open.
+int32_t cnb_postgres_open(const char* name, const cnb_postgres_options* options,
+                          cnb_participant** database);
+// Database::execute. A parameter that is NULL is SQL's NULL. `rows` may be NULL.
+int32_t cnb_postgres_execute(cnb_participant* database, cnb_tid tid, const char* sql,
+                             const char* const* parameters, size_t parameter_count,
+                             cnb_postgres_rows** rows);
+// Database::wait_until_settled
+int32_t cnb_postgres_wait_until_settled(cnb_participant* database, uint32_t timeout_ms);
+// `command` and `affected` are Rows::command and Rows::count.
+int32_t cnb_postgres_rows_describe(cnb_postgres_rows* rows, size_t* row_count, size_t* column_count,
+                                   const char** command, uint64_t* affected);
+// The value is NULL for SQL's NULL.
+int32_t cnb_postgres_rows_get(cnb_postgres_rows* rows, size_t row, size_t column,
+                              const char** value);
+// sqlstate_of, for an error's message: five characters and a zero, or an empty text.
+int32_t cnb_postgres_sqlstate(const char* message, char state[6]);
+
+#ifdef __cplusplus
+}
+#endif
+
+#endif

@@ -1,0 +1,222 @@
+// Nodes that call each other.
+#include "cinnabar/rpc.hpp"
+
+#include "arguments.hpp"
+#include "cinnabar_rpc.h"
+#include "participant.hpp"
+
+namespace cinnabar::c {
+
+namespace {
+
+static_assert(sizeof(cnb_rpc_options) == 136, "old programs state this size");
+
+using std::chrono::milliseconds;
+
+struct Request {
+    const RpcRequest& in;
+    std::string reply = {};
+    bool dooms = false;
+};
+constexpr Kind kRequest{"request", Threads::its_own};
+using HeldRequest = Held<Request*, kRequest>;
+
+struct HeldCall final : Object {
+    static constexpr Kind kKind{"call", Threads::one_at_a_time};
+    explicit HeldCall(RpcCall started) : call(std::move(started)) {}
+    RpcCall call;
+    std::optional<Result<std::string>> result;
+};
+
+std::string text_or_empty(const char* text) {
+    return text != nullptr ? text : "";
+}
+
+Certificates certificates_of(const cnb_certificates& files) {
+    return {text_or_empty(files.authority), text_or_empty(files.certificate),
+            text_or_empty(files.key)};
+}
+
+RpcOptions rpc_options_of(const cnb_rpc_options& stated) {
+    check_flags(stated.flags, CNB_RPC_PEERS_ONLY);
+    RpcOptions options{.plain_text = (stated.flags & CNB_RPC_PLAIN_TEXT) != 0,
+                       .can_coordinate = (stated.flags & CNB_RPC_CANNOT_COORDINATE) == 0,
+                       .peers_only = (stated.flags & CNB_RPC_PEERS_ONLY) != 0,
+                       .revocation_list = text_or_empty(stated.revocation_list),
+                       .ucx_transports = text_or_empty(stated.ucx_transports)};
+    for (const cnb_peer& peer : list_of(stated.peers, stated.peer_count, "peers")) {
+        options.peers.emplace_back(given(peer.address, "address"));
+        if (peer.identity != nullptr) options.peer_identities[peer.address] = peer.identity;
+    }
+    if (const auto& [authority, certificate, key] = stated.certificates;
+        authority != nullptr || certificate != nullptr || key != nullptr)
+        options.certificates = certificates_of(stated.certificates);
+    take(options.payload_bytes_max, stated.payload_bytes_max);
+    if (stated.etcd_endpoints == nullptr) return options;
+    EtcdOptions& etcd = options.etcd.emplace();
+    etcd.endpoints = {stated.etcd_endpoints};
+    etcd.certificates = certificates_of(stated.etcd_certificates);
+    take(etcd.prefix, stated.etcd_prefix);
+    take(etcd.timeout, stated.etcd_timeout_ms);
+    return options;
+}
+
+RpcNode& rpc_of(const HeldNode& node) {
+    if (node.rpc == nullptr) refuse_argument("node", "was not opened with cnb_rpc_open");
+    return *node.rpc;
+}
+
+// A thrown Error dooms the transaction.
+Result<std::string> run_handler(cnb_handler handler, void* context, const RpcRequest& in) {
+    Request request{in};
+    const uint64_t failed_before = count_failed_calls();
+    const Lent<HeldRequest, cnb_request> lent(&request);
+    const InCallback inside(InCallback::a_node);
+    const int32_t result =
+        handler(context, lent.get(), tid_for_c(in.tid), {in.payload.data(), in.payload.size()});
+    if (result == CNB_OK) return std::move(request.reply);
+    Error error = error_of_callback(result, failed_before);
+    if (!request.reply.empty()) error.message = std::move(request.reply);
+    if (request.dooms || code_of(errc_of(result)) != result) throw std::move(error);
+    return fail(std::move(error));
+}
+
+void start_call(cnb_node* node, cnb_tid tid, const char* peer, const char* name, Bytes payload,
+                uint32_t timeout_ms, cnb_call*& place) {
+    const Pin<HeldNode> held(node);
+    RpcNode::Timeout timeout;
+    take(timeout, timeout_ms);
+    const Attachment attached(tid_from(tid));
+    const std::string_view text(reinterpret_cast<const char*>(payload.data()), payload.size());
+    make_handle<HeldCall>(
+        place, node,
+        must(rpc_of(*held).start_call(given(peer, "peer"), given(name, "name"), text, timeout)));
+}
+
+// Returns false if the time is over first. It pins the call briefly, so that it can be closed.
+template <class Use>
+bool wait_for_reply(cnb_call* call, uint32_t wait_ms, const Use& use) {
+    constexpr uint32_t kSliceMs = 100;
+    for (uint32_t left = wait_ms;;) {
+        const uint32_t slice = wait_ms == 0 ? kSliceMs : std::min(left, kSliceMs);
+        const Pin<HeldCall> held(call);
+        if (!held->result && held->call.wait_for(milliseconds(slice)))
+            held->result = held->call.wait();
+        if (held->result) {
+            if (!*held->result) throw Error(held->result->error());
+            use(**held->result);
+            return true;
+        }
+        if (wait_ms != 0 && (left -= slice) == 0) return false;
+    }
+}
+
+}  // namespace
+
+extern "C" {
+
+int32_t cnb_rpc_open(const char* path, const cnb_node_options* options, const cnb_rpc_options* rpc,
+                     cnb_node** node) {
+    return guarded([&] {
+        cnb_node*& place = place_for(node);
+        check_only_library();
+        const cnb_rpc_options& stated = options_of(rpc);
+        NodeOptions own;
+        if (stated.on_notice != nullptr)
+            own.on_notice = [stated](const std::string& what) {
+                stated.on_notice(stated.context, what.c_str());
+            };
+        const RpcOptions calls = rpc_options_of(stated);
+        open_node(options_of(options), own, place, [&](const NodeOptions& all, HeldNode& held) {
+            const std::shared_ptr<RpcNode> opened =
+                must(path != nullptr ? RpcNode::open(path, all, calls)
+                                     : RpcNode::open_without_log(all, calls));
+            held.value = {opened, &opened->node()};
+            held.rpc = opened.get();
+        });
+    });
+}
+
+int32_t cnb_rpc_serve(cnb_node* node, const char* address, uint32_t* port) {
+    return guarded([&] {
+        const Pin<HeldNode> held(node);
+        give(port, static_cast<uint32_t>(must(rpc_of(*held).serve(given(address, "address")))));
+    });
+}
+
+int32_t cnb_rpc_wait_for(cnb_node* node, const char* peer, uint32_t timeout_ms) {
+    return guarded([&] {
+        const Pin<HeldNode> held(node);
+        must(rpc_of(*held).wait_for(given(peer, "peer"), milliseconds(timeout_ms)));
+    });
+}
+
+int32_t cnb_rpc_handle(cnb_node* node, const char* name, cnb_handler handler, void* context) {
+    return guarded([&] {
+        const Pin<HeldNode> held(node);
+        given(handler, "handler");
+        must(rpc_of(*held).handle(given(name, "name"), [=](const RpcRequest& in) {
+            return run_handler(handler, context, in);
+        }));
+    });
+}
+
+int32_t cnb_request_reply(cnb_request* request, const void* data, size_t length) {
+    return guarded([&] {
+        const Pin<HeldRequest> held(request);
+        held->value->reply.assign(reinterpret_cast<const char*>(bytes_of(data, length).data()),
+                                  length);
+    });
+}
+
+int32_t cnb_request_doom(cnb_request* request) {
+    return guarded([&] { Pin<HeldRequest>(request)->value->dooms = true; });
+}
+
+int32_t cnb_request_get_caller(cnb_request* request, uint64_t* node, uint32_t* incarnation) {
+    return guarded([&] {
+        const NodeLife caller = Pin<HeldRequest>(request)->value->in.caller;
+        give(node, caller.node.value);
+        give(incarnation, caller.incarnation);
+    });
+}
+
+int32_t cnb_request_client(cnb_request* request, cnb_tid* tid) {
+    return guarded(
+        [&] { give(tid, tid_for_c(must(Pin<HeldRequest>(request)->value->in.client()))); });
+}
+
+int32_t cnb_rpc_start_call(cnb_node* node, cnb_tid tid, const char* peer, const char* name,
+                           const void* data, size_t length, uint32_t timeout_ms, cnb_call** call) {
+    return guarded([&] {
+        cnb_call*& place = place_for(call);
+        start_call(node, tid, peer, name, bytes_of(data, length), timeout_ms, place);
+    });
+}
+
+int32_t cnb_call_wait(cnb_call* call, uint32_t wait_ms, cnb_bytes* reply) {
+    return guarded([&] {
+        const auto lend = [&](const std::string& text) { give(reply, {text.data(), text.size()}); };
+        return wait_for_reply(call, wait_ms, lend) ? CNB_OK : CNB_END;
+    });
+}
+
+int32_t cnb_rpc_call(cnb_node* node, cnb_tid tid, const char* peer, const char* name,
+                     const void* data, size_t length, uint32_t timeout_ms, char** reply,
+                     size_t* reply_length) {
+    cnb_call* call = nullptr;
+    const int32_t result = guarded([&] {
+        give(reply, nullptr);
+        start_call(node, tid, peer, name, bytes_of(data, length), timeout_ms, call);
+        wait_for_reply(call, 0, [&](const std::string& text) {
+            give_copy(reply, text);
+            give(reply_length, text.size());
+        });
+    });
+    retire(call);
+    return result;
+}
+
+}  // extern "C"
+
+}  // namespace cinnabar::c
