@@ -47,7 +47,7 @@ class Runs:
         self._build = build
         self._built: set[str] = set()
 
-    def _run(self, target: str, command: str) -> str:
+    def _make(self, target: str) -> None:
         if target not in self._built:
             print(f"figures: building {target}", file=sys.stderr)
             try:
@@ -58,6 +58,9 @@ class Runs:
                     raise NotMeasured(f"this build lacks {target}; run tools/test") from None
                 raise
             self._built.add(target)
+
+    def _run(self, target: str, command: str) -> str:
+        self._make(target)
         program, *words = command.split()
         print("figures:", Path(program).name, *words, file=sys.stderr)
         return output_of(self._build / program, *words)
@@ -102,7 +105,14 @@ class Runs:
     @cached_property
     def links(self) -> Json:
         return json.loads(self._run("cinnabar_node_program", "tools/cli/cinnabar/cinnabar-node "
-                                    "bench commit --processes --link tcp --json -"))
+                                    "bench commit --processes --link tcp,ucx --json -"))
+
+    @cached_property
+    def python_nodes(self) -> Json:
+        for target in "cinnabar_python_package", "cinnabar_node_program":
+            self._make(target)
+        script = Path(__file__).parent.parent / "nodes/python_nodes.py"
+        return json.loads(output_of(sys.executable, "-B", script, self._build))
 
     @cached_property
     def rocksdb(self) -> Json:

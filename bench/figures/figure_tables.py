@@ -119,12 +119,30 @@ def processes(runs: Runs) -> Table:
         for row in runs.processes["results"] if row["participants"] in (1, 4, 8)]
 
 
+def one_transaction(runs: Runs, link: str) -> Json:
+    return row_in(runs.links["results"], operation="transaction", tls=False, clients=1,
+                  participants=1, link=link)
+
+
 def links(runs: Runs) -> Table:
-    return [["operation", "TLS", "clients", "servers", "gRPC", "direct", "rate against gRPC"]] + [
-        [row["operation"], "yes" if row["tls"] else "no", str(row["clients"]),
-         str(row["participants"]), number(row["grpc_us"]["median"]) + " µs",
-         number(row["tcp_us"]["median"]) + " µs", times(row["ratio_to_grpc"]["median"])]
-        for row in runs.links["results"]]
+    def cells(tcp: Json) -> list[str]:
+        shape = {key: tcp[key] for key in ("operation", "tls", "clients", "participants")}
+        both = tcp, row_in(runs.links["results"], link="ucx", **shape)
+        return [tcp["operation"], "yes" if tcp["tls"] else "no", str(tcp["clients"]),
+                str(tcp["participants"]), number(tcp["grpc_us"]["median"]) + " µs",
+                *(number(row["us"]["median"]) + " µs" for row in both),
+                *(times(row["ratio_to_grpc"]["median"]) for row in both)]
+
+    return [["operation", "TLS", "clients", "servers", "gRPC", "TCP", "UCX", "TCP against gRPC",
+             "UCX against gRPC"]] + [
+        cells(row) for row in runs.links["results"] if row["link"] == "tcp"]
+
+
+def python_nodes(runs: Runs) -> Table:
+    report = runs.python_nodes
+    return [["Python over TCP", "C++ over gRPC", "rate against gRPC"],
+            [number(report["python_us"]) + " µs", number(report["grpc_us"]) + " µs",
+             times(report["ratio_to_grpc"])]]
 
 
 def calls(runs: Runs) -> Table:
@@ -200,11 +218,12 @@ def readme(runs: Runs) -> Table:
             ["rate of one writer on a disk", *disk_force(runs, 256)[1:]],
             ["rate of 32 writers on a disk, with group commit", *shared_stream(runs, 32)[1:]],
             ["rate of transactions between two processes, over TCP", "the same over gRPC",
-             times(row_in(runs.links["results"], operation="transaction", tls=False, clients=1,
-                          participants=1)["ratio_to_grpc"]["median"])]]
+             times(one_transaction(runs, "tcp")["ratio_to_grpc"]["median"])],
+            ["the same over shared memory", "the same over gRPC",
+             times(one_transaction(runs, "ucx")["ratio_to_grpc"]["median"])]]
 
 
 TABLES: dict[str, Callable[[Runs], Table]] = {
     table.__name__: table for table in (machine, force, batch, recovery, disk, group_commit, local,
-                                        threads, processes, calls, links, store, memory,
-                                        readme)}
+                                        threads, processes, calls, links, python_nodes, store,
+                                        memory, readme)}

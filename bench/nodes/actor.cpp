@@ -72,7 +72,7 @@ Actor::Actor(const std::string& folder, NodeId id, std::vector<std::string> peer
         node_ = or_throw(GrpcNode::open(pool, options, calls));
     }
     for (const std::string& peer : peers_)
-        if (!link_.is_direct) stubs_.push_back(stage::Stage::NewStub(node_->channel(peer)));
+        if (!link_.is_direct()) stubs_.push_back(stage::Stage::NewStub(node_->channel(peer)));
 }
 Actor::~Actor() = default;
 
@@ -87,10 +87,10 @@ void Actor::add_handlers() {
 }
 
 std::string Actor::serve() {
-    if (link_.is_direct) {
+    if (link_.is_direct()) {
         add_handlers();
-        return "tcp://127.0.0.1:" +
-               std::to_string(or_throw(node_->rpc().serve("tcp://127.0.0.1:0")));
+        const std::string host = link_.name + "://127.0.0.1:";
+        return host + std::to_string(or_throw(node_->rpc().serve(host + "0")));
     }
     grpc::ServerBuilder builder;
     builder.RegisterService(this);
@@ -103,7 +103,7 @@ void Actor::wait_for_peers() const {
 }
 
 grpc::Status Actor::call(size_t peer, Method method, uint32_t below) {
-    if (link_.is_direct) {
+    if (link_.is_direct()) {
         const auto reply = node_->rpc().call(
             peers_.at(peer), method == &Stub::Empty ? "empty" : "write_and_vote", {});
         return reply ? grpc::Status::OK : status_of(reply.error());
@@ -154,7 +154,7 @@ stage::Counted Actor::count() {
 stage::Counted Actor::count_at(size_t peer) {
     grpc::ClientContext context;
     stage::Counted counted;
-    if (link_.is_direct)
+    if (link_.is_direct())
         counted.ParseFromString(or_throw(node_->rpc().call(peers_.at(peer), "count", {})));
     else
         or_throw(stubs_.at(peer)->Count(&context, {}, &counted));
@@ -166,7 +166,7 @@ grpc::Status Actor::Count(Context*, const stage::Depth*, stage::Counted* counted
     return grpc::Status::OK;
 }
 
-// [etcd ENDPOINT PREFIX] [link grpc|tcp PEM] ROLE FOLDER NODE PEER...: plays its role, says a line,
+// [etcd ENDPOINT PREFIX] [link NAME PEM] ROLE FOLDER NODE PEER...: plays its role, says a line,
 // and lives until its input ends.
 int actor_main(std::vector<std::string> words) try {
     std::optional<EtcdOptions> etcd;
@@ -176,7 +176,7 @@ int actor_main(std::vector<std::string> words) try {
     }
     Link link;
     if (words.size() > 3 && words[0] == "link") {
-        link = {words[1] == "tcp", words[2]};
+        link = {words[1], words[2]};
         words.erase(words.begin(), words.begin() + 3);
     }
     if (words.size() < 3) return 1;

@@ -27,8 +27,10 @@ using Method = grpc::Status (Stub::*)(grpc::ClientContext*, const stage::Depth&,
 
 // How actors reach each other.
 struct Link {
-    bool is_direct = false;  // It then offers only Empty, WriteAndVote and Count.
-    std::string pem = {};    // A file with one key and certificate for all. Empty: plain text.
+    std::string name = "grpc";  // With "tcp" or "ucx" it offers only Empty, WriteAndVote and Count.
+    std::string pem = {};       // A file with one key and certificate for all. Empty: plain text.
+
+    bool is_direct() const { return name != "grpc"; }
 };
 
 class Actor final : public stage::Stage::Service {

@@ -3,6 +3,7 @@
 #include <openssl/pem.h>
 #include <openssl/x509v3.h>
 
+#include <algorithm>
 #include <array>
 #include <cstdio>
 #include <nlohmann/json.hpp>
@@ -43,48 +44,62 @@ void write_certificate(const std::string& path) {
     if (!is_written) throw Error{Errc::io, "cannot write a certificate to " + path, {}, {}};
 }
 
-// The first round warms up, and does not count. The slices of both links take about equally long.
-void measure_links(LinksRow& row, Rig& grpc, Rig& tcp, const NodesBenchOptions& options) {
-    constexpr uint32_t kDirectFactor = 6;
-    const Workload workload{row.has_transaction ? &Stub::WriteAndVote : &Stub::Empty, row.servers};
-    const uint32_t operations =
-        std::max((options.quick ? 50 : 400) / row.servers / row.clients, options.quick ? 5U : 50U);
-    std::vector<double> grpc_us, tcp_us;
-    for (uint32_t round = 0; round <= options.round_count(); ++round) {
-        const Sample baseline = grpc.run(workload, row.clients, operations);
-        const Sample own = tcp.run(workload, row.clients, kDirectFactor * operations);
-        if (round == 0) continue;
-        grpc_us.push_back(1e6 / baseline.per_s);
-        tcp_us.push_back(1e6 / own.per_s);
-        row.messages = own.messages;
-        row.forces = own.forces;
+// The first rig is gRPC's. The first round warms up, and does not count.
+void measure_links(const LinksRow& shape, std::deque<Rig>& rigs, const NodesBenchOptions& options,
+                   std::vector<LinksRow>& rows) {
+    constexpr uint32_t kDirectFactor = 6;  // It makes the slices about equally long.
+    const Workload workload{shape.has_transaction ? &Stub::WriteAndVote : &Stub::Empty,
+                            shape.servers};
+    const uint32_t operations = std::max((options.quick ? 50 : 400) / shape.servers / shape.clients,
+                                         options.quick ? 5U : 50U);
+    std::vector<std::vector<double>> us(rigs.size());
+    std::vector<Sample> last(rigs.size());
+    for (uint32_t round = 0; round <= options.round_count(); ++round)
+        for (size_t i = 0; i < rigs.size(); ++i) {
+            last[i] =
+                rigs[i].run(workload, shape.clients, (i == 0 ? 1 : kDirectFactor) * operations);
+            if (round != 0) us[i].push_back(1e6 / last[i].per_s);
+        }
+    for (size_t i = 1; i < rigs.size(); ++i) {
+        LinksRow& row = rows.emplace_back(shape);
+        row.link = rigs[i].link().name;
+        row.us = quartiles(us[i]);
+        row.grpc_us = quartiles(us[0]);
+        row.ratio_to_grpc = ratio_quartiles(us[0], us[i]);
+        row.messages = last[i].messages;
+        row.forces = last[i].forces;
     }
-    row.grpc_us = quartiles(grpc_us);
-    row.tcp_us = quartiles(tcp_us);
-    row.ratio_to_grpc = ratio_quartiles(grpc_us, tcp_us);
 }
 
 }  // namespace
 
-Result<LinksReport> run_links_bench(const NodesBenchOptions& options, Progress& progress) {
+Result<LinksReport> run_links_bench(const NodesBenchOptions& options,
+                                    const std::vector<std::string>& links, Progress& progress) {
     return run_until_signal([&](const StopBySignal& stop) {
         const double began = now_us();
         LinksReport report{find_environment(Clock::calibrated()), {}, options.round_count(), {}};
-        const MediumPlace place = or_throw(place_for_pools(options, 2 * (Rig::kServerCount + 1)));
+        std::vector<std::string> names = {"grpc"};
+        for (const std::string& name : links)
+            if (std::ranges::count(names, name) == 0) names.push_back(name);
+        const auto pools = static_cast<unsigned>(names.size()) * (Rig::kServerCount + 1);
+        const MediumPlace place = or_throw(place_for_pools(options, pools));
         for (const bool has_tls : {false, true}) {
             const auto scratch = or_throw(ScratchDirectory::make(place.directory));
             const std::string pem = has_tls ? scratch.path() + "/nodes.pem" : "";
             if (has_tls) write_certificate(pem);
-            Rig grpc(scratch.path() + "/grpc", {}, stop, {false, pem});
-            Rig tcp(scratch.path() + "/tcp", {}, stop, {true, pem});
-            note_medium(report.environment, place, Emulate::cache_line, tcp.medium());
-            report.medium = tcp.medium().sentence();
+            std::deque<Rig> rigs;
+            for (const std::string& name : names)
+                rigs.emplace_back(scratch.path() + "/" + name, std::nullopt, stop, Link{name, pem});
+            note_medium(report.environment, place, Emulate::cache_line, rigs[0].medium());
+            report.medium = rigs[0].medium().sentence();
             const std::array rows = {LinksRow{false, has_tls}, LinksRow{true, has_tls},
                                      LinksRow{true, has_tls, 16},
                                      LinksRow{true, has_tls, 1, Rig::kServerCount}};
             for (const LinksRow& row : rows) {
-                progress.at(static_cast<double>(report.rows.size()) / (2.0 * rows.size()), "links");
-                measure_links(report.rows.emplace_back(row), grpc, tcp, options);
+                const size_t all = 2 * rows.size() * (names.size() - 1);
+                progress.at(static_cast<double>(report.rows.size()) / static_cast<double>(all),
+                            "links");
+                measure_links(row, rigs, options, report.rows);
             }
         }
         report.environment.seconds = (now_us() - began) / 1e6;
@@ -95,13 +110,15 @@ Result<LinksReport> run_links_bench(const NodesBenchOptions& options, Progress& 
 void print_table(const LinksReport& report, std::ostream& out) {
     print_heading(report.environment, report.medium, report.rounds, out, "loopback");
     out << "us: the time of the run for each operation; messages and forces: at all nodes\n\n"
-        << "operation   TLS clients servers  gRPC us   TCP us       rate against gRPC messages "
+        << "operation   TLS clients servers link       us  gRPC us       rate against gRPC "
+           "messages "
            "forces\n";
     for (const LinksRow& row : report.rows) {
         std::array<char, 200> line = {};
-        std::snprintf(line.data(), line.size(), "%-11s %-3s %7u %7u %8.1f %8.1f %23s %8.5g %6.5g\n",
+        std::snprintf(line.data(), line.size(),
+                      "%-11s %-3s %7u %7u %-4s %8.1f %8.1f %23s %8.5g %6.5g\n",
                       row.has_transaction ? "transaction" : "call", row.has_tls ? "yes" : "no",
-                      row.clients, row.servers, row.grpc_us.median, row.tcp_us.median,
+                      row.clients, row.servers, row.link.c_str(), row.us.median, row.grpc_us.median,
                       with_spread(row.ratio_to_grpc).c_str(), row.messages, row.forces);
         out << line.data();
     }
@@ -115,7 +132,8 @@ nlohmann::json to_json(const LinksReport& report) {
                            {"clients", row.clients},
                            {"participants", row.servers},
                            {"grpc_us", to_json(row.grpc_us)},
-                           {"tcp_us", to_json(row.tcp_us)},
+                           {"link", row.link},
+                           {"us", to_json(row.us)},
                            {"ratio_to_grpc", to_json(row.ratio_to_grpc)},
                            {"messages_per_commit", row.messages},
                            {"forces_per_commit", row.forces}});

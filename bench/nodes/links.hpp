@@ -1,8 +1,8 @@
-// The direct link beside gRPC: `cinnabar bench commit --processes --link tcp`.
+// Other links beside gRPC: `cinnabar bench commit --processes --link tcp,ucx`.
 //
 // Each link has servers in processes of their own, and a coordinator in this one, with and without
 // TLS. A transaction calls its servers one after the other, and commits. Each server writes 64
-// bytes and votes on its reply. The two links take turns in each round.
+// bytes and votes on its reply. The links take turns in each round.
 #pragma once
 
 #include <iosfwd>
@@ -18,10 +18,11 @@ struct LinksRow {
     bool has_tls = false;
     uint32_t clients = 1;
     uint32_t servers = 1;
+    std::string link = {};
     // The time of the run for each operation, so that of concurrent ones overlaps.
-    Quartiles grpc_us = {}, tcp_us = {};
+    Quartiles us = {}, grpc_us = {};
     Quartiles ratio_to_grpc = {};     // It compares rates.
-    double messages = 0, forces = 0;  // For each operation on the direct link, at all nodes.
+    double messages = 0, forces = 0;  // For each operation, at all nodes.
 };
 
 struct LinksReport {
@@ -31,8 +32,9 @@ struct LinksReport {
     std::vector<LinksRow> rows;
 };
 
-// As run_nodes_bench.
-Result<LinksReport> run_links_bench(const NodesBenchOptions& options, Progress& progress);
+// The links are "tcp" and "ucx". Otherwise it is as run_nodes_bench.
+Result<LinksReport> run_links_bench(const NodesBenchOptions& options,
+                                    const std::vector<std::string>& links, Progress& progress);
 
 void print_table(const LinksReport& report, std::ostream& out);
 nlohmann::json to_json(const LinksReport& report);

@@ -19,8 +19,7 @@ Rig::Rig(std::string folder, std::optional<EtcdOptions> etcd, const StopBySignal
 std::vector<std::string> Rig::words_of(const char* role, uint32_t id) const {
     std::vector<std::string> words;
     if (etcd_) words = {"etcd", etcd_->endpoints.front(), etcd_->prefix};
-    words.insert(words.end(), {"link", link_.is_direct ? "tcp" : "grpc", link_.pem, role, folder_,
-                               std::to_string(id)});
+    words.insert(words.end(), {"link", link_.name, link_.pem, role, folder_, std::to_string(id)});
     return words;
 }
 

@@ -36,6 +36,7 @@ class Rig {
     Rig(std::string folder, std::optional<EtcdOptions> etcd, const StopBySignal& stop,
         Link link = {});
 
+    const Link& link() const { return link_; }
     const MediumInfo& medium() { return owner_->node().log()->medium(); }
     // Each client is a thread that runs so many operations. The nodes are idle at return.
     Sample run(const Workload& workload, uint32_t clients, uint32_t operations);

@@ -8,8 +8,10 @@
     scale.py CINNABAR remake FOLDER
         Runs the benchmarks and the simulations, and rewrites the tables and charts of
         engine/doc/SCALE.md. It needs a quiet machine for a few minutes. FOLDER must be on a disk.
-        It holds the logs on a disk and the data of a private etcd, and keeps the three reports.
+        It holds the logs on a disk and the data of a private etcd, and keeps the reports.
         A report that is already there is not measured again.
+    scale.py CINNABAR links FOLDER
+        Measures only the links, and rewrites their chart. FOLDER is as above.
 """
 import argparse
 import contextlib
@@ -266,7 +268,7 @@ def column(rows: list[Json], key: str, **wanted: object) -> list[float]:
 
 
 @contextlib.contextmanager
-def chart(name: str) -> Iterator[Any]:
+def chart(name: str, has_bars: bool = False) -> Iterator[Any]:
     """Yields two panels, and saves them as an SVG file that the same data always reproduces."""
     with matplotlib.rc_context({"svg.fonttype": "none", "svg.hashsalt": name, "font.size": 9,
                                 "axes.titlesize": 9, "axes.grid": True, "grid.color": "0.9",
@@ -277,7 +279,7 @@ def chart(name: str) -> Iterator[Any]:
         panels = figure.subplots(1, 2)
         yield panels
         for panel in panels:
-            for axis in (panel.xaxis, panel.yaxis):
+            for axis in (panel.xaxis,) if has_bars else (panel.xaxis, panel.yaxis):
                 axis.set_major_formatter(lambda value, _: f"{value:,.10g}")
                 axis.set_minor_formatter("")
         text = io.StringIO()
@@ -355,6 +357,41 @@ def draw_agreement(cases: dict[str, list[Case]]) -> None:
         panels[1].legend(frameon=True)
 
 
+def draw_links(reports: dict[str, Json]) -> None:
+    """The first panel has one server, and the second four."""
+    with chart("links", has_bars=True) as panels:
+        for panel, servers in zip(panels, (1, 4)):
+            for place, (medium, report) in enumerate(reports.items()):
+                tcp, ucx = select(report["results"], operation="transaction", tls=False, clients=1,
+                                  participants=servers)
+                times = [tcp["grpc_us"]["median"], tcp["us"]["median"], ucx["us"]["median"]]
+                bars = panel.barh([link + 0.4 * place - 0.2 for link in range(3)], times, 0.38,
+                                  label=medium)
+                panel.bar_label(bars, [f"{time:,.0f}" for time in times], padding=2)
+            panel.set(title=f"{servers} server{'s' * (servers > 1)}", xlabel="transaction, µs",
+                      yticks=range(3), ylim=(2.6, -0.6))
+            panel.margins(x=0.12)
+            panel.grid(False)
+            panel.yaxis.set_major_formatter(lambda link, _: ("gRPC", "TCP", "UCX")[link])
+        panels[0].legend(loc="lower right")
+
+
+def remake_links(program: str, folder: Path) -> int:
+    folder.mkdir(parents=True, exist_ok=True)
+    reports = {}
+    for medium, directory in ("emulated persistent memory", "/dev/shm"), ("disk", str(folder)):
+        path = folder / f"links on {medium}.json"
+        if not path.exists():
+            subprocess.run([program, "bench", "commit", "--processes", "--link=tcp,ucx",
+                            "--rounds=5", f"--directory={directory}", f"--json={path}"], check=True)
+        reports[medium] = json.loads(path.read_text())
+    draw_links(reports)
+    environment = reports["disk"]["environment"]
+    write_tables({"links": f"It was measured on {environment['cores']} cores of this kind: "
+                           f"{environment['cpu']}."})
+    return 0
+
+
 def remake(program: str, folder: Path) -> int:
     reports = measure(program, folder)
     cases = {name: cases_of(program, report) for name, report in reports.items()}
@@ -365,7 +402,7 @@ def remake(program: str, folder: Path) -> int:
     for draw in (draw_forces, draw_votes, draw_etcd):
         draw(program)
     draw_agreement(cases)
-    return 0
+    return remake_links(program, folder)
 
 
 def main() -> int:
@@ -374,12 +411,14 @@ def main() -> int:
     parser.add_argument("program", metavar="CINNABAR")
     verbs = parser.add_subparsers(dest="verb", required=True)
     verbs.add_parser("compare").add_argument("reports", type=Path, nargs="+")
-    verbs.add_parser("remake").add_argument("folder", type=Path)
+    for verb in "remake", "links":
+        verbs.add_parser(verb).add_argument("folder", type=Path)
     options = parser.parse_args()
     try:
         if options.verb == "compare":
             return compare(options.program, options.reports)
-        return remake(options.program, options.folder.resolve())
+        chosen = remake if options.verb == "remake" else remake_links
+        return chosen(options.program, options.folder.resolve())
     except (OSError, subprocess.CalledProcessError) as error:
         sys.exit(f"scale.py: {error}")
     except json.JSONDecodeError as error:

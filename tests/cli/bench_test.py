@@ -203,9 +203,11 @@ class BenchUnderLoad(ProgramTest):
         self.assertEqual([(times["clients"], times["participants"])
                           for times in report["processor_times"]], [(1, 1), (1, 2), (4, 1), (4, 2)])
 
-    def test_the_direct_link_has_the_messages_and_forces_of_grpc(self):
-        rows = json.loads(self.ok(*self.WORDS, "--link", "tcp", "--json", "-"))["results"]
-        self.assertEqual([row["tls"] for row in rows], [False] * 4 + [True] * 4)
+    def test_every_link_has_the_messages_and_forces_of_grpc(self):
+        links = os.environ["CINNABAR_LINKS"]
+        rows = json.loads(self.ok(*self.WORDS, "--link", links, "--json", "-"))["results"]
+        self.assertEqual([(row["tls"], row["link"]) for row in rows],
+                         [(tls, link) for tls in (False, True) for link in 4 * links.split(",")])
         for row in rows:
             servers = row["participants"] if row["operation"] == "transaction" else 0
             self.assertGreaterEqual(row["messages_per_commit"], 2 * servers, row)

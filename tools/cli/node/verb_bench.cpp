@@ -23,11 +23,12 @@ struct BenchProcesses {
     bench::NodesBenchOptions options;
     bench::LoadOptions load;
     std::vector<std::string> postgres;
-    std::string link = "grpc";
+    std::vector<std::string> links;
     std::string json_file;
 
     ExitCode run() const {
-        if (link == "tcp") return run_links();
+        if (std::ranges::any_of(links, [](const auto& link) { return link != "grpc"; }))
+            return run_links();
         if (!postgres.empty()) return run_postgres();
         if (load.clients.empty() && load.etcd.empty())
             return report_on([&](auto& progress) { return run_nodes_bench(options, progress); });
@@ -36,9 +37,10 @@ struct BenchProcesses {
 
     ExitCode run_links() const {
         if (postgres.empty() && load.clients.empty() && load.etcd.empty())
-            return report_on([&](auto& progress) { return run_links_bench(options, progress); });
+            return report_on(
+                [&](auto& progress) { return run_links_bench(options, links, progress); });
         const char* const why =
-            "--link tcp cannot be combined with --clients, --etcd or --postgres";
+            "--link tcp and ucx cannot be combined with --clients, --etcd or --postgres";
         return end_with(fail(Errc::invalid_argument, why).value(), json_file == "-");
     }
 
@@ -90,11 +92,12 @@ void add_bench_processes(CLI::App& program, Chosen& chosen) {
                     "Measurement rounds per row, and kills of each kind [9]")
         ->check(number_between(1, 1000))
         ->type_name("N");
-    app->add_option("--link", verb->link,
-                    "With tcp, measure instead the direct link beside gRPC, with and without TLS "
-                    "[grpc]")
-        ->check(CLI::IsMember({"grpc", "tcp"}))
-        ->type_name("LINK");
+    app->add_option("--link", verb->links,
+                    "With tcp or ucx, measure instead those links beside gRPC, with and without "
+                    "TLS [grpc]")
+        ->delimiter(',')
+        ->check(CLI::IsMember({"grpc", "tcp", "ucx"}))
+        ->type_name("LINK,...");
     app->add_option("--clients", verb->load.clients,
                     "Measure instead the rate with so many concurrent clients, and with one, "
                     "beside the same calls without transactions")
