@@ -372,8 +372,10 @@ def draw_links(reports: dict[str, Json]) -> None:
                       yticks=range(3), ylim=(2.6, -0.6))
             panel.margins(x=0.12)
             panel.grid(False)
+            panel.locator_params("x", nbins=5)
             panel.yaxis.set_major_formatter(lambda link, _: ("gRPC", "TCP", "UCX")[link])
-        panels[0].legend(loc="lower right")
+        panels[0].figure.legend(*panels[0].get_legend_handles_labels(), loc="upper center", ncol=2)
+        panels[0].figure.suptitle(" ")  # It makes room for the legend.
 
 
 def remake_links(program: str, folder: Path) -> int:
