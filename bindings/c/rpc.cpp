@@ -81,34 +81,44 @@ Result<std::string> run_handler(cnb_handler handler, void* context, const RpcReq
     return fail(std::move(error));
 }
 
-void start_call(cnb_node* node, cnb_tid tid, const char* peer, const char* name, Bytes payload,
-                uint32_t timeout_ms, cnb_call*& place) {
-    const Pin<HeldNode> held(node);
-    RpcNode::Timeout timeout;
-    take(timeout, timeout_ms);
-    const Attachment attached(tid_from(tid));
-    const std::string_view text(reinterpret_cast<const char*>(payload.data()), payload.size());
-    make_handle<HeldCall>(
-        place, node,
-        must(rpc_of(*held).start_call(given(peer, "peer"), given(name, "name"), text, timeout)));
+// A wait pins its handle only for so long at a time, so that the handle can be closed.
+constexpr uint64_t kSliceMs = 100;
+milliseconds slice_of(uint32_t wait_ms, uint64_t waited) {
+    return milliseconds(wait_ms == 0 ? kSliceMs : std::min(wait_ms - waited, kSliceMs));
 }
 
-// Returns false if the time is over first. It pins the call briefly, so that it can be closed.
+// Returns false if there is no room within `wait_ms`, unless that is 0.
+bool start_call(cnb_node* node, cnb_tid tid, const char* peer, const char* name, Bytes payload,
+                uint32_t timeout_ms, uint32_t wait_ms, cnb_call*& place) {
+    const std::string_view text(reinterpret_cast<const char*>(payload.data()), payload.size());
+    for (uint64_t waited = 0; wait_ms == 0 || waited < wait_ms; waited += kSliceMs) {
+        const Pin<HeldNode> held(node);
+        const Attachment attached(tid_from(tid));
+        RpcNode::Timeout timeout;
+        if (timeout_ms != 0) timeout = milliseconds(timeout_ms) - milliseconds(waited);
+        auto call = rpc_of(*held).start_call(given(peer, "peer"), given(name, "name"), text,
+                                             timeout, slice_of(wait_ms, waited));
+        if (!call && call.error().code == Errc::full) continue;
+        make_handle<HeldCall>(place, node, must(std::move(call)));
+        return true;
+    }
+    return false;
+}
+
+// Returns false if no reply arrives within `wait_ms`, unless that is 0.
 template <class Use>
 bool wait_for_reply(cnb_call* call, uint32_t wait_ms, const Use& use) {
-    constexpr uint32_t kSliceMs = 100;
-    for (uint32_t left = wait_ms;;) {
-        const uint32_t slice = wait_ms == 0 ? kSliceMs : std::min(left, kSliceMs);
+    for (uint64_t waited = 0; wait_ms == 0 || waited < wait_ms; waited += kSliceMs) {
         const Pin<HeldCall> held(call);
-        if (!held->result && held->call.wait_for(milliseconds(slice)))
+        if (!held->result && held->call.wait_for(slice_of(wait_ms, waited)))
             held->result = held->call.wait();
         if (held->result) {
             if (!*held->result) throw Error(held->result->error());
             use(**held->result);
             return true;
         }
-        if (wait_ms != 0 && (left -= slice) == 0) return false;
     }
+    return false;
 }
 
 }  // namespace
@@ -187,10 +197,13 @@ int32_t cnb_request_client(cnb_request* request, cnb_tid* tid) {
 }
 
 int32_t cnb_rpc_start_call(cnb_node* node, cnb_tid tid, const char* peer, const char* name,
-                           const void* data, size_t length, uint32_t timeout_ms, cnb_call** call) {
+                           const void* data, size_t length, uint32_t timeout_ms, uint32_t wait_ms,
+                           cnb_call** call) {
     return guarded([&] {
         cnb_call*& place = place_for(call);
-        start_call(node, tid, peer, name, bytes_of(data, length), timeout_ms, place);
+        return start_call(node, tid, peer, name, bytes_of(data, length), timeout_ms, wait_ms, place)
+                   ? CNB_OK
+                   : CNB_END;
     });
 }
 
@@ -207,7 +220,7 @@ int32_t cnb_rpc_call(cnb_node* node, cnb_tid tid, const char* peer, const char* 
     cnb_call* call = nullptr;
     const int32_t result = guarded([&] {
         give(reply, nullptr);
-        start_call(node, tid, peer, name, bytes_of(data, length), timeout_ms, call);
+        start_call(node, tid, peer, name, bytes_of(data, length), timeout_ms, 0, call);
         wait_for_reply(call, 0, [&](const std::string& text) {
             give_copy(reply, text);
             give(reply_length, text.size());

@@ -5,13 +5,12 @@ endif()
 cinnabar_proto(cinnabar_ipc_proto ${cinnabar_SOURCE_DIR}/engine
     ipc/peer.proto ipc/operator.proto ipc/etcd.proto)
 cinnabar_room(ipc
-    SOURCES connected.cpp rpc_node.cpp
+    SOURCES connected.cpp headroom.cpp rpc_node.cpp
             direct/carrier.cpp direct/connection.cpp direct/direct_link.cpp
             direct/direct_orders.cpp direct/dispatcher.cpp
             etcd/etcd_client.cpp etcd/etcd_quota.cpp etcd/etcd_register.cpp
             etcd/register_driver.cpp etcd/registration.cpp
-            grpc/calls.cpp grpc/grpc.cpp grpc/grpc_link.cpp grpc/grpc_session.cpp grpc/headroom.cpp
-            grpc/operator.cpp
+            grpc/calls.cpp grpc/grpc.cpp grpc/grpc_link.cpp grpc/grpc_session.cpp grpc/operator.cpp
             relay/relay.cpp relay/route.cpp relay/tunnel.cpp
             session/address.cpp session/address_book.cpp session/call_client.cpp
             session/call_parts.cpp session/call_server.cpp session/call_tags.cpp

@@ -6,7 +6,7 @@
 #include "base/refused_resource.hpp"
 #include "ipc/direct/direct_orders.hpp"
 #include "ipc/etcd/registration.hpp"
-#include "ipc/grpc/headroom.hpp"
+#include "ipc/headroom.hpp"
 #include "ipc/session/address.hpp"
 
 namespace cinnabar::ipc {
@@ -119,6 +119,7 @@ Connected::~Connected() {
 // --- The program's calls ------------------------------------------------------------------------
 
 Result<int> Connected::serve(const std::string& address) {
+    if (auto own = check_process(); !own) return fail(std::move(own.error()));
     if (!is_direct(address)) {
         grpc::ServerBuilder builder;
         return grpc_.serve(builder, address, *node_);
@@ -126,13 +127,15 @@ Result<int> Connected::serve(const std::string& address) {
     if (auto right = trust_.check_address(address); !right) return fail(right.error());
     peers_->serves();
     return direct_->listen(address, *peers_, [this](const Error& error) {
-        manager_->admission().refuse(
-            error.code == Errc::permission ? node::Refused::identity : node::Refused::malformed,
-            error.code, "a connection: " + error.message);
+        manager_->admission().refuse(error.code == Errc::permission   ? node::Refused::identity
+                                     : error.code == Errc::over_limit ? node::Refused::limit
+                                                                      : node::Refused::malformed,
+                                     error.code, "a connection: " + error.message);
     });
 }
 
 Result<void> Connected::check_configured(const std::string& address) const {
+    if (auto own = check_process(); !own) return own;
     const auto session = peers_->session_at(address);
     if (session || session.error().code != Errc::invalid_argument) return {};
     return fail(session.error());

@@ -26,6 +26,7 @@ class Connected final : private node::Transport, private Peers::Listener {
     ~Connected() override;
 
     Node& node() { return *node_; }
+    Result<void> check_process() const { return tags_.check_process(); }
     const Peers& peers() const { return *peers_; }
     SessionCalls& calls() { return calls_; }
     GrpcLink& grpc() { return grpc_; }

@@ -1,4 +1,4 @@
-#include "ipc/grpc/headroom.hpp"
+#include "ipc/headroom.hpp"
 
 #include <sys/eventfd.h>
 
@@ -18,15 +18,6 @@ constexpr unsigned kFixedThreads = 16;
 constexpr unsigned kThreadsForCoresMax = 48;
 constexpr size_t kDescriptorsAtStart = 24;
 
-Result<void> try_descriptors() {
-    std::vector<pool::Descriptor> taken;
-    while (taken.size() < kDescriptorsAtStart) {
-        taken.emplace_back(::eventfd(0, EFD_CLOEXEC));
-        if (!taken.back().valid()) return fail(pool::system_error(errno, "start gRPC"));
-    }
-    return {};
-}
-
 // gRPC sizes its pools by the number of cores.
 void try_threads() {
     const unsigned wanted =
@@ -39,8 +30,19 @@ void try_threads() {
 
 }  // namespace
 
+Result<void> check_descriptors(size_t count, const char* doing) {
+    std::vector<pool::Descriptor> taken;
+    while (taken.size() < count) {
+        taken.emplace_back(::eventfd(0, EFD_CLOEXEC));
+        if (!taken.back().valid()) return fail(pool::system_error(errno, doing));
+    }
+    return {};
+}
+
 Result<void> check_headroom() {
-    return catch_refusal("start gRPC", [] { return try_descriptors().map(try_threads); });
+    return catch_refusal("start gRPC", [] {
+        return check_descriptors(kDescriptorsAtStart, "start gRPC").map(try_threads);
+    });
 }
 
 }  // namespace cinnabar::ipc

@@ -1,4 +1,5 @@
 // cinnabar/rpc.hpp in terms of the node's parts.
+#include <tuple>
 #include <utility>
 
 #include "cinnabar/rpc.hpp"
@@ -34,7 +35,11 @@ bool RpcCall::wait_for(std::chrono::milliseconds time) {
 
 RpcNode::RpcNode(std::unique_ptr<ipc::Connected> parts)
     : parts_(parts.get()), owner_(std::move(parts)) {}
-RpcNode::~RpcNode() = default;
+
+// A child has none of the node's threads, and the sessions are its parent's.
+RpcNode::~RpcNode() {
+    if (!parts_->check_process()) std::ignore = owner_.release();
+}
 
 Result<std::unique_ptr<RpcNode>> RpcNode::open(const std::filesystem::path& path,
                                                const NodeOptions& options,
@@ -64,6 +69,7 @@ Node& RpcNode::node() {
 Result<void> RpcNode::handle(const std::string& name, RpcHandler handler) {
     if (!handler) return fail(Errc::invalid_argument, "the handler is empty");
     if (auto valid = check_method_name(name); !valid) return valid;
+    if (auto own = parts_->check_process(); !own) return own;
     return parts_->calls().server().add_handler(name, std::move(handler));
 }
 
@@ -72,13 +78,16 @@ Result<int> RpcNode::serve(const std::string& address) {
 }
 
 Result<void> RpcNode::wait_for(const std::string& peer, std::chrono::milliseconds time) const {
+    if (auto own = parts_->check_process(); !own) return own;
     return parts_->peers().wait_for(peer, time);
 }
 
 Result<RpcCall> RpcNode::start_call(const std::string& peer, std::string_view name,
-                                    std::string_view payload, Timeout timeout) {
+                                    std::string_view payload, Timeout timeout,
+                                    Timeout time_for_room) {
+    if (auto own = parts_->check_process(); !own) return fail(std::move(own.error()));
     if (auto valid = check_method_name(name); !valid) return fail(std::move(valid.error()));
-    return parts_->calls().start(peer, name, payload, timeout).map([](auto call) {
+    return parts_->calls().start(peer, name, payload, {timeout, time_for_room}).map([](auto call) {
         return RpcCall(std::move(call));
     });
 }

@@ -417,7 +417,7 @@ TEST(Backoff, TriesEveryTimeOnlyWhileFailuresAreRare) {
     EXPECT_LT(attempts_if_failing_every(2), 200);
 }
 
-TEST_P(Rpc, UcxChangesNoSignalAndNoCodeAndOpensNoPort) {
+TEST_P(Rpc, UcxChangesNoSignalOrCodeOpensNoPortAndBearsAFork) {
     if (!kHasUcx) {
         const Result<int> served = start({})->rpc->serve("ucx://localhost:0");
         EXPECT_PRED2(log_test::contains, served.error().message, "libucx-dev");
@@ -453,9 +453,19 @@ TEST_P(Rpc, UcxChangesNoSignalAndNoCodeAndOpensNoPort) {
     EXPECT_EQ(state_of_process(), before);
     EXPECT_EQ(network_sockets(), sockets_before);
 
+    RpcCall call = must(client->rpc->start_call(server->address, "echo", "parent's"));
     const pid_t child = ::fork();
-    if (child == 0) ::_exit(0);
-    EXPECT_EQ(::waitpid(child, nullptr, 0), child);
+    if (child == 0) {
+        const bool is_refused =
+            code_of(call.wait()) == Errc::forked &&
+            code_of(client->rpc->call(server->address, "echo", "")) == Errc::forked;
+        client->rpc.reset();
+        server->rpc.reset();
+        ::_exit(is_refused ? 0 : 1);
+    }
+    int status = -1;
+    EXPECT_TRUE(::waitpid(child, &status, 0) == child && status == 0) << status;
+    EXPECT_EQ(must(call.wait()), "parent's");
     EXPECT_EQ(must(client->rpc->call(server->address, "echo", "still")), "still");
 }
 

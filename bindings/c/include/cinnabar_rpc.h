@@ -86,9 +86,11 @@ int32_t cnb_request_client(cnb_request* request, cnb_tid* tid);
 typedef struct cnb_call cnb_call;  // One thread at a time may use it. Closing it abandons the call.
 
 // RpcNode::start_call, in the transaction `tid`, or in none if that is all 0. With `timeout_ms` 0,
-// only the transaction's deadline limits it.
+// only the transaction's deadline limits it. Unless `wait_ms` is 0, it returns CNB_END and sends
+// nothing if there is no room for another call to the peer within so long.
 int32_t cnb_rpc_start_call(cnb_node* node, cnb_tid tid, const char* peer, const char* name,
-                           const void* data, size_t length, uint32_t timeout_ms, cnb_call** call);
+                           const void* data, size_t length, uint32_t timeout_ms, uint32_t wait_ms,
+                           cnb_call** call);
 // RpcCall::wait, but it may be repeated. The reply is valid until the call is closed. Unless
 // `wait_ms` is 0, it returns CNB_END after so long, and the call goes on.
 int32_t cnb_call_wait(cnb_call* call, uint32_t wait_ms, cnb_bytes* reply);

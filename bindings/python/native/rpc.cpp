@@ -15,6 +15,8 @@ namespace {
 using Text = std::optional<std::string>;
 using Files = std::tuple<Text, Text, Text>;
 
+constexpr uint32_t kSignalCheckMs = 100;
+
 // The GIL guards the handle.
 void* plugin_function(const char* name) {
     static void* plugin = nullptr;
@@ -110,7 +112,6 @@ cnb_request* request_at(uintptr_t number) {
 }
 
 py::bytes wait_for_reply(const Handle& call) {
-    constexpr uint32_t kSignalCheckMs = 100;
     cnb_bytes reply = {};
     while (blocking(PLUGIN(cnb_call_wait), call, kSignalCheckMs, &reply) == CNB_END)
         if (PyErr_CheckSignals() != 0) throw py::error_already_set();
@@ -171,8 +172,12 @@ void add_rpc(py::module_& module) {
                                     const std::string& name, py::handle data, uint32_t timeout_ms) {
         const Buffer bytes(data);
         cnb_call* call = nullptr;
-        blocking(PLUGIN(cnb_rpc_start_call), node, c_tid(tid), c_text(peer), c_text(name),
-                 bytes.data(), bytes.size(), timeout_ms, &call);
+        while (blocking(PLUGIN(cnb_rpc_start_call), node, c_tid(tid), c_text(peer), c_text(name),
+                        bytes.data(), bytes.size(), timeout_ms, kSignalCheckMs, &call) == CNB_END) {
+            if (PyErr_CheckSignals() != 0) throw py::error_already_set();
+            if (timeout_ms != 0)
+                timeout_ms = std::max(timeout_ms, kSignalCheckMs + 1) - kSignalCheckMs;
+        }
         return Handle::make(call, node.self());
     });
     module.def("call_wait", wait_for_reply);

@@ -2,11 +2,14 @@
 // receives, and any thread may call the other methods.
 #pragma once
 
+#include <unistd.h>
+
 #include <span>
 #include <string>
 #include <string_view>
 
 #include "cinnabar/result.hpp"
+#include "pool/fork_cleanup.hpp"
 #include "pool/system.hpp"
 
 namespace cinnabar::ipc {
@@ -41,6 +44,8 @@ class SocketCarrier final : public Carrier {
 
   private:
     const pool::Descriptor socket_;
+    // A child that kept the socket would hide the death of this process.
+    const pool::ForkCleanup in_child_{[this] { ::close(socket_.get()); }};
     bool has_received_ = false;
 };
 

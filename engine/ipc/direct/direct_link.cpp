@@ -86,6 +86,7 @@ struct Acceptor {
     void bind(const Protocol::endpoint& endpoint) {
         socket.open(endpoint.protocol());
         ::fcntl(socket.native_handle(), F_SETFD, FD_CLOEXEC);
+        in_child.emplace([descriptor = socket.native_handle()] { ::close(descriptor); });
         socket.set_option(asio::socket_base::reuse_address(true));
         socket.bind(endpoint);
         socket.listen();
@@ -97,6 +98,7 @@ struct Acceptor {
     }
 
     asio::basic_socket_acceptor<Protocol> socket;
+    std::optional<pool::ForkCleanup> in_child;  // A child must not keep the address in use.
     asio::steady_timer pause;
     const Reception reception;
     std::filesystem::path path;  // The file of a Unix socket.
@@ -213,7 +215,10 @@ class DirectLink::Parts {
     void accept(Acceptor& acceptor) {
         acceptor.socket.async_accept([this, &acceptor](const asio::error_code& error,
                                                        Protocol::socket socket) {
-            if (error) {  // There may be no descriptor left.
+            if (error) {
+                const std::string why =
+                    "cannot accept it (" + error.message() + "): check ulimit -n";
+                acceptor.reception.on_refusal(fail(Errc::over_limit, why).value());
                 acceptor.pause.expires_after(kPauseAfterFailedAccept);
                 return acceptor.pause.async_wait([this, &acceptor](auto) { accept(acceptor); });
             }

@@ -28,7 +28,8 @@ class DirectLink {
     // The address has passed Trust::check_address. `name` is as for Trust::check_peer.
     std::unique_ptr<Dialer> dialer(const std::string& address, const std::string& name = {});
     // Returns the port, or 0 for a Unix socket. `on_refusal` is told of each connection that sends
-    // something unacceptable. Errors: io, no_resource, and those of check_ucx().
+    // something unacceptable, or that cannot be accepted. Errors: io, no_resource, and those of
+    // check_ucx().
     Result<int> listen(const std::string& address, Session::Hearer& hearer,
                        const std::function<void(const Error&)>& on_refusal);
 

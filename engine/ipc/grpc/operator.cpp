@@ -1,7 +1,7 @@
 #include "ipc/grpc/operator.hpp"
 
 #include "ipc/direct/direct_orders.hpp"
-#include "ipc/grpc/headroom.hpp"
+#include "ipc/headroom.hpp"
 #include "ipc/operator.grpc.pb.h"
 #include "ipc/session/address.hpp"
 #include "ipc/session/remote_orders.hpp"

@@ -25,11 +25,13 @@ OutgoingCall::Clock::time_point deadline_after(std::chrono::milliseconds time) {
 // --- One call -----------------------------------------------------------------------------------
 
 Result<std::string> OutgoingCall::wait() {
+    if (auto own = client_->tags_.check_process(); !own) return fail(std::move(own.error()));
     if (!wait_until(deadline_)) abandon();
     return std::move(result_);
 }
 
 bool OutgoingCall::wait_for(std::chrono::milliseconds time) {
+    if (!client_->tags_.check_process()) return true;
     return wait_until(std::min(deadline_, deadline_after(time))) || Clock::now() >= deadline_;
 }
 
@@ -49,6 +51,7 @@ bool OutgoingCall::wait_until(Clock::time_point end) {
 }
 
 void OutgoingCall::abandon() {
+    if (!client_->tags_.check_process()) return;
     finish(fail(client_->timed_out()));
     std::unique_lock lock(mutex_);
     done_.wait(lock, [this] { return is_done_.load(); });
@@ -69,9 +72,10 @@ void OutgoingCall::finish(Result<std::string> result, std::optional<std::string_
 
 // --- Sending ------------------------------------------------------------------------------------
 
-Result<std::shared_ptr<OutgoingCall>> CallClient::start(
-    std::string_view name, std::string_view payload,
-    std::optional<std::chrono::milliseconds> timeout, bool is_from_handler) {
+Result<std::shared_ptr<OutgoingCall>> CallClient::start(std::string_view name,
+                                                        std::string_view payload,
+                                                        const CallTimes& times,
+                                                        bool is_from_handler) {
     if (!peer_.takes_calls)
         return fail(Errc::unsupported_version,
                     "node " + text_of(peer_.life.node) + " takes only gRPC calls: upgrade it");
@@ -83,8 +87,8 @@ Result<std::shared_ptr<OutgoingCall>> CallClient::start(
     const Tid tid = current_tid();
     auto call = std::make_shared<OutgoingCall>(shared_from_this());
     call->request_bytes_ = payload.size();
-    call->deadline_ = deadline_after(timeout.value_or(kCallTimeMax));
-    if (auto room = await_room(*call, tid, is_from_handler); !room)
+    call->deadline_ = deadline_after(times.timeout.value_or(kCallTimeMax));
+    if (auto room = await_room(*call, tid, times, is_from_handler); !room)
         return fail(std::move(room.error()));
     MessageArena arena;
     auto& packet = arena.make<v1::Packet>();
@@ -116,11 +120,12 @@ Result<std::shared_ptr<OutgoingCall>> CallClient::start(
 
 // The call is not counted in its transaction yet, so giving up here leaves no trace.
 Result<void> CallClient::await_room(const OutgoingCall& call, const Tid& tid,
-                                    bool is_from_handler) {
+                                    const CallTimes& times, bool is_from_handler) {
     const auto may_go_on = [&] { return end_ || window_.has_room_for(call.request_bytes_); };
     std::unique_lock lock(mutex_);
     if (!may_go_on()) {
         lock.unlock();
+        announce_blocking();
         node::Manager& manager = tags_.manager();
         const bool may_be_awaited =
             is_from_handler ||
@@ -131,8 +136,11 @@ Result<void> CallClient::await_room(const OutgoingCall& call, const Tid& tid,
         if (may_be_awaited && !window_.has_reserve_for(call.request_bytes_))
             return fail(Errc::over_limit, "too many calls are in flight to node " +
                                               text_of(peer_.life.node) + ": wait for some first");
-        if (!may_be_awaited && !has_room_.wait_until(lock, deadline, may_go_on))
-            return fail(timed_out());
+        const auto end = std::min(deadline, deadline_after(times.for_room.value_or(kCallTimeMax)));
+        if (!may_be_awaited && !has_room_.wait_until(lock, end, may_go_on))
+            return end == deadline ? fail(timed_out())
+                                   : fail(Errc::full, "there is no room for another call to node " +
+                                                          text_of(peer_.life.node) + " yet");
     }
     if (end_) return fail(*end_);
     window_.add(call.request_bytes_);

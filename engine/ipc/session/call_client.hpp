@@ -16,6 +16,11 @@ namespace cinnabar::ipc {
 
 class CallClient;
 
+// As the arguments of RpcNode::start_call.
+struct CallTimes {
+    std::optional<std::chrono::milliseconds> timeout = {}, for_room = {};
+};
+
 // One call, until its response has arrived or its session has ended.
 class OutgoingCall {
   public:
@@ -62,8 +67,7 @@ class CallClient : public std::enable_shared_from_this<CallClient> {
 
     // As RpcNode::start_call.
     Result<std::shared_ptr<OutgoingCall>> start(std::string_view name, std::string_view payload,
-                                                std::optional<std::chrono::milliseconds> timeout,
-                                                bool is_from_handler);
+                                                const CallTimes& times, bool is_from_handler);
 
     // The session's reader calls these. The first returns false if the part is malformed.
     bool on_response(const v1::CallPart& part);
@@ -72,7 +76,8 @@ class CallClient : public std::enable_shared_from_this<CallClient> {
   private:
     friend class OutgoingCall;
 
-    Result<void> await_room(const OutgoingCall& call, const Tid& tid, bool is_from_handler);
+    Result<void> await_room(const OutgoingCall& call, const Tid& tid, const CallTimes& times,
+                            bool is_from_handler);
     void free_room(uint64_t request_bytes);
     Error timed_out() const;
 

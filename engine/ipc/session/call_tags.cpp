@@ -13,6 +13,11 @@ tl::unexpected<Error> session_has_ended(const NodeLife& caller) {
 
 }  // namespace
 
+Result<void> CallTags::check_process() const {
+    if (!manager_->is_forked()) return {};
+    return fail(Errc::forked, "the node belongs to the parent process: open a new one");
+}
+
 Result<TaggedCall> CallTags::begin(const Tid& tid, const Peer& callee) const {
     return manager_->make_call(tid, callee.life, callee.can_coordinate)
         .map([&](const node::Call& call) {

@@ -33,6 +33,8 @@ class CallTags {
         early_votes_ = std::move(early_votes);
     }
     node::Manager& manager() const { return *manager_; }
+    // A forked child must not touch the sessions or their mutexes. Errors: forked.
+    Result<void> check_process() const;
 
     // --- At the caller ---
 

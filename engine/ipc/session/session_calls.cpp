@@ -5,11 +5,11 @@ namespace cinnabar::ipc {
 Result<std::shared_ptr<OutgoingCall>> SessionCalls::start(const std::string& address,
                                                           std::string_view name,
                                                           std::string_view payload,
-                                                          RpcNode::Timeout timeout) {
+                                                          const CallTimes& times) {
     const auto session = peers_.session_at(address);
     if (!session) return fail(session.error());
     if (const auto client = find(**session).client)
-        return client->start(name, payload, timeout, CallServer::is_in_handler());
+        return client->start(name, payload, times, CallServer::is_in_handler());
     return fail(Errc::unavailable, "the session at " + address + " has just ended");
 }
 

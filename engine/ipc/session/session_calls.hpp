@@ -23,7 +23,7 @@ class SessionCalls {
     CallServer& server() { return server_; }
     // As RpcNode::start_call.
     Result<std::shared_ptr<OutgoingCall>> start(const std::string& address, std::string_view name,
-                                                std::string_view payload, RpcNode::Timeout timeout);
+                                                std::string_view payload, const CallTimes& times);
 
     // As Peers::Listener.
     void on_session(const std::shared_ptr<Session>& session, const Peer& peer);

@@ -1,11 +1,17 @@
 // Each carrier has a UCX worker of its own. The senders to one worker share a queue, which a
 // process that dies within a message would block for all of them.
+//
+// The bytes travel as tagged messages, which keep their order, and without UCX's handling of failed
+// peers. Its streams and that handling need a handshake, and UCX 1.13 aborts the process if an
+// endpoint is closed during that.
 #include "ipc/ucx/ucx_context.hpp"
 
 #include <sys/epoll.h>
+#include <sys/prctl.h>
 #include <sys/timerfd.h>
 #include <unistd.h>
 
+#include <array>
 #include <chrono>
 #include <filesystem>
 #include <fstream>
@@ -15,38 +21,55 @@
 #include <vector>
 
 #include "base/check.hpp"
+#include "ipc/headroom.hpp"
 #include "ipc/ucx/ucx_library.hpp"
 
 namespace cinnabar::ipc {
 
 namespace {
 
-constexpr size_t kSendBytesMax = 256 << 10;
+// Such a message is one packet of UCX, so a closed worker holds no half of one.
+constexpr size_t kMessageBytesMax = 8000;
+// UCX aborts the process if it runs out of descriptors in some places.
+constexpr size_t kSpareDescriptors = 16;
+constexpr std::chrono::seconds kPauseAfterFailure{1};
 // UCX has no event for room in the other side's queue.
 constexpr std::chrono::microseconds kSendRetryTime{250};
 constexpr std::chrono::nanoseconds kAtOnce{1}, kNever{0};
 
+// The peer opens the memory through /proc, and sends wake-ups to an abstract Unix socket.
+std::string machine_and_namespaces() {
+    std::string text;
+    std::ifstream("/proc/sys/kernel/random/boot_id") >> text;
+    std::error_code ignored;
+    for (const char* name : {"/proc/self/ns/pid", "/proc/self/ns/net", "/proc/self/ns/ipc"})
+        text += std::filesystem::read_symlink(name, ignored).string();
+    return text;
+}
+
 class OpenContext final : public UcxContext, public std::enable_shared_from_this<OpenContext> {
   public:
-    OpenContext(const UcxLibrary& library, ucp_context_h context, bool uses_shared_memory)
-        : ucx(library), handle(context), is_shared_memory(uses_shared_memory) {}
+    OpenContext(const UcxLibrary& library, ucp_context_h context, bool is_shared_memory)
+        : ucx(library), handle(context), is_shared_memory_(is_shared_memory) {}
     ~OpenContext() override { ucx.cleanup(handle); }
 
-    // The peer opens the memory through /proc, and sends wake-ups to an abstract Unix socket.
     std::string scope() const override {
-        if (!is_shared_memory) return {};
-        std::string text;
-        std::ifstream("/proc/sys/kernel/random/boot_id") >> text;
-        std::error_code ignored;
-        for (const char* name : {"/proc/self/ns/pid", "/proc/self/ns/net", "/proc/self/ns/ipc"})
-            text += std::filesystem::read_symlink(name, ignored).string();
-        return text + std::to_string(::geteuid()) + ":" + std::to_string(::getegid());
+        if (!is_shared_memory_) return {};
+        return place_ + std::to_string(::geteuid()) + ":" + std::to_string(::getegid());
     }
     Result<std::shared_ptr<UcxCarrier>> make_carrier(UcxCarrier::OnShutDown told) override;
 
     const UcxLibrary& ucx;
     ucp_context* const handle;
-    const bool is_shared_memory;
+
+  private:
+    const bool is_shared_memory_;
+    const std::string place_ = machine_and_namespaces();
+
+    // UCX prints each failure, and peers try again 40 times a second. So one is remembered.
+    std::mutex mutex_;
+    Error failure_;
+    std::chrono::steady_clock::time_point try_again_;
 };
 
 // The descriptor is an epoll set of UCX's events and a timer. The timer stands for all that UCX
@@ -56,16 +79,20 @@ class WorkerCarrier final : public UcxCarrier {
     WorkerCarrier(std::shared_ptr<OpenContext> context, OnShutDown told)
         : context_(std::move(context)), ucx_(context_->ucx), on_shut_down_(std::move(told)) {}
     ~WorkerCarrier() override {
-        if (piece_ != nullptr) ucx_.stream_data_release(endpoint_, piece_);
-        if (sending_ != nullptr) ucx_.request_free(sending_);
-        if (endpoint_ != nullptr && !context_->is_shared_memory) close_endpoint();
-        if (worker_ != nullptr) ucx_.worker_destroy(worker_);
+        if (worker_ == nullptr) return;
+        // UCX warns of messages that it has taken from the queue, and that were not received.
+        while (take_message()) unread_ = {};
+        if (receiving_ != nullptr) ucx_.request_cancel(worker_, receiving_);
+        for (void* const request : {receiving_, sending_})
+            if (request != nullptr) ucx_.request_free(request);
+        ucx_.worker_destroy(worker_);
     }
 
     Result<void> start() {
+        if (auto enough = check_descriptors(kSpareDescriptors, "start UCX"); !enough) return enough;
         epoll_event readable = {.events = EPOLLIN, .data = {}};
         if (::epoll_ctl(events_.get(), EPOLL_CTL_ADD, timer_.get(), &readable) != 0)
-            return fail(Errc::no_resource, "UCX gets no file descriptor: raise ulimit -n");
+            return fail(pool::system_error(errno, "start UCX"));
         ucp_worker_params_t parameters = {};
         parameters.field_mask =
             UCP_WORKER_PARAM_FIELD_THREAD_MODE | UCP_WORKER_PARAM_FIELD_EVENT_FD;
@@ -91,12 +118,8 @@ class WorkerCarrier final : public UcxCarrier {
         ucp_ep_params_t parameters = {};
         parameters.field_mask = UCP_EP_PARAM_FIELD_REMOTE_ADDRESS;
         parameters.address = reinterpret_cast<const ucp_address_t*>(address.data());
-        if (!context_->is_shared_memory) {  // Otherwise a broken connection may abort the process.
-            parameters.field_mask |=
-                UCP_EP_PARAM_FIELD_ERR_HANDLING_MODE | UCP_EP_PARAM_FIELD_ERR_HANDLER;
-            parameters.err_mode = UCP_ERR_HANDLING_MODE_PEER;
-            parameters.err_handler.cb = [](void*, ucp_ep_h, ucs_status_t) {};
-        }
+        if (auto enough = check_descriptors(kSpareDescriptors / 2, "connect UCX"); !enough)
+            return enough;
         const ucs_status_t status = ucx_.ep_create(worker_, &parameters, &endpoint_);
         if (status == UCS_OK) return {};
         return fail(Errc::unavailable,
@@ -110,9 +133,9 @@ class WorkerCarrier final : public UcxCarrier {
         constexpr int kAttempts = 3;
         const std::lock_guard lock(mutex_);
         bool is_armed = false;
-        for (int attempt = 0; attempt < kAttempts && !is_armed && !has_piece(); ++attempt)
+        for (int attempt = 0; attempt < kAttempts && !is_armed && !has_unread(); ++attempt)
             is_armed = ucx_.worker_arm(worker_) == UCS_OK;
-        const bool has_work = piece_ != nullptr || end_.has_value();
+        const bool has_work = !unread_.empty() || end_.has_value();
         set_timer(has_work              ? kAtOnce
                   : sending_ != nullptr ? kSendRetryTime
                   : is_armed            ? kNever
@@ -122,10 +145,10 @@ class WorkerCarrier final : public UcxCarrier {
     size_t send(std::string_view bytes) override {
         const std::lock_guard lock(mutex_);
         if (sending_ != nullptr || end_) return 0;
-        outgoing_ = bytes.substr(0, kSendBytesMax);
+        outgoing_ = bytes.substr(0, kMessageBytesMax);
         const ucp_request_param_t none = {};
         void* const request =
-            ucx_.stream_send_nbx(endpoint_, outgoing_.data(), outgoing_.size(), &none);
+            ucx_.tag_send_nbx(endpoint_, outgoing_.data(), outgoing_.size(), 0, &none);
         if (request == nullptr) return outgoing_.size();
         if (UCS_PTR_IS_ERR(request))
             end_ = text_of(UCS_PTR_STATUS(request));
@@ -143,11 +166,10 @@ class WorkerCarrier final : public UcxCarrier {
     Result<size_t> receive(std::span<char> buffer) override {
         const std::lock_guard lock(mutex_);
         size_t filled = 0;
-        while (filled < buffer.size() && has_piece()) {
+        while (filled < buffer.size() && has_unread()) {
             const size_t copied = unread_.copy(buffer.data() + filled, buffer.size() - filled);
             filled += copied;
             unread_.remove_prefix(copied);
-            if (unread_.empty()) ucx_.stream_data_release(endpoint_, std::exchange(piece_, {}));
         }
         finish_sending();
         if (filled == 0 && end_) return fail(Errc::unavailable, *end_);
@@ -171,19 +193,32 @@ class WorkerCarrier final : public UcxCarrier {
     }
 
     // UCX buffers all that progress takes from the queue, so progress waits until that is read.
-    bool has_piece() {
-        while (piece_ == nullptr) {
-            size_t length = 0;
-            void* const found = ucx_.stream_recv_data_nb(endpoint_, &length);
-            if (UCS_PTR_IS_ERR(found)) {
-                if (!end_) end_ = text_of(UCS_PTR_STATUS(found));
-                return false;
-            }
-            if (found == nullptr && ucx_.worker_progress(worker_) == 0) return false;
-            piece_ = found;
-            unread_ = {static_cast<const char*>(found), found == nullptr ? 0 : length};
-        }
+    bool has_unread() {
+        while (unread_.empty() && !take_message())
+            if (ucx_.worker_progress(worker_) == 0) return false;
         return true;
+    }
+
+    bool take_message() {
+        if (receiving_ == nullptr) {
+            ucp_request_param_t always_a_request = {};
+            always_a_request.op_attr_mask = UCP_OP_ATTR_FLAG_NO_IMM_CMPL;
+            void* const request = ucx_.tag_recv_nbx(worker_, incoming_.data(), incoming_.size(), 0,
+                                                    0, &always_a_request);
+            if (UCS_PTR_IS_ERR(request)) return has_succeeded(UCS_PTR_STATUS(request));
+            receiving_ = request;
+        }
+        ucp_tag_recv_info_t message = {};
+        const ucs_status_t status = ucx_.tag_recv_request_test(receiving_, &message);
+        if (status == UCS_INPROGRESS) return false;
+        ucx_.request_free(std::exchange(receiving_, nullptr));
+        if (status == UCS_OK) unread_ = {incoming_.data(), message.length};
+        return has_succeeded(status) && !unread_.empty();
+    }
+
+    bool has_succeeded(ucs_status_t status) {
+        if (status != UCS_OK && !end_) end_ = text_of(status);
+        return status == UCS_OK;
     }
 
     void finish_sending() {
@@ -191,17 +226,7 @@ class WorkerCarrier final : public UcxCarrier {
         const ucs_status_t status = ucx_.request_check_status(sending_);
         if (status == UCS_INPROGRESS) return;
         ucx_.request_free(std::exchange(sending_, nullptr));
-        if (status != UCS_OK && !end_) end_ = text_of(status);
-    }
-
-    // A forced close does not wait for the other side.
-    void close_endpoint() {
-        ucp_request_param_t forced = {};
-        forced.op_attr_mask = UCP_OP_ATTR_FIELD_FLAGS;
-        forced.flags = UCP_EP_CLOSE_FLAG_FORCE;
-        void* const request = ucx_.ep_close_nbx(endpoint_, &forced);
-        while (ucx_.worker_progress(worker_) != 0) continue;
-        if (UCS_PTR_IS_PTR(request)) ucx_.request_free(request);
+        has_succeeded(status);
     }
 
     // Setting a timer also takes back its last expiry.
@@ -223,15 +248,26 @@ class WorkerCarrier final : public UcxCarrier {
     ucp_ep_h endpoint_ = nullptr;
     std::string outgoing_;
     void* sending_ = nullptr;  // This request still reads `outgoing_`.
-    void* piece_ = nullptr;    // UCX lends these received bytes, which end with `unread_`.
-    std::string_view unread_;
+    std::array<char, kMessageBytesMax> incoming_ = {};
+    void* receiving_ = nullptr;  // This request fills `incoming_`.
+    std::string_view unread_;    // It is the rest of the last message there.
     bool is_timer_set_ = false;
     std::optional<std::string> end_;
 };
 
 Result<std::shared_ptr<UcxCarrier>> OpenContext::make_carrier(UcxCarrier::OnShutDown told) {
-    const auto carrier = std::make_shared<WorkerCarrier>(shared_from_this(), std::move(told));
-    return carrier->start().map([&] { return std::shared_ptr<UcxCarrier>(carrier); });
+    if (is_shared_memory_ && ::prctl(PR_GET_DUMPABLE) != 1 && ::geteuid() != 0)
+        return fail(Errc::permission,
+                    "UCX cannot share the memory of a process that has changed its user or is not "
+                    "dumpable: start it as that user, or use tcp://");
+    const std::lock_guard lock(mutex_);
+    const auto now = std::chrono::steady_clock::now();
+    if (now < try_again_) return fail(failure_);
+    auto carrier = std::make_shared<WorkerCarrier>(shared_from_this(), std::move(told));
+    const Result<void> started = carrier->start();
+    if (started) return carrier;
+    try_again_ = now + kPauseAfterFailure;
+    return fail(failure_ = started.error());
 }
 
 }  // namespace
@@ -243,7 +279,9 @@ Result<std::shared_ptr<UcxContext>> UcxContext::open(const std::string& transpor
     if (!loaded) return fail(loaded.error());
     const UcxLibrary& ucx = **loaded;
     std::vector<std::pair<const char*, const char*>> settings = {
-        {"TLS", is_shared_memory ? "posix" : transports.c_str()}, {"SOCKADDR_TLS_PRIORITY", ""}};
+        {"TLS", is_shared_memory ? "posix" : transports.c_str()},
+        {"SOCKADDR_TLS_PRIORITY", ""},
+        {"RNDV_THRESH", "inf"}};
     if (is_shared_memory) settings.emplace_back("MM_RX_BUFS_GROW", "96");  // It is 0.8 MB, not 4.
     if (!is_shared_memory && loopback_only) settings.emplace_back("NET_DEVICES", "lo");
 
@@ -253,7 +291,7 @@ Result<std::shared_ptr<UcxContext>> UcxContext::open(const std::string& transpor
         if (status == UCS_OK) status = ucx.config_modify(configuration, name, value);
     ucp_params_t parameters = {};
     parameters.field_mask = UCP_PARAM_FIELD_FEATURES | UCP_PARAM_FIELD_MT_WORKERS_SHARED;
-    parameters.features = UCP_FEATURE_STREAM | UCP_FEATURE_WAKEUP;
+    parameters.features = UCP_FEATURE_TAG | UCP_FEATURE_WAKEUP;
     parameters.mt_workers_shared = 1;
     ucp_context_h context = nullptr;
     if (status == UCS_OK)

@@ -10,13 +10,15 @@
 
 namespace cinnabar::ipc {
 
-// One end of a UCX stream. UCX notices neither the other end's close nor its death.
+// One end of a stream of bytes through UCX. UCX notices neither the other end's close nor its
+// death.
 class UcxCarrier : public Carrier {
   public:
     using OnShutDown = std::function<void(const std::string& why)>;
 
     virtual std::string address() const = 0;
-    // Call it once, before the carrier is used. UCX trusts the address. Errors: unavailable.
+    // Call it once, before the carrier is used. UCX trusts the address. Errors: unavailable,
+    // no_resource.
     virtual Result<void> connect(const std::string& address) = 0;
     // receive() fails with this message, after the bytes that have arrived.
     virtual void hang_up(const std::string& why) = 0;
@@ -35,7 +37,7 @@ class UcxContext {
     // Shared memory works only between processes of the same scope. It is empty for other
     // transports.
     virtual std::string scope() const = 0;
-    // The carrier keeps the context alive. Errors: no_resource.
+    // The carrier keeps the context alive. Errors: no_resource, permission.
     virtual Result<std::shared_ptr<UcxCarrier>> make_carrier(UcxCarrier::OnShutDown told) = 0;
 };
 

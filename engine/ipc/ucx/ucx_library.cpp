@@ -47,10 +47,10 @@ Result<UcxLibrary> find_functions(void* handle) {
     find(ucx.worker_progress, "ucp_worker_progress");
     find(ucx.worker_arm, "ucp_worker_arm");
     find(ucx.ep_create, "ucp_ep_create");
-    find(ucx.ep_close_nbx, "ucp_ep_close_nbx");
-    find(ucx.stream_send_nbx, "ucp_stream_send_nbx");
-    find(ucx.stream_recv_data_nb, "ucp_stream_recv_data_nb");
-    find(ucx.stream_data_release, "ucp_stream_data_release");
+    find(ucx.request_cancel, "ucp_request_cancel");
+    find(ucx.tag_send_nbx, "ucp_tag_send_nbx");
+    find(ucx.tag_recv_nbx, "ucp_tag_recv_nbx");
+    find(ucx.tag_recv_request_test, "ucp_tag_recv_request_test");
     find(ucx.request_check_status, "ucp_request_check_status");
     find(ucx.request_free, "ucp_request_free");
     find(ucx.status_string, "ucs_status_string");

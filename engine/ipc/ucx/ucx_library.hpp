@@ -28,10 +28,10 @@ struct UcxLibrary {
     decltype(&ucp_worker_progress) worker_progress = nullptr;
     decltype(&ucp_worker_arm) worker_arm = nullptr;
     decltype(&ucp_ep_create) ep_create = nullptr;
-    decltype(&ucp_ep_close_nbx) ep_close_nbx = nullptr;
-    decltype(&ucp_stream_send_nbx) stream_send_nbx = nullptr;
-    decltype(&ucp_stream_recv_data_nb) stream_recv_data_nb = nullptr;
-    decltype(&ucp_stream_data_release) stream_data_release = nullptr;
+    decltype(&ucp_request_cancel) request_cancel = nullptr;
+    decltype(&ucp_tag_send_nbx) tag_send_nbx = nullptr;
+    decltype(&ucp_tag_recv_nbx) tag_recv_nbx = nullptr;
+    decltype(&ucp_tag_recv_request_test) tag_recv_request_test = nullptr;
     decltype(&ucp_request_check_status) request_check_status = nullptr;
     decltype(&ucp_request_free) request_free = nullptr;
     decltype(&ucs_status_string) status_string = nullptr;

@@ -116,7 +116,7 @@ int main(void) {
 
     cnb_call* call;
     cnb_bytes reply;
-    OK(cnb_rpc_start_call(client, kNoTid, kAddress, "block", NULL, 0, 0, &call));
+    OK(cnb_rpc_start_call(client, kNoTid, kAddress, "block", NULL, 0, 0, 0, &call));
     sem_wait(&begun);
     EXPECT(cnb_call_wait(call, 1, &reply) == CNB_END);
     sem_post(&gate);

@@ -142,6 +142,45 @@ def test_calls_run_in_parallel_and_a_signal_ends_a_wait(start):
         client.call(None, SERVER, "unknown")
 
 
+def test_a_signal_and_a_timeout_end_the_wait_for_room(start):
+    server, gate = start(1), threading.Event()
+    server.handle("block", lambda _: b"%d" % gate.wait(120))
+    server.serve(SERVER)
+    client = start(2, peers=SERVER)
+    calls = [client.start_call(None, SERVER, "block") for _ in range(256)]
+    with pytest.raises(cnb.TimedOut):
+        client.start_call(None, SERVER, "block", timeout=0.25)
+    with pytest.raises(KeyboardInterrupt):
+        threading.Timer(0.2, os.kill, (os.getpid(), signal.SIGINT)).start()
+        client.start_call(None, SERVER, "block")
+    gate.set()
+    assert {call.wait() for call in calls} == {b"1"}
+
+
+@pytest.mark.parametrize("link", LINKS)
+def test_a_forked_child_neither_ends_nor_keeps_what_its_parent_serves(start, run, link):
+    server = run(sys.executable, "-c", f"""if True:
+        import cinnabar_log, os, sys
+        node = cinnabar_log.RpcNode(None, plain_text=True)
+        node.handle("echo", lambda request: request.payload)
+        print(node.serve("{link}://127.0.0.1:0"), flush=True)
+        sys.stdin.readline()
+        if os.fork() == 0:
+            sys.exit()
+        status = os.wait()[1]
+        if os.fork() != 0:
+            print(status, flush=True)
+        sys.stdin.read()""")
+    address = f"{link}://127.0.0.1:{int(server.stdout.readline())}"
+    client = start(2, peers=address)
+    print(file=server.stdin, flush=True)
+    assert server.stdout.readline() == "0\n"
+    assert client.call(None, address, "echo", b"still") == b"still"
+    server.kill()
+    server.wait()
+    start(1).serve(address)
+
+
 def test_bad_options_are_named():
     for options, text in (({}, "plain"), ({"plain_text": True, "peers": "tcp://x"}, "tcp://x"),
                           ({"peer_identities": {"a:1": "node/1"}}, "not in peers"),

@@ -4,8 +4,9 @@
 // Threads. Any thread may call any method of RpcNode. Handlers run concurrently, in threads of the
 // node, and may block and call other nodes.
 // Ownership. Transactions and RpcCalls end before their node. What a handler uses outlives the
-// node. A node does not survive a fork. Durability. A call makes nothing durable. Its effects are
-// durable when the transaction commits.
+// node. In a forked child, calls fail with `forked`, and destructors leave the parent's sessions
+// alone.
+// Durability. A call makes nothing durable. Its effects are durable when the transaction commits.
 #pragma once
 
 #include <chrono>
@@ -77,8 +78,8 @@ class RpcNode {
                                                  const RpcOptions& calls);
     static Result<std::unique_ptr<RpcNode>> open_without_log(const NodeOptions& options,
                                                              const RpcOptions& calls);
-    // Ends the sessions, and waits for the handlers that are running. Call Node::drain first, so
-    // that no participant is left in doubt.
+    // Ends the sessions, and waits for the handlers that are running, whose replies are lost. Call
+    // Node::drain first, so that no participant is left in doubt.
     ~RpcNode();
 
     Node& node();
@@ -98,14 +99,15 @@ class RpcNode {
     Result<void> wait_for(const std::string& peer, std::chrono::milliseconds time) const;
     // Sends a request in the transaction to which this thread is attached, if any. The call times
     // out after `timeout` or at the transaction's deadline. With 256 calls or 256 MiB of requests
-    // in flight to the peer, this waits for a reply first. It does not wait in a handler, or in a
-    // transaction that has called the peer before, but fails with over_limit at twice those
-    // limits. After an error nothing was sent.
+    // in flight to the peer, this waits for a reply first, and fails with `full` after
+    // `time_for_room`. It does not wait in a handler, or in a transaction that has called the peer
+    // before, but fails with over_limit at twice those limits. After an error nothing was sent.
     // Errors: invalid_argument (the address is no peer; the name is invalid); unavailable (no node
     // answers there); unsupported_version (it runs release 0.2.0 or older); record_too_large;
     // timed_out; ended, aborted and not_found (the transaction has ended).
     Result<RpcCall> start_call(const std::string& peer, std::string_view name,
-                               std::string_view payload, Timeout timeout = {});
+                               std::string_view payload, Timeout timeout = {},
+                               Timeout time_for_room = {});
     // start_call() and RpcCall::wait().
     Result<std::string> call(const std::string& peer, std::string_view name,
                              std::string_view payload, Timeout timeout = {});
@@ -118,7 +120,7 @@ class RpcNode {
     explicit RpcNode(std::unique_ptr<ipc::Connected> parts);
 
     ipc::Connected* const parts_;  // Handlers may use it while the owner closes the node.
-    const std::unique_ptr<ipc::Connected> owner_;
+    std::unique_ptr<ipc::Connected> owner_;
 };
 
 }  // namespace cinnabar
