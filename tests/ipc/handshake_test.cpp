@@ -12,14 +12,16 @@
 namespace cinnabar::ipc_test {
 namespace {
 
-// Answers one with Hello, and never says that it is ready.
+// Answers one with Hello, and says that it is ready only when the test does so for it.
 class Hesitating final : public v1::Peer::Service {
   public:
     std::promise<void> is_ready;  // the other side
+    std::atomic<grpc::ServerReaderWriter<Packet, Packet>*> session = nullptr;
 
   private:
     grpc::Status Session(grpc::ServerContext*,
                          grpc::ServerReaderWriter<Packet, Packet>* stream) override {
+        session = stream;
         for (Packet packet; stream->Read(&packet);) {
             Packet answer = hello();
             answer.mutable_hello()->set_session(packet.hello().session());
@@ -60,9 +62,9 @@ TEST_P(Handshake, ANamesakeThatHasWaitedDoesNotEither) {
     EXPECT_FALSE(namesake.say(ready()));
 }
 
-// Both have opened one. That of the lower node stays.
+// Both have opened one. That of the lower node stays, even if the other's Ready comes last.
 TEST_P(Handshake, OfTwoSessionsAtOnceOneStays) {
-    for (const uint64_t id : {1, 9}) {
+    for (const uint64_t id : {1, 2, 9}) {
         const std::string address = at(5) + "-" + std::to_string(id);
         Hesitating other;
         grpc::ServerBuilder builder;
@@ -78,6 +80,10 @@ TEST_P(Handshake, OfTwoSessionsAtOnceOneStays) {
         other.is_ready.get_future().wait();
         Opening opening(at(id));
         ASSERT_TRUE(opening.say(hello()));
+        if (id == 2) {
+            other.session.load()->Write(ready());
+            must(node->wait_for(address, milliseconds(60'000)));
+        }
         const auto answer = opening.say(ready());
         EXPECT_EQ(answer.has_value(), id == 9) << "node " << id;
         server->Shutdown(std::chrono::system_clock::now());

@@ -8,6 +8,8 @@
 
 #include "cinnabar.h"
 
+// NOLINTBEGIN(modernize-use-using, readability-identifier-naming): this is C.
+
 #ifdef __cplusplus
 extern "C" {
 #endif
@@ -133,5 +135,6 @@ int32_t cnb_postgres_sqlstate(const char* message, char state[6]);
 #ifdef __cplusplus
 }
 #endif
+// NOLINTEND(modernize-use-using, readability-identifier-naming)
 
 #endif

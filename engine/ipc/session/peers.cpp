@@ -111,7 +111,8 @@ v1::Packet Peers::hello(uint64_t session) const {
 std::string Peers::called(const std::shared_ptr<Session>& session, const v1::Packet& packet) {
     const auto caller = callers_.find(session.get());
     if (packet.has_ready() && caller != callers_.end()) {
-        const Peer peer = caller->second;
+        const Peer peer = caller->second.peer;
+        const bool follows_session = caller->second.follows_session;
         callers_.erase(caller);
         if (is_taken(peer.life))
             return "another process has taken this node id during the handshake";
@@ -119,7 +120,9 @@ std::string Peers::called(const std::shared_ptr<Session>& session, const v1::Pac
         const Line& line = lines_[peer.life.node];
         const bool is_alike = line.session && line.session->is_relayed() == session->is_relayed();
         if (line.session && !is_alike && session->is_relayed()) return "a session already exists";
-        const bool at_once = is_alike && !line.is_ready;
+        // The other node's Ready in this node's own session may have overtaken this packet.
+        const bool at_once =
+            is_alike && (!line.is_ready || (!line.address.empty() && !follows_session));
         if (at_once && line.peer.life == peer.life && manager_->life().node < peer.life.node)
             return "both nodes opened a session; the other session is kept";
         take(session, peer, {});
@@ -132,7 +135,8 @@ std::string Peers::called(const std::shared_ptr<Session>& session, const v1::Pac
     const auto peer = check_hello(*session, packet);
     if (!peer) return peer.error().message;
     if (ways_->is_opening(session)) return answered(session, *peer);
-    if (!callers_.emplace(session.get(), *peer).second)
+    const Greeting greeting{*peer, state_of(peer->life.node) == State::ready};
+    if (!callers_.emplace(session.get(), greeting).second)
         return "duplicate hello message in one session";
     session->send(hello(peer->session));
     return {};

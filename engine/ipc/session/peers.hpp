@@ -125,6 +125,10 @@ class Peers final : public Session::Hearer,
         uint32_t visitors = 0;           // of during()
         bool is_tended = false;
     };
+    struct Greeting {
+        Peer peer;
+        bool follows_session = false;  // A session with the node was ready when its Hello came.
+    };
     using Lock = std::unique_lock<std::mutex>;
 
     void hear_begin(const std::shared_ptr<Session>& session) override;
@@ -168,8 +172,8 @@ class Peers final : public Session::Hearer,
     std::optional<Ways> ways_;  // It exists from open() on, as do the relay and the outbox.
     std::map<NodeId, Line> lines_;
     std::optional<Relay> relay_;
-    std::unordered_map<const Session*, Peer> callers_;  // that have said no more than Hello
-    std::unordered_map<const Session*, NodeId> nodes_;  // of those that have been taken
+    std::unordered_map<const Session*, Greeting> callers_;  // that have said no more than Hello
+    std::unordered_map<const Session*, NodeId> nodes_;      // of those that have been taken
     std::unordered_set<std::shared_ptr<Session>> sessions_;
     bool is_draining_ = false;
     bool is_closing_ = false;

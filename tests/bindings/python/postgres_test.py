@@ -72,18 +72,23 @@ def test_a_server_finishes_its_branch_after_it_was_killed_in_doubt(connection, p
             node.serve("ipc://server")
             sys.stdin.read()
             database.wait_until_settled(60)"""
-    cnb.create("client.pool")
-    with cnb.RpcNode("client.pool", id=2, peers="ipc://server", plain_text=True) as client:
-        with subprocess.Popen([sys.executable, "-c", program], stdin=subprocess.PIPE,
-                              env={**os.environ, "CINNABAR_CRASH_AT": "sent voted"}) as server:
+    owner = """if True:
+        import cinnabar_log as cnb
+        with cnb.RpcNode("client.pool", id=2, peers="ipc://server", plain_text=True) as client:
             client.wait_for("ipc://server", 60)
             with client.begin() as transaction:
                 client.call(transaction.tid, "ipc://server", "sql",
-                            b"CREATE TABLE orders AS SELECT 'ore' AS item")
-            assert server.wait(60) == -signal.SIGKILL
-        with subprocess.Popen([sys.executable, "-c", program], stdin=subprocess.PIPE) as server:
-            client.drain(60)
-        assert server.returncode == 0
+                            b"CREATE TABLE orders AS SELECT 'ore' AS item")"""
+    cnb.create("client.pool")
+    with subprocess.Popen([sys.executable, "-c", program], stdin=subprocess.PIPE) as server:
+        decided = subprocess.run([sys.executable, "-c", owner],
+                                 env={**os.environ, "CINNABAR_CRASH_AT": "send ended"})
+        server.kill()
+    assert decided.returncode == -signal.SIGKILL
+    with subprocess.Popen([sys.executable, "-c", program], stdin=subprocess.PIPE) as server, \
+            cnb.RpcNode("client.pool", id=2, peers="ipc://server", plain_text=True) as client:
+        client.drain(60)
+    assert server.returncode == 0
     with cnb.Node(pool, [database := cnb.Postgres("orders", connection)]) as node:
         rows = node.run_transaction(lambda tid: database.execute(tid, "SELECT item FROM orders"))
         assert rows.values == [("ore",)]
