@@ -26,8 +26,8 @@ static void post(void* semaphore) {
 // The payload says how the handler ends, after it has joined the transaction.
 static int32_t work(void* context, cnb_request* request, cnb_tid tid, cnb_bytes payload) {
     EXPECT(context == &ledger);
-    cnb_work* joined;
-    uint64_t caller;
+    cnb_work* joined = NULL;
+    uint64_t caller = 0;
     OK(cnb_participant_enter(ledger, tid, &joined));
     OK(cnb_close(joined));
     OK(cnb_request_get_caller(request, &caller, NULL));
@@ -43,7 +43,7 @@ static int32_t hold(void* context, cnb_request* request, cnb_tid tid, cnb_bytes 
     EXPECT(tid.sequence == 0);
     OK(cnb_request_client(request, &tid));
     OK(cnb_breadcrumb_user(server, tid, "a thing", post, &reclaimed, NULL));
-    char* path;
+    char* path = NULL;
     OK(cnb_breadcrumb_temporary_file(server, tid, context, &path, NULL));
     OK(cnb_request_reply(request, path, strlen(path)));
     free(path);
@@ -83,9 +83,9 @@ static void open_nodes(void) {
 }
 
 static void check_handler(const char* how, int32_t result, const char* text, int commits) {
-    cnb_transaction* transaction;
+    cnb_transaction* transaction = NULL;
     cnb_tid tid;
-    char* reply;
+    char* reply = NULL;
     size_t length = 0;
     OK(cnb_transaction_begin(client, 0, &transaction, &tid));
     EXPECT(cnb_rpc_call(client, tid, kAddress, "work", how, strlen(how), 0, &reply, &length) ==
@@ -114,7 +114,7 @@ int main(void) {
     check_handler("doom", CNB_E_LOCKED, "doom", 0);
     check_handler("crash", CNB_E_FAILED, "crash", 0);
 
-    cnb_call* call;
+    cnb_call* call = NULL;
     cnb_bytes reply;
     OK(cnb_rpc_start_call(client, kNoTid, kAddress, "block", NULL, 0, 0, 0, &call));
     sem_wait(&begun);
@@ -123,11 +123,11 @@ int main(void) {
     for (int round = 0; round < 2; ++round) OK(cnb_call_wait(call, 0, &reply));
     OK(cnb_close(call));
 
-    char* path;
+    char* path = NULL;
     OK(cnb_rpc_call(client, kNoTid, kAddress, "hold", NULL, 0, 0, &path, NULL));
     EXPECT(access(path, F_OK) == 0);
     OK(cnb_node_drain(client, 60000));
-    pthread_t waiting;
+    pthread_t waiting = 0;
     pthread_create(&waiting, NULL, call_until_closed, NULL);
     sem_wait(&begun);
     OK(cnb_close(client));
