@@ -369,7 +369,8 @@ TEST_P(Rpc, AWrongLinkOrCertificateIsNamed) {
     EXPECT_TRUE(secure->has_noticed("certificate verify failed")) << secure->notices();
 
     link_ = Link::tcp;
-    const auto grpc_client = start({}, {.peers = {direct->address.substr(6)}});
+    const auto grpc_client =
+        start({}, {.peers = {"127.0.0.1" + direct->address.substr(direct->address.rfind(':'))}});
     EXPECT_TRUE(soon([&] { return direct->rpc->node().counters().refused.at("malformed") > 0; }));
     for (const char* address :
          {"tcp://localhost", "tcp://:1", "tcp://localhost:65536", "ipc://", "tcp://example.org:1",
