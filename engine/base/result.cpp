@@ -1,5 +1,8 @@
 #include "cinnabar/result.hpp"
 
+#include <cerrno>
+#include <cstdio>
+#include <cstdlib>
 #include <iterator>
 
 namespace cinnabar {
@@ -45,6 +48,20 @@ std::string_view name_of(Errc code) {
         case Errc::no_memory: return "no_memory";
     }
     return "unknown";
+}
+
+// std::exit would destroy static objects while the threads of a node still use them.
+void exit_with(const Error& error) {
+    std::fflush(nullptr);
+    std::fprintf(stderr, "%s: ", program_invocation_short_name);
+    for (const char letter : error.message) {  // A path in it must not control the terminal.
+        const auto byte = static_cast<unsigned char>(letter);
+        const bool is_control = (byte < ' ' && byte != '\n') || byte == 0x7F;
+        std::fprintf(stderr, is_control ? "\\x%02x" : "%c", byte);
+    }
+    std::fputc('\n', stderr);
+    std::fflush(stderr);
+    std::_Exit(EXIT_FAILURE);
 }
 
 std::string size_text(uint64_t bytes) {

@@ -78,6 +78,13 @@ TEST(ResultTest, FailCarriesWhatItIsGiven) {
     EXPECT_EQ(*whole.error().range, (ByteRange{4096, 128}));
 }
 
+TEST(ResultDeathTest, ValueOrExitReturnsTheValueOrPrintsTheError) {
+    EXPECT_EQ(*value_or_exit(Result<std::unique_ptr<int>>(std::make_unique<int>(7))), 7);
+    value_or_exit(Result<void>());
+    EXPECT_EXIT(value_or_exit(Result<void>(fail(Errc::full, "no room in '\x1b[2J'"))),
+                testing::ExitedWithCode(1), R"(: no room in '\\x1b\[2J')");
+}
+
 TEST(SizeText, IsInTheLargestUnitThatDividesIt) {
     EXPECT_EQ(size_text(0), "0 B");
     EXPECT_EQ(size_text(1023), "1023 B");

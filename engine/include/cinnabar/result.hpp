@@ -8,6 +8,7 @@
 #include <string>
 #include <string_view>
 #include <tl/expected.hpp>
+#include <type_traits>
 #include <utility>
 
 #include "cinnabar/types.hpp"
@@ -83,6 +84,18 @@ inline tl::unexpected<Error> fail(Errc code, std::string message) {
 
 inline tl::unexpected<Error> fail(Error error) {
     return tl::unexpected<Error>(std::move(error));
+}
+
+// Prints the error's message to standard error, and ends the process with exit code 1. Buffered
+// output is flushed, but no destructor runs: to an open log this is a crash, which loses no forced
+// record. Any thread may call it.
+[[noreturn]] void exit_with(const Error& error);
+
+// For small programs: returns the value of a call that succeeded, or calls exit_with().
+template <class T>
+T value_or_exit(Result<T> result) {
+    if (!result) exit_with(result.error());
+    if constexpr (!std::is_void_v<T>) return std::move(*result);
 }
 
 }  // namespace cinnabar
