@@ -1,7 +1,6 @@
 // Moves ten tons from one store to another: both change, or none does, whatever crashes.
 #include <cinnabar/node.hpp>
 #include <cstdio>
-#include <cstdlib>
 #include <cstring>
 #include <map>
 #include <mutex>
@@ -55,28 +54,20 @@ class Store : public Service {
     std::map<Tid, int> open_;
 };
 
-void need(const Result<void>& done) {
-    if (done) return;
-    std::puts(done.error().message.c_str());
-    std::exit(1);
-}
-
 int main(int argc, char** argv) {
     const char* path = argc > 1 ? argv[1] : "stores.pool";
     auto created = Log::create(path);
-    if (!created && created.error().code != Errc::already_exists)
-        return std::puts(created.error().message.c_str()), 1;
+    if (!created && created.error().code != Errc::already_exists) exit_with(created.error());
     Store mine("mine"), smelter("smelter");
-    auto node = Node::open(path, {.services = {&mine, &smelter}});
-    if (!node) return std::puts(node.error().message.c_str()), 1;
-    need(mine.save());
-    need(smelter.save());
+    auto node = value_or_exit(Node::open(path, {.services = {&mine, &smelter}}));
+    value_or_exit(mine.save());
+    value_or_exit(smelter.save());
     for (const bool complete : {true, false}) {
-        Transaction transport = (*node)->begin();
-        need(mine.add(transport.tid(), -10));
+        Transaction transport = node->begin();
+        value_or_exit(mine.add(transport.tid(), -10));
         if (!complete) continue;  // it leaves the scope unfinished, and so it aborts
-        need(smelter.add(transport.tid(), 10));
-        need(transport.commit());
+        value_or_exit(smelter.add(transport.tid(), 10));
+        value_or_exit(transport.commit());
     }
     std::printf("mine %d, smelter %d\n", mine.tons, smelter.tons);
 }

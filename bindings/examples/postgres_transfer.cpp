@@ -18,6 +18,7 @@
 namespace postgres = cinnabar::postgres;
 using cinnabar::Result;
 using cinnabar::Tid;
+using cinnabar::value_or_exit;
 
 // A balance in the node's log. first_transaction.cpp explains such a service.
 class Fees : public cinnabar::Service {
@@ -79,15 +80,6 @@ void report(const std::string& text) {
     std::fprintf(stderr, "%s\n", text.c_str());
 }
 
-template <class T>
-T need(Result<T> result) {
-    if (!result) {
-        report(result.error().message);
-        std::_Exit(1);
-    }
-    if constexpr (!std::is_void_v<T>) return std::move(*result);
-}
-
 // Reports a failure, and gives a server that is down some time to come back.
 bool has_succeeded(const Result<void>& done) {
     if (done) return true;
@@ -119,10 +111,10 @@ Result<void> transfer(const Bank& bank, const std::string& account, long amount)
 }
 
 long total_of(const Bank& bank, postgres::Database& database) {
-    need(database.wait_until_settled(std::chrono::seconds(30)));
+    value_or_exit(database.wait_until_settled(std::chrono::seconds(30)));
     const cinnabar::Transaction audit = bank.node.begin();
     const auto rows =
-        need(database.execute(audit.tid(), "SELECT sum(balance) FROM example_accounts"));
+        value_or_exit(database.execute(audit.tid(), "SELECT sum(balance) FROM example_accounts"));
     return std::atol(rows.values[0][0].value_or("0").c_str());
 }
 
@@ -152,7 +144,8 @@ int main(int argc, char** argv) {
         return 1;
     }
     const auto created = cinnabar::Log::create(argv[1]);
-    if (!created && created.error().code != cinnabar::Errc::already_exists) need(created);
+    if (!created && created.error().code != cinnabar::Errc::already_exists)
+        cinnabar::exit_with(created.error());
 
     Fees fees;
     postgres::Participant east_participant("east", {.connection = argv[2]});
@@ -161,10 +154,10 @@ int main(int argc, char** argv) {
     options.log.on_low_space = [&](const cinnabar::LowSpace&) { (void)fees.save(); };
     east_participant.add_to(options);
     west_participant.add_to(options);
-    const auto node = need(cinnabar::Node::open(argv[1], options));
-    auto east = need(postgres::Database::open(*node, east_participant));
-    auto west = need(postgres::Database::open(*node, west_participant));
-    need(fees.save());
+    const auto node = value_or_exit(cinnabar::Node::open(argv[1], options));
+    auto east = value_or_exit(postgres::Database::open(*node, east_participant));
+    auto west = value_or_exit(postgres::Database::open(*node, west_participant));
+    value_or_exit(fees.save());
     run({*node, east, west, fees}, argc > 4 ? std::atol(argv[4]) : 100,
         argc > 5 ? std::atol(argv[5]) : 1);
 }

@@ -21,12 +21,6 @@ struct Account final : LoggedState {
     std::string balance = "100";
 };
 
-template <class T>
-T must(Result<T> result) {
-    if (!result) std::fprintf(stderr, "%s\n", result.error().message.c_str()), std::_Exit(1);
-    if constexpr (!std::is_void_v<T>) return std::move(*result);
-}
-
 int main(int argc, char** /*argv*/) {  // NOLINT(bugprone-exception-escape)
     const bool serves = argc > 1;
     const std::string pool = serves ? "bank.pool" : "client.pool", bank = "ipc://bank.socket";
@@ -34,17 +28,18 @@ int main(int argc, char** /*argv*/) {  // NOLINT(bugprone-exception-escape)
     Account account;
     RpcOptions calls{.plain_text = true};
     if (!serves) calls.peers = {bank};
-    auto rpc = must(RpcNode::open(pool, {.id = {serves ? 1U : 2U}, .services = {&account}}, calls));
-    must(rpc->handle("deposit", [&](const RpcRequest& request) {
+    const NodeOptions options{.id = {serves ? 1U : 2U}, .services = {&account}};
+    auto rpc = value_or_exit(RpcNode::open(pool, options, calls));
+    value_or_exit(rpc->handle("deposit", [&](const RpcRequest& request) {
         return account.add(request.tid, std::stol(std::string(request.payload)));
     }));
-    if (serves) return must(rpc->serve(bank)), std::getchar(), 0;  // It serves until Enter.
-    must(rpc->wait_for(bank, std::chrono::seconds(10)));
+    if (serves) return value_or_exit(rpc->serve(bank)), std::getchar(), 0;  // Enter ends it.
+    value_or_exit(rpc->wait_for(bank, std::chrono::seconds(10)));
     Transaction transfer = rpc->node().begin();
     const Attachment attached(transfer.tid());  // This thread's calls now carry the transaction.
-    const std::string here = must(account.add(transfer.tid(), -10));
-    const std::string there = must(rpc->call(bank, "deposit", "10"));
-    must(transfer.commit());  // Both balances have changed, durably, or neither has.
+    const std::string here = value_or_exit(account.add(transfer.tid(), -10));
+    const std::string there = value_or_exit(rpc->call(bank, "deposit", "10"));
+    value_or_exit(transfer.commit());  // Both balances have changed, durably, or neither has.
     std::printf("%s here, %s at the bank\n", here.c_str(), there.c_str());
-    must(rpc->node().drain(std::chrono::seconds(10)));  // The bank acknowledges the outcome.
+    value_or_exit(rpc->node().drain(std::chrono::seconds(10)));  // The bank acknowledges.
 }
