@@ -1,6 +1,8 @@
 # Programs that use the public headers alone, as a consumer would.
 add_executable(example_first_log first_log.cpp)
 target_link_libraries(example_first_log PRIVATE cinnabar::cinnabar cinnabar_flags)
+add_executable(example_tally tally.cpp)
+target_link_libraries(example_tally PRIVATE cinnabar::cinnabar cinnabar_flags)
 add_executable(example_first_transaction first_transaction.cpp)
 target_link_libraries(example_first_transaction PRIVATE cinnabar::cinnabar cinnabar_flags)
 add_executable(example_key_value key_value.cpp)

@@ -1,6 +1,17 @@
 # The examples run, the manual shows their code, and its links resolve.
 add_test(NAME examples.manual
          COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/manual_test.py)
+add_test(NAME examples.reference
+         COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/reference_test.py)
+if(TARGET example_tally AND TARGET cinnabar_program)
+    set(tutorial ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/tutorial_test.py
+                 $<TARGET_FILE:example_tally> $<TARGET_FILE:cinnabar_program>)
+    add_test(NAME examples.tutorial COMMAND ${tutorial} Service)
+    if(TARGET cinnabar_crash_directory AND NOT CINNABAR_SANITIZE)
+        add_test(NAME examples.tutorial_crash COMMAND ${tutorial} Crash)
+        set_tests_properties(examples.tutorial_crash PROPERTIES LABELS crash TIMEOUT 600)
+    endif()
+endif()
 if(TARGET example_first_log)
     add_test(NAME examples.first_log
              COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/first_log_test $<TARGET_FILE:example_first_log>)
