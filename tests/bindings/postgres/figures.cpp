@@ -1,4 +1,4 @@
-// Prints the figures of engine/doc/POSTGRES.md, with 1 and 8 clients.
+// Prints the PostgreSQL figures of engine/doc/BENCHMARKS.md, with 1 and 8 clients.
 //
 //   postgres_figures [FOLDER]
 //
