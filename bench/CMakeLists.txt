@@ -33,6 +33,7 @@ target_link_libraries(cinnabar_bench_force
             $<$<TARGET_EXISTS:PkgConfig::URING>:PkgConfig::URING>)
 
 add_library(cinnabar_bench_memory STATIC memory/banks.cpp memory/memory_bench.cpp)
+target_include_directories(cinnabar_bench_memory PRIVATE ${cinnabar_SOURCE_DIR}/engine)
 target_compile_definitions(cinnabar_bench_memory PRIVATE
     CINNABAR_BENCH_SQLITE=$<BOOL:${SQLITE_FOUND}>)
 target_link_libraries(cinnabar_bench_memory PUBLIC cinnabar_bench_force

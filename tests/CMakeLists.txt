@@ -88,7 +88,7 @@ endfunction()
 set(cost_long 1000)
 
 # Tests of the code, which also run under sanitizers.
-set(folders base format medium pool log node services ipc crashkit/sim bench property commit
+set(folders base os format medium pool log node services ipc crashkit/sim bench property commit
     verify/commit verify/log crashkit/crash crashkit/directory bindings fuzz)
 if(CINNABAR_SANITIZE MATCHES fuzzer)
     set(folders fuzz)

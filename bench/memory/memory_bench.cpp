@@ -1,7 +1,6 @@
 #include "memory/memory_bench.hpp"
 
 #include <fcntl.h>
-#include <spawn.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -15,6 +14,8 @@
 #include "force/place.hpp"
 #include "force/stop.hpp"
 #include "memory/banks.hpp"
+#include "os/child_process.hpp"
+#include "os/file.hpp"
 
 namespace cinnabar::bench {
 
@@ -36,23 +37,13 @@ void write_and_sync(const std::string& path, int flags, std::string_view content
 }
 
 void run_atomic(const std::string& program, const std::string& folder) {
-    const char* const words[] = {program.c_str(),
-                                 "atomic",
-                                 folder.c_str(),
-                                 "--",
-                                 "sh",
-                                 "-c",
-                                 "echo more >> \"$CINNABAR_VIEW/0\"",
-                                 nullptr};
-    posix_spawn_file_actions_t quiet;
-    posix_spawn_file_actions_init(&quiet);
-    posix_spawn_file_actions_addopen(&quiet, STDERR_FILENO, "/dev/null", O_WRONLY, 0);
-    pid_t child = 0;
-    int status =
-        ::posix_spawn(&child, words[0], &quiet, nullptr, const_cast<char**>(words), environ);
-    posix_spawn_file_actions_destroy(&quiet);
-    if (status == 0) TEMP_FAILURE_RETRY(::waitpid(child, &status, 0));
-    require(status == 0, "run cinnabar atomic in '" + folder + "'");
+    const os::Descriptor nowhere = os::Descriptor::open("/dev/null", O_WRONLY);
+    const auto child =
+        os::ChildProcess::start({.program = program,
+                                 .arguments = {program, "atomic", folder, "--", "sh", "-c",
+                                               "echo more >> \"$CINNABAR_VIEW/0\""},
+                                 .descriptors = {{nowhere.get(), STDERR_FILENO}}});
+    require(child && (*child)->wait() == 0, "run cinnabar atomic in '" + folder + "'");
 }
 
 class MemoryRun {

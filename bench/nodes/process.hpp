@@ -2,9 +2,8 @@
 // itself if this process dies. Throws Error.
 #pragma once
 
-#include <csignal>
-#include <string>
-#include <vector>
+#include "os/child_process.hpp"
+#include "os/file.hpp"
 
 namespace cinnabar::bench {
 
@@ -12,20 +11,17 @@ class ActorProcess {
   public:
     // `crash_at`: a place of base/crash_place.hpp.
     explicit ActorProcess(std::vector<std::string> words, const std::string& crash_at = {});
-    ActorProcess(const ActorProcess&) = delete;
-    ActorProcess& operator=(const ActorProcess&) = delete;
-    ~ActorProcess();
 
     std::string line() const;
-    void kill(int signal = SIGKILL) const;
+    void kill(int signal = SIGKILL) const { child_->kill(signal); }
     // Until SIGKILL has ended it.
     void wait_for_death() const;
 
   private:
     bool read(char& letter) const;
 
-    int pid_ = 0;
-    int socket_ = -1;  // its input and output
+    os::Descriptor socket_{-1};  // its input and output
+    std::unique_ptr<os::ChildProcess> child_;
 };
 
 }  // namespace cinnabar::bench

@@ -167,70 +167,75 @@ def select(rows: list[Json], **wanted: object) -> list[Json]:
     return [row for row in rows if wanted.items() <= row.items()]
 
 
-def spread(quartiles: Json, digits: int = 0) -> str:
-    return "{median:.{0}f} ({q1:.{0}f} to {q3:.{0}f})".format(digits, **quartiles)
+QUARTILES = ["lower quartile", "upper quartile"]
+VOTES = {"requested": "requested votes", "reply": "votes on replies"}
+
+
+def spread(quartiles: Json, digits: int = 0) -> list[str]:
+    return [f"{quartiles[key]:.{digits}f}" for key in ("median", "q1", "q3")]
 
 
 def primitives_table(reports: dict[str, Json]) -> str:
-    def cells(report: Json) -> list[str]:
-        times = select(report["processor_times"], participants=1)
-        return [str(report["rounds"]), f"{report['force_us']['median']:.0f}",
+    def cells(report: Json, times: Json) -> list[str]:
+        return [str(times["clients"]), str(report["rounds"]), f"{report['force_us']['median']:.0f}",
                 f"{report['message_round_trip_us']['median']:.0f}",
-                *("; ".join(str(round(one[key]["median"])) for one in times)
+                *(str(round(times[key]["median"]))
                   for key in ("plain_call_cpu_us", "call_cpu_us", "message_cpu_us",
                               "force_cpu_us")),
-                f"{cores_used(report):.1f} of {report['environment']['cores']}"]
-    return table(["run", "rounds", "force", "round trip", "plain call",
+                f"{cores_used(report):.1f}"]
+    return table(["run", "clients", "rounds", "force", "round trip", "plain call",
                   "call in a transaction", "message", "CPU of a force", "cores used"],
-                 *([name, *cells(report)] for name, report in reports.items()))
+                 *([name, *cells(report, times)] for name, report in reports.items()
+                   for times in select(report["processor_times"], participants=1)))
 
 
 def load_table(reports: dict[str, Json]) -> str:
-    return table(["logs", "votes", "commits/s", "of the rate of plain calls", "CPU for a commit"],
+    return table(["logs", "votes", "commits/s", "of the rate of plain calls", *QUARTILES,
+                  "CPU for a commit"],
                  *([name, row["votes"], f"{row['commits_per_s']['median']:.0f}",
-                    spread(row["ratio_to_plain_calls"], 2),
+                    *spread(row["ratio_to_plain_calls"], 2),
                     f"{row['cpu_us_per_commit']['median']:.0f} µs"]
                    for name in ("memory", "disk")
                    for row in select(reports[name]["results"], clients=16, participants=2)))
 
 
 def etcd_table(report: Json) -> str:
-    def both(key: str, clients: int, servers: int) -> str:
+    def by_votes(title: str, key: str, clients: int, servers: int) -> list[list[str]]:
         rows = select(report["results"], decisions="etcd", clients=clients, participants=servers)
-        return "; ".join(spread(row[key], 2) for row in rows)
+        return [[f"{title}, {VOTES[row['votes']]}", *spread(row[key], 2)] for row in rows]
     etcd = report["etcd"]
     return table(
-        ["figure", "measured"],
-        ["one bare CAS, µs", spread(etcd["cas_us"])],
-        ["the same after a pause of 400 µs", spread(etcd["idle_cas_us"])],
-        ["each further key in the same request, µs", spread(etcd["operation_us"])],
-        ["latency added to a commit over two servers, in CAS", both("added_latency_in_cas", 1, 2)],
+        ["figure", "median", *QUARTILES],
+        ["one bare CAS, µs", *spread(etcd["cas_us"])],
+        ["the same after a pause of 400 µs", *spread(etcd["idle_cas_us"])],
+        ["each further key in the same request, µs", *spread(etcd["operation_us"])],
+        *by_votes("latency added to a commit over two servers, in CAS",
+                  "added_latency_in_cas", 1, 2),
         ["decisions in the time of one CAS, 64 clients",
-         spread(select(etcd["decisions"], clients=64)[0]["ratio_to_cas_rate"], 1)],
-        ["whole transactions in that time, 64 clients and one server",
-         both("ratio_to_cas_rate", 64, 1)],
+         *spread(select(etcd["decisions"], clients=64)[0]["ratio_to_cas_rate"], 1)],
+        *by_votes("whole transactions in that time, 64 clients and one server",
+                  "ratio_to_cas_rate", 64, 1),
         ["servers blocked after `SIGKILL` of the coordinator, ms",
-         spread(etcd["blocked_after_kill_ms"], 1)],
-        ["servers blocked after `SIGSTOP`, ms", spread(etcd["blocked_after_stop_ms"])])
+         *spread(etcd["blocked_after_kill_ms"], 1)],
+        ["servers blocked after `SIGSTOP`, ms", *spread(etcd["blocked_after_stop_ms"])])
 
 
 def agreement_table(cases: dict[str, list[Case]]) -> str:
-    def row(title: str, key: str, alone: bool, **wanted: object) -> list[str]:
-        cells = [title]
-        for of_run in cases.values():
+    def rows(title: str, key: str, alone: bool, **wanted: object) -> Iterator[list[str]]:
+        for name, of_run in cases.items():
             found = [case.deviation(key) for case in of_run
                      if wanted.items() <= case.measured.items()
                      and (case.measured["clients"] == 1) == alone]
             within = sum(abs(deviation) <= TOLERANCE for deviation in found)
-            cells.append(f"{min(found):+.0%} to {max(found):+.0%} ({within} of {len(found)})")
-        return cells
-    return table(["figure", *cases],
-                 row("rate, one client", "commits_per_s", True),
-                 row("rate, under load", "commits_per_s", False),
-                 row("processor time, one client", "cpu_us_per_commit", True),
-                 row("processor time, under load", "cpu_us_per_commit", False),
-                 row("commit latency, requested votes", "commit_p50_us", True, votes="requested"),
-                 row("commit latency, votes on replies", "commit_p50_us", True, votes="reply"))
+            yield [title, name, f"{min(found):+.0%}", f"{max(found):+.0%}", str(len(found)),
+                   str(within)]
+    return table(["figure", "run", "lowest", "highest", "cases", "within 25 %"],
+                 *rows("rate, one client", "commits_per_s", True),
+                 *rows("rate, under load", "commits_per_s", False),
+                 *rows("processor time, one client", "cpu_us_per_commit", True),
+                 *rows("processor time, under load", "cpu_us_per_commit", False),
+                 *rows("commit latency, requested votes", "commit_p50_us", True, votes="requested"),
+                 *rows("commit latency, votes on replies", "commit_p50_us", True, votes="reply"))
 
 
 def machine_text(report: Json) -> str:

@@ -1,7 +1,7 @@
 // What recovery costs on this machine. This is the benchmark behind `cinnabar bench recovery`.
 //
 // The scan: streams whose records no testimony covers, one segment each, verified from end to end
-// by what recovery verifies with (log/scan.hpp), on a mapping whose pages are there; on one thread
+// by what recovery verifies with (scan_pool), on a mapping whose pages are there; on one thread
 // and on two, in turns with a bare read-and-sum of the same bytes by as many threads. Each round
 // gives one ratio.
 //

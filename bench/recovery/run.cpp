@@ -10,7 +10,7 @@
 #include "force/place.hpp"
 #include "force/stop.hpp"
 #include "format/frame.hpp"
-#include "log/scan.hpp"
+#include "log/recovery/scan.hpp"
 #include "pool/pool.hpp"
 #include "recovery/recovery_bench.hpp"
 #include "recovery/writer.hpp"
@@ -153,9 +153,11 @@ class Run {
         auto pool = pool::Pool::open(path, {.emulate = report_.environment.emulate});
         if (!pool) return fail(pool.error());
         std::vector<Bytes> written;
-        for (const log::StreamScan& stream : log::scan_pool(pool->space(), by_threads(1)).streams)
-            written.emplace_back(pool->space().segments[stream.kept.at(0)] + format::kFramesOffset,
-                                 stream.cut - stream.verified_from);
+        for (const log::ResolvedStream& stream :
+             log::scan_pool(pool->space(), by_threads(1)).streams)
+            written.emplace_back(
+                pool->space().segments[stream.segments.at(0).segment] + format::kFramesOffset,
+                stream.end - stream.verified_from);
         for (unsigned threads = 1; threads <= streams_; ++threads) {
             ScanRow row;
             row.threads = threads;
@@ -206,7 +208,8 @@ class Run {
             row.round_scan_ns.push_back(
                 time_ns([&] { found = log::scan_pool(space, parallel_for); }));
             row.frames = 0;
-            for (const log::StreamScan& stream : found.streams) row.frames += stream.frames;
+            for (const log::ResolvedStream& stream : found.streams)
+                row.frames += stream.frames_verified;
             // Beside its records a stream has its link frame and the one of the clean close.
             row.verified =
                 row.verified && found.damage.empty() && row.frames == streams_ * (records_ + 2);

@@ -2,7 +2,6 @@
 #include "recovery/writer.hpp"
 
 #include <fcntl.h>
-#include <spawn.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -14,6 +13,8 @@
 #include <cstring>
 #include <vector>
 
+#include "os/child_process.hpp"
+#include "os/file.hpp"
 #include "recovery/recovery_bench.hpp"
 #include "rivals/mapping.hpp"
 
@@ -77,29 +78,14 @@ Result<void> write_and_kill(const WriterOrder& order) {
                                           std::to_string(static_cast<int>(order.durability)),
                                           std::to_string(order.first),
                                           std::to_string(order.count)};
-    std::vector<char*> pointers;
-    pointers.reserve(arguments.size() + 1);
-    for (std::string& s : arguments) pointers.push_back(s.data());
-    pointers.push_back(nullptr);
-    posix_spawn_file_actions_t actions;
-    ::posix_spawn_file_actions_init(&actions);
-    ::posix_spawn_file_actions_adddup2(&actions, ends[1], STDOUT_FILENO);
-    pid_t child = -1;
-    const int code =
-        ::posix_spawn(&child, "/proc/self/exe", &actions, nullptr, pointers.data(), environ);
-    ::posix_spawn_file_actions_destroy(&actions);
+    const os::Descriptor output(ends[0]);
+    // The writer is killed at return, and its locks are gone with it.
+    const auto child = os::ChildProcess::start(
+        {.arguments = arguments, .descriptors = {{ends[1], STDOUT_FILENO}}});
     ::close(ends[1]);
+    if (!child) return fail(child.error());
     char acknowledged = 0;
-    ssize_t got = -1;
-    if (code == 0) {
-        do got = ::read(ends[0], &acknowledged, 1);
-        while (got < 0 && errno == EINTR);
-        ::kill(child, SIGKILL);
-        ::waitpid(child, nullptr, 0);  // its locks are gone with it
-    }
-    ::close(ends[0]);
-    if (code != 0)
-        return fail(Errc::io, std::string("cannot start the writer: ") + std::strerror(code));
+    const ssize_t got = TEMP_FAILURE_RETRY(::read(output.get(), &acknowledged, 1));
     if (got != 1) return fail(Errc::io, "the writer exited unexpectedly");
     return {};
 }

@@ -9,7 +9,7 @@
 #include <cstring>
 #include <vector>
 
-#include "pool/pool.hpp"
+#include "os/mapping.hpp"
 
 namespace cinnabar::bench {
 
@@ -72,7 +72,7 @@ bool is_pmem_file(const std::string& path) {
 }
 
 void prefault(void* begin, uint64_t bytes) {
-    pool::prefault(static_cast<std::byte*>(begin), bytes);
+    os::prefault(static_cast<std::byte*>(begin), bytes);
 }
 
 Result<int> create_written_file(const std::string& path, uint64_t bytes, int flags) {

@@ -183,10 +183,24 @@ Seen look(const SegmentLife& life, uint64_t offset, bool below_testimony) {
     return seen;
 }
 
-RunPayload read_run(const SegmentLife& life, uint64_t offset) {
+RunPayload read_run(const std::byte* frame) {
     RunPayload run;
-    std::memcpy(&run, life.base + offset + kHeaderBytes, sizeof run);
+    std::memcpy(&run, frame + kHeaderBytes, sizeof run);
     return run;
+}
+
+uint64_t next_valid(const SegmentLife& life, uint64_t offset) {
+    const auto generation = static_cast<uint32_t>(life.generation);
+    while ((offset += kLineBytes) < life.segment_bytes) {
+        if (life.discarded.contains(life.lsn_at(offset))) break;
+        if (!life.readable(life.base + offset, kLineBytes)) continue;
+        FrameHeader header;
+        std::memcpy(&header, life.base + offset, sizeof header);
+        if (header.generation == generation && header.lsn == life.lsn_at(offset) &&
+            look(life, offset, false).verdict == Verdict::valid)
+            break;
+    }
+    return offset;
 }
 
 FrameHeader discarded_line(uint64_t generation, uint64_t lsn) {
@@ -198,7 +212,7 @@ FrameHeader discarded_line(uint64_t generation, uint64_t lsn) {
     return header;
 }
 
-ValidRun skip_valid_records(const SegmentLife& life, uint64_t offset) {
+ValidRun skip_valid_records(const SegmentLife& life, uint64_t offset, uint64_t end) {
     // The processor's own prefetcher stops at each page, and the next header's address is known
     // only once this header has arrived.
     constexpr uint64_t kPrefetchBytes = 2048;
@@ -207,7 +221,7 @@ ValidRun skip_valid_records(const SegmentLife& life, uint64_t offset) {
     const auto generation = static_cast<uint32_t>(life.generation);
     uint64_t frames = 0;
     uint64_t testified = 0;
-    while (offset < life.segment_bytes) {
+    while (offset < end) {
         const std::byte* const frame = life.base + offset;
         FrameHeader header;
         std::memcpy(&header, frame, sizeof header);

@@ -118,7 +118,10 @@ struct Seen {
 Seen look(const SegmentLife& life, uint64_t offset, bool below_testimony);
 
 // Of a valid run frame.
-RunPayload read_run(const SegmentLife& life, uint64_t offset);
+RunPayload read_run(const std::byte* frame);
+
+// The first offset after `offset` with a valid frame, or else the segment's size.
+uint64_t next_valid(const SegmentLife& life, uint64_t offset);
 
 // The header of the close frame that takes the place of a discarded line.
 FrameHeader discarded_line(uint64_t generation, uint64_t lsn);
@@ -130,9 +133,9 @@ struct ValidRun {
     uint64_t testified = 0;  // The highest durable LSN that the frames record.
 };
 
-// Passes over the records from `offset` on that look() would call valid, and is much faster at it.
-// It may stop at any frame, so the caller asks look() about the frame at the run's end.
-ValidRun skip_valid_records(const SegmentLife& life, uint64_t offset);
+// Passes over the records between two offsets that look() would call valid, and is much faster at
+// it. It may stop at any frame, so the caller asks look() about the frame at the run's end.
+ValidRun skip_valid_records(const SegmentLife& life, uint64_t offset, uint64_t end);
 
 // The durable frontier that a valid frame testifies; 0 when it testifies nothing.
 constexpr uint64_t testimony(const FrameHeader& header) {

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "base/refused_resource.hpp"
-#include "pool/system.hpp"
+#include "os/file.hpp"
 
 namespace cinnabar::ipc {
 
@@ -31,10 +31,10 @@ void try_threads() {
 }  // namespace
 
 Result<void> check_descriptors(size_t count, const char* doing) {
-    std::vector<pool::Descriptor> taken;
+    std::vector<os::Descriptor> taken;
     while (taken.size() < count) {
         taken.emplace_back(::eventfd(0, EFD_CLOEXEC));
-        if (!taken.back().valid()) return fail(pool::system_error(errno, doing));
+        if (!taken.back().valid()) return fail(os::system_error(errno, doing));
     }
     return {};
 }

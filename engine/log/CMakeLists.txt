@@ -1,11 +1,12 @@
 cinnabar_room(log
-    SOURCES check_pool.cpp copy.cpp copy_index.cpp copy_pool.cpp frame_source.cpp holder.cpp
-            log.cpp log_core.cpp
-            parallel.cpp reader_core.cpp record_writer.cpp reserved_space.cpp scan.cpp
-            stream_core_base.cpp survey.cpp
-            grower.cpp read_only_engine.cpp read_only_stream.cpp
-            archive.cpp archiver.cpp log_core_release.cpp restore.cpp same_history.cpp
-            runs.cpp source_segment.cpp
-            log_core_mirrored.cpp mirror.cpp page_preparer.cpp
+    SOURCES log.cpp log_core.cpp log_core_mirrored.cpp mirror.cpp parallel.cpp
+            backup/archive.cpp backup/archiver.cpp backup/copy.cpp backup/copy_pool.cpp
+            backup/restore.cpp backup/runs.cpp backup/same_history.cpp backup/survey.cpp
+            read/check_pool.cpp read/frame_source.cpp read/read_only_engine.cpp
+            read/read_only_stream.cpp read/readable_stream.cpp read/reader_core.cpp
+            read/resolve_stream.cpp read/segment_source.cpp read/segment_summary.cpp
+            recovery/scan.cpp
+            space/copy_index.cpp space/grower.cpp space/holder.cpp space/reserved_space.cpp
+            write/page_preparer.cpp write/record_writer.cpp write/writable_stream.cpp
     USES pool
     LIBRARIES Threads::Threads)

@@ -2,38 +2,20 @@
 // closing. The public Log is this over a pool file; tests run it over memory.
 #pragma once
 
-#include <algorithm>
-#include <cstdint>
-#include <functional>
-#include <map>
-#include <memory>
-#include <mutex>
-#include <optional>
-#include <string>
-#include <utility>
-#include <vector>
-
 #include "format/node_names.hpp"
-#include "log/check_pool.hpp"
 #include "log/engine_base.hpp"
-#include "log/grower.hpp"
-#include "log/holder.hpp"
-#include "log/recover.hpp"
-#include "log/scan.hpp"
-#include "log/segment_pool.hpp"
-#include "log/stream_core.hpp"
+#include "log/read/check_pool.hpp"
+#include "log/recovery/recover.hpp"
+#include "log/space/grower.hpp"
+#include "log/write/stream_core.hpp"
 
 namespace cinnabar::log {
 
-struct EngineOptions {
-    bool forced_cached = false;
-    bool has_outside_readers = false;  // Other processes may be reading the pool.
+struct EngineOptions : WriteOptions {
     uint32_t spares_max = 0;
     uint32_t low_space_segments = 0;
     std::function<void(const LowSpace&)> on_low_space;  // may be empty
     std::function<void(std::byte*, size_t)> prefault;   // may be empty
-    // Prepares a range of a pool on a disk for small forces (medium/page_cache.hpp). May be empty.
-    std::function<void(const std::byte*, size_t)> prepare_pages;
     // With which check() asks before it reads; may be empty.
     std::function<std::vector<Bytes>(const std::byte*, uint64_t)> find_unreadable;
     ParallelFor parallel_for;
@@ -47,7 +29,7 @@ struct EngineOptions {
 };
 
 template <World W>
-class Engine final : public EngineBase, public Grower::Target {
+class Engine final : public WritableEngine, public Grower::Target, private StreamHost {
   public:
     using M = typename W::Medium;
 
@@ -58,23 +40,26 @@ class Engine final : public EngineBase, public Grower::Target {
         const PoolScan scan =
             scan_pool(space, options.parallel_for, M::mutant(Mutant::torn_run_accepted));
         report_scan(scan, space, report);
-        if (!scan.damage.empty()) return fail(damage_error(scan.damage.front()));
+        if (!scan.damage.empty()) {
+            const Damage& damage = scan.damage.front();
+            return fail(
+                {Errc::corrupt,
+                 words_of(damage) +
+                     "; the log was not modified. Open it read-only to read the intact records",
+                 damage.lsn, damage.range});
+        }
         auto engine = std::unique_ptr<Engine>(new Engine(space, medium, std::move(options)));
         if (auto done = engine->recover(scan, report); !done) return fail(std::move(done.error()));
         return engine;
     }
 
-    std::shared_ptr<StreamCoreBase> stream(const std::string& name) override {
-        return stream_core(name);
-    }
-
-    std::shared_ptr<StreamCore<W>> stream_core(const std::string& name) {
+    std::shared_ptr<ReadableStream> stream(const std::string& name) override {
         std::lock_guard lock(mutex_);
         const auto found = streams_.find(name);
         return found == streams_.end() ? nullptr : found->second;
     }
 
-    Result<void> add_stream(StreamEntry entry, const AddStreamRow& add) override {
+    Result<void> add_stream(const StreamInfo& entry, const AddStreamRow& add) override {
         std::lock_guard lock(mutex_);
         const bool reserve = entry.reserve == Reserve::yes;
         // Beside what is kept back, the stream stands in one segment and crosses into the next.
@@ -91,26 +76,20 @@ class Engine final : public EngineBase, public Grower::Target {
             keep_back();
             return fail(std::move(number.error()));
         }
-        StreamStart start;
-        start.stream = *number;
-        start.name = entry.name;
-        start.writers = entry.writers;
-        start.reserve = reserve;
-        adopt(start);
+        adopt({{0, pool::StreamInfo{*number, entry.name, entry.writers == Writers::many, reserve}
+                       .entry()}});
         return {};
     }
 
     Result<void> remove_stream(const std::string& name, const Change& change) override {
         std::lock_guard lock(mutex_);
         const auto found = streams_.find(name);
-        if (found == streams_.end())
-            return fail(Errc::not_found, "no stream named '" + name +
-                                             "' in this pool; list the streams to check the name");
+        if (found == streams_.end()) return no_stream(name);
         if (found->second.use_count() > 1)
             return fail(Errc::pinned,
                         "stream '" + name + "' is in use: destroy its Stream handles first");
         if (auto done = change(); !done) return done;
-        found->second->give_back_all();
+        found->second->with_ring([](SegmentRing<W>& ring) { ring.give_back_all(); });
         streams_.erase(found);
         keep_back();
         return {};
@@ -118,23 +97,20 @@ class Engine final : public EngineBase, public Grower::Target {
 
     Result<ServiceId> add_service(uint32_t stream, HoldFrom from, const AddRow& add) override {
         std::lock_guard lock(mutex_);
-        if (from == HoldFrom::durable)
-            for (const auto& [name, core] : streams_) {
-                if (core->stream() != stream) continue;
-                const uint64_t mark = core->durable();
-                core->share_durable();
-                return add(mark);
-            }
-        return add(lowest_mark(stream));
+        StreamCore<W>* const core = core_of(stream);
+        if (from != HoldFrom::durable || core == nullptr)
+            return add(pool::lowest_mark(medium_.space(), stream));
+        const uint64_t mark = core->durable();
+        core->share_durable();
+        return add(mark);
     }
 
     Result<void> remove_service(uint32_t stream, ServiceId service, const Change& change) override {
         std::lock_guard lock(mutex_);
         if (auto done = change(); !done) return done;
-        for (auto& [name, core] : streams_) {
-            if (core->stream() != stream) continue;
+        if (StreamCore<W>* const core = core_of(stream)) {
             core->forget_checkpoint(service);
-            core->release_below(lowest_mark(stream));
+            core->release_below(pool::lowest_mark(medium_.space(), stream));
         }
         return fill_spares();
     }
@@ -142,9 +118,8 @@ class Engine final : public EngineBase, public Grower::Target {
     Result<void> release(ServiceId service, Lsn to) override {
         std::lock_guard lock(mutex_);
         const uint32_t row = row_of(service);
-        const uint32_t stream = medium_.space().catalogue->services[row].stream;
-        for (auto& [name, core] : streams_)
-            if (core->stream() == stream) return raise_mark(*core, row, to);
+        if (StreamCore<W>* const core = core_of(medium_.space().catalogue->services[row].stream))
+            return raise_mark(*core, row, to);
         return fail(Errc::not_found, "the service's stream has been removed");
     }
 
@@ -158,11 +133,11 @@ class Engine final : public EngineBase, public Grower::Target {
 
     Lsn mark(ServiceId service) const override {
         std::lock_guard lock(mutex_);
-        return Lsn{mark_of(row_of(service))};
+        return Lsn{pool::mark_of(medium_.space(), row_of(service)).value_or(0)};
     }
 
     Result<void> healthy() const override {
-        if (medium_.failed()) return fail(PoolMedium<W>::failure());
+        if (medium_.failed()) return fail(pool_failed_error());
         return {};
     }
 
@@ -171,26 +146,22 @@ class Engine final : public EngineBase, public Grower::Target {
     uint32_t segments_free() const override { return segments_.free_count(); }
     uint32_t segments_kept_back() const override { return segments_.kept_back_count(); }
 
-    std::vector<Damage> check() const override {
+    // The lock keeps releases out. Preparing a segment also writes a table: it may raise the
+    // generation ceiling.
+    Result<std::vector<Damage>> check(const BulkRunner& runner) const override {
         std::lock_guard lock(mutex_);
-        std::vector<CheckedStream> streams;
-        for (const auto& [name, core] : streams_) streams.push_back(core->pin_all());
-        pool::Space space = *medium_.present_space();
-        space.find_unreadable = options_.find_unreadable;
-        std::vector<Damage> damage;
-        // Preparing a segment also writes a table: it may raise the generation ceiling.
-        segments_.stand_still([&] {
-            medium_.hold_superblocks([&] { damage = check_tables(space); });
-            check_headers(space, streams, damage);
-        });
-        for (const CheckedStream& stream : streams)
-            for (format::SegmentLife life : stream.segments) {
-                life.unreadable = space.unreadable_in(life.base, life.segment_bytes);
-                check_frames(space, life, stream, damage);
-            }
-        check_mirror(space, streams, damage);
-        for (const CheckedStream& stream : streams) streams_.at(stream.name)->unpin_all(stream);
-        return damage;
+        CheckedPool checked;
+        for (const auto& [name, core] : streams_) checked.streams.push_back(core.get());
+        checked.space = [this] {
+            pool::Space space = *medium_.present_space();
+            space.find_unreadable = options_.find_unreadable;
+            return space;
+        };
+        checked.has_outside_writer = [] { return false; };
+        checked.hold_metadata = [this](const auto& look) {
+            segments_.stand_still([&] { medium_.hold_superblocks(look); });
+        };
+        return check_pool(checked, runner);
     }
 
     Result<void> close() override {
@@ -198,7 +169,7 @@ class Engine final : public EngineBase, public Grower::Target {
         const Result<void> intact = check_not_overwritten();
         Result<void> done = intact ? healthy() : intact;
         for (auto& [name, core] : streams_) {
-            auto closed = intact ? core->write_close_frame() : intact;
+            auto closed = intact ? core->parts().write_close_frame() : intact;
             if (!closed && done) done = std::move(closed);
             core->close();
         }
@@ -210,8 +181,6 @@ class Engine final : public EngineBase, public Grower::Target {
     Result<void> add_segments(const pool::Grown& grown) override {
         return medium_.adopt(grown).map([&] { segments_.add(grown.space->segments); });
     }
-
-    PoolMedium<W>& medium() { return medium_; }
 
   private:
     Engine(const pool::Space& space, M& medium, EngineOptions options)
@@ -231,21 +200,29 @@ class Engine final : public EngineBase, public Grower::Target {
     }
 
     Result<void> recover(const PoolScan& scan, OpenReport& report) {
-        const bool heeded = !M::mutant(Mutant::ceiling_not_heeded);
-        segments_.adopt(std::max(scan.greatest_generation, heeded ? scan.ceiling : 0), scan.ceiling,
-                        scan.free);
+        uint64_t generation = M::mutant(Mutant::ceiling_not_heeded) ? 0 : scan.ceiling;
+        for (const SegmentHead& head : scan.heads)
+            generation = std::max(generation, head.header.generation);
+        segments_.adopt(generation, scan.ceiling, scan.free);
         Recovery<W> recovery(medium_, segments_, scan);
         if (auto done = recovery.accept_what_streams_stand_on(); !done) return done;
         for (size_t i = 0; i < scan.streams.size(); ++i) {
-            const StreamScan& stream = scan.streams[i];
+            const ResolvedStream& stream = scan.streams[i];
             const bool left_out = M::mutant(Mutant::first_stream_recovered) && i > 0;
             if (!left_out)
                 if (auto done = recovery.apply(stream, report.streams[i]); !done) return done;
-            adopt(start_of(scan, stream));
+            adopt(stream);
         }
         keep_back();
-        report_low_space(report);
-        prepare_pages();
+        const auto largest = std::ranges::max_element(report.streams, {}, &StreamReport::segments);
+        if (largest != report.streams.end() && is_low())
+            report.low_space = low_space(largest->name);
+        // These are the pages that the first forces and every release will write.
+        if (options_.prepare_pages)
+            options_.prepare_pages(reinterpret_cast<const std::byte*>(medium_.space().catalogue),
+                                   sizeof(format::Catalogue));
+        for (const auto& [name, core] : streams_)
+            core->parts().frames().prepare_pages_after(core->published());
         return fill_spares();
     }
 
@@ -254,14 +231,12 @@ class Engine final : public EngineBase, public Grower::Target {
         if (!options_.check_file) return {};
         if (auto intact = options_.check_file(); !intact) return intact;
         for (const auto& [name, core] : streams_) {
-            if (core->counters().records == 0) continue;
+            if (core->writer()->counters().records == 0) continue;
             const uint64_t end = core->published();
-            auto last = core->pin(end - format::kLineBytes);
+            const auto last = core->pin(end - format::kLineBytes);
             if (!last) continue;
-            const auto repaired = pool::repaired_copy(*medium_.present_space(), last->life, end);
-            const bool verifies = verifies_below(last->life, end);
-            core->unpin(last->ordinal);
-            if (!verifies)
+            const Segment repaired = SegmentSource(*medium_.present_space()).repaired(*last, end);
+            if (!std::ranges::all_of(summarize(repaired, {0, end}).holes, &Hole::is_gap))
                 return fail(Errc::replaced, "the newest records of stream '" + name +
                                                 "' were overwritten while the pool was open; run "
                                                 "cinnabar check to see what is left");
@@ -269,37 +244,22 @@ class Engine final : public EngineBase, public Grower::Target {
         return {};
     }
 
-    // Prepares the pages that the first forces and every release will write.
-    void prepare_pages() {
-        if (!options_.prepare_pages) return;
-        options_.prepare_pages(reinterpret_cast<const std::byte*>(medium_.space().catalogue),
-                               sizeof(format::Catalogue));
-        for (const auto& [name, core] : streams_) core->prepare_pages_after(core->published());
+    void adopt(const ResolvedStream& start) {
+        StreamHost& host = *this;
+        streams_[start.name()] =
+            std::make_shared<StreamCore<W>>(medium_, segments_, host, options_, start);
     }
 
-    StreamStart start_of(const PoolScan& scan, const StreamScan& stream) const {
-        StreamStart start;
-        start.stream = stream.stream;
-        start.name = stream.name;
-        start.writers = stream.writers;
-        start.reserve = stream.reserve;
-        start.mark = stream.mark;
-        start.first_ordinal = stream.first_ordinal;
-        start.end = stream.cut;
-        for (const uint32_t segment : stream.kept)
-            start.segments.push_back({segment, scan.segments[segment].header.generation});
-        return start;
-    }
-
-    void adopt(const StreamStart& start) {
-        streams_[start.name] = std::make_shared<StreamCore<W>>(
-            medium_, segments_, start,
-            StreamMode{options_.forced_cached, options_.has_outside_readers}, hooks());
+    StreamCore<W>* core_of(uint32_t stream) const {
+        for (const auto& [name, core] : streams_)
+            if (core->number() == stream) return core.get();
+        return nullptr;
     }
 
     uint32_t streams_with_reserve() const {
         uint32_t count = 0;
-        for (const auto& [name, core] : streams_) count += core->has_reserve() ? 1 : 0;
+        for (const auto& [name, core] : streams_)
+            count += core->parts().context().has_reserve ? 1 : 0;
         return count;
     }
 
@@ -311,47 +271,22 @@ class Engine final : public EngineBase, public Grower::Target {
         return service.value - 1u;
     }
 
-    typename StreamCore<W>::Hooks hooks() {
-        return {[this](const StreamCore<W>& core) { return holder_for(core.name()); },
-                [this](const StreamCore<W>& core) {
-                    if (options_.on_low_space && is_low()) notify_low_space(core.name());
-                    if (options_.grower != nullptr) options_.grower->look_ahead();
-                },
-                [this](const StreamCore<W>& core) {
-                    if (options_.on_low_space) notify_low_space(core.name());
-                },
-                [this](uint32_t total, uint64_t needed) { return grow(total, needed); },
-                [this](uint32_t stream, ServiceId service) { return owns(stream, service); },
-                [this](const StreamCore<W>& core) { return is_of_node(core.name()); },
-                options_.prepare_pages};
+    void crossed(const std::string& stream) override {
+        if (options_.on_low_space && is_low()) notify_low_space(stream);
+        if (options_.grower != nullptr) options_.grower->look_ahead();
     }
 
-    bool grow(uint32_t total, uint64_t needed) const {
+    bool grow(uint32_t total, uint64_t needed) override {
         return options_.grower != nullptr && options_.grower->make_room(total, needed);
     }
 
     bool is_low() const {
         const uint32_t stated = options_.low_space_segments;
+        const uint32_t total = segments_.total();
+        const bool has_node = stated == 0 && is_of_node(std::string(format::kNodeStream));
+        const uint32_t for_checkpoint = has_node ? next_checkpoint_segments(holdings(), total) : 0;
         return segments_.open_count() <
-               (stated != 0 ? stated
-                            : std::max({segments_.total() / 4, 2U, next_checkpoint_segments()}));
-    }
-
-    // A node's next checkpoint needs free space. It may be as large as its largest one, and all
-    // that has been logged since. Writers may use a part of the pool meanwhile.
-    uint32_t next_checkpoint_segments() const {
-        if (!is_of_node(std::string(format::kNodeStream))) return 0;
-        std::lock_guard lock(mutex_);
-        uint32_t logged = 0;
-        uint32_t state = 0;
-        for (const auto& [name, core] : streams_) {
-            if (name == format::kNodeStream)
-                logged = core->holding().segments;
-            else if (format::is_node_stream(name))
-                state = std::max(state, core->holding().segments);
-        }
-        constexpr uint32_t kPart = format::kPoolPartBesideCheckpoint;
-        return logged + state + (segments_.total() + kPart - 1) / kPart;
+               (stated != 0 ? stated : std::max({total / 4, 2U, for_checkpoint}));
     }
 
     LowSpace low_space(const std::string& stream) const {
@@ -359,9 +294,9 @@ class Engine final : public EngineBase, public Grower::Target {
     }
 
     // The appends of the callback itself do not call it again, or a refused one would never end.
-    void notify_low_space(const std::string& stream) {
+    void notify_low_space(const std::string& stream) override {
         static thread_local const Engine* notifying = nullptr;
-        if (notifying == this) return;
+        if (!options_.on_low_space || notifying == this) return;
         struct Restore {
             const Engine* outer;
             ~Restore() { notifying = outer; }
@@ -369,44 +304,28 @@ class Engine final : public EngineBase, public Grower::Target {
         options_.on_low_space(low_space(stream));
     }
 
-    void report_low_space(OpenReport& report) const {
-        const auto largest = std::ranges::max_element(report.streams, {}, &StreamReport::segments);
-        if (largest != report.streams.end() && is_low())
-            report.low_space = low_space(largest->name);
-    }
-
-    bool owns(uint32_t stream, ServiceId service) const {
+    bool owns(uint32_t stream, ServiceId service) const override {
         if (service.value < 1 || service.value > format::kServiceRows) return false;
         std::lock_guard lock(mutex_);
         return medium_.space().catalogue->services[row_of(service)].stream == stream;
     }
 
-    bool is_of_node(const std::string& stream) const {
+    bool is_of_node(const std::string& stream) const override {
         std::lock_guard lock(mutex_);
         const auto found = streams_.find(std::string(format::kNodeStream));
         if (found == streams_.end() || !format::is_node_stream(stream)) return false;
         return std::ranges::any_of(medium_.space().catalogue->services, [&](const auto& row) {
-            return row.stream == found->second->stream() &&
+            return row.stream == found->second->number() &&
                    std::string_view(row.name.data()).starts_with(format::kManagerRowPrefix);
         });
     }
 
-    uint64_t mark_of(uint32_t row) const { return log::mark_of(medium_.space(), row); }
-    uint64_t lowest_mark(uint32_t stream) const {
-        return log::lowest_mark(medium_.space(), stream);
-    }
-
     Result<void> raise_mark(StreamCore<W>& core, uint32_t row, Lsn to) {
-        const uint64_t present = mark_of(row);
+        const uint64_t present = pool::mark_of(medium_.space(), row).value_or(0);
         const uint64_t limit =
             M::mutant(Mutant::mark_above_durable) ? core.published() : core.durable();
         if (to.value < present || to.value > limit || to.value % format::kLineBytes != 0)
-            return fail(
-                Errc::invalid_argument,
-                "release to LSN " + std::to_string(to.value) +
-                    ": the LSN must be a multiple of 64 between the current low-water mark " +
-                    std::to_string(present) + " and the durable LSN " +
-                    std::to_string(core.durable()));
+            return fail(invalid_release(to.value, present, core.durable()));
         core.share_durable();
         if (M::mutant(Mutant::reuse_before_mark)) {
             core.release_below(to.value);
@@ -417,10 +336,10 @@ class Engine final : public EngineBase, public Grower::Target {
             medium_.raise_register(Site::mark_store, {Site::mark_flush, Site::mark_fence},
                                    format::register_key(format::RegisterRole::mark, row),
                                    medium_.space().catalogue->marks[row], to.value, maintenance);
-        core.count(maintenance);
+        core.parts().context().count(maintenance);
         if (!raised) return raised;
         const bool own = M::mutant(Mutant::own_mark_releases);
-        core.release_below(own ? to.value : lowest_mark(core.stream()));
+        core.release_below(own ? to.value : pool::lowest_mark(medium_.space(), core.number()));
         return fill_spares();
     }
 
@@ -429,33 +348,18 @@ class Engine final : public EngineBase, public Grower::Target {
         return segments_.fill_spares(maintenance);
     }
 
-    std::string holder_for(const std::string& asking) const {
+    std::vector<Holding> holdings() const {
         std::lock_guard lock(mutex_);
-        std::vector<Holding> holdings;
-        for (const auto& [name, core] : streams_) {
-            holdings.push_back(core->holding());
-            holdings.back().service = lowest_service(core->stream());
-        }
-        const std::string words = holder_words(holdings, asking, segments_.total());
-        return options_.why_full ? words + options_.why_full() : words;
+        std::vector<Holding> all;
+        for (const auto& [name, core] : streams_)
+            all.emplace_back(core->holding()).service =
+                lowest_service(medium_.space(), core->number());
+        return all;
     }
 
-    // The name of the service with the stream's lowest mark; empty where there is none.
-    std::string lowest_service(uint32_t stream) const {
-        const format::Catalogue& catalogue = *medium_.space().catalogue;
-        std::optional<uint32_t> lowest;
-        for (uint32_t row = 0; row < format::kServiceRows; ++row)
-            if (catalogue.services[row].stream == stream &&
-                (!lowest || mark_of(row) < mark_of(*lowest)))
-                lowest = row;
-        return lowest ? std::string(catalogue.services[*lowest].name.data()) : std::string();
-    }
-
-    static Error damage_error(const Damage& damage) {
-        return {Errc::corrupt,
-                words_of(damage) +
-                    "; the log was not modified. Open it read-only to read the intact records",
-                damage.lsn, damage.range};
+    std::string holder_for(const std::string& asking) const override {
+        return holder_words(holdings(), asking, segments_.total()) +
+               (options_.why_full ? options_.why_full() : "");
     }
 
     const EngineOptions options_;

@@ -8,7 +8,8 @@
 #include "base/crc32c_path.hpp"
 #include "base/refused_resource.hpp"
 #include "log/log_core.hpp"
-#include "log/reader_core.hpp"
+#include "log/read/reader_core.hpp"
+#include "log/space/reserved_space.hpp"
 
 namespace cinnabar {
 
@@ -63,7 +64,7 @@ Lsn Reader::position() const {
 }
 
 // --- Stream -------------------------------------------------------------------------------------
-Stream::Stream(std::shared_ptr<StreamCoreBase> core) : core_(std::move(core)) {}
+Stream::Stream(std::shared_ptr<ReadableStream> core) : core_(std::move(core)) {}
 
 const std::string& Stream::name() const {
     return core_->name();
@@ -73,30 +74,36 @@ Writers Stream::writers() const {
 }
 
 Result<Lsn> Stream::append(Bytes record, const AppendOptions& options) {
-    return core_->append({&record, 1}, record.size(), options);
+    if (core_->writer() == nullptr) [[unlikely]]
+        return core_->refuse_writing();
+    return core_->writer()->append({&record, 1}, record.size(), options);
 }
 
 Result<Lsn> Stream::append(std::span<const Bytes> pieces, const AppendOptions& options) {
     uint64_t size = 0;
     for (const Bytes& piece : pieces) size += piece.size();
-    return core_->append(pieces, size, options);
+    if (core_->writer() == nullptr) [[unlikely]]
+        return core_->refuse_writing();
+    return core_->writer()->append(pieces, size, options);
 }
 
 Result<Lsn> Stream::append_batch(std::span<const Bytes> records, const BatchOptions& options,
                                  std::span<Lsn> lsns) {
-    return core_->append_batch(records, options, lsns);
+    if (core_->writer() == nullptr) [[unlikely]]
+        return core_->refuse_writing();
+    return core_->writer()->append_batch(records, options, lsns);
 }
 
 Result<void> Stream::truncate_after(Lsn lsn) {
-    return StreamCoreBase::truncate_after(core_, lsn);
+    return log::truncate_after(core_, lsn);
 }
 
 Result<Reservation> Stream::reserve(uint64_t record_bytes, uint32_t records) {
-    return StreamCoreBase::reserve(core_, record_bytes, records, false);
+    return ReservedSpace::reserve(core_, record_bytes, records, false);
 }
 
 Result<Reservation> Stream::reserve_again(uint64_t record_bytes, uint32_t records) {
-    return StreamCoreBase::reserve(core_, record_bytes, records, true);
+    return ReservedSpace::reserve(core_, record_bytes, records, true);
 }
 
 Result<std::vector<Lsn>> Stream::carry_forward(std::span<const Lsn> records,
@@ -113,7 +120,9 @@ Result<Lsn> Stream::locate(Lsn origin) const {
 }
 
 Result<void> Stream::force(Lsn lsn) {
-    return core_->force(lsn);
+    if (core_->writer() == nullptr) [[unlikely]]
+        return core_->refuse_writing();
+    return core_->writer()->force(lsn);
 }
 
 Result<void> Stream::wait_durable(Lsn lsn, std::optional<std::chrono::nanoseconds> timeout) {
@@ -151,7 +160,7 @@ uint64_t Stream::record_bytes_max() const {
     return core_->record_bytes_max();
 }
 Counters Stream::counters() const {
-    return core_->counters();
+    return core_->writer() != nullptr ? core_->writer()->counters() : Counters();
 }
 
 Result<Reader> Stream::read(std::optional<Lsn> from, Frontier frontier) const {
@@ -179,9 +188,9 @@ Log::~Log() {
 Result<void> Log::create(const std::filesystem::path& path, const CreateOptions& options) {
     if (auto ok = check_crc32c_path(); !ok) return ok;
     return catch_refusal("create the pool", [&] {
-        return pool::Pool::create(path, {.pool_bytes = options.pool_bytes,
-                                         .segment_bytes = options.segment_bytes,
-                                         .max_pool_bytes = options.max_pool_bytes});
+        return pool::create_pool(path, {.pool_bytes = options.pool_bytes,
+                                        .segment_bytes = options.segment_bytes,
+                                        .max_pool_bytes = options.max_pool_bytes});
     });
 }
 
@@ -227,7 +236,7 @@ uint32_t Log::segments_total() const {
 
 Result<Stream> Log::add_stream(std::string_view name, Writers writers, Reserve reserve) {
     if (auto ok = core_->writable(); !ok) return fail(std::move(ok.error()));
-    auto added = core_->engine().add_stream({0, std::string(name), writers, reserve}, [&] {
+    auto added = core_->writer().add_stream({std::string(name), writers, reserve}, [&] {
         return core_->pool().add_stream(name, writers == Writers::many, reserve == Reserve::yes);
     });
     if (!added) return fail(std::move(added.error()));
@@ -241,18 +250,15 @@ Result<void> Log::remove_stream(std::string_view name) {
 Result<Stream> Log::stream(std::string_view name) {
     if (auto ok = core_->usable(); !ok) return fail(std::move(ok.error()));
     auto core = core_->engine().stream(std::string(name));
-    if (!core)
-        return fail(Errc::not_found,
-                    "no stream named '" + std::string(name) +
-                        "' in this pool; add it, or list the streams to check the name");
+    if (!core) return log::no_stream(name);
     // The stream lives in the log's insides: whoever holds it holds them.
     struct Held {
         std::shared_ptr<LogCore> log;
-        std::shared_ptr<StreamCoreBase> stream;
+        std::shared_ptr<ReadableStream> stream;
     };
     auto held = std::make_shared<Held>(Held{core_, std::move(core)});
-    StreamCoreBase* const at = held->stream.get();
-    return Stream(std::shared_ptr<StreamCoreBase>(std::move(held), at));
+    ReadableStream* const at = held->stream.get();
+    return Stream(std::shared_ptr<ReadableStream>(std::move(held), at));
 }
 
 std::vector<StreamInfo> Log::streams() const {
@@ -312,12 +318,17 @@ std::filesystem::path Log::mirror() const {
 }
 
 Result<std::vector<Damage>> Log::check() const {
+    return check({});
+}
+
+Result<std::vector<Damage>> Log::check(const BulkRunner& runner) const {
     if (auto ok = core_->usable(); !ok) return fail(std::move(ok.error()));
     if (auto ok = core_->check_path(); !ok) return fail(std::move(ok.error()));
-    return catch_refusal("check the log", [&]() -> Result<std::vector<Damage>> {
-        std::vector<Damage> found = core_->engine().check();
-        std::ranges::move(core_->check_mirror_files(), std::back_inserter(found));
-        return all_damage(report(), std::move(found));
+    return catch_refusal("check the log", [&] {
+        return core_->engine().check(runner).map([&](std::vector<Damage> found) {
+            std::ranges::move(core_->check_mirror_files(), std::back_inserter(found));
+            return all_damage(report(), std::move(found));
+        });
     });
 }
 

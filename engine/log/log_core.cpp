@@ -7,8 +7,8 @@
 #include "log/log_core_on.hpp"
 #include "log/parallel.hpp"
 #include "log/pmem_world.hpp"
-#include "log/read_only_engine.hpp"
-#include "pool/mirror.hpp"
+#include "log/read/read_only_engine.hpp"
+#include "pool/mirror/mirror.hpp"
 
 namespace cinnabar {
 
@@ -108,10 +108,9 @@ std::vector<Damage> LogCore::check_mirror_files() const {
     return damage;
 }
 
-Result<void> LogCore::start(Result<std::unique_ptr<log::EngineBase>> engine) {
-    if (!engine) return fail(std::move(engine.error()));
-    engine_ = std::move(*engine);
-    return recover_archive_row().and_then([this] { return resume_archive(); });
+Result<void> LogCore::start(std::unique_ptr<log::WritableEngine> engine) {
+    engine_ = std::move(engine);
+    return archiver_.emplace(*pool_, writer()).resume(report_.notes);
 }
 
 uint32_t LogCore::last_life_in_original(const Log& log, ServiceId service) {
@@ -119,26 +118,19 @@ uint32_t LogCore::last_life_in_original(const Log& log, ServiceId service) {
 }
 
 Result<void> LogCore::usable() const {
-    if (!is_own())
-        return fail(Errc::forked,
-                    "the log was opened before fork: the child must reopen it after the parent has "
-                    "closed it");
-    if (closed_) return fail(Errc::failed, "the log was closed; open it again");
-    return {};
+    return check_open(is_own(), closed_, "");
 }
 
 Result<void> LogCore::writable() const {
     if (auto ok = usable(); !ok) return ok;
     if (!pool_) return fail(Errc::read_only, "the log was opened read-only; open it for writing");
-    return engine_->healthy().and_then([this] { return pool_->check_content(); });
+    return writer().healthy().and_then([this] { return pool_->check_content(); });
 }
 
 Result<pool::StreamInfo> LogCore::find_stream(std::string_view name) const {
     for (const pool::StreamInfo& stream : streams())
         if (stream.name == name) return stream;
-    return fail(Errc::not_found,
-                "no stream named '" + std::string(name) +
-                    "' in this pool; add it, or list the streams to check the name");
+    return log::no_stream(name);
 }
 
 Result<pool::ServiceInfo> LogCore::find_service(ServiceId service) const {
@@ -147,6 +139,89 @@ Result<pool::ServiceInfo> LogCore::find_service(ServiceId service) const {
     return fail(Errc::not_found,
                 "no service with number " + std::to_string(service.value) +
                     " in this pool; add it, or list the services to check the number");
+}
+
+std::optional<uint64_t> LogCore::lowest_mark_without(const pool::ServiceInfo& service) const {
+    std::optional<uint64_t> lowest;
+    for (const pool::ServiceInfo& other : services())
+        if (other.stream == service.stream && other.service != service.service)
+            lowest = std::min(lowest.value_or(UINT64_MAX), engine_->mark(other.service).value);
+    return lowest;
+}
+
+Result<void> LogCore::release(ServiceId service, Lsn to) {
+    if (auto ok = writable(); !ok) return ok;
+    const auto lock = archiver_->lock();
+    const auto info = find_service(service);
+    if (!info) return fail(info.error());
+    const uint64_t mark = std::min(to.value, lowest_mark_without(*info).value_or(UINT64_MAX));
+    return archiver_->archive_then(info->stream, mark,
+                                   [&] { return writer().release(service, to); });
+}
+
+// The first service of a stream sets its low-water mark.
+Result<ServiceId> LogCore::add_service(std::string_view stream, std::string_view name,
+                                       HoldFrom from) {
+    if (auto ok = writable(); !ok) return fail(std::move(ok.error()));
+    const auto lock = archiver_->lock();
+    const auto info = find_stream(stream);
+    if (!info) return fail(info.error());
+    const bool raises_mark =
+        from == HoldFrom::durable && !lowest_mark_without({{}, info->stream, ""});
+    const uint64_t archived = raises_mark ? engine_->stream(info->name)->durable() : UINT64_MAX;
+    ServiceId added;
+    const auto add_row = [&](uint64_t mark) {
+        return pool_->add_service(info->stream, name, std::min(mark, archived));
+    };
+    const auto done = archiver_->archive_then(info->stream, raises_mark ? archived : 0, [&] {
+        return writer().add_service(info->stream, from, add_row).map([&](ServiceId id) {
+            added = id;
+        });
+    });
+    return done.map([&] { return added; });
+}
+
+Result<void> LogCore::remove_service(ServiceId service) {
+    if (auto ok = writable(); !ok) return ok;
+    const auto lock = archiver_->lock();
+    const auto info = find_service(service);
+    if (!info) return fail(info.error());
+    return archiver_->archive_then(
+        info->stream, lowest_mark_without(*info).value_or(engine_->mark(service).value), [&] {
+            return writer().remove_service(info->stream, service,
+                                           [&] { return pool_->remove_service(service); });
+        });
+}
+
+Result<void> LogCore::remove_stream(std::string_view name) {
+    if (auto ok = writable(); !ok) return ok;
+    const auto lock = archiver_->lock();
+    const auto info = find_stream(name);
+    if (!info) return fail(info.error());
+    const auto remove = [&] {
+        return writer().remove_stream(info->name,
+                                      [&] { return pool_->remove_stream(info->stream); });
+    };
+    // A stream that is refused must not be archived, because its last segment is not final.
+    constexpr long kHeldByEngineAndCaller = 2;
+    if (engine_->stream(info->name).use_count() > kHeldByEngineAndCaller)
+        return fail(Errc::pinned,
+                    "stream '" + info->name + "' is in use: destroy its Stream handles first");
+    if (lowest_mark_without({{}, info->stream, ""})) return remove();
+    return archiver_->archive_then(info->stream, std::nullopt, remove);
+}
+
+Result<void> LogCore::set_archive(const std::filesystem::path& folder) {
+    if (auto ok = writable(); !ok) return ok;
+    const auto lock = archiver_->lock();
+    return archiver_->set_archive(folder);
+}
+
+std::filesystem::path LogCore::archive() const {
+    if (!usable()) return {};
+    const auto found =
+        pool_ ? log::Archive::of_pool(pool_->space()) : log::Archive::of_pool(*view_->space());
+    return found && *found ? (*found)->folder() : std::filesystem::path();
 }
 
 void LogCore::leave() {

@@ -1,25 +1,12 @@
 // A log over a pool file: the pool, its medium, and the engine that runs on it.
 #pragma once
 
-#include <filesystem>
-#include <memory>
-#include <optional>
-#include <string>
-#include <string_view>
-
 #include "base/fork_guard.hpp"
-#include "cinnabar/log.hpp"
-#include "log/archiver.hpp"
-#include "log/engine_base.hpp"
-#include "log/grower.hpp"
-#include "pool/pool.hpp"
-#include "pool/pool_view.hpp"
+#include "log/backup/archiver.hpp"
+#include "log/space/grower.hpp"
+#include "pool/file/pool_view.hpp"
 
 namespace cinnabar {
-
-namespace log {
-struct EngineOptions;
-}
 
 class LogCore {
   public:
@@ -34,12 +21,10 @@ class LogCore {
     // began. Otherwise it is 0.
     static uint32_t last_life_in_original(const Log& log, ServiceId service);
 
-    // The start of the note of an open that finds released records missing from the archive.
-    static constexpr std::string_view kArchiveHole = "the archive lacks";
-
     const OpenReport& report() const { return report_; }
     // Only after writable() has succeeded.
     pool::Pool& pool() { return *pool_; }
+    log::WritableEngine& writer() const { return static_cast<log::WritableEngine&>(*engine_); }
     const MediumInfo& medium() const { return pool_ ? pool_->medium() : view_->medium(); }
     uint64_t segment_bytes() const { return segment_bytes_; }
     uint64_t file_bytes() const { return pool_ ? pool_->file_bytes() : view_->file_bytes(); }
@@ -52,8 +37,7 @@ class LogCore {
     uint64_t max_pool_bytes() const { return max_pool_bytes_; }
     Result<void> grow(uint64_t pool_bytes) { return grower_->grow_to(pool_bytes); }
     Result<void> check_path() const { return pool_ ? pool_->check_path() : Result<void>{}; }
-    log::EngineBase& engine() { return *engine_; }
-    const log::EngineBase& engine() const { return *engine_; }
+    log::ReadableEngine& engine() const { return *engine_; }
 
     // Not in a child after fork. There it is not destroyed either: other threads of the parent may
     // have been changing what it holds, in the middle of which the child has it. leave() unmaps.
@@ -86,33 +70,26 @@ class LogCore {
         : pool_(std::move(pool)),
           segment_bytes_(pool_->space().segment_bytes),
           max_pool_bytes_(pool_->superblock().max_pool_bytes) {}
-    Result<void> start(Result<std::unique_ptr<log::EngineBase>> engine);
-    void use_mirror(log::EngineOptions& options);
+    Result<void> start(std::unique_ptr<log::WritableEngine> engine);
     // At the end of close().
     virtual Result<void> unmap();
 
     std::optional<pool::Pool> pool_;  // A read-only log has a view instead.
     OpenReport report_;
-    log::Archiver archiver_;
+    std::filesystem::path mirror_;
+    std::optional<log::Archiver> archiver_;
     std::optional<log::Grower> grower_;  // Its thread ends in close().
 
   private:
     explicit LogCore(std::shared_ptr<pool::PoolView> view);
-    Result<void> recover_archive_row();
-    Result<void> begin_run();
-    Result<void> resume_archive();
-    void note_holes(const log::Archive& archive);
     std::optional<uint64_t> lowest_mark_without(const pool::ServiceInfo& service) const;
-    Result<void> archive_then(uint32_t stream, std::optional<uint64_t> mark,
-                              const std::function<Result<void>()>& change);
 
     const std::shared_ptr<pool::PoolView> view_;
     const uint64_t segment_bytes_;
     const uint64_t max_pool_bytes_;
     const uint32_t life_ = begin_life();
-    std::filesystem::path mirror_;
     bool closed_ = false;
-    std::unique_ptr<log::EngineBase> engine_;
+    std::unique_ptr<log::ReadableEngine> engine_;
 };
 
 }  // namespace cinnabar

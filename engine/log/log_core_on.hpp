@@ -9,8 +9,9 @@
 
 #include "log/engine.hpp"
 #include "log/log_core.hpp"
-#include "log/page_preparer.hpp"
 #include "log/parallel.hpp"
+#include "log/write/page_preparer.hpp"
+#include "pool/mirror/mirror.hpp"
 
 namespace cinnabar {
 
@@ -42,7 +43,8 @@ class LogCoreOn final : public LogCore {
         });
         if (max_pool_bytes() != 0) options.grower = &*grower_;
         options.why_full = [this] {
-            return archiver_.why_held() + (max_pool_bytes() != 0 ? grower_->why_not() : "");
+            return (archiver_ ? archiver_->why_held() : "") +
+                   (max_pool_bytes() != 0 ? grower_->why_not() : "");
         };
         options.check_file = [this] { return pool_->check_content(); };
         const auto begin = std::chrono::steady_clock::now();
@@ -56,10 +58,23 @@ class LogCoreOn final : public LogCore {
         if (auto kept = pool_->keep_medium(); !kept) return kept;
         grower_->start(**engine);
         pool_->admit_readers();
-        return start(std::unique_ptr<log::EngineBase>(std::move(*engine)));
+        return start(std::move(*engine));
     }
 
   private:
+    void use_mirror(log::EngineOptions& options) {
+        const pool::Mirror* const mirror = pool_->mirror();
+        mirror_ = mirror->path();
+        options.replace_unreadable = std::bind_front(&pool::Mirror::replace_unreadable, mirror);
+        const auto count = std::ranges::count_if(
+            mirror->repaired(), [](const auto& one) { return one.verdict != pool::kOutdated; });
+        if (count != 0)
+            report_.notes.push_back(
+                "torn or corrupt ranges of the pool or its mirror were restored from the other "
+                "file: " +
+                std::to_string(count) + "; cinnabar check verifies the rest");
+    }
+
     typename W::Medium medium_;
 };
 
@@ -72,7 +87,7 @@ Result<std::shared_ptr<LogCore>> open_on(pool::Pool pool, const OpenOptions& opt
     engine.spares_max = options.spare_segments;
     engine.low_space_segments = options.low_space_segments;
     engine.on_low_space = options.on_low_space;
-    engine.find_unreadable = pool::find_unreadable;
+    engine.find_unreadable = os::find_unreadable;
     engine.parallel_for = log::parallel_for;
     std::shared_ptr<LogCoreOn<W>> core(
         new LogCoreOn<W>(std::move(pool), std::forward<Args>(of_medium)...), delete_core);

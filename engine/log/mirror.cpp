@@ -6,12 +6,11 @@
 
 #include "base/crc32c_path.hpp"
 #include "base/refused_resource.hpp"
-#include "log/check_pool.hpp"
-#include "log/scan.hpp"
-#include "pool/mirror.hpp"
-#include "pool/mirror_setup.hpp"
+#include "log/read/check_pool.hpp"
+#include "os/file.hpp"
+#include "pool/mirror/mirror.hpp"
+#include "pool/mirror/mirror_setup.hpp"
 #include "pool/pool.hpp"
-#include "pool/system.hpp"
 
 namespace cinnabar {
 
@@ -49,7 +48,7 @@ Result<void> check_replaceable(const pool::Pairing& pairing, Side side,
         *found, [](const Damage& one) { return !one.repairable && one.verdict != "gap"; });
     if (loss == found->end()) return {};
     return fail({Errc::corrupt,
-                 log::words_of(*loss) + "; " + pool::quoted(pairing.of(side).path) +
+                 log::words_of(*loss) + "; " + quoted(pairing.of(side).path) +
                      " may still have these bytes, so it was kept: move it away to rebuild it",
                  loss->lsn, loss->range});
 }
@@ -59,7 +58,7 @@ Result<RepairReport> repair(const std::filesystem::path& path, const MirrorOptio
     if (!pairing)
         return open_to_read(path, options).and_then([&](const Log&) -> Result<RepairReport> {
             return fail(Errc::invalid_argument,
-                        pool::quoted(path) +
+                        quoted(path) +
                             " has no mirror to repair it from; cinnabar salvage saves the "
                             "intact records of a corrupt pool");
         });
@@ -80,7 +79,7 @@ Result<void> set(const std::filesystem::path& named, const std::filesystem::path
                  const MirrorOptions& options) {
     if (pool::is_same_file(named, mirror))
         return fail(Errc::invalid_argument,
-                    pool::quoted(named) + " cannot be its own mirror; name a new file");
+                    quoted(named) + " cannot be its own mirror; name a new file");
     const auto pairing = pool::Pairing::find(named);
     const bool is_paired = pairing && !pairing->error;
     const std::filesystem::path& path = is_paired ? pairing->pool.path : named;

@@ -5,7 +5,7 @@
 #include <utility>
 #include <vector>
 
-#include "log/log_core.hpp"
+#include "log/backup/archiver.hpp"
 #include "node/last_checkpoint.hpp"
 #include "node/records.hpp"
 
@@ -239,7 +239,7 @@ Result<RecoveredState> recover(const NodePool& pool, const commit::Options& opti
                                Reporter& reporter) {
     RecoveredState state{ShardedMachine(options), Sharded<OutcomeCache>(options.self.node)};
     for (const std::string& note : pool.log().report().notes)
-        if (note.starts_with(LogCore::kArchiveHole)) reporter.alarm(note);
+        if (note.starts_with(log::Archiver::kHole)) reporter.alarm(note);
     if (pool.copied_after() != 0)
         reporter.notice(
             "the pool is a copy, so it was opened as restored: what the original did since the "

@@ -1,10 +1,5 @@
 #include "pool/pool.hpp"
 
-#include <sys/stat.h>
-#include <unistd.h>
-
-#include <cerrno>
-#include <cstring>
 #include <mutex>
 #include <thread>
 
@@ -13,19 +8,11 @@
 #include "base/system_page.hpp"
 #include "format/codec.hpp"
 #include "medium/domain.hpp"
-#include "pool/blocks.hpp"
-#include "pool/bus_error.hpp"
-#include "pool/file_watch.hpp"
-#include "pool/fork_cleanup.hpp"
-#include "pool/growth.hpp"
-#include "pool/mirror.hpp"
-#include "pool/object_pool.hpp"
-#include "pool/pool_lock.hpp"
-#include "pool/pool_mapping.hpp"
-#include "pool/probe.hpp"
-#include "pool/superblock.hpp"
-#include "pool/system.hpp"
-#include "pool/tables.hpp"
+#include "pool/catalogue/superblock.hpp"
+#include "pool/catalogue/tables.hpp"
+#include "pool/file/blocks.hpp"
+#include "pool/mirror/mirror.hpp"
+#include "pool/pmemobj/pool_mapping.hpp"
 
 namespace cinnabar::pool {
 
@@ -59,7 +46,7 @@ struct Pool::Impl {
     format::Superblock superblock;
     std::vector<std::string> notes;
     mutable std::mutex tables;
-    KnownMapping mapping;
+    os::KnownMapping mapping;
     std::optional<FileWatch> watch;
     std::optional<Growth> growth;
     std::unique_ptr<Mirror> mirror;
@@ -75,20 +62,23 @@ struct Pool::Impl {
     Result<void> advance_epoch(bool is_open);
     Result<void> close();
     void lay_out(const Probed& probed);
-    Result<void> keep_medium();
     void replace_damaged_copy(const Probed& probed);
     Result<void> writable() const;
     Catalogue& catalogue() const { return *space.catalogue; }
 
     template <class Row>
     Result<void> change(Row& row, Row value);
-    Result<size_t> find_service(ServiceId service) const;
+    template <class Row, size_t kRows>
+    Result<uint32_t> free_row(const std::array<Row, kRows>& rows, const std::string& kind,
+                              std::string_view new_name) const;
+    Result<StreamRow*> find_stream(uint32_t stream) const;
+    Result<void> change_service(ServiceId service,
+                                const std::function<Result<void>(ServiceRow&)>& edit);
     Result<void> keep_mark_of_last(const ServiceRow& last);
     template <class T>
     Result<void> store(T& place, const T& value);
     template <class T>
     Result<void> copy_to_mirror(const T& place);
-    Result<void> raise(RegisterRole role, uint32_t row, format::RegisterLine& line, uint64_t value);
 };
 
 Pool::Impl::~Impl() {
@@ -111,7 +101,7 @@ Result<void> Pool::Impl::close() {
     if (is_watched && is_epoch_open && content && place) place = advance_epoch(false);
     // Before it is unmapped: what is mapped at this place afterwards is somebody else's.
     mapping.forget();
-    const ForkBarrier barrier;
+    const os::ForkBarrier barrier;
     const std::unique_ptr<PoolLock> released_last = std::move(file_lock);
     mirror.reset();
     watch.reset();
@@ -163,7 +153,7 @@ void Pool::Impl::lay_out(const Probed& probed) {
     if (pool.had_unsafe_shutdown()) notes.push_back(name + " " + kUnsafeShutdown);
     file_bytes = probed.file_bytes;
     space = space_of(superblock, pool.base(), probed.catalogue_offset);
-    if (!read_only) space.unmap_pages = unmap_pages;
+    if (!read_only) space.unmap_pages = os::unmap_pages;
 }
 
 // From here on both copies verify.
@@ -175,27 +165,16 @@ void Pool::Impl::replace_damaged_copy(const Probed& probed) {
         pool.pmemobj().memcpy_persist(&to.superblock_b, &superblock, sizeof(superblock));
 }
 
-// The pool remembers what its medium was when it was last opened for writing.
-Result<void> Pool::Impl::keep_medium() {
-    format::MediumRow row;
-    row.domain = static_cast<uint32_t>(medium.domain);
-    row.emulated = medium.emulated ? 1 : 0;
-    row.modelled_fence_ns = medium.modelled.fence_ns;
-    row.modelled_line_ns = medium.modelled.line_ns;
-    row.sum = row_sum(superblock.pool_id, row);
-    if (std::memcmp(&row, &catalogue().medium, sizeof(row)) == 0) return {};
-    return change(catalogue().medium, row);
-}
-
 Result<void> Pool::Impl::writable() const {
     if (read_only)
         return fail(Errc::read_only, name + " was opened read-only; open it for writing");
     return {};
 }
 
-// Makes `row` hold `value`, whole or not at all whatever happens.
+// Makes `row` hold `value` with its checksum, whole or not at all. A free row is all zeros.
 template <class Row>
 Result<void> Pool::Impl::change(Row& row, Row value) {
+    if (!format::same_bytes(value, Row{})) value.sum = row_sum(space.id, value);
     try {
         pool.pmemobj().copy_atomically(&row, std::as_bytes(std::span(&value, 1)));
     } catch (const std::exception& error) {
@@ -204,13 +183,36 @@ Result<void> Pool::Impl::change(Row& row, Row value) {
     return copy_to_mirror(row);
 }
 
-// Its row.
-Result<size_t> Pool::Impl::find_service(ServiceId service) const {
-    const size_t index = static_cast<size_t>(service.value) - 1;
-    if (service.value == 0 || index >= catalogue().services.size() ||
-        !in_use(catalogue().services[index]))
+template <class Row, size_t kRows>
+Result<uint32_t> Pool::Impl::free_row(const std::array<Row, kRows>& rows, const std::string& kind,
+                                      std::string_view new_name) const {
+    if (auto ok = writable().and_then([&] { return check_name(new_name); }); !ok)
+        return fail(ok.error());
+    if (find_named(rows, new_name))
+        return fail(Errc::already_exists, name + " already has a " + kind + " '" +
+                                              std::string(new_name) + "'; choose another name");
+    if (const auto free = find_free(rows)) return *free;
+    return fail(Errc::full, name + " has the maximum number of " + kind + "s, " +
+                                std::to_string(kRows) + "; remove one");
+}
+
+Result<StreamRow*> Pool::Impl::find_stream(uint32_t stream) const {
+    if (auto ok = writable(); !ok) return fail(ok.error());
+    for (StreamRow& row : catalogue().streams)
+        if (stream != 0 && row.stream == stream) return &row;
+    return fail(Errc::not_found, name + " has no stream " + std::to_string(stream));
+}
+
+// `edit` gets a copy of the row.
+Result<void> Pool::Impl::change_service(ServiceId service,
+                                        const std::function<Result<void>(ServiceRow&)>& edit) {
+    const std::lock_guard lock(tables);
+    if (auto ok = writable(); !ok) return ok;
+    const size_t index = service.value - size_t{1};
+    if (index >= format::kServiceRows || !in_use(catalogue().services[index]))
         return fail(Errc::not_found, name + " has no service " + std::to_string(service.value));
-    return index;
+    ServiceRow row = catalogue().services[index];
+    return edit(row).and_then([&] { return change(catalogue().services[index], row); });
 }
 
 // A stream whose last service goes keeps that one's mark in its own row: what was released stays
@@ -218,20 +220,14 @@ Result<size_t> Pool::Impl::find_service(ServiceId service) const {
 // harmless.
 Result<void> Pool::Impl::keep_mark_of_last(const ServiceRow& last) {
     for (const ServiceRow& row : catalogue().services)
-        if (row.stream == last.stream && &row != &last) return {};
-    const uint32_t mark_row = last.service - 1u;
-    const auto mark =
-        read_register(superblock.pool_id, format::register_key(RegisterRole::mark, mark_row),
-                      catalogue().marks[mark_row]);
+        if (row.stream == last.stream && row.service != last.service) return {};
+    const auto mark = mark_of(space, last.service - 1U);
     CNB_CHECK(mark.has_value(), {"service", last.service});
-    for (StreamRow& row : catalogue().streams) {
-        if (row.stream != last.stream) continue;
-        StreamRow kept = row;
-        kept.kept_from = mark->value;
-        kept.sum = row_sum(superblock.pool_id, kept);
-        return change(row, kept);
-    }
-    return {};
+    return find_stream(last.stream).and_then([&](StreamRow* row) {
+        StreamRow kept = *row;
+        kept.kept_from = *mark;
+        return change(*row, kept);
+    });
 }
 
 template <class T>
@@ -246,13 +242,16 @@ Result<void> Pool::Impl::copy_to_mirror(const T& place) {
     return mirror->write(space.offset_of(&place), std::as_bytes(std::span(&place, 1)));
 }
 
-// The greater value goes where the valid one is not, so that a torn write costs nothing.
-Result<void> Pool::Impl::raise(RegisterRole role, uint32_t row, format::RegisterLine& line,
-                               uint64_t value) {
-    const uint32_t key = format::register_key(role, row);
-    const auto now = read_register(superblock.pool_id, key, line);
-    CNB_CHECK(now && now->value < value, {"value", value});
-    return store(line.slot[1 - now->slot], format::register_slot(superblock.pool_id, key, value));
+Result<void> check_catalogue_readable(const Space& space, const std::string& pool_name) {
+    const auto lost = os::find_unreadable(reinterpret_cast<const std::byte*>(space.catalogue),
+                                          sizeof(format::Catalogue));
+    if (lost.empty()) return {};
+    const ByteRange range{space.offset_of(lost.front().data()), lost.front().size()};
+    return fail({Errc::corrupt,
+                 pool_name + " is corrupt: its catalogue cannot be read " + bytes_text(range) +
+                     "; restore it from a backup",
+                 {},
+                 range});
 }
 
 // --- open and close -----------------------------------------------------------------------------
@@ -270,14 +269,15 @@ Result<Probed> Pool::Impl::lock_and_map(const std::filesystem::path& named,
     if (!acquired) return fail(explain_lock_failure(std::move(acquired.error()), path));
     std::unique_ptr<Mirror> locked;
     if (!read_only && options.mirror_scope) {
-        auto opened =
-            Mirror::open(named, {(*acquired)->descriptor(), path}, *options.mirror_scope, deadline);
+        auto opened = Mirror::open(named, (*acquired)->file(), *options.mirror_scope, deadline);
         if (!opened) return fail(std::move(opened.error()));
         locked = std::move(*opened);
     }
     auto probed = probe_and_map(*acquired, options);
-    if (!probed && locked && locked->restore_pool(probed.error()))
-        probed = probe_and_map(*acquired, options);
+    if (!probed && locked)
+        probed = locked->restore_pool(probed.error()).and_then([&] {
+            return probe_and_map(*acquired, options);
+        });
     if (probed) mirror = std::move(locked);
     return probed;
 }
@@ -285,20 +285,19 @@ Result<Probed> Pool::Impl::lock_and_map(const std::filesystem::path& named,
 // It takes the lock if it succeeds.
 Result<Probed> Pool::Impl::probe_and_map(std::unique_ptr<PoolLock>& lock,
                                          const OpenOptions& options) {
-    auto probed = probe(path, lock->descriptor());
+    const os::File file = lock->file();
+    auto probed = probe(path, file.descriptor());
     if (!probed) return probed;
-    if (probed->is_longer && !read_only &&
-        ::ftruncate(lock->descriptor(), static_cast<off_t>(probed->file_bytes)) != 0)
-        return fail(system_error(errno, "take back the interrupted growth of " + name));
-    const auto secure_blocks = read_only ? check_space_to_read : allocate_blocks;
-    if (auto done = secure_blocks(lock->descriptor(), probed->file_bytes, name); !done)
-        return fail(std::move(done.error()));
+    // An interrupted growth is taken back.
+    auto done = probed->is_longer && !read_only ? file.resize(probed->file_bytes) : Result<void>();
+    if (done) done = (read_only ? check_space_to_read : allocate_blocks)(file, probed->file_bytes);
+    if (!done) return fail(std::move(done.error()));
 
-    const ForkBarrier barrier;
+    const os::ForkBarrier barrier;
     lock->hand_over_flock();
-    auto opened = PoolMapping::open(path, lock->descriptor(), probed->file_bytes, options);
+    auto opened = PoolMapping::open(file, probed->file_bytes, options);
     if (!opened) return fail(std::move(opened.error()));
-    pool = *opened;
+    pool = std::move(*opened);
     file_lock = std::move(lock);
     file_lock->take_back_flock();
     file_lock->replace_in_children(pool.base(), whole_pages_of(probed->file_bytes));
@@ -322,7 +321,7 @@ Result<Pool> Pool::open(const std::filesystem::path& named, const OpenOptions& o
     }
     if (!probed) return fail(probed.error());
 
-    impl->watch.emplace(path, impl->file_lock->descriptor(), probed->file_bytes);
+    impl->watch.emplace(impl->file_lock->file(), probed->file_bytes);
     if (probed->is_longer && options.read_only)
         impl->watch->expect_size(probed->file_bytes, UINT64_MAX);
     impl->lay_out(*probed);
@@ -346,14 +345,13 @@ Result<Pool> Pool::open(const std::filesystem::path& named, const OpenOptions& o
         if (impl->mirror)
             if (auto done = impl->mirror->follow(*probed, impl->space); !done)
                 return fail(done.error());
-        if (auto done = check_tables(impl->space, impl->superblock.pool_id, impl->name); !done)
-            return fail(done.error());
+        if (auto done = check_tables(impl->space, impl->name); !done) return fail(done.error());
     }
     Probed slower = *probed;
     if (impl->mirror) slower.domain = std::max(slower.domain, impl->mirror->probed().domain);
     impl->medium = medium_of(slower, options.emulate, options.modelled);
     Pool pool(std::move(impl));
-    pool.impl_->growth.emplace(path, pool.descriptor(), probed->domain,
+    pool.impl_->growth.emplace(os::File(pool.descriptor(), path), probed->domain,
                                Bytes(pool.space().base, probed->file_bytes));
     return pool;
 }
@@ -363,7 +361,14 @@ Result<void> Pool::keep_medium() {
     if (auto done = impl_->writable(); !done) return done;
     if (impl_->mirror)
         if (auto done = impl_->advance_epoch(true); !done) return done;
-    return impl_->keep_medium();
+    format::MediumRow row;
+    row.domain = static_cast<uint32_t>(medium().domain);
+    row.emulated = medium().emulated ? 1 : 0;
+    row.modelled_fence_ns = medium().modelled.fence_ns;
+    row.modelled_line_ns = medium().modelled.line_ns;
+    row.sum = row_sum(id(), row);
+    format::MediumRow& place = impl_->catalogue().medium;
+    return format::same_bytes(row, place) ? Result<void>() : impl_->change(place, row);
 }
 
 Result<uint64_t> Pool::check_growth(uint64_t pool_bytes) const {
@@ -403,26 +408,17 @@ const Space& Pool::space() const {
 const MediumInfo& Pool::medium() const {
     return impl_->medium;
 }
-const format::PoolId& Pool::id() const {
-    return impl_->superblock.pool_id;
-}
 const format::Superblock& Pool::superblock() const {
     return impl_->superblock;
 }
 uint64_t Pool::file_bytes() const {
     return impl_->file_bytes;
 }
+os::File Pool::file() const {
+    return impl_->file_lock->file();
+}
 int Pool::descriptor() const {
-    return impl_->file_lock && !impl_->file_lock->is_mandatory() ? impl_->file_lock->descriptor()
-                                                                 : -1;
-}
-bool Pool::is_file(int descriptor) const {
-    struct stat own = {}, other = {};
-    return ::fstat(impl_->file_lock->descriptor(), &own) == 0 && ::fstat(descriptor, &other) == 0 &&
-           own.st_dev == other.st_dev && own.st_ino == other.st_ino;
-}
-std::optional<Owner> Pool::other_owner() const {
-    return other_owner_of("", impl_->file_lock->descriptor());
+    return impl_->file_lock && !impl_->file_lock->is_mandatory() ? file().descriptor() : -1;
 }
 const Mirror* Pool::mirror() const {
     return impl_->mirror.get();
@@ -445,141 +441,94 @@ bool Pool::had_unsafe_shutdown() const {
 
 Result<uint32_t> Pool::add_stream(std::string_view name, bool shared, bool reserve) {
     const std::lock_guard lock(impl_->tables);
-    if (auto done = impl_->writable(); !done) return fail(done.error());
-    if (auto done = check_name(name); !done) return fail(done.error());
     Catalogue& catalogue = impl_->catalogue();
-    if (find_named(catalogue.streams, name))
-        return fail(Errc::already_exists, impl_->name + " already has a stream '" +
-                                              std::string(name) + "'; choose another name");
-    const auto free = find_free(catalogue.streams);
-    if (!free)
-        return fail(Errc::full, impl_->name + " has the maximum number of streams, " +
-                                    std::to_string(format::kStreamRows) + "; remove one");
-
+    const auto free = impl_->free_row(catalogue.streams, "stream", name);
+    if (!free) return fail(free.error());
     const uint32_t key = format::register_key(RegisterRole::last_stream);
-    const auto last = read_register(impl_->superblock.pool_id, key, catalogue.last_stream);
+    const auto last = read_register(id(), key, catalogue.last_stream);
     CNB_CHECK(last.has_value());
     if (last->value >= UINT32_MAX)
         return fail(Errc::full, impl_->name + " has run out of stream numbers; copy the pool");
-    StreamRow row;
-    row.stream = static_cast<uint32_t>(last->value) + 1;
-    row.flags = (shared ? format::kStreamShared : 0) | (reserve ? format::kStreamReserve : 0);
-    put_name(row, name);
-    row.sum = row_sum(impl_->superblock.pool_id, row);
-    if (auto done = impl_->raise(RegisterRole::last_stream, 0, catalogue.last_stream, row.stream);
-        !done)
-        return fail(done.error());
-    if (auto done = impl_->change(catalogue.streams[*free], row); !done) return fail(done.error());
-    return row.stream;
+    const StreamInfo added{static_cast<uint32_t>(last->value) + 1, std::string(name), shared,
+                           reserve};
+    // The new number goes to the other slot, so that a torn write costs nothing.
+    return impl_
+        ->store(catalogue.last_stream.slot[1 - last->slot],
+                format::register_slot(id(), key, added.stream))
+        .and_then([&] { return impl_->change(catalogue.streams[*free], added.entry()); })
+        .map([&] { return added.stream; });
 }
 
 Result<void> Pool::remove_stream(uint32_t stream) {
     const std::lock_guard lock(impl_->tables);
-    if (auto done = impl_->writable(); !done) return done;
-    Catalogue& catalogue = impl_->catalogue();
-    const auto index =
-        stream == 0 ? std::nullopt : find_row(catalogue.streams, [&](const StreamRow& row) {
-            return row.stream == stream;
-        });
-    if (!index)
-        return fail(Errc::not_found, impl_->name + " has no stream " + std::to_string(stream));
+    const auto place = impl_->find_stream(stream);
+    if (!place) return fail(place.error());
     std::string services;
-    for (const ServiceRow& row : catalogue.services)
+    for (const ServiceRow& row : impl_->catalogue().services)
         if (row.stream == stream) services += (services.empty() ? "'" : ", '") + name_in(row) + "'";
-    if (!services.empty())
-        return fail(Errc::pinned, "stream '" + name_in(catalogue.streams[*index]) +
-                                      "' still has services; remove them first: " + services);
-    return impl_->change(catalogue.streams[*index], StreamRow{});
+    if (services.empty()) return impl_->change(**place, StreamRow{});
+    return fail(Errc::pinned, "stream '" + name_in(**place) +
+                                  "' still has services; remove them first: " + services);
 }
 
 Result<ServiceId> Pool::add_service(uint32_t stream, std::string_view name, uint64_t mark) {
     const std::lock_guard lock(impl_->tables);
-    if (auto done = impl_->writable(); !done) return fail(done.error());
-    if (auto done = check_name(name); !done) return fail(done.error());
     Catalogue& catalogue = impl_->catalogue();
-    const bool known = stream != 0 && find_row(catalogue.streams, [&](const StreamRow& row) {
-                           return row.stream == stream;
-                       });
-    if (!known)
-        return fail(Errc::not_found, impl_->name + " has no stream " + std::to_string(stream));
-    if (find_named(catalogue.services, name))
-        return fail(Errc::already_exists, impl_->name + " already has a service '" +
-                                              std::string(name) + "'; choose another name");
-    const auto free = find_free(catalogue.services);
-    if (!free)
-        return fail(Errc::full, impl_->name + " has the maximum number of services, " +
-                                    std::to_string(format::kServiceRows) + "; remove one");
-
+    const auto free = impl_->find_stream(stream).and_then(
+        [&](auto*) { return impl_->free_row(catalogue.services, "service", name); });
+    if (!free) return fail(free.error());
     ServiceRow row;
     row.stream = stream;
     row.service = static_cast<uint16_t>(*free + 1);
     put_name(row, name);
-    row.sum = row_sum(impl_->superblock.pool_id, row);
-    // The row's last service may have left greater marks, so the line starts anew. Nobody reads it
+    // The row's last service may have left greater marks, so the line starts anew. It is not read
     // before the row is in use.
-    format::RegisterLine line;
-    line.slot[0] = format::register_slot(impl_->superblock.pool_id,
-                                         format::register_key(RegisterRole::mark, *free), mark);
-    if (auto done = impl_->store(catalogue.marks[*free], line); !done) return fail(done.error());
-    if (auto done = impl_->change(catalogue.services[*free], row); !done) return fail(done.error());
-    return ServiceId{row.service};
+    return impl_->store(catalogue.marks[*free], new_register(id(), RegisterRole::mark, mark, *free))
+        .and_then([&] { return impl_->change(catalogue.services[*free], row); })
+        .map([&] { return ServiceId{row.service}; });
 }
 
 Result<void> Pool::remove_service(ServiceId service) {
-    const std::lock_guard lock(impl_->tables);
-    if (auto done = impl_->writable(); !done) return done;
-    Catalogue& catalogue = impl_->catalogue();
-    const auto index = impl_->find_service(service);
-    if (!index) return fail(index.error());
-    if (const ServiceRow& row = catalogue.services[*index]; row.lives != 0)
+    return impl_->change_service(service, [&](ServiceRow& row) -> Result<void> {
+        if (row.lives == 0) return impl_->keep_mark_of_last(std::exchange(row, {}));
         return fail(Errc::pinned,
                     "service '" + name_in(row) + "' has used " + std::to_string(row.lives) +
                         " incarnation numbers; removing it would allow them to be reused");
-    if (auto done = impl_->keep_mark_of_last(catalogue.services[*index]); !done) return done;
-    return impl_->change(catalogue.services[*index], ServiceRow{});
+    });
 }
 
 Result<uint32_t> Pool::new_life(ServiceId service) {
-    const std::lock_guard lock(impl_->tables);
-    if (auto done = impl_->writable(); !done) return fail(done.error());
-    const auto index = impl_->find_service(service);
-    if (!index) return fail(index.error());
-    ServiceRow row = impl_->catalogue().services[*index];
-    if (row.lives == UINT32_MAX)
-        return fail(Errc::full,
-                    "service '" + name_in(row) + "' has run out of incarnation numbers");
-    ++row.lives;
-    if (impl_->superblock.copied_from != format::PoolId{})
-        std::copy_n(impl_->superblock.pool_id.begin(), row.begun_in.size(), row.begun_in.begin());
-    row.sum = row_sum(impl_->superblock.pool_id, row);
-    if (auto done = impl_->change(impl_->catalogue().services[*index], row); !done)
-        return fail(done.error());
-    return row.lives;
+    uint32_t incarnation = 0;
+    const auto done = impl_->change_service(service, [&](ServiceRow& row) -> Result<void> {
+        if (row.lives == UINT32_MAX)
+            return fail(Errc::full,
+                        "service '" + name_in(row) + "' has run out of incarnation numbers");
+        incarnation = ++row.lives;
+        if (superblock().copied_from != format::PoolId{})
+            std::copy_n(id().begin(), row.begun_in.size(), row.begun_in.begin());
+        return {};
+    });
+    return done.map([&] { return incarnation; });
 }
 
 Result<void> Pool::skip_lives(ServiceId service, uint32_t last) {
-    const std::lock_guard lock(impl_->tables);
-    if (auto done = impl_->writable(); !done) return done;
-    const auto index = impl_->find_service(service);
-    if (!index) return fail(index.error());
-    ServiceRow row = impl_->catalogue().services[*index];
-    if (last <= row.lives)
-        return fail(Errc::invalid_argument,
-                    "service '" + name_in(row) + "' has already reached incarnation " +
-                        std::to_string(row.lives) + ": skip to a number greater than " +
-                        std::to_string(last));
-    row.lives = row.restored = last;
-    row.sum = row_sum(impl_->superblock.pool_id, row);
-    return impl_->change(impl_->catalogue().services[*index], row);
+    return impl_->change_service(service, [&](ServiceRow& row) -> Result<void> {
+        if (last <= row.lives)
+            return fail(Errc::invalid_argument,
+                        "service '" + name_in(row) + "' has already reached incarnation " +
+                            std::to_string(row.lives) + ": skip to a number greater than " +
+                            std::to_string(last));
+        row.lives = row.restored = last;
+        return {};
+    });
 }
 
 uint32_t Pool::last_life_in_original(ServiceId service) const {
     const std::lock_guard lock(impl_->tables);
-    const auto index = impl_->find_service(service);
-    if (!index || impl_->superblock.copied_from == format::PoolId{}) return 0;
-    const ServiceRow& row = impl_->catalogue().services[*index];
-    const auto& id = impl_->superblock.pool_id;
-    return std::equal(row.begun_in.begin(), row.begun_in.end(), id.begin()) ? 0 : row.lives;
+    const size_t index = service.value - size_t{1};
+    if (index >= format::kServiceRows || superblock().copied_from == format::PoolId{}) return 0;
+    const ServiceRow& row = impl_->catalogue().services[index];
+    return std::equal(row.begun_in.begin(), row.begun_in.end(), id().begin()) ? 0 : row.lives;
 }
 
 void Pool::hold_tables(const std::function<void()>& look) const {

@@ -9,21 +9,10 @@
 #pragma once
 
 #include <chrono>
-#include <cstdint>
-#include <filesystem>
-#include <functional>
-#include <memory>
-#include <string>
-#include <string_view>
-#include <vector>
 
 #include "cinnabar/medium.hpp"
-#include "cinnabar/result.hpp"
-#include "cinnabar/types.hpp"
-#include "format/layout.hpp"
-#include "pool/compare_copies.hpp"
-#include "pool/durable_file.hpp"
-#include "pool/space.hpp"
+#include "os/durable_file.hpp"
+#include "pool/mirror/compare_copies.hpp"
 
 namespace cinnabar::pool {
 
@@ -68,6 +57,8 @@ struct StreamInfo {
     std::string name;
     bool shared = false;
     bool reserve = false;
+
+    format::StreamRow entry() const;  // It has no checksum.
 };
 
 struct ServiceInfo {
@@ -85,24 +76,17 @@ std::vector<ServiceInfo> services_in(const Space& space);
 uint64_t pool_bytes_min(uint64_t segment_bytes, uint32_t segments = kSegmentsMin);
 inline constexpr uint64_t kPoolBytesMax = uint64_t{255} << 30;
 
-// Makes a file as Pool::create does. `write` creates it under the temporary name that it is given.
-Result<void> create_file(const std::filesystem::path& path,
-                         const std::function<Result<void>(const std::filesystem::path&)>& write);
+// Makes a pool file of mode 0600 with os::create_file, so `path` names a whole pool or nothing. It
+// is durable at return. If `fill` is empty, the pool has no streams. Errors: invalid_argument,
+// already_exists, not_found, permission, disk_full, cannot_map, io, no_memory, no_resource, and
+// those of `fill`.
+Result<void> create_pool(const std::filesystem::path& path, const CreateOptions& options,
+                         const Fill& fill = {});
 
 class Mirror;
 
 class Pool {
   public:
-    // Makes a pool file of mode 0600, whole and on the medium at return. It is made under another
-    // name in the same directory ("cinnabar-creating.PID.RANDOM") and then renamed: `path` names a
-    // whole pool or nothing, and an existing file is never replaced. After a failure nothing is
-    // left; a process killed meanwhile leaves the file of the other name.
-    // `fill` may be empty: then the pool has no streams.
-    // invalid_argument, already_exists, not_found, permission, disk_full, cannot_map, io; what
-    // `fill` returns; no_memory, no_resource.
-    static Result<void> create(const std::filesystem::path& path, const CreateOptions& options,
-                               const Fill& fill = {});
-
     // not_found, permission, not_a_pool, wrong_layout, truncated, unsupported_version, corrupt
     // (with the range), cannot_map, locked (naming the holder), io, invalid_argument (for writing,
     // not emulated, where PMEM_IS_PMEM_FORCE keeps libpmemobj from writing pages back). A file
@@ -121,7 +105,7 @@ class Pool {
     // These hold until the pool is closed; nothing but close() may be called afterwards.
     const Space& space() const;  // as it was opened
     const MediumInfo& medium() const;
-    const format::PoolId& id() const;
+    const format::PoolId& id() const { return space().id; }
     const format::Superblock& superblock() const;
     uint64_t file_bytes() const;
 
@@ -129,12 +113,8 @@ class Pool {
     // The pool owns it. It is -1 in a child after fork, and on SMB, where libpmemobj's lock allows
     // IO through the mapping only.
     int descriptor() const;
+    os::File file() const;  // For its status, on any file system.
 
-    // Whether the descriptor refers to the pool's file.
-    bool is_file(int descriptor) const;
-
-    // As other_owner_of().
-    std::optional<Owner> other_owner() const;
     // Null if no mirror is in use.
     const Mirror* mirror() const;
 
@@ -202,21 +182,6 @@ class Pool {
 
     std::unique_ptr<Impl> impl_;
 };
-
-// Makes every page of the range present and writable, so that no later store waits for one.
-// Changes no byte, whatever other threads store there meanwhile.
-void prefault(std::byte* begin, size_t length);
-
-// For Space::unmap_pages of a mapped file.
-void unmap_pages(const std::byte* begin, uint64_t length);
-
-// The pages of a mapped range, whole pages and in order, that cannot be read: reading one would
-// end in SIGBUS. None where the kernel cannot say (before Linux 5.14). Makes the others present.
-std::vector<Bytes> find_unreadable(const std::byte* begin, uint64_t length);
-
-// The same for a mapping with MADV_RANDOM. The kernel's readahead would leave large folios in the
-// page cache, which make a writer's forces longer (medium/page_cache.hpp).
-std::vector<Bytes> read_ahead_and_probe(const std::byte* from, uint64_t length);
 
 // Errors: corrupt. `pool_name` is quoted.
 Result<void> check_catalogue_readable(const Space& space, const std::string& pool_name);

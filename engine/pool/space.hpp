@@ -7,11 +7,17 @@
 #include <functional>
 #include <vector>
 
-#include "cinnabar/types.hpp"
+#include "cinnabar/result.hpp"
 #include "format/layout.hpp"
 #include "format/verdict.hpp"
 
 namespace cinnabar::pool {
+
+// "(bytes M to N)".
+inline std::string bytes_text(const ByteRange& range) {
+    return "(bytes " + std::to_string(range.offset_bytes) + " to " +
+           std::to_string(range.offset_bytes + range.length_bytes) + ")";
+}
 
 // The files of a mirrored pool.
 enum class Side : uint8_t { pool, mirror };
@@ -37,6 +43,8 @@ struct Space {
     // The pool's file, if `base` is a private mapping that the mirror has corrected.
     const std::byte* uncorrected = nullptr;
 
+    uint64_t span() const { return format::frame_space(segment_bytes); }  // LSNs per segment.
+
     // The byte at an offset of either file.
     const std::byte* in(Side side, uint64_t offset) const {
         return (side == Side::mirror ? mirror : base) + offset;
@@ -45,6 +53,11 @@ struct Space {
     std::vector<Bytes> unreadable_in(const void* from, uint64_t length) const {
         if (!find_unreadable) return {};
         return find_unreadable(static_cast<const std::byte*>(from), length);
+    }
+
+    // Bulk work unmaps each segment in the thread that has used it, and not all of them at the end.
+    void unmap(const std::byte* segment) const {
+        if (unmap_pages != nullptr) unmap_pages(segment, segment_bytes);
     }
 
     // Returns null if no row has the stream.

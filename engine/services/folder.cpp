@@ -12,33 +12,18 @@
 #include <memory>
 #include <system_error>
 
+#include "os/error.hpp"
+
 namespace cinnabar::services {
-
-namespace {
-
-Errc code_of_errno(int number) {
-    switch (number) {
-        case ENOENT:
-        case ENOTDIR: return Errc::not_found;
-        case EEXIST:
-        case ENOTEMPTY: return Errc::already_exists;
-        case EACCES:
-        case EPERM:
-        case EROFS: return Errc::permission;
-        case ENOSPC:
-        case EDQUOT: return Errc::disk_full;
-        case EMFILE:
-        case ENFILE: return Errc::no_resource;
-        default: return Errc::io;
-    }
-}
-
-}  // namespace
 
 void throw_errno(std::string_view action, std::string_view path) {
     const int number = errno;
-    throw_error(code_of_errno(number), "cannot " + std::string(action) + " " + in_quotes(path) +
-                                           ": " + std::generic_category().message(number));
+    // Callers of the participants know these errors as `io`.
+    const bool is_io = number == EFBIG || number == ENOMEM || number == ENODEV ||
+                       number == ENAMETOOLONG || number == ELOOP;
+    throw_error(is_io ? Errc::io : os::code_of(number),
+                "cannot " + std::string(action) + " " + in_quotes(path) + ": " +
+                    std::generic_category().message(number));
 }
 
 std::string in_quotes(std::string_view path) {

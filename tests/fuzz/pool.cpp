@@ -11,10 +11,10 @@
 #include "base/crc32c.hpp"
 #include "cinnabar/copy.hpp"
 #include "format/codec.hpp"
-#include "log/scan.hpp"
-#include "log/survey.hpp"
-#include "pool/find_catalogue.hpp"
-#include "pool/tables.hpp"
+#include "log/backup/survey.hpp"
+#include "log/recovery/scan.hpp"
+#include "pool/catalogue/find_catalogue.hpp"
+#include "pool/catalogue/tables.hpp"
 #include "support.hpp"
 
 namespace cinnabar::fuzz {
@@ -121,8 +121,8 @@ class Image {
             for (size_t i = 0; i < count; ++i) task(i);
         };
         (void)pool::find_catalogue(bytes_of(bytes_));
-        (void)log::survey_pool(space, log::Condition::damaged, in_turn);
-        if (pool::check_tables(space, space.id, "pool")) (void)log::scan_pool(space, in_turn);
+        (void)log::survey_for_salvage(space, in_turn);
+        if (pool::check_tables(space, "pool")) (void)log::scan_pool(space, in_turn);
     }
 
   private:

@@ -13,7 +13,7 @@
 #include "ipc/direct/backoff.hpp"
 #include "ipc/direct/dispatcher.hpp"
 #include "ipc/session/packet_stream.hpp"
-#include "pool/system.hpp"
+#include "os/file.hpp"
 #include "services/fixture.hpp"
 
 namespace cinnabar::ipc_test {
@@ -534,7 +534,7 @@ class RawPeer {
     }
 
   private:
-    pool::Descriptor socket_{::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0)};
+    os::Descriptor socket_{::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0)};
     ipc::PacketStream stream_{{}};
     std::string received_;
 };

@@ -67,7 +67,7 @@ TEST_P(Settings, TheProgramsInterceptorsStay) {
 // Moves this thread into an empty network namespace, whose only interface has this address.
 bool enter_private_network(const char* address) {
     if (::unshare(CLONE_NEWNET) != 0) return false;
-    const pool::Descriptor control(::socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0));
+    const os::Descriptor control(::socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0));
     sockaddr_in own = {};
     own.sin_family = AF_INET;
     ::inet_pton(AF_INET, address, &own.sin_addr);

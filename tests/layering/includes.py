@@ -41,7 +41,7 @@ def check_room(engine, room, below, external):
             quoted, name = match.group(1) == '"', match.group(2)
             folder = name.rpartition("/")[0]
             problem = None
-            if folder.startswith(("services/", "ipc/")):  # These rooms have sub-folders.
+            if folder.startswith(("services/", "ipc/", "pool/", "log/")):  # With sub-folders.
                 folder = folder.partition("/")[0]
             if quoted and (not folder or folder not in (room, *below, "cinnabar")):
                 problem = f'"{name}" is not of this room, a room below, or public'

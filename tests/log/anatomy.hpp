@@ -11,8 +11,8 @@
 #include "fixture.hpp"
 #include "format/layout.hpp"
 #include "log/parallel.hpp"
-#include "log/scan.hpp"
-#include "pool/raw_pool.hpp"
+#include "log/recovery/scan.hpp"
+#include "pool/file/raw_pool.hpp"
 
 namespace cinnabar::log_test {
 
@@ -32,15 +32,15 @@ struct Anatomy {
         for (const std::byte* segment : space.segments)
             all_segments.push_back(space.offset_of(segment));
         const log::PoolScan scan = log::scan_pool(space, log::parallel_for);
-        for (const log::StreamScan& stream : scan.streams) {
-            for (size_t i = 0; i < stream.kept.size(); ++i) {
+        for (const log::ResolvedStream& stream : scan.streams) {
+            for (size_t i = 0; i < stream.segments.size(); ++i) {
                 const uint64_t ordinal = stream.first_ordinal + i;
-                const uint32_t segment = stream.kept[i];
-                segments[{stream.name, ordinal}] = all_segments[segment];
-                lives[{stream.name, ordinal}] = log::life_of(
-                    space, segment, scan.segments[segment].header.generation, ordinal * span());
+                const uint32_t segment = stream.segments[i].segment;
+                segments[{stream.name(), ordinal}] = all_segments[segment];
+                lives[{stream.name(), ordinal}] =
+                    life_of(space, segment, stream.segments[i].generation, ordinal * span());
             }
-            end[stream.name] = stream.cut;
+            end[stream.name()] = stream.end;
         }
     }
 

@@ -62,6 +62,27 @@ class Archived : public LogTest {
 };
 INSTANTIATE_TEST_SUITE_P(Log, Archived, ::testing::Values(kCacheLine), medium_name);
 
+TEST_P(Archived, ARestoreNeedsTheBackupOnlyUpToItsLsn) {
+    append(100);
+    must(copy_pool(path_, folder_ / "backup"));
+    flip_byte(folder_ / "backup", offset_in_file(folder_ / "backup", payload(50)));
+    EXPECT_EQ(code_of(restored({})), Errc::corrupt);
+    EXPECT_EQ(code_of(restored({.until = lsns_[50]})), Errc::corrupt);
+    expect_records(must(restored({.until = lsns_[49]})), 0, 50);
+}
+
+TEST_P(Archived, ARunnerThatStopsEarlyLeavesNoFileAndNoVerdict) {
+    append(100);
+    const BulkRunner stops = [](const BulkJob& job) {
+        if (job.items == 0) return;
+        job.prepare(0);
+        job.finish(0);
+    };
+    EXPECT_EQ(code_of(log_->check(stops)), Errc::aborted);
+    EXPECT_EQ(code_of(copy_pool(path_, folder_ / "backup", {.runner = stops})), Errc::aborted);
+    EXPECT_EQ(std::distance(fs::directory_iterator(folder_), {}), 2);
+}
+
 TEST_P(Archived, ReadersCrossFromTheArchiveIntoThePool) {
     Log beside = open(read_only());
     Reader overtaken = must(must(beside.stream("s")).read());

@@ -29,6 +29,14 @@ class FailedPool : public LogTest {
 };
 INSTANTIATE_TEST_SUITE_P(Log, FailedPool, ::testing::Values(kPage), medium_name);
 
+TEST_P(FailedPool, ACheckStillVerifiesItsRecords) {
+    const Lsn kept = must(stream_->append(pattern(1, 100)));
+    disk_fails = true;
+    EXPECT_EQ(code_of(stream_->append(pattern(2, 100))), Errc::io);
+    flip_byte(path_, offset_in_file(path_, pattern(1, 100)));
+    EXPECT_EQ(must(log_->check()).at(0).lsn, kept);
+}
+
 TEST_P(FailedPool, SaysSoInEveryCallUntilItIsOpenedAgain) {
     const ServiceId service = must(log_->add_service("s", "service"));
     const Lsn kept = must(stream_->append(pattern(1, 100)));

@@ -13,9 +13,9 @@
 
 #include "base/fork_guard.hpp"
 #include "fixture.hpp"
-#include "log/frontiers.hpp"
 #include "log/futex_park.hpp"
 #include "log/pmem_world.hpp"
+#include "log/write/frontiers.hpp"
 #include "medium/spin_pause.hpp"
 
 namespace cinnabar::log_test {

@@ -6,8 +6,8 @@
 #include "cinnabar/copy.hpp"
 #include "log/fixture.hpp"
 #include "log/msync.hpp"
-#include "pool/growth.hpp"
-#include "pool/pmemobj_bytes.hpp"
+#include "pool/file/growth.hpp"
+#include "pool/pmemobj/metadata.hpp"
 
 namespace cinnabar::log_test {
 namespace {

@@ -2,7 +2,7 @@
 #include <set>
 
 #include "fixture.hpp"
-#include "log/scan.hpp"
+#include "log/recovery/scan.hpp"
 #include "pool/pool.hpp"
 
 namespace cinnabar::log_test {
@@ -33,8 +33,8 @@ TEST_P(HeaderPagesTest, OnlyTheNewestSegmentOfEachStreamStaysMapped) {
         for (size_t i = 0; i < count; ++i) piece(i);
     };
     std::set<const std::byte*> newest;
-    for (const log::StreamScan& stream : log::scan_pool(space, in_turn).streams)
-        newest.insert(space.segments[stream.kept.back()]);
+    for (const log::ResolvedStream& stream : log::scan_pool(space, in_turn).streams)
+        newest.insert(space.segments[stream.segments.back().segment]);
     EXPECT_EQ(newest.size(), 2u);
     EXPECT_EQ(mapped, newest);
 }

@@ -1,5 +1,5 @@
 // A full log says who holds the space, and what makes room.
-#include "log/holder.hpp"
+#include "log/space/holder.hpp"
 
 #include "fixture.hpp"
 

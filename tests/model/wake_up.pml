@@ -1,4 +1,4 @@
-// The frontiers of engine/log/frontiers.hpp: threads that publish frames, one that sleeps until
+// The frontiers of log/write/frontiers.hpp: threads that publish frames, one that sleeps until
 // they are published, and one that asks to be told. Checked by spin for every interleaving, and for
 // every moment at which a core may show its stores to the others.
 //

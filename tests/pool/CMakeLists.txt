@@ -9,7 +9,8 @@ cinnabar_test(pool_network_lock SOURCES network_lock_test.cpp LIBRARIES cinnabar
 
 # The build without libpmemobj++. Its object comes before the library, and so replaces the other.
 if(CINNABAR_WITH_LIBPMEMOBJCPP AND NOT CMAKE_CROSSCOMPILING)
-    add_library(pool_c_api OBJECT ${cinnabar_SOURCE_DIR}/engine/pool/object_pool_c_api.cpp)
+    add_library(pool_c_api OBJECT
+                ${cinnabar_SOURCE_DIR}/engine/pool/pmemobj/object_pool_c_api.cpp)
     add_library(object_pool_calls OBJECT object_pool_calls.cpp)
     foreach(objects pool_c_api object_pool_calls)
         target_include_directories(${objects} PRIVATE ${cinnabar_SOURCE_DIR}/engine)

@@ -8,7 +8,7 @@
 
 #include "expected_leaks.hpp"
 #include "fixture.hpp"
-#include "pool/raw_pool.hpp"
+#include "pool/file/raw_pool.hpp"
 
 namespace {
 

@@ -10,7 +10,7 @@
 #include <thread>
 
 #include "fixture.hpp"
-#include "pool/raw_pool.hpp"
+#include "pool/file/raw_pool.hpp"
 
 namespace cinnabar::pool {
 namespace {
@@ -19,7 +19,7 @@ class Create : public PoolTest {
   protected:
     Error create_error(const std::filesystem::path& path,
                        CreateOptions options = {kPoolBytes, kSegmentBytes}) {
-        auto made = Pool::create(path, options);
+        auto made = create_pool(path, options);
         if (!made) return made.error();
         ADD_FAILURE() << path << " was created";
         return {};
@@ -42,14 +42,14 @@ TEST_P(Create, MakesAPrivateFileAndLeavesNothingElse) {
 // Content is there when the name is, and no file where there could be no content.
 TEST_P(Create, FillsBeforeThePoolHasItsName) {
     const CreateOptions options{kPoolBytes, kSegmentBytes};
-    const auto refused = Pool::create(path_, options, [&](const Space&) -> Result<void> {
+    const auto refused = create_pool(path_, options, [&](const Space&) -> Result<void> {
         EXPECT_FALSE(std::filesystem::exists(path_));
         return fail(Errc::not_found, "nothing to fill in");
     });
     ASSERT_FALSE(refused.has_value());
     EXPECT_EQ(refused.error().code, Errc::not_found);
     EXPECT_TRUE(names_in_folder().empty());
-    const auto made = Pool::create(path_, options, [&](const Space& space) -> Result<void> {
+    const auto made = create_pool(path_, options, [&](const Space& space) -> Result<void> {
         EXPECT_FALSE(std::filesystem::exists(path_));
         space.segments[1][17] = std::byte{42};
         return {};
@@ -127,7 +127,7 @@ TEST_P(Create, TheSmallestPoolOfEverySegmentSizeHoldsFour) {
     for (uint64_t segment = format::kSegmentBytesMin; segment <= uint64_t{16} << 20; segment *= 2) {
         const uint64_t smallest = pool_bytes_min(segment);
         const auto path = folder_ / std::to_string(segment);
-        const auto made = Pool::create(path, {smallest, segment});
+        const auto made = create_pool(path, {smallest, segment});
         ASSERT_TRUE(made) << made.error().message;
         auto pool = Pool::open(path, {});
         ASSERT_TRUE(pool) << pool.error().message;
@@ -176,8 +176,8 @@ TEST_P(Create, OneOfTwoRacingCreatorsWins) {
     for (int round = 0; round < 10; ++round) {
         const auto path = folder_ / std::to_string(round);
         Result<void> first, second;
-        std::thread other([&] { first = Pool::create(path, {kPoolBytes, kSegmentBytes}); });
-        second = Pool::create(path, {kPoolBytes, kSegmentBytes});
+        std::thread other([&] { first = create_pool(path, {kPoolBytes, kSegmentBytes}); });
+        second = create_pool(path, {kPoolBytes, kSegmentBytes});
         other.join();
         EXPECT_NE(first.has_value(), second.has_value());
         EXPECT_EQ((first ? second : first).error().code, Errc::already_exists);
@@ -194,7 +194,7 @@ TEST_P(Create, NamesThePlaceThatIsMissingOrForbidden) {
     EXPECT_EQ(create_error("").code, Errc::invalid_argument);
     ASSERT_EQ(::chmod(folder_.c_str(), 0555), 0);
     const Outcome refused = as_nobody([&] {
-        return Pool::create(path_, {kPoolBytes, kSegmentBytes});
+        return create_pool(path_, {kPoolBytes, kSegmentBytes});
     });
     EXPECT_EQ(refused.code, number(Errc::permission)) << refused.message;
     ::chmod(folder_.c_str(), 0777);
@@ -220,7 +220,7 @@ Result<void> mount_small_tmpfs(const std::filesystem::path& path) {
 TEST_P(Create, AFullDiskIsNamedAndLeftEmpty) {
     const Outcome full = in_child([&]() -> Result<void> {
         if (auto done = mount_small_tmpfs(folder_); !done) return done;
-        auto made = Pool::create(path_, {kPoolBytes, kSegmentBytes});
+        auto made = create_pool(path_, {kPoolBytes, kSegmentBytes});
         if (!names_in_folder().empty()) return fail(Errc::failed, "something was left behind");
         return made;
     });
@@ -234,7 +234,7 @@ TEST_P(Create, AFileSizeLimitLeavesNothing) {
         ::signal(SIGXFSZ, SIG_IGN);
         const struct rlimit limit = {4 << 20, 4 << 20};
         ::setrlimit(RLIMIT_FSIZE, &limit);
-        return Pool::create(path_, {kPoolBytes, kSegmentBytes});
+        return create_pool(path_, {kPoolBytes, kSegmentBytes});
     });
     EXPECT_EQ(limited.code, number(Errc::disk_full)) << limited.message;
     EXPECT_TRUE(names_in_folder().empty());
@@ -253,7 +253,7 @@ TEST_P(Create, AKilledCreateLeavesNoHalfPool) {
         const auto path = folder_ / std::to_string(round);
         const pid_t child = ::fork();
         if (child == 0) {
-            (void)Pool::create(path, {kPoolBytes, kSegmentBytes});
+            (void)create_pool(path, {kPoolBytes, kSegmentBytes});
             ::pause();
         }
         ::usleep(static_cast<useconds_t>(random() % range_us));

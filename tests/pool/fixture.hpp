@@ -20,6 +20,7 @@
 #include <vector>
 
 #include "format/codec.hpp"
+#include "os/mapping.hpp"
 #include "pool/pool.hpp"
 
 namespace cinnabar::pool {
@@ -53,7 +54,7 @@ class PoolTest : public ::testing::TestWithParam<Place> {
 
     void make() { make(path_); }
     static void make(const std::filesystem::path& path) {
-        const auto made = Pool::create(path, {kPoolBytes, kSegmentBytes});
+        const auto made = create_pool(path, {kPoolBytes, kSegmentBytes});
         ASSERT_TRUE(made) << made.error().message;
     }
     Pool open(const OpenOptions& options = {}) {

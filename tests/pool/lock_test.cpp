@@ -9,8 +9,8 @@
 #include <thread>
 
 #include "fixture.hpp"
-#include "pool/pool_lock.hpp"
-#include "pool/raw_pool.hpp"
+#include "pool/file/pool_lock.hpp"
+#include "pool/file/raw_pool.hpp"
 
 namespace cinnabar::pool {
 namespace {
@@ -41,11 +41,11 @@ void expect_all_excluded(const fs::path& path, pid_t holder) {
     EXPECT_TRUE(is_locked_by(holder, try_open(path)));
     EXPECT_TRUE(is_locked_by(holder, try_open(path, {.read_only = true})));
     EXPECT_TRUE(is_locked_by(holder, open_raw(path)));
-    const Descriptor file(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
+    const os::Descriptor file(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
     EXPECT_NE(::flock(file.get(), LOCK_EX | LOCK_NB), 0);
 }
 
-bool lock_byte(const Descriptor& file, off_t offset) {
+bool lock_byte(const os::Descriptor& file, off_t offset) {
     struct flock byte = {};
     byte.l_type = F_WRLCK;
     byte.l_start = offset;
@@ -159,7 +159,7 @@ TEST_P(Lock, IsTakenBeforeTheFileIsProbed) {
 }
 
 TEST_P(Lock, RespectsAProgramThatHoldsOnlyTheFlock) {
-    const Descriptor file(::open(path_.c_str(), O_RDWR | O_CLOEXEC));
+    const os::Descriptor file(::open(path_.c_str(), O_RDWR | O_CLOEXEC));
     ASSERT_EQ(::flock(file.get(), LOCK_EX), 0);
     const auto before = bytes_of(path_);
     expect_all_excluded(path_, ::getpid());
@@ -167,19 +167,19 @@ TEST_P(Lock, RespectsAProgramThatHoldsOnlyTheFlock) {
 }
 
 TEST_P(Lock, HoldsTheWriterByteAndLeavesTheNextForReaders) {
-    const Descriptor file(::open(path_.c_str(), O_RDWR | O_CLOEXEC));
+    const os::Descriptor file(::open(path_.c_str(), O_RDWR | O_CLOEXEC));
     EXPECT_TRUE(lock_byte(file, kWriterLockByte + 1));
     Pool pool = open();
     bytes_of(path_);  // Closing another descriptor would drop a process-associated lock.
     EXPECT_FALSE(lock_byte(file, kWriterLockByte));
-    Descriptor inspector(::open(path_.c_str(), O_RDWR | O_CLOEXEC));
+    os::Descriptor inspector(::open(path_.c_str(), O_RDWR | O_CLOEXEC));
     EXPECT_TRUE(lock_byte(inspector, kWriterLockByte + 2));
     EXPECT_TRUE(pool.close());
     EXPECT_TRUE(lock_byte(file, kWriterLockByte));
     // Beside an inspector, an open is refused only after kOpeningPatience. One such wait is enough.
-    if (std::string(GetParam().name) != "tmpfs") inspector = Descriptor(-1);
+    if (std::string(GetParam().name) != "tmpfs") inspector = os::Descriptor(-1);
     EXPECT_EQ(open_error().code, Errc::locked);
-    inspector = Descriptor(-1);
+    inspector = os::Descriptor(-1);
     EXPECT_FALSE(open_raw(path_));
 }
 
@@ -248,7 +248,7 @@ TEST_P(Lock, AChildWithoutForkHandlersDoesNotReleaseIt) {
     int status = -1;
     ::waitpid(child, &status, 0);
     EXPECT_EQ(status, 0);
-    EXPECT_FALSE(lock_byte(Descriptor(::open(path_.c_str(), O_RDWR)), kWriterLockByte));
+    EXPECT_FALSE(lock_byte(os::Descriptor(::open(path_.c_str(), O_RDWR)), kWriterLockByte));
     expect_all_excluded(path_, ::getpid());
 }
 

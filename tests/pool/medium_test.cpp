@@ -86,7 +86,7 @@ TEST_P(MediumOf, PrefaultedPagesFaultNoMore) {
         return minor_faults() - before;
     };
     const long cold = touch(0, 16);
-    for (size_t i = 32; i < 48; ++i) prefault(segments[i], kSegmentBytes);
+    for (size_t i = 32; i < 48; ++i) os::prefault(segments[i], kSegmentBytes);
     const long prefaulted = touch(32, 48);
     std::printf("%ld faults cold, %ld prefaulted\n", cold, prefaulted);
     EXPECT_LT(prefaulted, cold / 4);
@@ -96,9 +96,9 @@ TEST_P(MediumOf, PrefaultChangesNoByte) {
     Pool pool = open();
     std::byte* segment = pool.space().segments[3];
     std::memset(segment, 'a', kSegmentBytes);
-    prefault(segment + 100, 5000);
-    prefault(segment, 0);
-    prefault(segment, kSegmentBytes);
+    os::prefault(segment + 100, 5000);
+    os::prefault(segment, 0);
+    os::prefault(segment, kSegmentBytes);
     EXPECT_TRUE(std::all_of(segment, segment + kSegmentBytes,
                             [](std::byte b) { return b == std::byte{'a'}; }));
 }

@@ -4,7 +4,7 @@
 #include <cerrno>
 
 #include "base/check.hpp"
-#include "pool/object_pool.hpp"
+#include "pool/pmemobj/object_pool.hpp"
 
 using cinnabar::pool::ObjectPool;
 

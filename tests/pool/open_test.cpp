@@ -10,7 +10,7 @@
 #include <thread>
 
 #include "fixture.hpp"
-#include "pool/pool_view.hpp"
+#include "pool/file/pool_view.hpp"
 
 namespace cinnabar::pool {
 namespace {
@@ -355,7 +355,7 @@ TEST_P(Open, ReadOnlyNeverChangesTheFile) {
         EXPECT_EQ(pool.add_service(1, "more", 0).error().code, Errc::read_only);
         EXPECT_EQ(pool.remove_service(ServiceId{1}).error().code, Errc::read_only);
         std::memset(pool.space().segments[0], 'x', kSegmentBytes);
-        prefault(pool.space().segments[1], kSegmentBytes);
+        os::prefault(pool.space().segments[1], kSegmentBytes);
         EXPECT_TRUE(pool.close());
     }
     EXPECT_EQ(bytes_of(path_), before);
@@ -427,7 +427,7 @@ TEST_P(Open, PrintsNothing) {
     }
     write_at(path_, 16, uint64_t{~uint64_t{0}});  // unknown features of libpmemobj
     (void)Pool::open(path_, {});
-    (void)Pool::create(path_, {kPoolBytes, kSegmentBytes});
+    (void)create_pool(path_, {kPoolBytes, kSegmentBytes});
     EXPECT_EQ(testing::internal::GetCapturedStderr(), "");
     EXPECT_EQ(testing::internal::GetCapturedStdout(), "");
 }

@@ -144,7 +144,7 @@ TEST_P(Tables, SayWhenTheyAreFull) {
         for (uint32_t i = 0; i < format::kStreamRows; ++i)
             ASSERT_TRUE(pool.add_stream(std::to_string(i), false));
         for (uint32_t i = 0; i < format::kServiceRows; ++i)
-            ASSERT_TRUE(pool.add_service(1 + i, std::to_string(i), i));
+            ASSERT_TRUE(pool.add_service(1 + i, std::to_string(i), i * format::kLineBytes));
     }
     Pool pool = open();
     const auto stream = pool.add_stream("one more", false);

@@ -90,11 +90,11 @@ class Play {
         for (const char* stream : kStreams) {
             const uint64_t end = core(stream)->appended();
             if (end > 0 && core(stream)->durable() < end)
-                if (auto forced = core(stream)->force(Lsn{end - 1}); !forced)
+                if (auto forced = core(stream)->writer()->force(Lsn{end - 1}); !forced)
                     fails("force", forced.error());
         }
         check_all();
-        if (const auto damage = life_->engine().check(); !damage.empty())
+        if (const auto damage = life_->engine().check({}).value(); !damage.empty())
             fails("check finds " + damage.front().verdict + " in " + damage.front().stream);
     }
 
@@ -121,7 +121,7 @@ class Play {
 
     uint64_t below(uint64_t n) { return random_() % n; }
     std::string any_stream() { return below(2) == 0 ? "a" : "b"; }
-    std::shared_ptr<StreamCoreBase> core(const std::string& stream) {
+    std::shared_ptr<ReadableStream> core(const std::string& stream) {
         return life_->engine().stream(stream);
     }
     uint64_t any_size(const std::string& stream) {
@@ -144,7 +144,7 @@ class Play {
         StreamModel& model = models_[stream];
         if (below(3) == 0) options.previous = any_origin(model);
         const Bytes piece(bytes);
-        auto lsn = core(stream)->append({&piece, 1}, size, options);
+        auto lsn = core(stream)->writer()->append({&piece, 1}, size, options);
         if (lsn)
             model.append(*lsn, {std::move(bytes), options.durability, options.service, options.kind,
                                 options.previous});
@@ -170,7 +170,7 @@ class Play {
         Promise made{
             stream, any_size(stream), static_cast<uint32_t>(1 + below(below(3) == 0 ? 24 : 4)), {}};
         auto reserved =
-            StreamCoreBase::reserve(core(stream), made.record_bytes, made.records, false);
+            ReservedSpace::reserve(core(stream), made.record_bytes, made.records, false);
         if (!reserved) return refused("reserve", reserved.error());
         made.reservation = std::move(*reserved);
         promises_.push_back(std::move(made));
@@ -332,8 +332,8 @@ class Play {
 
     void promise_again() {
         for (Promise& promise : promises_) {
-            auto reserved = StreamCoreBase::reserve(core(promise.stream), promise.record_bytes,
-                                                    promise.records, true);
+            auto reserved = ReservedSpace::reserve(core(promise.stream), promise.record_bytes,
+                                                   promise.records, true);
             if (!reserved) return fails("not reserved again", reserved.error());
             promise.reservation = std::move(*reserved);
         }

@@ -218,21 +218,20 @@ void SalvageProperty::learn() {
         old_.segments.push_back(space.offset_of(segment));
     const log::PoolScan scan = log::scan_pool(space, log::parallel_for);
     ASSERT_TRUE(scan.damage.empty());
-    for (const log::StreamScan& one : scan.streams) {
+    for (const log::ResolvedStream& one : scan.streams) {
         OldStream stream;
-        stream.number = one.stream;
+        stream.number = one.number();
         for (uint32_t row = 0; row < format::kStreamRows; ++row)
-            if (space.catalogue->streams[row].stream == one.stream) stream.row = row;
+            if (space.catalogue->streams[row].stream == one.number()) stream.row = row;
         stream.mark = one.mark;
-        for (size_t i = 0; i < one.kept.size(); ++i) {
-            const uint32_t segment = one.kept[i];
+        for (size_t i = 0; i < one.segments.size(); ++i) {
+            const uint32_t segment = one.segments[i].segment;
             old_.used.push_back(space.offset_of(space.segments[segment]));
             const uint64_t span = format::frame_space(space.segment_bytes);
             const format::SegmentLife life =
-                log::life_of(space, segment, scan.segments[segment].header.generation,
-                             (one.first_ordinal + i) * span);
+                life_of(space, segment, one.segments[i].generation, (one.first_ordinal + i) * span);
             for (uint64_t at = format::kFramesOffset;
-                 at < life.segment_bytes && life.lsn_at(at) < one.cut;) {
+                 at < life.segment_bytes && life.lsn_at(at) < one.end;) {
                 const format::Seen seen = format::look(life, at, true);
                 ASSERT_EQ(seen.verdict, format::Verdict::valid);
                 OldFrame frame;
@@ -248,7 +247,7 @@ void SalvageProperty::learn() {
                 at += seen.frame_bytes;
             }
         }
-        old_.streams[one.name] = std::move(stream);
+        old_.streams[one.name()] = std::move(stream);
     }
     for (uint32_t row = 0; row < format::kServiceRows; ++row) {
         const format::ServiceRow& service = space.catalogue->services[row];

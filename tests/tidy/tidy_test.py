@@ -65,11 +65,13 @@ class Tidy(unittest.TestCase):
         homes = (
             ("_mm_sfence();", "engine/medium"), ("_mm512_stream_si512(a, b);", "bench"),
             ("_mm_crc32_u64(a, b);", "engine/base"), ("pmem_flush(a, 1);", "engine/medium"),
-            ("pmemobj_close(a);", "engine/pool"),
-            ("msync(a, 1, 2);", "engine/pool"), ("memset(a, 0, 1);", "engine/format"),
+            ("pmemobj_close(a);", "engine/pool/pmemobj"),
+            ("f(kHeapOffset);", "engine/pool/pmemobj"),
+            ("format::look(a, 0, true);", "engine/format"),
+            ("msync(a, 1, 2);", "engine/os"), ("memset(a, 0, 1);", "engine/format"),
             ("std::memcpy(to, a, 1);", "engine/crashkit/sim"), ("std::cout << 1;", "tools"),
             ("#include <libpmem.h>", "engine/medium"),
-            ("#include <libpmemobj++/pool.hpp>", "engine/pool"))
+            ("#include <libpmemobj++/pool.hpp>", "engine/pool/pmemobj"))
         for code, home in homes:
             with self.subTest(code):
                 self.clean(f"{home}/a.cpp", f"{TOP}{code}\n")

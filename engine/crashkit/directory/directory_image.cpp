@@ -13,7 +13,7 @@
 #include "crashkit/directory/file_call.hpp"
 #include "crashkit/directory/links.hpp"
 #include "crashkit/directory/paths.hpp"
-#include "pool/system.hpp"
+#include "os/file.hpp"
 
 namespace cinnabar::crash::directory {
 
@@ -191,8 +191,7 @@ void DirectoryImage::create_file(const std::string& path, NodeId node) {
                                  : ::link(from.c_str(), path.c_str()) == 0,
                              path);
     }
-    const pool::Descriptor file(
-        ::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
+    const os::Descriptor file(::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
     struct stat status = {};
     check_written(file.valid() && ::fstat(file.get(), &status) == 0, path);
     copies_[node] = {{}, inode_of(status), std::make_shared<FileState>(), {SectorRange()}};
@@ -228,7 +227,7 @@ void DirectoryImage::update_file(NodeId node) {
     const std::string path = path_of(node, copy);
     const uint32_t mode = recording_.nodes[node].mode;
     if ((mode & 0600) != 0600) ::chmod(path.c_str(), 0600);
-    const pool::Descriptor file(::open(path.c_str(), O_RDWR | O_NOFOLLOW | O_CLOEXEC));
+    const os::Descriptor file(::open(path.c_str(), O_RDWR | O_NOFOLLOW | O_CLOEXEC));
     check_written(file.valid() && ::ftruncate(file.get(), static_cast<off_t>(wanted->size)) == 0 &&
                       ::fchmod(file.get(), mode) == 0,
                   path);

@@ -22,7 +22,7 @@
 #include "crashkit/directory/paths.hpp"
 #include "crashkit/directory/run.hpp"
 #include "crashkit/explain/image_file.hpp"
-#include "pool/system.hpp"
+#include "os/file.hpp"
 
 namespace cinnabar::crash::directory {
 
@@ -119,8 +119,8 @@ Result<Report> run_in_driver(const Places& places, Subject& subject,
         [](void* at) { ::munmap(at, sizeof(std::atomic<bool>)); });
     std::array<int, 2> ends = {};
     if (::pipe2(ends.data(), O_CLOEXEC) != 0) throw_system_error("cannot create a pipe");
-    const pool::Descriptor reading(ends[0]);
-    pool::Descriptor writing(ends[1]);
+    const os::Descriptor reading(ends[0]);
+    os::Descriptor writing(ends[1]);
     ::fcntl(reading.get(), F_SETFL, O_NONBLOCK);
     std::fflush(nullptr);
     const pid_t caller = ::getpid(), driver = ::fork();
@@ -130,7 +130,7 @@ Result<Report> run_in_driver(const Places& places, Subject& subject,
         if (::getppid() != caller) ::_exit(1);
         be_driver(places, subject, options, writing.get(), *is_stopped);
     }
-    writing = pool::Descriptor(-1);
+    writing = os::Descriptor(-1);
     return receive(driver, reading.get(), options, *is_stopped);
 }
 

@@ -25,7 +25,7 @@
 
 #include "crashkit/directory/failures.hpp"
 #include "crashkit/directory/paths.hpp"
-#include "pool/system.hpp"
+#include "os/file.hpp"
 
 namespace cinnabar::crash::directory {
 
@@ -247,7 +247,7 @@ class Decoder {
     bool read_position(int descriptor) {
         const std::string path =
             process_path(call_.thread) + "/fdinfo/" + std::to_string(descriptor);
-        const pool::Descriptor file(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
+        const os::Descriptor file(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
         std::array<char, 128> text = {};
         uint64_t position = 0;
         if (!file.valid() || ::read(file.get(), text.data(), text.size() - 1) < 0 ||
@@ -295,7 +295,7 @@ Filter::Filter(Traced traced) {
             if (result == 0)
                 result = ::seccomp_rule_add_array(filter.get(), action, number, 1, &condition);
     }
-    const pool::Descriptor file(::memfd_create("cinnabar-filter", MFD_CLOEXEC));
+    const os::Descriptor file(::memfd_create("cinnabar-filter", MFD_CLOEXEC));
     if (result == 0) result = ::seccomp_export_bpf(filter.get(), file.get());
     if (result != 0)
         throw Failed(Errc::io,

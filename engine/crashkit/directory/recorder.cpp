@@ -37,7 +37,7 @@ bool took_effect(const FileCall& call) {
     return inode_of(*now) != inode_of(*call.status);
 }
 
-std::string path_of(const pool::Descriptor& file) {
+std::string path_of(const os::Descriptor& file) {
     return link_target(descriptor_path(::getpid(), file.get())).value_or("");
 }
 
@@ -156,7 +156,7 @@ Observer::Next CallRecorder::begin_on_file(const FileCall& call, NodeId node) {
         throw NotModelled("the size of " + in_quotes(call.path) +
                           " changed without a recorded call; stop other programs that use it");
     if (call.verb != Verb::write || (call.flags & O_DSYNC) != 0) find_stores();
-    pool::Descriptor file(::open(call.handle.c_str(), O_RDONLY | O_CLOEXEC));
+    os::Descriptor file(::open(call.handle.c_str(), O_RDONLY | O_CLOEXEC));
     if (!file.valid() && (errno == ENOENT || errno == ESRCH)) return Next::ignore;
     if (!file.valid()) throw_system_error("cannot read " + in_quotes(call.path));
     in_flight_.at(call.thread).file = std::move(file);

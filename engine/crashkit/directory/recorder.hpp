@@ -14,7 +14,7 @@
 #include "crashkit/directory/recording.hpp"
 #include "crashkit/directory/snapshot.hpp"
 #include "crashkit/directory/tracer.hpp"
-#include "pool/system.hpp"
+#include "os/file.hpp"
 
 namespace cinnabar::crash::directory {
 
@@ -39,7 +39,7 @@ class CallRecorder final : public Observer {
     };
     struct InFlight {
         NodeId node = 0;
-        pool::Descriptor file{-1};
+        os::Descriptor file{-1};
         uint64_t covers = 0;
     };
 
@@ -74,7 +74,7 @@ class CallRecorder final : public Observer {
     DirectoryState names_;  // Only its names are kept up to date.
     std::map<NodeId, int> links_;
     std::map<NodeId, LiveFile> files_;
-    std::map<NodeId, pool::Descriptor> mapped_;
+    std::map<NodeId, os::Descriptor> mapped_;
     std::map<pid_t, InFlight> in_flight_;
 };
 

@@ -9,7 +9,7 @@
 #include "crashkit/directory/failures.hpp"
 #include "crashkit/directory/links.hpp"
 #include "crashkit/directory/paths.hpp"
-#include "pool/system.hpp"
+#include "os/file.hpp"
 
 namespace cinnabar::crash::directory {
 
@@ -37,8 +37,8 @@ std::map<std::string, RealEntry> real_entries_of(const std::string& directory) {
     return entries;
 }
 
-pool::Descriptor open_to_read(const std::string& path) {
-    pool::Descriptor file(::open(path.c_str(), O_RDONLY | O_NOFOLLOW | O_CLOEXEC));
+os::Descriptor open_to_read(const std::string& path) {
+    os::Descriptor file(::open(path.c_str(), O_RDONLY | O_NOFOLLOW | O_CLOEXEC));
     if (!file.valid()) throw_system_error("cannot read " + in_quotes(path));
     return file;
 }

@@ -17,7 +17,7 @@
 #include <set>
 
 #include "crashkit/directory/failures.hpp"
-#include "pool/system.hpp"
+#include "os/file.hpp"
 
 namespace cinnabar::crash::directory {
 
@@ -49,13 +49,13 @@ class Session {
     Session(const Job& job, Observer& observer) : job_(job), observer_(observer) {
         std::array<int, 2> ends = {};
         if (::pipe2(ends.data(), O_CLOEXEC) != 0) throw_system_error("cannot create a pipe");
-        output_ = pool::Descriptor(ends[0]);
-        output_end_ = pool::Descriptor(ends[1]);
+        output_ = os::Descriptor(ends[0]);
+        output_end_ = os::Descriptor(ends[1]);
         ::fcntl(output_.get(), F_SETFL, O_NONBLOCK);
         ::fstat(output_.get(), &output_status_);
         sigset_t children = {};
         ::sigaddset(&children, SIGCHLD);
-        signals_ = pool::Descriptor(::signalfd(-1, &children, SFD_NONBLOCK | SFD_CLOEXEC));
+        signals_ = os::Descriptor(::signalfd(-1, &children, SFD_NONBLOCK | SFD_CLOEXEC));
         if (!signals_.valid()) throw_system_error("cannot wait for processes");
     }
     Session(const Session&) = delete;
@@ -66,15 +66,15 @@ class Session {
         std::array<int, 2> ends = {};
         if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends.data()) != 0)
             throw_system_error("cannot create a socket");
-        const pool::Descriptor ours(ends[0]);
-        pool::Descriptor theirs(ends[1]);
+        const os::Descriptor ours(ends[0]);
+        os::Descriptor theirs(ends[1]);
         first_ = ::fork();
         if (first_ < 0) throw_system_error("cannot start a process");
         if (first_ == 0) {
             ::close(ours.get());
             be_child(theirs.get(), mask);
         }
-        theirs = pool::Descriptor(-1);
+        theirs = os::Descriptor(-1);
         threads_.insert(first_);
         if (::ptrace(PTRACE_SEIZE, first_, nullptr, kTraceOptions) != 0)
             throw Failed(Errc::io,
@@ -237,9 +237,9 @@ class Session {
 
     const Job& job_;
     Observer& observer_;
-    pool::Descriptor output_{-1};
-    pool::Descriptor output_end_{-1};
-    pool::Descriptor signals_{-1};
+    os::Descriptor output_{-1};
+    os::Descriptor output_end_{-1};
+    os::Descriptor signals_{-1};
     struct stat output_status_ = {};
     std::string buffer_ = std::string(size_t{64} << 10, '\0');
     pid_t first_ = 0;

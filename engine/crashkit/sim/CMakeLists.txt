@@ -55,10 +55,13 @@ add_library(cinnabar_hooked OBJECT EXCLUDE_FROM_ALL
     ../../base/check.cpp ../../base/fork_guard.cpp ../../base/result.cpp
     ../../base/thread_slot.cpp ../../seam/site.cpp
     ../../format/codec.cpp ../../format/verdict.cpp
-    ../../pool/compare_copies.cpp ../../pool/superblock.cpp ../../pool/tables.cpp
-    ../../log/check_pool.cpp ../../log/copy_index.cpp ../../log/frame_source.cpp
-    ../../log/holder.cpp ../../log/reader_core.cpp ../../log/reserved_space.cpp ../../log/scan.cpp
-    ../../log/stream_core_base.cpp
+    ../../pool/catalogue/superblock.cpp ../../pool/catalogue/tables.cpp
+    ../../pool/mirror/compare_copies.cpp
+    ../../log/read/check_pool.cpp ../../log/read/frame_source.cpp ../../log/read/reader_core.cpp
+    ../../log/read/readable_stream.cpp ../../log/read/resolve_stream.cpp
+    ../../log/read/segment_source.cpp ../../log/read/segment_summary.cpp
+    ../../log/recovery/scan.cpp ../../log/space/copy_index.cpp ../../log/space/holder.cpp
+    ../../log/space/reserved_space.cpp ../../log/write/writable_stream.cpp
     ../../verify/log/crash_in_recovery.cpp ../../verify/log/life.cpp ../../verify/log/oracle.cpp
     ../../verify/log/trial.cpp)
 add_library(cinnabar::hooked ALIAS cinnabar_hooked)

@@ -3,9 +3,8 @@
 // Archive::of_pool is ever reached.
 #include <cstdlib>
 
-#include "log/archive.hpp"
-#include "log/grower.hpp"
-#include "pool/system.hpp"
+#include "log/backup/archive.hpp"
+#include "log/space/grower.hpp"
 
 namespace cinnabar::log {
 
@@ -17,7 +16,7 @@ Result<void> Archive::check_owner() const {
     std::abort();
 }
 
-Result<std::vector<uint64_t>> Archive::list(uint32_t) const {
+Result<Archive::Listing> Archive::list() const {
     std::abort();
 }
 
@@ -38,7 +37,3 @@ void Grower::look_ahead() {
 }
 
 }  // namespace cinnabar::log
-
-std::string cinnabar::pool::quoted(const std::filesystem::path&) {
-    std::abort();
-}

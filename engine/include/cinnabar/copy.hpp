@@ -21,6 +21,7 @@
 #include <string>
 #include <vector>
 
+#include "cinnabar/bulk.hpp"
 #include "cinnabar/result.hpp"
 #include "cinnabar/types.hpp"
 
@@ -31,6 +32,7 @@ struct CopyOptions {
     // not in the old file: leave room for it.
     uint64_t pool_bytes = 0;
     std::chrono::milliseconds lock_timeout{0};  // how long to wait for another process
+    BulkRunner runner = {};  // Verifies and copies segments in parallel. Further error: aborted.
 };
 
 // A run of a stream that is lost: reading the new pool gives Errc::gap there.
@@ -84,6 +86,7 @@ struct RestoreOptions {
     bool with_released = false;
     uint64_t pool_bytes = 0;  // 0: as the backup, or enough to leave a quarter free
     std::chrono::milliseconds lock_timeout{0};
+    BulkRunner runner = {};  // As in CopyOptions.
 };
 
 // Makes a pool of a backup and of the segments that were archived since (Log::set_archive). The

@@ -45,6 +45,7 @@
 #include <string_view>
 #include <vector>
 
+#include "cinnabar/bulk.hpp"
 #include "cinnabar/medium.hpp"
 #include "cinnabar/result.hpp"
 #include "cinnabar/types.hpp"
@@ -210,7 +211,7 @@ struct Counters {
     uint64_t maintenance_bytes = 0;
 };
 
-class StreamCoreBase;
+class ReadableStream;
 class ReaderCore;
 class RecordWriterCore;
 class LogCore;
@@ -230,7 +231,7 @@ class Reservation {
     uint64_t bytes_left() const;
 
   private:
-    friend class StreamCoreBase;
+    friend struct ReservedSpace;
     explicit Reservation(std::unique_ptr<ReservedSpace> space);
     std::unique_ptr<ReservedSpace> space_;
 };
@@ -436,8 +437,8 @@ class Stream {
 
   private:
     friend class Log;
-    explicit Stream(std::shared_ptr<StreamCoreBase> core);
-    std::shared_ptr<StreamCoreBase> core_;
+    explicit Stream(std::shared_ptr<ReadableStream> core);
+    std::shared_ptr<ReadableStream> core_;
 };
 
 struct StreamInfo {
@@ -555,6 +556,8 @@ class Log {
     // persistent memory that the kernel has not seen yet raises SIGBUS (bus_error.hpp). A mirror is
     // verified too; one that a read-only log cannot use is listed as "missing_mirror".
     Result<std::vector<Damage>> check() const;
+    // The same on the runner's threads (bulk.hpp). Further error: aborted.
+    Result<std::vector<Damage>> check(const BulkRunner& runner) const;
 
     // Closes: writes a testifying frame to each stream that this life appended to, so that a later
     // loss of its last records is noticed; not where its segment is full or kept back (Reserve).

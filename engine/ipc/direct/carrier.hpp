@@ -9,8 +9,8 @@
 #include <string_view>
 
 #include "cinnabar/result.hpp"
-#include "pool/fork_cleanup.hpp"
-#include "pool/system.hpp"
+#include "os/file.hpp"
+#include "os/fork_cleanup.hpp"
 
 namespace cinnabar::ipc {
 
@@ -35,7 +35,7 @@ class Carrier {
 
 class SocketCarrier final : public Carrier {
   public:
-    explicit SocketCarrier(pool::Descriptor socket) : socket_(std::move(socket)) {}
+    explicit SocketCarrier(os::Descriptor socket) : socket_(std::move(socket)) {}
 
     int descriptor() const override { return socket_.get(); }
     size_t send(std::string_view bytes) override;
@@ -43,9 +43,9 @@ class SocketCarrier final : public Carrier {
     void shut_down(const std::string& why) override;
 
   private:
-    const pool::Descriptor socket_;
+    const os::Descriptor socket_;
     // A child that kept the socket would hide the death of this process.
-    const pool::ForkCleanup in_child_{[this] { ::close(socket_.get()); }};
+    const os::ForkCleanup in_child_{[this] { ::close(socket_.get()); }};
     bool has_received_ = false;
 };
 

@@ -58,7 +58,7 @@ Result<Endpoints> look_up(const DirectAddress& address) {
 
 // Takes the socket away from Asio, whose thread would otherwise be woken for every packet.
 void hand_to(Connection& connection, Protocol::socket& socket) {
-    pool::Descriptor descriptor(socket.release());
+    os::Descriptor descriptor(socket.release());
     const int yes = 1;
     ::setsockopt(descriptor.get(), IPPROTO_TCP, TCP_NODELAY, &yes, sizeof yes);
     ::fcntl(descriptor.get(), F_SETFD, FD_CLOEXEC);
@@ -98,7 +98,7 @@ struct Acceptor {
     }
 
     asio::basic_socket_acceptor<Protocol> socket;
-    std::optional<pool::ForkCleanup> in_child;  // A child must not keep the address in use.
+    std::optional<os::ForkCleanup> in_child;  // A child must not keep the address in use.
     asio::steady_timer pause;
     const Reception reception;
     std::filesystem::path path;  // The file of a Unix socket.
@@ -108,7 +108,7 @@ using Acceptors = std::list<Acceptor>;
 bool is_served_socket(const std::string& path) {
     sockaddr_un name = {.sun_family = AF_UNIX, .sun_path = {}};
     path.copy(name.sun_path, sizeof name.sun_path - 1);
-    const pool::Descriptor probe(::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
+    const os::Descriptor probe(::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
     if (::connect(probe.get(), reinterpret_cast<sockaddr*>(&name), sizeof name) == 0) return true;
     std::error_code ignored;
     return errno != ECONNREFUSED && std::filesystem::is_socket(path, ignored);
@@ -337,7 +337,7 @@ Result<std::unique_ptr<DirectLink>> DirectLink::start(const Trust& trust,
         if (auto started = parts->start(); !started) return fail(std::move(started.error()));
         return std::unique_ptr<DirectLink>(new DirectLink(std::move(parts)));
     } catch (const std::system_error& error) {
-        return fail(pool::system_error(error.code().value(), "start the direct link"));
+        return fail(os::system_error(error.code().value(), "start the direct link"));
     }
 }
 

@@ -33,13 +33,13 @@ bool control_epoll(int epoll, int operation, int descriptor, uint32_t events) {
 }  // namespace
 
 Result<void> Dispatcher::start() {
-    epoll_ = pool::Descriptor(::epoll_create1(EPOLL_CLOEXEC));
-    wake_ = pool::Descriptor(::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK));
-    timer_ = pool::Descriptor(::timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC | TFD_NONBLOCK));
+    epoll_ = os::Descriptor(::epoll_create1(EPOLL_CLOEXEC));
+    wake_ = os::Descriptor(::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK));
+    timer_ = os::Descriptor(::timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC | TFD_NONBLOCK));
     if (!epoll_.valid() || !wake_.valid() || !timer_.valid() ||
         !control_epoll(epoll_.get(), EPOLL_CTL_ADD, wake_.get(), EPOLLIN) ||
         !control_epoll(epoll_.get(), EPOLL_CTL_ADD, timer_.get(), EPOLLIN))
-        return fail(pool::system_error(errno, "start the direct link"));
+        return fail(os::system_error(errno, "start the direct link"));
     return catch_refusal("start the direct link", [this] {
         const Lock lock(mutex_);
         for (; idle_ < 3; ++idle_) threads_.emplace_back([this] { work(); });
@@ -61,7 +61,7 @@ Dispatcher::~Dispatcher() {
 Result<void> Dispatcher::add(int descriptor, std::shared_ptr<Source> source) {
     const Lock lock(mutex_);
     if (!control_epoll(epoll_.get(), EPOLL_CTL_ADD, descriptor, EPOLLIN | EPOLLRDHUP))
-        return fail(pool::system_error(errno, "watch a connection"));
+        return fail(os::system_error(errno, "watch a connection"));
     sources_[descriptor] = std::move(source);
     return {};
 }

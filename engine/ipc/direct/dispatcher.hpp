@@ -26,7 +26,7 @@
 #include <vector>
 
 #include "cinnabar/result.hpp"
-#include "pool/system.hpp"
+#include "os/file.hpp"
 
 namespace cinnabar::ipc {
 
@@ -92,7 +92,7 @@ class Dispatcher {
     void set_timer();
     void wake_one() const;
 
-    pool::Descriptor epoll_{-1}, wake_{-1}, timer_{-1};
+    os::Descriptor epoll_{-1}, wake_{-1}, timer_{-1};
     std::mutex mutex_;
     std::unordered_map<int, std::shared_ptr<Source>> sources_;
     std::deque<Task> tasks_;

@@ -32,14 +32,14 @@ bool Revocations::contains(X509& certificate) const {
 // gRPC reads the key and the chain separately, and tries again if the modification time changes.
 Result<void> CertificateWatcher::Copy::replace(const std::string& wanted) {
     if (wanted == content) return {};
-    pool::Descriptor next(::memfd_create("cinnabar-pem", MFD_CLOEXEC));
+    os::Descriptor next(::memfd_create("cinnabar-pem", MFD_CLOEXEC));
     ++version;
     const std::array<timespec, 2> times = {{{version, 0}, {version, 0}}};
     if (!next.valid() ||
         ::write(next.get(), wanted.data(), wanted.size()) != static_cast<ssize_t>(wanted.size()) ||
         ::futimens(next.get(), times.data()) != 0 ||
         (file.valid() && ::dup3(next.get(), file.get(), O_CLOEXEC) < 0))
-        return fail(pool::system_error(errno, "copy the certificates"));
+        return fail(os::system_error(errno, "copy the certificates"));
     if (!file.valid()) file = std::move(next);
     content = wanted;
     return {};

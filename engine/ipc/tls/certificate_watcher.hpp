@@ -13,7 +13,7 @@
 #include <thread>
 
 #include "ipc/tls/pem_files.hpp"
-#include "pool/system.hpp"
+#include "os/file.hpp"
 
 namespace cinnabar::ipc {
 
@@ -51,7 +51,7 @@ class CertificateWatcher {
   private:
     // A file in memory whose descriptor keeps its number.
     struct Copy {
-        pool::Descriptor file{-1};
+        os::Descriptor file{-1};
         std::string content;
         time_t version = 0;
 

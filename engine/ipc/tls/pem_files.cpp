@@ -9,7 +9,7 @@
 #include <array>
 #include <system_error>
 
-#include "pool/system.hpp"
+#include "os/file.hpp"
 
 namespace cinnabar::ipc {
 
@@ -45,7 +45,7 @@ template <class T>
 Result<std::vector<std::shared_ptr<T>>> read_pem(const std::string& path, const std::string& what,
                                                  PemReader<T> read, void (*release)(T*),
                                                  size_t most = SIZE_MAX) {
-    const pool::Descriptor file(::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
+    const os::Descriptor file(::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
     if (!file.valid()) {
         const std::string reason = std::generic_category().message(errno);
         return fail(Errc::not_found, "cannot read '" + path + "', " + what + ": " + reason);

@@ -92,7 +92,7 @@ class WorkerCarrier final : public UcxCarrier {
         if (auto enough = check_descriptors(kSpareDescriptors, "start UCX"); !enough) return enough;
         epoll_event readable = {.events = EPOLLIN, .data = {}};
         if (::epoll_ctl(events_.get(), EPOLL_CTL_ADD, timer_.get(), &readable) != 0)
-            return fail(pool::system_error(errno, "start UCX"));
+            return fail(os::system_error(errno, "start UCX"));
         ucp_worker_params_t parameters = {};
         parameters.field_mask =
             UCP_WORKER_PARAM_FIELD_THREAD_MODE | UCP_WORKER_PARAM_FIELD_EVENT_FD;
@@ -239,8 +239,8 @@ class WorkerCarrier final : public UcxCarrier {
     const std::shared_ptr<OpenContext> context_;
     const UcxLibrary& ucx_;
     const OnShutDown on_shut_down_;
-    const pool::Descriptor events_{::epoll_create1(EPOLL_CLOEXEC)};
-    const pool::Descriptor timer_{::timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC | TFD_NONBLOCK)};
+    const os::Descriptor events_{::epoll_create1(EPOLL_CLOEXEC)};
+    const os::Descriptor timer_{::timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC | TFD_NONBLOCK)};
     std::string address_;
 
     mutable std::mutex mutex_;

@@ -44,7 +44,7 @@ class SimCore final : public LogCore {
           medium_(restored(span_of(space_), left), Domain::cache_line) {
         auto engine = log::Engine<sim::SimWorld>::open(space_, medium_, engine_options(), report_);
         CNB_CHECK(engine.has_value());
-        CNB_CHECK(start(std::unique_ptr<log::EngineBase>(std::move(*engine))).has_value());
+        CNB_CHECK(start(std::move(*engine)).has_value());
     }
 
     sim::CrashMedium& medium() { return medium_; }
@@ -66,7 +66,7 @@ class SimCore final : public LogCore {
 
 Disk::Disk(const std::filesystem::path& file) : file_(file) {
     std::filesystem::remove(file_);
-    const auto made = pool::Pool::create(
+    const auto made = pool::create_pool(
         file_, {.pool_bytes = pool::pool_bytes_min(kSegmentBytes), .segment_bytes = kSegmentBytes});
     CNB_CHECK(made.has_value());
     pool_.emplace(pool::Pool::open(file_, {.emulate = Emulate::cache_line}).value());

@@ -27,9 +27,9 @@ std::string appending_over(SimPool::Options space, Trial& trial, int records = 4
         const size_t length = 20 + (static_cast<size_t>(i) * 67 + (trial.seed - 1) * 41) % 180;
         auto lsn = life.append(history, "s", length, lazy ? Durability::lazy : Durability::forced);
         if (!lsn) return "append: " + lsn.error().message;
-        if (i % 4 == 2 && core->force(*lsn)) life.note_durable(history, "s");
+        if (i % 4 == 2 && core->writer()->force(*lsn)) life.note_durable(history, "s");
         if (i % 5 != 4) continue;
-        if (auto forced = core->force(*lsn); !forced) return forced.error().message;
+        if (auto forced = core->writer()->force(*lsn); !forced) return forced.error().message;
         life.note_durable(history, "s");
         if (auto released = life.release(history, keeper, *lsn); !released)
             return released.error().message;
@@ -83,9 +83,10 @@ std::string carrying(Trial& trial) {
     sim::run_interleaved(trial.seed, {[] {},
                                       [&] {
                                           ReaderCore reader(core, 0, Frontier::durable);
-                                          copy = core->append_copy(*reader.record_at(*lsn));
+                                          copy =
+                                              core->writer()->append_copy(*reader.record_at(*lsn));
                                       }});
-    if (!copy || !core->force(*copy)) return "copy";
+    if (!copy || !core->writer()->force(*copy)) return "copy";
     Explorer explorer(trial, life, [&](auto& image) -> std::string {
         Crashed crashed(pool, image, trial.life);
         if (std::string wrong = crashed.recover(); !wrong.empty()) return wrong;

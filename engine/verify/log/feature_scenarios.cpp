@@ -32,10 +32,11 @@ Step record(size_t length, Durability durability = kForced) {
 }
 
 // Another thread writes the pieces, and this one finishes the record.
-Result<Lsn> write_in_two_threads(StreamCoreBase& core, Bytes bytes, const AppendOptions& options) {
-    Result<void> done = core.begin_record(options);
-    if (done) sim::run_interleaved(1, {[] {}, [&] { done = core.continue_record(bytes); }});
-    return done.and_then([&] { return core.finish_record(); });
+Result<Lsn> write_in_two_threads(ReadableStream& core, Bytes bytes, const AppendOptions& options) {
+    Result<void> done = core.writer()->begin_record(options);
+    if (done)
+        sim::run_interleaved(1, {[] {}, [&] { done = core.writer()->continue_record(bytes); }});
+    return done.and_then([&] { return core.writer()->finish_record(); });
 }
 
 Step batch(std::vector<size_t> lengths, Durability durability = kForced) {

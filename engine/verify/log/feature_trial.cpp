@@ -1,6 +1,6 @@
 #include "verify/log/feature_trial.hpp"
 
-#include "log/scan.hpp"
+#include "log/recovery/scan.hpp"
 #include "verify/log/kill_points.hpp"
 #include "verify/log/mirrored.hpp"
 
@@ -27,26 +27,25 @@ SimPool pool_with_stream(SimPool::Options options, uint64_t seed, bool is_mirror
 // Dead frames count too, because an older release would scan them.
 bool has_run_frames(const pool::Space& space) {
     for (uint32_t segment = 0; segment < space.segments.size(); ++segment) {
-        const log::SegmentReading reading = log::read_segment(space, segment);
-        if (!reading.linked || reading.link.stream != 1) continue;
-        const auto life = log::life_of(space, segment, reading.header.generation, reading.base_lsn);
-        for (uint64_t at = log::next_valid(life, format::kFramesOffset); at < life.segment_bytes;
-             at = log::next_valid(life, at + format::kLineBytes)) {
-            const format::FrameType type = format::read_frame_header(life.base + at).type();
-            if (type == format::FrameType::run || type == format::FrameType::piece) return true;
-        }
+        const log::SegmentHead head = log::read_head(space, segment);
+        if (!head.linked || head.link.stream != 1) continue;
+        const auto life = life_of(space, segment, head.header.generation, head.base_lsn);
+        for (format::FrameCursor frame(life, {0, UINT64_MAX}); frame; frame.next())
+            if (frame->is_valid() && (frame->type() == format::FrameType::run ||
+                                      frame->type() == format::FrameType::piece))
+                return true;
     }
     return false;
 }
 
 // A reader skips such pieces, so the oracle would not see them.
-std::string find_stray_piece(StreamCoreBase& core) {
+std::string find_stray_piece(ReadableStream& core) {
     log::FrameSource frames(core);
     log::LastRun run;
     for (uint64_t lsn = core.low_water(); lsn < core.appended();) {
         const auto seen = frames.frame_at(lsn);
         if (!seen) return seen.error().message;
-        run.see(frames.life(), *seen);
+        run.see(*seen);
         if (seen->header.type() == format::FrameType::piece && !run.contains(lsn))
             return "a piece of an abandoned record is recovered at LSN " + std::to_string(lsn);
         lsn += seen->frame_bytes;
@@ -69,7 +68,7 @@ FeatureTrial::FeatureTrial(Trial& trial, SimPool::Options pool, const Steps& bef
 std::string FeatureTrial::check_features(const SimPool& image) const {
     const pool::Space& space = image.space();
     uint64_t used = has_run_frames(space) ? format::kRunsFeature : 0;
-    if (log::unfinished_truncation(space, 1).end != 0) used |= format::kTruncationFeature;
+    if (pool::unfinished_truncation(space, 1).end != 0) used |= format::kTruncationFeature;
     if (space.segments.size() > segments_) used |= format::kGrownFeature;
     bool has_copy = false;
     for (const auto* copy : {&space.catalogue->superblock_a, &space.catalogue->superblock_b}) {

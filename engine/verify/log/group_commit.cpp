@@ -50,7 +50,9 @@ std::string appending_during_a_sync(Trial& trial) {
         Explorer explorer(trial, life, [&](auto& image) {
             return recover_and_compare(pool, image, history, trial.life);
         });
-        const auto force = [&] { CNB_CHECK(life.engine().stream("s")->force(*first).has_value()); };
+        const auto force = [&] {
+            CNB_CHECK(life.engine().stream("s")->writer()->force(*first).has_value());
+        };
         const uint64_t syncs_before = life.medium().counts().fences;
         const auto append_and_force = [&] {
             while (life.medium().counts().fences == syncs_before) sim::switch_point();

@@ -20,19 +20,21 @@ std::vector<std::byte> record_bytes(uint64_t number, size_t length) {
     return bytes;
 }
 
-Result<Lsn> write_streamed(StreamCoreBase& core, Bytes bytes, const AppendOptions& options) {
+Result<Lsn> write_streamed(ReadableStream& core, Bytes bytes, const AppendOptions& options) {
     const size_t first = bytes.size() / 3;
-    return core.begin_record(options)
-        .and_then([&] { return core.continue_record(bytes.first(first)); })
-        .and_then([&] { return core.continue_record(bytes.subspan(first)); })
-        .and_then([&] { return core.finish_record(); });
+    return core.writer()
+        ->begin_record(options)
+        .and_then([&] { return core.writer()->continue_record(bytes.first(first)); })
+        .and_then([&] { return core.writer()->continue_record(bytes.subspan(first)); })
+        .and_then([&] { return core.writer()->finish_record(); });
 }
 
-Result<void> write_abandoned(StreamCoreBase& core, size_t length) {
+Result<void> write_abandoned(ReadableStream& core, size_t length) {
     const std::vector<std::byte> bytes(length, std::byte{0xAB});
-    return core.begin_record({}).and_then([&] { return core.continue_record(bytes); }).map([&] {
-        core.abandon_record();
-    });
+    return core.writer()
+        ->begin_record({})
+        .and_then([&] { return core.writer()->continue_record(bytes); })
+        .map([&] { core.writer()->abandon_record(); });
 }
 
 void StreamHistory::finish_truncation() {
@@ -142,8 +144,8 @@ AppendOptions made_up(AppendOptions options, const StreamHistory& past) {
 
 Result<Lsn> Life::append(History& history, const std::string& stream, size_t length,
                          const AppendOptions& wanted) {
-    const auto write = [](StreamCoreBase& core, Bytes bytes, const AppendOptions& options) {
-        return core.append(gathered(bytes), bytes.size(), options);
+    const auto write = [](ReadableStream& core, Bytes bytes, const AppendOptions& options) {
+        return core.writer()->append(gathered(bytes), bytes.size(), options);
     };
     return append_by(write, history, stream, length, wanted);
 }
@@ -199,7 +201,7 @@ Result<Lsn> Life::append_atomically(History& history, const std::string& stream,
     }
     const std::vector<Bytes> records(payloads.begin(), payloads.end());
     std::vector<Lsn> lsns(records.size());
-    auto last = core->append_batch(records, options, lsns);
+    auto last = core->writer()->append_batch(records, options, lsns);
     if (!last) return last;
     for (size_t i = 0; i < lsns.size(); ++i) {
         past.appended[first + i].lsn = lsns[i];
@@ -217,7 +219,7 @@ Result<void> Life::truncate_after(History& history, const std::string& stream, L
             for_bytes(stream, record,
                       [&](const std::byte* from, size_t length) { medium_.unseal(from, length); });
     past.truncating = {lsn, core->appended()};
-    return StreamCoreBase::truncate_after(core, lsn).map([&] {
+    return log::truncate_after(core, lsn).map([&] {
         past.finish_truncation();
         seal(past, stream);
     });
@@ -236,12 +238,12 @@ void Life::tell(sim::Trace::Kind kind, const Appended& record, const std::string
 template <class Call>
 void Life::for_bytes(const std::string& stream, const Appended& record, Call&& call) {
     const auto core = engine_->stream(stream);
-    const auto pinned = core->pin(record.lsn.value);
+    auto pinned = core->pin(record.lsn.value);
     if (!pinned) return;
     const bool is_large = record.length > core->record_bytes_max();
     call(pinned->life.base + pinned->life.offset_of(record.lsn.value),
          is_large ? format::kLineBytes : format::padded_bytes(record.length));
-    core->unpin(pinned->ordinal);
+    pinned->pin.reset();
 }
 
 void Life::seal(const StreamHistory& past, const std::string& stream) {

@@ -15,7 +15,7 @@
 #include "crashkit/sim/sim_pool.hpp"
 #include "crashkit/sim/sim_world.hpp"
 #include "log/engine.hpp"
-#include "log/reader_core.hpp"
+#include "log/read/reader_core.hpp"
 
 namespace cinnabar::log {
 extern template class Engine<sim::SimWorld>;
@@ -41,9 +41,9 @@ inline constexpr int kManyLives = 10'000;
 std::vector<std::byte> record_bytes(uint64_t number, size_t length);
 
 // Appends a record with begin_record(), two calls of continue_record() and finish_record().
-Result<Lsn> write_streamed(StreamCoreBase& core, Bytes bytes, const AppendOptions& options);
+Result<Lsn> write_streamed(ReadableStream& core, Bytes bytes, const AppendOptions& options);
 // Begins a record of `length` bytes and abandons it. After an error it is abandoned too.
-Result<void> write_abandoned(StreamCoreBase& core, size_t length);
+Result<void> write_abandoned(ReadableStream& core, size_t length);
 
 // What the log keeps with a record.
 struct Told {
@@ -109,8 +109,9 @@ using Records = std::vector<ReadRecord>;
 class Life {
   public:
     // Recovers in another world than SimWorld.
-    using Opener = Result<std::shared_ptr<log::EngineBase>> (*)(Life&, const log::EngineOptions&,
-                                                                OpenReport&);
+    using Opener = Result<std::shared_ptr<log::WritableEngine>> (*)(Life&,
+                                                                    const log::EngineOptions&,
+                                                                    OpenReport&);
 
     struct Options {
         Domain domain = Domain::cache_line;
@@ -150,7 +151,7 @@ class Life {
     const Work& work_of_open() const { return work_of_open_; }
     // Only without an opener.
     Engine<SimWorld>& engine() const { return dynamic_cast<Engine<SimWorld>&>(*engine_); }
-    log::EngineBase& any_engine() const { return *engine_; }
+    log::WritableEngine& any_engine() const { return *engine_; }
     const sim::Trace& trace() const { return trace_; }
 
     Result<void> open();
@@ -163,7 +164,7 @@ class Life {
                        const AppendOptions& options);
 
     // The same, but `write` makes the calls that append the record.
-    using Write = std::function<Result<Lsn>(StreamCoreBase&, Bytes, const AppendOptions&)>;
+    using Write = std::function<Result<Lsn>(ReadableStream&, Bytes, const AppendOptions&)>;
     Result<Lsn> append_by(const Write& write, History& history, const std::string& stream,
                           size_t length, const AppendOptions& wanted);
     Result<Lsn> append_atomically(History& history, const std::string& stream,
@@ -192,7 +193,7 @@ class Life {
     sim::Trace trace_;
     OpenReport report_;
     Work work_of_open_;
-    std::shared_ptr<log::EngineBase> engine_;
+    std::shared_ptr<log::WritableEngine> engine_;
     std::map<std::string, uint64_t> sealed_to_;  // LSN, by stream
 };
 

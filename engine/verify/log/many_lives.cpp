@@ -146,7 +146,7 @@ class InDoubt {
         if (std::string wrong = carried_.deliver(); !wrong.empty()) return wrong;
         const auto core = setup_.life.engine().stream("s");
         const bool again = !carried_.state.undecided.empty();
-        auto outcome = StreamCoreBase::reserve(core, kOutcomeBytes, 1, again);
+        auto outcome = ReservedSpace::reserve(core, kOutcomeBytes, 1, again);
         if (again && !outcome) return "reserve again: " + outcome.error().message;
         return use(outcome);
     }
@@ -177,7 +177,7 @@ class InDoubt {
 
     std::string make_room() {
         const auto core = setup_.life.engine().stream("s");
-        if (auto forced = core->force(setup_.history["s"].appended.back().lsn); !forced)
+        if (auto forced = core->writer()->force(setup_.history["s"].appended.back().lsn); !forced)
             return "force: " + forced.error().message;
         for (const auto& [origin, at] : carried_.state.undecided)
             carried += at.value < core->oldest_end() ? 1 : 0;

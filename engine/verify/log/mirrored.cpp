@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "medium/mirrored_medium.hpp"
-#include "pool/compare_copies.hpp"
+#include "pool/mirror/compare_copies.hpp"
 #include "verify/log/oracle.hpp"
 
 namespace cinnabar::trials {
@@ -32,9 +32,9 @@ Result<void> sync_files(CrashMedium& medium) {
 
 }  // namespace
 
-Result<std::shared_ptr<log::EngineBase>> open_mirrored(Life& life,
-                                                       const log::EngineOptions& options,
-                                                       OpenReport& report) {
+Result<std::shared_ptr<log::WritableEngine>> open_mirrored(Life& life,
+                                                           const log::EngineOptions& options,
+                                                           OpenReport& report) {
     const pool::Space& space = life.pool().space();
     if (auto done = sync_files(life.medium()); !done) return fail(std::move(done.error()));
     for (const pool::Difference& one : compare_copies(space, pool::Scope::recovery)) {
@@ -50,13 +50,13 @@ Result<std::shared_ptr<log::EngineBase>> open_mirrored(Life& life,
             : medium(Bytes(space.base, space.mirror), space.mirror, under) {}
 
         MirroredWorld::Medium medium;
-        std::unique_ptr<log::EngineBase> engine;
+        std::unique_ptr<log::WritableEngine> engine;
     };
     const auto opened = std::make_shared<Opened>(space, life.medium());
     auto engine = Engine<MirroredWorld>::open(space, opened->medium, options, report);
     if (!engine) return fail(std::move(engine.error()));
     opened->engine = std::move(*engine);
-    return std::shared_ptr<log::EngineBase>(opened, opened->engine.get());
+    return std::shared_ptr<log::WritableEngine>(opened, opened->engine.get());
 }
 
 std::string check_each_file(Life& life, const History& history) {
@@ -78,9 +78,9 @@ std::string check_equal_files(Life& life) {
     const auto stream = life.any_engine().stream("s");
     const uint64_t end = stream->appended();
     if (end % format::frame_space(space.segment_bytes) == 0) return "";
-    const auto last = stream->pin(end);
+    auto last = stream->pin(end);
     if (!last) return last.error().message;
-    stream->unpin(last->ordinal);
+    last->pin.reset();
     const uint64_t offset = last->life.offset_of(end);
     return format::all_zero(space.in(pool::Side::mirror, last->file_offset + offset),
                             space.segment_bytes - offset)

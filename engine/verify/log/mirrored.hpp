@@ -9,9 +9,9 @@
 namespace cinnabar::trials {
 
 // A Life::Opener. It reconciles the two files as pool::reconcile does, and then recovers.
-Result<std::shared_ptr<log::EngineBase>> open_mirrored(Life& life,
-                                                       const log::EngineOptions& options,
-                                                       OpenReport& report);
+Result<std::shared_ptr<log::WritableEngine>> open_mirrored(Life& life,
+                                                           const log::EngineOptions& options,
+                                                           OpenReport& report);
 
 // Before a recovery: either file alone has everything that was acknowledged.
 std::string check_each_file(Life& life, const History& history);

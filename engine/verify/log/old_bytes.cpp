@@ -87,7 +87,7 @@ std::string lose_headers(Trial& trial) {
     setup.history["s"].acknowledged = kSpan;
     auto newest = setup.life.engine().stream("s")->pin(kSpan);
     std::byte* base = setup.pool.space().segments[newest->life.segment];
-    setup.life.engine().stream("s")->unpin(newest->ordinal);
+    newest->pin.reset();
     std::memset(base, 0, format::kFramesOffset + format::kLineBytes);
     for (int life = 0; life < 2; ++life) {
         setup.life.kill();
@@ -146,7 +146,7 @@ std::string damaging(Trial& trial) {
             return setup.pool.space().segments[pinned->life.segment] + pinned->life.offset_of(lsn);
         };
         damage.make(setup.pool, at(1), at(0));
-        setup.life.engine().stream("s")->unpin(pinned->ordinal);
+        pinned->pin.reset();
         setup.life.kill();
         auto opened = setup.life.open();
         std::string said = opened ? compare(setup.life, setup.history) : opened.error().message;

@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "base/check.hpp"
-#include "log/reserved_space.hpp"
+#include "log/space/reserved_space.hpp"
 #include "verify/log/trial.hpp"
 
 namespace cinnabar::trials {
@@ -53,11 +53,11 @@ struct OneStream {
     History history;
 };
 
-inline Result<Lsn> append_reserved(const std::shared_ptr<StreamCoreBase>& core,
+inline Result<Lsn> append_reserved(const std::shared_ptr<ReadableStream>& core,
                                    Reservation& reservation, size_t length) {
     const std::vector<std::byte> bytes(length, std::byte{0x77});
     const Bytes piece(bytes);
-    return core->append({&piece, 1}, length, {.reservation = &reservation});
+    return core->writer()->append({&piece, 1}, length, {.reservation = &reservation});
 }
 
 }  // namespace cinnabar::trials

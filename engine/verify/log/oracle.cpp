@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "log/scan.hpp"
+#include "log/recovery/scan.hpp"
 
 namespace cinnabar::trials {
 
@@ -61,7 +61,7 @@ std::string compare(const StreamHistory& past, const Records& records, uint64_t 
 }
 
 std::string compare_stream(const StreamHistory& past, const Records& records,
-                           const StreamCoreBase& core) {
+                           const ReadableStream& core) {
     std::string wrong = compare(past, records, core.low_water());
     if (wrong.empty() && core.appended() < past.discarded_to)
         wrong = "the log continues at LSN " + std::to_string(core.appended()) +
@@ -77,7 +77,7 @@ uint64_t lines_to_discard(const pool::Space& space) {
     uint64_t bytes = 0;
     for (const format::StreamRow& row : space.catalogue->streams) {
         if (row.stream == 0) continue;
-        const format::LsnRange range = log::unfinished_truncation(space, row.stream);
+        const format::LsnRange range = pool::unfinished_truncation(space, row.stream);
         bytes += range.end - std::min(range.begin, range.end);
     }
     return bytes / format::kLineBytes;
@@ -124,13 +124,13 @@ std::string deliver(Life& life, History& history) {
 
 std::string check_structure(const SimPool& pool) {
     const log::PoolScan scan = log::scan_pool(pool.space(), sim::run_serially);
-    for (size_t i = 0; i < scan.segments.size(); ++i)
-        if (scan.segments[i].header.generation > scan.ceiling)
+    for (size_t i = 0; i < scan.heads.size(); ++i)
+        if (scan.heads[i].header.generation > scan.ceiling)
             return "segment " + std::to_string(i) + ": its generation is above the ceiling";
-    for (const log::StreamScan& stream : scan.streams)
-        for (const uint32_t segment : stream.kept)
-            if (scan.segments[segment].header.one_copy)
-                return "segment " + std::to_string(segment) +
+    for (const log::ResolvedStream& stream : scan.streams)
+        for (const log::SegmentId& id : stream.segments)
+            if (scan.heads[id.segment].header.one_copy)
+                return "segment " + std::to_string(id.segment) +
                        ": attached with only one header copy";
     return "";
 }

@@ -25,7 +25,7 @@ std::string finish(Crashed& crashed, History& history, ServiceId keeper) {
     if (std::string wrong = deliver(life, history); !wrong.empty()) return wrong;
     if (std::string wrong = fill_up(life, history); !wrong.empty()) return wrong;
     auto core = life.engine().stream("s");
-    auto again = StreamCoreBase::reserve(core, 300, 4, true);
+    auto again = ReservedSpace::reserve(core, 300, 4, true);
     if (!again) return "reserve: " + again.error().message;
     for (int i = 0; i < 4; ++i)
         if (auto lsn = append_reserved(core, *again, 300); !lsn)
@@ -43,7 +43,7 @@ std::string full_log(Trial& trial) {
     OneStream setup(without_spares(trial), {.segments = 8, .seed = trial.seed}, true);
     const ServiceId keeper = setup.add_service();
     if (auto opened = setup.life.open(); !opened) return opened.error().message;
-    auto outcome = StreamCoreBase::reserve(setup.life.engine().stream("s"), 300, 4, false);
+    auto outcome = ReservedSpace::reserve(setup.life.engine().stream("s"), 300, 4, false);
     if (!outcome) return "reserve: " + outcome.error().message;
     Explorer explorer(trial, setup.life, [&](sim::Image& image) {
         Crashed crashed(setup.pool, image, setup.options);
@@ -60,7 +60,7 @@ std::string reserving(Trial& trial) {
     OneStream setup(without_spares(trial), {.segments = 8, .seed = trial.seed}, true);
     const ServiceId keeper = setup.add_service();
     if (auto opened = setup.life.open(); !opened) return opened.error().message;
-    auto outcome = StreamCoreBase::reserve(setup.life.engine().stream("s"), 300, 2, false);
+    auto outcome = ReservedSpace::reserve(setup.life.engine().stream("s"), 300, 2, false);
     if (!outcome) return "reserve: " + outcome.error().message;
     if (std::string wrong = fill_up(setup.life, setup.history); !wrong.empty()) return wrong;
     Explorer explorer(trial, setup.life, setup.prefix_check());

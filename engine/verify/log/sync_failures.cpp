@@ -33,7 +33,8 @@ std::string failing_once(Trial& trial, uint64_t drops, uint64_t segment_bytes,
         return recover_and_compare(pool, image, history, trial.life);
     });
     life.medium().fail_next_sync();
-    if (life.engine().stream("s")->force(history["s"].appended.back().lsn)) return "no error";
+    if (life.engine().stream("s")->writer()->force(history["s"].appended.back().lsn))
+        return "no error";
     if (drops != 0) drop_pages(drops, life);
     life.kill();
     if (auto opened = life.open(); !opened) return opened.error().message;
@@ -54,7 +55,8 @@ std::string going_on_once(Trial& trial, uint64_t drops) {
         if (!life.append(history, "s", 512 - 32, i == 0 ? Durability::forced : Durability::lazy))
             return "append";
     life.medium().fail_next_sync();
-    if (life.engine().stream("s")->force(history["s"].appended.back().lsn)) return "no error";
+    if (life.engine().stream("s")->writer()->force(history["s"].appended.back().lsn))
+        return "no error";
     if (drops != 0) drop_pages(drops, life);
     Explorer explorer(trial, life, [&](auto& image) {
         return recover_and_compare(pool, image, history, trial.life);
@@ -108,7 +110,7 @@ std::string failing_threads(Trial& trial) {
         life.medium().fail_next_sync();
         const auto force = [&](const std::string& stream) {
             const Lsn last = history[stream].appended.back().lsn;
-            if (life.engine().stream(stream)->force(last))
+            if (life.engine().stream(stream)->writer()->force(last))
                 history[stream].acknowledged = last.value + 1;
         };
         sim::run_interleaved(seed, {[&] { force("s"); }, [&] { force("t"); }});

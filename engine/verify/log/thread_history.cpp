@@ -85,7 +85,7 @@ std::string go_on(const SimPool& crashed, Life& next, ThreadHistory& history) {
     for (int i = 0; i < 4; ++i) {
         const std::vector<std::byte> bytes = history.next(thread);
         const Bytes piece(bytes);
-        auto lsn = core->append({&piece, 1}, bytes.size(), {});
+        auto lsn = core->writer()->append({&piece, 1}, bytes.size(), {});
         if (!lsn) return "append: " + lsn.error().message;
         history.appended(thread, *lsn);
         history.acknowledge(thread);

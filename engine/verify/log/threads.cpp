@@ -4,7 +4,7 @@
 
 #include "base/check.hpp"
 #include "crashkit/sim/scheduler.hpp"
-#include "log/scan.hpp"
+#include "log/recovery/scan.hpp"
 
 namespace cinnabar::trials {
 
@@ -43,7 +43,7 @@ void ThreadRun::append_all(size_t thread) {
                          : options_.batch_max == 0
                              ? append_one(thread, durability)
                              : append_batch(thread, 1 + random() % options_.batch_max, durability);
-        if (!lazy && options_.force_apart) CNB_CHECK(core_->force(last).has_value());
+        if (!lazy && options_.force_apart) CNB_CHECK(core_->writer()->force(last).has_value());
         ++trial_.appends;
         if (wrong_.empty()) wrong_ = check_published();
         if (!lazy) history_.acknowledge(thread);
@@ -65,7 +65,7 @@ Lsn ThreadRun::append_one(size_t thread, Durability durability, bool streamed) {
     const Bytes piece(bytes);
     const AppendOptions options{.durability = durability};
     const auto lsn = streamed ? write_streamed(*core_, piece, options)
-                              : core_->append({&piece, 1}, bytes.size(), options);
+                              : core_->writer()->append({&piece, 1}, bytes.size(), options);
     CNB_CHECK(lsn.has_value());
     history_.appended(thread, *lsn);
     return *lsn;
@@ -79,8 +79,8 @@ Lsn ThreadRun::append_batch(size_t thread, size_t count, Durability durability) 
     }
     const std::vector<Bytes> records(payloads.begin(), payloads.end());
     std::vector<Lsn> lsns(count);
-    const auto last =
-        core_->append_batch(records, {.durability = durability, .atomic = options_.runs}, lsns);
+    const auto last = core_->writer()->append_batch(
+        records, {.durability = durability, .atomic = options_.runs}, lsns);
     CNB_CHECK(last.has_value());
     history_.appended(thread, lsns);
     return *last;
@@ -90,9 +90,9 @@ Lsn ThreadRun::append_batch(size_t thread, size_t count, Durability durability) 
 std::string ThreadRun::check_published() const {
     const log::PoolScan scan = log::scan_pool(pool_.space(), sim::run_serially);
     const uint64_t published = core_->published();
-    if (scan.streams[0].cut >= published) return "";
+    if (scan.streams[0].end >= published) return "";
     return "published up to " + std::to_string(published) + ", but written up to " +
-           std::to_string(scan.streams[0].cut);
+           std::to_string(scan.streams[0].end);
 }
 
 std::string ThreadRun::check(sim::Image& image) {

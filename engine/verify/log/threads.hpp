@@ -61,7 +61,7 @@ class ThreadRun {
     SimPool pool_;
     Life life_;
     ThreadHistory history_;
-    std::shared_ptr<StreamCoreBase> core_;
+    std::shared_ptr<ReadableStream> core_;
     uint64_t images_ = 0;
     std::string wrong_;
 };

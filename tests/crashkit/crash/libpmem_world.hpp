@@ -42,7 +42,7 @@ class LibpmemCore : public cinnabar::LogCore {
         auto engine = must(cinnabar::log::Engine<LibpmemWorld>::open(pool_->space(), medium_,
                                                                      libpmem_engine(), report_));
         must(pool_->keep_medium());
-        must(start(std::unique_ptr<cinnabar::log::EngineBase>(std::move(engine))));
+        must(start(std::move(engine)));
     }
 
   private:

@@ -11,7 +11,7 @@
 #include <string_view>
 
 #include "crashkit/crash/bounded.hpp"
-#include "pool/tables.hpp"
+#include "pool/catalogue/tables.hpp"
 
 namespace kit_test {
 

@@ -12,9 +12,9 @@
 #include "crashkit/crash/folder.hpp"
 #include "crashkit/crash/pool_file.hpp"
 #include "crashkit/crash/wrong_pool.hpp"
+#include "pool/catalogue/superblock.hpp"
+#include "pool/catalogue/tables.hpp"
 #include "pool/pool.hpp"
-#include "pool/superblock.hpp"
-#include "pool/tables.hpp"
 
 namespace kit_test {
 namespace {

@@ -36,7 +36,7 @@ class Life {
     }
 
     void add_stream(const std::string& name) {
-        must(engine_->add_stream({0, name}, [&] { return pool_.add_stream(name, false); }));
+        must(engine_->add_stream({name}, [&] { return pool_.add_stream(name, false); }));
     }
     void remove_stream(const std::string& name) {
         must(engine_->remove_stream(name, [&] { return pool_.remove_stream(number_of(name)); }));
@@ -60,7 +60,7 @@ class Life {
     }
     void append(const std::string& stream, const std::string& text) {
         const cinnabar::Bytes record = std::as_bytes(std::span(text));
-        must(engine_->stream(stream)->append({&record, 1}, record.size(), {}));
+        must(engine_->stream(stream)->writer()->append({&record, 1}, record.size(), {}));
     }
     cinnabar::Result<void> close() {
         must(engine_->close());

@@ -10,8 +10,8 @@
 #include "crashkit/crash/pool_file.hpp"
 #include "crashkit/crash/wrong_pool.hpp"
 #include "format/codec.hpp"
+#include "pool/catalogue/tables.hpp"
 #include "pool/pool.hpp"
-#include "pool/tables.hpp"
 
 namespace kit_test {
 namespace {

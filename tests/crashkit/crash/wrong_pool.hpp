@@ -12,7 +12,7 @@
 
 #include "crashkit/crash/pool_file.hpp"
 #include "format/codec.hpp"
-#include "pool/tables.hpp"
+#include "pool/catalogue/tables.hpp"
 
 namespace kit_test {
 

@@ -22,9 +22,9 @@ class FullLog {
     FullLog(bool large_copies, const Drawn& drawn) : length_(drawn.length), left_(drawn.records) {
         if (auto opened = setup_.life.open(); !opened) wrong = "open: " + opened.error().message;
         auto core = setup_.life.engine().stream("s");
-        auto many = StreamCoreBase::reserve(core, length_, left_, false);
+        auto many = ReservedSpace::reserve(core, length_, left_, false);
         // As much as the record that was in flight: it may have used up some of the others' space.
-        auto one = StreamCoreBase::reserve(core, length_, 1, false);
+        auto one = ReservedSpace::reserve(core, length_, 1, false);
         if (!many || !one) {
             wrong = "not reserved";
             return;
@@ -80,7 +80,7 @@ class FullLog {
             Life& life = crashed.life;
             if (auto opened = life.open(); !opened) return "open: " + opened.error().message;
             if (auto differs = compare(life, setup_.history); !differs.empty()) return differs;
-            auto again = StreamCoreBase::reserve(life.engine().stream("s"), length_, left_, true);
+            auto again = ReservedSpace::reserve(life.engine().stream("s"), length_, left_, true);
             return again ? "" : "not reserved again: " + again.error().message;
         };
         Explorer explorer(setup_.life, check);
@@ -98,7 +98,7 @@ class FullLog {
         wrong = compare(setup_.life, setup_.history);
         setup_.life.note_durable(setup_.history, "s");
         auto core = setup_.life.engine().stream("s");
-        auto again = StreamCoreBase::reserve(core, length_, left_, true);
+        auto again = ReservedSpace::reserve(core, length_, left_, true);
         if (!again) wrong = "not reserved again: " + again.error().message;
         for (; wrong.empty() && left_ > 0; --left_)
             if (auto drawn = append_reserved(core, *again, length_); !drawn)

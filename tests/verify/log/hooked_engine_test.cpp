@@ -70,7 +70,7 @@ class HookedEngine : public testing::TestWithParam<Case> {
             ASSERT_TRUE(life.engine().release(keeper, history["s"].appended[6].lsn));
         }
         ASSERT_TRUE(life.append(history, "s", 100, Durability::lazy));
-        ASSERT_TRUE(life.engine().stream("s")->force(history["s"].appended.back().lsn));
+        ASSERT_TRUE(life.engine().stream("s")->writer()->force(history["s"].appended.back().lsn));
         history["s"].low_water = history["s"].appended[6].lsn.value;
         ASSERT_EQ(compare(life, history), "");
     }
@@ -153,7 +153,7 @@ TEST(HookedLog, TheRestOfALifeStoresNothingRawEither) {
     const Lsn kept = setup.history["s"].appended.front().lsn;
     {
         auto core = setup.life.engine().stream("s");
-        auto reserved = StreamCoreBase::reserve(core, 40, 1, false);
+        auto reserved = ReservedSpace::reserve(core, 40, 1, false);
         ASSERT_TRUE(reserved);
         while (setup.life.append(setup.history, "s", 200, Durability::forced)) {
         }
@@ -161,7 +161,7 @@ TEST(HookedLog, TheRestOfALifeStoresNothingRawEither) {
         ASSERT_TRUE(setup.life.engine().release(keeper, Lsn{core->oldest_end()}));
         ASSERT_TRUE(append_reserved(core, *reserved, 40));
     }
-    EXPECT_TRUE(setup.life.engine().check().empty());
+    EXPECT_TRUE(setup.life.engine().check({}).value().empty());
     ASSERT_TRUE(setup.life.engine().close());
     setup.life.kill();
     ASSERT_TRUE(setup.life.open());

@@ -38,7 +38,7 @@ TEST_P(TornFrame, L6_IsNotCompletedByALaterOne) {
     History history;
     const auto append = [&, durability = durability](Life& life, History& to) {
         ASSERT_TRUE(life.append(to, "s", 24, durability));
-        ASSERT_TRUE(life.engine().stream("s")->force(to["s"].appended.back().lsn));
+        ASSERT_TRUE(life.engine().stream("s")->writer()->force(to["s"].appended.back().lsn));
     };
     append(first, history);
     const Site fence = durability == Durability::forced ? Site::forced_fence : Site::second_fence;

@@ -20,7 +20,7 @@ class Crowd {
         core_ = life_.engine().stream("s");
         sim::run_interleaved(seed_, {[this] { append(0); }, [this] { append(1); },
                                      [this] { draw(); }, [this] { release(); }});
-        if (!core_->force(Lsn{written_.rbegin()->first})) failure_ = "force";
+        if (!core_->writer()->force(Lsn{written_.rbegin()->first})) failure_ = "force";
         if (failure_.empty()) failure_ = read_all();
         core_.reset();
         if (failure_.empty() && life_.engine().segments_kept_back() != kept_back_for_one())
@@ -37,7 +37,7 @@ class Crowd {
     Result<Lsn> put(uint64_t number, const AppendOptions& options) {
         const std::vector<std::byte> bytes = record_bytes(number, 8 + number * 53 % 300);
         const Bytes piece(bytes);
-        auto lsn = core_->append({&piece, 1}, bytes.size(), options);
+        auto lsn = core_->writer()->append({&piece, 1}, bytes.size(), options);
         if (lsn) written_[lsn->value] = number;
         return lsn;
     }
@@ -57,7 +57,7 @@ class Crowd {
         std::mt19937_64 random(seed_);
         for (uint64_t i = 0; i < 25; ++i) {
             const auto records = static_cast<uint32_t>(1 + random() % 6);
-            auto reserved = StreamCoreBase::reserve(core_, 307, records, false);
+            auto reserved = ReservedSpace::reserve(core_, 307, records, false);
             if (!reserved) continue;
             for (uint64_t n = random() % (records + 1); n > 0; --n) {
                 const auto lsn = put(2000 + i * 10 + n, {.reservation = &*reserved});
@@ -93,7 +93,7 @@ class Crowd {
     const uint64_t seed_;
     SimPool pool_{{.segments = 8}};
     Life life_;
-    std::shared_ptr<StreamCoreBase> core_;
+    std::shared_ptr<ReadableStream> core_;
     std::map<uint64_t, uint64_t> written_;  // numbers, by LSN
     int busy_ = 3;                          // threads that use space
     std::string failure_;

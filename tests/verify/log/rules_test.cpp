@@ -28,7 +28,7 @@ TEST_P(Rules, AreKept) {
             ASSERT_TRUE(lsn) << lsn.error().message;
             ASSERT_EQ(setup.life.medium().broken_rule(), "") << "life " << life;
             if (i % 7 != 6) continue;
-            ASSERT_TRUE(setup.life.engine().stream("s")->force(*lsn));
+            ASSERT_TRUE(setup.life.engine().stream("s")->writer()->force(*lsn));
             ASSERT_TRUE(setup.life.release(setup.history, keeper, *lsn));
         }
         setup.life.lose_power(random);

@@ -54,7 +54,7 @@ TEST(Trap, L4_TheRestartReserve) {
     uint64_t carried = 0;
     for (int life = 0; life < kRestarts; ++life) {
         auto core = setup.life.engine().stream("s");
-        auto reserved = StreamCoreBase::reserve(core, 40, 1, life != 0);
+        auto reserved = ReservedSpace::reserve(core, 40, 1, life != 0);
         ASSERT_TRUE(reserved) << "life " << life << ": " << reserved.error().message;
         std::optional<Reservation> outcome = std::move(*reserved);
         if (!setup.life.append(setup.history, "s", 24, Durability::forced)) {

@@ -9,9 +9,9 @@
 #include <algorithm>
 #include <set>
 
-#include "log/copy_pool.hpp"
-#include "log/read_only_engine.hpp"
-#include "log/survey.hpp"
+#include "log/backup/copy_pool.hpp"
+#include "log/backup/survey.hpp"
+#include "log/read/read_only_engine.hpp"
 #include "verify/log/harness.hpp"
 #include "verify/log/one_stream.hpp"
 
@@ -21,7 +21,7 @@ namespace {
 
 std::byte* frame_at(SimPool& pool, Life& life, Lsn lsn) {
     auto pinned = life.engine().stream("s")->pin(lsn.value);
-    life.engine().stream("s")->unpin(pinned->ordinal);
+    pinned->pin.reset();
     const auto offset =
         pool.space().offset_of(pinned->life.base + pinned->life.offset_of(lsn.value));
     return pool.bytes().data() + offset;
@@ -131,7 +131,7 @@ TEST(Trap, L7_DamagedHeadersAndLinksAreNeverPreparedAnew) {
         auto pinned = setup.life.engine().stream("s")->pin(kSpan);  // the second segment
         ASSERT_TRUE(pinned);
         std::byte* base = setup.pool.space().segments[pinned->life.segment];
-        setup.life.engine().stream("s")->unpin(pinned->ordinal);
+        pinned->pin.reset();
         const std::vector<std::byte> intact(setup.pool.bytes().begin(), setup.pool.bytes().end());
         if (header) {
             base[20] ^= std::byte{1};
@@ -161,7 +161,7 @@ TEST(Trap, L7_OneDamagedHeaderCopyIsSurvived) {
         for (int i = 0; i < 8; ++i) setup.append(200, Durability::forced);
         auto pinned = setup.life.engine().stream("s")->pin(0);
         std::byte* base = setup.pool.space().segments[pinned->life.segment];
-        setup.life.engine().stream("s")->unpin(pinned->ordinal);
+        pinned->pin.reset();
         base[copy + 9] ^= std::byte{1};
         setup.life.kill();
         ASSERT_TRUE(setup.life.open());
@@ -211,7 +211,8 @@ TEST(Trap, L10_APayloadThatHoldsFramesAndATornLengthLeadNobodyAstray) {
             return fine;
         });
     });
-    ASSERT_TRUE(core->append({&piece, 1}, mimic.size(), {.durability = Durability::forced}));
+    ASSERT_TRUE(
+        core->writer()->append({&piece, 1}, mimic.size(), {.durability = Durability::forced}));
     setup.life.medium().on_crash_point(nullptr);
     EXPECT_TRUE(quiet);
     core.reset();  // it must not outlive its engine
@@ -295,7 +296,7 @@ TEST(Trap, L13_L21_AForkedChildIsRefusedAndHarmsNothing) {
 sigjmp_buf after_fault;
 
 // Appends in a program that survives its own faults. Did the source fault?
-bool append_faults(StreamCoreBase& stream, std::span<const Bytes> pieces, Durability durability) {
+bool append_faults(ReadableStream& stream, std::span<const Bytes> pieces, Durability durability) {
     struct sigaction action = {}, before = {};
     action.sa_handler = [](int) { siglongjmp(after_fault, 1); };
     sigaction(SIGSEGV, &action, &before);
@@ -304,7 +305,7 @@ bool append_faults(StreamCoreBase& stream, std::span<const Bytes> pieces, Durabi
     const auto append = [&]() __attribute__((noinline)) {
         uint64_t size = 0;
         for (const Bytes& piece : pieces) size += piece.size();
-        (void)stream.append(pieces, size, {.durability = durability});
+        (void)stream.writer()->append(pieces, size, {.durability = durability});
     };
     if (sigsetjmp(after_fault, 1) == 0) {
         append();
@@ -431,8 +432,7 @@ TEST(Trap, L17_ARecordThatEndsExactlyAtTheEndLeavesTheLinkItsPlace) {
 // The pool as a salvage writes it anew.
 SimPool salvaged(const SimPool& old, uint64_t seed, CopyReport& report) {
     SimPool fresh({.segments = 12, .age = Age::zero, .seed = seed});
-    const log::PoolSurvey survey =
-        log::survey_pool(old.space(), log::Condition::damaged, sim::run_serially);
+    const log::PoolSurvey survey = *log::survey_for_salvage(old.space(), sim::run_serially);
     report = {};
     EXPECT_TRUE(log::copy_pool_into(old.space(), survey, fresh.space(), report));
     return fresh;
@@ -473,7 +473,7 @@ TEST(Trap, L19_ASalvageKeepsLsnsAndItsGapsAreNotCorrupt) {
         const Bytes piece(bytes);
         AppendOptions with;
         if (i > 1) with.previous = appended[i - 2].lsn;  // two transactions by turns
-        auto lsn = core->append({&piece, 1}, bytes.size(), with);
+        auto lsn = core->writer()->append({&piece, 1}, bytes.size(), with);
         ASSERT_TRUE(lsn) << lsn.error().message;
         appended.push_back({*lsn, with.previous, bytes});
     }
@@ -510,7 +510,8 @@ TEST(Trap, L19_ASalvageKeepsLsnsAndItsGapsAreNotCorrupt) {
     for (SimPool* pool : {&fresh, &again}) {
         Life life(*pool, setup.options);
         ASSERT_TRUE(life.open()) << "nothing in it is corrupt";
-        for (const Damage& damage : life.engine().check()) EXPECT_EQ(damage.verdict, "gap");
+        for (const Damage& damage : life.engine().check({}).value())
+            EXPECT_EQ(damage.verdict, "gap");
         EXPECT_EQ(life.engine().mark(keeper), mark);
         EXPECT_EQ(life.engine().stream("s")->durable(),
                   appended.back().lsn.value + format::padded_bytes(150));
@@ -521,13 +522,14 @@ TEST(Trap, L19_ASalvageKeepsLsnsAndItsGapsAreNotCorrupt) {
         for (uint64_t i = 100; i < 130; ++i) {
             const std::vector<std::byte> bytes = record_bytes(i, 150);
             const Bytes piece(bytes);
-            auto lsn = life.engine().stream("s")->append({&piece, 1}, bytes.size(), {});
+            auto lsn = life.engine().stream("s")->writer()->append({&piece, 1}, bytes.size(), {});
             ASSERT_TRUE(lsn) << lsn.error().message;
         }
         life.kill();
         ASSERT_TRUE(life.open());
         EXPECT_EQ(read_behind_gaps(life).size(), expected.size() + 30);
-        for (const Damage& damage : life.engine().check()) EXPECT_EQ(damage.verdict, "gap");
+        for (const Damage& damage : life.engine().check({}).value())
+            EXPECT_EQ(damage.verdict, "gap");
     }
 }
 
@@ -554,10 +556,8 @@ TEST(Trap, L20_AReadOnlyOpenMarksWhatItCouldNotMakeDurable) {
     ASSERT_EQ(known.size(), 6u);
     EXPECT_TRUE(known[0]);
     for (size_t i = 3; i < 6; ++i) EXPECT_FALSE(known[i]) << i;
-    const Bytes record = before;
-    auto refused = engine.stream("s")->append({&record, 1}, record.size(), {});
-    ASSERT_FALSE(refused);
-    EXPECT_EQ(refused.error().code, Errc::read_only);
+    EXPECT_EQ(engine.stream("s")->writer(), nullptr);
+    EXPECT_EQ(engine.stream("s")->refuse_writing().value().code, Errc::read_only);
     EXPECT_TRUE(std::equal(before.begin(), before.end(), setup.pool.bytes().begin()));
 }
 

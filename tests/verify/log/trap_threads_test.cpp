@@ -87,7 +87,8 @@ TEST(CarryThreads, WhatWasAppendedCanBeCarriedAtOnce) {
         const auto append = [&] {
             const std::vector<std::byte> bytes = record_bytes(1, 100);
             const Bytes piece(bytes);
-            return core->append({&piece, 1}, bytes.size(), {.durability = Durability::lazy});
+            return core->writer()->append({&piece, 1}, bytes.size(),
+                                          {.durability = Durability::lazy});
         };
         Result<std::vector<Lsn>> copies;
         const auto carry = [&] {

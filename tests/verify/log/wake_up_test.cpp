@@ -1,7 +1,7 @@
 // The frontiers alone, under the scheduler: who publishes and who goes to sleep, in every order
 // that the seeds bring (trap L8). A sleeper whom nobody wakes stops the run.
 #include "crashkit/sim/scheduler.hpp"
-#include "log/frontiers.hpp"
+#include "log/write/frontiers.hpp"
 #include "verify/log/harness.hpp"
 
 namespace cinnabar::crash_test {

@@ -7,7 +7,7 @@
 #include "node/opening.hpp"
 #include "node_verbs.hpp"
 #include "option_checks.hpp"
-#include "pool/pool_lock.hpp"
+#include "pool/file/pool_lock.hpp"
 #include "pool_options.hpp"
 #include "txn_text.hpp"
 

@@ -1,0 +1,291 @@
+// Stores frames at places that the caller owns, publishes them, and makes them durable.
+//
+// What every append passes through is always inlined, so that the place, the frame and the work
+// stay in registers. Whatever is stored between two forces is in the same queue as the frame, and
+// the next frame waits for it. For the same reason the usual path returns no Result, which takes 88
+// bytes: it returns false if catch_up() must follow.
+#pragma once
+
+#include "log/write/counters.hpp"
+#include "log/write/frontiers.hpp"
+#include "log/write/segment_ring.hpp"
+
+namespace cinnabar::log {
+
+// Lines of the stream that one thread owns.
+struct Place {
+    const LiveSegment* segment = nullptr;
+    uint64_t lsn = 0;
+    uint64_t lines = 0;
+
+    uint64_t size() const { return lines * format::kLineBytes; }
+    uint64_t end() const { return lsn + size(); }
+    std::byte* bytes() const {
+        return segment->base + format::kFramesOffset + (lsn - segment->base_lsn);
+    }
+};
+
+constexpr uint64_t lines_for(uint64_t payload_bytes) {
+    return format::padded_bytes(payload_bytes) / format::kLineBytes;
+}
+
+// The fields of a frame's header that do not follow from its place.
+struct NewFrame {
+    format::FrameType type = format::FrameType::record;
+    uint64_t payload_bytes = 0;
+    bool forced = false;
+    uint16_t service = 0;
+    uint16_t kind = 0;
+    uint32_t back_lines = 0;
+
+    template <class Options>
+    static NewFrame record(uint64_t bytes, const Options& options) {
+        return {format::FrameType::record, bytes, options.durability == Durability::forced,
+                options.service.value, options.kind};
+    }
+};
+
+template <World W>
+class FrameWriter {
+  public:
+    using M = typename W::Medium;
+    using Work = CounterStripes::Work;
+
+    FrameWriter(StreamContext<W>& stream, const ResolvedStream& start)
+        : stream_(stream),
+          line_(*stream.medium.space().line_of(stream.number)),
+          frontiers_(stream.has_many_writers, start.end),
+          ring_(stream, start, line_),
+          counters_(stream.has_many_writers) {
+        if (!stream.options.has_outside_readers) return;
+        store_shared(line_.announced_for, 0);
+        frontiers_.share_with(line_.announced);
+        store_shared(line_.next_ordinal, ring_.next());
+        store_shared(line_.announced_for, stream.number);
+    }
+
+    Frontiers<W>& frontiers() { return frontiers_; }
+    SegmentRing<W>& ring() { return ring_; }
+    void count(const Work& work) { counters_.add(work); }
+    Counters counters() const { return counters_.sum(); }
+    uint64_t durable() const { return std::min(frontiers_.durable(), frontiers_.published()); }
+    StoreKind forced_kind() const { return forced_kind_; }
+
+    [[gnu::always_inline]] void store(const Place& place, const NewFrame& frame,
+                                      std::span<const Bytes> pieces, Site site, StoreKind kind) {
+        const uint64_t durable =
+            M::mutant(Mutant::testimony_too_great) ? place.lsn : frontiers_.durable();
+        CNB_CHECK(durable <= place.lsn, {"durable", durable}, {"lsn", place.lsn});
+        format::FrameHeader header;
+        header.generation = static_cast<uint32_t>(place.segment->id.generation);
+        header.length_and_flags = format::length_and_flags(
+            frame.type, frame.forced, static_cast<uint32_t>(frame.payload_bytes));
+        header.distance_lines = static_cast<uint32_t>(
+            std::min<uint64_t>((place.lsn - durable) / format::kLineBytes, format::kNoTestimony));
+        header.lsn = place.lsn;
+        header.service = frame.service;
+        header.kind = frame.kind;
+        header.back_lines = frame.back_lines;
+        raw_.store_frame(site, place.bytes(), FrameWords{format::words_of(header)}, pieces,
+                         place.segment->seed, kind);
+    }
+
+    // `frame` describes a large record. Its length is 0 for an atomic batch.
+    [[gnu::noinline]] void store_run_frame(const Place& head, uint64_t end, NewFrame frame,
+                                           Bytes prefix, Site site, StoreKind kind) {
+        const format::RunPayload payload{end, frame.payload_bytes};
+        const Bytes parts[] = {std::as_bytes(std::span(&payload, 1)), prefix};
+        frame.type = format::FrameType::run;
+        frame.payload_bytes = sizeof payload + prefix.size();
+        store(head, frame, parts, site, kind);
+    }
+
+    // The frames were stored past the caches, and everything before them is durable.
+    [[gnu::always_inline]] void fence_and_publish(const Place& place) {
+        raw_.fence(Site::forced_fence);
+        frontiers_.publish(place.lsn, place.lines, true);
+    }
+
+    // Lazy writers flush as they go, so that a force never finds much to flush.
+    [[gnu::always_inline]] bool finish_lazy(const Place& place) {
+        constexpr uint64_t kUnflushedBytesMax = uint64_t{256} << 10;
+        frontiers_.publish(place.lsn, place.lines, false);
+        return is_page_domain_ || frontiers_.durable() + kUnflushedBytesMax >= place.end();
+    }
+
+    // Makes stored frames durable with one fence, and publishes them. A second fence follows in
+    // settle() only if lazy predecessors were published after the first (failure scenario L3).
+    [[gnu::always_inline]] bool finish_forced(const Place& place, StoreKind kind, Work& work) {
+        work.forces = 1;
+        if (is_page_domain_) {
+            frontiers_.publish(place.lsn, place.lines, false);
+            return false;
+        }
+        const uint64_t from = frontiers_.durable();
+        const uint64_t below = std::min(frontiers_.published(), place.lsn);
+        if (kind == StoreKind::cached)
+            raw_.flush(Site::forced_frame_flush, place.bytes(), place.size());
+        if (from < below) work.lines += flush_range(Site::forcer_flush, from, below);
+        if (M::mutant(Mutant::durable_before_fence)) frontiers_.raise_durable(below);
+        raw_.fence(Site::forced_fence);
+        work.fences = 1;
+        work.lines += place.lines;
+        if (from < below) frontiers_.raise_durable(below);
+        frontiers_.publish(place.lsn, place.lines, true);
+        return M::mutant(Mutant::early_acknowledgement) || durable() >= place.end();
+    }
+
+    // What is left of an append that ends at `end`. It returns `lsn`, for the caller to pass on.
+    [[gnu::noinline]] Result<Lsn> catch_up(Lsn lsn, uint64_t end, bool forced) {
+        Work work;
+        const auto done = forced ? settle(end, work) : force_published(work);
+        forced ? count(work) : stream_.count({work.fences, work.lines, 0});
+        return done.map([lsn] { return lsn; });
+    }
+
+    // Returns when everything below `end` is durable. All of it has been or is being stored.
+    Result<void> settle(uint64_t end, Work& work) {
+        frontiers_.wait([&] { return frontiers_.published() >= end; });
+        if (is_page_domain_) return sync_to(end, work);
+        if (M::mutant(Mutant::second_look_left_out) || durable() >= end) return {};
+        return force_published(work);
+    }
+
+    // Returns the number of lines.
+    [[gnu::noinline]] uint64_t flush_range(Site site, uint64_t from, uint64_t to) {
+        uint64_t lines = 0;
+        for_each_piece(from, to, [&](const std::byte* bytes, uint64_t length) {
+            raw_.flush(site, bytes, length);
+            lines += length / format::kLineBytes;
+        });
+        return lines;
+    }
+
+    // Writes the pad that ends one segment, which may have no lines, and the link that begins the
+    // next. Both are durable before another frame of the new segment is stored. The caller holds
+    // the stream's lock.
+    Result<void> attach(SegmentId predecessor, const Place& pad, const LiveSegment& next) {
+        const Place link{&next, next.base_lsn, 1};
+        const format::LinkPayload payload = link_payload(stream_.number, predecessor, link.lsn);
+        const Bytes bytes = std::as_bytes(std::span(&payload, 1));
+        const bool pads = pad.lines != 0;
+        if (pads)
+            store(pad, {format::FrameType::pad, pad.size() - format::kHeaderBytes, true}, {},
+                  Site::pad_store, StoreKind::cached);
+        store(link, {format::FrameType::link, sizeof payload, true}, {&bytes, 1}, Site::link_store,
+              StoreKind::cached);
+        stream_.maintenance.bytes += (pads ? 2 : 1) * format::kLineBytes;
+        ++stream_.maintenance.fences;
+        if (is_page_domain_) {
+            // The two lines may be far apart, and one sync would write all dirty pages between.
+            auto done = pads ? stream_.medium.sync(Site::pad_sync, pad.bytes(), format::kLineBytes)
+                             : Result<void>();
+            return done ? stream_.medium.sync(Site::link_sync, link.bytes(), link.size()) : done;
+        }
+        if (pads) raw_.flush(Site::pad_flush, pad.bytes(), format::kLineBytes);
+        raw_.flush(Site::link_flush, link.bytes(), link.size());
+        raw_.fence(Site::attach_fence);
+        stream_.maintenance.lines += pads ? 2 : 1;
+        return {};
+    }
+
+    // After a long force, the next open would verify all that it covered, unless a later frame is
+    // written, for which a full pool has no room. So the catalogue records the durable LSN.
+    Result<void> record_if_long(uint64_t forced_bytes) {
+        if (forced_bytes <= kReverifiedBytesMax) return {};
+        const std::lock_guard lock(stream_.mutex);
+        const auto slot = format::register_slot(stream_.medium.id(), stream_.number, durable());
+        raw_.store8(Site::mark_store, &line_.durable.value, slot.value);
+        raw_.store8(Site::mark_store, &line_.durable.sum, slot.sum);
+        return stream_.medium.persist({Site::mark_flush, Site::mark_fence}, &line_, sizeof slot,
+                                      stream_.maintenance);
+    }
+
+    // Keeps the page cache of a disk prepared for small forces after `lsn`, within its segment.
+    void prepare_pages_after(uint64_t lsn) {
+        const auto& prepare = stream_.options.prepare_pages;
+        uint64_t prepared = pages_prepared_to_.load(std::memory_order_relaxed);
+        const uint64_t base_lsn = lsn / stream_.span * stream_.span;
+        const uint64_t end = std::min(lsn + kPagesAheadBytes, base_lsn + stream_.span);
+        if (!prepare || std::min(lsn + kPagesAheadBytes / 2, end) <= prepared) return;
+        const std::byte* base = ring_.base_if_live(base_lsn);
+        if (base != nullptr && pages_prepared_to_.compare_exchange_strong(prepared, end))
+            prepare(base + format::kFramesOffset + (lsn - base_lsn), end - lsn);
+    }
+    bool has_prepared_pages_to(uint64_t lsn) const {
+        return stream_.options.prepare_pages && pages_prepared_to_.load() >= lsn;
+    }
+
+  private:
+    Result<void> force_published(Work& work) {
+        CNB_CHECK(!is_page_domain_);
+        const uint64_t from = frontiers_.durable();
+        const uint64_t to = frontiers_.published();
+        if (from >= to) return {};
+        const bool last_alone = M::mutant(Mutant::predecessors_not_forced);
+        work.lines +=
+            flush_range(Site::second_flush, last_alone ? to - format::kLineBytes : from, to);
+        raw_.fence(Site::second_fence);
+        ++work.fences;
+        frontiers_.raise_durable(to);
+        return {};
+    }
+
+    // The force of the page domain. The thread that leads the group commit counts the sync.
+    Result<void> sync_to(uint64_t end, Work& work) {
+        constexpr uint64_t kSmallForceBytes = uint64_t{128} << 10;
+        const uint64_t from = durable();
+        if (from >= end) return {};
+        uint64_t to = frontiers_.published();
+        CNB_CHECK(end <= to, {"end", end}, {"published", to});
+        SyncRange range;
+        for_each_piece(from, to, [&](const std::byte* bytes, uint64_t length) {
+            range.add(stream_.medium.range_of(bytes, length));
+        });
+        if (!range.empty()) {
+            GroupCommit<W>& group = stream_.medium.group();
+            const auto ticket = group.join(range, newest_sync_, end, to);
+            work.fences += ticket.leads ? 1 : 0;
+            if (auto synced = group.finish(Site::page_sync, ticket); !synced) return synced;
+        }
+        work.lines += (to - std::min(durable(), to)) / format::kLineBytes;
+        frontiers_.raise_durable(to);
+        // A stream of large forces gains nothing from single pages.
+        if (to - from < kSmallForceBytes) prepare_pages_after(to);
+        return record_if_long(to - from);
+    }
+
+    // The bytes of [from, to) in each segment, without the links, which are durable already. Other
+    // writers may have overtaken the caller: they may have forced a segment, released it, and put
+    // another in its place. Nothing is left to flush there.
+    template <class Piece>
+    void for_each_piece(uint64_t from, uint64_t to, const Piece& piece) const {
+        while (from < to) {
+            W::point();
+            const uint64_t base_lsn = from / stream_.span * stream_.span;
+            const uint64_t end = std::min(to, base_lsn + stream_.span);
+            const uint64_t begin = std::max(from, base_lsn + format::kLineBytes);
+            const std::byte* base = ring_.base_if_live(base_lsn);
+            if (base == nullptr)
+                CNB_CHECK(end <= durable(), {"end", end}, {"durable", durable()});
+            else if (begin < end)
+                piece(base + format::kFramesOffset + (begin - base_lsn), end - begin);
+            from = end;
+        }
+    }
+
+    StreamContext<W>& stream_;
+    M& raw_ = stream_.medium.raw();
+    const bool is_page_domain_ = stream_.is_page_domain;
+    const StoreKind forced_kind_ = is_page_domain_ || stream_.options.forced_cached
+                                       ? StoreKind::cached
+                                       : StoreKind::non_temporal;
+    format::StreamLine& line_;
+    Frontiers<W> frontiers_;
+    SegmentRing<W> ring_;
+    CounterStripes counters_;
+    typename GroupCommit<W>::Request newest_sync_;
+    std::atomic<uint64_t> pages_prepared_to_{0};
+};
+
+}  // namespace cinnabar::log

@@ -1,0 +1,47 @@
+#include "log/write/page_preparer.hpp"
+
+#include <span>
+#include <string>
+
+#include "base/system_page.hpp"
+#include "pool/mirror/mirror.hpp"
+
+namespace cinnabar::log {
+
+PagePreparer::PagePreparer(const pool::Pool& pool)
+    : space_(std::shared_ptr<void>(), &pool.space()) {
+    const auto is_disk = [&](const std::string& file_system) {
+        return pool.medium().domain == Domain::page && file_system != "tmpfs" &&
+               file_system != "ramfs";
+    };
+    const size_t bytes = whole_pages_of(pool.file_bytes());
+    if (is_disk(pool.medium().file_system))
+        cache_.emplace(pool.descriptor(), std::span(space_->base, bytes));
+    if (const pool::Mirror* mirror = pool.mirror();
+        mirror != nullptr && is_disk(mirror->probed().file_system))
+        mirror_cache_.emplace(mirror->descriptor(), std::span(space_->mirror, bytes));
+}
+
+void PagePreparer::prepare(const std::byte* from, size_t length) {
+    if (cache_) cache_->prepare(from, length);
+    if (mirror_cache_) mirror_cache_->prepare(in_mirror(from), length);
+}
+
+void PagePreparer::prefault(std::byte* from, size_t length) const {
+    os::prefault(from, length);
+    if (std::byte* const other = in_mirror(from)) os::prefault(other, length);
+}
+
+void PagePreparer::grow(const pool::Grown& grown) {
+    if (cache_) cache_->grow({grown.space->base, grown.file_bytes});
+    if (mirror_cache_) mirror_cache_->grow({grown.space->mirror, grown.file_bytes});
+    const std::lock_guard lock(mutex_);
+    space_ = grown.space;
+}
+
+std::byte* PagePreparer::in_mirror(const std::byte* from) const {
+    const std::lock_guard lock(mutex_);
+    return space_->mirror == nullptr ? nullptr : space_->mirror + space_->offset_of(from);
+}
+
+}  // namespace cinnabar::log

@@ -1,0 +1,34 @@
+// Creates files so that a crash leaves all of a file or none. Each call is durable at return.
+#pragma once
+
+#include <functional>
+
+#include "os/file.hpp"
+
+namespace cinnabar::os {
+
+// What root creates for a pool belongs to the pool's owner.
+struct Owner {
+    uid_t user = 0;
+    gid_t group = 0;
+};
+// Returns nothing unless the caller is root, and the file is another user's.
+std::optional<Owner> other_owner_of(const std::optional<struct stat>& file);
+// It does nothing on a file system without owners, or one that maps root to another user.
+void give_to(const std::optional<Owner>& owner, const File& file);
+
+Result<void> sync_directory(const std::filesystem::path& directory);
+
+// Writes the file as `temporary`, which is in the same directory, and then replaces `path`.
+Result<void> replace_file(const std::filesystem::path& path, const std::filesystem::path& temporary,
+                          std::initializer_list<Bytes> parts, const std::optional<Owner>& owner);
+
+// Creates a file that will be mapped. `write` makes it under the name that it is given,
+// "cinnabar-creating.PID.RANDOM" in the same directory. An existing file is never replaced, and
+// after an error nothing is left.
+// Errors: already_exists, invalid_argument, cannot_map, those of the system and of `write`.
+Result<void> create_file(const std::filesystem::path& path,
+                         const std::function<Result<void>(const std::filesystem::path&)>& write,
+                         const std::optional<Owner>& owner = {});
+
+}  // namespace cinnabar::os

@@ -1,0 +1,90 @@
+#include "os/file.hpp"
+
+#include <sys/random.h>
+#include <sys/resource.h>
+
+namespace cinnabar::os {
+
+Descriptor Descriptor::open(const std::filesystem::path& path, int flags) {
+    Descriptor file(::open(path.c_str(), flags | O_CLOEXEC | O_NOCTTY, S_IRUSR | S_IWUSR));
+    return file.valid() && file.get() <= STDERR_FILENO ? file.duplicate() : std::move(file);
+}
+
+Descriptor Descriptor::duplicate() const {
+    return Descriptor(::fcntl(number_, F_DUPFD_CLOEXEC, STDERR_FILENO + 1));
+}
+
+Result<File> File::open(const std::filesystem::path& path, int flags) {
+    Descriptor opened = Descriptor::open(path, flags);
+    if (!opened.valid()) return failed_to((flags & O_EXCL) != 0 ? "create" : "open", path);
+    File file(opened.get(), path);
+    file.owned_ = std::make_shared<Descriptor>(std::move(opened));
+    return file;
+}
+
+std::optional<struct stat> File::status() const {
+    struct stat status = {};
+    return ::fstat(descriptor_, &status) == 0 ? std::optional(status) : std::nullopt;
+}
+
+uint64_t File::size() const {
+    const auto found = status();
+    return found ? static_cast<uint64_t>(found->st_size) : 0;
+}
+
+Result<size_t> File::read(uint64_t offset, std::span<std::byte> to) const {
+    size_t done = 0;
+    for (ssize_t count = 1; count != 0 && done < to.size(); done += static_cast<size_t>(count)) {
+        count = TEMP_FAILURE_RETRY(
+            ::pread(descriptor_, &to[done], to.size() - done, static_cast<off_t>(offset + done)));
+        if (count < 0) return failed_to("read", path_);
+    }
+    return done;
+}
+
+Result<void> File::write(uint64_t offset, Bytes bytes) const {
+    if (!is_allowed_size(offset + bytes.size())) return failed_to("write", path_, EFBIG);
+    for (size_t done = 0; done < bytes.size();) {
+        const ssize_t count = TEMP_FAILURE_RETRY(::pwrite(
+            descriptor_, &bytes[done], bytes.size() - done, static_cast<off_t>(offset + done)));
+        if (count < 0) return failed_to("write", path_);
+        done += static_cast<size_t>(count);
+    }
+    return {};
+}
+
+Result<void> File::sync() const {
+    return ::fdatasync(descriptor_) == 0 ? Result<void>() : failed_to("sync", path_);
+}
+
+Result<void> File::resize(uint64_t bytes) const {
+    const uint64_t present = size();
+    int number = bytes <= present ? 0 : is_allowed_size(bytes) ? EINTR : EFBIG;
+    while (number == EINTR)
+        number = ::posix_fallocate(descriptor_, static_cast<off_t>(present),
+                                   static_cast<off_t>(bytes - present));
+    if (bytes < present && ::ftruncate(descriptor_, static_cast<off_t>(bytes)) != 0) number = errno;
+    if (number == 0) return {};
+    return fail(system_error(number, "resize " + quoted(path_) + " to " + size_text(bytes)));
+}
+
+std::optional<struct stat> status_of(const std::filesystem::path& path) {
+    struct stat status = {};
+    return ::stat(path.c_str(), &status) == 0 ? std::optional(status) : std::nullopt;
+}
+
+bool is_same_file(const std::optional<struct stat>& one, const std::optional<struct stat>& other) {
+    return one && other && one->st_dev == other->st_dev && one->st_ino == other->st_ino;
+}
+
+bool is_allowed_size(uint64_t file_bytes) {
+    rlimit limit = {};
+    return ::getrlimit(RLIMIT_FSIZE, &limit) != 0 || file_bytes <= limit.rlim_cur;
+}
+
+Result<void> fill_randomly(std::span<std::byte> to) {
+    if (TEMP_FAILURE_RETRY(::getrandom(to.data(), to.size(), 0)) == std::ssize(to)) return {};
+    return fail(system_error(errno, "get random bytes"));
+}
+
+}  // namespace cinnabar::os

@@ -1,0 +1,93 @@
+// File descriptors, and IO at offsets that reports errors with the file's path.
+#pragma once
+
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <memory>
+#include <optional>
+#include <span>
+#include <utility>
+
+#include "os/error.hpp"
+
+namespace cinnabar::os {
+
+class Descriptor {
+  public:
+    explicit Descriptor(int number) : number_(number) {}
+    Descriptor(Descriptor&& other) noexcept : number_(std::exchange(other.number_, -1)) {}
+    Descriptor& operator=(Descriptor&& other) noexcept {
+        std::swap(number_, other.number_);
+        return *this;
+    }
+    ~Descriptor() {
+        if (number_ >= 0) ::close(number_);
+    }
+
+    // These two set errno if they fail. The result is closed by exec, and is never a standard
+    // descriptor: if the program has closed its output, what it prints must not land in the file.
+    // A new file gets mode 0600.
+    static Descriptor open(const std::filesystem::path& path, int flags);
+    Descriptor duplicate() const;
+
+    int get() const { return number_; }
+    bool valid() const { return number_ >= 0; }
+
+  private:
+    int number_;
+};
+
+// Copies share the descriptor. Any thread may use them.
+class File {
+  public:
+    File() = default;
+    // The descriptor stays the caller's.
+    File(int descriptor, std::filesystem::path path)
+        : descriptor_(descriptor), path_(std::move(path)) {}
+    // By default it opens for reading, and does not wait for the writer of a FIFO.
+    static Result<File> open(const std::filesystem::path& path, int flags = O_RDONLY | O_NONBLOCK);
+    // For a caller that needs no reason: if the file cannot be opened, every read fails.
+    static File open_quietly(const std::filesystem::path& path) {
+        return open(path).value_or(File());
+    }
+
+    int descriptor() const { return descriptor_; }
+    const std::filesystem::path& path() const { return path_; }
+    std::optional<struct stat> status() const;
+    uint64_t size() const;  // It is 0 if the status is unknown.
+
+    // Returns the number of bytes, which is less than asked for only at the end of the file.
+    Result<size_t> read(uint64_t offset, std::span<std::byte> to) const;
+    template <class T>
+    std::optional<T> read_value(uint64_t offset) const {
+        T value = {};
+        const auto count = read(offset, std::as_writable_bytes(std::span(&value, 1)));
+        return count && *count == sizeof value ? std::optional(value) : std::nullopt;
+    }
+
+    Result<void> write(uint64_t offset, Bytes bytes) const;
+    Result<void> sync() const;
+    template <class T>
+    Result<void> write_durably(uint64_t offset, const T& value) const {
+        auto done = write(offset, std::as_bytes(std::span(&value, 1)));
+        return done ? sync() : done;
+    }
+    // Cuts the file, or allocates blocks up to the new size.
+    Result<void> resize(uint64_t bytes) const;
+
+  private:
+    std::shared_ptr<Descriptor> owned_;
+    int descriptor_ = -1;
+    std::filesystem::path path_;
+};
+
+std::optional<struct stat> status_of(const std::filesystem::path& path);
+// It is false if either is unknown.
+bool is_same_file(const std::optional<struct stat>& one, const std::optional<struct stat>& other);
+// The kernel refuses a larger file with SIGXFSZ, which ends the process. So callers ask first.
+bool is_allowed_size(uint64_t file_bytes);
+Result<void> fill_randomly(std::span<std::byte> to);
+
+}  // namespace cinnabar::os

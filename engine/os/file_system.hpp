@@ -1,0 +1,28 @@
+// What the kernel tells about a file's file system, and about the holder of its lock.
+#pragma once
+
+#include <sys/stat.h>
+
+#include <string>
+
+namespace cinnabar::os {
+
+// How a file system implements flock; see "NFS details" and "CIFS details" in flock(2).
+enum class Flock {
+    separate,         // It is independent of byte-range locks.
+    advisory_range,   // It is a byte-range lock on the whole file.
+    mandatory_range,  // It is such a lock, and IO through other descriptors fails.
+};
+
+// The file system that holds the file or directory.
+struct FileSystem {
+    std::string name = "unknown";  // "ext4", "tmpfs", ...
+    bool pseudo = false;           // made of the kernel's own data, no place for files
+    Flock flock = Flock::separate;
+};
+FileSystem file_system_of(int descriptor);
+
+// Who holds the flock of this file: "process 123 (cinnabar)", or what can be said instead.
+std::string lock_holder(const struct stat& file);
+
+}  // namespace cinnabar::os

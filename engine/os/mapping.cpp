@@ -1,0 +1,120 @@
+#include "os/mapping.hpp"
+
+#include <sys/mman.h>
+
+#include <algorithm>
+#include <atomic>
+
+#include "base/system_page.hpp"
+
+namespace cinnabar::os {
+
+namespace {
+
+constexpr int kPopulateRead = 22;  // MADV_POPULATE_READ, which older headers lack
+#ifdef MADV_POPULATE_READ
+static_assert(kPopulateRead == MADV_POPULATE_READ);
+#endif
+
+// The system would raise SIGBUS (EFAULT) or knows the page to be poisoned (EHWPOISON). Any other
+// failure says nothing about the medium.
+bool is_unreadable(uintptr_t page, uint64_t length) {
+    int number = 0;
+    do {
+        number = ::madvise(reinterpret_cast<void*>(page), length, kPopulateRead) == 0 ? 0 : errno;
+    } while (number == EINTR || number == EAGAIN);
+    return number == EFAULT || number == EHWPOISON;
+}
+
+// Halves a range in which something cannot be read, down to pages.
+void search(uintptr_t begin, uintptr_t end, std::vector<Bytes>& found) {
+    if (!is_unreadable(begin, end - begin)) return;
+    const size_t page_bytes = system_page_bytes();
+    if (end - begin > page_bytes) {
+        const uintptr_t middle = begin + (end - begin) / 2 / page_bytes * page_bytes;
+        search(begin, middle, found);
+        search(middle, end, found);
+        return;
+    }
+    const auto* page = reinterpret_cast<const std::byte*>(begin);
+    if (!found.empty() && found.back().data() + found.back().size() == page)
+        found.back() = Bytes(found.back().data(), found.back().size() + page_bytes);
+    else
+        found.emplace_back(page, page_bytes);
+}
+
+}  // namespace
+
+Result<std::unique_ptr<Mapping>> Mapping::map(const File& file, Access access, uint64_t file_bytes,
+                                              uint64_t wanted_bytes) {
+    std::unique_ptr<Mapping> mapping(new Mapping(file.path(), access));
+    const int flags = access == Access::private_copy ? MAP_PRIVATE | MAP_NORESERVE
+                      : access == Access::write_dax  ? MAP_SHARED_VALIDATE | MAP_SYNC
+                                                     : MAP_SHARED;
+    for (const uint64_t bytes : {std::max(wanted_bytes, file_bytes), file_bytes}) {
+        void* const base =
+            ::mmap(nullptr, bytes, mapping->protection_, flags, file.descriptor(), 0);
+        if (base == MAP_FAILED) continue;
+        if (access == Access::read_random || access == Access::private_copy)
+            ::madvise(base, bytes, MADV_RANDOM);
+        mapping->bytes_ = {static_cast<std::byte*>(base), bytes};
+        // The handler has few places, so a probe of one page gets none.
+        if (bytes > system_page_bytes()) mapping->known_.know(file.path(), base, bytes);
+        return mapping;
+    }
+    return failed_to("map", file.path());
+}
+
+Mapping::Mapping(std::filesystem::path path, Access access)
+    : path_(std::move(path)), protection_(PROT_READ | (access >= Access::write ? PROT_WRITE : 0)) {}
+
+Mapping::~Mapping() {
+    known_.forget();
+    if (base() != nullptr) ::munmap(base(), bytes());
+}
+
+Result<void> Mapping::replace_with_zeros(Bytes pages) {
+    if (::mmap(const_cast<std::byte*>(pages.data()), pages.size(), protection_,
+               MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE | MAP_FIXED, -1, 0) == MAP_FAILED)
+        return failed_to("map", path_);
+    return {};
+}
+
+std::vector<Bytes> find_unreadable(const std::byte* begin, uint64_t length) {
+    std::vector<Bytes> found;
+    if (length == 0) return found;
+    const uintptr_t in_page = system_page_bytes() - 1;
+    const uintptr_t first = reinterpret_cast<uintptr_t>(begin) & ~in_page;
+    search(first, (reinterpret_cast<uintptr_t>(begin) + length + in_page) & ~in_page, found);
+    return found;
+}
+
+std::vector<Bytes> read_ahead_and_probe(const std::byte* from, uint64_t length) {
+    constexpr uint64_t kRequestBytes = uint64_t{128} << 10;
+    const uint64_t into_page = reinterpret_cast<uintptr_t>(from) % system_page_bytes();
+    auto* const page = const_cast<std::byte*>(from - into_page);
+    if (length > system_page_bytes())
+        for (uint64_t at = 0; at < into_page + length; at += kRequestBytes)
+            ::madvise(page + at, std::min(kRequestBytes, into_page + length - at), MADV_WILLNEED);
+    return find_unreadable(from, length);
+}
+
+void prefault(std::byte* begin, size_t length) {
+    if (length == 0) return;
+    const auto first = reinterpret_cast<uintptr_t>(begin) & ~(uintptr_t{system_page_bytes()} - 1);
+    const uintptr_t end = reinterpret_cast<uintptr_t>(begin) + length;
+#ifdef MADV_POPULATE_WRITE
+    ::madvise(reinterpret_cast<void*>(first), end - first, MADV_POPULATE_WRITE);
+#endif
+    // Where a hypervisor hands out zeroed pages the kernel may spare itself writing zeros: then the
+    // first touch costs 20 us a page. Adding nothing cannot undo what another thread stores there.
+    for (uintptr_t page = first; page < end; page += system_page_bytes())
+        std::atomic_ref(*reinterpret_cast<uint64_t*>(page)).fetch_add(0, std::memory_order_relaxed);
+}
+
+void unmap_pages(const std::byte* begin, uint64_t length) {
+    const uint64_t into_page = reinterpret_cast<uintptr_t>(begin) % system_page_bytes();
+    ::madvise(const_cast<std::byte*>(begin - into_page), into_page + length, MADV_DONTNEED);
+}
+
+}  // namespace cinnabar::os

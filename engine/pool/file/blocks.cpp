@@ -1,0 +1,111 @@
+#include "pool/file/blocks.hpp"
+
+#include <linux/fiemap.h>
+#include <linux/fs.h>
+#include <sys/ioctl.h>
+#include <sys/statvfs.h>
+
+#include <array>
+#include <vector>
+
+#include "os/file_system.hpp"
+
+namespace cinnabar::pool {
+
+namespace {
+
+// The ranges that need new blocks, and the size of those blocks.
+struct Shortfall {
+    std::vector<ByteRange> holes;
+    std::vector<ByteRange> shared;
+    uint64_t bytes = 0;
+
+    void add(std::vector<ByteRange>& kind, uint64_t begin, uint64_t end) {
+        if (begin >= end) return;
+        kind.push_back({begin, end - begin});
+        bytes += end - begin;
+    }
+};
+
+// Returns nothing if the file system does not list extents.
+std::optional<Shortfall> shortfall_by_extents(int file, uint64_t file_bytes) {
+    constexpr uint32_t kExtentsAtOnce = 64;
+    Shortfall found;
+    uint64_t at = 0;
+    while (at < file_bytes) {
+        alignas(fiemap)
+            std::array<std::byte, sizeof(fiemap) + kExtentsAtOnce * sizeof(fiemap_extent)>
+                buffer = {};
+        auto* const map = reinterpret_cast<fiemap*>(buffer.data());
+        map->fm_start = at;
+        map->fm_length = file_bytes - at;
+        map->fm_extent_count = kExtentsAtOnce;
+        if (::ioctl(file, FS_IOC_FIEMAP, map) != 0) return std::nullopt;
+        if (map->fm_mapped_extents == 0) break;
+        for (const fiemap_extent& extent : std::span(&map->fm_extents[0], map->fm_mapped_extents)) {
+            const uint64_t begin = std::max<uint64_t>(extent.fe_logical, at);
+            found.add(found.holes, at, begin);
+            at = std::min<uint64_t>(extent.fe_logical + extent.fe_length, file_bytes);
+            if ((extent.fe_flags & FIEMAP_EXTENT_SHARED) != 0) found.add(found.shared, begin, at);
+        }
+    }
+    found.add(found.holes, at, file_bytes);
+    return found;
+}
+
+// The number of blocks says how much is missing, but not where.
+Shortfall shortfall_by_count(const os::File& file, uint64_t file_bytes) {
+    constexpr uint64_t kStatBlockBytes = 512;
+    const auto status = file.status();
+    if (!status) return {};
+    const uint64_t present = static_cast<uint64_t>(status->st_blocks) * kStatBlockBytes;
+    if (present >= file_bytes) return {};
+    return {{{0, file_bytes}}, {}, file_bytes - present};
+}
+
+// An allocation that fails keeps the blocks that it got, and would leave the disk full.
+Result<void> check_free_space(const os::File& file, uint64_t needed) {
+    struct statvfs place = {};
+    if (needed == 0 || ::fstatvfs(file.descriptor(), &place) != 0 || place.f_blocks == 0) return {};
+    const uint64_t free = uint64_t{place.f_bfree} * place.f_frsize;
+    if (needed <= free) return {};
+    return fail(Errc::disk_full,
+                quoted(file.path()) + " is a sparse or reflinked copy that needs " +
+                    size_text(needed) + " more space, but its file system has " + size_text(free) +
+                    " free; free some space, or move the file to another file system");
+}
+
+Result<void> allocate_ranges(const os::File& file, int mode, const std::vector<ByteRange>& ranges) {
+    for (const ByteRange& range : ranges) {
+        if (TEMP_FAILURE_RETRY(::fallocate(file.descriptor(), mode,
+                                           static_cast<off_t>(range.offset_bytes),
+                                           static_cast<off_t>(range.length_bytes))) == 0)
+            continue;
+        if (errno == EOPNOTSUPP || errno == ENOSYS) break;
+        return os::failed_to("allocate the missing blocks of", file.path());
+    }
+    return {};
+}
+
+}  // namespace
+
+Result<void> allocate_blocks(const os::File& pool, uint64_t file_bytes) {
+    const auto listed = shortfall_by_extents(pool.descriptor(), file_bytes);
+    const Shortfall missing = listed ? *listed : shortfall_by_count(pool, file_bytes);
+    return check_free_space(pool, missing.bytes)
+        .and_then([&] { return allocate_ranges(pool, 0, missing.holes); })
+        .and_then([&] { return allocate_ranges(pool, FALLOC_FL_UNSHARE_RANGE, missing.shared); });
+}
+
+Result<void> check_space_to_read(const os::File& pool, uint64_t file_bytes) {
+    if (os::file_system_of(pool.descriptor()).name != "tmpfs") return {};
+    return check_free_space(pool, shortfall_by_count(pool, file_bytes).bytes);
+}
+
+bool is_hole(int file, ByteRange range) {
+    const off_t data = ::lseek(file, static_cast<off_t>(range.offset_bytes), SEEK_DATA);
+    if (data < 0) return errno == ENXIO;
+    return static_cast<uint64_t>(data) >= range.offset_bytes + range.length_bytes;
+}
+
+}  // namespace cinnabar::pool

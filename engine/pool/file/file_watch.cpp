@@ -1,0 +1,56 @@
+#include "pool/file/file_watch.hpp"
+
+namespace cinnabar::pool {
+
+namespace {
+
+constexpr std::byte kCanaryMark{'!'};  // No pool begins with it.
+
+}  // namespace
+
+FileWatch::FileWatch(const os::File& file, uint64_t file_bytes)
+    : file_(file), bytes_min_(file_bytes), bytes_max_(file_bytes), run_(run_identity_of(file)) {
+    std::error_code ignored;
+    absolute_path_ = std::filesystem::absolute(file.path(), ignored);
+    // Where the file cannot be read, locks are mandatory, and this mapping would prolong one.
+    if (!run_) return;
+    canary_ = os::Mapping::map(file, os::Mapping::Access::private_copy, 1).value_or(nullptr);
+    if (canary_) *canary_->base() = kCanaryMark;
+}
+
+Result<void> FileWatch::check_content() const {
+    const uint64_t bytes_min = bytes_min_;  // A growth may end during this call.
+    const auto status = file_.status();
+    if (!status) return {};
+    const auto bytes = static_cast<uint64_t>(status->st_size);
+    const auto run = run_identity_of(file_);
+    // The canary is read last: after the end of the file, that would raise SIGBUS.
+    const bool is_intact =
+        bytes >= bytes_min && bytes <= bytes_max_ && (!run || !run_ || run == run_) &&
+        (!canary_ || *static_cast<volatile std::byte*>(canary_->base()) == kCanaryMark);
+    if (is_intact) return {};
+    return fail(Errc::replaced,
+                quoted(file_.path()) +
+                    " was overwritten or resized while it was open, so acknowledged records may be "
+                    "lost; close it, and run cinnabar check");
+}
+
+Result<void> FileWatch::check_path() const {
+    const auto opened = file_.status();
+    const auto named = os::status_of(absolute_path_);
+    if (opened && named && !os::is_same_file(named, opened))
+        return fail(
+            Errc::replaced,
+            quoted(file_.path()) +
+                " was replaced while it was open, and the new file lacks "
+                "what was written since; " +
+                (opened->st_nlink > 0 ? "the records are in the old file, under its other name"
+                                      : "close a pool before restoring it"));
+    if (opened && !named && opened->st_nlink == 0)
+        return fail(Errc::replaced, quoted(file_.path()) +
+                                        " was removed while it was open, so its records are lost "
+                                        "when it is closed; restore it from a backup");
+    return {};
+}
+
+}  // namespace cinnabar::pool

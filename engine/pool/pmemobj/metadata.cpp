@@ -1,0 +1,147 @@
+#include "pool/pmemobj/metadata.hpp"
+
+#include "pool/pmemobj/layout.hpp"
+
+namespace cinnabar::pool {
+
+namespace {
+
+constexpr uint64_t kOpenFlagOffset = 4040;
+
+// libpmemobj has checksums for these ranges, and never changes them.
+constexpr ByteRange kSummedRanges[] = {
+    {0, 2048}, {4088, 8}, {kDescriptorOffset, 2048}, {kHeapOffset, kHeapHeaderBytes}};
+
+struct HeapHeader {
+    std::array<char, 16> signature = {"MEMORY_HEAP_HDR"};
+    uint64_t major = 1;
+    uint64_t minor = 0;
+    uint64_t unused = 0;
+    uint64_t chunk_bytes = kChunkBytes;
+    uint64_t chunks_per_zone = kChunksPerZone;
+
+    bool operator==(const HeapHeader&) const = default;
+};
+
+// Returns the first part that differs from the tested layout, or null. The probe has checked the
+// format's number and the lanes.
+const char* untested_part(const os::File& file) {
+    constexpr uint32_t kChecksumOf2KiB = 2, kShutdownState = 4;
+    const auto header = file.read_value<PmemobjHeader>(0);
+    if (!header || (header->features[1] & ~kShutdownState) != kChecksumOf2KiB ||
+        header->features[2] != 0)
+        return "set of features";
+    const auto descriptor = file.read_value<PmemobjDescriptor>(kDescriptorOffset);
+    if (!descriptor || descriptor->heap_offset != kHeapOffset) return "heap offset";
+    return file.read_value<HeapHeader>(kHeapOffset) == HeapHeader() ? nullptr : "heap header";
+}
+
+}  // namespace
+
+Result<void> check_tested_layout(const os::File& file) {
+    const char* const part = untested_part(file);
+    if (part == nullptr) return {};
+    return fail(Errc::unsupported_version,
+                std::string("libpmemobj's ") + part + " in " + quoted(file.path()) +
+                    " is corrupt, or is not the one that this library was tested with, so the pool "
+                    "cannot be grown, mirrored or repaired in place; cinnabar salvage copies its "
+                    "records to a new pool of any size");
+}
+
+uint64_t stated_catalogue_offset(const os::File& file) {
+    const auto descriptor = file.read_value<PmemobjDescriptor>(kDescriptorOffset);
+    const auto object = file.read_value<ObjectId>(descriptor ? descriptor->root_offset : 0);
+    return object ? (object->offset + format::kPageBytes - 1) & ~(format::kPageBytes - 1) : 0;
+}
+
+format::PoolId own_pmemobj_id(const os::File& file) {
+    return file.read_value<format::PoolId>(offsetof(PmemobjHeader, part_ids))
+        .value_or(format::PoolId{});
+}
+
+const uint64_t& run_id_in(const std::byte* mapping) {
+    return reinterpret_cast<const PmemobjDescriptor*>(mapping + kDescriptorOffset)->run_id;
+}
+
+std::optional<RunIdentity> run_identity_of(const os::File& file) {
+    auto head = file.read_value<RunIdentity>(0);
+    // Growth changes the heap's size.
+    if (head) std::fill_n(&(*head)[kHeapBytesOffset], sizeof(uint64_t), std::byte{0});
+    return head;
+}
+
+ByteRange heap_size_range() {
+    return {kHeapBytesOffset, sizeof(uint64_t)};
+}
+
+std::optional<ByteRange> first_difference(const os::File& sound, const os::File& other) {
+    const auto differs = [&](ByteRange range) {
+        std::vector<std::byte> wanted(range.length_bytes), present(range.length_bytes);
+        return sound.read(range.offset_bytes, wanted) == wanted.size() &&
+               (other.read(range.offset_bytes, present) != present.size() || present != wanted);
+    };
+    for (const ByteRange& range : kSummedRanges)
+        if (differs(range)) return range;
+    return differs(heap_size_range()) ? std::optional(heap_size_range()) : std::nullopt;
+}
+
+bool was_left_open(const std::filesystem::path& path) {
+    std::error_code ignored;
+    return std::filesystem::is_regular_file(path, ignored) &&
+           os::File::open_quietly(path).read_value<uint8_t>(kOpenFlagOffset).value_or(0) != 0;
+}
+
+// The shutdown state has a checksum of its own. libpmemobj starts anew when that does not verify.
+Result<void> clear_open_flag(const os::File& file) {
+    if (auto known = check_tested_layout(file); !known) return known;
+    return file.write_durably(kOpenFlagOffset, uint8_t{0});
+}
+
+// The header's checksum is in another sector, so a crash could come between two writes. It is a
+// Fletcher sum of 32-bit words, which stays the same if three adjacent words change by d, -2d and
+// d.
+Result<void> change_pmemobj_id(const os::File& file) {
+    if (auto known = check_tested_layout(file); !known) return known;
+    constexpr uint64_t kOffset = offsetof(PmemobjHeader, poolset_id);
+    auto words = file.read_value<std::array<uint32_t, 3>>(kOffset);
+    if (!words) return os::failed_to("read", file.path(), EIO);
+    uint32_t change = 0;
+    if (auto done = os::fill_randomly(std::as_writable_bytes(std::span(&change, 1))); !done)
+        return done;
+    change |= 1U;
+    return file.write_durably(
+        kOffset, std::array{(*words)[0] + change, (*words)[1] - 2 * change, (*words)[2] + change});
+}
+
+std::vector<ByteRange> data_of_zones(uint64_t file_bytes) {
+    std::vector<ByteRange> ranges;
+    for (uint64_t zone = kFirstZoneOffset; zone + kZoneHeadersBytes < file_bytes;
+         zone += kZoneBytes)
+        ranges.push_back({zone + kZoneHeadersBytes,
+                          std::min(file_bytes - zone, kZoneBytes) - kZoneHeadersBytes});
+    return ranges;
+}
+
+uint64_t without_empty_zone(uint64_t file_bytes) {
+    const uint64_t in_zone = (file_bytes - kFirstZoneOffset) % kZoneBytes;
+    return in_zone < kZoneHeadersBytes + kChunkBytes ? file_bytes - in_zone : file_bytes;
+}
+
+// After a crash before the zone's header is written, libpmemobj adds the chunks itself, as free
+// ones. That is harmless, because nothing is ever allocated in a pool after its creation.
+Result<void> extend_heap(const os::File& file, uint64_t file_bytes) {
+    auto done = file.write_durably(kHeapBytesOffset, file_bytes - kHeapOffset);
+    for (uint64_t at = kFirstZoneOffset; done && at + kZoneHeadersBytes < file_bytes;
+         at += kZoneBytes) {
+        const auto zone = file.read_value<ZoneHeader>(at);
+        if (!zone) return os::failed_to("read", file.path(), EIO);
+        const uint32_t chunks = chunks_in(file_bytes - at);
+        if (zone->magic == 0 || zone->chunks >= chunks) continue;
+        const ChunkHeader added{kUsedChunk, 0, chunks - zone->chunks};
+        done = file.write_durably(at + sizeof *zone + zone->chunks * sizeof added, added);
+        if (done) done = file.write_durably(at + offsetof(ZoneHeader, chunks), chunks);
+    }
+    return done;
+}
+
+}  // namespace cinnabar::pool

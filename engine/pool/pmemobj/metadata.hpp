@@ -1,0 +1,48 @@
+// What the pool needs of libpmemobj's metadata, and libpmemobj has no call for. Only this folder
+// knows where that metadata is (layout.hpp). A file that is changed is locked, and has passed the
+// probe. Each change is durable at return.
+#pragma once
+
+#include <array>
+#include <vector>
+
+#include "format/layout.hpp"
+#include "os/file.hpp"
+
+namespace cinnabar::pool {
+
+// Call it before the metadata is changed or copied. Errors: unsupported_version.
+Result<void> check_tested_layout(const os::File& file);
+
+// Where the root object says that the catalogue is. It is not verified.
+uint64_t stated_catalogue_offset(const os::File& file);
+// libpmemobj's own id of the file, or zeros.
+format::PoolId own_pmemobj_id(const os::File& file);
+// libpmemobj raises this word of a mapped file whenever it opens the pool for writing.
+const uint64_t& run_id_in(const std::byte* mapping);
+// The header, the run id, and the addresses that libpmemobj stores for this run.
+using RunIdentity = std::array<std::byte, 6784>;
+std::optional<RunIdentity> run_identity_of(const os::File& file);
+
+// The first range with a checksum in which the second file differs, or else the heap's size if
+// that differs. What the first file cannot read is left out.
+std::optional<ByteRange> first_difference(const os::File& sound, const os::File& other);
+ByteRange heap_size_range();
+
+// Whether the last process that had the pool open for writing has not closed it.
+bool was_left_open(const std::filesystem::path& path);
+// Clears that flag. libpmemobj then accepts a changed count of the device's unsafe shutdowns.
+Result<void> clear_open_flag(const os::File& file);
+// libpmemobj opens only one pool of each id in a process. The id in the log's checksums stays.
+Result<void> change_pmemobj_id(const os::File& file);
+
+// The parts of a file of this size that libpmemobj's zones have for data, in order.
+std::vector<ByteRange> data_of_zones(uint64_t file_bytes);
+// The greatest size up to `file_bytes` that leaves no zone without a chunk.
+uint64_t without_empty_zone(uint64_t file_bytes);
+// libpmemobj cannot grow a pool of one file. This makes its heap end at `file_bytes`, where the
+// file ends, and marks the new chunks of the last zone in use as allocated. Further zones stay
+// unused. libpmemobj may have the pool open.
+Result<void> extend_heap(const os::File& file, uint64_t file_bytes);
+
+}  // namespace cinnabar::pool

@@ -1,0 +1,32 @@
+// Reads a pool file without mapping it, and refuses it for every reason that its bytes can give.
+// Mapping comes after: a file that is shorter than it says would kill the process that touches
+// the missing pages, and libpmemobj changes every file that it opens.
+#pragma once
+
+#include <vector>
+
+#include "cinnabar/medium.hpp"
+#include "format/layout.hpp"
+#include "os/file.hpp"
+
+namespace cinnabar::pool {
+
+struct Probed {
+    format::Superblock superblock;
+    uint64_t catalogue_offset = 0;  // in the file
+    uint64_t file_bytes = 0;
+    bool is_longer = false;  // The file is longer than that, because a growth was interrupted.
+    std::string file_system;
+    Domain domain = Domain::page;  // of a shared mapping
+    bool copy_a_damaged = false;   // then copy B verified, and the reverse
+    bool copy_b_damaged = false;
+    std::vector<std::string> notes;
+};
+
+// Reads through `descriptor` if one is given, and opens `path` otherwise.
+Result<Probed> probe(const std::filesystem::path& path, int descriptor = -1);
+
+// The medium that the log will use for the file.
+MediumInfo medium_of(const Probed& probed, Emulate emulate, const ModelledLatency& modelled);
+
+}  // namespace cinnabar::pool

@@ -1,0 +1,1 @@
+cinnabar_test(os SOURCES os_test.cpp LIBRARIES os UNOPTIMISED)
