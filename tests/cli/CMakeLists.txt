@@ -63,7 +63,7 @@ if(TARGET cinnabar_program)
     target_link_libraries(signal_at_fork PRIVATE cinnabar_flags)
     foreach(name archive atomic bad_input bench bench_page byte_class crash damage gaps
                  large_records live_pool mirror round_trip salvage sentences simulate system
-                 user_text verbs atomic_oracle)
+                 user_text verbs atomic_oracle jobs)
         add_test(NAME integration.${name}
                  COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/${name}_test.py)
         set(programs "CINNABAR_PROGRAM=$<TARGET_FILE:cinnabar_program>"

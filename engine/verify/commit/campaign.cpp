@@ -1,5 +1,7 @@
 #include "verify/commit/campaign.hpp"
 
+#include <algorithm>
+#include <atomic>
 #include <set>
 #include <utility>
 
@@ -19,7 +21,29 @@ void add(Counts& sum, const Counts& counts) {
     for (const auto& [path, times] : counts.paths) sum.paths[path] += times;
 }
 
+// Returns the reports of the runs up to the first that fails, or that was left out.
+template <class Part, class Play>
+std::vector<Part> until_failure(const ForEachRun& for_each, size_t count, const Play& play) {
+    std::vector<Part> parts(count);
+    std::atomic<size_t> failed = count;  // Some run that has failed, after which none is needed.
+    for_each(count, [&](size_t run, Simulator& simulator) {
+        if (run > failed) return;
+        parts[run] = play(run, simulator);
+        if (parts[run].failure) failed = run;
+    });
+    const auto last = std::ranges::find_if(
+        parts, [](const Part& part) { return part.failure || part.runs == 0; });
+    if (last != parts.end()) parts.erase(last + 1, parts.end());
+    return parts;
+}
+
 }  // namespace
+
+ForEachRun in_turn(Simulator& simulator) {
+    return [&simulator](size_t count, const RunBody& body) {
+        for (size_t run = 0; run < count; ++run) body(run, simulator);
+    };
+}
 
 std::vector<std::string> SeedsReport::missing() const {
     std::vector<std::string> missing;
@@ -28,18 +52,28 @@ std::vector<std::string> SeedsReport::missing() const {
     return missing;
 }
 
-SeedsReport run_seeds(Simulator& simulator, const Seeds& seeds) {
+SeedsReport run_seeds(const ForEachRun& for_each, const Seeds& seeds) {
+    constexpr uint64_t kSeedsAtOnce = 4096;  // This bounds the memory for their reports.
     SeedsReport sum;
-    for (uint64_t seed = seeds.first; sum.runs < seeds.count && !sum.failure; ++seed) {
-        const Scenario scenario = draw_scenario(seed, seeds.nodes, seeds.transactions);
-        const Report report = simulator.play(scenario);
-        ++sum.runs;
-        sum.committed += report.committed;
-        sum.aborted += report.aborted;
-        add(sum.counts, report.counts);
-        if (report.wrong)
-            sum.failure = failure_of(simulator, scenario, "seed " + std::to_string(seed));
-        if (seeds.look && !seeds.look(sum.runs)) break;
+    for (uint64_t done = 0; done == sum.runs && done < seeds.count && !sum.failure;
+         done += kSeedsAtOnce) {
+        const auto play = [&](size_t run, Simulator& simulator) {
+            const uint64_t seed = seeds.first + done + run;
+            const Scenario scenario = draw_scenario(seed, seeds.nodes, seeds.transactions);
+            const Report report = simulator.play(scenario);
+            return SeedsReport{1, report.committed, report.aborted, report.counts,
+                               report.wrong
+                                   ? failure_of(simulator, scenario, "seed " + std::to_string(seed))
+                                   : Failure()};
+        };
+        for (const SeedsReport& one : until_failure<SeedsReport>(
+                 for_each, std::min(kSeedsAtOnce, seeds.count - done), play)) {
+            sum.runs += one.runs;
+            sum.committed += one.committed;
+            sum.aborted += one.aborted;
+            add(sum.counts, one.counts);
+            sum.failure = one.failure;
+        }
     }
     return sum;
 }
@@ -68,27 +102,35 @@ std::vector<Small> small_scenarios() {
             {"a client without a log calls 1 and 2 at once", std::move(client)}};
 }
 
-PlacesReport run_places(Simulator& simulator, const Scenario& scenario, bool pairs) {
-    PlacesReport result{.places = simulator.play(scenario).crash_points};
-    const auto play = [&](const std::set<uint64_t>& at) {
-        Scenario failing = scenario;
-        failing.faults.crashes_at = at;
-        const Report report = simulator.play(failing);
-        ++result.runs;
-        if (report.wrong) {
-            std::string places = "power fails at crash point";
-            for (const uint64_t place : at) places += " " + std::to_string(place);
-            result.failure = failure_of(simulator, failing, places);
-        }
-        return report.crash_points;
-    };
-    for (uint64_t first = 0; first < result.places; ++first) {
+PlacesReport run_places(const ForEachRun& for_each, const Scenario& scenario, bool pairs) {
+    PlacesReport sum;
+    for_each(1, [&](size_t, Simulator& simulator) {
+        sum.places = simulator.play(scenario).crash_points;
+    });
+    const auto play_from = [&](uint64_t first, Simulator& simulator) {
+        PlacesReport part;
+        const auto play = [&](const std::set<uint64_t>& at) {
+            Scenario failing = scenario;
+            failing.faults.crashes_at = at;
+            const Report report = simulator.play(failing);
+            ++part.runs;
+            if (report.wrong) {
+                std::string places = "power fails at crash point";
+                for (const uint64_t place : at) places += " " + std::to_string(place);
+                part.failure = failure_of(simulator, failing, places);
+            }
+            return report.crash_points;
+        };
         const uint64_t places = play({first});
-        for (uint64_t second = first + 1; pairs && second < places && !result.failure; ++second)
+        for (uint64_t second = first + 1; pairs && second < places && !part.failure; ++second)
             play({first, second});
-        if (result.failure) break;
+        return part;
+    };
+    for (const PlacesReport& part : until_failure<PlacesReport>(for_each, sum.places, play_from)) {
+        sum.runs += part.runs;
+        sum.failure = part.failure;
     }
-    return result;
+    return sum;
 }
 
 }  // namespace cinnabar::cluster

@@ -19,12 +19,17 @@ struct Failure {
     explicit operator bool() const { return !where.empty(); }
 };
 
+// Calls the body for each number below the count, on any threads. It may leave runs out to stop a
+// campaign. Otherwise the reports do not depend on the threads.
+using RunBody = std::function<void(size_t run, Simulator& simulator)>;
+using ForEachRun = std::function<void(size_t count, const RunBody& body)>;
+ForEachRun in_turn(Simulator& simulator);
+
 struct Seeds {
     uint64_t first = 1;
     uint64_t count = 1;
     uint32_t nodes = 5;
     uint32_t transactions = 50;
-    std::function<bool(uint64_t runs)> look = {};  // after each run; false: no more
 };
 struct SeedsReport {
     uint64_t runs = 0;
@@ -36,7 +41,7 @@ struct SeedsReport {
     // Rare paths that no run has taken.
     std::vector<std::string> missing() const;
 };
-SeedsReport run_seeds(Simulator& simulator, const Seeds& seeds);
+SeedsReport run_seeds(const ForEachRun& for_each, const Seeds& seeds);
 
 // One transaction, without other faults than power that fails where it is told to.
 struct Small {
@@ -52,6 +57,6 @@ struct PlacesReport {
 };
 // Power fails at each place, in a run each; with `pairs` also at each second place that comes
 // after.
-PlacesReport run_places(Simulator& simulator, const Scenario& scenario, bool pairs = true);
+PlacesReport run_places(const ForEachRun& for_each, const Scenario& scenario, bool pairs = true);
 
 }  // namespace cinnabar::cluster

@@ -17,7 +17,7 @@ class Mutants : public testing::TestWithParam<commit::Mutant> {};
 TEST_P(Mutants, AreNoticed) {
     commit::switched_on = GetParam();
     Simulator simulator;
-    const SeedsReport report = run_seeds(simulator, {.count = kSeedsMax});
+    const SeedsReport report = run_seeds(in_turn(simulator), {.count = kSeedsMax});
     EXPECT_TRUE(report.failure) << "in " << report.runs << " runs";
     std::cout << report.failure.where << ": " << report.failure.what.substr(0, 200) << "\n";
 }

@@ -30,7 +30,7 @@ TEST(Simulation, EverybodyKeepsTheSame) {
     const uint64_t seed = from_environment("CINNABAR_SEED", 0);
     const uint64_t runs = from_environment("CINNABAR_RUNS", seed == 0 ? kRuns : 1);
     const SeedsReport report =
-        run_seeds(simulator, {.first = std::max(seed, uint64_t{1}), .count = runs});
+        run_seeds(in_turn(simulator), {.first = std::max(seed, uint64_t{1}), .count = runs});
     EXPECT_FALSE(report.failure) << text_of(report.failure);
     EXPECT_EQ(report.runs, runs);
     EXPECT_GT(report.committed, 10 * runs);
@@ -44,7 +44,7 @@ TEST(Simulation, PowerFailsAtEveryPlaceAndAtEveryTwo) {
     for (const Small& small : small_scenarios()) {
         const Report undisturbed = simulator.play(small.scenario);
         EXPECT_EQ(undisturbed.committed, 1u) << small.name;
-        const PlacesReport report = run_places(simulator, small.scenario, kRuns >= 2000);
+        const PlacesReport report = run_places(in_turn(simulator), small.scenario, kRuns >= 2000);
         EXPECT_FALSE(report.failure) << small.name << "; " << text_of(report.failure);
         EXPECT_GE(report.places, 10u) << small.name;
     }
@@ -81,7 +81,7 @@ TEST(Simulation, CheckpointsArePossibleAfterEveryCrash) {
     for (uint64_t ms = 9; ms < 40; ++ms) scenario.checkpoints.push_back({at(ms), {1}});
     Simulator simulator;
     for (scenario.seed = 1; scenario.seed <= kSeedsOfPlaces; ++scenario.seed) {
-        const PlacesReport report = run_places(simulator, scenario, false);
+        const PlacesReport report = run_places(in_turn(simulator), scenario, false);
         ASSERT_FALSE(report.failure) << text_of(report.failure);
         ASSERT_GT(report.places, 40u);
     }

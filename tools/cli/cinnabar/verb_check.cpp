@@ -4,6 +4,7 @@
 
 #include "cinnabar/mirror.hpp"
 #include "gaps.hpp"
+#include "jobs.hpp"
 #include "output.hpp"
 #include "pool_options.hpp"
 
@@ -106,12 +107,12 @@ Result<Json> repair(const PoolOptions& options) {
     return out;
 }
 
-ExitCode check(const PoolOptions& options, bool with_repair) {
+ExitCode check(const PoolOptions& options, bool with_repair, uint32_t jobs) {
     const Result<Json> repairs = with_repair ? repair(options) : Result<Json>(Json::object());
     if (!repairs) return end_with(repairs.error(), options.json);
     auto log = options.open(true);
     if (!log) return end_with(log.error(), options.json);
-    auto found = log->check();
+    auto found = log->check(Pipelines(jobs).runner());
     if (!found) return end_with(found.error(), options.json);
     return end_with(tell(options, *log, *found, *repairs), options.json);
 }
@@ -129,7 +130,9 @@ void add_check(CLI::App& program, Chosen& chosen) {
         "--repair", *with_repair,
         "First restore the pool and its mirror from each other, also a missing file; this locks "
         "the pool as a writer does");
-    run_when_chosen(*app, chosen, [options, with_repair] { return check(*options, *with_repair); });
+    auto jobs = std::make_shared<uint32_t>(0);
+    add_jobs_option(*app, *jobs);
+    run_when_chosen(*app, chosen, [=] { return check(*options, *with_repair, *jobs); });
 }
 
 }  // namespace cinnabar::tool

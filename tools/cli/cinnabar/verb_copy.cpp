@@ -5,6 +5,7 @@
 #include <memory>
 
 #include "gaps.hpp"
+#include "jobs.hpp"
 #include "option_checks.hpp"
 #include "output.hpp"
 #include "pool_options.hpp"
@@ -21,6 +22,7 @@ struct CopyVerb {
     std::string to;
     uint64_t pool_bytes = 0;
     uint32_t lock_timeout_ms = 0;
+    uint32_t jobs = 0;
     bool json = false;
 };
 
@@ -99,9 +101,11 @@ ExitCode tell(const CopyVerb& verb, Result<CopyReport> report) {
 }
 
 ExitCode run(const CopyVerb& verb) {
-    return tell(verb, verb.work(verb.from, verb.to,
-                                {.pool_bytes = verb.pool_bytes,
-                                 .lock_timeout = std::chrono::milliseconds(verb.lock_timeout_ms)}));
+    auto report = verb.work(verb.from, verb.to,
+                            {.pool_bytes = verb.pool_bytes,
+                             .lock_timeout = std::chrono::milliseconds(verb.lock_timeout_ms),
+                             .runner = Pipelines(verb.jobs).runner()});
+    return tell(verb, std::move(report));
 }
 
 struct RestoreVerb {
@@ -113,13 +117,13 @@ struct RestoreVerb {
     bool with_released = false;
 
     ExitCode run() const {
-        auto report =
-            restore_pool(copy.from, copy.archive, copy.to,
-                         {.until = until ? std::optional(Lsn{*until}) : std::nullopt,
-                          .stream = stream,
-                          .with_released = with_released,
-                          .pool_bytes = copy.pool_bytes,
-                          .lock_timeout = std::chrono::milliseconds(copy.lock_timeout_ms)});
+        auto report = restore_pool(copy.from, copy.archive, copy.to,
+                                   {.until = until ? std::optional(Lsn{*until}) : std::nullopt,
+                                    .stream = stream,
+                                    .with_released = with_released,
+                                    .pool_bytes = copy.pool_bytes,
+                                    .lock_timeout = std::chrono::milliseconds(copy.lock_timeout_ms),
+                                    .runner = Pipelines(copy.jobs).runner()});
         // The library says so only if the backup has an archive, which a copy has not.
         const auto is_said = [](const std::string& note) { return note.starts_with(kNoArchive); };
         if (report && std::ranges::none_of(report->notes, is_said))
@@ -140,6 +144,7 @@ void add(CLI::App& program, Chosen& chosen, CopyVerb words, const char* name, co
         ->type_name("NEW");
     add_size_option(*app, "--size", verb->pool_bytes, "Size of the new file [same as the source]");
     add_lock_timeout_option(*app, verb->lock_timeout_ms);
+    add_jobs_option(*app, verb->jobs);
     add_json_option(*app, verb->json);
     run_when_chosen(*app, chosen, [verb] { return run(*verb); });
 }
@@ -185,6 +190,7 @@ void add_restore(CLI::App& program, Chosen& chosen) {
     add_size_option(*app, "--size", copy.pool_bytes,
                     "Size of the new file [as the backup, or enough to leave a quarter free]");
     add_lock_timeout_option(*app, copy.lock_timeout_ms);
+    add_jobs_option(*app, copy.jobs);
     add_json_option(*app, copy.json);
     run_when_chosen(*app, chosen, [verb] { return verb->run(); });
 }

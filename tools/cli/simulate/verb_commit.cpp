@@ -3,7 +3,9 @@
 #include <algorithm>
 #include <chrono>
 #include <cmath>
+#include <list>
 #include <memory>
+#include <mutex>
 #include <optional>
 #include <span>
 #include <utility>
@@ -11,6 +13,7 @@
 #include "commit/mutant.hpp"
 #include "force/force_bench.hpp"
 #include "interruption.hpp"
+#include "jobs.hpp"
 #include "option_checks.hpp"
 #include "output.hpp"
 #include "pool_options.hpp"
@@ -30,6 +33,7 @@ struct CommitVerb {
     uint64_t seeds = 2000;
     uint32_t nodes = 5;
     uint32_t transactions = 50;
+    uint32_t jobs = 0;
     bool story = false;
     std::string broken;
     std::string json_file;
@@ -46,29 +50,58 @@ struct Results {
     double seconds = 0;  // of the seeds
 };
 
+// Spreads runs over threads, each with a simulator that no other one uses meanwhile.
+class Simulators {
+  public:
+    explicit Simulators(uint32_t jobs) : jobs_(jobs) {}
+
+    // `on_done` is called after each run, one call at a time.
+    cluster::ForEachRun for_each(const std::function<void()>& on_done) {
+        return [this, on_done](size_t count, const cluster::RunBody& body) {
+            for_each_item(jobs_, count, [&](size_t run) {
+                if (Interruption::has_come()) return;
+                std::list<cluster::Simulator> own = take();
+                body(run, own.front());
+                const std::lock_guard lock(mutex_);
+                idle_.splice(idle_.begin(), own);
+                on_done();
+            });
+        };
+    }
+
+  private:
+    std::list<cluster::Simulator> take() {
+        std::list<cluster::Simulator> own;
+        const std::lock_guard lock(mutex_);
+        if (idle_.empty()) idle_.emplace_back();
+        own.splice(own.begin(), idle_, idle_.begin());
+        return own;
+    }
+
+    const uint32_t jobs_;
+    std::mutex mutex_;
+    std::list<cluster::Simulator> idle_;
+};
+
 Results run(const CommitVerb& verb) {
     Results results;
-    const Interruption interruption;  // the simulator has pools to remove
-    cluster::Simulator simulator;
+    const Interruption interruption;  // The simulators have pools to remove.
+    Simulators simulators(verb.jobs);
     if (!verb.seed)
         for (const cluster::Small& small : cluster::small_scenarios())
-            if (!Interruption::has_come())
-                results.places.push_back(
-                    {small.name, cluster::run_places(simulator, small.scenario)});
+            results.places.push_back(
+                {small.name, cluster::run_places(simulators.for_each([] {}), small.scenario)});
     bench::TerminalProgress progress;
     const uint64_t count = verb.seed ? 1 : verb.seeds;
+    uint64_t runs = 0;
+    const auto show = [&] {
+        if (++runs % 100 == 0)
+            progress.at(static_cast<double>(runs) / static_cast<double>(count),
+                        std::to_string(runs) + " runs");
+    };
     const auto begin = std::chrono::steady_clock::now();
     results.seeds = cluster::run_seeds(
-        simulator, {.first = verb.seed.value_or(1),
-                    .count = count,
-                    .nodes = verb.nodes,
-                    .transactions = verb.transactions,
-                    .look = [&](uint64_t runs) {
-                        if (runs % 100 == 0)
-                            progress.at(static_cast<double>(runs) / static_cast<double>(count),
-                                        std::to_string(runs) + " runs");
-                        return !Interruption::has_come();
-                    }});
+        simulators.for_each(show), {verb.seed.value_or(1), count, verb.nodes, verb.transactions});
     results.seconds =
         std::chrono::duration<double>(std::chrono::steady_clock::now() - begin).count();
     return results;
@@ -215,6 +248,7 @@ void add_simulate_commit(CLI::App& program, Chosen& chosen) {
                     "is one of " +
                         mutant_names())
         ->type_name("NAME");
+    add_jobs_option(*app, verb->jobs);
     add_results_option(*app, verb->json_file);
     run_when_chosen(*app, chosen, [verb] { return simulate_commit(*verb); });
 }

@@ -4,11 +4,13 @@
 #include <cstdio>
 #include <map>
 #include <memory>
+#include <mutex>
 #include <optional>
 #include <string>
 #include <vector>
 
 #include "force/force_bench.hpp"
+#include "jobs.hpp"
 #include "option_checks.hpp"
 #include "output.hpp"
 #include "pool_options.hpp"
@@ -73,6 +75,7 @@ struct ScaleVerb {
     Words forces = {"disk", "flash", "pmem"};
     Words votes = {"requested", "reply"};
     Words decisions = {"log", "etcd"};
+    uint32_t jobs = 0;
     std::string json_file;
 };
 
@@ -196,6 +199,21 @@ Json scale_json(const ScaleOptions& row, const ScaleResult& result) {
             {"syncs_per_commit", result.syncs}};
 }
 
+std::vector<ScaleResult> simulate_rows(const std::vector<ScaleOptions>& rows, uint32_t jobs) {
+    std::vector<ScaleResult> results(rows.size());
+    bench::TerminalProgress progress;
+    std::mutex mutex;
+    size_t done = 0;
+    for_each_item(jobs, rows.size(), [&](size_t i) {
+        results[i] = cluster::simulate_scale(rows[i]);
+        const std::lock_guard lock(mutex);
+        ++done;
+        progress.at(static_cast<double>(done) / static_cast<double>(rows.size()),
+                    count_text(done, "row"));
+    });
+    return results;
+}
+
 ExitCode run_scale(const ScaleVerb& verb) {
     const bool json = verb.json_file == "-";
     const auto rows = rows_of(verb);
@@ -203,16 +221,10 @@ ExitCode run_scale(const ScaleVerb& verb) {
     if (auto ok = check_results(verb.json_file); !ok) return end_with(ok.error(), false);
     std::string table = scale_heading(verb.common);
     Json report = scale_document(verb.common);
-    {
-        bench::TerminalProgress progress;
-        for (const ScaleOptions& row : *rows) {
-            const size_t done = report["results"].size();
-            progress.at(static_cast<double>(done) / static_cast<double>(rows->size()),
-                        count_text(done, "row"));
-            const ScaleResult result = cluster::simulate_scale(row);
-            table += scale_line(row, result);
-            report["results"].push_back(scale_json(row, result));
-        }
+    const std::vector<ScaleResult> results = simulate_rows(*rows, verb.jobs);
+    for (size_t i = 0; i < results.size(); ++i) {
+        table += scale_line((*rows)[i], results[i]);
+        report["results"].push_back(scale_json((*rows)[i], results[i]));
     }
     if (!json) put(table);
     return end_with(write_results(report.dump(1) + "\n", verb.json_file), json);
@@ -281,6 +293,7 @@ void add_simulate_scale(CLI::App& program, Chosen& chosen) {
     auto verb = std::make_shared<ScaleVerb>();
     add_workload_options(*app, *verb);
     add_timing_options(*app, *verb);
+    add_jobs_option(*app, verb->jobs);
     add_results_option(*app, verb->json_file);
     run_when_chosen(*app, chosen, [verb] { return run_scale(*verb); });
 }
