@@ -27,7 +27,7 @@ class Archiver {
     Result<void> set_archive(const std::filesystem::path& folder);
     // If the pool has an archive, copies the segments of the stream that a low-water mark at `mark`
     // frees, or all of them if there is no mark. Then calls `change`.
-    Result<void> archive_then(uint32_t stream, std::optional<uint64_t> mark,
+    Result<void> archive_then(uint32_t number, std::optional<uint64_t> mark,
                               const std::function<Result<void>()>& change);
 
     // The end of the error of a full pool. It is empty if the archive holds no space back.

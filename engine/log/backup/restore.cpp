@@ -3,6 +3,7 @@
 #include "format/node_names.hpp"
 #include "log/backup/same_history.hpp"
 #include "log/parallel.hpp"
+#include "pool/pool.hpp"
 
 namespace cinnabar::log {
 

@@ -4,6 +4,7 @@
 #include "log/backup/survey.hpp"
 #include "log/engine_base.hpp"
 #include "log/read/read_only_stream.hpp"
+#include "pool/pool.hpp"
 
 namespace cinnabar::log {
 

@@ -116,7 +116,7 @@ class Resolver {
             const Hole all{{base_of(i) + kLineBytes, base_of(i + 1)}, Verdict::corrupt_unwritten};
             const SegmentSummary missing{{all}};
             const SegmentSummary& summary =
-                found_.segments[i].is_missing() ? missing : *summary_from(base_of(i));
+                found_.segments[i].is_missing() ? missing : facts_.summaries.at(base_of(i) / span_);
             found_.frames_verified += summary.frames;
             for (Hole hole : summary.holes) {
                 if (hole.is_gap()) continue;

@@ -205,7 +205,7 @@ class RunWriter {
         run_.promised = wanted;
         // A reader in another process may pass this pad and link, so they are never taken back.
         if (first_lines > tail_.lines_left(tail)) {
-            const auto opened = take_segment().and_then(
+            auto opened = take_segment().and_then(
                 [&](SegmentId id) { return tail_.open_next(id, tail, Tail<W>::kGuard); });
             if (!opened) return opened;
         }
