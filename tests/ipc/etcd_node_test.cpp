@@ -338,7 +338,7 @@ TEST_P(WithEtcd, AnAlarmComesBeforeTheQuotaIsReached) {
             etcd_->require_tls(sign("etcd", "etcd,IP:" + etcd_->host()), sign("user", "node/1"));
         etcd_->start_all();
         const auto node = branch(has_tls ? 2 : 1, {}, etcd_->options());
-        for (int i = 0; i < 13; ++i)
+        for (int i = 0; i < 15; ++i)  // Well above the 60 % of the alarm, and below the quota.
             (void)etcd_->try_control({"put", "other", std::string(100'000, 'x')});
         EXPECT_TRUE(has_alarm(has_tls ? "2" : "1", "of its 2000000 bytes"));
     }
