@@ -22,15 +22,20 @@ def rewritten(page: str, tables: dict[str, Table]) -> str:
 
 def beside(measured: Table, published: Table) -> str:
     """Returns aligned text. A cell that differs from the published one has that in parentheses."""
-    before = {(row[0], heading): cell for row in published
+    def keyed(table: Table) -> list[tuple[tuple[str, int], list[str]]]:
+        """Rows of one name are told apart by their order."""
+        names = [row[0] for row in table]
+        return [((row[0], names[:at].count(row[0])), row) for at, row in enumerate(table)]
+
+    before = {(key, heading): cell for key, row in keyed(published)
               for heading, cell in zip(published[0], row)}
 
     def both(cell: str, old: str) -> str:
         return cell if cell == old else f"{cell} ({old})"
 
     rows = [measured[0]] + [
-        [name, *(both(cell, before.get((name, heading), "none"))
+        [name, *(both(cell, before.get((key, heading), "none"))
                  for heading, cell in zip(measured[0][1:], cells))]
-        for name, *cells in measured[1:]]
+        for key, (name, *cells) in keyed(measured)[1:]]
     widths = [max(map(len, column)) for column in zip(*rows)]
     return "\n".join("  " + "  ".join(map(str.ljust, row, widths)).rstrip() for row in rows)

@@ -25,6 +25,10 @@ class Figures(unittest.TestCase):
         self.assertEqual(figure_page.tables_in(page), new)
         self.assertTrue(page.startswith(table) and page.endswith("|\n\nText.\n"), page)
 
+    def test_rows_of_one_name_are_compared_in_order(self):
+        table = [["case", "ratio"], ["a", "1"], ["a", "2"]]
+        self.assertNotIn("(", figure_page.beside(table, table))
+
     def test_numbers_have_three_digits(self):
         self.assertEqual([number(n) for n in (0.7123, 16.0, 1234567)], ["0.712", "16", "1,230,000"])
 
