@@ -7,6 +7,7 @@ cinnabar_room(log
             read/resolve_stream.cpp read/segment_source.cpp read/segment_summary.cpp
             recovery/scan.cpp
             space/copy_index.cpp space/grower.cpp space/holder.cpp space/reserved_space.cpp
-            write/page_preparer.cpp write/record_writer.cpp write/writable_stream.cpp
+            write/forcer.cpp write/page_preparer.cpp write/record_writer.cpp
+            write/writable_stream.cpp
     USES pool
     LIBRARIES Threads::Threads)

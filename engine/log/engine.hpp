@@ -7,6 +7,7 @@
 #include "log/read/check_pool.hpp"
 #include "log/recovery/recover.hpp"
 #include "log/space/grower.hpp"
+#include "log/write/requested_forces.hpp"
 #include "log/write/stream_core.hpp"
 
 namespace cinnabar::log {
@@ -16,6 +17,7 @@ struct EngineOptions : WriteOptions {
     uint32_t low_space_segments = 0;
     std::function<void(const LowSpace&)> on_low_space;  // may be empty
     std::function<void(std::byte*, size_t)> prefault;   // may be empty
+    std::function<void(const std::byte*)> load_page;    // As PageCache::load. May be empty.
     // With which check() asks before it reads; may be empty.
     std::function<std::vector<Bytes>(const std::byte*, uint64_t)> find_unreadable;
     ParallelFor parallel_for;
@@ -27,6 +29,12 @@ struct EngineOptions : WriteOptions {
     std::function<std::string()> why_full;
     Grower* grower = nullptr;  // Null if the pool does not grow by itself.
 };
+
+inline uint32_t row_of(ServiceId service) {
+    CNB_CHECK(service.value >= 1 && service.value <= format::kServiceRows,
+              {"service", service.value});
+    return service.value - 1u;
+}
 
 template <World W>
 class Engine final : public WritableEngine, public Grower::Target, private StreamHost {
@@ -89,6 +97,8 @@ class Engine final : public WritableEngine, public Grower::Target, private Strea
             return fail(Errc::pinned,
                         "stream '" + name + "' is in use: destroy its Stream handles first");
         if (auto done = change(); !done) return done;
+        requested_.remove(found->second->parts().frames());
+        found->second->close();
         found->second->with_ring([](SegmentRing<W>& ring) { ring.give_back_all(); });
         streams_.erase(found);
         keep_back();
@@ -176,6 +186,9 @@ class Engine final : public WritableEngine, public Grower::Target, private Strea
         return done;
     }
 
+    // A round of the forcer. None may be running when the engine closes.
+    void force_due(Due due) { requested_.run_round(due); }
+
     std::shared_ptr<const pool::Space> space() const override { return medium_.present_space(); }
     Result<void> prepare_growth() override { return medium_.use_feature(format::kGrownFeature); }
     Result<void> add_segments(const pool::Grown& grown) override {
@@ -186,7 +199,7 @@ class Engine final : public WritableEngine, public Grower::Target, private Strea
     Engine(const pool::Space& space, M& medium, EngineOptions options)
         : options_(std::move(options)),
           medium_(space, medium),
-          segments_(medium_, {options_.spares_max, options_.prefault, options_.prepare_pages,
+          segments_(medium_, {options_.spares_max, options_.prefault, options_.load_page,
                               options_.check_file,
                               [this](uint32_t segment) { return replace_unreadable(segment); }}) {}
 
@@ -229,7 +242,8 @@ class Engine final : public WritableEngine, public Grower::Target, private Strea
     // A copy from this run that was written back in place differs only in the newest records.
     Result<void> check_not_overwritten() {
         if (!options_.check_file) return {};
-        if (auto intact = options_.check_file(); !intact) return intact;
+        // A failed write leaves a hole too.
+        if (auto intact = options_.check_file(); !intact || medium_.failed()) return intact;
         for (const auto& [name, core] : streams_) {
             if (core->writer()->counters().records == 0) continue;
             const uint64_t end = core->published();
@@ -246,8 +260,9 @@ class Engine final : public WritableEngine, public Grower::Target, private Strea
 
     void adopt(const ResolvedStream& start) {
         StreamHost& host = *this;
-        streams_[start.name()] =
+        const auto& core = streams_[start.name()] =
             std::make_shared<StreamCore<W>>(medium_, segments_, host, options_, start);
+        requested_.add(core->parts().frames());
     }
 
     StreamCore<W>* core_of(uint32_t stream) const {
@@ -264,12 +279,6 @@ class Engine final : public WritableEngine, public Grower::Target, private Strea
     }
 
     void keep_back() { segments_.keep_back(kept_back_for(streams_with_reserve()), 0); }
-
-    static uint32_t row_of(ServiceId service) {
-        CNB_CHECK(service.value >= 1 && service.value <= format::kServiceRows,
-                  {"service", service.value});
-        return service.value - 1u;
-    }
 
     void crossed(const std::string& stream) override {
         if (options_.on_low_space && is_low()) notify_low_space(stream);
@@ -365,6 +374,7 @@ class Engine final : public WritableEngine, public Grower::Target, private Strea
     const EngineOptions options_;
     PoolMedium<W> medium_;
     SegmentPool<W> segments_;
+    RequestedForces<W> requested_{medium_};
     // The map of streams, the rows, the marks. Taken before a stream's own.
     mutable typename W::Mutex mutex_;
     std::map<std::string, std::shared_ptr<StreamCore<W>>> streams_;

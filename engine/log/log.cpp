@@ -125,6 +125,12 @@ Result<void> Stream::force(Lsn lsn) {
     return core_->writer()->force(lsn);
 }
 
+Result<void> Stream::request_force(Lsn lsn) {
+    if (core_->writer() == nullptr) [[unlikely]]
+        return core_->refuse_writing();
+    return core_->writer()->request_force(lsn);
+}
+
 Result<void> Stream::wait_durable(Lsn lsn, std::optional<std::chrono::nanoseconds> timeout) {
     return core_->wait_durable(lsn, timeout);
 }

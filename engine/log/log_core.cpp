@@ -39,6 +39,11 @@ uint64_t nanoseconds_since(std::chrono::steady_clock::time_point begin) {
 
 Result<std::shared_ptr<LogCore>> LogCore::open(const std::filesystem::path& path,
                                                const OpenOptions& options) {
+    if (const auto delay = options.force_lazy_within;
+        delay && (delay->count() <= 0 || *delay > std::chrono::hours(24)))
+        return fail(Errc::invalid_argument,
+                    "force_lazy_within must be above 0 and at most 24 hours; leave it unset if "
+                    "lazy records need no timer");
     pool::OpenOptions pool_options;
     pool_options.emulate = options.emulate;
     pool_options.modelled = options.modelled;
@@ -233,6 +238,7 @@ Result<void> LogCore::close() {
     if (!is_own()) return usable();
     closed_ = true;
     if (grower_) grower_->stop();
+    if (forcer_) forcer_->stop();
     auto done = engine_->close();
     auto unmapped = unmap();
     return done ? unmapped : done;

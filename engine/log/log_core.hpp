@@ -4,6 +4,7 @@
 #include "base/fork_guard.hpp"
 #include "log/backup/archiver.hpp"
 #include "log/space/grower.hpp"
+#include "log/write/forcer.hpp"
 #include "pool/file/pool_view.hpp"
 
 namespace cinnabar {
@@ -79,6 +80,7 @@ class LogCore {
     std::filesystem::path mirror_;
     std::optional<log::Archiver> archiver_;
     std::optional<log::Grower> grower_;  // Its thread ends in close().
+    std::optional<log::Forcer> forcer_;  // So does this one's.
 
   private:
     explicit LogCore(std::shared_ptr<pool::PoolView> view);

@@ -11,6 +11,7 @@
 #include "log/log_core.hpp"
 #include "log/parallel.hpp"
 #include "log/write/page_preparer.hpp"
+#include "os/thread.hpp"
 #include "pool/mirror/mirror.hpp"
 
 namespace cinnabar {
@@ -28,16 +29,28 @@ class LogCoreOn final : public LogCore {
   public:
     template <class... Args>
     explicit LogCoreOn(pool::Pool pool, Args&&... of_medium)
-        : LogCore(std::move(pool)), medium_(std::forward<Args>(of_medium)...) {}
+        : LogCore(std::move(pool)),
+          medium_(std::forward<Args>(of_medium)..., pages_.file_writes()) {}
+    ~LogCoreOn() override { forcer_.reset(); }
 
-    Result<void> recover(log::EngineOptions options) {
-        const auto pages = std::make_shared<log::PagePreparer>(*pool_);
-        if (pages->is_for_disk())
-            options.prepare_pages = std::bind_front(&log::PagePreparer::prepare, pages);
-        else
-            options.prefault = std::bind_front(&log::PagePreparer::prefault, pages);
-        grower_.emplace(*pool_, [this, pages](const pool::Grown& grown) {
-            pages->grow(grown);
+    Result<void> recover(log::EngineOptions options,
+                         std::optional<std::chrono::nanoseconds> force_period) {
+        if (pages_.is_for_disk()) {
+            options.prepare_pages = std::bind_front(&log::PagePreparer::prepare, &pages_);
+            options.load_page = std::bind_front(&log::PagePreparer::load, &pages_);
+            options.has_failed_write = &pages_.file_writes()->has_failed();
+        } else {
+            options.prefault = std::bind_front(&log::PagePreparer::prefault, &pages_);
+        }
+        if constexpr (requires { medium_.sync_beside(mirror_syncer_); })
+            if (pages_.is_for_two_disks()) medium_.sync_beside(mirror_syncer_);
+        forcer_.emplace(
+            [this](log::Due due) { static_cast<log::Engine<W>&>(writer()).force_due(due); },
+            force_period);
+        options.wake_forcer = [this] { return forcer_->wake(); };
+        options.has_timed_forces = force_period.has_value();
+        grower_.emplace(*pool_, [this](const pool::Grown& grown) {
+            pages_.grow(grown);
             if constexpr (requires { medium_.add_mapping({}, nullptr); })
                 medium_.add_mapping({grown.space->base, grown.mapped_bytes}, grown.space->mirror);
         });
@@ -58,10 +71,16 @@ class LogCoreOn final : public LogCore {
         if (auto kept = pool_->keep_medium(); !kept) return kept;
         grower_->start(**engine);
         pool_->admit_readers();
-        return start(std::move(*engine));
+        const auto started = start(std::move(*engine));
+        return started && force_period ? forcer_->wake() : started;
     }
 
   private:
+    Result<void> unmap() override {
+        mirror_syncer_.stop();
+        return LogCore::unmap();
+    }
+
     void use_mirror(log::EngineOptions& options) {
         const pool::Mirror* const mirror = pool_->mirror();
         mirror_ = mirror->path();
@@ -75,6 +94,8 @@ class LogCoreOn final : public LogCore {
                 std::to_string(count) + "; cinnabar check verifies the rest");
     }
 
+    log::PagePreparer pages_{*pool_};
+    os::SideThread mirror_syncer_;
     typename W::Medium medium_;
 };
 
@@ -91,7 +112,7 @@ Result<std::shared_ptr<LogCore>> open_on(pool::Pool pool, const OpenOptions& opt
     engine.parallel_for = log::parallel_for;
     std::shared_ptr<LogCoreOn<W>> core(
         new LogCoreOn<W>(std::move(pool), std::forward<Args>(of_medium)...), delete_core);
-    if (auto recovered = core->recover(std::move(engine)); !recovered)
+    if (auto recovered = core->recover(std::move(engine), options.force_lazy_within); !recovered)
         return fail(std::move(recovered.error()));
     return core;
 }

@@ -6,11 +6,13 @@
 #include <cstddef>
 #include <cstdint>
 #include <forward_list>
+#include <functional>
 #include <span>
 #include <type_traits>
 #include <utility>
 
 #include "base/check.hpp"
+#include "os/thread.hpp"
 #include "seam/medium.hpp"
 
 namespace cinnabar::medium {
@@ -66,12 +68,21 @@ class Mirrored {
 
     void fence(Site site) { medium_.fence(site); }
 
+    // From now on the two files are synced at the same time. Syncs must not overlap then.
+    void sync_beside(os::SideThread& thread) { side_ = &thread; }
+
     Result<void> sync(Site site, const std::byte* from, size_t length) {
-        auto done = medium_.sync(site, from, length);
-        if (!done || mutant(Mutant::mirror_not_forced)) return done;
-        done = medium_.sync(site, in_mirror(from), length);
-        if (!done) done.error().message += ", in the pool's mirror";
-        return done;
+        Result<void> done, mirrored;
+        const auto sync_pool = [&] { done = medium_.sync(site, from, length); };
+        const auto sync_mirror = [&] { mirrored = medium_.sync(site, in_mirror(from), length); };
+        if (side_ != nullptr) {
+            side_->run_both(std::ref(sync_pool), std::ref(sync_mirror));
+        } else {
+            sync_pool();
+            if (done && !mutant(Mutant::mirror_not_forced)) sync_mirror();
+        }
+        if (!mirrored) mirrored.error().message += ", in the pool's mirror";
+        return done ? mirrored : done;
     }
 
     static bool mutant(Mutant mutant) { return std::remove_reference_t<M>::mutant(mutant); }
@@ -96,6 +107,7 @@ class Mirrored {
     }
 
     M medium_;
+    os::SideThread* side_ = nullptr;
     std::forward_list<Mapping> mappings_;
     std::atomic<const Mapping*> newest_{nullptr};
 };

@@ -13,26 +13,31 @@
 #include <utility>
 
 #include "base/system_page.hpp"
+#include "os/mapping.hpp"
 
 namespace cinnabar::medium {
 
 namespace {
 
-// The kernel drops only folios that lie wholly within the range that it is given.
-constexpr uint64_t kCacheChunkBytes = uint64_t{2} << 20;
-
 // One POSIX_FADV_WILLNEED reads no more than the device's largest request or readahead window.
-constexpr uint64_t kReadBytes = uint64_t{128} << 10;
+constexpr uint64_t kUnitBytes = uint64_t{128} << 10;
 
-// A chunk that was prepared this recently is assumed to be still in the cache.
+// No folio crosses a multiple of 2 MiB.
+constexpr uint64_t kUnitsPerFolioMax = (uint64_t{2} << 20) / kUnitBytes;
+
+// A unit that was prepared this recently is assumed to be still in the cache.
 constexpr std::chrono::seconds kFreshFor{10};
 
-// A chunk with more extents keeps the rest unwritten.
+// A unit with more extents keeps the rest unwritten.
 constexpr uint32_t kExtentsAsked = 32;
 
 }  // namespace
 
-PageCache::PageCache(int file, std::span<std::byte> mapping) : file_(file) {
+bool PageCache::Unit::is_fresh() const {
+    return pages >= Pages::requested && Clock::now() - since < kFreshFor;
+}
+
+PageCache::PageCache(os::File file, std::span<std::byte> mapping) : file_(std::move(file)) {
     grow(mapping);
 }
 
@@ -40,55 +45,122 @@ void PageCache::grow(std::span<std::byte> mapping) {
     const std::lock_guard lock(mutex_);
     std::erase_if(mappings_, [&](const auto& known) { return known.data() == mapping.data(); });
     mappings_.insert(mappings_.begin(), mapping);
-    if (!prepared_at_.empty()) prepared_at_.back().reset();  // It may have become longer.
-    prepared_at_.resize((mapping.size() + kCacheChunkBytes - 1) / kCacheChunkBytes);
+    if (!units_.empty()) units_.back() = {};  // It may have become longer.
+    units_.resize((mapping.size() + kUnitBytes - 1) / kUnitBytes);
+}
+
+const std::span<std::byte>* PageCache::mapping_of(const std::byte* at) const {
+    const auto found = std::ranges::find_if(mappings_, [at](const auto& mapping) {
+        return std::less_equal<>()(mapping.data(), at) &&
+               std::less<>()(at, mapping.data() + mapping.size());
+    });
+    return found == mappings_.end() ? nullptr : &*found;
+}
+
+std::optional<uint64_t> PageCache::offset_of(const std::byte* at) const {
+    const std::lock_guard lock(mutex_);
+    const auto* const mapping = mapping_of(at);
+    return mapping == nullptr ? std::nullopt : std::optional<uint64_t>(at - mapping->data());
 }
 
 void PageCache::prepare(const std::byte* from, size_t length) {
     const std::lock_guard lock(mutex_);
-    const auto holder = std::ranges::find_if(mappings_, [from](const auto& mapping) {
-        return std::less_equal<>()(mapping.data(), from) &&
-               std::less<>()(from, mapping.data() + mapping.size());
-    });
-    if (holder == mappings_.end()) return;
-    mapping_ = *holder;
-    const auto begin = static_cast<uint64_t>(from - mapping_.data());
+    const auto* const mapping = mapping_of(from);
+    if (mapping == nullptr) return;
     // Dirty folios cannot be dropped, and a file that was just copied has many.
-    if (!std::exchange(synced_, true)) ::fdatasync(file_);
-    for (uint64_t chunk = begin / kCacheChunkBytes; chunk * kCacheChunkBytes < begin + length;
-         ++chunk) {
-        auto& prepared_at = prepared_at_[chunk];
-        if (prepared_at && Clock::now() - *prepared_at < kFreshFor) continue;
-        const uint64_t offset = chunk * kCacheChunkBytes;
-        prepare_chunk(offset, std::min(kCacheChunkBytes, mapping_.size() - offset), !prepared_at);
-        prepared_at = Clock::now();
+    if (!std::exchange(synced_, true)) (void)file_.sync();
+    const auto begin = static_cast<uint64_t>(from - mapping->data());
+    uint64_t index = begin / kUnitBytes;
+    for (; index * kUnitBytes < begin + length; ++index) {
+        request(index);
+        Unit& unit = units_[index];
+        if (unit.pages == Unit::Pages::mapped) continue;
+        const uint64_t offset = index * kUnitBytes;
+        const uint64_t bytes = std::min(kUnitBytes, mapping->size() - offset);
+        ::madvise(mapping->data() + offset, bytes, MADV_POPULATE_READ);
+        unit.pages = Unit::Pages::mapped;
+        // This advice starts the write-back and leaves mapped pages in the cache. Unlike
+        // sync_file_range, it passes through overlayfs.
+        if (!std::exchange(unit.has_written_blocks, true) &&
+            dirty_unwritten_blocks(mapping->data(), offset, bytes))
+            advise(offset, bytes, POSIX_FADV_DONTNEED);
+    }
+    if (index < units_.size()) request(index);
+}
+
+// The kernel drops only folios that lie wholly within the range that it is given, so the range
+// takes in the neighbours that may share one. It does not drop mapped pages. Those that this class
+// has mapped stay so, and a segment that is reused is not read from the disk again.
+void PageCache::request(uint64_t unit) {
+    if (units_[unit].is_fresh()) return;
+    const auto may_share = [&](uint64_t other) {
+        return other < units_.size() && other / kUnitsPerFolioMax == unit / kUnitsPerFolioMax &&
+               !units_[other].is_fresh();
+    };
+    uint64_t first = unit, end = unit + 1;
+    while (may_share(first - 1)) --first;
+    while (may_share(end)) ++end;
+    for (uint64_t other = first; other < end; ++other)
+        if (units_[other].pages != Unit::Pages::mapped) unmap(other * kUnitBytes, kUnitBytes);
+    advise(first * kUnitBytes, (end - first) * kUnitBytes, POSIX_FADV_DONTNEED);
+    // Unlike a read or a fault, this advice allocates the smallest folios.
+    advise(unit * kUnitBytes, kUnitBytes, POSIX_FADV_WILLNEED);
+    units_[unit].pages = Unit::Pages::requested;
+    units_[unit].large_bytes = 0;
+    units_[unit].since = Clock::now();
+}
+
+void PageCache::load(const std::byte* at) const {
+    if (const auto offset = offset_of(at)) advise(*offset, 1, POSIX_FADV_WILLNEED);
+}
+
+// Only pages that the write covers whole are dropped, so it need not read any.
+void PageCache::make_way(const std::byte* from, size_t length) {
+    const std::lock_guard lock(mutex_);
+    const auto* const mapping = mapping_of(from);
+    if (mapping == nullptr) return;
+    const auto begin = static_cast<uint64_t>(from - mapping->data());
+    const uint64_t end = begin + length;
+    const std::span touched(units_.begin() + static_cast<ptrdiff_t>(begin / kUnitBytes),
+                            (end - 1) / kUnitBytes - begin / kUnitBytes + 1);
+    const uint64_t last_unit = (end - 1) / kUnitBytes * kUnitBytes;
+    const auto covered_in = [&](const Unit& unit) {
+        return &unit == &touched.back() ? end - last_unit : kUnitBytes;
+    };
+    const auto has_way = [&](const Unit& unit) { return unit.large_bytes >= covered_in(unit); };
+    if (std::ranges::all_of(touched, has_way) || std::ranges::any_of(touched, &Unit::is_fresh))
+        return;
+    const uint64_t first = whole_pages_of(begin + system_page_bytes() - 1);
+    const uint64_t last = whole_pages_of(end);
+    if (first >= last) return;
+    unmap(first, last - first);
+    advise(first, last - first, POSIX_FADV_DONTNEED);
+    for (Unit& unit : touched) {
+        unit.pages = Unit::Pages::unknown;
+        unit.large_bytes = std::max(unit.large_bytes, static_cast<uint32_t>(covered_in(unit)));
     }
 }
 
-// The kernel does not drop mapped pages. The first time, the chunk is unmapped, because recovery
-// and readers may have mapped large folios. Later, the mapped pages are kept, so that a segment
-// that is reused is not read from the disk again.
-void PageCache::prepare_chunk(uint64_t offset, uint64_t length, bool first_time) {
-    std::byte* const pages = mapping_.data() + offset;
-    if (first_time) ::madvise(pages, length, MADV_DONTNEED);
-    ::posix_fadvise(file_, static_cast<off_t>(offset), static_cast<off_t>(length),
-                    POSIX_FADV_DONTNEED);
-    // Unlike a read or a fault, this advice allocates the smallest folios.
-    for (uint64_t at = offset; at < offset + length; at += kReadBytes)
-        ::posix_fadvise(file_, static_cast<off_t>(at), kReadBytes, POSIX_FADV_WILLNEED);
-    if (first_time && dirty_unwritten_blocks(offset, length)) ::fdatasync(file_);
-    ::madvise(pages, length, MADV_POPULATE_READ);
+void PageCache::unmap(uint64_t offset, uint64_t length) const {
+    for (const std::span<std::byte> mapping : mappings_)
+        if (offset < mapping.size())
+            os::unmap_pages(mapping.data() + offset, std::min(length, mapping.size() - offset));
+}
+
+void PageCache::advise(uint64_t offset, uint64_t length, int advice) const {
+    ::posix_fadvise(file_.descriptor(), static_cast<off_t>(offset), static_cast<off_t>(length),
+                    advice);
 }
 
 // Returns whether the range has blocks that are reserved and were never written.
-bool PageCache::dirty_unwritten_blocks(uint64_t offset, uint64_t length) {
+bool PageCache::dirty_unwritten_blocks(std::byte* base, uint64_t offset, uint64_t length) const {
     alignas(fiemap) std::array<std::byte, sizeof(fiemap) + kExtentsAsked * sizeof(fiemap_extent)>
         buffer = {};
     auto* const map = reinterpret_cast<fiemap*>(buffer.data());
     map->fm_start = offset;
     map->fm_length = length;
     map->fm_extent_count = kExtentsAsked;
-    if (::ioctl(file_, FS_IOC_FIEMAP, map) != 0) return false;
+    if (::ioctl(file_.descriptor(), FS_IOC_FIEMAP, map) != 0) return false;
 
     const uint64_t page_bytes = system_page_bytes();
     bool any = false;
@@ -98,7 +170,7 @@ bool PageCache::dirty_unwritten_blocks(uint64_t offset, uint64_t length) {
             std::max<uint64_t>(extent.fe_logical, offset) / page_bytes * page_bytes;
         const uint64_t end =
             std::min<uint64_t>(extent.fe_logical + extent.fe_length, offset + length);
-        ::madvise(mapping_.data() + begin, end - begin, MADV_POPULATE_WRITE);
+        ::madvise(base + begin, end - begin, MADV_POPULATE_WRITE);
         any = true;
     }
     return any;

@@ -1,12 +1,20 @@
-// Prepares the page cache of a pool on a disk, so that a small force writes only the blocks that it
-// touched. Two things would otherwise make it write more:
+// Keeps the page cache of a pool on a disk in the shape that its forces need.
+//
+// A small force should write only the blocks that it touched. Two things would make it write more:
 //   - A store through a mapping dirties its whole folio. Readahead and large writes, by cat or cp
 //     for example, leave folios of up to 2 MiB in the cache.
 //   - The first write to a block that fallocate reserved also changes the file's extent tree, which
 //     costs a journal commit.
-// So each chunk of the file is dropped from the cache and read again as single pages, and its
-// reserved blocks are written once. The pages stay mapped, which keeps other programs from
-// replacing them.
+// So the file is dropped from the cache and read again as single pages, and its reserved blocks are
+// written once. The pages stay mapped, which keeps other programs from replacing them. This goes in
+// small steps, whose reads and writes run in the background.
+//
+// A large write costs least in large folios, which it allocates itself where the cache is empty. So
+// single pages that no small force has used lately make way for it.
+//
+// All of this is only an optimisation: it changes no byte, whatever other threads store meanwhile,
+// and it ignores failures. Any thread may call the methods, but not before recovery has made
+// durable what it accepts: a page whose write-back failed counts as clean, and would be dropped.
 #pragma once
 
 #include <chrono>
@@ -17,35 +25,59 @@
 #include <span>
 #include <vector>
 
+#include "os/file.hpp"
+
 namespace cinnabar::medium {
+
+// From this size on, a write gains more from large folios than it costs to get them.
+inline constexpr uint64_t kLargeWriteBytes = uint64_t{32} << 10;
 
 class PageCache {
   public:
     // `mapping` is a shared, writable mapping of the whole file. `file` must not share the
     // mapping's open file description, so that its syncs do not consume the mapping's write-back
-    // errors. Both must be valid during each call of prepare().
-    PageCache(int file, std::span<std::byte> mapping);
+    // errors. Both must be valid during each call.
+    PageCache(os::File file, std::span<std::byte> mapping);
 
+    const os::File& file() const { return file_; }
     // The file has grown, and this mapping covers it now. The earlier ones remain valid.
     void grow(std::span<std::byte> mapping);
+    // Returns nothing for an address outside of the mappings.
+    std::optional<uint64_t> offset_of(const std::byte* at) const;
 
-    // Prepares every chunk that the range of the mapping touches. This is only an optimisation: it
-    // changes no byte, whatever other threads store meanwhile, and it ignores failures. It must not
-    // be called before recovery has made durable what it accepts, because a page whose write-back
-    // failed counts as clean and would be dropped. Any thread may call it.
+    // Prepares a range of a mapping for small forces, and begins to read what follows it.
     void prepare(const std::byte* from, size_t length);
+    // Begins to read one page. A fault would read its neighbours too.
+    void load(const std::byte* at) const;
+    // The caller is about to overwrite this range with a system call.
+    void make_way(const std::byte* from, size_t length);
 
   private:
     using Clock = std::chrono::steady_clock;
 
-    void prepare_chunk(uint64_t offset, uint64_t length, bool first_time);
-    bool dirty_unwritten_blocks(uint64_t offset, uint64_t length);
+    // A part of the file that is prepared in one step.
+    struct Unit {
+        enum class Pages : uint8_t { unknown, requested, mapped };
 
-    const int file_;
-    std::mutex mutex_;
-    std::vector<std::span<std::byte>> mappings_;                 // The newest is the first.
-    std::span<std::byte> mapping_;                               // The one that is being prepared.
-    std::vector<std::optional<Clock::time_point>> prepared_at_;  // By chunk.
+        Pages pages = Pages::unknown;
+        bool has_written_blocks = false;
+        uint32_t large_bytes = 0;  // Large writes have made way up to here.
+        Clock::time_point since;   // For the last two states.
+
+        bool is_fresh() const;
+    };
+
+    // The caller of these holds the mutex.
+    const std::span<std::byte>* mapping_of(const std::byte* at) const;
+    void request(uint64_t unit);
+    void unmap(uint64_t offset, uint64_t length) const;
+    void advise(uint64_t offset, uint64_t length, int advice) const;
+    bool dirty_unwritten_blocks(std::byte* base, uint64_t offset, uint64_t length) const;
+
+    const os::File file_;
+    mutable std::mutex mutex_;
+    std::vector<std::span<std::byte>> mappings_;  // The newest is the first.
+    std::vector<Unit> units_;
     bool synced_ = false;
 };
 

@@ -23,11 +23,15 @@
 
 namespace cinnabar::medium {
 
+class FileWrites;
+
 class PmemMedium {
   public:
     // `flush` is for tests; the processor must have it.
     explicit PmemMedium(Domain domain, FlushInstruction flush = best_flush_instruction())
         : domain_(domain), flush_(flush) {}
+    // `files` is null unless the pool is on a disk. It outlives the medium.
+    PmemMedium(Domain domain, FileWrites* files) : PmemMedium(domain) { files_ = files; }
 
     Domain domain() const { return domain_; }
 
@@ -37,20 +41,21 @@ class PmemMedium {
     }
 
     void copy(Site, std::byte* to, const std::byte* from, size_t length) {
-        if (length != 0) std::memcpy(to, from, length);
+        if (length != 0 && (files_ == nullptr || !write_to_file(to, {from, length})))
+            std::memcpy(to, from, length);
     }
 
     void zero(Site, std::byte* to, size_t length) {
         if (length != 0) std::memset(to, 0, length);
     }
 
-    // In the page domain always cached: msync writes back what the page cache holds.
     void store_frame(Site, std::byte* to, const FrameWords& header, std::span<const Bytes> parts,
                      uint32_t seed, StoreKind kind) {
-        medium::store_frame(to, header, parts, seed, kind_here(kind));
+        if (domain_ == Domain::page) return store_in_pages(to, header, parts, seed, kind);
+        medium::store_frame(to, header, parts, seed, kind);
 #if !defined(__x86_64__)
         // The caller only fences a non-temporal frame, and no ARM store bypasses the caches.
-        if (kind_here(kind) == StoreKind::non_temporal) {
+        if (kind == StoreKind::non_temporal) {
             size_t payload_bytes = 0;
             for (const Bytes& part : parts) payload_bytes += part.size();
             flush(Site{}, to, format::padded_bytes(payload_bytes));
@@ -80,19 +85,18 @@ class PmemMedium {
 #endif
     }
 
-    // msync of the pages that the range touches.
+    // msync of the pages that the range touches. It also fails if a write to the file has.
     Result<void> sync(Site, const std::byte* from, size_t length);
 
     static constexpr bool mutant(Mutant) {
         return false;
     }
 
-    // How a frame asked for as `kind` is stored in this domain.
-    StoreKind kind_here(StoreKind kind) const {
-        return domain_ == Domain::page ? StoreKind::cached : kind;
-    }
-
   private:
+    bool write_to_file(std::byte* to, Bytes from);
+    void store_in_pages(std::byte* to, const FrameWords& header, std::span<const Bytes> parts,
+                        uint32_t seed, StoreKind kind);
+
 #if defined(__x86_64__)
     // Written as assembly because the intrinsics may only be inlined into functions compiled for a
     // processor that has them. The choice never changes, so its branches are always foreseen.
@@ -109,6 +113,7 @@ class PmemMedium {
 
     Domain domain_;
     [[maybe_unused]] FlushInstruction flush_;
+    FileWrites* files_ = nullptr;
 };
 
 static_assert(Medium<PmemMedium>);

@@ -1,4 +1,5 @@
 cinnabar_room(os
     SOURCES bus_error.cpp child_process.cpp durable_file.cpp error.cpp file.cpp file_system.cpp
-            fork_cleanup.cpp mapping.cpp
-    USES base)
+            fork_cleanup.cpp mapping.cpp thread.cpp
+    USES base
+    LIBRARIES Threads::Threads)

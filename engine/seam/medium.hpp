@@ -22,7 +22,8 @@
 namespace cinnabar {
 
 // How bytes travel to the medium. A cached store can be flushed by any thread; a non-temporal one
-// only becomes durable by a fence of the thread that stored it.
+// only becomes durable by a fence of the thread that stored it. In the page domain both reach the
+// page cache, and a non-temporal frame takes a system call even if it is small (file_writes.hpp).
 enum class StoreKind : uint8_t { cached, non_temporal };
 
 // The first 32 bytes of a frame. store_frame puts the checksum into the low half of word 1, which

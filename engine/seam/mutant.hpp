@@ -47,9 +47,14 @@ namespace cinnabar {
     X(sync_credited_with_more) /* than its request covered */                          \
     X(follower_does_not_wait)                                                          \
     X(follower_ignores_failure)                                                        \
+    /* requested forces */                                                             \
+    X(request_credited_with_more) /* than was published before the sync */             \
+    X(request_of_first_stream)    /* the sync leaves the other streams out */          \
+    X(request_ignores_failure)                                                         \
     /* a new segment */                                                                \
     X(ceiling_after_header)                                                            \
     X(headers_under_one_fence)                                                         \
+    X(headers_of_first_spare) /* the sync leaves its neighbours out */                 \
     X(holding_header_first)                                                            \
     X(holding_header_not_accepted)                                                     \
     X(spare_before_fence)                                                              \

@@ -7,6 +7,6 @@ cinnabar_test(log
             salvage_owner_test.cpp salvage_test.cpp space_test.cpp tables_test.cpp threads_test.cpp
             archive_test.cpp growth_test.cpp large_record_test.cpp live_reader_test.cpp
             mirror_test.cpp truncation_test.cpp header_pages_test.cpp layout_test.cpp
-            resolve_stream_test.cpp
+            resolve_stream_test.cpp file_writes_test.cpp request_force_test.cpp
             ../medium/instruction.cpp ../medium/single_step.cpp
     LIBRARIES log UNOPTIMISED)

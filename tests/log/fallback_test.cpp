@@ -118,7 +118,7 @@ struct NoMembarrierWorld : log::PmemWorld {
 // a plain store, each may see the other's old word, and the waiter sleeps until its time is over.
 TEST(FallBack, TheLockedFormLosesNoWakeUp) {
     constexpr auto patience = std::chrono::seconds(5);
-    log::Frontiers<NoMembarrierWorld> frontiers(false, 0);
+    log::Frontiers<NoMembarrierWorld> frontiers(false, false, 0);
     std::atomic<uint64_t> asked{0};
     std::atomic<bool> stop{false};
     std::thread writer([&] {

@@ -81,9 +81,11 @@ TEST_P(DiskWrites, AreSmallFarFromWhereTheLogWasOpened) {
     Stream stream = must(log.stream("s"));
     for (int stretch = 0; stretch < 3; ++stretch) {
         for (uint64_t i = 0; i < 40; ++i) must(stream.append(pattern(i, 100'000)));
+        // This one is written by a system call, but the kernel counts its whole folio.
+        must(stream.append(pattern(0, 256)));
         expect_small_forces(stream);
     }
-    EXPECT_EQ(read_all(stream).size(), 100U + 3 * 60);
+    EXPECT_EQ(read_all(stream).size(), 100U + 3 * 61);
 }
 
 // libpmemobj does not map a partial page at the end of the file, so the program may own the memory

@@ -70,14 +70,6 @@ TEST(PmemMedium, CopiesZeroesAndStoresWords) {
     EXPECT_EQ(words[2], 7u);
 }
 
-TEST(PmemMedium, NothingIsNonTemporalInThePageDomain) {
-    EXPECT_EQ(PmemMedium(Domain::page).kind_here(StoreKind::non_temporal), StoreKind::cached);
-    EXPECT_EQ(PmemMedium(Domain::byte).kind_here(StoreKind::non_temporal), StoreKind::non_temporal);
-    EXPECT_EQ(PmemMedium(Domain::cache_line).kind_here(StoreKind::non_temporal),
-              StoreKind::non_temporal);
-    EXPECT_EQ(PmemMedium(Domain::cache_line).kind_here(StoreKind::cached), StoreKind::cached);
-}
-
 TEST(PmemMedium, NoMutantsInProduction) {
     static_assert(!PmemMedium::mutant(Mutant::cut_not_erased));
 }

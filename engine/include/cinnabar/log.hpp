@@ -3,10 +3,11 @@
 // Threads. A Log and its Streams may be used from any thread at any time, except that a stream
 // created with one writer is appended to and forced by one thread, the first that does so (another
 // one is refused, wrong_thread; one that was started when that one had ended may be taken for it).
-// close(), moving and destruction need that no other call is running. The library starts no thread
-// but those of its parallel recovery and one while a pool grows ahead of need, and installs no
-// signal handler (bus_error.hpp has one to ask for). In a child process after fork every call on
-// the parent's log fails with `forked`; the child may open logs of its own.
+// close(), moving and destruction need that no other call is running. The library starts threads
+// only for its parallel recovery, while a pool grows ahead of need, to sync a mirror on a disk, and
+// for request_force and force_lazy_within. It installs no signal handler (bus_error.hpp has one to
+// ask for). In a child process after fork every call on the parent's log fails with `forked`; the
+// child may open logs of its own.
 //
 // Locking. A pool is open for writing in one place at a time, on overlayfs too. A child of fork()
 // does not keep the lock. A copy of the file can be open beside the original. Any number of
@@ -24,6 +25,8 @@
 //
 // Group commit. In the page domain one msync serves all threads that wait for a force, in every
 // stream of the pool. If it fails, each of them gets `io`. pthread_cancel does not interrupt it.
+// On a disk, a record of about a page or more is written with a system call. If that fails, the
+// append returns `io` even if it is lazy, and the pool has failed as after a failed force.
 //
 // The file. close() and check() return `replaced` if the file of a writable log was removed or
 // replaced. If it was overwritten, close() returns that, and so may any call that changes the log.
@@ -95,6 +98,9 @@ struct OpenOptions {
     // Opens a pool for writing that would be refused with unsafe_shutdown. The acceptance is
     // durable, so later opens do not need this.
     bool accept_unsafe_shutdown = false;
+    // A thread of the log begins to force each lazy record at most this long after its append, or
+    // when the previous force has ended. It must be above 0, and at most 24 hours.
+    std::optional<std::chrono::milliseconds> force_lazy_within = {};
 };
 
 // How a stream is appended to, fixed at its creation.
@@ -402,6 +408,14 @@ class Stream {
     // Errors: never_appended, read_only, wrong_thread, failed.
     Result<void> force(Lsn lsn);
 
+    // The same without waiting: on_durable, signal_durable or wait_durable reports the result. In
+    // the page domain a thread of the log does the sync, which also serves all other requests and
+    // blocking writers. The first request starts that thread, and close() finishes the requests
+    // that are left. On persistent memory the record is durable at return. A request takes no
+    // memory, so the records in flight are limited only by the pool's space.
+    // Errors (then nothing was requested): as force; no_resource, no_memory (the thread).
+    Result<void> request_force(Lsn lsn);
+
     // Waits until the record at `lsn` is durable because somebody else forced it.
     // Errors: never_appended, timed_out, failed.
     Result<void> wait_durable(Lsn lsn, std::optional<std::chrono::nanoseconds> timeout = {});
@@ -409,8 +423,8 @@ class Stream {
     // The same without a thread that waits. The callback is called once, with the durable frontier
     // when it has passed the record at `lsn`, or with `failed` when the pool failed or was closed
     // before: in the thread that raised durable, or in this call if it is durable already. It must
-    // not block, and must not call this log. Errors (then it is never called): never_appended;
-    // invalid_argument (an empty function).
+    // not block or throw, and must not call or destroy this log. Errors (then it is never called):
+    // never_appended; invalid_argument (an empty function).
     Result<void> on_durable(Lsn lsn, std::function<void(Result<Lsn>)> callback);
     // Adds 1 to an eventfd at that moment; the caller owns it and reads durable() or tries again
     // to learn which of the two happened.

@@ -1,13 +1,10 @@
 #include "log/space/grower.hpp"
 
-#include <pthread.h>
-
 #include <algorithm>
-#include <csignal>
-#include <system_error>
 
 #include "base/refused_resource.hpp"
 #include "format/codec.hpp"
+#include "os/thread.hpp"
 #include "pool/file/growth.hpp"
 
 namespace cinnabar::log {
@@ -105,26 +102,17 @@ void Grower::look_ahead() {
     const std::lock_guard lock(mutex_);
     if (is_stopped_ || is_thread_busy_) return;
     if (thread_.joinable()) thread_.join();
-    // The program's signals must not be delivered to a thread that it does not know.
-    sigset_t all;
-    sigset_t before;
-    sigfillset(&all);
-    for (const int own : {SIGBUS, SIGSEGV, SIGILL, SIGFPE}) sigdelset(&all, own);
-    pthread_sigmask(SIG_BLOCK, &all, &before);
-    const auto started = catch_refusal("start a thread", [this]() -> Result<void> {
-        thread_ = std::thread([this] {
-            (void)catch_refusal("grow the pool", [this]() -> Result<void> {
-                const std::lock_guard growing(growing_);
-                if (is_short()) step(1);
-                return {};
-            });
-            const std::lock_guard finished(mutex_);
-            is_thread_busy_ = false;
+    auto started = os::start_thread([this] {
+        (void)catch_refusal("grow the pool", [this]() -> Result<void> {
+            const std::lock_guard growing(growing_);
+            if (is_short()) step(1);
+            return {};
         });
-        return {};
+        const std::lock_guard finished(mutex_);
+        is_thread_busy_ = false;
     });
-    pthread_sigmask(SIG_SETMASK, &before, nullptr);
     is_thread_busy_ = started.has_value();
+    if (started) thread_ = std::move(*started);
 }
 
 std::string Grower::why_not() const {

@@ -27,9 +27,6 @@
 
 namespace cinnabar::log {
 
-// How far ahead of a stream's end the page cache of a disk is prepared.
-inline constexpr uint64_t kPagesAheadBytes = uint64_t{1} << 20;
-
 // What must be there at a restart, beside what was promised: a segment for each stream with a
 // reserve, and two into which the records of an oldest segment can be carried.
 constexpr uint32_t kept_back_for(uint32_t streams_with_reserve) {
@@ -51,8 +48,8 @@ class SegmentPool {
         uint32_t spares_max = 0;
         // Called with a segment's bytes before it first becomes a spare, to touch its pages.
         std::function<void(std::byte*, size_t)> prefault;
-        // Called with the beginning of a segment each time that it becomes a spare.
-        std::function<void(const std::byte*, size_t)> prepare_pages;
+        // Called with a segment's first page before its headers are read.
+        std::function<void(const std::byte*)> load_page;
         // Called before a segment is prepared. An error prevents that.
         std::function<Result<void>()> check_file;
         // Called with a free segment before anything touches it. An error prevents its use.
@@ -95,13 +92,9 @@ class SegmentPool {
     Result<SegmentId> take(Reach reach, uint32_t before, uint32_t after, Maintenance& maintenance) {
         std::lock_guard lock(mutex_);
         if (!fits(reach, 1, before, after)) return fail(Errc::full, "no free segment");
-        if (spares_.empty()) {
-            if (auto done = make_readable(free_.front()); !done) return fail(done.error());
-            auto generation = prepare(free_.front(), maintenance);
-            if (!generation) return fail(generation.error());
-            spares_.push_back({free_.front(), *generation});
-            free_.pop_front();
-        }
+        if (spares_.empty())
+            if (auto done = add_spares(std::max(options_.spares_max, 1U), maintenance); !done)
+                return fail(std::move(done.error()));
         promised_ += after - before;
         const SegmentId taken = spares_.front();
         spares_.pop_front();
@@ -136,32 +129,29 @@ class SegmentPool {
         std::lock_guard lock(mutex_);
         while (spares_.size() < options_.spares_max && !free_.empty()) {
             const uint32_t segment = free_.front();
-            if (auto done = make_readable(segment); !done) return done;
-            if (options_.prefault && !touched_[segment])
+            if (options_.prefault && !touched_[segment]) {
+                if (auto done = make_readable(segment); !done) return done;
                 options_.prefault(bases_[segment], medium_.space().segment_bytes);
-            prepare_pages_of(segment);
-            auto generation = prepare(segment, maintenance);
-            if (!generation) return fail(generation.error());
-            touched_[segment] = true;
-            free_.pop_front();
-            spares_.push_back({segment, *generation});
+                touched_[segment] = true;
+            }
+            if (auto done = add_spares(options_.spares_max - spares_.size(), maintenance); !done)
+                return done;
         }
         return {};
     }
 
-    // Does for the segment that take() will return what fill_spares does for the pages of a spare.
-    void prepare_pages_of_next() {
+    // Does now what the next take() would have to do. That call reports an error.
+    void refill_if_empty(Maintenance& maintenance) {
         std::lock_guard lock(mutex_);
-        if (spares_.empty() && !free_.empty()) prepare_pages_of(free_.front());
+        if (spares_.empty() && !free_.empty() && options_.spares_max != 0)
+            (void)add_spares(options_.spares_max, maintenance);
     }
 
     // Ends a life: whatever the segment holds belongs to an older generation from now on.
     Result<void> renew(uint32_t segment, Maintenance& maintenance) {
         std::lock_guard lock(mutex_);
-        auto generation = prepare(segment, maintenance);
-        if (!generation) return fail(generation.error());
-        free_.push_back(segment);
-        return {};
+        SegmentId id{segment, 0};
+        return prepare({&id, 1}, maintenance).map([&] { free_.push_back(segment); });
     }
 
     // Runs `look` while no segment is prepared, taken or given back.
@@ -214,29 +204,42 @@ class SegmentPool {
         return options_.replace_unreadable ? options_.replace_unreadable(segment) : Result<void>{};
     }
 
-    void prepare_pages_of(uint32_t segment) const {
-        if (!options_.prepare_pages || medium_.failed()) return;
-        options_.prepare_pages(bases_[segment],
-                               std::min(medium_.space().segment_bytes, kPagesAheadBytes));
+    // Prepares the first free segment. On a disk, free segments that follow it in the file share
+    // its two syncs, up to `most` in all.
+    Result<void> add_spares(size_t most, Maintenance& maintenance) {
+        if (medium_.domain() != Domain::page || options_.prefault) most = 1;
+        std::vector<SegmentId> ids;
+        for (const uint32_t segment : free_) {
+            if (!ids.empty() &&
+                (ids.size() == most ||
+                 bases_[segment] != bases_[ids.back().segment] + medium_.space().segment_bytes))
+                break;
+            if (auto done = make_readable(segment); !done) return done;
+            if (options_.load_page) options_.load_page(bases_[segment]);
+            ids.push_back({segment, 0});
+        }
+        return prepare(ids, maintenance).map([&] {
+            free_.erase(free_.begin(), free_.begin() + std::ssize(ids));
+            spares_.insert(spares_.end(), ids.begin(), ids.end());
+        });
     }
 
-    Result<uint64_t> prepare(uint32_t segment, Maintenance& maintenance) {
+    // Gives new generations to segments that are neighbours in the file.
+    Result<void> prepare(std::span<SegmentId> ids, Maintenance& maintenance) {
         if (medium_.failed()) return fail(pool_failed_error());
         if (options_.check_file)
-            if (auto intact = options_.check_file(); !intact) return fail(intact.error());
-        const uint64_t generation = format::next_generation(generation_);
+            if (auto intact = options_.check_file(); !intact) return intact;
+        uint64_t generation = generation_;
+        for (SegmentId& id : ids) id.generation = generation = format::next_generation(generation);
         const bool late = M::mutant(Mutant::ceiling_after_header);
         if (!late)
-            if (auto raised = raise_ceiling(generation, maintenance); !raised)
-                return fail(raised.error());
+            if (auto raised = raise_ceiling(generation, maintenance); !raised) return raised;
         generation_ = generation;
-        if (auto done = write_headers(segment, generation, maintenance); !done)
-            return fail(done.error());
+        if (auto done = write_headers(ids, maintenance); !done) return done;
         if (late)
-            if (auto raised = raise_ceiling(generation, maintenance); !raised)
-                return fail(raised.error());
-        headers_durable_[segment] = true;
-        return generation;
+            if (auto raised = raise_ceiling(generation, maintenance); !raised) return raised;
+        for (const SegmentId& id : ids) headers_durable_[id.segment] = true;
+        return {};
     }
 
     Result<void> raise_ceiling(uint64_t generation, Maintenance& maintenance) {
@@ -250,33 +253,51 @@ class SegmentPool {
         return raised;
     }
 
-    Result<void> write_headers(uint32_t segment, uint64_t generation, Maintenance& maintenance) {
+    // Returns which copy of the header to store first. The other one is durable at return.
+    Result<size_t> secure_holding_header(uint32_t segment, Maintenance& maintenance) {
+        const format::HeaderReading present =
+            format::read_segment_header(medium_.id(), segment, bases_[segment]);
+        const size_t first =
+            M::mutant(Mutant::holding_header_first) ? 1 - present.store_first : present.store_first;
+        if (present.generation == 0 || headers_durable_[segment] ||
+            M::mutant(Mutant::holding_header_not_accepted))
+            return first;
+        return medium_
+            .accept(bases_[segment] + format::kHeaderOffset[1 - first],
+                    sizeof(format::SegmentHeader), maintenance)
+            .map([first] { return first; });
+    }
+
+    Result<void> write_headers(std::span<const SegmentId> ids, Maintenance& maintenance) {
         constexpr Site store[2] = {Site::header_a_store, Site::header_b_store};
         constexpr PersistSites sites[2] = {{Site::header_a_flush, Site::header_a_fence},
                                            {Site::header_b_flush, Site::header_b_fence}};
-        const format::SegmentHeader header =
-            format::segment_header(medium_.id(), segment, generation);
-        std::byte* const base = bases_[segment];
-        const format::HeaderReading present =
-            format::read_segment_header(medium_.id(), segment, base);
-        const size_t first =
-            M::mutant(Mutant::holding_header_first) ? 1 - present.store_first : present.store_first;
-        const bool holds = present.generation != 0 && !headers_durable_[segment];
-        if (holds && !M::mutant(Mutant::holding_header_not_accepted)) {
-            std::byte* at = base + format::kHeaderOffset[1 - first];
-            if (auto done = medium_.accept(at, sizeof header, maintenance); !done) return done;
+        std::vector<size_t> copies;  // For each segment, the one to store next.
+        for (const SegmentId& id : ids) {
+            const auto first = secure_holding_header(id.segment, maintenance);
+            if (!first) return fail(first.error());
+            copies.push_back(*first);
         }
-        for (const size_t i : {first, 1 - first}) {
-            std::byte* to = base + format::kHeaderOffset[i];
-            medium_.raw().copy(store[i], to, reinterpret_cast<const std::byte*>(&header),
-                               sizeof header);
-            maintenance.bytes += sizeof header;
-            if (M::mutant(Mutant::spare_before_fence) ||
-                (M::mutant(Mutant::headers_under_one_fence) && i == first)) {
-                medium_.raw().flush(sites[i].flush, to, sizeof header);
-                continue;
+        for (const bool is_first : {true, false}) {
+            const size_t named = copies.front();
+            const std::byte* const begin =
+                bases_[ids.front().segment] + format::kHeaderOffset[named];
+            const std::byte* end = begin;
+            for (size_t i = 0; i < ids.size(); ++i) {
+                const format::SegmentHeader header =
+                    format::segment_header(medium_.id(), ids[i].segment, ids[i].generation);
+                std::byte* const to = bases_[ids[i].segment] + format::kHeaderOffset[copies[i]];
+                medium_.raw().copy(store[copies[i]], to,
+                                   reinterpret_cast<const std::byte*>(&header), sizeof header);
+                maintenance.bytes += sizeof header;
+                if (i == 0 || !M::mutant(Mutant::headers_of_first_spare)) end = to + sizeof header;
+                copies[i] = 1 - copies[i];
             }
-            if (auto done = medium_.persist(sites[i], to, sizeof header, maintenance); !done)
+            const auto length = static_cast<size_t>(end - begin);
+            if (M::mutant(Mutant::spare_before_fence) ||
+                (M::mutant(Mutant::headers_under_one_fence) && is_first))
+                medium_.raw().flush(sites[named].flush, begin, length);
+            else if (auto done = medium_.persist(sites[named], begin, length, maintenance); !done)
                 return done;
         }
         return {};

@@ -38,13 +38,19 @@ class CounterStripes {
             bump(stripe.fences, work.fences);
             bump(stripe.lines, work.lines);
         } else {
-            stripe.records.fetch_add(work.records, std::memory_order_relaxed);
-            stripe.forces.fetch_add(work.forces, std::memory_order_relaxed);
-            stripe.payload_bytes.fetch_add(work.payload_bytes, std::memory_order_relaxed);
-            stripe.fences.fetch_add(work.fences, std::memory_order_relaxed);
-            stripe.lines.fetch_add(work.lines, std::memory_order_relaxed);
-            stripe.bytes.fetch_add(work.bytes, std::memory_order_relaxed);
+            add_shared(work);
         }
+    }
+
+    // Any thread may call it, also beside the only writer.
+    void add_shared(const Work& work) {
+        Stripe& stripe = stripes_[kThreadSlots];
+        stripe.records.fetch_add(work.records, std::memory_order_relaxed);
+        stripe.forces.fetch_add(work.forces, std::memory_order_relaxed);
+        stripe.payload_bytes.fetch_add(work.payload_bytes, std::memory_order_relaxed);
+        stripe.fences.fetch_add(work.fences, std::memory_order_relaxed);
+        stripe.lines.fetch_add(work.lines, std::memory_order_relaxed);
+        stripe.bytes.fetch_add(work.bytes, std::memory_order_relaxed);
     }
 
     Counters sum() const {

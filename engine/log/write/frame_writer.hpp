@@ -7,8 +7,10 @@
 #pragma once
 
 #include "log/write/counters.hpp"
+#include "log/write/forcer.hpp"
 #include "log/write/frontiers.hpp"
 #include "log/write/segment_ring.hpp"
+#include "medium/page_cache.hpp"
 
 namespace cinnabar::log {
 
@@ -45,6 +47,13 @@ struct NewFrame {
     }
 };
 
+// Published frames that are not durable. The range is empty outside of the page domain.
+struct Unforced {
+    uint64_t from = 0;
+    uint64_t to = 0;
+    SyncRange range;
+};
+
 template <World W>
 class FrameWriter {
   public:
@@ -54,7 +63,8 @@ class FrameWriter {
     FrameWriter(StreamContext<W>& stream, const ResolvedStream& start)
         : stream_(stream),
           line_(*stream.medium.space().line_of(stream.number)),
-          frontiers_(stream.has_many_writers, start.end),
+          frontiers_(stream.has_many_writers,
+                     stream.is_page_domain || stream.options.has_timed_forces, start.end),
           ring_(stream, start, line_),
           counters_(stream.has_many_writers) {
         if (!stream.options.has_outside_readers) return;
@@ -86,6 +96,8 @@ class FrameWriter {
         header.service = frame.service;
         header.kind = frame.kind;
         header.back_lines = frame.back_lines;
+        if (frame.payload_bytes >= medium::kLargeWriteBytes) [[unlikely]]
+            last_large_frame_.store(place.lsn, std::memory_order_relaxed);
         raw_.store_frame(site, place.bytes(), FrameWords{format::words_of(header)}, pieces,
                          place.segment->seed, kind);
     }
@@ -110,7 +122,8 @@ class FrameWriter {
     [[gnu::always_inline]] bool finish_lazy(const Place& place) {
         constexpr uint64_t kUnflushedBytesMax = uint64_t{256} << 10;
         frontiers_.publish(place.lsn, place.lines, false);
-        return is_page_domain_ || frontiers_.durable() + kUnflushedBytesMax >= place.end();
+        if (is_page_domain_) return !stream_.has_failed_write();
+        return frontiers_.durable() + kUnflushedBytesMax >= place.end();
     }
 
     // Makes stored frames durable with one fence, and publishes them. A second fence follows in
@@ -138,7 +151,7 @@ class FrameWriter {
     // What is left of an append that ends at `end`. It returns `lsn`, for the caller to pass on.
     [[gnu::noinline]] Result<Lsn> catch_up(Lsn lsn, uint64_t end, bool forced) {
         Work work;
-        const auto done = forced ? settle(end, work) : force_published(work);
+        const auto done = forced || is_page_domain_ ? settle(end, work) : force_published(work);
         forced ? count(work) : stream_.count({work.fences, work.lines, 0});
         return done.map([lsn] { return lsn; });
     }
@@ -169,18 +182,26 @@ class FrameWriter {
         const format::LinkPayload payload = link_payload(stream_.number, predecessor, link.lsn);
         const Bytes bytes = std::as_bytes(std::span(&payload, 1));
         const bool pads = pad.lines != 0;
+        // Through the mapping, these two lines could each dirty a large folio.
+        const StoreKind kind = is_page_domain_ ? StoreKind::non_temporal : StoreKind::cached;
         if (pads)
             store(pad, {format::FrameType::pad, pad.size() - format::kHeaderBytes, true}, {},
-                  Site::pad_store, StoreKind::cached);
+                  Site::pad_store, kind);
         store(link, {format::FrameType::link, sizeof payload, true}, {&bytes, 1}, Site::link_store,
-              StoreKind::cached);
+              kind);
         stream_.maintenance.bytes += (pads ? 2 : 1) * format::kLineBytes;
         ++stream_.maintenance.fences;
         if (is_page_domain_) {
-            // The two lines may be far apart, and one sync would write all dirty pages between.
-            auto done = pads ? stream_.medium.sync(Site::pad_sync, pad.bytes(), format::kLineBytes)
-                             : Result<void>();
-            return done ? stream_.medium.sync(Site::link_sync, link.bytes(), link.size()) : done;
+            // If the two lines are far apart, one sync would write all dirty pages between.
+            const bool is_near = pads && pad.bytes() + pad.size() == next.base;
+            if (pads && !is_near)
+                if (auto done =
+                        stream_.medium.sync(Site::pad_sync, pad.bytes(), format::kLineBytes);
+                    !done)
+                    return done;
+            const std::byte* const from = is_near ? pad.bytes() : link.bytes();
+            return stream_.medium.sync(Site::link_sync, from,
+                                       static_cast<size_t>(link.bytes() - from) + link.size());
         }
         if (pads) raw_.flush(Site::pad_flush, pad.bytes(), format::kLineBytes);
         raw_.flush(Site::link_flush, link.bytes(), link.size());
@@ -201,19 +222,45 @@ class FrameWriter {
                                       stream_.maintenance);
     }
 
-    // Keeps the page cache of a disk prepared for small forces after `lsn`, within its segment.
-    void prepare_pages_after(uint64_t lsn) {
+    // Keeps the page cache of a disk prepared for the next force of `forced_bytes` after `lsn`.
+    // Near the end of the segment it also prepares the next ones, so that the force which crosses
+    // does not pay for both.
+    void prepare_pages_after(uint64_t lsn, uint64_t forced_bytes = 0) {
+        const uint64_t ahead = forced_bytes + (uint64_t{32} << 10);
         const auto& prepare = stream_.options.prepare_pages;
         uint64_t prepared = pages_prepared_to_.load(std::memory_order_relaxed);
         const uint64_t base_lsn = lsn / stream_.span * stream_.span;
-        const uint64_t end = std::min(lsn + kPagesAheadBytes, base_lsn + stream_.span);
-        if (!prepare || std::min(lsn + kPagesAheadBytes / 2, end) <= prepared) return;
+        const uint64_t end = std::min(lsn + 2 * ahead, base_lsn + stream_.span);
+        if (!prepare || std::min(lsn + ahead, end) <= prepared) return;
         const std::byte* base = ring_.base_if_live(base_lsn);
-        if (base != nullptr && pages_prepared_to_.compare_exchange_strong(prepared, end))
-            prepare(base + format::kFramesOffset + (lsn - base_lsn), end - lsn);
+        if (base == nullptr || !pages_prepared_to_.compare_exchange_strong(prepared, end)) return;
+        prepare(base + format::kFramesOffset + (lsn - base_lsn), end - lsn);
+        if (forced_bytes == 0 || end != base_lsn + stream_.span) return;
+        Maintenance maintenance;
+        stream_.segments.refill_if_empty(maintenance);
+        stream_.count(maintenance);
     }
-    bool has_prepared_pages_to(uint64_t lsn) const {
-        return stream_.options.prepare_pages && pages_prepared_to_.load() >= lsn;
+
+    // The forcer is to make everything below `end` durable. All of it has been or is being stored.
+    Result<void> request(uint64_t end) {
+        uint64_t known = requested_.load();
+        while (known < end && !requested_.compare_exchange_weak(known, end)) continue;
+        return stream_.options.wake_forcer();
+    }
+
+    // These two are the halves of a round of the forcer (requested_forces.hpp).
+    Unforced unforced(Due due) {
+        const uint64_t end =
+            std::max(requested_.load(), due == Due::published ? frontiers_.published() : 0);
+        if (end <= durable()) return {};
+        frontiers_.wait([&] { return frontiers_.published() >= end || stream_.has_ended(); });
+        return stream_.has_ended() ? Unforced() : unforced();
+    }
+    void finish_for_forcer(const Unforced& frames, bool has_led_sync) {
+        Work work{.forces = 1, .fences = has_led_sync ? 1U : 0U};
+        // An error is a failure of the pool, which the next call reports.
+        (void)(is_page_domain_ ? finish_sync(frames, work) : force_published(work));
+        counters_.add_shared(work);
     }
 
   private:
@@ -231,28 +278,41 @@ class FrameWriter {
         return {};
     }
 
+    Unforced unforced() const {
+        Unforced frames;
+        frames.from = durable();
+        frames.to = frontiers_.published();
+        if (is_page_domain_)
+            for_each_piece(frames.from, frames.to, [&](const std::byte* bytes, uint64_t length) {
+                frames.range.add(stream_.medium.range_of(bytes, length));
+            });
+        return frames;
+    }
+
     // The force of the page domain. The thread that leads the group commit counts the sync.
     Result<void> sync_to(uint64_t end, Work& work) {
-        constexpr uint64_t kSmallForceBytes = uint64_t{128} << 10;
-        const uint64_t from = durable();
-        if (from >= end) return {};
-        uint64_t to = frontiers_.published();
-        CNB_CHECK(end <= to, {"end", end}, {"published", to});
-        SyncRange range;
-        for_each_piece(from, to, [&](const std::byte* bytes, uint64_t length) {
-            range.add(stream_.medium.range_of(bytes, length));
-        });
-        if (!range.empty()) {
+        Unforced frames = unforced();
+        if (frames.from >= end) return {};
+        CNB_CHECK(end <= frames.to, {"end", end}, {"published", frames.to});
+        if (!frames.range.empty()) {
             GroupCommit<W>& group = stream_.medium.group();
-            const auto ticket = group.join(range, newest_sync_, end, to);
+            const auto ticket = group.join(frames.range, newest_sync_, end, frames.to);
             work.fences += ticket.leads ? 1 : 0;
             if (auto synced = group.finish(Site::page_sync, ticket); !synced) return synced;
         }
-        work.lines += (to - std::min(durable(), to)) / format::kLineBytes;
-        frontiers_.raise_durable(to);
-        // A stream of large forces gains nothing from single pages.
-        if (to - from < kSmallForceBytes) prepare_pages_after(to);
-        return record_if_long(to - from);
+        return finish_sync(frames, work);
+    }
+
+    Result<void> finish_sync(const Unforced& frames, Work& work) {
+        constexpr uint64_t kSmallForceBytes = uint64_t{128} << 10;
+        const uint64_t bytes = frames.to - frames.from;
+        work.lines += (frames.to - std::min(durable(), frames.to)) / format::kLineBytes;
+        frontiers_.raise_durable(frames.to);
+        // A stream of large forces or large frames gains nothing from single pages.
+        if (bytes < kSmallForceBytes &&
+            last_large_frame_.load(std::memory_order_relaxed) < std::max<uint64_t>(frames.from, 1))
+            prepare_pages_after(frames.to, bytes);
+        return record_if_long(bytes);
     }
 
     // The bytes of [from, to) in each segment, without the links, which are durable already. Other
@@ -286,6 +346,8 @@ class FrameWriter {
     CounterStripes counters_;
     typename GroupCommit<W>::Request newest_sync_;
     std::atomic<uint64_t> pages_prepared_to_{0};
+    std::atomic<uint64_t> last_large_frame_{0};  // Its LSN, which is never 0.
+    std::atomic<uint64_t> requested_{0};
 };
 
 }  // namespace cinnabar::log

@@ -15,7 +15,8 @@
 // solid frames by themselves, so a forced append stores nothing for them.
 //
 // One writer: plain stores. A waiter makes the writer's core pass a fence before it sleeps
-// (membarrier); where that is missing, the writer publishes with a locked instruction.
+// (membarrier). Where that is missing, or the pool's forcer may raise `durable` too, the writer
+// publishes with a locked instruction.
 #pragma once
 
 #include <algorithm>
@@ -44,9 +45,10 @@ class Frontiers {
     static constexpr uint64_t kRing = uint64_t{1} << 14;  // slots; one per line of the window
     static constexpr uint64_t kWindowBytes = kRing * format::kLineBytes;
 
-    Frontiers(bool many, uint64_t start)
+    // With a forcer, a thread besides the writers may raise the durable frontier.
+    Frontiers(bool many, bool has_forcer, uint64_t start)
         : many_(many),
-          locked_(many || !W::Park::can_fence_others()),
+          locked_(many || has_forcer || !W::Park::can_fence_others()),
           published_(start),
           durable_(start) {
         if (many) slots_ = std::vector<std::atomic<uint64_t>>(kRing);
@@ -96,7 +98,7 @@ class Frontiers {
 
     // Tells readers in other processes that everything below `to` is durable.
     void share(uint64_t to) {
-        if (shared_ != nullptr) many_ ? raise_shared(*shared_, to) : store_shared(*shared_, to);
+        if (shared_ != nullptr) locked_ ? raise_shared(*shared_, to) : store_shared(*shared_, to);
     }
 
     // The same from any thread, for the frontier as it is.

@@ -36,6 +36,7 @@ struct SyncRange {
 
     bool empty() const { return begin == end; }
     void add(const SyncRange& other) {
+        if (other.empty()) return;
         begin = empty() ? other.begin : std::min(begin, other.begin);
         end = std::max(end, other.end);
     }

@@ -16,15 +16,22 @@ PagePreparer::PagePreparer(const pool::Pool& pool)
     };
     const size_t bytes = whole_pages_of(pool.file_bytes());
     if (is_disk(pool.medium().file_system))
-        cache_.emplace(pool.descriptor(), std::span(space_->base, bytes));
+        writes_.add(cache_.emplace(os::File(pool.descriptor(), pool.file().path()),
+                                   std::span(space_->base, bytes)));
     if (const pool::Mirror* mirror = pool.mirror();
         mirror != nullptr && is_disk(mirror->probed().file_system))
-        mirror_cache_.emplace(mirror->descriptor(), std::span(space_->mirror, bytes));
+        writes_.add(mirror_cache_.emplace(os::File(mirror->descriptor(), mirror->path()),
+                                          std::span(space_->mirror, bytes)));
 }
 
 void PagePreparer::prepare(const std::byte* from, size_t length) {
     if (cache_) cache_->prepare(from, length);
     if (mirror_cache_) mirror_cache_->prepare(in_mirror(from), length);
+}
+
+void PagePreparer::load(const std::byte* at) const {
+    if (cache_) cache_->load(at);
+    if (mirror_cache_) mirror_cache_->load(in_mirror(at));
 }
 
 void PagePreparer::prefault(std::byte* from, size_t length) const {

@@ -7,7 +7,7 @@
 #include <mutex>
 #include <optional>
 
-#include "medium/page_cache.hpp"
+#include "medium/file_writes.hpp"
 #include "pool/pool.hpp"
 
 namespace cinnabar::log {
@@ -17,9 +17,14 @@ class PagePreparer {
     // The pool must be open during each call.
     explicit PagePreparer(const pool::Pool& pool);
 
-    // Whether prepare() is to be used, and not prefault(). Both take a range of the pool.
     bool is_for_disk() const { return cache_ || mirror_cache_; }
+    bool is_for_two_disks() const { return cache_ && mirror_cache_; }
+    // Returns null unless a file is on a disk.
+    medium::FileWrites* file_writes() { return is_for_disk() ? &writes_ : nullptr; }
+
+    // These take addresses in the pool. The first two are for a disk, as in PageCache.
     void prepare(const std::byte* from, size_t length);
+    void load(const std::byte* at) const;
     void prefault(std::byte* from, size_t length) const;
     void grow(const pool::Grown& grown);
 
@@ -29,6 +34,7 @@ class PagePreparer {
 
     std::optional<medium::PageCache> cache_;
     std::optional<medium::PageCache> mirror_cache_;
+    medium::FileWrites writes_;
     mutable std::mutex mutex_;
     std::shared_ptr<const pool::Space> space_;
 };

@@ -264,8 +264,10 @@ class RunWriter {
                                 StoreKind::non_temporal);
     }
     Result<Lsn> write_frame(const NewFrame& frame, std::span<const Bytes> parts) {
+        // On a disk, the small records of a long batch must not take a system call each.
+        const StoreKind kind = stream_.is_page_domain ? StoreKind::cached : StoreKind::non_temporal;
         return place(lines_for(frame.payload_bytes)).map([&](const Place& taken) {
-            frames_.store(taken, frame, parts, Site::run_store, StoreKind::non_temporal);
+            frames_.store(taken, frame, parts, Site::run_store, kind);
             return Lsn{taken.lsn};
         });
     }
@@ -343,8 +345,8 @@ class RunWriter {
         frontiers.publish(from, (to - from) / format::kLineBytes, is_fenced);
         if (is_fenced) frontiers.share(to);
         const Result<void> done = is_fenced ? frames_.record_if_long(to - from)
-                                  : forced  ? frames_.settle(to, work)
-                                            : Result<void>();
+                                  : forced || stream_.has_failed_write() ? frames_.settle(to, work)
+                                                                         : Result<void>();
         frames_.count(work);
         if (has_crossed) stream_.host.crossed(stream_.name);
         return done.map([lsn] { return lsn; });

@@ -15,6 +15,11 @@ struct WriteOptions {
     bool has_outside_readers = false;  // Other processes may be reading the pool.
     // Prepares a range of a pool on a disk for small forces (medium/page_cache.hpp). May be empty.
     std::function<void(const std::byte*, size_t)> prepare_pages;
+    // It is set once a write to a file has failed (medium/file_writes.hpp). May be null.
+    const std::atomic<bool>* has_failed_write = nullptr;
+    // Has the forcer run a round. Errors: as Forcer::wake.
+    std::function<Result<void>()> wake_forcer;
+    bool has_timed_forces = false;  // The forcer also serves lazy records, on any medium.
 };
 
 template <World W>
@@ -53,6 +58,9 @@ class StreamContext {
     bool is_alive() const { return alive_.load(std::memory_order_relaxed) == run_; }
     // Whether nothing more will become durable.
     bool has_ended() const { return closed_.load(std::memory_order_acquire) || medium.failed(); }
+    bool has_failed_write() const {
+        return options.has_failed_write != nullptr && options.has_failed_write->load();
+    }
     void close() { closed_.store(true, std::memory_order_release); }
 
     // What is stored can still be read after a force has failed.

@@ -99,6 +99,13 @@ class StreamWriter final : public WritableStream {
         return done;
     }
 
+    Result<void> request_force(Lsn lsn) override {
+        if (!stream_.is_page_domain) return force(lsn);
+        if (auto ok = writable(); !ok) return ok;
+        if (lsn.value >= tail_.lsn()) return fail(never_appended(stream_.name, lsn, tail_.lsn()));
+        return frames_.durable() > lsn.value ? Result<void>() : frames_.request(lsn.value + 1);
+    }
+
     Counters counters() const override {
         Counters sum = frames_.counters();
         if (!stream_.is_alive()) return sum;

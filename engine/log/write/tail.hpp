@@ -229,9 +229,6 @@ class Tail {
         if (ring().next() >= kOrdinalsMax)
             return fail(Errc::full, "stream '" + stream_.name +
                                         "' has run out of LSNs: continue in a new stream");
-        // A stream that made small forces near the end of its segment will go on making them.
-        if (frames_.has_prepared_pages_to(ring().next() * span_))
-            stream_.segments.prepare_pages_of_next();
         auto segment = reservations_.take_segment(Reach::open);
         const auto is_full = [&] { return !segment && segment.error().code == Errc::full; };
         const bool uses_reserve = is_full() && reservations_.may_use_reserve(draw, ring().first());

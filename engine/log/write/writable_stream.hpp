@@ -18,6 +18,7 @@ class WritableStream {
     virtual Result<Lsn> append_batch(std::span<const Bytes> records, const BatchOptions& options,
                                      std::span<Lsn> lsns) = 0;
     virtual Result<void> force(Lsn lsn) = 0;
+    virtual Result<void> request_force(Lsn lsn) = 0;
     virtual Counters counters() const = 0;
 
     // A large record of unknown length, which keeps other writers waiting from begin_record() on.

@@ -3,6 +3,7 @@
 cinnabar_room(trials
     SOURCES appending.cpp campaign.cpp carried.cpp crash_in_recovery.cpp explained.cpp
             feature_scenarios.cpp feature_trial.cpp forked.cpp group_commit.cpp killing.cpp life.cpp
+            requested_forces.cpp
             many_lives.cpp mutants.cpp old_bytes.cpp oracle.cpp repeated_power_loss.cpp replayed.cpp
             mirrored.cpp scenarios.cpp several.cpp space.cpp sync_failures.cpp thread_history.cpp
             thread_scenarios.cpp threads.cpp trial.cpp

@@ -109,6 +109,7 @@ Result<void> Life::open() {
     options.spares_max = options_.spares;
     options.forced_cached = options_.forced_cached;
     options.parallel_for = sim::run_serially;
+    options.wake_forcer = [] { return Result<void>(); };  // A scenario runs the rounds itself.
     report_ = {};
     if (options_.opener != nullptr)
         return options_.opener(*this, options, report_).map([this](auto engine) {

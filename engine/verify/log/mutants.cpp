@@ -38,10 +38,12 @@ constexpr Site kPageOnly[] = {Site::accept_store, Site::page_sync, Site::pad_syn
 constexpr Mutant kPageMutants[] = {Mutant::nothing_accepted, Mutant::mirror_not_forced};
 // These are tried only there.
 constexpr Mutant kPageOnlyMutants[] = {
-    Mutant::first_page_accepted,    Mutant::failure_forgotten,
-    Mutant::failure_flagged_late,   Mutant::running_sync_joined,
-    Mutant::sync_of_leader_alone,   Mutant::sync_credited_with_more,
-    Mutant::follower_does_not_wait, Mutant::follower_ignores_failure};
+    Mutant::first_page_accepted,        Mutant::failure_forgotten,
+    Mutant::failure_flagged_late,       Mutant::running_sync_joined,
+    Mutant::sync_of_leader_alone,       Mutant::sync_credited_with_more,
+    Mutant::follower_does_not_wait,     Mutant::follower_ignores_failure,
+    Mutant::request_credited_with_more, Mutant::request_of_first_stream,
+    Mutant::request_ignores_failure,    Mutant::headers_of_first_spare};
 
 bool holds(std::span<const Site> sites, Site site) {
     return std::ranges::find(sites, site) != sites.end();
@@ -235,6 +237,10 @@ constexpr Known kKnown[] = {
     {"follower_ignores_failure_page", "failing_threads"},
     {"ceiling_after_header", "new_space"},
     {"headers_under_one_fence", "preparing_twice"},
+    {"headers_of_first_spare_page", "sharing_spares"},
+    {"request_credited_with_more_page", "requesting_forces"},
+    {"request_of_first_stream_page", "requesting_forces"},
+    {"request_ignores_failure_page", "requesting_forces"},
     {"holding_header_first", "preparing_twice"},
     {"holding_header_not_accepted", "killed_opening"},
     {"spare_before_fence", "appending"},

@@ -59,6 +59,8 @@ std::string two_services(Trial& trial);
 // Group commit, in the page domain.
 std::string sharing_syncs(Trial& trial);
 std::string appending_during_a_sync(Trial& trial);
+std::string requesting_forces(Trial& trial);
+std::string sharing_spares(Trial& trial);
 
 // Large records and atomic batches.
 std::string large_records(Trial& trial);

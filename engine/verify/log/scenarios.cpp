@@ -81,6 +81,10 @@ constexpr std::array kScenarios = {
              mirroring},
     Scenario{"interrupted_mirroring", "a crash with a mirror, an append, power loss",
              interrupted_mirroring},
+    Scenario{"requesting_forces", "forces of two streams that the pool's forcer makes",
+             requesting_forces, Domain::page},
+    Scenario{"sharing_spares", "neighbouring segments that share their syncs", sharing_spares,
+             Domain::page},
 };
 
 }  // namespace

@@ -16,7 +16,7 @@ constexpr uint64_t kLine = format::kLineBytes;
 // before a certain one are published.
 void run(uint64_t seed, bool many) {
     constexpr uint64_t frames = 6;
-    Frontiers frontiers(many, 0);
+    Frontiers frontiers(many, false, 0);
     uint64_t next = 0;
     std::vector<std::function<void()>> bodies;
     const auto write = [&] {
@@ -38,7 +38,7 @@ void run(uint64_t seed, bool many) {
 // Waiters for durable: whoever raises it wakes them, and announcements are made once.
 void run_durable(uint64_t seed, bool many) {
     constexpr uint64_t frames = 4;
-    Frontiers frontiers(many, 0);
+    Frontiers frontiers(many, false, 0);
     int announced = 0;
     std::vector<std::function<void()>> bodies;
     bodies.emplace_back([&] {

@@ -246,7 +246,8 @@ Json json_of(const CampaignReport& report) {
 }
 
 std::string matrix_of(const CampaignReport& report) {
-    constexpr std::string_view kLetters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
+    constexpr std::string_view kLetters =
+        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789";
     const std::span<const trials::Scenario> all = trials::scenarios();
     std::string text, mutant, row;
     const auto end_row = [&] {

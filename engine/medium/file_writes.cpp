@@ -1,0 +1,142 @@
+#include "medium/file_writes.hpp"
+
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <cstring>
+#include <memory>
+#include <new>
+#include <utility>
+
+#include "base/crc32c.hpp"
+#include "format/frame.hpp"
+#include "medium/store_frame.hpp"
+#include "os/thread.hpp"
+
+namespace cinnabar::medium {
+
+namespace {
+
+// From this payload on, the system call costs less than the faults.
+constexpr uint64_t kPayloadBytesMin = 4000;
+
+// A small frame this near after a large one, a commit record for example, is likely to lie in a
+// large folio. A store through the mapping would have all of that written.
+constexpr uint64_t kAfterLargeBytes = 8192;
+
+// It holds the largest frame of a default segment, and fits a processor's second-level cache.
+struct alignas(format::kLineBytes) Staging {
+    std::array<std::byte, size_t{256} << 10> bytes;
+};
+
+// Returns null if there is no memory.
+Staging* staging_of_this_thread() {
+    static thread_local std::unique_ptr<Staging> staging;
+    if (!staging) staging.reset(new (std::nothrow) Staging);
+    return staging.get();
+}
+
+// Copies the header, the parts, and then zeros, a buffer at a time.
+class FrameBytes {
+  public:
+    FrameBytes(const FrameWords& header, std::span<const Bytes> parts)
+        : rest_(std::as_bytes(std::span(header.word))), parts_(parts) {}
+
+    void fill(std::span<std::byte> to) {
+        while (!to.empty() && (!rest_.empty() || !parts_.empty())) {
+            if (rest_.empty()) {
+                rest_ = parts_.front();
+                parts_ = parts_.subspan(1);
+                continue;
+            }
+            const size_t count = std::min(to.size(), rest_.size());
+            std::memcpy(to.data(), rest_.data(), count);
+            rest_ = rest_.subspan(count);
+            to = to.subspan(count);
+        }
+        std::ranges::fill(to, std::byte{0});
+    }
+
+  private:
+    Bytes rest_;
+    std::span<const Bytes> parts_;
+};
+
+}  // namespace
+
+// The checksum is that of the copy, so it is right even if the caller's buffers change meanwhile.
+bool FileWrites::store_frame(std::byte* to, const FrameWords& header, std::span<const Bytes> parts,
+                             uint32_t seed, StoreKind kind) {
+    uint64_t payload_bytes = 0;
+    for (const Bytes& part : parts) payload_bytes += part.size();
+    const auto address = reinterpret_cast<uintptr_t>(to);
+    const bool follows_large = std::ranges::any_of(last_large_ends_, [&](const auto& end) {
+        return address - end.load(std::memory_order_relaxed) < kAfterLargeBytes;
+    });
+    if (kind == StoreKind::cached && payload_bytes < kPayloadBytesMin && !follows_large)
+        return false;
+    const uint64_t length = format::padded_bytes(payload_bytes);
+    const Target target = target_of(to, length);
+    Staging* const staging = target.cache != nullptr ? staging_of_this_thread() : nullptr;
+    if (staging == nullptr) return false;
+
+    if (length >= kLargeWriteBytes) {
+        target.cache->make_way(to, length);
+        last_large_ends_[next_large_++ % last_large_ends_.size()].store(address + length,
+                                                                        std::memory_order_relaxed);
+    }
+    if (length <= staging->bytes.size()) {
+        medium::store_frame(staging->bytes.data(), header, parts, seed, StoreKind::cached);
+        write(target, 0, std::span(staging->bytes).first(length));
+        return true;
+    }
+    FrameBytes frame(header, parts);
+    uint32_t checksum = seed;
+    for (uint64_t at = 0; at < length; at += staging->bytes.size()) {
+        const auto piece =
+            std::span(staging->bytes).first(std::min(staging->bytes.size(), length - at));
+        frame.fill(piece);
+        checksum = crc32c(checksum, piece.data(), piece.size());
+        write(target, at, piece);
+    }
+    write(target, kHoleAt, std::as_bytes(std::span(&checksum, 1)));
+    return true;
+}
+
+bool FileWrites::copy(std::byte* to, Bytes from) {
+    const Target target = target_of(to, from.size());
+    if (target.cache != nullptr) write(target, 0, from);
+    return target.cache != nullptr;
+}
+
+Result<void> FileWrites::status() const {
+    return has_failed_.load() ? Result<void>(fail(failure_)) : Result<void>();
+}
+
+// A write would lengthen a file that another program has truncated, where a store raises SIGBUS.
+// The limit on file sizes holds for writes within a larger file too, but not for its mapping.
+FileWrites::Target FileWrites::target_of(const std::byte* to, uint64_t length) const {
+    for (PageCache* const cache : caches_) {
+        const auto offset = cache->offset_of(to);
+        if (!offset) continue;
+        // Unlike fstat, this does not make the kernel keep a finer timestamp for the next write.
+        const off_t file_bytes = ::lseek(cache->file().descriptor(), 0, SEEK_END);
+        const uint64_t end = *offset + length;
+        if (std::cmp_less_equal(end, file_bytes) && os::is_allowed_size(end))
+            return {cache, *offset};
+    }
+    return {};
+}
+
+void FileWrites::write(const Target& target, uint64_t at, Bytes bytes) {
+    const os::NoCancellation between_taking_and_publishing;
+    const Result<void> written = target.cache->file().write(target.offset + at, bytes);
+    if (written) return;
+    std::call_once(first_failure_, [&] {
+        failure_ = {Errc::io, written.error().message, std::nullopt, std::nullopt};
+        has_failed_.store(true);
+    });
+}
+
+}  // namespace cinnabar::medium

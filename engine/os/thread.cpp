@@ -1,0 +1,64 @@
+#include "os/thread.hpp"
+
+#include <csignal>
+#include <utility>
+
+#include "base/refused_resource.hpp"
+
+namespace cinnabar::os {
+
+Result<std::thread> start_thread(std::function<void()> body) {
+    sigset_t all;
+    sigset_t before;
+    sigfillset(&all);
+    for (const int own : {SIGBUS, SIGSEGV, SIGILL, SIGFPE}) sigdelset(&all, own);
+    ::pthread_sigmask(SIG_BLOCK, &all, &before);
+    auto started = catch_refusal(
+        "start a thread", [&]() -> Result<std::thread> { return std::thread(std::move(body)); });
+    ::pthread_sigmask(SIG_SETMASK, &before, nullptr);
+    return started;
+}
+
+void SideThread::run_both(const std::function<void()>& here, const std::function<void()>& beside) {
+    if (!thread_.joinable()) thread_ = start_thread([this] { serve(); }).value_or(std::thread());
+    if (!thread_.joinable()) {
+        here();
+        beside();
+        return;
+    }
+    const NoCancellation while_the_other_thread_uses_this_stack;
+    std::unique_lock lock(mutex_);
+    task_ = &beside;
+    lock.unlock();
+    changed_.notify_one();
+    here();
+    lock.lock();
+    changed_.wait(lock, [this] { return task_ == nullptr; });
+}
+
+void SideThread::stop() {
+    if (!thread_.joinable()) return;
+    {
+        const std::lock_guard lock(mutex_);
+        is_stopping_ = true;
+    }
+    changed_.notify_one();
+    thread_.join();
+    is_stopping_ = false;
+}
+
+void SideThread::serve() {
+    for (;;) {
+        std::unique_lock lock(mutex_);
+        changed_.wait(lock, [this] { return task_ != nullptr || is_stopping_; });
+        if (task_ == nullptr) return;
+        lock.unlock();
+        (*task_)();
+        lock.lock();
+        task_ = nullptr;
+        lock.unlock();
+        changed_.notify_one();
+    }
+}
+
+}  // namespace cinnabar::os

@@ -1,0 +1,53 @@
+// Threads of the library, and the cancellation of the program's threads.
+#pragma once
+
+#include <pthread.h>
+
+#include <condition_variable>
+#include <functional>
+#include <mutex>
+#include <thread>
+
+#include "cinnabar/result.hpp"
+
+namespace cinnabar::os {
+
+// The program's signals are not delivered to the new thread. Errors: no_resource, no_memory.
+Result<std::thread> start_thread(std::function<void()> body);
+
+// While it exists, pthread_cancel does not interrupt the thread's system calls.
+class NoCancellation {
+  public:
+    NoCancellation() { ::pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &before_); }
+    NoCancellation(const NoCancellation&) = delete;
+    NoCancellation& operator=(const NoCancellation&) = delete;
+    ~NoCancellation() { ::pthread_setcancelstate(before_, nullptr); }
+
+  private:
+    int before_ = 0;
+};
+
+// Runs one of two tasks in a thread of its own, which starts at the first use. One caller at a
+// time.
+class SideThread {
+  public:
+    SideThread() = default;
+    SideThread(const SideThread&) = delete;
+    SideThread& operator=(const SideThread&) = delete;
+    ~SideThread() { stop(); }
+
+    // Returns when both have. If the system refuses the thread, the caller runs them in turn.
+    void run_both(const std::function<void()>& here, const std::function<void()>& beside);
+    void stop();
+
+  private:
+    void serve();
+
+    std::mutex mutex_;
+    std::condition_variable changed_;
+    const std::function<void()>* task_ = nullptr;  // It is null again when the task has returned.
+    bool is_stopping_ = false;
+    std::thread thread_;
+};
+
+}  // namespace cinnabar::os
