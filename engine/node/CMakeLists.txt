@@ -3,8 +3,8 @@ cinnabar_room(node
             ack_queue.cpp timer_queue.cpp outcome_cache.cpp admission.cpp breadcrumbs.cpp
             errors.cpp node.cpp node_pool.cpp opening.cpp operators.cpp peer_table.cpp peers.cpp
             records.cpp recovery.cpp relocation.cpp status.cpp threads.cpp trail.cpp
-            checkpoints.cpp last_checkpoint.cpp state_stream.cpp sharded_machine.cpp
-            tid_allocator.cpp local_path.cpp space_reclaimer.cpp
+            checkpoints.cpp commit_queue.cpp last_checkpoint.cpp state_stream.cpp
+            sharded_machine.cpp tid_allocator.cpp local_path.cpp space_reclaimer.cpp
     USES commit log
     LIBRARIES Threads::Threads)
 

@@ -42,14 +42,22 @@ bool LocalPath::enter(Branch& branch, ServiceId service, ServiceClass role) cons
     return true;
 }
 
-std::optional<End> LocalPath::finish(Branch& branch, bool commit, ShardLock& lock) const {
+bool LocalPath::reach_outcome(Branch& branch, bool commit, ShardLock& lock) const {
     LocalState& local = branch.local;
     if (local.stage != Stage::working || !can_finish_locally(branch, commit)) {
         promote(branch);
-        return {};
+        return false;
     }
-    if (commit && !decide(branch, lock)) return {};
+    if (commit && !decide(branch, lock)) return false;
     local.move_to(commit ? Stage::committed : Stage::aborted);
+    if (local.commit_record) to_.outcomes.of(branch.tid).remember(branch.tid, Outcome::undecided);
+    return true;
+}
+
+std::optional<End> LocalPath::complete(Branch& branch, ShardLock& lock) const {
+    if (!branch.is_local()) return {};
+    const LocalState& local = branch.local;
+    const bool commit = local.stage == Stage::committed;
     const Tid& tid = branch.tid;
     if (local.commit_record && !make_durable(branch, lock)) return {};
     if (!notify_all(branch, lock)) return {};
@@ -108,7 +116,6 @@ bool LocalPath::log_commit(Branch& branch) const {
 
 // Rule 2. After a failed force the machine forces again, and reports that the log has failed.
 bool LocalPath::make_durable(Branch& branch, ShardLock& lock) const {
-    to_.outcomes.of(branch.tid).remember(branch.tid, Outcome::undecided);
     const bool is_release_due = to_.log.is_release_due(branch.tid);
     const Lsn record = *branch.local.commit_record;
     lock.unlock();

@@ -33,7 +33,13 @@ class LocalPath {
     // Commits or aborts, and releases the mutex while it forces the log or calls a participant. It
     // returns nothing if the transaction was promoted. The machine then has the owner's request if
     // `branch.resumed` is set, and the caller must run those actions.
-    std::optional<End> finish(Branch& branch, bool commit, ShardLock& lock) const;
+    std::optional<End> finish(Branch& branch, bool commit, ShardLock& lock) const {
+        return reach_outcome(branch, commit, lock) ? complete(branch, lock) : std::nullopt;
+    }
+    // The same in two halves, between which the caller may release the mutex. The first does not
+    // force the log, and returns false if the transaction was promoted.
+    bool reach_outcome(Branch& branch, bool commit, ShardLock& lock) const;
+    std::optional<End> complete(Branch& branch, ShardLock& lock) const;
 
     // These do nothing to a transaction that the machine has. The last one needs the whole mutex.
     void promote(Branch& branch) const;

@@ -83,6 +83,7 @@ Manager::Manager(const NodeOptions& options, Setup setup)
       log_(std::move(setup.pool), mutex_, executor_, reporter_),
       timers_(executor_, [this](Time scheduled) { on_timer(scheduled); }),
       acks_(executor_, transport_, log_),
+      commits_(executor_, log_),
       admission_(setup.life.node, options_.limits.transactions, executor_, reporter_),
       participants_(options_, mutex_, executor_, reporter_, table_, log_, admission_),
       participant_log_(mutex_, table_, log_, participants_),
@@ -150,6 +151,7 @@ void Manager::open_gates() {
 }
 
 Manager::~Manager() {
+    commits_.close();
     for (const ServiceId id : participants_.ids())
         if (Service* const service = participants_.find(id); service->manager_ == this)
             if (const auto flushed = service->flush_before_node_closes(); !flushed)
@@ -158,6 +160,11 @@ Manager::~Manager() {
     space_->set(nullptr);
     for (const auto& gate : gates_.all()) gate->close();
     threads_.reset();  // This runs the tasks that are due, while all parts still exist.
+    std::vector<Tid> unreported;
+    for (const Branch& branch : table_.branches())
+        if (branch.is_async && branch.on_end) unreported.push_back(branch.tid);
+    for (const Tid& tid : unreported)
+        report_to_owner({tid, {Outcome::undecided, {Reason::unknown, life().node}}});
     for (const Branch& branch : table_.branches()) {
         const Tid& tid = branch.tid;
         const bool every_transaction_is_destroyed_before_its_node =
@@ -349,6 +356,7 @@ Result<void> Manager::finish_in_machine(Branch& branch, bool commit, ShardLock& 
                          : step(commit::RequestAbort{tid}, actions).refusal;
     if (refusal == commit::Refusal::calls_open) {
         branch.abort_reason = nullptr;
+        branch.is_async = false;
         return fail(Errc::working,
                     "transaction " + text_of(tid) +
                         " cannot commit while a service is enlisted in it: end every Work first");
@@ -357,12 +365,13 @@ Result<void> Manager::finish_in_machine(Branch& branch, bool commit, ShardLock& 
     // An abort is refused once another node has been asked to commit. The owner stops waiting.
     if (!end && !commit && refusal && table_.is_undecided(tid))
         end = {Outcome::undecided, {Reason::unknown, life().node}};
+    const bool must_not_wait = branch.is_async && log_.is_on_disk();
     if (end)
         table_.release_owner(branch);
     else
         branch.on_end = std::exchange(then, nullptr);
     lock.unlock();
-    run(std::move(actions));
+    must_not_wait ? run_elsewhere(std::move(actions)) : run(std::move(actions));
     if (end) then(*end);
     return {};
 }
@@ -384,6 +393,49 @@ Result<End> Manager::finish(Branch& branch, bool commit, std::unique_ptr<Error>*
         finish_in_machine(branch, commit, lock, [&](const End& end) { waiter.set(end); });
     if (!requested) return fail(std::move(requested.error()));
     return waiter.wait();
+}
+
+Result<void> Manager::commit_async(Branch& branch, std::function<void(const End&)> then,
+                                   std::unique_ptr<Error>* abort_reason) {
+    if (auto entered = commits_.enter(); !entered) return entered;
+    auto report = [this, then = std::move(then)](const End& end) {
+        commits_.leave();
+        then(end);
+    };
+    std::unique_lock lock(mutex_.of(branch.tid));
+    branch.abort_reason = abort_reason;
+    branch.is_async = true;
+    if (!local_.reach_outcome(branch, true, lock)) {
+        auto requested = finish_in_machine(branch, true, lock, std::move(report));
+        if (!requested) commits_.leave();
+        return requested;
+    }
+    const std::optional<Lsn> record = branch.local.commit_record;
+    if (!record || !log_.is_on_disk()) {
+        complete_async(branch, lock, std::move(report));
+        return {};
+    }
+    lock.unlock();
+    commits_.add(*record, [this, &branch, report = std::move(report)]() mutable {
+        std::unique_lock again(mutex_.of(branch.tid));
+        complete_async(branch, again, std::move(report));
+    });
+    return {};
+}
+
+void Manager::complete_async(Branch& branch, ShardLock& lock,
+                             std::function<void(const End&)> then) {
+    const std::optional<End> end = local_.complete(branch, lock);
+    if (!end) {
+        // The machine has the request already, so it cannot refuse it.
+        const bool is_requested =
+            finish_in_machine(branch, true, lock, std::move(then)).has_value();
+        CNB_CHECK(is_requested);
+        return;
+    }
+    table_.release_owner(branch);
+    lock.unlock();
+    then(*end);
 }
 
 Result<void> Manager::hand_over(Branch& branch, const NodeLife& to) {

@@ -31,6 +31,7 @@
 #include "node/actions.hpp"
 #include "node/admission.hpp"
 #include "node/checkpoints.hpp"
+#include "node/commit_queue.hpp"
 #include "node/gate.hpp"
 #include "node/local_path.hpp"
 #include "node/node_log.hpp"
@@ -107,6 +108,10 @@ class Manager {
                         std::unique_ptr<Error>* abort_reason = nullptr);
     // The same, but waits for the outcome.
     Result<End> finish(Branch& branch, bool commit, std::unique_ptr<Error>* abort_reason = nullptr);
+    // Requests a commit, and leaves every wait for a disk to the executor. If the node closes
+    // before it knows the outcome, `then` gets `undecided`. Errors: working, over_limit, failed.
+    Result<void> commit_async(Branch& branch, std::function<void(const End&)> then,
+                              std::unique_ptr<Error>* abort_reason);
     // Makes another process the owner. This node votes on its own work, so its process may exit.
     // The message is not acknowledged: if it is lost, the transaction ends at its deadline.
     // Errors: working (an enlistment or a call is open), ended, not_found, invalid_argument (`to`
@@ -217,9 +222,10 @@ class Manager {
     void open_gates();
     void on_timer(Time scheduled);
     Result<void> decide(const Tid& tid, const commit::Event& decision, const std::string& reason);
-    // It releases the lock, which is that of the transaction's shard.
+    // These two release the lock, which is that of the transaction's shard.
     Result<void> finish_in_machine(Branch& branch, bool commit, ShardLock& lock,
                                    std::function<void(const End&)> then);
+    void complete_async(Branch& branch, ShardLock& lock, std::function<void(const End&)> then);
     // Returns the outcome, without the lock, if the transaction ends on the local path.
     std::optional<End> finish_locally(Branch& branch, bool commit, ShardLock& lock,
                                       std::unique_ptr<Error>* abort_reason);
@@ -252,6 +258,7 @@ class Manager {
     NodeLog log_;
     TimerQueue timers_;
     AckQueue acks_;
+    CommitQueue commits_;
     Admission admission_;
     Participants participants_;
     ParticipantLog participant_log_;

@@ -23,6 +23,13 @@ tl::unexpected<Error> closed() {
     return fail(Errc::failed, "the node is closed");
 }
 
+Result<void> result_of(node::Manager& manager, const Tid& tid, const End& end,
+                       const std::unique_ptr<Error>& abort_reason) {
+    if (end.outcome == Outcome::committed) return {};
+    if (end.outcome == Outcome::aborted && abort_reason) return fail(*abort_reason);
+    return fail(node::error_of(tid, end, manager.life().node, manager.participants()));
+}
+
 }  // namespace
 
 // --- Work ---------------------------------------------------------------------------------------
@@ -205,9 +212,30 @@ Result<void> Transaction::commit() {
         branch_ = nullptr;
         end_ = *end;
     }
-    if (end_.outcome == Outcome::committed) return {};
-    if (end_.outcome == Outcome::aborted && abort_reason_) return fail(*abort_reason_);
-    return fail(node::error_of(tid_, end_, manager_->life().node, manager_->participants()));
+    return result_of(*manager_, tid_, end_, abort_reason_);
+}
+Result<void> Transaction::commit_async(std::function<void(Result<void>)> done) {
+    if (manager_->is_forked()) return fail(forked());
+    if (!done) return fail(Errc::invalid_argument, "commit_async: the callback is empty");
+    if (branch_ == nullptr) {
+        done(commit());
+        return {};
+    }
+    // The callback may destroy this object, also within the call.
+    node::Manager* const manager = manager_;
+    node::Branch* const branch = std::exchange(branch_, nullptr);
+    const auto reason = std::make_shared<std::unique_ptr<Error>>(std::move(abort_reason_));
+    auto requested = manager->commit_async(
+        *branch,
+        [manager, tid = tid_, reason, done = std::move(done)](const End& end) {
+            done(result_of(*manager, tid, end, *reason));
+        },
+        reason.get());
+    if (!requested) {
+        branch_ = branch;
+        abort_reason_ = std::move(*reason);
+    }
+    return requested;
 }
 void Transaction::abort() {
     if (branch_ == nullptr || manager_->is_forked()) return;

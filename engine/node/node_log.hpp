@@ -54,8 +54,9 @@ class NodeLog {
     Lsn appended() const { return pool_ ? pool_->stream().appended() : Lsn{}; }
     Lsn durable() const { return pool_ ? pool_->stream().durable() : Lsn{}; }
 
+    bool is_on_disk() const { return commit_durability_ == Durability::lazy; }
     Result<void> force(Lsn lsn) {
-        if (commit_durability_ == Durability::lazy && lsn >= durable()) announce_blocking();
+        if (is_on_disk() && lsn >= durable()) announce_blocking();
         return pool().stream().force(lsn);
     }
 

@@ -21,6 +21,10 @@ if(TARGET example_first_transaction)
              COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/first_transaction_test
                      $<TARGET_FILE:example_first_transaction>)
 endif()
+if(TARGET example_in_flight)
+    add_test(NAME examples.in_flight
+             COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/in_flight_test $<TARGET_FILE:example_in_flight>)
+endif()
 if(TARGET example_add_user)
     add_test(NAME examples.add_user
              COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/add_user_test $<TARGET_FILE:example_add_user>)

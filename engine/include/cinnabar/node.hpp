@@ -334,6 +334,9 @@ struct End {
     Cost cost = {};  // until the owner heard it: acknowledgements come later
 };
 
+// How many calls of Transaction::commit_async a node has pending at most.
+inline constexpr size_t kCommitsInFlightMax = 16384;
+
 // A transaction, as its owner has it. Destroyed before its end, it aborts.
 class Transaction {
   public:
@@ -351,6 +354,17 @@ class Transaction {
     // undecided if etcd did not answer before the deadline, and after a move or a hand-over.
     // A participant may replace `aborted` by its cause (Question::explain_abort).
     Result<void> commit();
+    // The same without waiting for the disk or another node. The participants of this node usually
+    // vote within the call. `done` is called exactly once, with what commit() would have returned:
+    // in a thread of the node, or within the call if there is nothing to wait for, as for a local
+    // transaction on persistent memory. It may begin and commit other transactions. It must not
+    // throw or destroy the node, and while it blocks outside of this library, other completions
+    // wait. The commits in flight share their syncs with each other and with blocking ones.
+    // After success this object is as after a move: ask Node::outcome for the outcome later.
+    // Destroying the node completes the local commits, and reports the others as undecided.
+    // Errors (then `done` is never called, and the transaction goes on): working; over_limit
+    // (kCommitsInFlightMax); invalid_argument (an empty function); failed (the node is closing).
+    Result<void> commit_async(std::function<void(Result<void>)> done);
     // Undoes everything, unless it has ended.
     void abort();
     // What has become of it.
