@@ -42,7 +42,7 @@ inline void check_flags(uint32_t flags, uint32_t highest) {
     if (flags >= 2 * highest) refuse_argument("flags", "has an unknown bit set");
 }
 
-static_assert(sizeof(cnb_create_options) == 32 && sizeof(cnb_open_options) == 56 &&
+static_assert(sizeof(cnb_create_options) == 32 && sizeof(cnb_open_options) == 64 &&
                   sizeof(cnb_append_options) == 32 && sizeof(cnb_stream_state) == 104 &&
                   sizeof(cnb_record) == 56 && sizeof(cnb_written) == 64 &&
                   sizeof(cnb_participant_options) == 64 && sizeof(cnb_node_options) == 64 &&

@@ -6,7 +6,8 @@
 namespace cinnabar::c {
 
 OpenOptions open_options_of(const cnb_open_options* options, InCallback::Of whose) {
-    const cnb_open_options stated = options_of(options);
+    const cnb_open_options stated =
+        grown_options_of(options, offsetof(cnb_open_options, force_lazy_within_ms));
     OpenOptions open;
     open.read_only = stated.read_only != 0;
     open.emulate = choice_of(stated.emulate, Emulate::byte, "emulate");
@@ -15,6 +16,7 @@ OpenOptions open_options_of(const cnb_open_options* options, InCallback::Of whos
     take(open.spare_segments, stated.spare_segments);
     open.forced_cached = stated.forced_cached != 0;
     open.low_space_segments = stated.low_space_segments;
+    take(open.force_lazy_within, stated.force_lazy_within_ms);
     if (stated.on_low_space != nullptr)
         open.on_low_space = [stated, whose](const LowSpace& low) {
             const InCallback inside(whose);

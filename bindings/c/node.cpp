@@ -114,6 +114,18 @@ int32_t cnb_transaction_commit(cnb_transaction* transaction) {
     return guarded([&] { must(Pin<HeldTransaction>(transaction)->value.commit()); });
 }
 
+int32_t cnb_transaction_commit_async(cnb_transaction* transaction, cnb_completion done,
+                                     void* context) {
+    return guarded([&] {
+        const Pin<HeldTransaction> held(transaction);
+        given(done, "done");
+        must(held->value.commit_async([=](Result<void> result) {
+            const InCallback inside(InCallback::a_node);
+            done(context, guarded([&] { must(std::move(result)); }));
+        }));
+    });
+}
+
 int32_t cnb_transaction_abort(cnb_transaction* transaction) {
     return guarded([&] { Pin<HeldTransaction>(transaction)->value.abort(); });
 }

@@ -211,6 +211,23 @@ int32_t cnb_stream_force(cnb_stream* stream, uint64_t lsn) {
     return guarded([&] { must(Pin<HeldStream>(stream)->value.force({lsn})); });
 }
 
+int32_t cnb_stream_request_force(cnb_stream* stream, uint64_t lsn) {
+    return guarded([&] { must(Pin<HeldStream>(stream)->value.request_force({lsn})); });
+}
+
+int32_t cnb_stream_force_async(cnb_stream* stream, uint64_t lsn, cnb_completion done,
+                               void* context) {
+    return guarded([&] {
+        const Pin<HeldStream> held(stream);
+        given(done, "done");
+        must(held->value.request_force({lsn}));
+        must(held->value.on_durable({lsn}, [=](Result<Lsn> durable) {
+            const InCallback inside(InCallback::a_node);
+            done(context, guarded([&] { must(std::move(durable)); }));
+        }));
+    });
+}
+
 int32_t cnb_stream_wait_durable(cnb_stream* stream, uint64_t lsn, int64_t timeout_ns) {
     return guarded([&] {
         for (std::chrono::nanoseconds left(timeout_ns < 0 ? INT64_MAX : timeout_ns);;

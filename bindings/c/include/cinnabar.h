@@ -39,7 +39,7 @@ extern "C" {
 
 // --- versions, errors, handles ------------------------------------------------------------------
 
-#define CNB_ABI_VERSION 7
+#define CNB_ABI_VERSION 8
 // Of the library that runs: it has all that a header of this version or an earlier one names.
 uint32_t cnb_abi_version(void);
 const char* cnb_version(void);  // such as "0.3.0"
@@ -106,6 +106,11 @@ void cnb_error_position(uint64_t* lsn, uint64_t* offset_bytes, uint64_t* length_
 // is a node's). Those of Log::close: it is closed all the same.
 int32_t cnb_close(void* handle);
 
+// Reports the result of a call whose name ends in _async: exactly once if that call has succeeded,
+// and never otherwise. It runs in any thread, perhaps within the call, and at the latest while the
+// log or the node closes. cnb_error_message() describes an error. Since ABI version 8.
+typedef void (*cnb_completion)(void* context, int32_t result);
+
 typedef struct cnb_bytes {
     const void* data;
     size_t length;
@@ -137,6 +142,7 @@ typedef struct cnb_open_options {
     void (*on_low_space)(void* context, const char* stream, uint32_t segments_free,
                          const char* holder);
     void* context;
+    uint64_t force_lazy_within_ms;  // 0: lazy records have no timer. Since ABI version 8.
 } cnb_open_options;
 
 // Log::create: durable at return.
@@ -261,6 +267,11 @@ int32_t cnb_record_writer_finish(cnb_record_writer* writer, uint64_t* lsn);
 int32_t cnb_stream_truncate_after(cnb_stream* stream, uint64_t lsn);
 // Stream::force
 int32_t cnb_stream_force(cnb_stream* stream, uint64_t lsn);
+// Stream::request_force. Since ABI version 8, as is the next.
+int32_t cnb_stream_request_force(cnb_stream* stream, uint64_t lsn);
+// The same and Stream::on_durable. `done` must not block, and may call only cnb_error_*.
+int32_t cnb_stream_force_async(cnb_stream* stream, uint64_t lsn, cnb_completion done,
+                               void* context);
 // Stream::wait_durable; a negative time is for ever. It ends when the stream is closed.
 int32_t cnb_stream_wait_durable(cnb_stream* stream, uint64_t lsn, int64_t timeout_ns);
 // Stream::signal_durable: the eventfd stays open until then.
@@ -575,6 +586,10 @@ int32_t cnb_transaction_begin(cnb_node* node, uint32_t deadline_ms, cnb_transact
                               cnb_tid* tid);
 // Transaction::commit: durable at return.
 int32_t cnb_transaction_commit(cnb_transaction* transaction);
+// Transaction::commit_async. The handle may be closed once the call has returned, and no longer
+// tells the outcome. Since ABI version 8.
+int32_t cnb_transaction_commit_async(cnb_transaction* transaction, cnb_completion done,
+                                     void* context);
 int32_t cnb_transaction_abort(cnb_transaction* transaction);
 // Transaction::end, so far. `reason`: "deadline", ...; it stays for ever.
 int32_t cnb_transaction_get_end(cnb_transaction* transaction, uint32_t* outcome,

@@ -74,13 +74,16 @@ class Options:
     low_space_segments: int = 0
     #: Called with the stream, the segments that are free, and who holds the others.
     on_low_space: Callable[[str, int, str], object] | None = None
+    #: A thread of the log begins to force each lazy record within so many seconds.
+    force_lazy_within: float | None = None
 
     def _for_c(self) -> tuple[object, ...]:
         if self.spare_segments == 0:
             raise InvalidArgument("spare_segments must be at least 1")
         return (self.read_only, choice("emulate", self.emulate, (None, "cache_line", "byte")),
                 self.modelled_fence_ns, self.modelled_line_ns, milliseconds(self.lock_timeout),
-                self.spare_segments, self.forced_cached, self.low_space_segments, self.on_low_space)
+                self.spare_segments, self.forced_cached, self.low_space_segments, self.on_low_space,
+                0 if self.force_lazy_within is None else milliseconds(self.force_lazy_within))
 
 
 class Log(Closing):

@@ -5,10 +5,11 @@ import logging
 import os
 import time
 import weakref
-from collections.abc import Callable, Coroutine, Iterable, MutableMapping
-from typing import Any, Literal, Self, TypeVar, get_args
+from collections.abc import Awaitable, Callable, Coroutine, Iterable, MutableMapping
+from typing import TYPE_CHECKING, Any, Literal, Self, TypeVar, get_args
 
 from . import _native
+from ._awaiting import completion
 from ._common import (Closing, Path, choice, milliseconds, uninterrupted, unless_forked,
                       wait_in_slices)
 from .errors import Aborted, Closed, Error, InvalidArgument
@@ -20,6 +21,9 @@ from .participant import (CheckpointReader, Outcome, Participant, Question, Role
 from .postgres import Postgres, PostgresOpener
 from .state import LoggedState, StateCallbacks
 
+if TYPE_CHECKING:
+    import asyncio
+
 _logger = logging.getLogger("cinnabar_log")
 _FAILED = -1
 _FIRST_BACKOFF, _LAST_BACKOFF = 0.0002, 0.2
@@ -28,8 +32,8 @@ AnyParticipant = Participant | LoggedState | RecoverableMemory | Postgres
 
 
 class Transaction:
-    """As `with` it commits at the end, and aborts for an exception. One thread at a time.
-    Dropped, it aborts wherever the collector runs, which may be under a participant's lock."""
+    """As `with` or `async with` it commits at the end, and aborts for an exception. One thread at a
+    time. Dropped, it aborts wherever the collector runs, perhaps under a participant's lock."""
 
     def __init__(self, node: "Node", handle: _native.Handle, tid: Tid) -> None:
         self._handle, self._node, self.tid = handle, node, tid
@@ -51,6 +55,29 @@ class Transaction:
             self._node._owned.pop(self.tid, None)
             self._note_end()
 
+    async def commit_async(self) -> None:
+        """As commit(), while the event loop goes on. If it is cancelled, the commit goes on, and
+        sets `outcome` later. It does not set `reason` and `forces`."""
+        import asyncio
+        self._node._owned[self.tid] = self
+        try:
+            done = completion(lambda completions, token: completions.commit(token, self._handle))
+        except BaseException:
+            self._node._owned.pop(self.tid, None)
+            raise
+        done.add_done_callback(self._note_completion)
+        try:
+            await asyncio.shield(done)
+        except Aborted as aborted:
+            raise aborted from self._raised
+
+    def _note_completion(self, done: "asyncio.Future[None]") -> None:
+        self._node._owned.pop(self.tid, None)
+        if done.exception() is None:
+            self.outcome = Outcome.COMMITTED
+        elif isinstance(done.exception(), Aborted):
+            self.outcome = Outcome.ABORTED
+
     @uninterrupted
     def abort(self) -> None:
         """Unless it has ended."""
@@ -62,7 +89,8 @@ class Transaction:
             outcome, self.reason, self.forces = _native.transaction_end(self._handle)
         except Error:
             return  # another thread has it, or has closed the node: that fails no commit
-        self.outcome = Outcome(outcome)
+        if self.outcome is Outcome.UNDECIDED:  # After commit_async, the library tells none.
+            self.outcome = Outcome(outcome)
 
     def __enter__(self) -> Self:
         return self
@@ -72,6 +100,18 @@ class Transaction:
         try:
             if not raised and self.outcome is Outcome.UNDECIDED:
                 return self.commit()
+        except BaseException:
+            self._give_up()
+            raise
+        self._give_up()
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, raised: object, *_: object) -> None:
+        try:
+            if not raised and self.outcome is Outcome.UNDECIDED:
+                return await self.commit_async()
         except BaseException:
             self._give_up()
             raise
@@ -221,13 +261,32 @@ class Node(Closing):
                     result = body(transaction.tid)
                     if isinstance(result, Coroutine):
                         result.close()
-                        raise TypeError("the body of a transaction cannot be an async function")
+                        raise TypeError("the body of a transaction cannot be an async function: "
+                                        "await run_transaction_async() instead")
                     return result
             except Aborted as aborted:
                 if not aborted.can_retry_help or time.monotonic() >= give_up_at:
                     raise
             # The module `random` would disturb a sequence that the program has seeded.
             time.sleep(backoff * os.urandom(1)[0] / 256)
+            backoff = min(2 * backoff, _LAST_BACKOFF)
+            transaction = self.retry(transaction)
+
+    async def run_transaction_async(self, body: Callable[[Tid], Awaitable[_Result]],
+                                    patience: float = 60) -> _Result:
+        """As run_transaction(), for a body that is an async function."""
+        import asyncio
+        milliseconds(patience)
+        give_up_at, backoff = time.monotonic() + patience, _FIRST_BACKOFF
+        transaction = self.begin()
+        while True:
+            try:
+                async with transaction:
+                    return await body(transaction.tid)
+            except Aborted as aborted:
+                if not aborted.can_retry_help or time.monotonic() >= give_up_at:
+                    raise
+            await asyncio.sleep(backoff * os.urandom(1)[0] / 256)
             backoff = min(2 * backoff, _LAST_BACKOFF)
             transaction = self.retry(transaction)
 

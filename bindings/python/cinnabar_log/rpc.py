@@ -6,6 +6,7 @@ from collections.abc import Callable, Coroutine, Iterable, Mapping
 from typing import Any, NamedTuple
 
 from . import _native
+from ._awaiting import in_thread
 from ._common import Buffer, Closing, Path, milliseconds, wait_in_slices
 from .errors import Error, InvalidArgument
 from .node import AnyParticipant, Node
@@ -178,3 +179,9 @@ class RpcNode(Node):
             return call.wait()
         finally:
             call.close()
+
+    async def call_async(self, tid: Tid | None, peer: str, name: str, payload: Buffer = b"", *,
+                         timeout: float | None = None) -> bytes:
+        """As call(), while the event loop goes on. If it is cancelled, the handler may yet run."""
+        return await in_thread(functools.partial(self.call, tid, peer, name,
+                                                 bytes(memoryview(payload)), timeout=timeout))

@@ -5,6 +5,7 @@ from collections.abc import Callable, Iterable
 from typing import Literal, NamedTuple, TypeVar, get_args
 
 from . import _native
+from ._awaiting import in_thread
 from ._common import Buffer, choice
 from .errors import Error
 from .own_records import Fields as Fields, OwnRecordCache
@@ -102,6 +103,11 @@ class LoggedState(abc.ABC):
     def lock(self, tid: Tid, keys: Keys, mode: LockMode = "exclusive") -> None:
         """Locks the keys until the transaction ends."""
         _native.state_lock(self.__handle(), tid, _keys(keys), _mode(mode))
+
+    async def lock_async(self, tid: Tid, keys: Keys, mode: LockMode = "exclusive") -> None:
+        """As lock(), while the event loop goes on. Await it before reading or writing the keys,
+        which then need not wait. If it is cancelled, the wait ends with the transaction."""
+        await in_thread(functools.partial(self.lock, tid, keys, mode))
 
     def look_up(self, tid: Tid, keys: Keys, look: Callable[[list[Fields]], _Result], *,
                 mode: LockMode = "shared") -> _Result:

@@ -7,10 +7,11 @@ import sys
 import threading
 import time
 import weakref
-from collections.abc import Iterable, Iterator
+from collections.abc import AsyncIterator, Iterable, Iterator
 from typing import Any, NamedTuple, Self
 
 from . import _native
+from ._awaiting import completion, in_thread
 from ._common import Buffer, Closing, Writer, uninterrupted
 from .errors import Closed, Error, InvalidArgument, NotFound, TimedOut
 
@@ -128,6 +129,23 @@ class Stream(Closing):
         """Makes that record durable, and all before it."""
         _native.stream_force(self._handle, self._may_block, lsn)
 
+    def request_force(self, lsn: int) -> None:
+        """As force(), but returns at once. wait_durable and signal_durable report the result."""
+        _native.stream_request_force(self._handle, lsn)
+
+    async def force_async(self, lsn: int) -> None:
+        """As force(), while the event loop goes on. Cancelling it does not stop the force."""
+        await completion(lambda completions, token: completions.force(token, self._handle, lsn))
+
+    async def append_async(self, record: Buffer, *more: Buffer, service: int = 0, kind: int = 0,
+                           previous: int | None = None, reservation: Reservation | None = None,
+                           checkpoint: bool = False) -> int:
+        """A lazy append() and force_async(). If it is cancelled, the record stays appended."""
+        lsn = self.append(record, *more, force=False, service=service, kind=kind,
+                          previous=previous, reservation=reservation, checkpoint=checkpoint)
+        await self.force_async(lsn)
+        return lsn
+
     def wait_durable(self, lsn: int, timeout: float = math.inf) -> None:
         """Until somebody else has forced it."""
         until = time.monotonic() + timeout
@@ -180,6 +198,13 @@ class Stream(Closing):
                published: bool = False) -> Iterator[Record]:
         """Reader.follow of a new reader."""
         return self.read(start, published=published).follow(timeout)
+
+    async def follow_async(self, start: int | None = None, *, timeout: float = math.inf,
+                           published: bool = False) -> AsyncIterator[Record]:
+        """As follow(), for `async for`. To go on after Gap or Discarded, use Reader.next_async."""
+        with self.read(start, published=published) as reader:
+            while (record := await reader.next_async(timeout)) is not None:
+                yield record
 
     def backwards(self, before: int | None = None) -> Iterator[Record]:
         """The records before that LSN, or all durable ones, newest first."""
@@ -253,6 +278,16 @@ class Reader(Closing):
         while (record := next(self, None)) is None:
             if not self.wait(until - time.monotonic()):
                 break
+        return record
+
+    async def next_async(self, timeout: float = math.inf) -> Record | None:
+        """As next(), while the event loop goes on. Cancelling it loses no record, but the reader's
+        next call may then wait for up to 50 ms."""
+        if math.isnan(timeout):
+            raise InvalidArgument(f"{timeout} is not a valid duration")
+        until = time.monotonic() + timeout
+        while (record := next(self, None)) is None and (left := until - time.monotonic()) > 0:
+            await in_thread(functools.partial(self.wait, min(left, _WAIT_STEP)))
         return record
 
     def follow(self, timeout: float = math.inf) -> Iterator[Record]:

@@ -30,6 +30,7 @@ void add_node(py::module_& module);
 void add_breadcrumbs(py::module_& module);
 void add_rpc(py::module_& module);
 void add_postgres(py::module_& module);
+void add_completions(py::module_& module);
 void add_crash(py::module_& module);
 void add_crash_directory(py::module_& module);
 

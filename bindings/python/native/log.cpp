@@ -193,7 +193,8 @@ cnb_open_options open_options_of(const py::tuple& options) try {
             .forced_cached = number(6),
             .low_space_segments = number(7),
             .on_low_space = options[8].is_none() ? nullptr : on_low_space,
-            .context = options[8].ptr()};
+            .context = options[8].ptr(),
+            .force_lazy_within_ms = number(9)};
 } catch (const py::cast_error&) {
     throw py::value_error("numeric Options must be integers from 0 to 2**32 - 1");
 }

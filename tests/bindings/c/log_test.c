@@ -307,9 +307,39 @@ static void a_lost_file_is_rebuilt_from_the_other(void) {
     OK(cnb_close(log));
 }
 
+static void count_result(void* context, int32_t result) {
+    *(int*)context += result == CNB_OK ? 1 : 1000;
+}
+
+static void forces_complete_without_a_waiting_thread(void) {
+    cnb_log* log;
+    cnb_stream* stream;
+    uint64_t lsn;
+    int results[2] = {0};
+    const cnb_append_options lazy = {.size = sizeof lazy, .flags = CNB_APPEND_LAZY};
+    make_pool("async");
+    // A program that was compiled before the struct grew.
+    cnb_open_options options = {.size = offsetof(cnb_open_options, force_lazy_within_ms),
+                                .force_lazy_within_ms = UINT64_MAX};
+    OK(cnb_log_open("async", &options, &log));
+    OK(cnb_stream_open(log, "s", CNB_STREAM_CREATE, &stream));
+    OK(cnb_stream_append(stream, "a", 1, &lazy, &lsn));
+    OK(cnb_stream_request_force(stream, lsn));
+    OK(cnb_stream_wait_durable(stream, lsn, -1));
+    OK(cnb_stream_append(stream, "b", 1, &lazy, &lsn));
+    OK(cnb_stream_force_async(stream, lsn, count_result, &results[0]));
+    FAILS(NEVER_APPENDED, cnb_stream_force_async(stream, lsn + 64, count_result, &results[1]));
+    FAILS(INVALID_ARGUMENT, cnb_stream_force_async(stream, lsn, NULL, NULL));
+    OK(cnb_close(log));
+    EXPECT(results[0] == 1 && results[1] == 0);
+    options.size = sizeof options;
+    FAILS(INVALID_ARGUMENT, cnb_log_open("async", &options, &log));
+}
+
 int main(void) {
     EXPECT(cnb_abi_version() == CNB_ABI_VERSION && CNB_NO_LSN == UINT64_MAX);
     records_come_back();
+    forces_complete_without_a_waiting_thread();
     a_batch_comes_back();
     a_refused_batch_appends_nothing();
     a_full_log_is_released();

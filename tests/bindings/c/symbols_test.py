@@ -24,6 +24,7 @@ ADDED_IN_6 = """
 ADDED_IN_7 = """
     breadcrumb_child_process breadcrumb_reclaim breadcrumb_temporary_file breadcrumb_user
     node_drain""".split()
+ADDED_IN_8 = "stream_force_async stream_request_force transaction_commit_async".split()
 
 
 @pytest.fixture
@@ -44,7 +45,8 @@ def test_the_library_shows_what_the_header_names_and_no_more(header, source, lib
     added |= {f"cnb_{name}": 5 for name in ADDED_IN_5}
     added |= {f"cnb_{name}": 6 for name in ADDED_IN_6}
     added |= {f"cnb_{name}": 7 for name in ADDED_IN_7}
-    assert set(shown.split()) == {*(f"CINNABAR_{version}" for version in (1, 2, 4, 5, 6, 7)),
+    added |= {f"cnb_{name}": 8 for name in ADDED_IN_8}
+    assert set(shown.split()) == {*(f"CINNABAR_{version}" for version in (1, 2, 4, 5, 6, 7, 8)),
                                   *(f"{name}@@CINNABAR_{added.get(name, 1)}" for name in named)}
 
 

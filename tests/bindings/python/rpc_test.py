@@ -1,4 +1,5 @@
 """Python programs as nodes: calls, failures, breadcrumbs, certificates, etcd and the examples."""
+import asyncio
 import concurrent.futures
 import contextlib
 import http.client
@@ -342,3 +343,23 @@ def test_coral_spares_the_origin_and_forgets_a_killed_node(source, run, closing)
     soon(lambda: victim not in holders())
     assert {get(port, "/coal") for port in ports.values()} == {b"content of /coal"}
     assert asked.count("/coal") == 1
+
+
+def test_calls_and_their_commit_are_awaited(start):
+    store, all_arrived = Store(), threading.Barrier(10, timeout=50)
+    server = start(2, store)
+    server.handle("put", store.put)
+    server.handle("meet", lambda request: (all_arrived.wait(), request.payload)[1])
+    server.serve(SERVER)
+    client = start(1, peers=SERVER)
+
+    async def main():
+        words = [b"%d" % number for number in range(10)]
+        calls = [client.call_async(None, SERVER, "meet", word) for word in words]
+        assert await asyncio.gather(*calls) == words
+        async with client.begin() as transaction:
+            await client.call_async(transaction.tid, SERVER, "put", b"awaited")
+        assert transaction.outcome is cnb.Outcome.COMMITTED
+
+    asyncio.run(main())
+    soon(lambda: store.value == b"awaited")

@@ -1,0 +1,32 @@
+"""A server with one thread that answers each line with its LSN, once the line is durable."""
+import asyncio
+import os
+import sys
+
+import cinnabar_log as cnb
+
+
+async def serve(pool: str, address: str) -> None:
+    if not os.path.exists(pool):
+        cnb.create(pool, max_pool_bytes=1 << 30)
+    with cnb.Log(pool) as log:
+        journal = log.stream("journal", create=True)
+
+        async def answer(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+            try:
+                async for line in reader:
+                    # The lines of all clients that arrive during a sync share the next one.
+                    writer.write(b"%d\n" % await journal.append_async(line))
+                    await writer.drain()
+            finally:
+                writer.close()
+
+        async with await asyncio.start_unix_server(answer, address) as server:
+            print("listening", flush=True)
+            await server.serve_forever()
+
+
+if __name__ == "__main__":
+    if len(sys.argv) != 3:
+        sys.exit("usage: journal_server.py POOL SOCKET")
+    asyncio.run(serve(sys.argv[1], sys.argv[2]))
