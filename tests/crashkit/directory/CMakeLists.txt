@@ -12,10 +12,13 @@ if(TARGET cinnabar_program AND NOT CINNABAR_SANITIZE)
     target_link_libraries(static_writer PRIVATE -static Threads::Threads cinnabar_flags)
     add_executable(without_call without_call.cpp)
     target_link_libraries(without_call PRIVATE PkgConfig::SECCOMP cinnabar_flags)
+    add_library(lost_fsync MODULE lost_fsync.cpp)
+    target_link_libraries(lost_fsync PRIVATE cinnabar_flags)
     set(programs "CINNABAR_PROGRAM=$<TARGET_FILE:cinnabar_program>" "STORES=$<TARGET_FILE:stores>"
                  "STATIC_WRITER=$<TARGET_FILE:static_writer>"
-                 "WITHOUT_CALL=$<TARGET_FILE:without_call>")
-    foreach(part real_programs command)
+                 "WITHOUT_CALL=$<TARGET_FILE:without_call>"
+                 "LOST_FSYNC=$<TARGET_FILE:lost_fsync>")
+    foreach(part real_programs command own_pools)
         add_test(NAME directory.${part}
                  COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/${part}_test.py)
         set_tests_properties(directory.${part} PROPERTIES LABELS crash TIMEOUT 600
