@@ -10,3 +10,9 @@ cinnabar_test(log
             resolve_stream_test.cpp file_writes_test.cpp request_force_test.cpp
             ../medium/instruction.cpp ../medium/single_step.cpp
     LIBRARIES log UNOPTIMISED)
+foreach(file_system xfs overlay tmpfs)
+    add_test(NAME file_systems.${file_system} COMMAND
+             ${CMAKE_CURRENT_SOURCE_DIR}/file_systems_test $<TARGET_FILE:test_log> ${file_system})
+    set_tests_properties(file_systems.${file_system} PROPERTIES LABELS full TIMEOUT 300
+                         SKIP_RETURN_CODE 77)
+endforeach()
