@@ -142,7 +142,7 @@ TEST_P(MirroredAnywhere, BothFilesFollowAppendsTablesTruncationAndGrowth) {
 TEST_P(MirroredAnywhere, AForceIsOneFenceOrTwoSyncs) {
     Log log = open();
     Stream stream = must(log.stream("s"));
-    int syncs = 0;
+    std::atomic<int> syncs = 0;
     before_msync = [&] { ++syncs; };
     must(stream.append(pattern(0, 256)));
     before_msync = {};

@@ -114,7 +114,7 @@ std::vector<Damage> check_metadata(const pool::Space& space,
     std::map<uint32_t, uint64_t> generations;
     for (const format::SegmentLife& life : in_use) generations[life.segment] = life.generation;
     for (uint32_t i = 0; i < space.segments.size(); ++i) {
-        const SegmentHead head = read_head(space, i);
+        const SegmentHead head = read_header(space, i);
         const ByteRange headers{space.offset_of(space.segments[i]), format::kFramesOffset};
         if (const auto found = damage_in_header(space, head))
             damage.push_back(*found);

@@ -62,10 +62,14 @@ SegmentHead read_head(const pool::Space& space, uint32_t segment, pool::Side sid
 }
 
 SegmentHead read_head(const pool::Space& space, uint32_t segment) {
+    return read_link(space, read_header(space, segment), space.segments[segment]);
+}
+
+SegmentHead read_header(const pool::Space& space, uint32_t segment) {
     const std::byte* const base = space.segments[segment];
     if (!space.unreadable_in(base, kFramesOffset + kLineBytes).empty())
         return {.segment = segment, .unreadable = true};
-    SegmentHead head = read_head(space, segment, pool::Side::pool);
+    SegmentHead head{segment, format::read_segment_header(space.id, segment, base)};
     if (head.header.state == HeaderState::unwritten &&
         format::read_frame_header(base + kFramesOffset).type() == FrameType::link &&
         generation_at(space, segment, kFramesOffset, pool::ceiling_of(space).value_or(0)) != 0)

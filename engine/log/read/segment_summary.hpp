@@ -29,6 +29,8 @@ SegmentHead read_head(const pool::Space& space, uint32_t segment, pool::Side sid
 // Also marks a head that cannot be read, and a header that is lost: it is zero although the link is
 // valid.
 SegmentHead read_head(const pool::Space& space, uint32_t segment);
+// The same without the link after a valid header, which a writer may be storing.
+SegmentHead read_header(const pool::Space& space, uint32_t segment);
 // Searches a segment that has a valid header and no link for valid frames.
 SegmentHead with_unlinked_frames(const pool::Space& space, SegmentHead head);
 // Searches a segment whose header is lost for the highest generation with a valid frame. Returns
