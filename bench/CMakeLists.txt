@@ -9,8 +9,9 @@ add_library(cinnabar_bench_force STATIC
     force/statistics.cpp force/stop.cpp force/table.cpp force/throughput.cpp force/wire.cpp
     force/worker_main.cpp force/worker_process.cpp
     force/caveats.cpp force/findings.cpp force/html.cpp force/summary.cpp force/text.cpp
-    rivals/file.cpp rivals/floor.cpp rivals/lane.cpp rivals/mapping.cpp rivals/msync.cpp
-    rivals/floor_copies.cpp rivals/pmemobj_tx.cpp rivals/registry.cpp rivals/walk.cpp
+    rivals/direct.cpp rivals/file.cpp rivals/floor.cpp rivals/lane.cpp rivals/mapping.cpp
+    rivals/msync.cpp rivals/floor_copies.cpp rivals/pmemobj_tx.cpp rivals/registry.cpp
+    rivals/walk.cpp
     $<$<BOOL:${PMEMLOG_FOUND}>:rivals/pmemlog.cpp>
     $<$<BOOL:${URING_FOUND}>:rivals/uring.cpp>
     $<$<TARGET_EXISTS:cinnabar_log>:rivals/cinnabar.cpp>

@@ -1,9 +1,13 @@
-# RocksDB is the peer on a disk. Only this program links it, and the program is not installed.
-if(NOT LIBROCKSDB_FOUND)
+# RocksDB and Berkeley DB are the peers on a disk. The program is not installed.
+find_library(BERKELEY_DB db-5.3)
+if(NOT LIBROCKSDB_FOUND OR NOT BERKELEY_DB)
     return()
 endif()
 
-add_executable(cinnabar_rocksdb_bench rocksdb_bench.cpp)
+add_executable(cinnabar_rocksdb_bench rocksdb_bench.cpp cinnabar_contenders.cpp peers.cpp
+               ../store/rounds.cpp)
 target_link_libraries(cinnabar_rocksdb_bench PRIVATE cinnabar_flags cinnabar_bench_force
-                      cinnabar::log benchmark::benchmark ${LIBROCKSDB_LINK_LIBRARIES})
+                      cinnabar::services benchmark::benchmark ${LIBROCKSDB_LINK_LIBRARIES}
+                      ${BERKELEY_DB})
+target_include_directories(cinnabar_rocksdb_bench PRIVATE ${cinnabar_SOURCE_DIR}/engine)
 target_include_directories(cinnabar_rocksdb_bench SYSTEM PRIVATE ${LIBROCKSDB_INCLUDE_DIRS})

@@ -1,136 +1,102 @@
-// Compares forced appends to one stream with RocksDB's synced puts on the same disk.
+// Compares forces on a disk with those of other logs, and blocking calls with calls in flight.
 //
 // Usage: cinnabar_rocksdb_bench [Google Benchmark's options] [DIRECTORY]
 //
-// Both use their default options and 256 B records. One iteration is a round: a slice of each, in
-// alternating order. The counter `ratio` is the median over the rounds of cinnabar's rate divided
-// by RocksDB's. A put also inserts into a memtable, which a log does not have.
+// One iteration is a round: a slice of each contender, in rotating order. store/rounds.hpp
+// describes the counters. A put of RocksDB also inserts into a memtable, which a log does not have.
 #include <benchmark/benchmark.h>
-#include <rocksdb/db.h>
 #include <rocksdb/version.h>
 
-#include <array>
-#include <atomic>
 #include <cstdio>
-#include <memory>
 #include <string>
 #include <vector>
 
-#include "cinnabar/log.hpp"
+#include "disk/contenders.hpp"
 #include "force/place.hpp"
-#include "force/statistics.hpp"
-#include "force/stop.hpp"
-#include "force/throughput.hpp"
 
-namespace cinnabar::bench {
+namespace cinnabar::disk_bench {
 namespace {
 
-constexpr int kRounds = 15;
-constexpr uint64_t kSliceNs = 100'000'000;
-constexpr uint64_t kSliceRecordsMax = 100'000;  // fill half of a default pool
-constexpr std::array<char, 256> kRecord = {'r'};
-
-// Measures one slice with the given number of threads, and returns records per second.
-using Contender = std::function<Result<double>(unsigned)>;
-
-Result<Contender> open_cinnabar(const std::string& path) {
-    if (auto made = Log::create(path); !made) return fail(made.error());
-    auto opened = Log::open(path);
-    if (!opened) return fail(opened.error());
-    auto log = std::make_shared<Log>(std::move(*opened));
-    auto stream = log->add_stream("bench", Writers::many);
-    if (!stream) return fail(stream.error());
-    const auto service = log->add_service("bench", "bench");
-    if (!service) return fail(service.error());
-    return [log, stream = *stream, service = *service](unsigned threads) mutable -> Result<double> {
-        auto rate = measure_throughput(threads, kSliceNs, kSliceRecordsMax, [&](unsigned) {
-            return stream.append(std::as_bytes(std::span(kRecord))).map([](Lsn) {});
-        });
-        if (!rate) return rate;
-        return log->release(service, stream.durable()).map([&] { return *rate; });
-    };
-}
-
-Result<void> result_of(const rocksdb::Status& status) {
-    if (status.ok()) return {};
-    return fail(Errc::io, "RocksDB: " + status.ToString());
-}
-
-Result<Contender> open_rocksdb(const std::string& path) {
-    rocksdb::Options options;
-    options.create_if_missing = true;
-    rocksdb::DB* opened = nullptr;
-    if (auto ok = result_of(rocksdb::DB::Open(options, path, &opened)); !ok) {
-        return fail(ok.error());
-    }
-    const std::shared_ptr<rocksdb::DB> db(opened);
-    const auto keys = std::make_shared<std::atomic<uint64_t>>(0);
-    return [db, keys](unsigned threads) {
-        rocksdb::WriteOptions synced;
-        synced.sync = true;
-        return measure_throughput(threads, kSliceNs, kSliceRecordsMax, [&](unsigned) {
-            // Ascending keys are the memtable's cheapest case.
-            const uint64_t key = __builtin_bswap64(keys->fetch_add(1));
-            return result_of(db->Put(synced, {reinterpret_cast<const char*>(&key), sizeof key},
-                                     {kRecord.data(), kRecord.size()}));
-        });
-    };
-}
-
-Result<void> compare(benchmark::State& state, const std::string& directory) {
-    static const StopBySignal stop;  // A signal also ends the later cases.
-    if (auto ok = stop.go_on(); !ok) return ok;
-    const auto threads = static_cast<unsigned>(state.range(0));
-    const auto scratch = ScratchDirectory::make(directory);
-    if (!scratch) return fail(scratch.error());
-    const std::array contenders = {open_cinnabar(scratch->path() + "/cinnabar"),
-                                   open_rocksdb(scratch->path() + "/rocksdb")};
-    for (const auto& contender : contenders) {
-        if (!contender) return fail(contender.error());
-        if (auto warm_up = (*contender)(threads); !warm_up) return fail(warm_up.error());
-    }
-    std::array<std::vector<double>, 2> rates;
-    for (size_t round = 0; state.KeepRunning(); ++round) {
-        if (auto ok = stop.go_on(); !ok) return ok;
-        for (const size_t turn : {round % 2, 1 - round % 2}) {
-            const auto rate = (*contenders[turn])(threads);
-            if (!rate) return fail(rate.error());
-            rates[turn].push_back(*rate);
-        }
-    }
-    const Quartiles ratio = ratio_quartiles(rates[0], rates[1]);
-    state.counters["cinnabar_per_s"] = quartiles(rates[0]).median;
-    state.counters["rocksdb_per_s"] = quartiles(rates[1]).median;
-    state.counters["ratio"] = ratio.median;
-    state.counters["ratio_q1"] = ratio.q1;
-    state.counters["ratio_q3"] = ratio.q3;
-    return {};
-}
+using Contenders = std::vector<Result<Contender>>;
 
 std::string chosen_directory;
 bool any_failed = false;
 
-void forced_append_against_synced_put(benchmark::State& state) {
-    const auto done = compare(state, chosen_directory);
+// `open` gets a new directory.
+void compare(benchmark::State& state, const std::function<Contenders(const std::string&)>& open) {
+    static const bench::StopBySignal stop;  // A signal also ends the later cases.
+    const auto done = stop.go_on().and_then([&]() -> Result<void> {
+        const auto scratch = bench::ScratchDirectory::make(chosen_directory);
+        if (!scratch) return fail(scratch.error());
+        std::vector<Contender> contenders;
+        for (const auto& opened : open(scratch->path())) {
+            if (!opened) return fail(opened.error());
+            contenders.push_back(*opened);
+        }
+        return store_bench::run_rounds(state, contenders, stop);
+    });
     if (done) return;
     state.SkipWithError(done.error().message.c_str());
     any_failed = true;
+}
+
+void against_peers(benchmark::State& state, const Load& load) {
+    compare(state, [&](const std::string& folder) {
+        return Contenders{open_stream(folder + "/cinnabar", load),
+                          open_rocksdb(folder + "/rocksdb", load, false),
+                          open_rocksdb(folder + "/recycling", load, true),
+                          open_berkeley(folder + "/berkeley", load)};
+    });
+    if (!state.counters.contains("ratio_to_rocksdb")) return;
+    for (const std::string quartile : {"", "_q1", "_q3"})
+        state.counters["ratio" + quartile] = state.counters["ratio_to_rocksdb" + quartile];
+}
+
+void against_blocking(benchmark::State& state,
+                      Result<Contender> (*open)(const std::string&, const Load&)) {
+    const auto in_flight = static_cast<unsigned>(state.range(0));
+    compare(state, [&](const std::string& folder) {
+        return Contenders{open(folder + "/in_flight", {.in_flight = in_flight}),
+                          open(folder + "/blocking", {})};
+    });
+}
+
+void forced_append_against_synced_put(benchmark::State& state) {
+    against_peers(state, {.threads = static_cast<unsigned>(state.range(0))});
+}
+void larger_records(benchmark::State& state) {
+    against_peers(state, {.record_bytes = static_cast<size_t>(state.range(0))});
+}
+void records_in_flight(benchmark::State& state) {
+    against_blocking(state, open_stream);
+}
+void commits_in_flight(benchmark::State& state) {
+    against_blocking(state, open_journal);
+}
+void puts_in_flight(benchmark::State& state) {
+    against_blocking(state, open_table);
+}
+
+void in_rounds(benchmark::internal::Benchmark* benchmark) {
+    benchmark->Iterations(15)->UseRealTime()->Unit(benchmark::kMillisecond);
 }
 BENCHMARK(forced_append_against_synced_put)
     ->ArgName("writers")
     ->Arg(1)
     ->Arg(8)
     ->Arg(32)
-    ->Iterations(kRounds)
-    ->UseRealTime()
-    ->Unit(benchmark::kMillisecond);
+    ->Apply(in_rounds);
+BENCHMARK(larger_records)->ArgName("bytes")->Arg(8 << 10)->Arg(64 << 10)->Apply(in_rounds);
+BENCHMARK(records_in_flight)->ArgName("window")->Arg(32)->Arg(256)->Apply(in_rounds);
+BENCHMARK(commits_in_flight)->ArgName("window")->Arg(64)->Apply(in_rounds);
+BENCHMARK(puts_in_flight)->ArgName("window")->Arg(64)->Apply(in_rounds);
 
 int run(int argc, char** argv) {
     benchmark::Initialize(&argc, argv);
-    std::vector<std::string> directories = usual_disk_directories();
+    std::vector<std::string> directories = bench::usual_disk_directories();
     if (argc > 1 && argv[argc - 1][0] != '-') directories = {argv[--argc]};
     if (benchmark::ReportUnrecognizedArguments(argc, argv)) return 1;
-    const auto place = choose_place(directories, 2, {128u << 20, 128u << 20, true, 0, ""});
+    const auto place = bench::choose_place(directories, 4, {512U << 20, 512U << 20, true, 0, ""});
     if (!place) {
         std::fprintf(stderr, "no directory on a disk: %s\n", place.error().message.c_str());
         return 2;
@@ -138,7 +104,7 @@ int run(int argc, char** argv) {
     benchmark::AddCustomContext("directory", place->directory);
     benchmark::AddCustomContext(
         "file_system",
-        place->file_system + (is_memory(place->file_system) ? " (memory, NOT A DISK)" : ""));
+        place->file_system + (bench::is_memory(place->file_system) ? " (memory, NOT A DISK)" : ""));
     benchmark::AddCustomContext("rocksdb", rocksdb::GetRocksVersionAsString());
     chosen_directory = place->directory;
     benchmark::RunSpecifiedBenchmarks();
@@ -147,8 +113,8 @@ int run(int argc, char** argv) {
 }
 
 }  // namespace
-}  // namespace cinnabar::bench
+}  // namespace cinnabar::disk_bench
 
 int main(int argc, char** argv) {
-    return cinnabar::bench::run(argc, argv);
+    return cinnabar::disk_bench::run(argc, argv);
 }

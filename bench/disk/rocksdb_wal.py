@@ -2,7 +2,8 @@
 
     rocksdb_wal.py PLUGIN DISK_DIRECTORY [--rounds N] [--cases REGEX]
 
-Each round runs both on a new database, in alternating order. Values have 256 bytes.
+Each round runs both on a new database, in alternating order. Values have 256 bytes, unless the
+case names another size.
 """
 import argparse
 import os
@@ -32,6 +33,8 @@ class Case:
 
 CASES = [Case("disk, 1 thread", SYNCED, POOL),
          Case("disk, 8 threads", SYNCED + " --threads=8", POOL),
+         Case("disk, 1 thread, 4 KiB", SYNCED + " --value_size=4096", POOL),
+         Case("disk, 8 threads, 4 KiB", SYNCED + " --value_size=4096 --threads=8", POOL),
          Case("emulated, against the disk", SYNCED, EMULATED),
          Case("the same with keys in order", "--sync=1 --benchmarks=fillseq",
               EMULATED + " --num=250000", "--num=8000"),

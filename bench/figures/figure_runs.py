@@ -10,6 +10,7 @@ from typing import Any
 
 Json = Any
 RECORD_BYTES = (64, 256, 1024, 4096, 65536)
+DISK_RECORD_BYTES = (256, 8192, 65536, 1 << 20)
 # A file's physical pages change its speed, so the force benchmark is repeated with new files.
 FORCE_RUNS = 7
 STORE_CASES = ("puts/tmpfs/uniform/threads:1/", "puts/tmpfs/skewed/threads:8/",
@@ -82,8 +83,16 @@ class Runs:
 
     @cached_property
     def disk(self) -> Json:
-        return self._bench("force --only cinnabar_disk,fdatasync --record-bytes 256,65536 "
-                           "--threads 1 --rounds 31")
+        """Most rounds find a pool that is being reused."""
+        sizes = ",".join(map(str, DISK_RECORD_BYTES))
+        return self._bench(f"force --only cinnabar_disk,fdatasync,o_direct --record-bytes {sizes} "
+                           "--segments recycled --rounds 61 --slice-ms 50")
+
+    @cached_property
+    def new_disk_pool(self) -> Json:
+        """The run ends before any segment is reused."""
+        return self._bench("force --only cinnabar_disk,o_direct --record-bytes 8192 "
+                           "--segments recycled --rounds 41 --slice-ms 20")
 
     @cached_property
     def recovery(self) -> Json:

@@ -3,7 +3,7 @@ import statistics
 from typing import Callable
 
 from figure_page import Table
-from figure_runs import RECORD_BYTES, Json, NotMeasured, Runs, row_in
+from figure_runs import DISK_RECORD_BYTES, RECORD_BYTES, Json, NotMeasured, Runs, row_in
 
 
 def number(value: float) -> str:
@@ -29,8 +29,13 @@ def disk_force(runs: Runs, size: int) -> list[str]:
             times(1 / row["ratio_to_fdatasync"]["median"])]
 
 
+def disk_case(runs: Runs, part_of_name: str) -> Json:
+    (row,) = (row for row in runs.rocksdb["benchmarks"] if part_of_name in row["name"])
+    return row
+
+
 def shared_stream(runs: Runs, writers: int) -> list[str]:
-    (row,) = (row for row in runs.rocksdb["benchmarks"] if f"/writers:{writers}/" in row["name"])
+    row = disk_case(runs, f"/writers:{writers}/")
     return [number(row["cinnabar_per_s"]), "RocksDB's synced puts", times(row["ratio"])]
 
 
@@ -79,14 +84,40 @@ def recovery(runs: Runs) -> Table:
 
 
 def disk(runs: Runs) -> Table:
-    return [["case", "records/s", "baseline", "ratio"],
-            ["256 B, 1 thread", *disk_force(runs, 256)],
-            ["64 KiB, 1 thread", *disk_force(runs, 65536)]]
+    def cells(run: Json, size: int) -> list[str]:
+        ours, floor = (row_in(run["results"], engine=engine, record_bytes=size)
+                       for engine in ("cinnabar_disk", "o_direct"))
+        tails = ours["force_ns_p999"], floor["force_ns_p999"]
+        return [number(ours["records_per_s"]), times(1 / ours["ratio_to_direct"]["median"]),
+                times(ours["processor_ns_per_record"] / floor["processor_ns_per_record"]),
+                times(tails[0] / tails[1]) if all(tails) else ""]
+
+    names = "256 B", "8 KiB", "64 KiB", "1 MiB"
+    return [["record", "records/s", "rate", "processor time", "p99.9"],
+            *([name, *cells(runs.disk, size)] for name, size in zip(names, DISK_RECORD_BYTES)),
+            ["8 KiB, in a new pool", *cells(runs.new_disk_pool, 8192)]]
 
 
 def group_commit(runs: Runs) -> Table:
-    return [["256 B in one stream", "records/s", "baseline", "ratio"]] + [
-        [f"{writers} threads", *shared_stream(runs, writers)] for writers in (8, 32)]
+    cases = {"256 B, 1 thread": "writers:1", "256 B, 8 threads": "writers:8",
+             "256 B, 32 threads": "writers:32", "8 KiB, 1 thread": "bytes:8192",
+             "64 KiB, 1 thread": "bytes:65536"}
+    rows = {name: disk_case(runs, f"/{case}/") for name, case in cases.items()}
+    return [["in one stream", "records/s", "RocksDB", "RocksDB, recycling", "Berkeley DB"]] + [
+        [name, number(row["cinnabar_per_s"]),
+         *(times(row[f"ratio_to_{peer}"]) for peer in ("rocksdb", "rocksdb_recycling", "berkeley"))]
+        for name, row in rows.items()]
+
+
+def in_flight(runs: Runs) -> Table:
+    cases = {"32 records": "records_in_flight/window:32/",
+             "256 records": "records_in_flight/window:256/",
+             "64 commits of one record": "commits_in_flight/",
+             "64 commits of a `LoggedState`": "puts_in_flight/"}
+    rows = {name: disk_case(runs, case) for name, case in cases.items()}
+    return [["in flight from one thread", "a second", "against blocking calls"]] + [
+        [name, number(row["in_flight_per_s"]), times(row["ratio_to_cinnabar"])]
+        for name, row in rows.items()]
 
 
 def local(runs: Runs) -> Table:
@@ -224,6 +255,6 @@ def readme(runs: Runs) -> Table:
 
 
 TABLES: dict[str, Callable[[Runs], Table]] = {
-    table.__name__: table for table in (machine, force, batch, recovery, disk, group_commit, local,
-                                        threads, processes, calls, links, python_nodes, store,
-                                        memory, readme)}
+    table.__name__: table for table in (machine, force, batch, recovery, disk, group_commit,
+                                        in_flight, local, threads, processes, calls, links,
+                                        python_nodes, store, memory, readme)}

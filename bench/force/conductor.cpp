@@ -355,11 +355,13 @@ class Conductor {
         const Row* floor = report_.find("floor", cell);
         const Row* pmemlog = report_.find("libpmemlog", cell);
         const Row* synced_file = report_.find("fdatasync", cell);
+        const Row* direct = report_.find("o_direct", cell);
         for (size_t i = first; i < report_.rows.size(); ++i) {
             Row& row = report_.rows[i];
             row.ratio_to_floor = ratio(row, floor);
             row.ratio_to_libpmemlog = ratio(row, pmemlog);
             row.ratio_to_fdatasync = ratio(row, synced_file);
+            row.ratio_to_direct = ratio(row, direct);
         }
     }
 
@@ -409,6 +411,11 @@ std::optional<double> Row::bytes_written_per_force() const {
 std::optional<double> Row::records_per_sync() const {
     if (work.fences == 0 || taken.domain != Domain::page) return std::nullopt;
     return static_cast<double>(work.records) / static_cast<double>(work.fences);
+}
+
+std::optional<double> Row::processor_ns_per_record() const {
+    if (work.processor_ns == 0) return std::nullopt;
+    return static_cast<double>(work.processor_ns) / static_cast<double>(work.records);
 }
 
 bool ForceBenchReport::all_verified() const {

@@ -46,7 +46,7 @@ struct ForceBenchOptions {
     bool quick = false;
     // A given axis replaces the planned cells by all combinations of the four axes; those left
     // empty then hold 256 B, one thread, a force every record, warm segments.
-    std::vector<uint32_t> record_bytes;       // 8 to 65536
+    std::vector<uint32_t> record_bytes;       // 8 to 1048576
     std::vector<uint32_t> threads;            // 1 to 256
     std::vector<uint32_t> records_per_force;  // 1 to 1024
     std::vector<Segments> segments;
@@ -72,6 +72,7 @@ struct Row {
     std::optional<Quartiles> ratio_to_floor;       // absent: the floor has no result in this cell
     std::optional<Quartiles> ratio_to_libpmemlog;  // below 1: faster than libpmemlog
     std::optional<Quartiles> ratio_to_fdatasync;   // below 1: faster than pwrite and fdatasync
+    std::optional<Quartiles> ratio_to_direct;      // to the floor of the disk
     bool verified = false;
     std::string verify_message;  // why not
     // The engine failed in this cell: nothing was measured. The other cells are not touched by it.
@@ -81,6 +82,7 @@ struct Row {
     // where it counts none.
     std::optional<double> bytes_written_per_force() const;
     std::optional<double> records_per_sync() const;
+    std::optional<double> processor_ns_per_record() const;  // Absent if nothing was measured.
 };
 
 struct Skipped {

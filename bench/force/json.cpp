@@ -111,6 +111,8 @@ json row_json(const Row& row) {
         {"bytes_written_per_byte", per(row.work.medium_bytes, row.work.bytes, counted)},
         {"bytes_written_per_force", or_null(row.bytes_written_per_force())},
         {"records_per_sync", or_null(row.records_per_sync())},
+        {"processor_ns_per_record", or_null(row.processor_ns_per_record())},
+        {"ratio_to_direct", or_null(row.ratio_to_direct)},
         {"ratio_to_fdatasync", or_null(row.ratio_to_fdatasync)},
         {"ratio_to_floor", or_null(row.ratio_to_floor)},
         {"ratio_to_libpmemlog", or_null(row.ratio_to_libpmemlog)},

@@ -45,7 +45,7 @@ Result<std::vector<uint32_t>> read_trace(const std::string& path) {
         if (line % stride != 0) continue;
         const auto bytes = static_cast<size_t>(file.gcount());
         lengths.push_back(
-            static_cast<uint32_t>(std::clamp<size_t>(bytes, kRecordBytesMin, kRecordBytesMax)));
+            static_cast<uint32_t>(std::clamp<size_t>(bytes, kRecordBytesMin, kTraceBytesMax)));
         if (lengths.size() < 64 * kTraceCycle) continue;
         for (size_t i = 0; 2 * i < lengths.size(); ++i) lengths[i] = lengths[2 * i];
         lengths.resize(lengths.size() / 2);

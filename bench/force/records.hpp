@@ -17,14 +17,15 @@
 namespace cinnabar::bench {
 
 inline constexpr uint32_t kRecordBytesMin = 8;  // the first word is a record's name
-inline constexpr uint32_t kRecordBytesMax = 64 * 1024;
+inline constexpr uint32_t kRecordBytesMax = 1024 * 1024;
+inline constexpr uint32_t kTraceBytesMax = 64 * 1024;
 inline constexpr size_t kFixedCycle = 64;
 inline constexpr size_t kTraceCycle = 1024;
 inline constexpr unsigned kThreadsMax = 256;
 
 // Lengths of the lines of a file, newline counted, at most kTraceCycle of them taken at even
 // distances and in order, repeated up to a power of two. Lines outside [kRecordBytesMin,
-// kRecordBytesMax] count as the nearer end.
+// kTraceBytesMax] count as the nearer end.
 Result<std::vector<uint32_t>> read_trace(const std::string& path);
 
 std::vector<uint32_t> fixed_sizes(uint32_t record_bytes);

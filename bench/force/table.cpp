@@ -104,16 +104,20 @@ void print_disk_details(const ForceBenchReport& report, const Cell& cell, std::o
     for (const Row& row : report.rows) {
         if (row.cell != cell || row.error || !engine_named(row.engine).on_disk) continue;
         if (!std::exchange(has_heading, true)) {
-            out << formatted("\n%-*s%12s%18s%14s%13s\n", kNameWidth, "on the disk", "records/s",
-                             "fdatasync time x", "records/sync", "bytes/force");
+            out << formatted("\n%-*s%10s%18s%14s%13s%10s%11s\n", kNameWidth, "on the disk",
+                             "records/s", "fdatasync time x", "records/sync", "bytes/force",
+                             "p99.9", "processor");
         }
         const auto& ratio = row.ratio_to_fdatasync;
         const auto per_sync = row.records_per_sync();
         const auto bytes = row.bytes_written_per_force();
-        out << formatted("%-*s%12.0f%18s%14s%13s\n", kNameWidth, row.engine.c_str(),
+        const auto processor = row.processor_ns_per_record();
+        out << formatted("%-*s%10.0f%18s%14s%13s%10s%11s\n", kNameWidth, row.engine.c_str(),
                          row.records_per_s, ratio ? factor_text(ratio->median).c_str() : "-",
                          per_sync ? factor_text(*per_sync).c_str() : "-",
-                         bytes ? formatted("%.0f", *bytes).c_str() : "-");
+                         bytes ? formatted("%.0f", *bytes).c_str() : "-",
+                         percentile_text(row.force_ns, 0.999).c_str(),
+                         processor ? duration_text(*processor).c_str() : "-");
     }
 }
 

@@ -9,6 +9,7 @@
 #include <condition_variable>
 #include <csignal>
 #include <cstdlib>
+#include <ctime>
 #include <fstream>
 #include <memory>
 #include <mutex>
@@ -45,6 +46,12 @@ uint64_t kernel_written_bytes() {
         if (key == "write_bytes:") return value;
     }
     return 0;
+}
+
+uint64_t processor_ns() {
+    timespec used = {};
+    ::clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &used);
+    return static_cast<uint64_t>(used.tv_sec * 1'000'000'000 + used.tv_nsec);
 }
 
 // The measured threads of a cell. They live as long as the cell, since a log may bind its writer,
@@ -186,7 +193,9 @@ class Worker {
         if (auto ready = engine_->prepare(); !ready) return ready;
         const Work before = engine_->work();
         const uint64_t written_before = kernel_written_bytes();
-        const SliceResult result = crew_->run(order.slice, reply.force_ns);
+        const uint64_t processor_before = processor_ns();
+        SliceResult result = crew_->run(order.slice, reply.force_ns);
+        result.work.processor_ns = processor_ns() - processor_before;
         if (result.error) return fail(*result.error);
         reply.work = engine_->work();
         reply.work -= before;

@@ -44,10 +44,18 @@ struct Lane {
     }
 };
 
-// With kBatch, the records of a force are collected and handed to append_batch in one call.
-template <bool kBatch>
+// How the records of a force reach the log.
+enum class Calls : uint8_t {
+    single,    // The last append is forced.
+    batch,     // They are collected, and handed to append_batch in one call.
+    in_flight  // Each append requests a force, and the last one waits.
+};
+
+template <Calls kCalls>
 class CinnabarWorker {
   public:
+    static constexpr bool kBatch = kCalls == Calls::batch;
+
     CinnabarWorker(Log* log, Lane* lane, uint64_t share_bytes, const Cell& cell)
         : log_(log),
           lane_(lane),
@@ -62,8 +70,10 @@ class CinnabarWorker {
             batch_[batched_++] = record;
             if (!force) return;
         }
-        auto lsn = kBatch ? stream_.append_batch({batch_.data(), std::exchange(batched_, 0)})
-                          : stream_.append(record, force ? forced_ : lazy_);
+        auto lsn = kBatch
+                       ? stream_.append_batch({batch_.data(), std::exchange(batched_, 0)})
+                       : stream_.append(record, force && kCalls == Calls::single ? forced_ : lazy_);
+        if constexpr (kCalls == Calls::in_flight) lsn = request(lsn, force);
         if (!lsn) [[unlikely]] {
             error_ = std::move(lsn.error());
             return;
@@ -83,6 +93,12 @@ class CinnabarWorker {
     }
 
   private:
+    Result<Lsn> request(const Result<Lsn>& lsn, bool waits) {
+        if (!lsn) return lsn;
+        auto done = stream_.request_force(*lsn);
+        if (done && waits) done = stream_.wait_durable(*lsn);
+        return done.map([&] { return *lsn; });
+    }
     static uint64_t frame_bytes(uint64_t record_bytes) { return (record_bytes + 32 + 63) & ~63u; }
 
     Log* log_;
@@ -99,8 +115,8 @@ class CinnabarWorker {
     std::optional<Error> error_;
 };
 
-template <bool kBatch>
-class CinnabarEngine final : public EngineOf<CinnabarWorker<kBatch>> {
+template <Calls kCalls>
+class CinnabarEngine final : public EngineOf<CinnabarWorker<kCalls>> {
   public:
     explicit CinnabarEngine(const CinnabarVariant& variant)
         : writers_(variant.writers), on_disk_(variant.on_disk) {
@@ -111,10 +127,13 @@ class CinnabarEngine final : public EngineOf<CinnabarWorker<kBatch>> {
         file_.own(setup.path);
         area_bytes_ = setup.area_bytes;
         CreateOptions create;
-        create.segment_bytes = on_disk_ ? kSegmentBytesMin
-                                        : std::clamp(std::bit_floor(area_bytes_ / 64),
-                                                     kSegmentBytesMin, kSegmentBytesMax);
-        create.pool_bytes = area_bytes_ + kSegmentsBeside * create.segment_bytes + kPoolBeside;
+        // On a disk, an area of the default pool's size has the default segments too.
+        const bool has_default_segments = on_disk_ && area_bytes_ >= create.pool_bytes;
+        if (!has_default_segments)
+            create.segment_bytes =
+                std::clamp(std::bit_floor(area_bytes_ / 64), kSegmentBytesMin, kSegmentBytesMax);
+        create.pool_bytes = area_bytes_ + kPoolBeside +
+                            kSegmentsBeside * (on_disk_ ? kSegmentBytesMin : create.segment_bytes);
         if (on_disk_ && writers_ == Writers::one) create.pool_bytes += kStreamsBeside_mib << 20;
         if (auto made = Log::create(setup.path, create); !made) return fail(made.error());
         options_.emulate = on_disk_ ? Emulate::no : setup.emulate;
@@ -148,7 +167,8 @@ class CinnabarEngine final : public EngineOf<CinnabarWorker<kBatch>> {
         const uint64_t kept = (lanes_.size() + 2) * log_->segment_bytes();
         uint64_t room = area_bytes_ - std::min(area_bytes_ / 2, kept);
         // The end of each segment stays empty where the next record does not fit.
-        room -= room / log_->segment_bytes() * records.bytes_max();
+        room -= room / log_->segment_bytes() *
+                std::min<uint64_t>(records.bytes_max(), log_->segment_bytes() / 4);
         const uint64_t group = uint64_t{records.bytes_max() + 96} * cell.records_per_force;
         if (room / cell.threads / 4 < group) {
             return fail(Errc::full,
@@ -270,15 +290,21 @@ class CinnabarEngine final : public EngineOf<CinnabarWorker<kBatch>> {
 }  // namespace
 
 std::unique_ptr<Engine> make_cinnabar(Writers writers, bool forced_cached) {
-    return std::make_unique<CinnabarEngine<false>>(CinnabarVariant{writers, forced_cached, false});
+    return std::make_unique<CinnabarEngine<Calls::single>>(
+        CinnabarVariant{writers, forced_cached, false});
 }
 
 std::unique_ptr<Engine> make_cinnabar_disk(Writers writers) {
-    return std::make_unique<CinnabarEngine<false>>(CinnabarVariant{writers, false, true});
+    return std::make_unique<CinnabarEngine<Calls::single>>(CinnabarVariant{writers, false, true});
+}
+
+std::unique_ptr<Engine> make_cinnabar_in_flight() {
+    return std::make_unique<CinnabarEngine<Calls::in_flight>>(
+        CinnabarVariant{Writers::one, false, true});
 }
 
 std::unique_ptr<Engine> make_cinnabar_batch() {
-    return std::make_unique<CinnabarEngine<true>>(CinnabarVariant{});
+    return std::make_unique<CinnabarEngine<Calls::batch>>(CinnabarVariant{});
 }
 
 }  // namespace cinnabar::bench

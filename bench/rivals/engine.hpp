@@ -74,6 +74,7 @@ struct Work {
     uint64_t medium_bytes = 0;        // what the medium was given to keep, in its own units
     uint64_t maintenance_fences = 0;  // for space, not for records
     uint64_t kernel_bytes = 0;        // sent to storage, as the kernel counts them
+    uint64_t processor_ns = 0;        // of all threads of the process, in the kernel too
     Work& operator+=(const Work& other);
     Work& operator-=(const Work& other);
 };

@@ -21,7 +21,8 @@ template <class Worker>
 class FileEngine : public LaneEngine<Worker> {
   public:
     // `flags`: of open, beside O_RDWR. `how`: in words.
-    FileEngine(int flags, const char* how) : LaneEngine<Worker>({}), flags_(flags), how_(how) {}
+    FileEngine(int flags, const char* how, Framing framing = {})
+        : LaneEngine<Worker>(framing), flags_(flags), how_(how) {}
     ~FileEngine() override {
         if (fd_ >= 0) ::close(fd_);
     }

@@ -44,6 +44,10 @@ const std::vector<EngineInfo>& engines() {
          "this log in a file on a disk, a stream for each thread; never emulated"},
         {"cinnabar_disk_shared", true, false, false, kLogBeside_mib, kLogAbsent,
          "this log in a file on a disk, one stream that all threads append to"},
+        {"cinnabar_in_flight", true, false, false, kLogBeside_mib + kStreamsBeside_mib, kLogAbsent,
+         "as cinnabar_disk; each record of a group calls request_force, the last waits"},
+        {"o_direct", true, false, false, 0, nullptr,
+         "the floor of a disk: one O_DIRECT and O_DSYNC write of whole blocks per record"},
         {"fdatasync", true, false, false, 0, nullptr,
          "a file on a disk; a force overwrites allocated blocks and calls fdatasync"},
         {"o_dsync", true, false, false, 0, nullptr,
@@ -77,6 +81,7 @@ std::unique_ptr<Engine> make_engine(std::string_view name) {
     if (name == "cinnabar_batch") return make_cinnabar_batch();
     if (name == "cinnabar_disk") return make_cinnabar_disk(Writers::one);
     if (name == "cinnabar_disk_shared") return make_cinnabar_disk(Writers::many);
+    if (name == "cinnabar_in_flight") return make_cinnabar_in_flight();
 #endif
 #if CINNABAR_BENCH_PMEMLOG
     if (name == "libpmemlog") return make_pmemlog(false);
@@ -89,12 +94,15 @@ std::unique_ptr<Engine> make_engine(std::string_view name) {
     if (name == "pmemobj_tx") return make_pmemobj_tx();
     if (name == "msync") return make_msync();
     if (name == "fdatasync") return make_file(FileSync::fdatasync);
+    if (name == "o_direct") return make_direct();
     if (name == "o_dsync") return make_file(FileSync::o_dsync);
     return nullptr;
 }
 
 bool measured_in(std::string_view engine, const Cell& cell) {
-    const bool takes_groups = engine == "libpmemlog_appendv" || engine == "cinnabar_batch";
+    if (engine == "o_direct") return cell.records_per_force == 1;
+    const bool takes_groups = engine == "libpmemlog_appendv" || engine == "cinnabar_batch" ||
+                              engine == "cinnabar_in_flight";
     return !takes_groups || cell.records_per_force > 1;
 }
 
@@ -107,7 +115,8 @@ constexpr uint64_t Work::*kFields[] = {&Work::records,
                                        &Work::lines,
                                        &Work::medium_bytes,
                                        &Work::maintenance_fences,
-                                       &Work::kernel_bytes};
+                                       &Work::kernel_bytes,
+                                       &Work::processor_ns};
 
 }  // namespace
 

@@ -23,6 +23,7 @@ enum class FileSync : uint8_t { fdatasync, o_dsync };
 std::unique_ptr<Engine> make_floor();
 std::unique_ptr<Engine> make_msync();
 std::unique_ptr<Engine> make_file(FileSync sync);
+std::unique_ptr<Engine> make_direct();
 std::unique_ptr<Engine> make_pmemobj_tx();
 std::unique_ptr<Engine> make_pmemlog(bool grouped);  // grouped: pmemlog_appendv, a force each
 std::unique_ptr<Engine> make_io_uring();
@@ -30,6 +31,7 @@ std::unique_ptr<Engine> make_io_uring();
 std::unique_ptr<Engine> make_cinnabar(Writers writers, bool forced_cached);
 // Never emulates persistent memory, whatever the Setup says.
 std::unique_ptr<Engine> make_cinnabar_disk(Writers writers);
+std::unique_ptr<Engine> make_cinnabar_in_flight();
 std::unique_ptr<Engine> make_cinnabar_batch();
 
 }  // namespace cinnabar::bench

@@ -119,7 +119,7 @@ TEST(Plan, SaysAboutHowLongItTakes) {
 TEST(Plan, RefusesWhatIsOutOfRange) {
     ForceBenchOptions zero_bytes, huge_bytes, no_threads, no_records, long_slice, small_area;
     zero_bytes.record_bytes = {64, 0};
-    huge_bytes.record_bytes = {65537};
+    huge_bytes.record_bytes = {(1 << 20) + 1};
     no_threads.threads = {0};
     no_records.records_per_force = {0};
     long_slice.slice_ms = 51;

@@ -35,7 +35,7 @@ TEST(Trace, LastLineWithoutNewlineHasNone) {
 TEST(Trace, LengthsOutsideTheLimitsAreTheNearerLimit) {
     const auto sizes = trace_of("\n" + std::string(70'000, 'x') + "\n");
     ASSERT_TRUE(sizes);
-    EXPECT_EQ(*sizes, (std::vector<uint32_t>{kRecordBytesMin, kRecordBytesMax}));
+    EXPECT_EQ(*sizes, (std::vector<uint32_t>{kRecordBytesMin, kTraceBytesMax}));
 }
 
 TEST(Trace, RepeatsUpToAPowerOfTwo) {

@@ -58,7 +58,8 @@ TEST_F(Run, EveryEngineHasAVerifiedRowOrAReason) {
     ASSERT_TRUE(report) << report.error().message;
     EXPECT_TRUE(report->all_verified());
     for (const EngineInfo& engine : engines()) {
-        const Row* row = report->find(engine.name, {64, 1, 4});
+        const uint32_t group = std::string_view(engine.name) == "o_direct" ? 1 : 4;
+        const Row* row = report->find(engine.name, {64, 1, group});
         const auto skipped =
             std::find_if(report->skipped.begin(), report->skipped.end(),
                          [&](const Skipped& s) { return s.engine == engine.name; });

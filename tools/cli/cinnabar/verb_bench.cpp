@@ -130,7 +130,7 @@ ExitCode bench_commit(const CommitVerb& verb) {
 void add_cells(CLI::App& app, bench::ForceBenchOptions& options) {
     static const std::map<std::string, bench::Segments> kSegments = {
         {"warm", bench::Segments::warm}, {"recycled", bench::Segments::recycled}};
-    app.add_option("--record-bytes", options.record_bytes, "Record sizes, 8 to 65536")
+    app.add_option("--record-bytes", options.record_bytes, "Record sizes, 8 to 1048576")
         ->delimiter(',')
         ->type_name("N,...");
     app.add_option("--threads", options.threads, "Thread counts")
