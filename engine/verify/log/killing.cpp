@@ -196,7 +196,7 @@ std::string killed_opening(Trial& trial) {
         KilledLife killed(trial, setup, 2, [&] {
             if (auto opened = setup.life.open(); !opened) wrong = opened.error().message;
         });
-        if (wrong.empty()) wrong = killed.verdict(10);
+        if (wrong.empty()) wrong = killed.verdict(9);
         if (!wrong.empty()) return wrong;
     }
     return "";

@@ -141,7 +141,8 @@ void fail_each_sync(bool large_copies, bool small_first, const Drawn& drawn) {
     std::cout << failing << " msyncs failed, " << images << " images\n";
     EXPECT_TRUE(sites.contains(Site::header_a_fence)) << "of the segment's header";
     EXPECT_TRUE(sites.contains(Site::header_b_fence));
-    EXPECT_EQ(sites.contains(Site::pad_sync), drawn.length == kRecords.length);
+    // The segments are neighbours in the file, so the link's sync also writes the pad.
+    EXPECT_FALSE(sites.contains(Site::pad_sync));
     EXPECT_TRUE(sites.contains(Site::link_sync));
     EXPECT_TRUE(sites.contains(Site::page_sync)) << "of the records";
 }
