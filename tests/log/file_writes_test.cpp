@@ -134,6 +134,9 @@ TEST_P(FileWrites, ALargeForceTakesNoFaultForEachPage) {
 
 // A store through the mapping would fault, and would dirty the large record's whole folio.
 TEST_P(FileWrites, ASmallRecordAfterALargeOneDoesNotUseTheMapping) {
+#ifdef __SANITIZE_ADDRESS__
+    GTEST_SKIP() << "the sanitizer's stack frames take page faults of their own";
+#endif
     create(8 * kMegabyte, 48 * kMegabyte);
     Log log = open();
     if (is_in_memory(log)) GTEST_SKIP() << "/tmp is not on a disk";
