@@ -26,7 +26,8 @@
 // Group commit. In the page domain one msync serves all threads that wait for a force, in every
 // stream of the pool. If it fails, each of them gets `io`. pthread_cancel does not interrupt it.
 // On a disk, a record of about a page or more is written with a system call. If that fails, the
-// append returns `io` even if it is lazy, and the pool has failed as after a failed force.
+// append returns `io` even if it is lazy, and the pool has failed as after a failed force. The
+// same holds for a small record that closely follows a much larger one.
 //
 // The file. close() and check() return `replaced` if the file of a writable log was removed or
 // replaced. If it was overwritten, close() returns that, and so may any call that changes the log.
@@ -83,7 +84,8 @@ struct OpenOptions {
     Emulate emulate = Emulate::no;
     ModelledLatency modelled;
     std::chrono::milliseconds lock_timeout{0};  // how long to wait for another process
-    // Segments that are prepared ahead, at open and by release, for all streams together.
+    // Segments that are prepared ahead, at open and by release, for all streams together. On a
+    // disk, an append or a force that finds none left prepares up to so many.
     uint32_t spare_segments = 4;
     // Called when a stream takes a segment and fewer than `low_space_segments` are left free, and
     // before an append or a reservation is refused with `full`. 0 means a quarter of the segments,
@@ -209,7 +211,7 @@ struct Counters {
     uint64_t records = 0;
     uint64_t forces = 0;  // forced appends and force() calls that had work to do
     uint64_t payload_bytes = 0;
-    uint64_t fences = 0;  // in the page domain: msync calls that this stream's writers led
+    uint64_t fences = 0;  // in the page domain: msync calls that were led for this stream
     uint64_t lines = 0;   // 64-byte lines flushed or stored non-temporally
     uint64_t bytes = 0;   // stored, headers and fill included
     uint64_t maintenance_fences = 0;
