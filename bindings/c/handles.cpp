@@ -185,6 +185,13 @@ Pinned pin(const void* handle, const Kind& kind) {
     return {&slot->word, slot->object.get()};
 }
 
+const void* root_of_pinned(const void* handle) {
+    const std::lock_guard lock(table.mutex);
+    const Slot* slot = slot_at(reinterpret_cast<uint64_t>(handle));
+    while (slot->parent != nullptr) slot = slot->parent;
+    return reinterpret_cast<const void*>(slot->word / kGeneration * kGeneration + slot->number);
+}
+
 void close_handle(const void* handle) {
     if (handle == nullptr) return;
     std::unique_lock lock(table.mutex);
@@ -197,6 +204,8 @@ void close_handle(const void* handle) {
     for (Slot* slot : family)  // others are being closed by another thread
         if ((slot->word.fetch_or(kClosed) & kClosed) == 0) marked.push_back(slot);
     destroy_blockers(marked, head, lock);
+    std::ranges::stable_partition(
+        marked, [head](const Slot* slot) { return slot != head && !slot->kind->ends_last; });
     Result<void> last;
     for (Slot* slot : marked) last = destroy(*slot, slot != head, lock);
     must(std::move(last));

@@ -25,7 +25,8 @@ struct Kind {
     bool lends = false;        // bytes of what it was made from, which stays open therefore
     bool has_threads = false;  // and waits for them when it closes
     bool blocks_calls =
-        false;  // Calls on other handles may wait until it ends. It has no children.
+        false;               // Calls on other handles may wait until it ends. It has no children.
+    bool ends_last = false;  // It may wait for the end of any other child of its parent.
 };
 
 class Object {
@@ -78,6 +79,14 @@ class Pin {
   private:
     const Pinned pinned_;
 };
+
+// The handle without a parent from which this one was made, directly or not.
+const void* root_of_pinned(const void* handle);
+template <class T>
+const void* root_of(const void* handle) {
+    const Pin<T> held(handle);
+    return root_of_pinned(handle);
+}
 
 // A handle for the time of a callback.
 template <class T, class Handle>

@@ -4,6 +4,7 @@
 #include "arguments.hpp"
 #include "cinnabar_rpc.h"
 #include "participant.hpp"
+#include "waits.hpp"
 
 namespace cinnabar::c {
 
@@ -211,6 +212,14 @@ int32_t cnb_call_wait(cnb_call* call, uint32_t wait_ms, cnb_bytes* reply) {
     return guarded([&] {
         const auto lend = [&](const std::string& text) { give(reply, {text.data(), text.size()}); };
         return wait_for_reply(call, wait_ms, lend) ? CNB_OK : CNB_END;
+    });
+}
+
+int32_t cnb_call_wait_async(cnb_call* call, cnb_completion done, void* context) {
+    return guarded([&] {
+        const void* const node = root_of<HeldCall>(call);
+        wait_in_thread(
+            node, [=] { return cnb_call_wait(call, 0, nullptr); }, done, context);
     });
 }
 

@@ -6,6 +6,7 @@
 #include "arguments.hpp"
 #include "cinnabar/logged_state.hpp"
 #include "participant.hpp"
+#include "waits.hpp"
 
 namespace cinnabar::c {
 
@@ -152,6 +153,18 @@ int32_t cnb_state_lock(cnb_participant* state, cnb_tid tid, const cnb_keys* keys
     return guarded([&] {
         const InNode<State> held(state);
         must(held->lock(tid_from(tid), keys_from(keys), lock_mode_from(mode)));
+    });
+}
+
+int32_t cnb_state_lock_async(cnb_participant* state, cnb_tid tid, const cnb_keys* keys,
+                             uint32_t mode, cnb_completion done, void* context) {
+    return guarded([&] {
+        const InNode<State> held(state);
+        const auto lock = [state, id = tid_from(tid), range = keys_from(keys),
+                           how = lock_mode_from(mode)] {
+            return guarded([&] { must(InNode<State>(state)->lock(id, range, how)); });
+        };
+        wait_in_thread(held->node, lock, done, context);
     });
 }
 

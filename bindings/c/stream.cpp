@@ -5,6 +5,7 @@
 
 #include "arguments.hpp"
 #include "log.hpp"
+#include "waits.hpp"
 
 namespace cinnabar::c {
 
@@ -333,6 +334,15 @@ int32_t cnb_reader_wait(cnb_reader* reader, int64_t timeout_ns) {
             return must(Pin<HeldReader>(reader)->value.wait(step));
         });
         return has_next ? CNB_OK : CNB_END;
+    });
+}
+
+int32_t cnb_reader_wait_async(cnb_reader* reader, int64_t timeout_ns, cnb_completion done,
+                              void* context) {
+    return guarded([&] {
+        const void* const log = root_of<HeldReader>(reader);
+        wait_in_thread(
+            log, [=] { return cnb_reader_wait(reader, timeout_ns); }, done, context);
     });
 }
 

@@ -16,7 +16,7 @@ function(add_bindings_test NAME)
                          SKIP_RETURN_CODE 77)
 endfunction()
 
-set(names crash log memory misuse node state)
+set(names crash log memory misuse node state waits)
 if(TARGET cinnabar_c_rpc)
     list(APPEND names rpc)
 endif()

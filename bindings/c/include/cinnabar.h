@@ -39,7 +39,7 @@ extern "C" {
 
 // --- versions, errors, handles ------------------------------------------------------------------
 
-#define CNB_ABI_VERSION 8
+#define CNB_ABI_VERSION 9
 // Of the library that runs: it has all that a header of this version or an earlier one names.
 uint32_t cnb_abi_version(void);
 const char* cnb_version(void);  // such as "0.3.0"
@@ -110,6 +110,8 @@ int32_t cnb_close(void* handle);
 // and never otherwise. It runs in any thread, perhaps within the call, and at the latest while the
 // log or the node closes. cnb_error_message() describes an error. Since ABI version 8.
 typedef void (*cnb_completion)(void* context, int32_t result);
+// A pending wait for a record, a lock or a reply has a thread of its own, in which its completion
+// may block. A process can have 1,024 of them. Errors: CNB_E_OVER_LIMIT, CNB_E_NO_RESOURCE.
 
 typedef struct cnb_bytes {
     const void* data;
@@ -325,6 +327,10 @@ int32_t cnb_reader_position(cnb_reader* reader, uint64_t* lsn);
 // over. Both return CNB_E_CLOSED within 50 ms when another thread closes the reader.
 int32_t cnb_reader_next_within(cnb_reader* reader, int64_t timeout_ns, cnb_record* record);
 int32_t cnb_reader_wait(cnb_reader* reader, int64_t timeout_ns);
+// cnb_reader_wait, whose result goes to `done`. Until then, the only call for the reader is
+// cnb_close(). Since ABI version 9.
+int32_t cnb_reader_wait_async(cnb_reader* reader, int64_t timeout_ns, cnb_completion done,
+                              void* context);
 // Reader::next_in_pieces. The record's payload is its first piece, and `payload_bytes` receives the
 // length of all pieces. CNB_END: no more for now.
 int32_t cnb_reader_next_in_pieces(cnb_reader* reader, cnb_record* record, uint64_t* payload_bytes);
@@ -470,6 +476,10 @@ int32_t cnb_state_read(cnb_participant* state, cnb_tid tid, const cnb_keys* keys
 int32_t cnb_state_write(cnb_participant* state, cnb_tid tid, const cnb_keys* keys,
                         const cnb_bytes* fields, size_t count);
 int32_t cnb_state_checkpoint(cnb_participant* state);
+// cnb_state_lock, whose result goes to `done`. Reads and writes of the keys then need not wait.
+// Aborting the transaction ends the wait. Since ABI version 9.
+int32_t cnb_state_lock_async(cnb_participant* state, cnb_tid tid, const cnb_keys* keys,
+                             uint32_t mode, cnb_completion done, void* context);
 // Adds a record to the checkpoint. If the log refuses it, the checkpoint fails after `save`.
 int32_t cnb_snapshot_add(cnb_snapshot* snapshot, const cnb_bytes* fields, size_t count);
 

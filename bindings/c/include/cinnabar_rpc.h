@@ -96,6 +96,9 @@ int32_t cnb_rpc_start_call(cnb_node* node, cnb_tid tid, const char* peer, const 
 // RpcCall::wait, but it may be repeated. The reply is valid until the call is closed. Unless
 // `wait_ms` is 0, it returns CNB_END after so long, and the call goes on.
 int32_t cnb_call_wait(cnb_call* call, uint32_t wait_ms, cnb_bytes* reply);
+// The result of cnb_call_wait goes to `done`, and that function then returns the reply at once.
+// Until then, the only function for the call is cnb_close(). Since ABI version 9.
+int32_t cnb_call_wait_async(cnb_call* call, cnb_completion done, void* context);
 // RpcNode::call. The reply is followed by a zero byte.
 int32_t cnb_rpc_call(cnb_node* node, cnb_tid tid, const char* peer, const char* name,
                      const void* data, size_t length, uint32_t timeout_ms, char** reply,

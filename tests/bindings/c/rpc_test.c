@@ -104,6 +104,19 @@ static void* call_until_closed(void* unused) {
     return unused;
 }
 
+static void take_reply(void* call, int32_t result) {
+    cnb_bytes reply = {"none", 4};
+    OK(result);
+    OK(cnb_call_wait(call, 0, &reply));
+    EXPECT(reply.length == 0);
+    OK(cnb_close(call));
+    sem_post(&ended);
+}
+
+static void keep_result(void* place, int32_t result) {
+    *(int32_t*)place = result;
+}
+
 int main(void) {
     sem_t* const all[] = {&ended, &reclaimed, &begun, &gate};
     for (int index = 0; index < 4; ++index) sem_init(all[index], 0, 0);
@@ -123,6 +136,13 @@ int main(void) {
     for (int round = 0; round < 2; ++round) OK(cnb_call_wait(call, 0, &reply));
     OK(cnb_close(call));
 
+    OK(cnb_rpc_start_call(client, kNoTid, kAddress, "block", NULL, 0, 0, 1, &call));
+    OK(cnb_call_wait_async(call, take_reply, call));
+    sem_wait(&begun);
+    EXPECT(sem_trywait(&ended) != 0);
+    sem_post(&gate);
+    sem_wait(&ended);
+
     char* path = NULL;
     OK(cnb_rpc_call(client, kNoTid, kAddress, "hold", NULL, 0, 0, &path, NULL));
     EXPECT(access(path, F_OK) == 0);
@@ -130,8 +150,14 @@ int main(void) {
     pthread_t waiting = 0;
     pthread_create(&waiting, NULL, call_until_closed, NULL);
     sem_wait(&begun);
+    int32_t result = CNB_OK;
+    OK(cnb_rpc_start_call(client, kNoTid, kAddress, "block", NULL, 0, 0, 1, &call));
+    OK(cnb_call_wait_async(call, keep_result, &result));
+    sem_wait(&begun);
     OK(cnb_close(client));
+    EXPECT(result == CNB_E_CLOSED);
     pthread_join(waiting, NULL);
+    sem_post(&gate);
     sem_post(&gate);
     sem_wait(&reclaimed);
     EXPECT(access(path, F_OK) != 0);

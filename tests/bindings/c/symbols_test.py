@@ -25,6 +25,7 @@ ADDED_IN_7 = """
     breadcrumb_child_process breadcrumb_reclaim breadcrumb_temporary_file breadcrumb_user
     node_drain""".split()
 ADDED_IN_8 = "stream_force_async stream_request_force transaction_commit_async".split()
+ADDED_IN_9 = "reader_wait_async state_lock_async".split()
 
 
 @pytest.fixture
@@ -46,7 +47,8 @@ def test_the_library_shows_what_the_header_names_and_no_more(header, source, lib
     added |= {f"cnb_{name}": 6 for name in ADDED_IN_6}
     added |= {f"cnb_{name}": 7 for name in ADDED_IN_7}
     added |= {f"cnb_{name}": 8 for name in ADDED_IN_8}
-    assert set(shown.split()) == {*(f"CINNABAR_{version}" for version in (1, 2, 4, 5, 6, 7, 8)),
+    added |= {f"cnb_{name}": 9 for name in ADDED_IN_9}
+    assert set(shown.split()) == {*(f"CINNABAR_{version}" for version in (1, 2, *range(4, 10))),
                                   *(f"{name}@@CINNABAR_{added.get(name, 1)}" for name in named)}
 
 
@@ -83,7 +85,8 @@ def test_the_library_for_nodes_adds_its_own_header(source, build, library):
         pytest.skip("the calls between nodes were not built")
     text = re.sub("//.*", "", (source / "bindings/c/include/cinnabar_rpc.h").read_text())
     has_postgres = (build / "bindings/postgres/libcinnabar_postgres.a").exists()
-    added = {f"{name}@@CINNABAR_RPC_1" for name in re.findall(r"\b(cnb_\w+)\(", text)
+    added = {f"{name}@@CINNABAR_RPC_{2 if name == 'cnb_call_wait_async' else 1}"
+             for name in re.findall(r"\b(cnb_\w+)\(", text)
              if has_postgres or "postgres" not in name}
     assert shown(nodes) == shown(library._name) | added
     assert not re.search("grpc|libpq|libssl", subprocess.check_output(["ldd", library._name],

@@ -1,0 +1,94 @@
+#include "waits.hpp"
+
+#include <csignal>
+#include <optional>
+#include <system_error>
+
+#include "arguments.hpp"
+
+namespace cinnabar::c {
+
+namespace {
+
+constexpr Kind kWait{.name = "wait", .ends_last = true};
+
+// A place among the pending waits of the process.
+class Pending {
+  public:
+    Pending() {
+        constexpr uint32_t kWaitsMax = 1024;
+        if (++count() <= kWaitsMax) return;
+        --count();
+        refuse(CNB_E_OVER_LIMIT,
+               std::to_string(kWaitsMax) + " waits are pending: let one of them complete first");
+    }
+    Pending(const Pending&) = delete;
+    Pending& operator=(const Pending&) = delete;
+    ~Pending() { --count(); }
+
+  private:
+    static std::atomic<uint32_t>& count() {
+        static std::atomic<uint32_t> waits{0};
+        return waits;
+    }
+};
+
+// A pinned child of a log or a node, which makes their close wait.
+class Wait {
+  public:
+    explicit Wait(const void* owner) {
+        make_handle<Held<bool, kWait>>(child_.handle, owner, true);
+        pin_.emplace(child_.handle);
+    }
+
+    void complete(int32_t result, cnb_completion done, void* context) {
+        pending_.reset();  // The completion may begin the next wait.
+        const InCallback inside(InCallback::a_node);
+        done(context, result);
+    }
+
+  private:
+    struct Child {
+        void operator=(const Child&) = delete;
+        ~Child() { retire(handle); }
+        void* handle = nullptr;
+    };
+
+    std::optional<Pending> pending_{std::in_place};
+    Child child_;
+    std::optional<Pin<Held<bool, kWait>>> pin_;
+};
+
+// A thread that is started while this exists does not receive the program's signals.
+class SignalsBlocked {
+  public:
+    SignalsBlocked() {
+        sigset_t blocked;
+        sigfillset(&blocked);
+        for (const int fault : {SIGBUS, SIGSEGV, SIGILL, SIGFPE}) sigdelset(&blocked, fault);
+        ::pthread_sigmask(SIG_BLOCK, &blocked, &before_);
+    }
+    SignalsBlocked(const SignalsBlocked&) = delete;
+    SignalsBlocked& operator=(const SignalsBlocked&) = delete;
+    ~SignalsBlocked() { ::pthread_sigmask(SIG_SETMASK, &before_, nullptr); }
+
+  private:
+    sigset_t before_ = {};
+};
+
+}  // namespace
+
+void wait_in_thread(const void* owner, std::function<int32_t()> wait, cnb_completion done,
+                    void* context) {
+    given(done, "done");
+    const SignalsBlocked meanwhile;
+    try {
+        std::thread([=, state = std::make_unique<Wait>(owner), wait = std::move(wait)] {
+            state->complete(wait(), done, context);
+        }).detach();
+    } catch (const std::system_error& error) {
+        refuse(CNB_E_NO_RESOURCE, std::string("cannot start a thread to wait: ") + error.what());
+    }
+}
+
+}  // namespace cinnabar::c
