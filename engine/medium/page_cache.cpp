@@ -28,10 +28,45 @@ constexpr uint64_t kUnitsPerFolioMax = (uint64_t{2} << 20) / kUnitBytes;
 // A unit that was prepared this recently is assumed to be still in the cache.
 constexpr std::chrono::seconds kFreshFor{10};
 
-// A unit with more extents keeps the rest unwritten.
+// A range with more extents keeps the rest unwritten.
 constexpr uint32_t kExtentsAsked = 32;
 
+// Returns whether the range has blocks that are reserved and were never written.
+bool dirty_unwritten_blocks(const os::File& file, std::byte* base, uint64_t offset,
+                            uint64_t length) {
+    alignas(fiemap) std::array<std::byte, sizeof(fiemap) + kExtentsAsked * sizeof(fiemap_extent)>
+        buffer = {};
+    auto* const map = reinterpret_cast<fiemap*>(buffer.data());
+    map->fm_start = offset;
+    map->fm_length = length;
+    map->fm_extent_count = kExtentsAsked;
+    if (::ioctl(file.descriptor(), FS_IOC_FIEMAP, map) != 0) return false;
+
+    const uint64_t page_bytes = system_page_bytes();
+    bool any = false;
+    for (const fiemap_extent& extent : std::span(&map->fm_extents[0], map->fm_mapped_extents)) {
+        if ((extent.fe_flags & FIEMAP_EXTENT_UNWRITTEN) == 0) continue;
+        const uint64_t begin =
+            std::max<uint64_t>(extent.fe_logical, offset) / page_bytes * page_bytes;
+        const uint64_t end =
+            std::min<uint64_t>(extent.fe_logical + extent.fe_length, offset + length);
+        ::madvise(base + begin, end - begin, MADV_POPULATE_WRITE);
+        any = true;
+    }
+    return any;
+}
+
 }  // namespace
+
+Result<void> write_reserved_blocks(const os::File& file, std::byte* base, uint64_t offset,
+                                   uint64_t length) {
+    if (!dirty_unwritten_blocks(file, base, offset, length)) return {};
+    os::unmap_pages(base + offset, length);
+    return file.sync().map([&] {
+        ::posix_fadvise(file.descriptor(), static_cast<off_t>(offset), static_cast<off_t>(length),
+                        POSIX_FADV_DONTNEED);
+    });
+}
 
 bool PageCache::Unit::is_fresh() const {
     return pages >= Pages::requested && Clock::now() - since < kFreshFor;
@@ -82,7 +117,7 @@ void PageCache::prepare(const std::byte* from, size_t length) {
         // This advice starts the write-back and leaves mapped pages in the cache. Unlike
         // sync_file_range, it passes through overlayfs.
         if (!std::exchange(unit.has_written_blocks, true) &&
-            dirty_unwritten_blocks(mapping->data(), offset, bytes))
+            dirty_unwritten_blocks(file_, mapping->data(), offset, bytes))
             advise(offset, bytes, POSIX_FADV_DONTNEED);
     }
     if (index < units_.size()) request(index);
@@ -150,30 +185,6 @@ void PageCache::unmap(uint64_t offset, uint64_t length) const {
 void PageCache::advise(uint64_t offset, uint64_t length, int advice) const {
     ::posix_fadvise(file_.descriptor(), static_cast<off_t>(offset), static_cast<off_t>(length),
                     advice);
-}
-
-// Returns whether the range has blocks that are reserved and were never written.
-bool PageCache::dirty_unwritten_blocks(std::byte* base, uint64_t offset, uint64_t length) const {
-    alignas(fiemap) std::array<std::byte, sizeof(fiemap) + kExtentsAsked * sizeof(fiemap_extent)>
-        buffer = {};
-    auto* const map = reinterpret_cast<fiemap*>(buffer.data());
-    map->fm_start = offset;
-    map->fm_length = length;
-    map->fm_extent_count = kExtentsAsked;
-    if (::ioctl(file_.descriptor(), FS_IOC_FIEMAP, map) != 0) return false;
-
-    const uint64_t page_bytes = system_page_bytes();
-    bool any = false;
-    for (const fiemap_extent& extent : std::span(&map->fm_extents[0], map->fm_mapped_extents)) {
-        if ((extent.fe_flags & FIEMAP_EXTENT_UNWRITTEN) == 0) continue;
-        const uint64_t begin =
-            std::max<uint64_t>(extent.fe_logical, offset) / page_bytes * page_bytes;
-        const uint64_t end =
-            std::min<uint64_t>(extent.fe_logical + extent.fe_length, offset + length);
-        ::madvise(base + begin, end - begin, MADV_POPULATE_WRITE);
-        any = true;
-    }
-    return any;
 }
 
 }  // namespace cinnabar::medium

@@ -32,6 +32,12 @@ namespace cinnabar::medium {
 // From this size on, a write gains more from large folios than it costs to get them.
 inline constexpr uint64_t kLargeWriteBytes = uint64_t{32} << 10;
 
+// Writes the reserved blocks of a range of a new file in one go, which is several times faster than
+// the steps of PageCache, and leaves them out of the cache. The file is mapped at `base`.
+// Errors: io, disk_full.
+Result<void> write_reserved_blocks(const os::File& file, std::byte* base, uint64_t offset,
+                                   uint64_t length);
+
 class PageCache {
   public:
     // `mapping` is a shared, writable mapping of the whole file. `file` must not share the
@@ -72,7 +78,6 @@ class PageCache {
     void request(uint64_t unit);
     void unmap(uint64_t offset, uint64_t length) const;
     void advise(uint64_t offset, uint64_t length, int advice) const;
-    bool dirty_unwritten_blocks(std::byte* base, uint64_t offset, uint64_t length) const;
 
     const os::File file_;
     mutable std::mutex mutex_;

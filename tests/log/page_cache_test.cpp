@@ -88,6 +88,27 @@ TEST_P(DiskWrites, AreSmallFarFromWhereTheLogWasOpened) {
     EXPECT_EQ(read_all(stream).size(), 100U + 3 * 61);
 }
 
+TEST_P(DiskWrites, ForSegmentHeadersAreSharedOutAmongForces) {
+    create(64 << 10, 16 * kMegabyte);
+    for (int run = 0; run < 2; ++run) {  // The second finds headers that it must make durable.
+        Log log = open();
+        if (run == 0) must(log.add_stream("s", Writers::one));
+        Stream stream = must(log.stream("s"));
+        const ServiceId service =
+            run == 0 ? must(log.add_service("s", "service")) : log.services().front().service;
+        uint64_t most = 0;
+        for (uint64_t i = 0; i < 400; ++i) {
+            const uint64_t before = stream.counters().maintenance_fences;
+            must(stream.append(pattern(i, 2000)));
+            most = std::max(most, stream.counters().maintenance_fences - before);
+        }
+        EXPECT_EQ(most, 1U);
+        while (stream.append(pattern(0, 10'000), lazy())) continue;
+        must(stream.force(Lsn{stream.published().value - 64}));
+        must(log.release(service, stream.durable()));
+    }
+}
+
 // libpmemobj does not map a partial page at the end of the file, so the program may own the memory
 // after the mapping. Neither the page cache's preparation nor a fork may touch it.
 TEST_P(DiskWrites, LeaveTheMemoryAfterAPaddedFileAlone) {

@@ -8,6 +8,9 @@
 // exceeds every earlier one in the pool, and a ceiling in the catalogue that is raised durably in
 // blocks, so that generations never repeat even where headers were lost.
 //
+// On a disk that takes several syncs. When the last spare is taken, the following forces share them
+// out, one each, and other calls finish what is left.
+//
 // Some free segments are kept back once a stream asks for a restart reserve: `base` for what must
 // be written before space can be released, and those that streams have promised to reservations.
 #pragma once
@@ -98,6 +101,7 @@ class SegmentPool {
         promised_ += after - before;
         const SegmentId taken = spares_.front();
         spares_.pop_front();
+        wants_step_ = spares_.empty() && options_.spares_max != 0 && shares_syncs();
         return taken;
     }
 
@@ -140,18 +144,23 @@ class SegmentPool {
         return {};
     }
 
-    // Does now what the next take() would have to do. That call reports an error.
-    void refill_if_empty(Maintenance& maintenance) {
+    // Does a part of what the next take() would have to do, with one sync at most. That call
+    // reports an error.
+    void step_towards_spares(Maintenance& maintenance) {
+        if (!wants_step_.load(std::memory_order_relaxed) || !wants_step_.exchange(false)) return;
         std::lock_guard lock(mutex_);
-        if (spares_.empty() && !free_.empty() && options_.spares_max != 0)
-            (void)add_spares(options_.spares_max, maintenance);
+        if (!spares_.empty() || free_.empty()) return;
+        // The pages of the headers are read while the next force runs.
+        const auto done = coming_.ids.empty() ? choose_spares(options_.spares_max)
+                                              : advance_spares(Steps::one, maintenance);
+        wants_step_ = done && spares_.empty();
     }
 
     // Ends a life: whatever the segment holds belongs to an older generation from now on.
     Result<void> renew(uint32_t segment, Maintenance& maintenance) {
         std::lock_guard lock(mutex_);
-        SegmentId id{segment, 0};
-        return prepare({&id, 1}, maintenance).map([&] { free_.push_back(segment); });
+        Batch batch{.ids = {{segment, 0}}};
+        return prepare(batch, Steps::all, maintenance).map([&] { free_.push_back(segment); });
     }
 
     // Runs `look` while no segment is prepared, taken or given back.
@@ -190,6 +199,18 @@ class SegmentPool {
   private:
     static constexpr uint64_t kCeilingStep = 256;
 
+    // Neighbours in the file that get new generations together.
+    struct Batch {
+        std::vector<SegmentId> ids;       // The generations are 0 before the first step.
+        std::vector<size_t> copies = {};  // For each secured segment, the header to store next.
+        int copies_written = 0;
+
+        bool is_prepared() const { return copies_written == 2; }
+    };
+    enum class Steps : uint8_t { one, all };
+
+    bool shares_syncs() const { return medium_.domain() == Domain::page && !options_.prefault; }
+
     uint32_t free_now() const { return static_cast<uint32_t>(free_.size() + spares_.size()); }
     uint32_t open_now() const { return free_now() - std::min(base_ + promised_, free_now()); }
 
@@ -204,42 +225,65 @@ class SegmentPool {
         return options_.replace_unreadable ? options_.replace_unreadable(segment) : Result<void>{};
     }
 
-    // Prepares the first free segment. On a disk, free segments that follow it in the file share
-    // its two syncs, up to `most` in all.
     Result<void> add_spares(size_t most, Maintenance& maintenance) {
-        if (medium_.domain() != Domain::page || options_.prefault) most = 1;
+        if (coming_.ids.empty())
+            if (auto chosen = choose_spares(most); !chosen) return chosen;
+        return advance_spares(Steps::all, maintenance);
+    }
+
+    // Chooses the first free segment. On a disk, free segments that follow it in the file share its
+    // two syncs, up to `most` in all.
+    Result<void> choose_spares(size_t most) {
         std::vector<SegmentId> ids;
         for (const uint32_t segment : free_) {
             if (!ids.empty() &&
-                (ids.size() == most ||
+                (ids.size() == most || !shares_syncs() ||
                  bases_[segment] != bases_[ids.back().segment] + medium_.space().segment_bytes))
                 break;
             if (auto done = make_readable(segment); !done) return done;
             if (options_.load_page) options_.load_page(bases_[segment]);
             ids.push_back({segment, 0});
         }
-        return prepare(ids, maintenance).map([&] {
+        coming_ = {std::move(ids)};
+        return {};
+    }
+
+    Result<void> advance_spares(Steps steps, Maintenance& maintenance) {
+        CNB_CHECK(!coming_.ids.empty() && coming_.ids.front().segment == free_.front());
+        auto done = prepare(coming_, steps, maintenance);
+        if (done && !coming_.is_prepared()) return done;
+        const std::vector<SegmentId> ids = std::exchange(coming_, {}).ids;
+        return done.map([&] {
             free_.erase(free_.begin(), free_.begin() + std::ssize(ids));
             spares_.insert(spares_.end(), ids.begin(), ids.end());
         });
     }
 
-    // Gives new generations to segments that are neighbours in the file.
-    Result<void> prepare(std::span<SegmentId> ids, Maintenance& maintenance) {
+    // What a step stores is durable at its end.
+    Result<void> prepare(Batch& batch, Steps steps, Maintenance& maintenance) {
         if (medium_.failed()) return fail(pool_failed_error());
-        if (options_.check_file)
-            if (auto intact = options_.check_file(); !intact) return intact;
-        uint64_t generation = generation_;
-        for (SegmentId& id : ids) id.generation = generation = format::next_generation(generation);
-        const bool late = M::mutant(Mutant::ceiling_after_header);
-        if (!late)
-            if (auto raised = raise_ceiling(generation, maintenance); !raised) return raised;
-        generation_ = generation;
-        if (auto done = write_headers(ids, maintenance); !done) return done;
-        if (late)
-            if (auto raised = raise_ceiling(generation, maintenance); !raised) return raised;
-        for (const SegmentId& id : ids) headers_durable_[id.segment] = true;
-        return {};
+        Result<void> done = options_.check_file ? options_.check_file() : Result<void>();
+        while (done && !batch.is_prepared()) {
+            if (batch.ids.front().generation == 0)
+                done = give_generations(batch, maintenance);
+            else if (batch.copies.size() < batch.ids.size())
+                done = secure_holding_header(batch.ids[batch.copies.size()].segment, maintenance)
+                           .map([&](size_t first) { batch.copies.push_back(first); });
+            else
+                done = write_header_copies(batch, maintenance);
+            if (steps == Steps::one) break;
+        }
+        if (!done || !batch.is_prepared()) return done;
+        for (const SegmentId& id : batch.ids) headers_durable_[id.segment] = true;
+        return M::mutant(Mutant::ceiling_after_header) ? raise_ceiling(generation_, maintenance)
+                                                       : done;
+    }
+
+    Result<void> give_generations(Batch& batch, Maintenance& maintenance) {
+        for (SegmentId& id : batch.ids)
+            id.generation = generation_ = format::next_generation(generation_);
+        if (M::mutant(Mutant::ceiling_after_header)) return {};
+        return raise_ceiling(generation_, maintenance);
     }
 
     Result<void> raise_ceiling(uint64_t generation, Maintenance& maintenance) {
@@ -268,39 +312,34 @@ class SegmentPool {
             .map([first] { return first; });
     }
 
-    Result<void> write_headers(std::span<const SegmentId> ids, Maintenance& maintenance) {
+    // Writes one copy of each segment's header.
+    Result<void> write_header_copies(Batch& batch, Maintenance& maintenance) {
         constexpr Site store[2] = {Site::header_a_store, Site::header_b_store};
         constexpr PersistSites sites[2] = {{Site::header_a_flush, Site::header_a_fence},
                                            {Site::header_b_flush, Site::header_b_fence}};
-        std::vector<size_t> copies;  // For each segment, the one to store next.
-        for (const SegmentId& id : ids) {
-            const auto first = secure_holding_header(id.segment, maintenance);
-            if (!first) return fail(first.error());
-            copies.push_back(*first);
+        const size_t named = batch.copies.front();
+        const std::byte* const begin =
+            bases_[batch.ids.front().segment] + format::kHeaderOffset[named];
+        const std::byte* end = begin;
+        for (size_t i = 0; i < batch.ids.size(); ++i) {
+            const auto [segment, generation] = batch.ids[i];
+            const size_t copy = std::exchange(batch.copies[i], 1 - batch.copies[i]);
+            const format::SegmentHeader header =
+                format::segment_header(medium_.id(), segment, generation);
+            std::byte* const to = bases_[segment] + format::kHeaderOffset[copy];
+            medium_.raw().copy(store[copy], to, reinterpret_cast<const std::byte*>(&header),
+                               sizeof header);
+            maintenance.bytes += sizeof header;
+            if (i == 0 || !M::mutant(Mutant::headers_of_first_spare)) end = to + sizeof header;
         }
-        for (const bool is_first : {true, false}) {
-            const size_t named = copies.front();
-            const std::byte* const begin =
-                bases_[ids.front().segment] + format::kHeaderOffset[named];
-            const std::byte* end = begin;
-            for (size_t i = 0; i < ids.size(); ++i) {
-                const format::SegmentHeader header =
-                    format::segment_header(medium_.id(), ids[i].segment, ids[i].generation);
-                std::byte* const to = bases_[ids[i].segment] + format::kHeaderOffset[copies[i]];
-                medium_.raw().copy(store[copies[i]], to,
-                                   reinterpret_cast<const std::byte*>(&header), sizeof header);
-                maintenance.bytes += sizeof header;
-                if (i == 0 || !M::mutant(Mutant::headers_of_first_spare)) end = to + sizeof header;
-                copies[i] = 1 - copies[i];
-            }
-            const auto length = static_cast<size_t>(end - begin);
-            if (M::mutant(Mutant::spare_before_fence) ||
-                (M::mutant(Mutant::headers_under_one_fence) && is_first))
-                medium_.raw().flush(sites[named].flush, begin, length);
-            else if (auto done = medium_.persist(sites[named], begin, length, maintenance); !done)
-                return done;
+        const auto length = static_cast<size_t>(end - begin);
+        ++batch.copies_written;
+        if (M::mutant(Mutant::spare_before_fence) ||
+            (M::mutant(Mutant::headers_under_one_fence) && !batch.is_prepared())) {
+            medium_.raw().flush(sites[named].flush, begin, length);
+            return {};
         }
-        return {};
+        return medium_.persist(sites[named], begin, length, maintenance);
     }
 
     PoolMedium<W>& medium_;
@@ -310,6 +349,8 @@ class SegmentPool {
     std::atomic<uint32_t> total_;
     std::deque<uint32_t> free_;
     std::deque<SegmentId> spares_;
+    Batch coming_;                         // The next spares. They are still the first of free_.
+    std::atomic<bool> wants_step_{false};  // It is false during a step.
     uint32_t base_ = 0;
     uint32_t promised_ = 0;              // of all streams
     std::vector<bool> touched_;          // by segment: all its pages, since the pool was opened

@@ -223,8 +223,6 @@ class FrameWriter {
     }
 
     // Keeps the page cache of a disk prepared for the next force of `forced_bytes` after `lsn`.
-    // Near the end of the segment it also prepares the next ones, so that the force which crosses
-    // does not pay for both.
     void prepare_pages_after(uint64_t lsn, uint64_t forced_bytes = 0) {
         const uint64_t ahead = forced_bytes + (uint64_t{32} << 10);
         const auto& prepare = stream_.options.prepare_pages;
@@ -235,10 +233,6 @@ class FrameWriter {
         const std::byte* base = ring_.base_if_live(base_lsn);
         if (base == nullptr || !pages_prepared_to_.compare_exchange_strong(prepared, end)) return;
         prepare(base + format::kFramesOffset + (lsn - base_lsn), end - lsn);
-        if (forced_bytes == 0 || end != base_lsn + stream_.span) return;
-        Maintenance maintenance;
-        stream_.segments.refill_if_empty(maintenance);
-        stream_.count(maintenance);
     }
 
     // The forcer is to make everything below `end` durable. All of it has been or is being stored.
@@ -312,6 +306,9 @@ class FrameWriter {
         if (bytes < kSmallForceBytes &&
             last_large_frame_.load(std::memory_order_relaxed) < std::max<uint64_t>(frames.from, 1))
             prepare_pages_after(frames.to, bytes);
+        Maintenance maintenance;
+        if (work.fences != 0) stream_.segments.step_towards_spares(maintenance);
+        if (maintenance.fences != 0) stream_.count(maintenance);
         return record_if_long(bytes);
     }
 

@@ -5,6 +5,7 @@
 
 #include "base/system_page.hpp"
 #include "format/codec.hpp"
+#include "medium/page_cache.hpp"
 #include "os/fork_cleanup.hpp"
 #include "pool/catalogue/find_catalogue.hpp"
 #include "pool/catalogue/superblock.hpp"
@@ -136,6 +137,16 @@ uint64_t write_catalogue(ObjectPool& pool, Root& root, const format::Superblock&
     return offset;
 }
 
+// Spares the first forces that work (medium/page_cache.hpp). The limit keeps creation quick.
+Result<void> write_first_blocks(const std::filesystem::path& path, std::byte* base,
+                                const format::Superblock& block) {
+    constexpr uint64_t kBytesMax = uint64_t{128} << 20;
+    const format::Extent& extent = block.extents.front();
+    return medium::write_reserved_blocks(
+        os::File::open_quietly(path), base, extent.file_offset,
+        std::min(extent.segment_count * block.segment_bytes, kBytesMax));
+}
+
 Result<void> make(const std::filesystem::path& path, const CreateOptions& options,
                   const Fill& fill) {
     format::Superblock block;
@@ -167,8 +178,8 @@ Result<void> make(const std::filesystem::path& path, const CreateOptions& option
                                                 " are needed; make it larger");
     block.sum = format::superblock_sum(block);
     const uint64_t catalogue_offset = write_catalogue(*pool, root, block);
-    if (!fill) return {};
     auto* base = reinterpret_cast<std::byte*>(pool->handle());
+    if (!fill) return write_first_blocks(path, base, block);
     Space space = space_of(block, base, catalogue_offset);
     space.unmap_pages = os::unmap_pages;
     return fill(space);  // made durable as a file, at the end

@@ -151,6 +151,34 @@ TEST(FailedSync, WhileAStreamCrossesIntoAKeptBackSegment) {
     fail_each_sync(false, true, kLines);
 }
 
+// Another stream has the segment between, so the pad needs a sync of its own.
+TEST(FailedSync, OfAPadThatIsFarFromTheLink) {
+    SimPool pool({.segment_bytes = 4096});
+    pool.add_stream("s", false);
+    pool.add_stream("t", false);
+    const Life::Options options{.domain = Domain::page};
+    Life life(pool, options);
+    History history;
+    ASSERT_TRUE(life.open());
+    for (const char* stream : {"s", "t"})
+        ASSERT_TRUE(life.append(history, stream, 700, Durability::forced));
+    life.medium().on_crash_point([&](Site site) {
+        if (site == Site::pad_sync) life.medium().fail_next_sync();
+    });
+    Result<Lsn> appended;
+    for (int i = 0; i < 6 && appended; ++i)
+        appended = life.append(history, "s", 700, Durability::forced);
+    life.medium().on_crash_point(nullptr);
+    ASSERT_FALSE(appended);
+    EXPECT_EQ(appended.error().code, Errc::io);
+    EXPECT_EQ(life.append(history, "t", 1, Durability::forced).error().code, Errc::failed);
+    Explorer explorer(life, [&](sim::Image& image) {
+        return recover_and_compare(pool, image, history, options);
+    });
+    explorer.look("after the failure");
+    EXPECT_EQ(explorer.failure, "");
+}
+
 TEST(FailedSync, WhileItWritesAPad) {
     fail_each_sync(false, true, kRecords);
 }
