@@ -158,8 +158,11 @@ class FrameWriter {
 
     // Returns when everything below `end` is durable. All of it has been or is being stored.
     Result<void> settle(uint64_t end, Work& work) {
-        frontiers_.wait([&] { return frontiers_.published() >= end; });
-        if (is_page_domain_) return sync_to(end, work);
+        const auto is_published = [&] { return frontiers_.published() >= end; };
+        const bool is_deputy = is_page_domain_ && !frontiers_.spin(is_published) &&
+                               stream_.medium.group().become_deputy_or_wait(newest_sync_);
+        frontiers_.wait(is_published);
+        if (is_page_domain_) return sync_to(end, work, is_deputy);
         if (M::mutant(Mutant::second_look_left_out) || durable() >= end) return {};
         return force_published(work);
     }
@@ -284,17 +287,19 @@ class FrameWriter {
     }
 
     // The force of the page domain. The thread that leads the group commit counts the sync.
-    Result<void> sync_to(uint64_t end, Work& work) {
+    Result<void> sync_to(uint64_t end, Work& work, bool is_deputy) {
         Unforced frames = unforced();
-        if (frames.from >= end) return {};
+        if (frames.from >= end && !is_deputy) return {};
         CNB_CHECK(end <= frames.to, {"end", end}, {"published", frames.to});
+        // A deputy may have to lead a round, for which any range will do.
+        if (is_deputy && frames.range.empty()) frames.range = {0, format::kLineBytes};
         if (!frames.range.empty()) {
             GroupCommit<W>& group = stream_.medium.group();
-            const auto ticket = group.join(frames.range, newest_sync_, end, frames.to);
+            const auto ticket = group.join(frames.range, newest_sync_, end, frames.to, is_deputy);
             work.fences += ticket.leads ? 1 : 0;
             if (auto synced = group.finish(Site::page_sync, ticket); !synced) return synced;
         }
-        return finish_sync(frames, work);
+        return frames.from < end ? finish_sync(frames, work) : Result<void>();
     }
 
     Result<void> finish_sync(const Unforced& frames, Work& work) {

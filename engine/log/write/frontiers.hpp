@@ -110,12 +110,16 @@ class Frontiers {
     // spinning, then sleep.
     template <class Reached>
     bool wait(Reached&& reached, Timeout timeout = {}) {
+        return spin(reached) || sleep(reached, timeout);
+    }
+    template <class Reached>
+    bool spin(Reached&& reached) {
         for (int turn = 0; turn < kSpinTurns; ++turn) {
             W::point();
             if (reached()) return true;
             W::Park::relax();
         }
-        return sleep(reached, timeout);
+        return false;
     }
 
     // Has `call` made once the record at `lsn` is durable: by the thread that raises durable, or

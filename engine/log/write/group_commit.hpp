@@ -8,6 +8,11 @@
 // then, so a busy pool syncs for nearly all writers at once instead of for two halves in turn.
 // There is no timer, and a lone writer neither sleeps nor wakes another thread.
 //
+// A writer can join only when the frames before its own have been stored. If one of those is held
+// up, by a page fault for example, all later writers would sleep twice: for the frame and for the
+// sync. So only the first of them waits for the frame, as the stream's *deputy*. The others sleep
+// through the open round, which most likely covers them, and the deputy sees that it gets a leader.
+//
 // Two rules keep acknowledgements true:
 //   1. A writer never adds bytes to a running round, whose sync may have passed them already.
 //   2. Linux reports a write-back error once, to the first caller, whatever range that caller
@@ -62,10 +67,11 @@ class GroupCommit {
         bool follows = false;  // A writer whose round has finished already does neither.
     };
 
-    // The newest request of one stream. Only join() reads and writes it.
+    // The newest request of one stream. Only this class reads and writes it.
     struct Request {
         uint64_t end_lsn = 0;
         uint64_t round = 0;
+        bool has_deputy = false;
     };
 
     // `on_failure` is called once, by the leader whose sync failed, outside of this object's lock.
@@ -88,15 +94,30 @@ class GroupCommit {
     // The same for a stream's frames below `end_lsn`, of which the writer needs those below
     // `needed_lsn`. If the stream's newest request covers these, the writer waits for that round,
     // even a running one, and `end_lsn` becomes that request's.
-    Ticket join(const SyncRange& range, Request& newest, uint64_t needed_lsn, uint64_t& end_lsn) {
+    Ticket join(const SyncRange& range, Request& newest, uint64_t needed_lsn, uint64_t& end_lsn,
+                bool is_deputy = false) {
         const std::lock_guard lock(mutex_);
-        if (newest.end_lsn >= needed_lsn) {
+        if (is_deputy) newest.has_deputy = false;
+        const bool must_lead =
+            is_deputy && open_range_.empty() && followers_of(open_round_).count != 0;
+        if (newest.end_lsn >= needed_lsn && !must_lead) {
             if (!M::mutant(Mutant::sync_credited_with_more)) end_lsn = newest.end_lsn;
             return follow_locked(newest.round);
         }
         const Ticket ticket = join_locked(range);
         newest = {end_lsn, ticket.round};
         return ticket;
+    }
+
+    // For a writer that cannot join yet. Returns true at once if it is now the stream's deputy,
+    // which must call join(). Otherwise it returns false when the open round has finished.
+    bool become_deputy_or_wait(Request& newest) {
+        std::unique_lock lock(mutex_);
+        if (!std::exchange(newest.has_deputy, true)) return true;
+        const Ticket ticket = follow_locked(open_round_);
+        lock.unlock();
+        if (ticket.follows) follow(ticket.round);
+        return false;
     }
 
     // Returns when the ticket's round is durable. Errors: io (the round's own sync failed), failed
