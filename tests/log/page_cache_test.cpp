@@ -1,7 +1,9 @@
 // A small force on a disk writes only the pages that it touched, whatever used the file before.
 // The kernel's own count of the bytes that this thread dirtied is the measure.
 #include <fcntl.h>
+#include <linux/magic.h>
 #include <sys/mman.h>
+#include <sys/statfs.h>
 #include <sys/wait.h>
 
 #include "fixture.hpp"
@@ -86,6 +88,20 @@ TEST_P(DiskWrites, AreSmallFarFromWhereTheLogWasOpened) {
         expect_small_forces(stream);
     }
     EXPECT_EQ(read_all(stream).size(), 100U + 3 * 61);
+}
+
+// A reserved block that was never written, and is not cached, counts as a hole.
+TEST_P(DiskWrites, OfANewPoolFindTheirBlocksWritten) {
+    create(kMegabyte, 16 * kMegabyte);
+    const int file = ::open(path_.c_str(), O_RDONLY | O_CLOEXEC);
+    struct statfs place = {};
+    ::fstatfs(file, &place);
+    ::posix_fadvise(file, 0, 0, POSIX_FADV_DONTNEED);
+    const off_t hole = ::lseek(file, 8 * kMegabyte, SEEK_HOLE);
+    ::close(file);
+    if (place.f_type != EXT4_SUPER_MAGIC && place.f_type != XFS_SUPER_MAGIC)
+        GTEST_SKIP() << "this is neither ext4 nor XFS";
+    EXPECT_GE(static_cast<uint64_t>(hole), 14 * kMegabyte);
 }
 
 TEST_P(DiskWrites, ForSegmentHeadersAreSharedOutAmongForces) {
