@@ -1,0 +1,107 @@
+// Forces that wait behind a writer which has taken its place and has not stored its frame. The
+// sleeps only arrange the interesting order; the test must end in any other order too.
+#include <semaphore.h>
+#include <sys/mman.h>
+
+#include <csignal>
+#include <thread>
+
+#include "fixture.hpp"
+
+namespace cinnabar::log_test {
+namespace {
+
+struct Gate {
+    sem_t reached, opened;
+
+    Gate() : reached(), opened() {
+        ::sem_init(&reached, 0, 0);
+        ::sem_init(&opened, 0, 0);
+    }
+    static void await(sem_t& semaphore) {
+        while (::sem_wait(&semaphore) != 0) continue;
+    }
+    void stop() {
+        ::sem_post(&reached);
+        await(opened);
+    }
+};
+
+class StalledWriter : public LogTest {
+  protected:
+    static inline Gate writer_gate, deputy_gate;
+    static inline std::byte* source = nullptr;
+    static inline const size_t kPageSize = static_cast<size_t>(::sysconf(_SC_PAGESIZE));
+
+    // An append reads both pages of the record before it takes a place, and again to store it.
+    static void on_fault(int /*signal*/, siginfo_t* info, void* /*context*/) {
+        const bool is_first_read = info->si_addr >= source + kPageSize;
+        if (!is_first_read) writer_gate.stop();
+        ::mprotect(source, 2 * kPageSize, PROT_READ);
+        if (is_first_read) ::mprotect(source, kPageSize, PROT_NONE);
+    }
+
+    static std::jthread stall_a_lazy_append(Stream& stream) {
+        ::mprotect(source + kPageSize, kPageSize, PROT_NONE);
+        std::jthread writer(
+            [&] { must(stream.append(Bytes(source + kPageSize - 100, 200), lazy())); });
+        Gate::await(writer_gate.reached);
+        return writer;
+    }
+
+    static std::jthread force_behind_it(Stream& stream) {
+        const Lsn before = stream.appended();
+        std::jthread writer([&] {
+            const Lsn lsn = must(stream.append(pattern(1, 100)));
+            EXPECT_GT(stream.durable(), lsn);
+        });
+        while (stream.appended() == before) std::this_thread::yield();
+        std::this_thread::sleep_for(milliseconds(30));
+        return writer;
+    }
+};
+INSTANTIATE_TEST_SUITE_P(Log, StalledWriter, ::testing::Values(kPage), medium_name);
+
+TEST_P(StalledWriter, ALateDeputyStillLeadsThoseThatRelyOnIt) {
+#if defined(__SANITIZE_THREAD__)
+    GTEST_SKIP() << "ThreadSanitizer delays the signal that stops the deputy";
+#endif
+    source = static_cast<std::byte*>(
+        ::mmap(nullptr, 2 * kPageSize, PROT_READ, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0));
+    struct sigaction fault = {}, before = {};
+    fault.sa_sigaction = on_fault;
+    fault.sa_flags = SA_SIGINFO;
+    ::sigaction(SIGSEGV, &fault, &before);
+    const auto usual = std::signal(SIGUSR1, [](int) { deputy_gate.stop(); });
+    create(kMegabyte, 16 * kMegabyte);
+    Log log = open();
+    Stream stream = must(log.add_stream("s", Writers::many));
+    const Lsn first = must(stream.append(pattern(0, 100)));
+
+    std::jthread stalled = stall_a_lazy_append(stream);
+    std::jthread deputy = force_behind_it(stream);
+    ::pthread_kill(deputy.native_handle(), SIGUSR1);
+    Gate::await(deputy_gate.reached);
+    ::sem_post(&writer_gate.opened);
+    stalled.join();
+    // The deputy's record becomes durable without it, and then another writer relies on it.
+    std::jthread other([&] { must(stream.append(pattern(2, 100))); });
+    std::this_thread::sleep_for(milliseconds(30));
+    stalled = stall_a_lazy_append(stream);
+    std::jthread follower = force_behind_it(stream);
+    ::sem_post(&deputy_gate.opened);
+    std::this_thread::sleep_for(milliseconds(30));
+    ::sem_post(&writer_gate.opened);
+    ::alarm(60);
+    for (std::jthread* thread : {&stalled, &deputy, &other, &follower}) thread->join();
+    ::alarm(0);
+    EXPECT_GT(stream.durable(), first);
+    EXPECT_EQ(read_all(stream).size(), 6U);
+
+    (void)std::signal(SIGUSR1, usual);
+    ::sigaction(SIGSEGV, &before, nullptr);
+    ::munmap(source, 2 * kPageSize);
+}
+
+}  // namespace
+}  // namespace cinnabar::log_test
