@@ -160,7 +160,7 @@ class FrameWriter {
     Result<void> settle(uint64_t end, Work& work) {
         const auto is_published = [&] { return frontiers_.published() >= end; };
         const bool is_deputy = is_page_domain_ && !frontiers_.spin(is_published) &&
-                               stream_.medium.group().become_deputy_or_wait(newest_sync_);
+                               stream_.medium.group().become_deputy_or_wait(newest_sync_, end);
         frontiers_.wait(is_published);
         if (is_page_domain_) return sync_to(end, work, is_deputy);
         if (M::mutant(Mutant::second_look_left_out) || durable() >= end) return {};
@@ -291,11 +291,11 @@ class FrameWriter {
         Unforced frames = unforced();
         if (frames.from >= end && !is_deputy) return {};
         CNB_CHECK(end <= frames.to, {"end", end}, {"published", frames.to});
-        // A deputy may have to lead a round, for which any range will do.
+        // A deputy must join even if the forcer has done its work. Any range will do then.
         if (is_deputy && frames.range.empty()) frames.range = {0, format::kLineBytes};
         if (!frames.range.empty()) {
             GroupCommit<W>& group = stream_.medium.group();
-            const auto ticket = group.join(frames.range, newest_sync_, end, frames.to, is_deputy);
+            const auto ticket = group.join(frames.range, newest_sync_, end, frames.to);
             work.fences += ticket.leads ? 1 : 0;
             if (auto synced = group.finish(Site::page_sync, ticket); !synced) return synced;
         }

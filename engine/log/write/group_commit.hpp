@@ -71,7 +71,7 @@ class GroupCommit {
     struct Request {
         uint64_t end_lsn = 0;
         uint64_t round = 0;
-        bool has_deputy = false;
+        bool has_deputy = false;  // A writer needs more than `end_lsn`, and will join for it.
     };
 
     // `on_failure` is called once, by the leader whose sync failed, outside of this object's lock.
@@ -94,25 +94,22 @@ class GroupCommit {
     // The same for a stream's frames below `end_lsn`, of which the writer needs those below
     // `needed_lsn`. If the stream's newest request covers these, the writer waits for that round,
     // even a running one, and `end_lsn` becomes that request's.
-    Ticket join(const SyncRange& range, Request& newest, uint64_t needed_lsn, uint64_t& end_lsn,
-                bool is_deputy = false) {
+    Ticket join(const SyncRange& range, Request& newest, uint64_t needed_lsn, uint64_t& end_lsn) {
         const std::lock_guard lock(mutex_);
-        if (is_deputy) newest.has_deputy = false;
-        const bool must_lead =
-            is_deputy && open_range_.empty() && followers_of(open_round_).count != 0;
-        if (newest.end_lsn >= needed_lsn && !must_lead) {
+        if (newest.end_lsn >= needed_lsn) {
             if (!M::mutant(Mutant::sync_credited_with_more)) end_lsn = newest.end_lsn;
             return follow_locked(newest.round);
         }
         const Ticket ticket = join_locked(range);
-        newest = {end_lsn, ticket.round};
+        newest = {.end_lsn = end_lsn, .round = ticket.round, .has_deputy = false};
         return ticket;
     }
 
     // For a writer that cannot join yet. Returns true at once if it is now the stream's deputy,
-    // which must call join(). Otherwise it returns false when the open round has finished.
-    bool become_deputy_or_wait(Request& newest) {
+    // which must call join(). Otherwise it may sleep until the open round has finished.
+    bool become_deputy_or_wait(Request& newest, uint64_t needed_lsn) {
         std::unique_lock lock(mutex_);
+        if (newest.end_lsn >= needed_lsn) return false;
         if (!std::exchange(newest.has_deputy, true)) return true;
         const Ticket ticket = follow_locked(open_round_);
         lock.unlock();
