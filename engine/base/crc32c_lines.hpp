@@ -5,7 +5,7 @@
 // A Kernel has two functions, and passes the checksum in 64 bits, as the x86 instruction does:
 //     uint64_t add_word(uint64_t crc, uint64_t word);
 //     uint64_t add_lines(uint64_t crc, Source source, size_t lines);
-// A Source has word(offset) and, on x86-64, vector256(offset) and vector512(offset). A kernel asks
+// A Source has word(offset) and, on x86-64, line(offset) and vector512(offset). A kernel asks
 // for each byte once. Code that uses a kernel belongs in a function with that kernel's target
 // attribute and with gnu::flatten, because the compiler inlines the kernel only into such a
 // function.

@@ -21,9 +21,14 @@
 
 namespace cinnabar::crc {
 
+struct Line {
+    __m256i low, high;
+};
+
 struct ReadVectors : ReadWords {
-    CNB_TARGET_FOLD128 __m256i vector256(size_t offset) const {
-        return _mm256_loadu_si256(reinterpret_cast<const __m256i*>(from + offset));
+    CNB_TARGET_FOLD128 Line line(size_t offset) const {
+        const auto* const halves = reinterpret_cast<const __m256i*>(from + offset);
+        return {_mm256_loadu_si256(halves), _mm256_loadu_si256(halves + 1)};
     }
 };
 
@@ -99,8 +104,8 @@ CNB_TARGET_FOLD128 inline uint64_t add_vector(uint64_t crc, __m256i bytes) {
 template <class Source>
 CNB_TARGET_FOLD128 uint64_t add_few_lines(uint64_t crc, Source source, size_t at, size_t end) {
     for (; at < end; at += kLine) {
-        crc = add_vector(crc, source.vector256(at));
-        crc = add_vector(crc, source.vector256(at + 32));
+        const auto [low, high] = source.line(at);
+        crc = add_vector(add_vector(crc, low), high);
     }
     return crc;
 }
@@ -112,17 +117,15 @@ struct Fold128Kernel : InstructionKernel {
     CNB_TARGET_FOLD128 static uint64_t add_lines(uint64_t crc, Source source, size_t lines) {
         const size_t end = lines * kLine;
         if (lines < 3) return add_few_lines(crc, source, 0, end);
-        __m256i low = source.vector256(0);
-        __m256i high = source.vector256(32);
-        __m128i sum0 = _mm256_castsi256_si128(low) ^ as_lane(crc);
-        __m128i sum1 = _mm256_extracti128_si256(low, 1);
-        __m128i sum2 = _mm256_castsi256_si128(high);
-        __m128i sum3 = _mm256_extracti128_si256(high, 1);
+        const Line first = source.line(0);
+        __m128i sum0 = _mm256_castsi256_si128(first.low) ^ as_lane(crc);
+        __m128i sum1 = _mm256_extracti128_si256(first.low, 1);
+        __m128i sum2 = _mm256_castsi256_si128(first.high);
+        __m128i sum3 = _mm256_extracti128_si256(first.high, 1);
         size_t at = kLine;
         for (; at + 2 * kLine <= end; at += 2 * kLine) {
             const uint64_t line = add_few_lines(0, source, at, at + kLine);
-            low = source.vector256(at + kLine);
-            high = source.vector256(at + kLine + 32);
+            const auto [low, high] = source.line(at + kLine);
             sum0 = fold<1024>(sum0, _mm256_castsi256_si128(low) ^ as_lane(line));
             sum1 = fold<1024>(sum1, _mm256_extracti128_si256(low, 1));
             sum2 = fold<1024>(sum2, _mm256_castsi256_si128(high));
@@ -137,11 +140,12 @@ struct Fold256Kernel : InstructionKernel {
     template <class Source>
     CNB_TARGET_FOLD256 static uint64_t add_lines(uint64_t crc, Source source, size_t lines) {
         if (lines < 2) return add_few_lines(crc, source, 0, lines * kLine);
-        __m256i sum0 = source.vector256(0) ^ _mm256_zextsi128_si256(as_lane(crc));
-        __m256i sum1 = source.vector256(32);
+        auto [sum0, sum1] = source.line(0);
+        sum0 ^= _mm256_zextsi128_si256(as_lane(crc));
         for (size_t at = kLine; at < lines * kLine; at += kLine) {
-            sum0 = fold<512>(sum0, source.vector256(at));
-            sum1 = fold<512>(sum1, source.vector256(at + 32));
+            const auto [low, high] = source.line(at);
+            sum0 = fold<512>(sum0, low);
+            sum1 = fold<512>(sum1, high);
         }
         const __m256i sum = fold<256>(sum0, sum1);
         return reduce(fold<128>(_mm256_castsi256_si128(sum), _mm256_extracti128_si256(sum, 1)));

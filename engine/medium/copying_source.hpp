@@ -71,9 +71,13 @@ struct CopyingSource {
     }
 
 #if defined(__x86_64__)
-    CNB_TARGET_FOLD128 __m256i vector256(size_t offset) const {
-        const __m256i value = load_vector_once(from + offset);
-        put<kKind>(to + offset, value);
+    // Both halves are loaded first. If the second load missed the cache between the two stores, the
+    // processor could send half a line to memory, which is slow.
+    CNB_TARGET_FOLD128 crc::Line line(size_t offset) const {
+        const crc::Line value{load_vector_once(from + offset),
+                              load_vector_once(from + offset + 32)};
+        put<kKind>(to + offset, value.low);
+        put<kKind>(to + offset + 32, value.high);
         return value;
     }
 
