@@ -220,6 +220,19 @@ int32_t cnb_state_write(cnb_participant* state, cnb_tid tid, const cnb_keys* key
     });
 }
 
+int32_t cnb_state_write_async(cnb_participant* state, cnb_tid tid, const cnb_keys* keys,
+                              const cnb_bytes* fields, size_t count, cnb_completion done,
+                              void* context) {
+    return guarded([&] {
+        const InNode<State> held(state);
+        auto write = [state, id = tid_from(tid), range = keys_from(keys),
+                      record = fields_from(fields, count)] {
+            return guarded([&] { must(InNode<State>(state)->write(id, range, record)); });
+        };
+        wait_in_thread(held->node, std::move(write), done, context);
+    });
+}
+
 int32_t cnb_state_checkpoint(cnb_participant* state) {
     return guarded([&] { must(InNode<State>(state)->write_checkpoint()); });
 }

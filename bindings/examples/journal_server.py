@@ -1,5 +1,6 @@
 """A server with one thread that answers each line with its LSN, once the line is durable."""
 import asyncio
+import contextlib
 import os
 import sys
 
@@ -14,10 +15,17 @@ async def serve(pool: str, address: str) -> None:
 
         async def answer(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
             try:
-                async for line in reader:
+                while True:
+                    line = await reader.readuntil(b"\n")
                     # The lines of all clients that arrive during a sync share the next one.
                     writer.write(b"%d\n" % await journal.append_async(line))
                     await writer.drain()
+            except asyncio.LimitOverrunError:
+                writer.write(b"error: a line has more than 64 KiB\n")
+            except cnb.Error as error:
+                writer.write(f"error: {error}\n".encode())
+            except (asyncio.IncompleteReadError, ConnectionError, asyncio.CancelledError):
+                pass  # The client has left, or the server stops. Half a line is not stored.
             finally:
                 writer.close()
 
@@ -29,4 +37,5 @@ async def serve(pool: str, address: str) -> None:
 if __name__ == "__main__":
     if len(sys.argv) != 3:
         sys.exit("usage: journal_server.py POOL SOCKET")
-    asyncio.run(serve(sys.argv[1], sys.argv[2]))
+    with contextlib.suppress(KeyboardInterrupt):
+        asyncio.run(serve(sys.argv[1], sys.argv[2]))

@@ -110,8 +110,8 @@ int32_t cnb_close(void* handle);
 // and never otherwise. It runs in any thread, perhaps within the call, and at the latest while the
 // log or the node closes. cnb_error_message() describes an error. Since ABI version 8.
 typedef void (*cnb_completion)(void* context, int32_t result);
-// A pending wait for a record, a lock or a reply has a thread of its own, in which its completion
-// may block. A process can have 1,024 of them. Errors: CNB_E_OVER_LIMIT, CNB_E_NO_RESOURCE.
+// A pending wait for a record, a lock, a write or a reply has a thread of its own, in which its
+// completion may block. A process can have 1,024. Errors: CNB_E_OVER_LIMIT, CNB_E_NO_RESOURCE.
 
 typedef struct cnb_bytes {
     const void* data;
@@ -476,10 +476,13 @@ int32_t cnb_state_read(cnb_participant* state, cnb_tid tid, const cnb_keys* keys
 int32_t cnb_state_write(cnb_participant* state, cnb_tid tid, const cnb_keys* keys,
                         const cnb_bytes* fields, size_t count);
 int32_t cnb_state_checkpoint(cnb_participant* state);
-// cnb_state_lock, whose result goes to `done`. Reads and writes of the keys then need not wait.
-// Aborting the transaction ends the wait. Since ABI version 9.
+// cnb_state_lock and cnb_state_write, whose result goes to `done`. A write may have to wait for log
+// space as well as for its lock. Aborting the transaction ends the wait. Since ABI version 9.
 int32_t cnb_state_lock_async(cnb_participant* state, cnb_tid tid, const cnb_keys* keys,
                              uint32_t mode, cnb_completion done, void* context);
+int32_t cnb_state_write_async(cnb_participant* state, cnb_tid tid, const cnb_keys* keys,
+                              const cnb_bytes* fields, size_t count, cnb_completion done,
+                              void* context);
 // Adds a record to the checkpoint. If the log refuses it, the checkpoint fails after `save`.
 int32_t cnb_snapshot_add(cnb_snapshot* snapshot, const cnb_bytes* fields, size_t count);
 

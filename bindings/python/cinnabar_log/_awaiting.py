@@ -6,6 +6,7 @@ from __future__ import annotations
 import functools
 import itertools
 import os
+import threading
 import weakref
 from collections.abc import Callable
 from typing import TYPE_CHECKING, TypeVar
@@ -15,9 +16,8 @@ from .errors import error_of
 
 if TYPE_CHECKING:
     import asyncio
-    import concurrent.futures
 
-#: So many lock waits, calls and followers can be waiting at once. Further ones wait for their turn.
+#: So many locks, writes, calls and followers can be awaited at once. Further ones are refused.
 WAITS_MAX = 1024
 
 _Result = TypeVar("_Result")
@@ -70,17 +70,35 @@ def completion(start: _Start) -> asyncio.Future[None]:
     return in_flight.start(loop, start)
 
 
-@functools.cache
-def _threads() -> concurrent.futures.Executor:
-    import concurrent.futures
-    # The loop's own executor has so few threads that waiters could keep a lock's holder out.
-    return concurrent.futures.ThreadPoolExecutor(WAITS_MAX, "cinnabar_log")
-
-
 async def in_thread(wait: Callable[[], _Result]) -> _Result:
-    """Makes a blocking call in another thread. It goes on if the task is cancelled."""
+    """Makes a blocking call in a thread of its own. It goes on if the task is cancelled.
+
+    A pool of threads would not do: waiters could keep the holder of their lock out of it, and
+    Python would wait for its threads before it closes the node at exit."""
     import asyncio
-    return await asyncio.get_running_loop().run_in_executor(_threads(), wait)
+    import concurrent.futures
+    outcome: concurrent.futures.Future[_Result] = concurrent.futures.Future()
+    if len(_waits) >= WAITS_MAX:
+        raise error_of("over_limit", f"{WAITS_MAX} waits are pending: limit the tasks that run at "
+                       "once, with asyncio.Semaphore for example", None, 0, 0)
+
+    def run() -> None:
+        try:
+            report = functools.partial(outcome.set_result, wait())
+        except BaseException as raised:
+            report = functools.partial(outcome.set_exception, raised)
+        _waits.discard(outcome)
+        report()
+
+    outcome.set_running_or_notify_cancel()
+    _waits.add(outcome)
+    try:
+        threading.Thread(target=run, name="cinnabar_log", daemon=True).start()
+    except RuntimeError as refused:
+        _waits.discard(outcome)
+        raise error_of("no_resource", f"cannot wait: {refused}", None, 0, 0) from None
+    return await asyncio.wrap_future(outcome)
 
 
-os.register_at_fork(after_in_child=_threads.cache_clear)
+_waits: set[object] = set()
+os.register_at_fork(after_in_child=_waits.clear)

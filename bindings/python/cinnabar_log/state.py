@@ -106,7 +106,7 @@ class LoggedState(abc.ABC):
 
     async def lock_async(self, tid: Tid, keys: Keys, mode: LockMode = "exclusive") -> None:
         """As lock(), while the event loop goes on. Await it before reading or writing the keys,
-        which then need not wait. If it is cancelled, the wait ends with the transaction."""
+        which then need not wait for it. If it is cancelled, the wait ends with the transaction."""
         await in_thread(functools.partial(self.lock, tid, keys, mode))
 
     def look_up(self, tid: Tid, keys: Keys, look: Callable[[list[Fields]], _Result], *,
@@ -140,6 +140,11 @@ class LoggedState(abc.ABC):
         """Takes an exclusive lock, and logs the record. The commit makes it durable, and applies
         it. After an Error the transaction can only abort."""
         _native.state_write(self.__handle(), tid, _keys(keys), _fields(record))
+
+    async def write_async(self, tid: Tid, keys: Keys, record: Iterable[Buffer]) -> None:
+        """As write(), while the event loop goes on, which matters if the log is short of space. If
+        it is cancelled, the record may yet be written: abort the transaction."""
+        await in_thread(functools.partial(self.write, tid, keys, _fields(record)))
 
     def write_checkpoint(self) -> None:
         """Saves the state now, so that the next recovery is short. It is durable on return."""

@@ -16,6 +16,7 @@ from ._common import Buffer, Closing, Writer, uninterrupted
 from .errors import Closed, Error, InvalidArgument, NotFound, TimedOut
 
 _WAIT_STEP = 0.05  # Signals and closes are noticed between waits of this many seconds.
+_TURN = 0.001      # A follower lets other tasks run after this many seconds.
 _MANY_MAX = 4096   # The C library delivers no more records in one call.
 
 
@@ -238,6 +239,7 @@ class Reader(Closing):
         self._stream, self._copy = stream, copy
         self._lock = threading.RLock()  # until a payload is copied
         self._is_closing = False
+        self._yield_at = 0.0
         self._in_pieces: object = None  # identifies the Pieces that may continue
         _readers[handle] = weakref.ref(self, functools.partial(_close_dropped, handle))
 
@@ -286,6 +288,10 @@ class Reader(Closing):
         if math.isnan(timeout):
             raise InvalidArgument(f"{timeout} is not a valid duration")
         until = time.monotonic() + timeout
+        if time.monotonic() >= self._yield_at:  # A backlog of records must not hold up the loop.
+            import asyncio
+            await asyncio.sleep(0)
+            self._yield_at = time.monotonic() + _TURN
         while (record := next(self, None)) is None and (left := until - time.monotonic()) > 0:
             await in_thread(functools.partial(self.wait, min(left, _WAIT_STEP)))
         return record

@@ -25,7 +25,7 @@ ADDED_IN_7 = """
     breadcrumb_child_process breadcrumb_reclaim breadcrumb_temporary_file breadcrumb_user
     node_drain""".split()
 ADDED_IN_8 = "stream_force_async stream_request_force transaction_commit_async".split()
-ADDED_IN_9 = "reader_wait_async state_lock_async".split()
+ADDED_IN_9 = "reader_wait_async state_lock_async state_write_async".split()
 
 
 @pytest.fixture

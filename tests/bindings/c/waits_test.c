@@ -134,7 +134,8 @@ static void transactions_take_turns_on_one_key(void) {
     OK(await(&committed));
     OK(await(&locked[2]));
     EXPECT(value == '1');
-    OK(cnb_state_write(state, tids[2], &kKey, &(cnb_bytes){"2", 1}, 1));
+    OK(cnb_state_write_async(state, tids[2], &kKey, &(cnb_bytes){"2", 1}, 1, report, &locked[2]));
+    OK(await(&locked[2]));
     begin_locking(&tids[3], &locked[3]);
     OK(cnb_transaction_commit_async(second, report, &committed));
     close_node();

@@ -171,6 +171,69 @@ def test_a_cancelled_lock_wait_gives_up_its_place(pool, store):
     assert store.data == {b"key": b"last"}
 
 
+def test_waiters_beyond_the_limit_are_refused_and_hold_up_no_one(pool, store, monkeypatch):
+    async def lock(node):
+        async with node.begin() as transaction:
+            await store.lock_async(transaction.tid, b"key")
+
+    async def main(node):
+        async with node.begin() as holder:
+            await store.lock_async(holder.tid, b"key")
+            tasks = [asyncio.create_task(lock(node)) for _ in range(5)]
+            await asyncio.sleep(0)
+            with pytest.raises(cnb.Error, match="3 waits are pending"):
+                await store.lock_async(holder.tid, b"other")
+        return await asyncio.gather(*tasks, return_exceptions=True)
+
+    while cnb._awaiting._waits:
+        time.sleep(0.01)
+    monkeypatch.setattr(cnb._awaiting, "WAITS_MAX", 3)
+    with cnb.Node(pool, [store]) as node:
+        assert [one and one.code for one in run(main(node))] == [None] * 3 + ["over_limit"] * 2
+
+
+def test_a_write_waits_while_the_loop_goes_on(pool, store):
+    async def main(node):
+        async with node.begin() as second:
+            async with node.begin() as first:
+                store.put(first.tid, b"key", b"first")
+                write = asyncio.create_task(store.write_async(second.tid, b"key", [b"key", b"2"]))
+                await asyncio.sleep(0.02)
+                assert not write.done()
+            await write
+
+    with cnb.Node(pool, [store]) as node:
+        run(main(node))
+    assert store.data == {b"key": b"2"}
+
+
+def test_a_pending_lock_wait_does_not_delay_the_exit(pool, source):
+    subprocess.run([sys.executable, "-c", f"""if True:
+        import asyncio, runpy, cinnabar_log as cnb
+        store = runpy.run_path({str(source / "bindings/examples/key_value.py")!r})["Store"]("store")
+        node = cnb.Node({str(pool)!r}, [store], deadline=3000)
+        holder, waiter = node.begin(), node.begin()
+        store.lock(holder.tid, b"key")
+        async def main():
+            await asyncio.wait([asyncio.create_task(store.lock_async(waiter.tid, b"key"))],
+                               timeout=0.05)
+        asyncio.run(main())"""], check=True, timeout=60)
+
+
+def test_a_follower_with_a_backlog_lets_other_tasks_run(pool):
+    async def main(stream):
+        other = None
+        async for _ in stream.follow_async(timeout=0):
+            other = other or asyncio.create_task(asyncio.sleep(0))
+            time.sleep(0.002)
+        assert other.done()
+
+    with cnb.Log(pool) as log:
+        stream = log.stream("s", create=True)
+        stream.append_many(b"x" * 80, 8)
+        run(main(stream))
+
+
 def test_a_commit_goes_on_after_its_task_was_cancelled(pool, store):
     async def commit(transaction):
         async with transaction:
@@ -208,7 +271,7 @@ def test_the_example_server_keeps_what_it_has_answered(source):
     script = source / "bindings/examples/journal_server.py"
     answered = {}
     with subprocess.Popen([sys.executable, script, "pool", "socket"],
-                          stdout=subprocess.PIPE) as server:
+                          stdout=subprocess.PIPE, stderr=subprocess.PIPE) as server:
         try:
             assert server.stdout.readline() == b"listening\n"
             clients = [socket.socket(socket.AF_UNIX) for _ in range(8)]
@@ -218,7 +281,14 @@ def test_the_example_server_keeps_what_it_has_answered(source):
             for number, client in enumerate(clients):
                 with client:
                     answered[int(client.recv(100))] = b"line %d\n" % number
+            for sent, reply in (b"half a li", b""), (b"x" * 70_000, b"error: a line has"):
+                with socket.socket(socket.AF_UNIX) as client:
+                    client.connect("socket")
+                    client.sendall(sent)
+                    client.shutdown(socket.SHUT_WR)
+                    assert client.recv(17) == reply
         finally:
             server.kill()
+        assert server.stderr.read() == b""
     with cnb.Log("pool") as log:
         assert {one.lsn: one.payload for one in log.stream("journal")} == answered
