@@ -108,6 +108,7 @@ TEST_P(DiskWrites, ForSegmentHeadersAreSharedOutAmongForces) {
     create(64 << 10, 16 * kMegabyte);
     for (int run = 0; run < 2; ++run) {  // The second finds headers that it must make durable.
         Log log = open();
+        if (log.medium().file_system == "tmpfs") GTEST_SKIP() << "syncs cost nothing on tmpfs";
         if (run == 0) must(log.add_stream("s", Writers::one));
         Stream stream = must(log.stream("s"));
         const ServiceId service =
