@@ -476,8 +476,8 @@ int32_t cnb_state_read(cnb_participant* state, cnb_tid tid, const cnb_keys* keys
 int32_t cnb_state_write(cnb_participant* state, cnb_tid tid, const cnb_keys* keys,
                         const cnb_bytes* fields, size_t count);
 int32_t cnb_state_checkpoint(cnb_participant* state);
-// cnb_state_lock and cnb_state_write, whose result goes to `done`. A write may have to wait for log
-// space as well as for its lock. Aborting the transaction ends the wait. Since ABI version 9.
+// cnb_state_lock and cnb_state_write, whose result goes to `done`. Aborting the transaction ends a
+// wait for the lock. A write may also wait up to 4 s for log space. Since ABI version 9.
 int32_t cnb_state_lock_async(cnb_participant* state, cnb_tid tid, const cnb_keys* keys,
                              uint32_t mode, cnb_completion done, void* context);
 int32_t cnb_state_write_async(cnb_participant* state, cnb_tid tid, const cnb_keys* keys,
