@@ -176,7 +176,10 @@ class CommitKill : public testing::Test {
             sum += accounts.balance(1);
             transfers += accounts.balance(ipc_test::kTransfers);
             EXPECT_EQ(node->transactions().size(), 0u) << "node " << id;
-            must(accounts.write_checkpoint());
+            // A release relocates the live records, such as a peer's address, only from the older
+            // half of the log. So each checkpoint may free no more than half of what is left.
+            for (uint32_t left = segments_free_; left != 0; left /= 2)
+                must(accounts.write_checkpoint());
             EXPECT_GE(node->log()->segments_free() + 3, segments_free_) << "node " << id;
         }
         EXPECT_EQ(sum, 0);
