@@ -154,9 +154,32 @@ static void transactions_take_turns_on_one_key(void) {
     EXPECT(locked[3].reports == 1);
 }
 
+static void a_write_waits_for_its_lock_without_blocking(void) {
+    Outcome locked = {0}, written = {0};
+    cnb_tid holder_tid, writer_tid;
+    cnb_transaction* writer = NULL;
+    open_node();
+    cnb_transaction* holder = begin_locking(&holder_tid, &locked);
+    OK(await(&locked));
+    OK(cnb_transaction_begin(node, 60000, &writer, &writer_tid));
+    char field = '3';
+    OK(cnb_state_write_async(state, writer_tid, &kKey, &(cnb_bytes){&field, 1}, 1, report,
+                             &written));
+    *(volatile char*)&field = 0;  // The call has copied it.
+    EXPECT(is_pending(&written));
+    OK(cnb_close(holder));
+    OK(await(&written));
+    OK(cnb_transaction_commit_async(writer, report, &written));
+    OK(await(&written));
+    OK(cnb_close(writer));
+    close_node();
+    EXPECT(value == '3');
+}
+
 int main(void) {
     sem_init(&reported, 0, 0);
     a_follower_is_told_of_a_record();
     waits_have_a_limit_and_end_with_the_log();
     transactions_take_turns_on_one_key();
+    a_write_waits_for_its_lock_without_blocking();
 }
