@@ -122,6 +122,10 @@ uint32_t LogCore::last_life_in_original(const Log& log, ServiceId service) {
     return log.core_->writable() ? log.core_->pool_->last_life_in_original(service) : 0;
 }
 
+Result<os::File> LogCore::file_of(const Log& log) {
+    return log.core_->writable().map([&] { return log.core_->pool_->file(); });
+}
+
 Result<void> LogCore::usable() const {
     return check_open(is_own(), closed_, "");
 }

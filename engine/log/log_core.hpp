@@ -21,6 +21,8 @@ class LogCore {
     // The service's last incarnation, if a copy, a restore or a salvage has made the pool since it
     // began. Otherwise it is 0.
     static uint32_t last_life_in_original(const Log& log, ServiceId service);
+    // The file of a log that is open for writing. Errors: as writable().
+    static Result<os::File> file_of(const Log& log);
 
     const OpenReport& report() const { return report_; }
     // Only after writable() has succeeded.

@@ -122,6 +122,10 @@ Result<Archive> Archive::in_folder(const fs::path& folder) {
     return Archive(folder, id);
 }
 
+fs::path Archive::place_in(const fs::path& backup, const format::PoolId& pool) {
+    return backup / ("archive-" + id_text(pool).substr(0, 2 * pool.size()));
+}
+
 Result<void> Archive::check_owner() const {
     return in_folder(folder_).and_then([this](const Archive& found) -> Result<void> {
         if (found.pool_ == pool_) return {};

@@ -11,6 +11,9 @@
 
 namespace cinnabar::log {
 
+// The restore points of a backup into the folder are in this directory of it.
+inline constexpr const char* kPointsDirectory = "points";
+
 // A checksum of the first frames of a segment, up to an LSN. A copy of the pool has the same one.
 struct Beginning {
     uint64_t end_lsn = 0;  // 0: there is none.
@@ -45,9 +48,13 @@ class Archive {
     static Result<std::optional<Archive>> of_pool(const pool::Space& space);
     // The archive in a folder, of whichever pool. Errors: not_found, corrupt, permission, io.
     static Result<Archive> in_folder(const std::filesystem::path& folder);
+    // Where a restored pool has its archive within the backup's folder, which is its original's.
+    static std::filesystem::path place_in(const std::filesystem::path& backup,
+                                          const format::PoolId& pool);
 
     const std::filesystem::path& folder() const { return folder_; }
     const format::PoolId& pool() const { return pool_; }
+    std::filesystem::path path_of(uint32_t stream, uint64_t base_lsn) const;
 
     // What root creates through this object will belong to the owner of the pool's file.
     void create_for(const os::File& pool) { owner_ = os::other_owner_of(pool.status()); }
@@ -85,7 +92,6 @@ class Archive {
 
   private:
     Result<void> give_folder_away() const;
-    std::filesystem::path path_of(uint32_t stream, uint64_t base_lsn) const;
     Result<void> write_file(const std::filesystem::path& path,
                             std::initializer_list<Bytes> parts) const;
 

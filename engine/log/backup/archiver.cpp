@@ -34,6 +34,16 @@ bool is_history_of(ReadableStream& stream, const ArchivedSegment& newest) {
     return !successor || can_follow(newest, successor->life, end);
 }
 
+// Such a folder is the archive of the original, or holds it.
+bool is_backup_of_original(const std::filesystem::path& folder,
+                           const format::Catalogue& catalogue) {
+    const format::Superblock pool = format::superblock_of(catalogue);
+    const auto found = Archive::in_folder(folder);
+    return found && found->pool() != pool.pool_id && os::status_of(folder / kPointsDirectory) &&
+           (found->pool() == pool.copied_from ||
+            os::status_of(Archive::place_in(folder, pool.copied_from)));
+}
+
 }  // namespace
 
 std::shared_ptr<ReadableStream> Archiver::stream_of(uint32_t number) const {
@@ -114,8 +124,10 @@ Result<void> Archiver::set_archive(const std::filesystem::path& folder) {
         return present && !*present ? Result<void>{} : engine_.change_archive(row);
     }
     std::error_code error;
-    const std::string absolute = std::filesystem::absolute(folder, error);
+    std::string absolute = std::filesystem::absolute(folder, error);
     if (error) return fail(os::system_error(error.value(), "find the archive " + quoted(folder)));
+    if (is_backup_of_original(absolute, *pool_.space().catalogue))
+        absolute = Archive::place_in(absolute, pool_.id());
     if (absolute.size() >= row.folder.size() || absolute.find('\0') != std::string::npos)
         return fail(Errc::invalid_argument, "the absolute path of an archive has at most " +
                                                 std::to_string(row.folder.size() - 1) +

@@ -1,15 +1,12 @@
 // Implements cinnabar/copy.hpp: each call surveys the old pool, and all make the new one alike.
 #include "cinnabar/copy.hpp"
 
-#include <thread>
-
 #include "base/crc32c_path.hpp"
 #include "base/refused_resource.hpp"
 #include "log/backup/copy_pool.hpp"
+#include "log/backup/pool_source.hpp"
 #include "log/backup/restore.hpp"
 #include "log/parallel.hpp"
-#include "log/read/read_only_engine.hpp"
-#include "pool/file/pool_view.hpp"
 #include "pool/file/raw_pool.hpp"
 #include "pool/pmemobj/metadata.hpp"
 
@@ -17,37 +14,14 @@ namespace cinnabar {
 
 namespace {
 
-// An old pool that is open for reading, and has been scanned unless it has a writer.
-struct Source {
-    std::shared_ptr<pool::PoolView> view;
-    OpenReport scanned = {};
-    log::ReadOnlyEngine engine{[this] { return view->space(); },
-                               [this] { return view->has_writer(); }, view->medium().domain,
-                               log::parallel_for, scanned};
-
-    // Refuses everything that an open for writing would refuse.
-    Result<log::PoolSurvey> survey() const {
-        auto found = engine.survey(quoted(view->path()));
-        if (!found) return found;
-        if (!found->has_writer && !scanned.clean())
-            return fail(log::nothing_copied(scanned.damage.front()));
-        found->notes = view->notes();
-        found->notes.insert(found->notes.end(), scanned.notes.begin(), scanned.notes.end());
-        return found;
-    }
-};
-
-Result<std::shared_ptr<pool::PoolView>> open_view(const std::filesystem::path& path,
-                                                  std::chrono::milliseconds lock_timeout) {
-    return pool::PoolView::open(path,
-                                {.lock_timeout = lock_timeout, .mirror_scope = pool::Scope::all});
-}
+using log::beside_writer;
+using log::PoolSource;
 
 // Creating the new file takes long. So if `live` is set, it is surveyed again after that.
 Result<CopyReport> make_copy(const pool::Space& old, const log::PoolSurvey& survey,
                              uint64_t old_file_bytes, const std::filesystem::path& from,
                              const std::filesystem::path& to, const CopyOptions& options,
-                             const Source* live = nullptr) {
+                             const PoolSource* live = nullptr) {
     pool::CreateOptions create{options.pool_bytes, old.segment_bytes,
                                std::max(survey.segments_needed(), pool::kSegmentsMin), 0, from};
     if (create.pool_bytes == 0)
@@ -64,74 +38,47 @@ Result<CopyReport> make_copy(const pool::Space& old, const log::PoolSurvey& surv
         if (live == nullptr) return log::copy_pool_into(old, survey, fresh, report, options.runner);
         return live->survey().and_then([&](const log::PoolSurvey& later) {
             const bool fits = later.segments_needed() <= fresh.segments.size();
-            return log::copy_pool_into(*live->view->space(), fits ? later : survey, fresh, report,
+            return log::copy_pool_into(*live->view().space(), fits ? later : survey, fresh, report,
                                        options.runner);
         });
     });
     return made.map([&] { return report; });
 }
 
-// Repeats what fails because the writer was in its way. Corruption may be a change that is half
-// done.
-template <class Attempt>
-auto beside_writer(Attempt&& attempt) {
-    constexpr int kAttempts = 20;
-    constexpr std::chrono::milliseconds kPause{5};
-    for (int tried = 1, corrupt = 0;; ++tried) {
-        auto done = attempt();
-        if (done) return done;
-        const Errc code = done.error().code;
-        if (code == Errc::below_low_water && tried == kAttempts)
-            done.error().message +=
-                "; the writer releases the log faster than it can be copied: hold it with a "
-                "service, and try again";
-        if (tried == kAttempts ||
-            (code != Errc::below_low_water && (code != Errc::corrupt || ++corrupt > 2)))
-            return done;
-        std::this_thread::sleep_for(kPause);
-    }
-}
-
 Result<CopyReport> copy_sound(const std::filesystem::path& from, const std::filesystem::path& to,
                               const CopyOptions& options) {
-    const auto view = open_view(from, options.lock_timeout);
-    if (!view) return fail(view.error());
-    const Source old{*view};
+    const auto opened = PoolSource::open(from, options.lock_timeout);
+    if (!opened) return fail(opened.error());
+    const PoolSource& old = **opened;
     const auto copy = [&] {
         return old.survey().and_then([&](const log::PoolSurvey& survey) {
-            return make_copy(*old.view->space(), survey, old.view->file_bytes(), from, to, options,
-                             survey.has_writer ? &old : nullptr);
+            return make_copy(*old.view().space(), survey, old.view().file_bytes(), from, to,
+                             options, survey.has_writer ? &old : nullptr);
         });
     };
     // A writer may also open the pool during the copy.
-    if (!old.view->has_writer())
+    if (!old.view().has_writer())
         if (auto copied = copy();
-            copied || !old.view->has_writer() || copied.error().code == Errc::aborted)
+            copied || !old.view().has_writer() || copied.error().code == Errc::aborted)
             return copied;
-    return beside_writer(copy);
+    return beside_writer(copy, "hold it with a service");
 }
 
 Result<CopyReport> restore(const std::filesystem::path& backup,
                            const std::filesystem::path& archive, const std::filesystem::path& to,
                            const RestoreOptions& options) {
-    const auto view = open_view(backup, options.lock_timeout);
-    if (!view) return fail(view.error());
-    pool::PoolView& old = **view;
-    auto survey = Source{*view}.survey();
+    const auto opened = PoolSource::open(backup, options.lock_timeout);
+    if (!opened) return fail(opened.error());
+    pool::PoolView& old = (*opened)->view();
+    auto survey = (*opened)->survey();
     if (old.has_writer())
         return fail(Errc::locked,
                     quoted(backup) + " is open for writing: copy it, and restore from the copy");
     if (!survey) return fail(std::move(survey.error()));
     if (auto done = log::continue_from_archive(*old.space(), archive, options, *survey); !done)
         return fail(std::move(done.error()));
-    // The records may be many more than the backup's pool had room for. It needs room to work, too.
-    const uint64_t segment_bytes = old.space()->segment_bytes;
-    const uint32_t needed = survey->segments_needed();
-    const uint64_t roomy =
-        pool::pool_bytes_min(segment_bytes, needed + needed / 3 + pool::kSegmentsMin);
-    return make_copy(*old.space(), *survey,
-                     std::max(old.file_bytes(), std::min(roomy, pool::kPoolBytesMax)), backup, to,
-                     {.pool_bytes = options.pool_bytes, .runner = options.runner});
+    return log::make_restored_pool(*old.space(), *survey, old.file_bytes(), backup, to,
+                                   {.pool_bytes = options.pool_bytes, .runner = options.runner});
 }
 
 // Only libpmemobj knows the device's count. Returns the warning, if there is one.
@@ -177,6 +124,19 @@ Result<CopyReport> guarded(const char* doing, const std::function<Result<CopyRep
 }
 
 }  // namespace
+
+// The records may be many more than the old pool had room for. It needs room to work, too.
+Result<CopyReport> log::make_restored_pool(const pool::Space& old, const PoolSurvey& survey,
+                                           uint64_t old_file_bytes,
+                                           const std::filesystem::path& from,
+                                           const std::filesystem::path& to,
+                                           const CopyOptions& options) {
+    const uint32_t needed = survey.segments_needed();
+    const uint64_t roomy =
+        pool::pool_bytes_min(old.segment_bytes, needed + needed / 3 + pool::kSegmentsMin);
+    return make_copy(old, survey, std::max(old_file_bytes, std::min(roomy, pool::kPoolBytesMax)),
+                     from, to, options);
+}
 
 Result<CopyReport> copy_pool(const std::filesystem::path& from, const std::filesystem::path& to,
                              const CopyOptions& options) {

@@ -339,7 +339,8 @@ Result<void> copy_pool_into(const pool::Space& old, const PoolSurvey& survey,
         report.streams.push_back(std::move(*copied));
         has_runs |= copier.has_runs();
     }
-    store_tables(survey, fresh, segments, has_runs || survey.has_writer || survey.archive);
+    store_tables(survey, fresh, segments,
+                 has_runs || survey.has_writer || survey.archive || survey.open_in_backup);
     store_superblocks(old, survey, fresh, has_runs);
     if (const auto archive = Archive::of_pool(old); !archive || *archive)
         report.notes.emplace_back(
@@ -356,6 +357,7 @@ Result<void> copy_pool_into(const pool::Space& old, const PoolSurvey& survey,
 
 Result<Segment> open_segment(const pool::Space& old, const PoolSurvey& survey,
                              const ResolvedStream& stream, SegmentId id, uint64_t base_lsn) {
+    if (survey.open_in_backup) return survey.open_in_backup(stream.number(), base_lsn);
     if (id == kInArchive) {
         const Archive& archive = survey.archive.value();
         auto segment = SegmentSource(old, &archive).in_archive(stream.number(), base_lsn);

@@ -15,6 +15,12 @@ Result<void> copy_pool_into(const pool::Space& old, const PoolSurvey& survey,
                             const pool::Space& fresh, CopyReport& report,
                             const BulkRunner& runner = {});
 
+// Creates the pool `to` of what a restore has gathered. If root does so, the file gets the owner of
+// `from`. Errors: as copy_pool.
+Result<CopyReport> make_restored_pool(const pool::Space& old, const PoolSurvey& survey,
+                                      uint64_t old_file_bytes, const std::filesystem::path& from,
+                                      const std::filesystem::path& to, const CopyOptions& options);
+
 // A segment of a stream of the survey. Errors: as SegmentSource::in_archive, but a file that is
 // missing is corruption.
 Result<Segment> open_segment(const pool::Space& old, const PoolSurvey& survey,

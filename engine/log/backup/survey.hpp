@@ -13,7 +13,10 @@ struct PoolSurvey {
     std::array<uint64_t, format::kServiceRows> marks = {};
     uint64_t last_stream = 0;
     bool has_writer = false;
+    bool is_skewed = false;          // The ends of the streams are not of one moment.
     std::optional<Archive> archive;  // Of a restore.
+    // Of a restore that has no pool, but takes every segment from a backup's folder.
+    std::function<Result<Segment>(uint32_t stream, uint64_t base_lsn)> open_in_backup;
     std::vector<std::string> notes;  // What was reconstructed or lost.
 
     // These two return null if there is no such stream, or no free row.

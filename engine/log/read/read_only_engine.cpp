@@ -3,6 +3,7 @@
 #include <cstring>
 
 #include "base/shared_word.hpp"
+#include "format/node_names.hpp"
 #include "log/read/check_pool.hpp"
 #include "log/space/segment_pool.hpp"
 
@@ -103,6 +104,42 @@ Result<std::vector<Damage>> ReadOnlyEngine::check(const BulkRunner& runner) cons
 }
 
 Result<PoolSurvey> ReadOnlyEngine::survey(const std::string& pool_name) const {
+    auto survey = survey_ends(pool_name);
+    if (!survey || !survey->has_writer) return survey;
+    for (ResolvedStream& stream : survey->streams) {
+        auto resolved = stream_of({stream.number(), stream.name()})->resolve(stream);
+        if (!resolved) return fail(std::move(resolved.error()));
+        stream = std::move(*resolved);
+    }
+    return survey;
+}
+
+// Ends only rise. So if one is read, and all others are the same before and after, they are of one
+// moment. Busy streams may never allow that. Then the node's stream is read first, because its
+// records refer to those of the others.
+void ReadOnlyEngine::read_ends(PoolSurvey& survey) const {
+    constexpr std::chrono::milliseconds kPatience{100};
+    constexpr int kRoundsMin = 100;  // The time may pass while this thread is not running.
+    std::vector<std::pair<ReadOnlyStream*, ResolvedStream*>> all;
+    for (ResolvedStream& stream : survey.streams)
+        all.emplace(stream.name() == format::kNodeStream ? all.begin() : all.end(),
+                    stream_of({stream.number(), stream.name()}).get(), &stream);
+    const auto has_moved = [&](size_t index) {
+        const uint64_t end = all[index].first->durable();
+        return std::exchange(all[index].second->end, end) != end;
+    };
+    for (size_t index = 0; index < all.size(); ++index) has_moved(index);
+    const auto deadline = std::chrono::steady_clock::now() + kPatience;
+    int rounds = 0;
+    for (size_t index = 0, still = 0; still + 1 < all.size(); index = (index + 1) % all.size()) {
+        survey.is_skewed =
+            index == 0 && ++rounds > kRoundsMin && std::chrono::steady_clock::now() > deadline;
+        if (survey.is_skewed) return;
+        still = has_moved(index) ? 0 : still + 1;
+    }
+}
+
+Result<PoolSurvey> ReadOnlyEngine::survey_ends(const std::string& pool_name) const {
     const auto space = pool_.space();
     const auto catalogue = snapshot_of(*space->catalogue);
     if (!catalogue) return fail(Errc::below_low_water, "the low-water marks change all the time");
@@ -127,11 +164,21 @@ Result<PoolSurvey> ReadOnlyEngine::survey(const std::string& pool_name) const {
     for (const pool::StreamInfo& info : pool::streams_in(tables)) {
         const uint32_t row = *pool::find_named(catalogue->streams, info.name);
         // The count of truncations is read before the end, which a later one may reach below.
-        auto stream = stream_of(info)->resolve(stored_stream(
-            *pool_.space(), row, catalogue->streams[row], pool::lowest_mark(tables, info.stream)));
-        if (!stream) return fail(std::move(stream.error()));
-        survey.streams.push_back(std::move(*stream));
+        survey.streams.push_back({stored_stream(*pool_.space(), row, catalogue->streams[row],
+                                                pool::lowest_mark(tables, info.stream))});
+        stream_of(info);  // Later calls then need only its number.
     }
+    read_ends(survey);
+    for (ResolvedStream& stream : survey.streams) {
+        stream.durable_lsn = stream.end;
+        if (stream.end < stream.mark)
+            return fail(Errc::below_low_water, "the writer has not recovered the log yet");
+    }
+    // A record must not be newer than the stream or the service that it names.
+    const auto number = &format::StreamRow::stream;
+    if (catalogue->services != space->catalogue->services ||
+        !std::ranges::equal(catalogue->streams, space->catalogue->streams, {}, number, number))
+        return fail(Errc::below_low_water, "the streams or services change all the time");
     return survey;
 }
 

@@ -28,12 +28,15 @@ class ReadOnlyEngine final : public ReadableEngine {
     Result<std::vector<Damage>> check(const BulkRunner& runner) const override;
     Result<void> close() override;
 
-    // What a copy takes: the tables at one moment, and each stream as far as it is durable after
-    // that. Errors: below_low_water (try again), corrupt.
+    // What a copy takes: the tables and marks at one moment, and the streams as far as they are
+    // durable at a later one. Errors: below_low_water (try again), corrupt.
     Result<PoolSurvey> survey(const std::string& pool_name) const;
+    // The same, but beside a writer it does not look for the streams' segments.
+    Result<PoolSurvey> survey_ends(const std::string& pool_name) const;
 
   private:
     std::shared_ptr<ReadOnlyStream> stream_of(const pool::StreamInfo& row) const;
+    void read_ends(PoolSurvey& survey) const;
 
     ReadOnlyPool pool_;
     std::vector<ResolvedStream> scanned_;

@@ -120,10 +120,7 @@ std::optional<format::SegmentLife> ReadOnlyStream::find(const pool::Space& space
     return life;
 }
 
-Result<ResolvedStream> ReadOnlyStream::resolve(StoredStream stored) const {
-    stored.durable_lsn = durable();
-    if (stored.durable_lsn < stored.mark)
-        return fail(Errc::below_low_water, "the writer has not recovered the log yet");
+Result<ResolvedStream> ReadOnlyStream::resolve(const StoredStream& stored) const {
     const std::lock_guard lock(mutex_);
     read_chain(*pool_.space());
     ResolvedStream found = resolve_stream({stored, chain_, span()}, Policy::follow);

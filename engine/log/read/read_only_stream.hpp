@@ -38,8 +38,8 @@ class ReadOnlyStream final : public ReadableStream {
     // For a pool that had none when it was scanned.
     ReadOnlyStream(const ReadOnlyPool& pool, const PoolScan& scan, const ResolvedStream& stream);
 
-    // The stream as far as it is durable now. Errors: below_low_water, corrupt.
-    Result<ResolvedStream> resolve(StoredStream stored) const;
+    // The stream up to a durable LSN that durable() has returned. Errors: below_low_water, corrupt.
+    Result<ResolvedStream> resolve(const StoredStream& stored) const;
 
     Result<void> usable() const override;
     std::shared_ptr<const pool::Space> space() const override { return pool_.space(); }

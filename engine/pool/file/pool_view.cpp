@@ -208,7 +208,11 @@ std::shared_ptr<const Space> PoolView::space() {
 }
 
 bool PoolView::has_writer() const {
-    return had_writer_ || (first_run_id_ && load_shared(run_id_in(head_)) != first_run_id_);
+    return had_writer_ || run_id() != first_run_id_.value_or(0);
+}
+
+uint64_t PoolView::run_id() const {
+    return first_run_id_ ? load_shared(run_id_in(head_)) : 0;
 }
 
 uint64_t PoolView::file_bytes() const {

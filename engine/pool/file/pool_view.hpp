@@ -27,6 +27,8 @@ class PoolView {
     std::shared_ptr<const Space> space();
     // Whether a writer had the pool open when the view was opened, or has opened it since.
     bool has_writer() const;
+    // It rises at each open for writing. It is 0 if its page cannot be read.
+    uint64_t run_id() const;
 
     const std::filesystem::path& path() const { return path_; }
     const MediumInfo& medium() const { return medium_; }
