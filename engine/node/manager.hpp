@@ -96,6 +96,7 @@ class Manager {
     Result<void> start();
     // Wraps the manager in its public interface.
     static std::unique_ptr<Node> face(std::unique_ptr<Manager> manager);
+    static Manager& behind(Node& node) { return *node.manager_; }
 
     // --- For the owner of a transaction (manager.cpp) ---
 

@@ -205,6 +205,7 @@ void Memory::finish_in_place(const Tid& tid, EditState& edit) {
         }
         regions_->drain();
     });
+    if (is_held_) std::lock_guard await_backup(truncation_mutex_);  // Rule 6.
     if (!counts.empty()) append(tid, edit, counts, kEditsRecord);
 }
 
@@ -507,6 +508,19 @@ void Memory::write_back_slowly(std::span<const uint64_t> pages) {
         std::lock_guard guard(mutex_);
         if (std::exchange(seen_bytes, epoch_.size()) == epoch_.size()) return;
     }
+}
+
+HeldRegions::HeldRegions(RecoverableMemory& memory)
+    : memory_(Memory::of(memory)), no_truncation_(memory_.truncation_mutex_) {
+    memory_.require_intact();
+    memory_.is_held_ = true;
+}
+
+std::vector<const OpenFile*> HeldRegions::files() const {
+    const Regions& regions = memory_.regions_.value();
+    std::vector<const OpenFile*> files;
+    for (size_t index = 0; index < regions.count(); ++index) files.push_back(&regions.file(index));
+    return files;
 }
 
 void Memory::require_own(bool is_own) const {

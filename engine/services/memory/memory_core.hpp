@@ -10,6 +10,8 @@
 //   3. In place, an old value is durable before the declaration returns.
 //   4. In place, the new values are durable before the vote.
 //   5. A one-phase commit joins the epoch before its force, so truncation forces the log first.
+//   6. In place, an edit whose stores a backup may have missed is not logged as finished until the
+//      backup has its point.
 #pragma once
 
 #include <array>
@@ -100,6 +102,9 @@ class Memory {
     void end(const Tid& tid, Ending how);
 
   private:
+    friend class HeldRegions;
+    static Memory& of(RecoverableMemory& memory) { return *memory.memory_; }
+
     void require_intact() const;
     template <class Sync>
     void sync_or_fail(const Sync& sync);
@@ -135,6 +140,7 @@ class Memory {
     std::optional<StoreChecker> checker_;
     std::atomic<bool> has_truncated_ = false, has_failed_ = false;
     std::atomic<bool> has_lazy_commits_ = false, must_await_space_ = false;
+    std::atomic<bool> is_held_ = false;  // By HeldRegions, which has truncation_mutex_.
     std::atomic<uint64_t> one_phase_transactions_ = 0;
     // The epoch that is being truncated. It keeps its capacity, which spares the next epoch but one
     // its page faults. truncation_mutex_ guards it.
@@ -151,6 +157,24 @@ class Memory {
     std::optional<Lsn> last_one_phase_commit_;
     std::shared_ptr<MemoryTransaction> spare_;  // The next one-phase commit reuses its buffers.
     size_t epoch_bytes_max_ = 0;  // From this size on, writers call Service::await_space.
+};
+
+// While it exists, the files of a memory that is in an open node may be copied in any order. Any
+// durable state of the log from after the copy, and before this object ends, recovers the copies.
+// With redo logging the files do not change. In place, they change only where the log has the old
+// values of an unfinished edit.
+class HeldRegions {
+  public:
+    explicit HeldRegions(RecoverableMemory& memory);
+    HeldRegions(const HeldRegions&) = delete;
+    HeldRegions& operator=(const HeldRegions&) = delete;
+    ~HeldRegions() { memory_.is_held_ = false; }
+
+    std::vector<const OpenFile*> files() const;
+
+  private:
+    Memory& memory_;
+    const std::lock_guard<std::mutex> no_truncation_;
 };
 
 }  // namespace cinnabar::services

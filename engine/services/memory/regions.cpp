@@ -71,9 +71,10 @@ void allocate(const OpenFile& file, uint64_t region_bytes, const std::string& pa
 }
 
 [[noreturn]] void refuse_moment(const OpenFile& file, const char* relation) {
-    throw_error(Errc::wrong_layout, "the region " + in_quotes(file.path()) + " is " + relation +
-                                        " its pool: restore both from one backup that was made "
-                                        "while the node was closed");
+    throw_error(Errc::wrong_layout,
+                "the region " + in_quotes(file.path()) + " is " + relation +
+                    " its pool: restore both from one backup that the node made "
+                    "of itself, or that was made while it was closed");
 }
 
 std::string region_header(uint64_t id, uint64_t bytes, uint64_t generation) {

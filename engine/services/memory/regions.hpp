@@ -77,6 +77,7 @@ class Regions {
     // These may be called by any thread.
     size_t count() const { return files_.size(); }
     std::span<char> view(size_t index) const { return files_[index].view; }
+    const OpenFile& file(size_t index) const { return files_[index].file; }
     uint64_t address_of(const void* pointer, size_t bytes) const;
     // The range in the program's view, and in the file. They throw `corrupt` if there is none.
     std::span<char> in_view(uint64_t address, uint64_t bytes) const;
