@@ -41,10 +41,10 @@ foreach(room IN LISTS table)
     add_subdirectory(${folder})
 endforeach()
 
-# The whole engine, as embedders name it. Apart are ipc and metrics, which link further libraries,
-# and the simulator with the rooms on it, which programs do not ship.
+# The whole engine, as embedders name it. Apart are backup, ipc and metrics, which link further
+# libraries, and the simulator with the rooms on it, which programs do not ship.
 get_property(rooms GLOBAL PROPERTY CINNABAR_ROOMS)
-list(REMOVE_ITEM rooms ipc metrics sim cluster explain crash crash_directory trials)
+list(REMOVE_ITEM rooms backup ipc metrics sim cluster explain crash crash_directory trials)
 list(TRANSFORM rooms PREPEND cinnabar_)
 add_library(cinnabar_cinnabar INTERFACE)
 add_library(cinnabar::cinnabar ALIAS cinnabar_cinnabar)

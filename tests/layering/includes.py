@@ -14,6 +14,7 @@ LIBRARY_OF = (
     (re.compile(r"(grpc|grpcpp|google|openssl)/"), "PkgConfig::GRPC"),
     (re.compile(r"seccomp\.h$"), "PkgConfig::SECCOMP"),
     (re.compile(r"prometheus/"), "PkgConfig::PROMETHEUS"),
+    (re.compile(r"(zstd|xxhash)"), "PkgConfig::CINNABAR_BACKUP"),
 )
 INCLUDE = re.compile(r'^\s*#\s*include\s*([<"])([^>"]+)[>"]', re.MULTILINE)
 HIDDEN = re.compile(r"\w*(libpmem|pmemobj|pmem_|pmem::|grpc)\w*", re.IGNORECASE)

@@ -6,7 +6,8 @@ include(CMakePackageConfigHelpers)
 set(folder ${CMAKE_INSTALL_LIBDIR}/cmake/cinnabar)
 get_property(rooms GLOBAL PROPERTY CINNABAR_ROOMS)
 list(REMOVE_ITEM rooms cluster trials)    # of use to this project's own programs alone
-list(REMOVE_ITEM rooms ipc metrics crash_directory)    # below, for those who have their libraries
+# These are below, for those who have their libraries.
+list(REMOVE_ITEM rooms backup ipc metrics crash_directory)
 list(TRANSFORM rooms PREPEND cinnabar_ OUTPUT_VARIABLE libraries)
 
 install(DIRECTORY ${cinnabar_SOURCE_DIR}/engine/include/cinnabar
@@ -69,6 +70,15 @@ if(TARGET cinnabar_ipc)
     cinnabar_pc(cinnabar-ipc DESCRIPTION "Calls that carry transactions"
                 REQUIRES cinnabar = ${PROJECT_VERSION} grpc++ protobuf openssl
                 LIBS -lcinnabar_ipc)
+endif()
+if(TARGET cinnabar_backup)
+    install(FILES ${cinnabar_SOURCE_DIR}/engine/backup/include/cinnabar/backup.hpp
+            DESTINATION ${CMAKE_INSTALL_INCLUDEDIR}/cinnabar)
+    install(TARGETS cinnabar_backup EXPORT cinnabar-backup
+            ARCHIVE DESTINATION ${CMAKE_INSTALL_LIBDIR})
+    install(EXPORT cinnabar-backup NAMESPACE cinnabar:: DESTINATION ${folder})
+    cinnabar_pc(cinnabar-backup DESCRIPTION "Continuous backup of pools and nodes"
+                REQUIRES cinnabar = ${PROJECT_VERSION} libzstd libxxhash LIBS -lcinnabar_backup)
 endif()
 if(TARGET cinnabar_metrics)
     install(FILES ${cinnabar_SOURCE_DIR}/engine/metrics/include/cinnabar/metrics.hpp

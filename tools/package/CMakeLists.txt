@@ -50,7 +50,7 @@ set(CPACK_DEBIAN_DEV_PACKAGE_DEPENDS "libcinnabar0 (= ${PROJECT_VERSION}), libex
 libpmem-dev, libpmemobj-dev, pkgconf | pkg-config")
 set(CPACK_DEBIAN_DEV_PACKAGE_SUGGESTS "libgrpc++-dev, libpq-dev, libprotobuf-dev, \
 libseccomp-dev, libssl-dev, prometheus-cpp-dev, protobuf-compiler-grpc, libcinnabar-rocksdb0, \
-librocksdb-dev, libcinnabar-rpc0")
+librocksdb-dev, libcinnabar-rpc0, libxxhash-dev, libzstd-dev")
 math(EXPR next "${CINNABAR_PYTHON_MINOR} + 1")
 set(CPACK_DEBIAN_PYTHON_PACKAGE_DEPENDS
     "python3 (>= 3.${CINNABAR_PYTHON_MINOR}~), python3 (<< 3.${next})")

@@ -3,9 +3,15 @@ cmake_minimum_required(VERSION 3.25)
 project(consumer LANGUAGES CXX)
 set(WANTED "" CACHE STRING "Version of cinnabar to ask for")
 
-find_package(cinnabar ${WANTED} REQUIRED OPTIONAL_COMPONENTS ipc metrics postgres crash_directory)
+find_package(cinnabar ${WANTED} REQUIRED
+             OPTIONAL_COMPONENTS backup ipc metrics postgres crash_directory)
 add_executable(consumer main.cpp)
 target_link_libraries(consumer PRIVATE cinnabar::cinnabar)
+
+if(TARGET cinnabar::backup)
+    add_executable(backup_consumer backup.cpp)
+    target_link_libraries(backup_consumer PRIVATE cinnabar::backup)
+endif()
 
 if(TARGET cinnabar::ipc)
     add_executable(calls_consumer calls.cpp)

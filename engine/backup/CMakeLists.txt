@@ -1,0 +1,12 @@
+# Continuous backup. The library is built only where zstd and xxHash are installed.
+if(NOT CINNABAR_BACKUP_FOUND)
+    return()
+endif()
+cinnabar_room(backup
+    SOURCES archive_age.cpp claim.cpp continuation.cpp folder.cpp live_pool.cpp manifest.cpp
+            node_regions.cpp outside_data.cpp piece_writer.cpp point.cpp prune.cpp restore.cpp
+            update.cpp verify.cpp
+    USES services
+    LIBRARIES PkgConfig::CINNABAR_BACKUP)
+target_include_directories(cinnabar_backup
+    PUBLIC $<BUILD_INTERFACE:${CMAKE_CURRENT_SOURCE_DIR}/include>)

@@ -1,0 +1,74 @@
+// The files of restore points in a backup's folder: their names, and how they are read and written.
+// An object is only the folder's name, and any thread may use it. Errors are thrown.
+#pragma once
+
+#include <functional>
+#include <map>
+
+#include "backup/errors.hpp"
+#include "backup/manifest.hpp"
+#include "cinnabar/backup.hpp"
+#include "os/durable_file.hpp"
+
+namespace cinnabar::backup {
+
+inline PointTime point_time(Time time) {
+    return PointTime(std::chrono::microseconds(time));
+}
+Time clock_now();
+// When the file was last written. Returns nothing if that is unknown.
+std::optional<Time> time_of_change(const std::filesystem::path& path);
+inline std::string text_of(Time time) {
+    return time_text(point_time(time));
+}
+
+// All three lists are in order.
+struct Listing {
+    std::vector<Time> points;
+    std::vector<DataFile> data;
+    std::vector<Time> prune_marks;
+
+    // Points before this time were given up, and may lack files.
+    Time pruned_before() const { return prune_marks.empty() ? 0 : prune_marks.back(); }
+};
+
+class Folder {
+  public:
+    explicit Folder(std::filesystem::path root);
+
+    const std::filesystem::path& root() const { return root_; }
+    const std::filesystem::path& directory() const { return directory_; }  // It has the files.
+    std::filesystem::path manifest_path(Time time) const;
+    std::filesystem::path data_path(const DataFile& file) const;
+    std::filesystem::path prune_mark_path(Time time) const;
+
+    // It is empty if the directory is missing.
+    Listing list() const;
+    // The same, but it throws not_found if there is no point.
+    Listing list_backup() const;
+
+    // These two throw not_found, truncated or corrupt, and name the file.
+    Manifest read_manifest(Time time) const;
+    // Decompresses and checks the piece. `to` has exactly its size.
+    void read_piece(const Piece& piece, std::span<std::byte> to) const;
+
+    // A file is durable at return. What root writes belongs to the directory's owner.
+    void write(const std::filesystem::path& path, Bytes bytes) const;
+
+  private:
+    std::filesystem::path root_;
+    std::filesystem::path directory_;
+};
+
+// Tells from the sizes of files alone whether a piece is missing. It looks at each file once.
+class MissingPieces {
+  public:
+    explicit MissingPieces(const Folder& folder) : folder_(folder) {}
+    bool operator()(const Piece& piece);
+
+  private:
+    const Folder& folder_;
+    std::map<DataFile, uint64_t> sizes_;
+};
+
+}  // namespace cinnabar::backup

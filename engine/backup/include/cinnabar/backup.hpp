@@ -1,0 +1,177 @@
+// Continuous backup of a pool into a folder, which alone is enough to restore it.
+// engine/doc/BACKUP.md is the guide. Link cinnabar::backup.
+//
+// A backup adds a *restore point* to the folder: the pool's streams, tables and low-water marks at
+// one moment. It stores only what the folder lacks. Files are written once and never changed.
+//
+// Threads. Any thread may call the functions, and one at a time a Backup. One process at a time may
+// back up into a folder. Any number may restore, verify and prune beside it.
+// Errors. Each call may also fail with the errors of the system (permission, disk_full, io,
+// no_memory, no_resource), with aborted if its runner stops early, and with unsupported_version if
+// a later release wrote the folder. No error harms an earlier point.
+#pragma once
+
+#include <chrono>
+#include <cstdint>
+#include <filesystem>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "cinnabar/copy.hpp"
+
+namespace cinnabar {
+
+class Node;
+namespace backup {
+class Updater;
+}
+
+// A point is named by its time, which is later than that of all it holds.
+using PointTime = std::chrono::sys_time<std::chrono::microseconds>;
+// As in "2026-03-14T09:26:53.589793Z".
+std::string time_text(PointTime time);
+
+struct BackupOptions {
+    std::chrono::milliseconds lock_timeout{0};  // As in CopyOptions.
+    BulkRunner runner = {};                     // Compresses segments in parallel.
+};
+
+struct BackupReport {
+    PointTime time = {};  // Of the folder's newest point.
+    bool is_new = false;  // It is false if the folder was up to date.
+    // The point begins a history: the first of a pool, or after a rollback or an overtaking.
+    bool is_base = false;
+    bool was_overtaken = false;  // Some released records are in no point.
+    uint64_t bytes_copied = 0;   // Before compression.
+    uint64_t bytes_written = 0;
+    std::vector<std::string> left_out = {};  // A sentence for each participant with other data.
+    std::vector<std::string> notes = {};
+};
+
+// Holds the folder's lock, and remembers what the folder has. It does not hold the writer up.
+class Backup {
+  public:
+    // The folder is created if it is missing. It may be the pool's archive, and it may hold the
+    // backup from which the pool was restored. Errors: as a read-only Log::open; locked (another
+    // backup uses the folder); invalid_argument (it belongs to another pool).
+    static Result<Backup> open(const std::filesystem::path& pool,
+                               const std::filesystem::path& folder,
+                               const BackupOptions& options = {});
+    // The same for a node of this process, which must stay open during each update(). Its points
+    // include the regions of its recoverable memories. An update reads all of them, and stores the
+    // megabytes that have changed. Checkpoints of those memories wait meanwhile, and so do their
+    // edits in place; so do not call it from an edit or a participant's callback.
+    // Further errors: invalid_argument (the node has no log), forked, replaced.
+    static Result<Backup> open(Node& node, const std::filesystem::path& folder,
+                               const BackupOptions& options = {});
+    Backup(Backup&&) noexcept;
+    Backup& operator=(Backup&&) noexcept;
+    ~Backup();
+
+    // Adds a point with all that was durable when the call began, unless the newest has that. It is
+    // durable at return. After an error, a later call may succeed. Errors: corrupt (the pool);
+    // below_low_water (the writer overtook 20 attempts); not_found (the folder is gone);
+    // already_exists (the clock is behind the newest point); replaced (the pool's file); for a
+    // node, as RecoverableMemory::flush.
+    Result<BackupReport> update();
+
+  private:
+    explicit Backup(std::unique_ptr<backup::Updater> updater);
+    std::unique_ptr<backup::Updater> updater_;
+};
+
+// These are Backup::open and one update().
+Result<BackupReport> back_up(const std::filesystem::path& pool, const std::filesystem::path& folder,
+                             const BackupOptions& options = {});
+Result<BackupReport> back_up(Node& node, const std::filesystem::path& folder,
+                             const BackupOptions& options = {});
+
+struct RestorePointOptions {
+    std::optional<PointTime> until = {};  // Take the last point at or before this time.
+    // Begin with the oldest records of the point's history, and lower all low-water marks to them.
+    bool with_released = false;
+    uint64_t pool_bytes = 0;  // 0: as the pool was, or enough to leave a quarter free.
+    BulkRunner runner = {};
+};
+
+struct RestoredRegion {
+    std::string participant;
+    std::filesystem::path original;
+    std::filesystem::path path;
+};
+
+struct RestorePointReport {
+    PointTime time = {};
+    uint64_t points_skipped = 0;  // Newer ones that lack a file, as in an interrupted copy.
+    CopyReport pool = {};
+    std::vector<RestoredRegion> regions = {};
+    std::vector<std::string> left_out = {};  // As in BackupReport.
+};
+
+// Makes the pool `to` of the newest complete point, as copy_pool would. Regions get their old file
+// names, in the directory of `to`. All is durable at return, and no file is replaced. The folder is
+// only read. Errors: as Log::create; not_found (the folder has no complete point); below_low_water
+// (`until` is before the first point); corrupt (a file of the point).
+Result<RestorePointReport> restore_point(const std::filesystem::path& folder,
+                                         const std::filesystem::path& to,
+                                         const RestorePointOptions& options = {});
+
+// Consecutive points of one history, each of which can be restored.
+struct RestorableRange {
+    PointTime history = {};  // The time of its base.
+    PointTime first = {};
+    PointTime last = {};
+    uint64_t points = 0;
+};
+
+struct FaultyFile {
+    std::filesystem::path path;
+    Error error;  // Usually not_found, truncated or corrupt.
+};
+
+struct VerifyReport {
+    std::vector<RestorableRange> ranges = {};
+    std::vector<FaultyFile> faults = {};
+    uint64_t bytes_verified = 0;             // After decompression.
+    std::vector<std::string> left_out = {};  // Of the last restorable point.
+    std::vector<std::string> notes = {};
+};
+
+// Reads and checks every point with its data. A faulty file is a finding, and no error.
+// Errors: not_found (the folder has no point).
+Result<VerifyReport> verify_backup(const std::filesystem::path& folder,
+                                   const BulkRunner& runner = {});
+
+struct PruneOptions {
+    bool dry_run = false;    // Report the files, and change nothing.
+    BulkRunner runner = {};  // Verifies the oldest point that is kept.
+};
+
+struct PruneReport {
+    PointTime first_kept = {};
+    uint64_t points_kept = 0;
+    std::vector<std::filesystem::path> deleted = {};
+    uint64_t bytes_deleted = 0;
+};
+
+// Deletes the files that are not needed to restore any moment of the last `keep`, which always
+// includes the newest complete point. If the folder is the pool's archive, it also deletes the
+// archived segments that are older than that. Durable at return, and safe to interrupt.
+// Errors: not_found (the folder has no point); invalid_argument (`keep` is negative); corrupt (the
+// oldest point that would be kept; nothing was deleted).
+Result<PruneReport> prune_backup(const std::filesystem::path& folder, std::chrono::seconds keep,
+                                 const PruneOptions& options = {});
+
+struct ArchiveAge {
+    std::optional<PointTime> newest_segment = {};  // When it was archived.
+    std::optional<PointTime> newest_point = {};    // Of a backup into the same folder.
+};
+
+// Looks at the archive of a pool, and reads none of its records. Errors: as a read-only Log::open;
+// not_found (the pool has no archive, or it is gone); invalid_argument (it is another pool's).
+Result<ArchiveAge> examine_archive(const std::filesystem::path& pool,
+                                   std::chrono::milliseconds lock_timeout = {});
+
+}  // namespace cinnabar

@@ -1,0 +1,147 @@
+#include "backup/point.hpp"
+
+#include <algorithm>
+
+namespace cinnabar::backup {
+
+const Pieces& Point::of(const Source& source) const {
+    static const Pieces none;
+    const auto found = pieces_.find(source);
+    return found == pieces_.end() ? none : found->second;
+}
+
+const Pieces& Point::of_stream(uint32_t number) const {
+    return of({false, number});
+}
+
+const Pieces& Point::of_region(size_t index) const {
+    return of({true, static_cast<uint32_t>(index)});
+}
+
+std::vector<Piece> Point::all_pieces() const {
+    std::vector<Piece> all;
+    for (const auto& [source, pieces] : pieces_)
+        all.insert(all.end(), pieces.begin(), pieces.end());
+    return all;
+}
+
+void Point::apply(const Folder& folder, Manifest next, const IsLost& is_lost) {
+    CNB_CHECK(leads_to(next), {"time", next.time}, {"present", manifest_.time});
+    const bool is_same_pool = next.history == manifest_.history && next.pool.id == pool().id &&
+                              next.pool.segment_bytes == pool().segment_bytes;
+    if (!is_same_pool || (next.is_full && !keeps_released_)) {
+        pieces_.clear();
+        lost_.clear();
+    }
+    changes_since_full_ = next.is_full ? 0 : changes_since_full_ + 1;
+    if (next.is_full) full_time_ = next.time;
+    const std::vector<Piece> added = std::exchange(next.pieces, {});
+    manifest_ = std::move(next);
+    for (const Piece& piece : added) add(piece, is_lost && is_lost(piece));
+    drop_unneeded();
+    if (!covers_everything())
+        throw_error(Errc::corrupt, quoted(folder.manifest_path(manifest_.time)) +
+                                       " is corrupt: its pieces do not cover the pool");
+}
+
+// A piece replaces those from its start on. After a hole it replaces all.
+void Point::add(const Piece& piece, bool is_lost) {
+    const Source source{piece.is_of_region(), piece.source};
+    Pieces& pieces = pieces_[source];
+    while (!pieces.empty() && pieces.back().end != piece.begin) {
+        lost_.erase({source, pieces.back().begin});
+        pieces.pop_back();
+    }
+    pieces.push_back(piece);
+    if (is_lost) lost_.emplace(source, piece.begin);
+}
+
+void Point::drop_unneeded() {
+    for (auto& [source, pieces] : pieces_) {
+        const auto [is_region, number] = source;
+        uint64_t begin = is_region && number < pool().regions.size() ? 0 : UINT64_MAX;
+        if (const StreamEntry* stream = is_region ? nullptr : pool().stream_of(number))
+            begin = keeps_released_ ? 0 : pool().begin_of(*stream);
+        // Pruning may have taken the first pieces of a released segment.
+        for (; !pieces.empty() &&
+               (pieces.front().end <= begin || pieces.front().begin % pool().span() != 0);
+             pieces.pop_front())
+            lost_.erase({source, pieces.front().begin});
+    }
+    std::erase_if(pieces_, [](const auto& entry) { return entry.second.empty(); });
+}
+
+bool Point::covers_everything() const {
+    const auto covers = [](const Pieces& pieces, uint64_t begin, uint64_t end) {
+        return pieces.empty() ? end == 0
+                              : pieces.front().begin <= begin && pieces.back().end == end;
+    };
+    for (size_t index = 0; index < pool().regions.size(); ++index)
+        if (!covers(of_region(index), 0, pool().regions[index].bytes)) return false;
+    return std::ranges::all_of(pool().streams, [&](const StreamEntry& stream) {
+        return covers(of_stream(stream.number()), pool().begin_of(stream), stream.end);
+    });
+}
+
+// The manifests are read twice, so that only their times are held meanwhile.
+Point load_point(const Folder& folder, Time time, bool with_released) {
+    const Time pruned_before = with_released ? folder.list().pruned_before() : UINT64_MAX;
+    std::vector<Time> chain;
+    for (Time next = time; next != 0;) {
+        const Manifest manifest = folder.read_manifest(next);
+        chain.push_back(next);
+        const bool is_first =
+            manifest.is_base() || (manifest.is_full && manifest.previous < pruned_before);
+        next = is_first ? 0 : manifest.previous;
+    }
+    Point point(with_released);
+    for (; !chain.empty(); chain.pop_back())
+        point.apply(folder, folder.read_manifest(chain.back()));
+    MissingPieces is_missing(folder);
+    for (const Piece& piece : point.all_pieces())
+        if (is_missing(piece))
+            throw_error(Errc::not_found,
+                        quoted(folder.data_path(piece.file)) + " is missing or cut short");
+    return point;
+}
+
+void for_each_complete_point(const Folder& folder, std::span<const Time> points,
+                             const IsLost& is_lost, const std::function<void(const Point&)>& visit,
+                             const std::function<void(Time, const Error&)>& report) {
+    Point point;
+    for (const Time time : points) {
+        const auto applied = caught([&] {
+            Manifest manifest = folder.read_manifest(time);
+            if (point.leads_to(manifest)) point.apply(folder, std::move(manifest), is_lost);
+        });
+        if (!applied && applied.error().code == Errc::unsupported_version) throw applied.error();
+        if (!applied) point = Point();
+        if (!applied && report) report(time, applied.error());
+        if (point.manifest().time == time && !point.has_lost_pieces()) visit(point);
+    }
+}
+
+std::optional<Time> last_complete_point(const Folder& folder, std::span<const Time> points) {
+    std::optional<Time> last;
+    for_each_complete_point(folder, points, MissingPieces(folder),
+                            [&](const Point& point) { last = point.manifest().time; });
+    return last;
+}
+
+void verify_pieces(const Folder& folder, std::span<const Piece> pieces, const BulkRunner& runner,
+                   const std::function<void(const Piece&, const Error&)>& report) {
+    const auto read = [&](size_t item) {
+        const Piece& piece = pieces[item];
+        const auto buffer = std::make_unique_for_overwrite<std::byte[]>(piece.bytes);
+        return caught([&] { folder.read_piece(piece, {buffer.get(), piece.bytes}); });
+    };
+    run_job(runner, "verifying the backup", pieces.size(), read,
+            [&](size_t item, const Result<void>& done) {
+                if (done) return;
+                const Errc code = done.error().code;
+                if (code == Errc::no_memory || code == Errc::no_resource) throw done.error();
+                report(pieces[item], done.error());
+            });
+}
+
+}  // namespace cinnabar::backup

@@ -1,0 +1,239 @@
+// Implements Backup: adds a point to a folder.
+#include <thread>
+
+#include "backup/claim.hpp"
+#include "backup/continuation.hpp"
+#include "backup/node_regions.hpp"
+#include "backup/outside_data.hpp"
+
+namespace cinnabar {
+
+namespace backup {
+
+namespace {
+
+// The program may change its working directory between updates.
+std::filesystem::path anchored(const std::filesystem::path& path) {
+    std::error_code error;
+    std::filesystem::path absolute = std::filesystem::absolute(path, error);
+    return error ? path : absolute;
+}
+
+}  // namespace
+
+class Updater {
+  public:
+    Updater(const std::filesystem::path& pool, Node* node, const std::filesystem::path& folder,
+            const BackupOptions& options)
+        : node_(node),
+          runner_(options.runner),
+          folder_(anchored(folder)),
+          pool_(anchored(pool), options.lock_timeout),
+          claim_(folder_, pool_) {
+        const Listing listing = folder_.list();
+        if (!listing.points.empty()) newest_ = listing.points.back();
+        load_newest();
+    }
+
+    BackupReport update() {
+        claim_.require_intact();
+        const NodeRegions regions(node_);
+        if (last_ && epoch_ && clock_now() - checked_at_ > kFilesCheckedEvery) load_newest();
+        return value_of(log::beside_writer([&] { return caught([&] { return attempt(regions); }); },
+                                           "make the folder its archive (cinnabar archive)"));
+    }
+
+  private:
+    // A point is useless without the files of earlier ones, which another program may delete.
+    static constexpr Time kFilesCheckedEvery = 60 * kSecond;
+
+    // Only the folder's newest point is continued, because pruning always keeps that one.
+    void load_newest() {
+        checked_at_ = clock_now();
+        if (newest_ == 0) return;
+        auto loaded = caught([this] { return load_point(folder_, newest_); });
+        if (!loaded && !is_incomplete(loaded.error()) && loaded.error().code != Errc::corrupt)
+            throw loaded.error();
+        last_.reset();
+        if (!loaded)
+            why_base_ = loaded.error().message + ", so all is copied again, as a new base";
+        else if (loaded->pool().id != pool_.superblock().pool_id)
+            why_base_ =
+                "the newest point is of another copy of the pool, so this one begins a new "
+                "history; the earlier points stay restorable by their time";
+        else
+            last_ = std::move(*loaded);
+    }
+
+    // Time servers step a clock back by a little, which is waited for.
+    Time now_after(Time earlier) const {
+        constexpr Time kWaitMax = 2 * kSecond;
+        for (Time now = clock_now();; now = clock_now()) {
+            if (now > earlier) return now;
+            if (earlier - now > kWaitMax)
+                throw_error(Errc::already_exists,
+                            "the clock says " + text_of(now) + ", but " + quoted(folder_.root()) +
+                                " has a point of " + text_of(earlier) +
+                                "; correct the clock, wait until then, or choose another folder");
+            std::this_thread::sleep_for(std::chrono::microseconds(earlier - now + 1));
+        }
+    }
+
+    // The regions come first, because the log must be at least as new as they are.
+    BackupReport attempt(const NodeRegions& regions) {
+        const Time began = now_after(newest_);
+        PieceWriter writer(folder_, began);
+        std::vector<Piece> pieces = regions.copy(last_ ? &*last_ : nullptr, writer, runner_);
+        Snapshot snapshot = pool_.take_snapshot();
+        Manifest manifest{now_after(began - 1), newest_,      0, false,
+                          snapshot.is_skewed,   snapshot.pool};
+        outside_.find_in(pool_, manifest.pool);
+        manifest.pool.regions = regions.entries();
+        manifest.pieces = std::move(pieces);
+
+        BackupReport report{.left_out = left_out_of(manifest.pool)};
+        const std::vector<uint64_t> from = plan(manifest.pool, snapshot.epoch != epoch_, report);
+        manifest.history = report.is_base ? manifest.time : last_.value().manifest().history;
+        // The first point of each process is full, so that pruning can cut before it.
+        manifest.is_full = report.is_base || !epoch_ || !manifest.pool.regions.empty() ||
+                           is_full_due(manifest.time);
+        for (size_t index = 0; index < from.size(); ++index)
+            copy_stream(manifest.pool.streams[index], from[index], manifest, writer);
+        pool_.require_not_truncated(snapshot);
+
+        report.is_new =
+            report.is_base || writer.bytes_copied() != 0 || manifest.pool != last_.value().pool();
+        if (report.is_new) commit(std::move(manifest), writer, report);
+        epoch_ = std::move(snapshot.epoch);
+        report.time = point_time(newest_);
+        return report;
+    }
+
+    // Returns for each stream the LSN from which it is to be copied.
+    std::vector<uint64_t> plan(const PoolState& now, bool must_compare,
+                               BackupReport& report) const {
+        std::vector<uint64_t> from, retained;
+        for (const StreamEntry& stream : now.streams) retained.push_back(now.begin_of(stream));
+        report.is_base = !last_;
+        if (!last_) {
+            if (!why_base_.empty()) report.notes.push_back(why_base_);
+            return retained;
+        }
+        bool is_other_history = now.last_stream < last_->pool().last_stream;
+        for (const StreamEntry& stream : now.streams) {
+            const Continuation next = find_continuation(
+                pool_, now, stream, last_->of_stream(stream.number()), must_compare, runner_);
+            from.push_back(next.from);
+            is_other_history |= next.kind == Continuation::Kind::other_history;
+            if (next.kind != Continuation::Kind::overtaken) continue;
+            report.is_base = report.was_overtaken = true;
+            report.notes.push_back(
+                "the writer has overtaken the backup: stream '" + pool::name_in(stream.entry) +
+                "' was released up to LSN " + std::to_string(next.from) +
+                " before it was copied, so this point is a new base. To keep every record, make "
+                "the folder the pool's archive (cinnabar archive)");
+        }
+        if (!is_other_history) return from;
+        report.is_base = true;
+        report.was_overtaken = false;
+        report.notes = {
+            "the pool does not continue the newest point: it was rolled back, or is a clone. It "
+            "begins a new history; the earlier points stay restorable by their time"};
+        return retained;
+    }
+
+    // A full manifest then adds the size of some pieces to each point, on average.
+    bool is_full_due(Time now) const {
+        constexpr Time kAgeMax = 3600 * kSecond;
+        constexpr uint64_t kPiecesPerPoint = 16;
+        const Point& last = last_.value();
+        uint64_t pieces = 0;
+        for (const StreamEntry& stream : last.pool().streams)
+            pieces += last.of_stream(stream.number()).size();
+        return last.changes_since_full() >= pieces / kPiecesPerPoint ||
+               now - last.full_time() > kAgeMax;
+    }
+
+    void copy_stream(const StreamEntry& stream, uint64_t from, Manifest& manifest,
+                     PieceWriter& writer) const {
+        if (manifest.is_full && last_)
+            for (const Piece& piece : last_->of_stream(stream.number()))
+                if (piece.begin >= manifest.pool.begin_of(stream) && piece.end <= from)
+                    manifest.pieces.push_back(piece);
+        if (from == stream.end) return;
+        const uint64_t span = manifest.pool.span();
+        const auto copy = [&](size_t item) {
+            const uint64_t base_lsn = (from / span + item) * span;
+            return pool_.copy(stream,
+                              {std::max(from, base_lsn), std::min(stream.end, base_lsn + span)});
+        };
+        run_job(runner_, "copying stream '" + pool::name_in(stream.entry) + "'",
+                (stream.end - 1) / span - from / span + 1, copy,
+                [&](size_t, const CompressedPiece& one) {
+                    manifest.pieces.push_back(writer.add(one));
+                });
+    }
+
+    void commit(Manifest manifest, PieceWriter& writer, BackupReport& report) {
+        claim_.require_intact();
+        writer.commit(manifest);
+        newest_ = manifest.time;
+        report.bytes_copied = writer.bytes_copied();
+        report.bytes_written = writer.bytes_written();
+        if (manifest.is_skewed) report.notes.emplace_back(kSkewedNote);
+        Point point = std::exchange(last_, {}).value_or(Point());
+        point.apply(folder_, std::move(manifest));
+        last_ = std::move(point);
+    }
+
+    Node* const node_;
+    const BulkRunner runner_;
+    const Folder folder_;
+    LivePool pool_;
+    const Claim claim_;
+    OutsideData outside_;
+    Time newest_ = 0;            // Of the folder, or 0.
+    std::optional<Point> last_;  // That point, if it is complete and of this pool.
+    std::string why_base_;       // Why it is not.
+    Time checked_at_ = 0;
+    std::optional<Epoch> epoch_;  // In which the pool last had the pieces of that point.
+};
+
+}  // namespace backup
+
+Backup::Backup(std::unique_ptr<backup::Updater> updater) : updater_(std::move(updater)) {}
+Backup::Backup(Backup&&) noexcept = default;
+Backup& Backup::operator=(Backup&&) noexcept = default;
+Backup::~Backup() = default;
+
+Result<Backup> Backup::open(const std::filesystem::path& pool, const std::filesystem::path& folder,
+                            const BackupOptions& options) {
+    return backup::public_call("back up the pool", [&] {
+        return Backup(std::make_unique<backup::Updater>(pool, nullptr, folder, options));
+    });
+}
+
+Result<Backup> Backup::open(Node& node, const std::filesystem::path& folder,
+                            const BackupOptions& options) {
+    return backup::public_call("back up the node", [&] {
+        return Backup(
+            std::make_unique<backup::Updater>(backup::pool_path_of(node), &node, folder, options));
+    });
+}
+
+Result<BackupReport> Backup::update() {
+    if (!updater_) return fail(Errc::invalid_argument, "the backup was moved to another object");
+    return backup::public_call("back up the pool", [this] { return updater_->update(); });
+}
+
+Result<BackupReport> back_up(const std::filesystem::path& pool, const std::filesystem::path& folder,
+                             const BackupOptions& options) {
+    return Backup::open(pool, folder, options).and_then([](Backup&& one) { return one.update(); });
+}
+
+Result<BackupReport> back_up(Node& node, const std::filesystem::path& folder,
+                             const BackupOptions& options) {
+    return Backup::open(node, folder, options).and_then([](Backup&& one) { return one.update(); });
+}
+
+}  // namespace cinnabar

@@ -1,0 +1,109 @@
+// Implements verify_backup: reads each piece once, and then follows the points in order.
+#include <algorithm>
+#include <tuple>
+
+#include "backup/outside_data.hpp"
+#include "backup/point.hpp"
+
+namespace cinnabar {
+
+namespace backup {
+
+namespace {
+
+class Verifier {
+  public:
+    explicit Verifier(const Folder& folder) : folder_(folder), listing_(folder.list_backup()) {}
+
+    VerifyReport run(const BulkRunner& runner) {
+        check_pieces(runner);
+        find_ranges();
+        // A prune may have begun meanwhile.
+        const Time pruned_before = folder_.list().pruned_before();
+        for (const auto& [path, fault] : faults_)
+            if (fault.needed_by >= pruned_before) report_.faults.push_back({path, fault.error});
+        if (!listing_.data.empty() && listing_.data.back().time > listing_.points.back())
+            report_.notes.emplace_back(kNewerDataNote);
+        return std::move(report_);
+    }
+
+  private:
+    struct Fault {
+        Error error;
+        Time needed_by = 0;  // The newest point that names the file.
+    };
+    struct ByContent {
+        bool operator()(const Piece& one, const Piece& other) const {
+            return std::tie(one.file, one.offset, one.compressed_bytes, one.bytes, one.hash) <
+                   std::tie(other.file, other.offset, other.compressed_bytes, other.bytes,
+                            other.hash);
+        }
+    };
+
+    void add_fault(const std::filesystem::path& path, const Error& error, Time needed_by) {
+        Fault& fault = faults_.try_emplace(path, Fault{error}).first->second;
+        fault.needed_by = std::max(fault.needed_by, needed_by);
+    }
+
+    void check_pieces(const BulkRunner& runner) {
+        std::map<Piece, Time, ByContent> listed;  // With the newest point that lists each.
+        for (const Time time : listing_.points) {
+            const auto manifest = caught([&] { return folder_.read_manifest(time); });
+            if (!manifest) continue;  // find_ranges() reports it.
+            for (const Piece& piece : manifest->pieces) listed[piece] = time;
+            const Time previous = manifest->previous;
+            if (previous == 0 || std::ranges::binary_search(listing_.points, previous)) continue;
+            // A listing may miss a file that is created meanwhile, and yet have a later one.
+            if (const auto found = caught([&] { return folder_.read_manifest(previous); }); !found)
+                add_fault(folder_.manifest_path(previous), found.error(), previous);
+        }
+        std::vector<Piece> pieces;
+        for (const auto& [piece, time] : listed) {
+            pieces.push_back(piece);
+            report_.bytes_verified += piece.bytes;
+        }
+        verify_pieces(folder_, pieces, runner, [&](const Piece& piece, const Error& error) {
+            lost_.insert(piece);
+            report_.bytes_verified -= piece.bytes;
+            add_fault(folder_.data_path(piece.file), error, listed.at(piece));
+        });
+    }
+
+    void find_ranges() {
+        const auto add_point = [this](const Point& point) {
+            const Manifest& manifest = point.manifest();
+            const PointTime time = point_time(manifest.time);
+            if (report_.ranges.empty() || manifest.is_base() ||
+                report_.ranges.back().last != point_time(manifest.previous))
+                report_.ranges.push_back({point_time(manifest.history), time});
+            report_.ranges.back().last = time;
+            ++report_.ranges.back().points;
+            report_.left_out = left_out_of(point.pool());
+        };
+        for_each_complete_point(
+            folder_, listing_.points, [this](const Piece& piece) { return lost_.contains(piece); },
+            add_point,
+            [this](Time time, const Error& error) {
+                add_fault(folder_.manifest_path(time), error, time);
+            });
+    }
+
+    const Folder& folder_;
+    const Listing listing_;
+    std::set<Piece, ByContent> lost_;
+    std::map<std::filesystem::path, Fault> faults_;
+    VerifyReport report_;
+};
+
+}  // namespace
+
+}  // namespace backup
+
+Result<VerifyReport> verify_backup(const std::filesystem::path& folder, const BulkRunner& runner) {
+    return backup::public_call("verify the backup", [&] {
+        const backup::Folder files(folder);
+        return backup::Verifier(files).run(runner);
+    });
+}
+
+}  // namespace cinnabar

@@ -1,0 +1,180 @@
+// A folder that was copied in part, is corrupt, or is pruned.
+#include "backup/folder.hpp"
+
+#include <zstd.h>
+
+#include <set>
+#include <thread>
+
+#include "fixture.hpp"
+
+namespace cinnabar::backup_test {
+namespace {
+
+using std::chrono::seconds;
+
+class Folders : public BackupTest {
+  protected:
+    // Most of these points have manifests that list only changes.
+    void make_points(int count, bool releases = false) {
+        append(600);
+        Backup follower = must(Backup::open(pool_, folder_));
+        for (int round = 0; round < count; ++round) {
+            const std::vector<Lsn> lsns = append(20);
+            if (releases) must(log().release({1}, lsns.front()));
+            add_point(&follower);
+        }
+    }
+    std::set<fs::path> faulty_files() {
+        std::set<fs::path> paths;
+        for (const FaultyFile& fault : must(verify_backup(folder_)).faults)
+            paths.insert(fault.path);
+        return paths;
+    }
+};
+
+TEST_F(Folders, AnInterruptedCopyRestoresItsLastCompletePoint) {
+    std::mt19937_64 random(printed_seed());
+    make_points(7);
+    std::vector<fs::path> order = files();
+    std::ranges::shuffle(order, random);
+    folder_ = top_ / "copy";
+    fs::create_directories(folder_ / "points");
+    std::optional<PointTime> reached;
+    for (const fs::path& file : order)
+        for (const bool is_whole : {false, true}) {
+            const fs::path copy = folder_ / "points" / file.filename();
+            overwrite(file, copy);
+            if (!is_whole) fs::resize_file(copy, random() % fs::file_size(file));
+            const auto restored = restore();
+            const auto verified = verify_backup(folder_);
+            if (!restored) {
+                EXPECT_EQ(code_of(restored), Errc::not_found) << restored.error().message;
+                EXPECT_TRUE(!reached && (!verified || verified->ranges.empty()));
+                continue;
+            }
+            EXPECT_TRUE(restored_records() == points_.at(restored->time));
+            EXPECT_EQ(restored->time, must(verified).ranges.back().last);
+            EXPECT_EQ(restored->points_skipped != 0, mentions(restored->pool.notes, "incomplete"));
+            reached = restored->time;
+        }
+    EXPECT_EQ(reached, points_.rbegin()->first);
+}
+
+TEST_F(Folders, VerifyNamesEachMissingOrCorruptFile) {
+    std::mt19937_64 random(printed_seed());
+    make_points(5);
+    const VerifyReport sound = must(verify_backup(folder_));
+    ASSERT_TRUE(sound.faults.empty() && sound.ranges.size() == 1 && sound.ranges[0].points == 5);
+    for (const fs::path& file : files()) {
+        const bool is_newest = file == files(".point").back();
+        fs::rename(file, top_ / "kept");
+        if (is_newest)
+            EXPECT_TRUE(mentions(must(verify_backup(folder_)).notes, "newer than its last point"));
+        else
+            EXPECT_EQ(faulty_files(), std::set{file});
+        overwrite(top_ / "kept", file);
+        // Some bits of a compressed frame mean nothing, but those of a manifest or a record do.
+        log_test::flip_byte(file, file.extension() == ".point" ? random() % fs::file_size(file)
+                                                               : fs::file_size(file) / 2);
+        if (!faulty_files().empty() || file.extension() == ".point") {
+            EXPECT_EQ(faulty_files(), std::set{file});
+        }
+        if (const auto restored = restore())
+            EXPECT_TRUE(restored_records() == points_.rbegin()->second);
+        else
+            EXPECT_TRUE(code_of(restored) == Errc::corrupt && !fs::exists(restored_) &&
+                        contains(restored.error().message, file));
+        fs::rename(top_ / "kept", file);
+    }
+}
+
+TEST_F(Folders, APieceThatExpandsBeyondItsSizeIsRefused) {
+    make_points(2);
+    const fs::path file = files(".zst").back();
+    const backup::Folder folder(folder_);
+    backup::Manifest manifest = folder.read_manifest(folder.list().points.back());
+    const std::vector<char> zeros(64 << 20);
+    std::vector<std::byte> bomb(1 << 20);
+    bomb.resize(ZSTD_compress(bomb.data(), bomb.size(), zeros.data(), zeros.size(), 1));
+    const auto piece = std::ranges::max_element(manifest.pieces, {}, &backup::Piece::bytes);
+    piece->compressed_bytes = static_cast<uint32_t>(bomb.size());
+    std::fstream(file, std::ios::in | std::ios::out)
+        .seekp(piece->offset)
+        .write(reinterpret_cast<const char*>(bomb.data()), std::ssize(bomb));
+    folder.write(folder.manifest_path(manifest.time), backup::encode(manifest));
+    const auto refused = restore({.until = points_.rbegin()->first});
+    EXPECT_EQ(code_of(refused), Errc::corrupt);
+    EXPECT_TRUE(
+        mentions({must(verify_backup(folder_)).faults.at(0).error.message, refused.error().message},
+                 "expands beyond"));
+    points_.erase(points_.rbegin()->first);
+    expect_all_points_restore();
+}
+
+TEST_F(Folders, ABackupCopiesAgainWhatTheFolderHasLost) {
+    make_points(3);
+    fs::remove(files(".zst").front());
+    EXPECT_EQ(code_of(restore()), Errc::not_found);
+    points_.clear();
+    EXPECT_TRUE(mentions(add_point().notes, "is missing"));
+    expect_all_points_restore();
+}
+
+TEST_F(Folders, ATimeSelectsTheLastPointThatIsNotLater) {
+    make_points(3);
+    const std::chrono::microseconds tick(1);
+    const PointTime first = points_.begin()->first, second = std::next(points_.begin())->first;
+    EXPECT_EQ(code_of(restore({.until = first - tick})), Errc::below_low_water);
+    EXPECT_EQ(must(restore({.until = second - tick})).time, first);
+    EXPECT_EQ(must(restore({.until = second + tick})).time, second);
+    EXPECT_EQ(must(restore({.until = PointTime::max()})).time, points_.rbegin()->first);
+    EXPECT_EQ(code_of(restore_point(folder_, restored_)), Errc::already_exists);
+    EXPECT_EQ(code_of(restore_point(top_ / "nothing", top_ / "new")), Errc::not_found);
+}
+
+TEST_F(Folders, PruningKeepsEveryMomentOfItsTime) {
+    must(log().set_archive(folder_));
+    make_points(4, true);
+    const PointTime state_at_cutoff = points_.rbegin()->first;
+    EXPECT_TRUE(must(prune_backup(folder_, seconds(3600))).deleted.empty());
+    std::this_thread::sleep_for(std::chrono::milliseconds(1100));
+    make_points(2, true);
+    const std::vector<fs::path> before = files();
+    const PruneReport dry = must(prune_backup(folder_, seconds(1), {.dry_run = true}));
+    EXPECT_EQ(files(), before);
+    const PruneReport done = must(prune_backup(folder_, seconds(1)));
+    EXPECT_GE(done.first_kept, dry.first_kept);
+    EXPECT_GE(done.first_kept, state_at_cutoff);
+    // A slow machine may have let the cutoff pass further points.
+    if (std::chrono::system_clock::now() - seconds(1) <
+        points_.upper_bound(state_at_cutoff)->first) {
+        EXPECT_TRUE(done.first_kept == state_at_cutoff && done.deleted == dry.deleted);
+    }
+    EXPECT_NE(std::ranges::count(done.deleted, ".segment", &fs::path::extension), 0);
+    for (const fs::path& file : done.deleted) EXPECT_FALSE(fs::exists(file));
+    points_.erase(points_.begin(), points_.find(done.first_kept));
+    expect_all_points_restore();
+    EXPECT_TRUE(faulty_files().empty());
+    EXPECT_FALSE(log_test::read_all(stream(), must(stream().oldest())).empty());
+    must(restore({.with_released = true}));
+}
+
+TEST_F(Folders, PruningNeverLeavesOnlyBrokenPoints) {
+    make_points(3, true);
+    append(100);
+    release_all();
+    append(10);
+    add_point();
+    const fs::path newest = files(".zst").back();
+    log_test::flip_byte(newest, fs::file_size(newest) - 500);
+    EXPECT_EQ(code_of(prune_backup(folder_, seconds(0))), Errc::corrupt);
+    fs::remove(newest);
+    points_.erase(points_.rbegin()->first);
+    expect_all_points_restore();
+    EXPECT_EQ(must(prune_backup(folder_, seconds(0))).first_kept, points_.rbegin()->first);
+    EXPECT_EQ(must(restore()).time, points_.rbegin()->first);
+}
+
+}  // namespace
+}  // namespace cinnabar::backup_test

@@ -1,0 +1,237 @@
+// Adding points: what is copied, and when a new history begins.
+#include <atomic>
+#include <thread>
+
+#include "backup/folder.hpp"
+#include "base/crc32c.hpp"
+#include "fixture.hpp"
+
+namespace cinnabar::backup_test {
+namespace {
+
+using Update = BackupTest;
+
+TEST_F(Update, CopiesOnlyWhatIsNewAndChangesNoFile) {
+    append(500);
+    const BackupReport first = add_point();
+    EXPECT_TRUE(first.is_base && first.bytes_copied > 500'000);
+    std::map<fs::path, std::vector<std::byte>> before;
+    for (const fs::path& file : files()) before[file] = log_test::file_bytes(file);
+
+    const BackupReport idle = add_point();
+    EXPECT_TRUE(!idle.is_new && idle.time == first.time && files().size() == before.size());
+    log_.reset();
+    append(5);
+    const BackupReport second = add_point();
+    EXPECT_TRUE(second.is_new && !second.is_base);
+    EXPECT_LT(second.bytes_copied, 7000U);
+    for (const auto& [file, bytes] : before) EXPECT_TRUE(log_test::file_bytes(file) == bytes);
+    log_.reset();
+    fs::remove(pool_);
+    expect_all_points_restore();
+}
+
+TEST_F(Update, AnEmptyPoolHasAPointToo) {
+    must(back_up(pool_, folder_));
+    EXPECT_TRUE(must(restore()).pool.streams.empty());
+    add_point();
+    expect_all_points_restore();
+}
+
+TEST_F(Update, ASlowWritersSegmentIsStoredAgainWhenItIsFull) {
+    stream();
+    Backup follower = must(Backup::open(pool_, folder_));
+    for (int round = 0; round < 100; ++round) {
+        append(1, 400);
+        add_point(&follower);
+    }
+    add_point(&follower);
+    must(prune_backup(folder_, std::chrono::seconds(0)));
+    EXPECT_LT(files(".zst").size(), 45U);
+    must(restore());
+    EXPECT_TRUE(restored_records() == points_.rbegin()->second);
+}
+
+TEST_F(Update, AWriterThatOvertakesCausesANewBase) {
+    append(10);
+    Backup follower = must(Backup::open(pool_, folder_));
+    add_point(&follower);
+    for (int lap = 0; lap < 4; ++lap) {
+        append(1000);
+        release_all();
+    }
+    append(10);
+    const BackupReport report = add_point(&follower);
+    EXPECT_TRUE(report.is_base && report.was_overtaken && mentions(report.notes, "overtaken"));
+    EXPECT_EQ(must(verify_backup(folder_)).ranges.size(), 2U);
+    expect_all_points_restore();
+}
+
+TEST_F(Update, WithTheFolderAsArchiveNoRecordIsLost) {
+    must(log().set_archive(folder_));
+    append(10);
+    add_point();
+    for (int lap = 0; lap < 4; ++lap) {
+        append(1000);
+        release_all();
+    }
+    EXPECT_FALSE(add_point().is_base);
+    EXPECT_EQ(must(restore({.with_released = true})).pool.streams.at(0).records, 4010U);
+    EXPECT_EQ(restored_records().size(), 4010U);
+}
+
+// Such records have one checksum in the pool, whatever they say.
+std::vector<std::byte> with_own_crc(uint64_t number) {
+    std::vector<std::byte> bytes = pattern(number, 100);
+    const uint32_t sum = crc32c(0, bytes.data(), 96);
+    std::memcpy(&bytes[96], &sum, sizeof sum);
+    return bytes;
+}
+
+TEST_F(Update, ARollbackIsNoticedEvenIfThePoolEndsAlike) {
+    append(3);
+    log_.reset();
+    overwrite(pool_, top_ / "snapshot");
+    for (const uint64_t different : {1U, 2U}) {
+        log_.reset();
+        overwrite(top_ / "snapshot", pool_);
+        must(stream().append(with_own_crc(different)));
+        Stream to = stream();
+        log_test::append_patterns(to, 100, 50, 1000);
+        const BackupReport report = add_point();
+        EXPECT_TRUE(report.is_base);
+        EXPECT_EQ(mentions(report.notes, "rolled back"), different == 2);
+    }
+    expect_all_points_restore();
+}
+
+TEST_F(Update, AFollowerNoticesThatItsPoolWasOverwritten) {
+    append(3);
+    log_.reset();
+    overwrite(pool_, top_ / "snapshot");
+    append(100);
+    Backup follower = must(Backup::open(pool_, folder_));
+    add_point(&follower);
+    log_.reset();
+    overwrite(top_ / "snapshot", pool_);
+    append(20);
+    EXPECT_TRUE(add_point(&follower).is_base);
+    expect_all_points_restore();
+    fs::rename(top_ / "snapshot", pool_);
+    EXPECT_EQ(code_of(follower.update()), Errc::replaced);
+}
+
+TEST_F(Update, ATruncationReplacesWhatItDiscarded) {
+    const std::vector<Lsn> lsns = append(200);
+    Backup follower = must(Backup::open(pool_, folder_));
+    add_point(&follower);
+    must(stream().truncate_after(lsns[150]));
+    append(3);
+    const BackupReport report = add_point(&follower);
+    EXPECT_TRUE(!report.is_base && report.bytes_copied < 100'000);
+    expect_all_points_restore();
+}
+
+TEST_F(Update, ARestoredPoolGoesOnInTheSameFolderAndArchive) {
+    must(log().set_archive(folder_));
+    append(20);
+    const PointTime first = add_point().time;
+    append(20);
+    add_point();
+    log_.reset();
+    fs::remove(pool_);
+    must(restore_point(folder_, pool_, {.until = first}));
+    must(log().set_archive(folder_));
+    EXPECT_EQ(log().archive().parent_path(), folder_);
+    append(5);
+    EXPECT_TRUE(add_point().is_base);
+    append(1000);
+    release_all();
+    log_.reset();
+    EXPECT_FALSE(add_point().is_base);
+    EXPECT_EQ(must(examine_archive(pool_)).newest_point, points_.rbegin()->first);
+    expect_all_points_restore();
+}
+
+TEST_F(Update, RefusesAnotherPoolAndASecondBackup) {
+    append(1);
+    add_point();
+    must(Log::create(top_ / "other", {.pool_bytes = 16 << 20}));
+    EXPECT_EQ(code_of(back_up(top_ / "other", folder_)), Errc::invalid_argument);
+    EXPECT_EQ(code_of(must(Log::open(top_ / "other")).set_archive(folder_)),
+              Errc::invalid_argument);
+    fs::remove(folder_ / "pool-id");
+    EXPECT_EQ(code_of(back_up(top_ / "other", folder_)), Errc::invalid_argument);
+    const Backup first = must(Backup::open(pool_, folder_));
+    EXPECT_EQ(code_of(back_up(pool_, folder_)), Errc::locked);
+    expect_all_points_restore();
+}
+
+TEST_F(Update, RefusesAClockThatWasSetBack) {
+    append(1);
+    add_point();
+    const backup::Folder files(folder_);
+    backup::Manifest future = files.read_manifest(files.list().points.back());
+    future.previous = future.time;
+    future.time += 3600 * backup::kSecond;
+    files.write(files.manifest_path(future.time), backup::encode(future));
+    append(1);
+    const auto refused = back_up(pool_, folder_);
+    ASSERT_EQ(code_of(refused), Errc::already_exists);
+    EXPECT_TRUE(contains(refused.error().message, "the clock says"));
+    expect_all_points_restore();
+}
+
+TEST_F(Update, NoticesThatTheFolderIsGoneEvenIfThePoolIsIdle) {
+    append(1);
+    Backup follower = must(Backup::open(pool_, folder_));
+    add_point(&follower);
+    fs::rename(folder_, top_ / "away");
+    EXPECT_EQ(code_of(follower.update()), Errc::not_found);
+    fs::rename(top_ / "away", folder_);
+    append(1);
+    EXPECT_FALSE(add_point(&follower).is_base);
+    expect_all_points_restore();
+}
+
+TEST_F(Update, StoresNoCorruptRecord) {
+    append(100);
+    add_point();
+    append(100);
+    log_test::flip_byte(pool_, log_test::offset_in_file(pool_, pattern(150, 1000)) + 20);
+    const size_t before = files().size();
+    EXPECT_EQ(code_of(back_up(pool_, folder_)), Errc::corrupt);
+    EXPECT_EQ(files().size(), before);
+    expect_all_points_restore();
+}
+
+// The writer goes round the streams, so at any moment their lengths fall by one at most.
+TEST_F(Update, TheStreamsOfAPointAreOfOneMoment) {
+    log_ = must(Log::open(pool_, emulating(Emulate::cache_line)));
+    std::vector<Stream> streams;
+    for (int index = 0; index < 40; ++index)
+        streams.push_back(must(log().add_stream(std::to_string(index), Writers::one)));
+    Backup follower = must(Backup::open(pool_, folder_));
+    std::atomic<bool> is_done = false;
+    const std::jthread writer([&] {
+        for (int round = 0; round < 700; ++round)
+            for (Stream& one : streams) {
+                must(one.append(pattern(0, 8)));
+                const auto until = std::chrono::steady_clock::now() + std::chrono::microseconds(5);
+                while (std::chrono::steady_clock::now() < until) continue;
+            }
+        is_done = true;
+    });
+    std::vector<PointTime> times;
+    while (!is_done && times.size() < 20)
+        if (const BackupReport report = must(follower.update()); report.notes.empty())
+            times.push_back(report.time);
+    for (const PointTime time : times) {
+        const std::vector<StreamCopy> found = must(restore({.until = time})).pool.streams;
+        EXPECT_TRUE(std::ranges::is_sorted(found, std::greater<>(), &StreamCopy::records));
+        EXPECT_LE(found.front().records - found.back().records, 1U);
+    }
+}
+
+}  // namespace
+}  // namespace cinnabar::backup_test
