@@ -5,12 +5,13 @@ add_library(cinnabar_handles STATIC errors.cpp handles.cpp)
 target_include_directories(cinnabar_handles PUBLIC include)
 target_link_libraries(cinnabar_handles PUBLIC cinnabar::base PRIVATE cinnabar_flags)
 
-add_library(cinnabar_c_static STATIC breadcrumbs.cpp crash.cpp log.cpp memory.cpp node.cpp
-            participant.cpp reports.cpp state.cpp stream.cpp waits.cpp)
+add_library(cinnabar_c_static STATIC backup.cpp breadcrumbs.cpp crash.cpp log.cpp memory.cpp
+            node.cpp participant.cpp reports.cpp state.cpp stream.cpp waits.cpp)
 set_target_properties(cinnabar_handles cinnabar_c_static PROPERTIES POSITION_INDEPENDENT_CODE ON)
 target_compile_definitions(cinnabar_c_static PRIVATE CINNABAR_VERSION="${PROJECT_VERSION}")
 target_link_libraries(cinnabar_c_static PUBLIC cinnabar_handles
-    PRIVATE cinnabar::cinnabar cinnabar::crash nlohmann_json::nlohmann_json cinnabar_flags)
+    PRIVATE cinnabar::cinnabar cinnabar::backup cinnabar::crash nlohmann_json::nlohmann_json
+            cinnabar_flags)
 
 add_library(cinnabar_c SHARED $<TARGET_OBJECTS:cinnabar_c_static>)
 add_library(cinnabar::c ALIAS cinnabar_c)
@@ -18,7 +19,8 @@ set_target_properties(cinnabar_c PROPERTIES OUTPUT_NAME cinnabar EXPORT_NAME c
                       VERSION ${PROJECT_VERSION} SOVERSION 0)
 target_include_directories(cinnabar_c
     INTERFACE $<BUILD_INTERFACE:${CMAKE_CURRENT_SOURCE_DIR}/include>)
-target_link_libraries(cinnabar_c PRIVATE cinnabar_handles cinnabar::cinnabar cinnabar::crash)
+target_link_libraries(cinnabar_c
+    PRIVATE cinnabar_handles cinnabar::cinnabar cinnabar::backup cinnabar::crash)
 cinnabar_shows(cinnabar_c cinnabar.map)
 
 if(CINNABAR_INSTALL)
@@ -50,7 +52,7 @@ set_target_properties(cinnabar_c_rpc PROPERTIES OUTPUT_NAME cinnabar_rpc EXPORT_
 target_include_directories(cinnabar_c_rpc
     INTERFACE $<BUILD_INTERFACE:${CMAKE_CURRENT_SOURCE_DIR}/include>)
 target_link_libraries(cinnabar_c_rpc
-    PRIVATE cinnabar_c_rpc_objects cinnabar::cinnabar cinnabar::crash)
+    PRIVATE cinnabar_c_rpc_objects cinnabar::cinnabar cinnabar::backup cinnabar::crash)
 target_link_options(cinnabar_c_rpc PRIVATE LINKER:--as-needed)
 cinnabar_shows(cinnabar_c_rpc cinnabar.map)
 cinnabar_shows(cinnabar_c_rpc cinnabar_rpc.map)

@@ -43,6 +43,16 @@ CNB_FIELDS(OpenReport, streams, damage, notes, recovery_ns, has_writer, mirror_e
 CNB_FIELDS(Gap, begin, end, range)
 CNB_FIELDS(StreamCopy, name, begin, end, records, payload_bytes, gaps)
 CNB_FIELDS(CopyReport, streams, notes, pool_bytes, segments_used, bytes_missing)
+CNB_FIELDS(RestoredRegion, participant, original, path)
+CNB_FIELDS(FaultyFile, path, error)
+
+static void to_json(nlohmann::json& json, const RestorableRange& range) {
+    json = {{"history", time_text(range.history)},
+            {"first", time_text(range.first)},
+            {"last", time_text(range.last)},
+            {"points", range.points}};
+}
+CNB_FIELDS(VerifyReport, ranges, faults, bytes_verified, left_out, notes)
 
 // Names and paths need not be UTF-8.
 static std::string dumped(const nlohmann::json& json) {
@@ -71,6 +81,32 @@ std::string c::json_of(const CopyReport& report) {
 }
 std::string c::json_of(const RepairReport& report) {
     return dumped({{"repaired", report.repaired}, {"rebuilt", report.rebuilt.native()}});
+}
+std::string c::json_of(const BackupReport& report) {
+    return dumped({{"time", time_text(report.time)},
+                   {"is_new", report.is_new},
+                   {"is_base", report.is_base},
+                   {"was_overtaken", report.was_overtaken},
+                   {"bytes_copied", report.bytes_copied},
+                   {"bytes_written", report.bytes_written},
+                   {"left_out", report.left_out},
+                   {"notes", report.notes}});
+}
+std::string c::json_of(const RestorePointReport& report) {
+    return dumped({{"time", time_text(report.time)},
+                   {"points_skipped", report.points_skipped},
+                   {"pool", report.pool},
+                   {"regions", report.regions},
+                   {"left_out", report.left_out}});
+}
+std::string c::json_of(const VerifyReport& report) {
+    return dumped(report);
+}
+std::string c::json_of(const PruneReport& report) {
+    return dumped({{"first_kept", time_text(report.first_kept)},
+                   {"points_kept", report.points_kept},
+                   {"deleted", report.deleted},
+                   {"bytes_deleted", report.bytes_deleted}});
 }
 
 }  // namespace cinnabar

@@ -4,6 +4,7 @@
 #include <string>
 #include <vector>
 
+#include "cinnabar/backup.hpp"
 #include "cinnabar/copy.hpp"
 #include "cinnabar/log.hpp"
 #include "cinnabar/mirror.hpp"
@@ -14,5 +15,9 @@ std::string json_of(const Log& log);
 std::string json_of(const std::vector<Damage>& damage);
 std::string json_of(const CopyReport& report);
 std::string json_of(const RepairReport& report);
+std::string json_of(const BackupReport& report);
+std::string json_of(const RestorePointReport& report);
+std::string json_of(const VerifyReport& report);
+std::string json_of(const PruneReport& report);
 
 }  // namespace cinnabar::c

@@ -16,6 +16,10 @@ if(TARGET example_first_log)
     add_test(NAME examples.first_log
              COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/first_log_test $<TARGET_FILE:example_first_log>)
 endif()
+if(TARGET example_own_backup)
+    add_test(NAME examples.own_backup
+             COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/own_backup_test $<TARGET_FILE:example_own_backup>)
+endif()
 if(TARGET example_first_transaction)
     add_test(NAME examples.first_transaction
              COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/first_transaction_test

@@ -39,7 +39,7 @@ extern "C" {
 
 // --- versions, errors, handles ------------------------------------------------------------------
 
-#define CNB_ABI_VERSION 9
+#define CNB_ABI_VERSION 10
 // Of the library that runs: it has all that a header of this version or an earlier one names.
 uint32_t cnb_abi_version(void);
 const char* cnb_version(void);  // such as "0.3.0"
@@ -178,6 +178,25 @@ typedef struct cnb_restore_options {
 // restore_pool, with its report.
 int32_t cnb_log_restore(const char* backup, const char* archive, const char* to,
                         const cnb_restore_options* options, char** json);
+
+// Continuous backup, as in cinnabar/backup.hpp, since ABI version 10. Each call gives its report,
+// in which times are text. See also cnb_backup_node().
+// back_up: durable at return.
+int32_t cnb_backup_pool(const char* path, const char* folder, char** json);
+typedef struct cnb_restore_point_options {
+    size_t size;
+    int64_t until_us;  // Microseconds since 1970. 0: the newest point.
+    uint64_t pool_bytes;
+    uint64_t with_released;
+} cnb_restore_point_options;
+// restore_point
+int32_t cnb_backup_restore(const char* folder, const char* to,
+                           const cnb_restore_point_options* options, char** json);
+// verify_backup. Faulty files are no error, but are listed under "faults". `json` must not be NULL.
+int32_t cnb_backup_verify(const char* folder, char** json);
+enum { CNB_PRUNE_DRY_RUN = 1 };
+// prune_backup
+int32_t cnb_backup_prune(const char* folder, int64_t keep_s, uint32_t flags, char** json);
 
 // set_mirror, on a pool that no writer has open: durable at return. A `mirror` of NULL or "" ends
 // mirroring. This and the next two functions exist since ABI version 4.
@@ -593,6 +612,8 @@ int32_t cnb_node_on_end(cnb_node* node, cnb_tid tid, uint32_t when,
 int32_t cnb_node_remove_participant(cnb_node* node, const char* name);
 // Node::drain (since ABI version 7).
 int32_t cnb_node_drain(cnb_node* node, uint32_t timeout_ms);
+// back_up of a node, with its regions: durable at return. Since ABI version 10.
+int32_t cnb_backup_node(cnb_node* node, const char* folder, char** json);
 
 // Node::begin; `deadline_ms` 0: the node's. Close it, also after its commit or abort.
 int32_t cnb_transaction_begin(cnb_node* node, uint32_t deadline_ms, cnb_transaction** transaction,

@@ -6,6 +6,7 @@ measures. What each promises stands in the C++ header of its name. Times are sec
 bytes, and an LSN is an int.
 """
 from . import _native
+from .backups import backup, prune_backup, restore_point, verify_backup
 from .breadcrumbs import Breadcrumb, Breadcrumbs
 from .errors import (Aborted, AlreadyExists, BelowLowWater, Closed, Corrupt, Discarded, Error, Full,
                      Gap, InvalidArgument, Locked, MirrorLost, MirrorMismatch, NotFound, TimedOut,
@@ -28,6 +29,7 @@ __all__ = [
     "Locked", "Log", "LoggedState", "MirrorLost", "MirrorMismatch", "Node", "NotFound", "Options",
     "Outcome", "Participant", "Pieces", "Postgres", "Question", "Reader", "Record", "RecordWriter",
     "RecoverableMemory", "Request", "Reservation", "Rows", "RpcNode", "State", "Stream", "Tid",
-    "TimedOut", "Transaction", "Unavailable", "Undecided", "Vote", "Work", "Written", "copy",
-    "create", "repair", "restore", "salvage", "set_mirror", "sqlstate_of",
+    "TimedOut", "Transaction", "Unavailable", "Undecided", "Vote", "Work", "Written", "backup",
+    "copy", "create", "prune_backup", "repair", "restore", "restore_point", "salvage", "set_mirror",
+    "sqlstate_of", "verify_backup",
 ]

@@ -1,6 +1,7 @@
 """Transactions over the participants of a process."""
 import contextlib
 import functools
+import json
 import logging
 import os
 import time
@@ -223,6 +224,11 @@ class Node(Closing):
         """Refuses calls of new transactions from now on, and waits until none is left, so that
         closing the node leaves no other node waiting. Raises TimedOut."""
         wait_in_slices(functools.partial(_native.node_drain, self._handle), timeout)
+
+    def backup(self, folder: Path) -> dict[str, Any]:
+        """Adds a restore point of the running node to the folder, with the regions of its
+        recoverable memories. Do not call it within an edit, or a participant's callback."""
+        return dict(json.loads(_native.backup_node(self._handle, os.fsencode(folder))))
 
     def close(self) -> None:
         _close(self._handle, self._participants)

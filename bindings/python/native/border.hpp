@@ -19,6 +19,7 @@ namespace py = pybind11;
 void add_signals(py::module_& module);
 void add_log(py::module_& module);
 void add_storage(py::module_& module);
+void add_backup(py::module_& module);
 void add_stream(py::module_& module);
 void add_record_writer(py::module_& module);
 void add_reader(py::module_& module);

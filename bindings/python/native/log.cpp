@@ -285,6 +285,38 @@ void add_storage(py::module_& module) {
         });
 }
 
+void add_backup(py::module_& module) {
+    module.def("backup_pool", [](Name path, Name folder) {
+        char* json = nullptr;
+        blocking(cnb_backup_pool, c_text(path), c_text(folder), &json);
+        return take_text(json);
+    });
+    module.def("backup_node", [](const Handle& node, Name folder) {
+        char* json = nullptr;
+        blocking(cnb_backup_node, node, c_text(folder), &json);
+        return take_text(json);
+    });
+    module.def("backup_restore",
+               [](Name folder, Name to, int64_t until_us, uint64_t pool_bytes, bool with_released) {
+                   const cnb_restore_point_options options{sizeof options, until_us, pool_bytes,
+                                                           with_released ? 1U : 0U};
+                   char* json = nullptr;
+                   blocking(cnb_backup_restore, c_text(folder), c_text(to), &options, &json);
+                   return take_text(json);
+               });
+    module.def("backup_verify", [](Name folder) {
+        char* json = nullptr;
+        blocking(cnb_backup_verify, c_text(folder), &json);
+        return take_text(json);
+    });
+    module.def("backup_prune", [](Name folder, int64_t keep_s, bool dry_run) {
+        char* json = nullptr;
+        blocking(cnb_backup_prune, c_text(folder), keep_s,
+                 dry_run ? uint32_t{CNB_PRUNE_DRY_RUN} : 0U, &json);
+        return take_text(json);
+    });
+}
+
 void add_stream(py::module_& module) {
     module.def("stream_open", [](const Handle& log, Name name, uint32_t flags) {
         cnb_stream* stream = nullptr;

@@ -26,6 +26,7 @@ ADDED_IN_7 = """
     node_drain""".split()
 ADDED_IN_8 = "stream_force_async stream_request_force transaction_commit_async".split()
 ADDED_IN_9 = "reader_wait_async state_lock_async state_write_async".split()
+ADDED_IN_10 = "backup_node backup_pool backup_prune backup_restore backup_verify".split()
 
 
 @pytest.fixture
@@ -48,7 +49,8 @@ def test_the_library_shows_what_the_header_names_and_no_more(header, source, lib
     added |= {f"cnb_{name}": 7 for name in ADDED_IN_7}
     added |= {f"cnb_{name}": 8 for name in ADDED_IN_8}
     added |= {f"cnb_{name}": 9 for name in ADDED_IN_9}
-    assert set(shown.split()) == {*(f"CINNABAR_{version}" for version in (1, 2, *range(4, 10))),
+    added |= {f"cnb_{name}": 10 for name in ADDED_IN_10}
+    assert set(shown.split()) == {*(f"CINNABAR_{version}" for version in (1, 2, *range(4, 11))),
                                   *(f"{name}@@CINNABAR_{added.get(name, 1)}" for name in named)}
 
 

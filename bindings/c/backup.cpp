@@ -1,0 +1,54 @@
+#include "cinnabar/backup.hpp"
+
+#include "arguments.hpp"
+#include "participant.hpp"
+#include "reports.hpp"
+
+namespace cinnabar::c {
+
+extern "C" {
+
+int32_t cnb_backup_pool(const char* path, const char* folder, char** json) {
+    return guarded([&] {
+        give_copy(json, json_of(must(back_up(given(path, "path"), given(folder, "folder")))));
+    });
+}
+
+int32_t cnb_backup_node(cnb_node* node, const char* folder, char** json) {
+    return guarded([&] {
+        const Pin<HeldNode> held(node);
+        give_copy(json, json_of(must(back_up(*held->value, given(folder, "folder")))));
+    });
+}
+
+int32_t cnb_backup_restore(const char* folder, const char* to,
+                           const cnb_restore_point_options* options, char** json) {
+    return guarded([&] {
+        const cnb_restore_point_options& stated = options_of(options);
+        RestorePointOptions restore{.with_released = stated.with_released != 0,
+                                    .pool_bytes = stated.pool_bytes};
+        if (stated.until_us != 0)
+            restore.until = PointTime(std::chrono::microseconds(stated.until_us));
+        give_copy(json,
+                  json_of(must(restore_point(given(folder, "folder"), given(to, "to"), restore))));
+    });
+}
+
+int32_t cnb_backup_verify(const char* folder, char** json) {
+    return guarded([&] {
+        if (json == nullptr) refuse_argument("json", "is NULL, but only it has the findings");
+        give_copy(json, json_of(must(verify_backup(given(folder, "folder")))));
+    });
+}
+
+int32_t cnb_backup_prune(const char* folder, int64_t keep_s, uint32_t flags, char** json) {
+    return guarded([&] {
+        check_flags(flags, CNB_PRUNE_DRY_RUN);
+        give_copy(json, json_of(must(prune_backup(given(folder, "folder"),
+                                                  std::chrono::seconds(keep_s), {flags != 0}))));
+    });
+}
+
+}  // extern "C"
+
+}  // namespace cinnabar::c

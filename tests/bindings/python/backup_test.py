@@ -1,0 +1,54 @@
+"""Backups into a folder, from Python."""
+import os
+from datetime import datetime, timedelta
+
+import pytest
+
+import cinnabar_log as cnb
+
+
+def payloads(name):
+    with cnb.Log(name) as log:
+        return [record.payload for record in log.stream("ore")]
+
+
+def test_a_pool_is_restored_to_a_time(folder, pool):
+    with cnb.Log(pool) as log:
+        stream = log.stream("ore", create=True)
+        stream.append(b"one")
+        first = cnb.backup(pool, "backup")
+        between = datetime.now().astimezone()
+        stream.append(b"two")
+        assert cnb.backup(pool, "backup")["time"] > first["time"]
+    for name, until in ("by text", first["time"]), ("by time", between):
+        assert cnb.restore_point("backup", name, until=until)["time"] == first["time"]
+        assert payloads(name) == [b"one"]
+    for until in datetime.now(), "yesterday":
+        with pytest.raises(cnb.InvalidArgument):
+            cnb.restore_point("backup", "refused", until=until)
+    with pytest.raises(cnb.BelowLowWater):
+        cnb.restore_point("backup", "refused", until="1970-01-01T00:00:00Z")
+
+    assert cnb.prune_backup("backup", timedelta(days=7))["deleted"] == []
+    assert cnb.prune_backup("backup", 0, dry_run=True) == cnb.prune_backup("backup", 0)
+    cnb.restore_point("backup", "newest")
+    assert payloads("newest") == [b"one", b"two"]
+    lost = min(name for name in os.listdir("backup/points") if name.endswith(".zst"))
+    os.remove(f"backup/points/{lost}")
+    (fault,) = cnb.verify_backup("backup")["faults"]
+    assert fault["path"].endswith(lost) and fault["error"]["code"] == "not_found"
+
+
+def test_a_node_backs_itself_up_with_its_region(folder, pool):
+    memory = cnb.RecoverableMemory("bank", [("region", 4096)])
+    with cnb.Node(pool, [memory]) as node:
+        with node.begin() as transaction, memory.edit(transaction.tid) as edit:
+            edit.write(0, b"gold")
+        assert "regions" in cnb.backup(pool, "backup")["left_out"][0]
+        assert node.backup("backup")["left_out"] == []
+    os.mkdir("new")
+    assert cnb.restore_point("backup", "new/pool")["regions"][0]["path"] == "new/region"
+    memory = cnb.RecoverableMemory("bank", [("new/region", 4096)])
+    with cnb.Node("new/pool", [memory]) as node:
+        with node.begin() as transaction, memory.edit(transaction.tid) as edit:
+            assert edit.read(0, 4) == b"gold"
