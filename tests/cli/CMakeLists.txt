@@ -52,7 +52,7 @@ endif()
 
 if(TARGET cinnabar_program)
     cinnabar_test(integration_tool
-        SOURCES exit_code_test.cpp
+        SOURCES exit_code_test.cpp times_test.cpp
         LIBRARIES cinnabar_tool
         LABELS integration UNOPTIMISED)
     add_library(failing_msync MODULE failing_msync.cpp)
@@ -61,7 +61,7 @@ if(TARGET cinnabar_program)
     target_link_libraries(blind_to_holes PRIVATE cinnabar_flags)
     add_library(signal_at_fork MODULE signal_at_fork.cpp)
     target_link_libraries(signal_at_fork PRIVATE cinnabar_flags)
-    foreach(name archive atomic bad_input bench bench_page byte_class crash damage gaps
+    foreach(name archive atomic backup bad_input bench bench_page byte_class crash damage gaps
                  large_records live_pool mirror round_trip salvage sentences simulate system
                  user_text verbs atomic_oracle jobs)
         add_test(NAME integration.${name}

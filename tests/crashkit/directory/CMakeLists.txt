@@ -18,7 +18,7 @@ if(TARGET cinnabar_program AND NOT CINNABAR_SANITIZE)
                  "STATIC_WRITER=$<TARGET_FILE:static_writer>"
                  "WITHOUT_CALL=$<TARGET_FILE:without_call>"
                  "LOST_FSYNC=$<TARGET_FILE:lost_fsync>")
-    foreach(part real_programs command own_pools)
+    foreach(part real_programs command own_pools own_backups)
         add_test(NAME directory.${part}
                  COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/${part}_test.py)
         set_tests_properties(directory.${part} PROPERTIES LABELS crash TIMEOUT 600

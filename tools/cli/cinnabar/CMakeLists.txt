@@ -7,7 +7,7 @@ add_library(cinnabar_tool STATIC
     verb_grow.cpp verb_import.cpp verb_info.cpp verb_mirror.cpp verb_release.cpp verb_service.cpp
     verb_stream.cpp verb_truncate.cpp verb_atomic.cpp private_view.cpp view_changes.cpp
     folder_copy.cpp leftover_processes.cpp view_limits.cpp verb_export.cpp upper_layer.cpp
-    view_choice.cpp jobs.cpp
+    view_choice.cpp jobs.cpp archive_state.cpp times.cpp verb_backup.cpp
     $<$<TARGET_EXISTS:cinnabar_bench_force>:results.cpp>
     $<$<TARGET_EXISTS:cinnabar_bench_force>:verb_bench.cpp>)
 # Each translation unit compiles most of CLI11 again.
@@ -18,7 +18,7 @@ target_compile_definitions(cinnabar_tool PUBLIC
     CINNABAR_TOOL_BENCH=$<TARGET_EXISTS:cinnabar_bench_force>
     CINNABAR_TOOL_VERSION="${PROJECT_VERSION}")
 target_link_libraries(cinnabar_tool
-    PUBLIC cinnabar::cinnabar CLI11::CLI11 nlohmann_json::nlohmann_json
+    PUBLIC cinnabar::cinnabar cinnabar::backup CLI11::CLI11 nlohmann_json::nlohmann_json
            $<$<TARGET_EXISTS:cinnabar_bench_force>:cinnabar_bench_force>
     PRIVATE cinnabar_byte_log cinnabar_wal_pool cinnabar_flags PkgConfig::TBB
             $<$<TARGET_EXISTS:cinnabar_bench_memory>:cinnabar_bench_memory>)

@@ -103,7 +103,7 @@ void for_each_item(uint32_t jobs, size_t items, const std::function<void(size_t)
 
 void Pipelines::run(const BulkJob& job) {
     constexpr size_t kItemsPerThread = 4;
-    if (!interruption_) interruption_.emplace();
+    if (!interruption_ && signals_ == Signals::stop_work) interruption_.emplace();
     ProgressLine progress(job.name);
     size_t next = 0;
     std::atomic<bool> goes_on = true;

@@ -20,7 +20,10 @@ void for_each_item(uint32_t jobs, size_t items, const std::function<void(size_t)
 // The destructor then ends the program by that signal.
 class Pipelines {
   public:
-    explicit Pipelines(uint32_t jobs) : jobs_(jobs) {}
+    enum class Signals : uint8_t { stop_work, leave_alone };
+
+    explicit Pipelines(uint32_t jobs, Signals signals = Signals::stop_work)
+        : jobs_(jobs), signals_(signals) {}
     BulkRunner runner() {
         return [this](const BulkJob& job) { run(job); };
     }
@@ -29,6 +32,7 @@ class Pipelines {
     void run(const BulkJob& job);
 
     const uint32_t jobs_;
+    const Signals signals_;
     std::optional<Interruption> interruption_;
 };
 

@@ -30,8 +30,8 @@ int run(int argc, char** argv) {
     Chosen chosen;
     for (const auto add :
          {add_create, add_info, add_stream, add_service, add_append, add_dump, add_check,
-          add_release, add_truncate, add_grow, add_archive, add_mirror, add_copy, add_restore,
-          add_salvage, add_import, add_export, add_accept_shutdown})
+          add_release, add_truncate, add_grow, add_archive, add_mirror, add_copy, add_backup,
+          add_restore, add_salvage, add_import, add_export, add_accept_shutdown})
         add(program, chosen);
     add_atomic(program, chosen, argc, argv);
 #if CINNABAR_TOOL_BENCH

@@ -2,6 +2,7 @@
 #include <algorithm>
 #include <memory>
 
+#include "archive_state.hpp"
 #include "cinnabar/mirror.hpp"
 #include "gaps.hpp"
 #include "jobs.hpp"
@@ -63,6 +64,8 @@ ExitCode tell(const PoolOptions& options, const Log& log, const std::vector<Dama
     out["pool"] = options.path;
     out["has_writer"] = report.has_writer;
     put_mirror(out, log);
+    const ArchiveState archive(options, log);
+    archive.put_into(out);
     out.update(repairs);
     out["gaps"] = 0;
     out["streams"] = out["damage"] = Json::array();
@@ -86,9 +89,11 @@ ExitCode tell(const PoolOptions& options, const Log& log, const std::vector<Dama
     if (options.json) put_json(out);
     for (const std::string& note : report.notes)
         if (!report.mirror_error || note != report.mirror_error->message) say(note);
+    if (!log.archive().empty()) say("the archive " + archive.text());
     if (!damage.empty()) return verdict_on(log, options.path, gap_count, places);
-    say(labelled(log, "'" + options.path + "': no corruption found"));
-    return ExitCode::ok;
+    say(labelled(log, "'" + options.path + "': no corruption found" +
+                          (archive.is_gone() ? ", but its archive cannot be used" : "")));
+    return archive.is_gone() ? ExitCode::not_found_or_io : ExitCode::ok;
 }
 
 // Says what was repaired, and returns the same as the keys "repaired" and "rebuilt".

@@ -1,4 +1,5 @@
-// cinnabar copy OLD NEW, salvage OLD NEW, restore BACKUP ARCHIVE NEW: a pool into a new pool file.
+// The verbs that make a new pool file of old data: copy OLD NEW, salvage OLD NEW, restore BACKUP
+// ARCHIVE NEW, and restore --from FOLDER NEW.
 #include "cinnabar/copy.hpp"
 
 #include <algorithm>
@@ -9,6 +10,7 @@
 #include "option_checks.hpp"
 #include "output.hpp"
 #include "pool_options.hpp"
+#include "times.hpp"
 
 namespace cinnabar::tool {
 
@@ -87,10 +89,14 @@ void put_table(const CopyReport& report, const std::string& from) {
     }
 }
 
-ExitCode tell(const CopyVerb& verb, Result<CopyReport> report) {
+// `further` has more keys for the JSON.
+ExitCode tell(const CopyVerb& verb, Result<CopyReport> report,
+              const Json& further = Json::object()) {
     if (!report) return end_with(with_lock_timeout(std::move(report.error())), verb.json);
+    Json out = json_of(verb, *report);
+    out.update(further);
     if (verb.json)
-        put_json(json_of(verb, *report));
+        put_json(out);
     else
         put_table(*report, verb.from);
     for (const std::string& note : report->notes) say(note);
@@ -115,8 +121,35 @@ struct RestoreVerb {
     std::optional<uint64_t> until;
     std::string stream;
     bool with_released = false;
+    std::string folder;
+    std::optional<PointTime> until_time;
+
+    ExitCode run_from_folder() const {
+        auto report = restore_point(
+            folder, copy.to,
+            {until_time, with_released, copy.pool_bytes, Pipelines(copy.jobs).runner()});
+        if (!report) return end_with(report.error(), copy.json);
+        Json further{{"time", time_text(report->time)},
+                     {"points_skipped", report->points_skipped},
+                     {"regions", Json::array()},
+                     {"left_out", report->left_out}};
+        for (const RestoredRegion& region : report->regions) {
+            further["regions"].push_back({{"participant", region.participant},
+                                          {"original", region.original.native()},
+                                          {"path", region.path.native()}});
+            say("the region '" + region.original.native() + "' of participant '" +
+                region.participant + "' is now '" + region.path.native() + "'");
+        }
+        for (const std::string& sentence : report->left_out) say(sentence);
+        const std::string done = "restored the point of " + time_text(report->time) + " from";
+        CopyVerb told = copy;
+        told.from = folder;
+        told.done = done.c_str();
+        return tell(told, std::move(report->pool), further);
+    }
 
     ExitCode run() const {
+        if (!folder.empty()) return run_from_folder();
         auto report = restore_pool(copy.from, copy.archive, copy.to,
                                    {.until = until ? std::optional(Lsn{*until}) : std::nullopt,
                                     .stream = stream,
@@ -162,24 +195,37 @@ void add_copy(CLI::App& program, Chosen& chosen) {
 
 void add_restore(CLI::App& program, Chosen& chosen) {
     auto* app = program.add_subcommand(
-        "restore", "Build a pool from a backup and the segments that were archived since");
+        "restore",
+        "Build a pool from the folder of cinnabar backup (--from FOLDER NEW), or from a copy and "
+        "the segments that were archived since (BACKUP ARCHIVE NEW)");
     auto verb = std::make_shared<RestoreVerb>();
     CopyVerb& copy = verb->copy;
     copy.done = "restored";
-    app->add_option("backup", copy.from,
-                    "The pool's own file, or a direct copy of it; it is not modified")
-        ->required()
-        ->type_name("BACKUP");
-    app->add_option("archive", copy.archive, "The pool's archive folder; it is not modified")
-        ->required()
-        ->check(not_empty())
-        ->type_name("ARCHIVE");
-    app->add_option("new", copy.to, "The new pool file; it must not exist")
-        ->required()
-        ->type_name("NEW");
+    CLI::Option* first =
+        app->add_option("backup", copy.from,
+                        "The pool's own file, or a direct copy of it; it is not modified")
+            ->type_name("BACKUP");
+    CLI::Option* second =
+        app->add_option("archive", copy.archive, "The pool's archive folder; it is not modified")
+            ->check(not_empty())
+            ->type_name("ARCHIVE");
+    CLI::Option* third =
+        app->add_option("new", copy.to, "The new pool file; it must not exist")->type_name("NEW");
+    CLI::Option* from =
+        app->add_option("--from", verb->folder,
+                        "The folder of cinnabar backup, in place of BACKUP and ARCHIVE; it is not "
+                        "modified")
+            ->check(not_empty())
+            ->type_name("FOLDER");
+    add_parsed_option(*app, "--until-time", verb->until_time, parse_time,
+                      "Restore the last point at or before this time, as date or date -Is prints "
+                      "it [the newest]")
+        ->type_name("TIME")
+        ->needs(from);
     CLI::Option* until = add_lsn_option(
         *app, "--until", verb->until,
         "LSN of the last record to restore; an atomic batch is never cut [all that was archived]");
+    until->excludes(from);
     app->add_option("--stream", verb->stream,
                     "The stream that --until refers to, if the pool has several")
         ->check(not_empty())
@@ -192,7 +238,16 @@ void add_restore(CLI::App& program, Chosen& chosen) {
     add_lock_timeout_option(*app, copy.lock_timeout_ms);
     add_jobs_option(*app, copy.jobs);
     add_json_option(*app, copy.json);
-    run_when_chosen(*app, chosen, [verb] { return verb->run(); });
+    app->callback([=, &chosen] {
+        if (*from) {
+            if (!*first) throw CLI::RequiredError("new");
+            if (*second) throw CLI::ValidationError("--from", "only NEW may follow the folder");
+            verb->copy.to = verb->copy.from;
+        }
+        for (const CLI::Option* word : {first, second, third})
+            if (!*from && !*word) throw CLI::RequiredError(word->get_name());
+        chosen = [verb] { return verb->run(); };
+    });
 }
 
 void add_salvage(CLI::App& program, Chosen& chosen) {

@@ -2,6 +2,7 @@
 // nothing.
 #include <memory>
 
+#include "archive_state.hpp"
 #include "output.hpp"
 #include "pool_options.hpp"
 
@@ -38,6 +39,7 @@ Json json_of(const PoolOptions& options, const Log& log) {
     out["pool_bytes"] = log.pool_bytes();
     out["max_pool_bytes"] = log.max_pool_bytes() == 0 ? Json() : Json(log.max_pool_bytes());
     out["archive"] = json_or_null(log.archive());
+    ArchiveState(options, log).put_into(out);
     put_mirror(out, log);
     out["has_writer"] = log.report().has_writer;
     out["segment_bytes"] = log.segment_bytes();
@@ -73,8 +75,9 @@ void put_text(const PoolOptions& options, const Log& log) {
              (log.max_pool_bytes() == 0 ? "" : ", max size " + size_text(log.max_pool_bytes())));
     if (log.report().has_writer)
         put_line("writer    another process has the pool open for writing");
-    if (const std::string archive = log.archive(); !archive.empty())
-        put_line("archive   " + archive + "; to read it: cinnabar dump --archived");
+    if (const ArchiveState archive(options, log); !log.archive().empty())
+        put_line("archive   " + archive.text() +
+                 (archive.is_gone() ? "" : "; to read it: cinnabar dump --archived"));
     if (const std::string mirror = log.mirror(); !mirror.empty()) {
         const std::optional<Error>& error = log.report().mirror_error;
         put_line("mirror    " + mirror + (error ? "; " + error->message : ""));

@@ -25,6 +25,7 @@ void add_grow(CLI::App& program, Chosen& chosen);
 void add_archive(CLI::App& program, Chosen& chosen);
 void add_mirror(CLI::App& program, Chosen& chosen);
 void add_copy(CLI::App& program, Chosen& chosen);
+void add_backup(CLI::App& program, Chosen& chosen);
 void add_restore(CLI::App& program, Chosen& chosen);
 void add_salvage(CLI::App& program, Chosen& chosen);
 void add_accept_shutdown(CLI::App& program, Chosen& chosen);

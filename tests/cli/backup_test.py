@@ -1,0 +1,244 @@
+"""cinnabar backup, and restore --from."""
+import json
+import os
+import random
+import shutil
+import signal
+import subprocess
+import tarfile
+import time
+import unittest
+from pathlib import Path
+
+from program import CORRUPT, IO, LOCKED, OK, PROGRAM, REFUSED, TIMEOUT_S, USAGE, ProgramTest
+
+GOLDEN = Path(__file__).parent.parent / "golden"
+
+
+class BackupTest(ProgramTest):
+    def setUp(self):
+        super().setUp()
+        self.backup, self.new = Path(self.folder, "backup"), Path(self.folder, "new")
+
+    def restored(self, *words, stream="s"):
+        self.new.unlink(missing_ok=True)
+        self.report = self.ok_json("restore", "--from", self.backup, self.new, *words)
+        self.ok("check", self.new)
+        return self.ok("dump", self.new, "--stream", stream)
+
+    def start(self, *words, **options):
+        process = subprocess.Popen([PROGRAM, *map(str, words)], stdout=subprocess.PIPE, **options)
+        self.addCleanup(process.communicate)
+        self.addCleanup(process.kill)
+        return process
+
+    def follow(self, interval="20ms"):
+        follower = self.start("backup", self.pool, self.backup, "--follow", "--interval", interval,
+                              "--json", stderr=subprocess.PIPE)
+        self.assertIn("time", json.loads(follower.stdout.readline()))
+        return follower
+
+
+class Commands(BackupTest):
+    def setUp(self):
+        super().setUp()
+        self.create()
+        self.append(b"one\n")
+
+    def test_the_folder_alone_restores_any_time(self):
+        first = self.ok("backup", self.pool, self.backup).decode().strip()
+        time.sleep(1)
+        times = [subprocess.check_output(["date", *words], text=True, env={"TZ": "EST5EDT"})
+                 for words in ([], ["-Is"], ["-R"], ["-u"], ["-Ins"])]
+        self.append(b"two\n")
+        self.assertTrue(self.ok_json("backup", self.pool, self.backup)["is_new"])
+        self.assertFalse(self.ok_json("backup", self.pool, self.backup)["is_new"])
+        os.unlink(self.pool)
+        self.assertEqual(self.restored(), b"one\ntwo\n")
+        self.assertIn(b"ambiguous", self.expect(USAGE, "restore", "--from", self.backup, "x",
+                                                "--until-time", times[0], env={"TZ": "UTC"}).stderr)
+        for text in first, *times[1:]:
+            self.assertEqual(self.restored("--until-time", text), b"one\n", text)
+            self.assertEqual(self.report["time"], first)
+        self.assertIn(first.encode(), self.expect(IO, "restore", "--from", self.backup, "x",
+                                                  "--until-time", "2001-01-01 00:00 UTC").stderr)
+
+    def test_verify_and_prune(self):
+        for line in b"two\n", b"three\n":
+            self.ok("backup", self.pool, self.backup)
+            self.append(line)
+        self.assertEqual(self.ok_json("backup", "--verify", self.backup)["ranges"][0]["points"], 2)
+        prune = ("backup", "--prune", self.backup, "--keep")
+        self.assertEqual(self.ok_json(*prune, "7d")["deleted"], [])
+        listed = self.ok(*prune, "0s", "--dry-run").decode().splitlines()
+        self.assertEqual(self.ok_json(*prune, "0s")["deleted"], listed)
+        self.assertEqual(self.restored(), b"one\ntwo\n")
+        self.ok("backup", "--verify", self.backup)
+        lost = min(self.backup.glob("points/*.zst"))
+        lost.unlink()
+        self.assertIn(f"'{lost}' is missing",
+                      self.expect(CORRUPT, "backup", "--verify", self.backup).stdout.decode())
+
+    def test_wrong_words(self):
+        for words, said in [
+                (["backup"], "POOL is missing"), (["backup", "p"], "FOLDER is missing"),
+                (["backup", "--prune", "f"], "--keep is missing"),
+                (["backup", "--prune", "f", "--keep", "7"], "not a duration"),
+                (["backup", "p", "f", "--dry-run"], "--prune"),
+                (["backup", "p", "--verify", "f"], "cannot be used together"),
+                (["backup", "p", "f", "--follow", "--interval", "0s"], "at least"),
+                (["restore", "--from", "f"], "NEW is missing"),
+                (["restore", "--from", "f", "a", "b"], "only NEW"),
+                (["restore", "--from", "f", "a", "--until", "5"], "cannot be used together"),
+                (["restore", "a", "b", "c", "--until-time", "@5"], "--from"),
+                (["restore", "a", "b"], "NEW is missing")]:
+            self.assertIn(said, self.expect(USAGE, *words, cwd=self.folder).stderr.decode())
+        self.expect(IO, "backup", self.pool + "x", self.backup)
+        self.expect(IO, "backup", "--verify", self.backup)
+        self.assertEqual(os.listdir(self.folder), ["pool"])
+
+    def test_a_clock_that_was_set_back(self):
+        self.ok("backup", self.pool, self.backup)
+        (self.backup / "points/29990101T000000.000000Z.point").touch()
+        self.assertIn(b"clock", self.expect(REFUSED, "backup", self.pool, self.backup).stderr)
+        self.assertEqual(self.restored(), b"one\n")
+
+    def test_a_full_target(self):
+        place = self.small_tmpfs("1M")
+        if not place:
+            self.skipTest("cannot mount a tmpfs")
+        self.backup = Path(place, "backup")
+        self.ok("backup", self.pool, self.backup)
+        before = sorted(self.backup.glob("points/*"))
+        self.append(random.Random(1).randbytes(3 << 20).replace(b"\n", b" "))
+        refused = self.expect(IO, "backup", self.pool, self.backup, "--json")
+        self.assertEqual(json.loads(refused.stdout)["error"]["code"], "disk_full")
+        self.assertIn(b"prune", refused.stderr)
+        self.assertEqual(sorted(self.backup.glob("points/*")), before)
+        self.assertEqual(self.restored(), b"one\n")
+
+    def test_info_and_check_report_the_archive(self):
+        self.ok("archive", self.pool, self.backup)
+        self.assertIsNone(self.ok_json("info", self.pool)["archive_newest_time"])
+        point = self.ok_json("backup", self.pool, self.backup)["time"]
+        for verb in "info", "check":
+            found = self.ok_json(verb, self.pool)
+            self.assertEqual(found["archive_newest_time"], point)
+            self.assertIn(found["archive_age_s"], range(TIMEOUT_S))
+        shutil.rmtree(self.backup)
+        self.assertIn(b"cannot be used", self.ok("info", self.pool))
+        self.assertIn(b"is not an archive", self.expect(IO, "check", self.pool).stderr)
+
+    @unittest.skipUnless(os.getuid() == 0, "needs root")
+    def test_what_root_makes_belongs_to_the_owner_of_the_pool(self):
+        os.chown(self.pool, 4711, 4711)
+        for _ in range(2):
+            self.append(b"more\n")
+            self.ok("backup", self.pool, self.backup)
+        self.ok("backup", "--prune", self.backup, "--keep", "0s")
+        self.restored()
+        for path in self.new, self.backup, *self.backup.rglob("*"):
+            self.assertEqual(path.stat().st_uid, 4711, path)
+
+
+class Following(BackupTest):
+    def setUp(self):
+        super().setUp()
+        self.create()
+
+    def test_a_signal_is_followed_by_a_last_point(self):
+        for number in signal.SIGTERM, signal.SIGINT:
+            follower = self.follow("1h")
+            self.expect(LOCKED, "backup", self.pool, self.backup)
+            self.append(b"last\n")
+            follower.send_signal(number)
+            if signal.getsignal(number) == signal.SIG_IGN:  # As in a shell's background job.
+                follower.terminate()
+            self.assertEqual(follower.wait(TIMEOUT_S), OK)
+            self.assertEqual(self.restored(), self.dump())
+
+    def test_an_idle_pool_gets_no_file_and_a_vanished_folder_is_an_error(self):
+        self.append(b"one\n")
+        follower = self.follow("5ms")
+        before = sorted(self.backup.rglob("*"))
+        time.sleep(0.3)
+        self.assertEqual(sorted(self.backup.rglob("*")), before)
+        shutil.rmtree(self.backup)
+        self.assertEqual(follower.wait(TIMEOUT_S), IO)
+        self.assertIn(b"is gone", follower.stderr.read())
+
+    def test_writer_and_backup_are_killed_in_turn(self):
+        seed = int(os.environ.get("CINNABAR_SEED", random.getrandbits(32)))
+        print(f"CINNABAR_SEED={seed}")
+        draw = random.Random(seed)
+        for turn in range(6):
+            follower = self.follow("1ms")
+            writer = self.start("append", self.pool, "--stream", "s", "--ack",
+                                stdin=subprocess.PIPE, bufsize=0)
+            acknowledged = self.dump()
+            for number in range(draw.randrange(1, 200)):
+                line = b"%d %d %s\n" % (turn, number, b"x" * draw.randrange(2000))
+                writer.stdin.write(line)
+                writer.stdout.readline()
+                acknowledged += line
+            for process in draw.sample([writer, follower], 2):
+                process.kill()
+                process.wait()
+            self.assertTrue(acknowledged.startswith(self.restored()))
+            self.ok("backup", "--verify", self.backup)
+        self.assertFalse(self.ok_json("backup", self.pool, self.backup)["is_base"])
+        self.assertEqual(self.restored(), acknowledged)
+
+
+class Golden(BackupTest):
+    def unpack(self, name):
+        with tarfile.open(GOLDEN / name) as archive:
+            archive.extractall(self.folder)
+
+    def test_version_1_restores(self):
+        self.unpack("backup-1.tar.xz")
+        points = json.loads(Path(self.folder, "points.json").read_text())
+        ranges = self.ok_json("backup", "--verify", self.backup)["ranges"]
+        self.assertEqual([one["points"] for one in ranges], [4, 2])
+        for point, expected in points.items():
+            for path in Path(self.folder).glob("region*"):
+                path.unlink()
+            self.assertEqual(self.restored("--until-time", point).decode(), expected["s"])
+            self.assertEqual([Path(region["path"]).read_bytes()[65536:65540].decode()
+                              for region in self.report["regions"]], expected["regions"])
+
+    def test_pools_of_every_feature_are_backed_up_as_they_are_copied(self):
+        for packed in sorted(GOLDEN.glob("v1*/*.pool.xz")):
+            with self.subTest(packed.name):
+                Path(self.pool).write_bytes(subprocess.check_output(["xz", "-dc", packed]))
+                copy = Path(self.folder, "copy")
+                for path in copy, self.new:
+                    path.unlink(missing_ok=True)
+                shutil.rmtree(self.backup, ignore_errors=True)
+                copied = self.run_program("copy", self.pool, copy, "--json")
+                if "error" in json.loads(copied.stdout):
+                    self.expect(copied.returncode, "backup", self.pool, self.backup)
+                    continue
+                self.ok("backup", self.pool, self.backup)
+                self.expect(copied.returncode, "restore", "--from", self.backup, self.new)
+                for stream in json.loads(copied.stdout)["streams"]:
+                    # A restored pool knows that its last record is durable, and a copy may not.
+                    dumps = [self.run_program("dump", path, "--stream", stream["name"], "--json")
+                             .stdout.replace(b'durable":false', b'durable":true')
+                             for path in (copy, self.new)]
+                    self.assertEqual(*dumps)
+
+    def test_the_data_of_postgresql_and_rocksdb_is_said_to_be_missing(self):
+        for name, said in ("postgres-1", "PostgreSQL"), ("postgres-2", "PostgreSQL"), (
+                "rocksdb-2", "RocksDB"):
+            with self.subTest(name), tarfile.open(GOLDEN / f"{name}.tar.xz") as archive:
+                pool = max(archive.getmembers(), key=lambda member: member.size)
+                Path(self.pool).write_bytes(archive.extractfile(pool).read())
+                self.backup = Path(self.folder, name)
+                self.assertIn(said, self.ok_json("backup", self.pool, self.backup)["left_out"][0])
+                self.assertIn(said, self.expect(OK, "restore", "--from", self.backup,
+                                                f"{self.backup}.new").stderr.decode())
+
+
+if __name__ == "__main__":
+    unittest.main()
