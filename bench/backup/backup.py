@@ -81,7 +81,7 @@ class Bench:
     def second_backup(self) -> None:
         pool, folder = self.new_pool(self.disk / "pool", "700M", 10), self.disk / "backup"
         more = json_lines(5 * LINES_PER_MIB, 2)
-        rounds = []
+        rounds: list[tuple[float, ...]] = []
         for _ in range(5):
             shutil.rmtree(folder, ignore_errors=True)
             first_s, first = self.run("backup", pool, folder)
@@ -90,7 +90,7 @@ class Bench:
             rounds.append((first["bytes_copied"] / first_s, second_s / first_s,
                            second["bytes_written"] / first["bytes_written"],
                            first["bytes_written"] / first["bytes_copied"]))
-        rate, of_time, of_bytes, size = map(statistics.median, zip(*rounds))
+        rate, of_time, of_bytes, size = (statistics.median(column) for column in zip(*rounds))
         row("first backup of 500 MiB", f"{rate / 2**20:.0f} MiB/s")
         row("its size, of the bytes in the pool", f"{size:.2f}")
         row("a second backup after 1 % more: time, of the first one's", f"{100 * of_time:.1f} %")

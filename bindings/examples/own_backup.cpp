@@ -3,24 +3,24 @@
 #include <cinnabar/memory.hpp>
 #include <cstdio>
 
-using namespace cinnabar;
+using cinnabar::value_or_exit;
 
 int main() {
-    value_or_exit(Log::create("counter.pool"));
-    RecoverableMemory memory("counter", {.regions = {{"counter.region", 4096}}});
-    const auto node = value_or_exit(Node::open("counter.pool", {.services = {&memory}}));
-    value_or_exit(memory.commit_alone(*node, [&](MemoryEdit& edit) {
+    value_or_exit(cinnabar::Log::create("counter.pool"));
+    cinnabar::RecoverableMemory memory("counter", {.regions = {{"counter.region", 4096}}});
+    const auto node = value_or_exit(cinnabar::Node::open("counter.pool", {.services = {&memory}}));
+    value_or_exit(memory.commit_alone(*node, [&](cinnabar::MemoryEdit& edit) {
         std::byte& counter = memory.region().front();
         return edit.declare(counter).map([&] { counter = std::byte{42}; });
     }));
 
-    const BackupReport made = value_or_exit(back_up(*node, "counter.backup"));
+    const auto made = value_or_exit(cinnabar::back_up(*node, "counter.backup"));
     for (const std::string& sentence : made.left_out) std::puts(sentence.c_str());
 
     std::filesystem::create_directory("restored");
-    value_or_exit(restore_point("counter.backup", "restored/counter.pool"));
-    RecoverableMemory again("counter", {.regions = {{"restored/counter.region", 4096}}});
+    value_or_exit(cinnabar::restore_point("counter.backup", "restored/counter.pool"));
+    cinnabar::RecoverableMemory again("counter", {.regions = {{"restored/counter.region", 4096}}});
     const auto restored =
-        value_or_exit(Node::open("restored/counter.pool", {.services = {&again}}));
+        value_or_exit(cinnabar::Node::open("restored/counter.pool", {.services = {&again}}));
     std::printf("the counter is %d\n", static_cast<int>(again.region().front()));
 }

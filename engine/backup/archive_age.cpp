@@ -20,10 +20,11 @@ ArchiveAge examine(const std::filesystem::path& path, std::chrono::milliseconds 
     for (const auto& [stream, lsns] : value_of(archive->list()))
         if (const auto time = time_of_change(archive->path_of(stream, lsns.back())))
             age.newest_segment = std::max(age.newest_segment, std::optional(point_time(*time)));
-    const std::filesystem::path above = archive->folder().parent_path();
-    const bool is_within = archive->folder() == log::Archive::place_in(above, archive->pool());
-    const Listing listing = Folder(is_within ? above : archive->folder()).list();
-    if (!listing.points.empty()) age.newest_point = point_time(listing.points.back());
+    const auto is_own = [&](const Manifest& manifest) {
+        return manifest.pool.id == archive->pool();
+    };
+    if (const auto time = Folder(archive->folder()).find_newest(is_own))
+        age.newest_point = point_time(*time);
     return age;
 }
 

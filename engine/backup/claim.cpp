@@ -6,32 +6,58 @@ namespace cinnabar::backup {
 
 namespace {
 
-// A restore or a copy gives a pool a new id, and the pool remembers the old one.
+// A restore or a copy gives a pool a new id, and the pool remembers the old one. The points decide,
+// because a copy of the folder may have nothing else.
 void require_related(const Folder& folder, const format::Superblock& pool) {
     const auto is_related = [&](const format::PoolId& id) {
         return id == pool.pool_id || id == pool.copied_from;
     };
+    bool is_foreign = false;
+    const auto is_wanted = [&](const Manifest& manifest) {
+        is_foreign = !is_related(manifest.pool.id);
+        return !is_foreign;
+    };
+    if (folder.find_newest(is_wanted)) return;
     const auto archive = log::Archive::in_folder(folder.root());
     if (!archive && archive.error().code != Errc::not_found) throw archive.error();
-    if (archive && is_related(archive->pool())) return;
-    bool is_foreign = archive.has_value();
-    for (std::vector<Time> points = folder.list().points; !points.empty(); points.pop_back())
-        if (const auto manifest = caught([&] { return folder.read_manifest(points.back()); })) {
-            if (is_related(manifest->pool.id)) return;
-            is_foreign = true;
-        }
-    if (is_foreign)
+    if (is_foreign || (archive && !is_related(archive->pool())))
         throw_error(Errc::invalid_argument,
                     quoted(folder.root()) +
                         " is the backup or the archive of another pool; choose another folder");
 }
 
+// Making the archive anew would let the writer release records into the wrong file system.
+void require_own_archive(const Folder& folder, const LivePool& pool) {
+    const std::optional<log::Archive> archive = pool.archive();
+    if (!archive) return;
+    const auto plain = [](const std::filesystem::path& path) {
+        std::error_code ignored;
+        return std::filesystem::weakly_canonical(path, ignored) / "";
+    };
+    const std::filesystem::path place = plain(archive->folder());
+    if (place != plain(folder.root()) &&
+        place != plain(log::Archive::place_in(folder.root(), archive->pool())))
+        return;
+    if (auto found = archive->check_owner(); !found) {
+        found.error().message +=
+            ". It is the pool's archive, so a backup does not create it; if "
+            "it is lost for good, set it again with cinnabar archive";
+        throw found.error();
+    }
+}
+
+// A restored pool gets the place for an archive, which shows `cinnabar archive` that the pools
+// restored from it belong here too.
 void make_directory(const Folder& folder, const LivePool& pool) {
-    const os::File file = os::File::open_quietly(pool.path());
-    if (!log::Archive::in_folder(folder.root())) {
-        log::Archive archive(folder.root(), pool.superblock().pool_id);
-        archive.create_for(file);
-        value_of(archive.claim());
+    const format::PoolId id = pool.superblock().pool_id;
+    const auto first = log::Archive::in_folder(folder.root());
+    log::Archive own(
+        first && first->pool() != id ? log::Archive::place_in(folder.root(), id) : folder.root(),
+        id);
+    own.create_for(os::File::open_quietly(pool.path()));
+    if (auto claimed = own.check_owner() ? Result<void>() : own.claim(); !claimed) {
+        claimed.error().message = "cannot begin a backup: " + claimed.error().message;
+        throw claimed.error();
     }
     constexpr mode_t kMode = 0700;
     if (::mkdir(folder.directory().c_str(), kMode) == 0)
@@ -46,6 +72,7 @@ void make_directory(const Folder& folder, const LivePool& pool) {
 
 Claim::Claim(const Folder& folder, const LivePool& pool) {
     require_related(folder, pool.superblock());
+    require_own_archive(folder, pool);
     make_directory(folder, pool);
     const std::filesystem::path path = folder.directory() / "lock";
     const bool is_new = !os::status_of(path);

@@ -8,7 +8,7 @@ namespace cinnabar::backup {
 class Claim {
   public:
     // Creates the folder if it is missing, and locks it. Errors: locked; invalid_argument (it is of
-    // another pool than this one or its original).
+    // another pool than this one or its original); not_found (it is the pool's archive, and gone).
     Claim(const Folder& folder, const LivePool& pool);
     Claim(const Claim&) = delete;
     Claim& operator=(const Claim&) = delete;

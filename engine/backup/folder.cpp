@@ -82,6 +82,18 @@ std::optional<Time> time_of_change(const std::filesystem::path& path) {
 Folder::Folder(std::filesystem::path root)
     : root_(std::move(root)), directory_(root_ / log::kPointsDirectory) {
     if (root_.empty()) throw_error(Errc::invalid_argument, "the backup's folder has no name");
+    const std::filesystem::path named = root_.has_filename() ? root_ : root_.parent_path();
+    const std::filesystem::path name = named.filename();
+    const bool is_part = name == log::kPointsDirectory ||
+                         log::Archive::in_folder(named)
+                             .map([&](const auto& found) {
+                                 return name == log::Archive::place_in({}, found.pool());
+                             })
+                             .value_or(false);
+    if (!is_part || os::status_of(directory_)) return;
+    if (const Folder whole(named.has_parent_path() ? named.parent_path() : ".");
+        !whole.list().points.empty() || name != log::kPointsDirectory)
+        *this = whole;
 }
 
 std::filesystem::path Folder::manifest_path(Time time) const {
@@ -115,7 +127,7 @@ Listing Folder::list() const {
     if (error && os::code_of(error.value()) != Errc::not_found)
         throw os::system_error(error.value(), "list the backup " + quoted(directory_));
     std::ranges::sort(all.points);
-    std::ranges::sort(all.data);
+    std::sort(all.data.begin(), all.data.end());
     std::ranges::sort(all.prune_marks);
     return all;
 }
@@ -123,13 +135,14 @@ Listing Folder::list() const {
 Listing Folder::list_backup() const {
     Listing all = list();
     if (!all.points.empty()) return all;
-    throw_error(Errc::not_found,
-                quoted(root_) + " has no restore point; " +
-                    (!all.data.empty() ? "its first backup, or a copy of it, is not complete"
-                     : log::Archive::in_folder(root_)
-                         ? "cinnabar backup makes them, and an archive alone is restored with: "
-                           "cinnabar restore BACKUP ARCHIVE NEW"
-                         : "check the path, and that its file system is mounted"));
+    throw_error(
+        Errc::not_found,
+        quoted(root_) + " has no restore point; " +
+            (os::status_of(directory_) ? "its first backup, or a copy of it, is not complete"
+             : log::Archive::in_folder(root_)
+                 ? "cinnabar backup makes them, and an archive alone is restored with: "
+                   "cinnabar restore BACKUP ARCHIVE NEW"
+                 : "check the path, and that its file system is mounted"));
 }
 
 Manifest Folder::read_manifest(Time time) const {
@@ -145,6 +158,16 @@ Manifest Folder::read_manifest(Time time) const {
         throw_error(Errc::corrupt,
                     quoted(file.path()) + " is the manifest of " + text_of(manifest->time));
     return std::move(*manifest);
+}
+
+std::optional<Time> Folder::find_newest(
+    const std::function<bool(const Manifest&)>& is_wanted) const {
+    for (std::vector<Time> points = list().points; !points.empty(); points.pop_back()) {
+        const auto manifest = caught([&] { return read_manifest(points.back()); });
+        if (!manifest && !is_fault_of_file(manifest.error())) throw manifest.error();
+        if (manifest && is_wanted(*manifest)) return points.back();
+    }
+    return {};
 }
 
 // A call with all of its output needs no window, whatever the frame's header states.

@@ -22,6 +22,12 @@ inline std::string text_of(Time time) {
     return time_text(point_time(time));
 }
 
+// Whether the error says something about a file, and not about this process or its release.
+inline bool is_fault_of_file(const Error& error) {
+    return error.code == Errc::not_found || error.code == Errc::truncated ||
+           error.code == Errc::corrupt || error.code == Errc::io;
+}
+
 // All three lists are in order.
 struct Listing {
     std::vector<Time> points;
@@ -34,6 +40,7 @@ struct Listing {
 
 class Folder {
   public:
+    // It also takes the name of the directory of points, or of an archive within the folder.
     explicit Folder(std::filesystem::path root);
 
     const std::filesystem::path& root() const { return root_; }
@@ -49,6 +56,8 @@ class Folder {
 
     // These two throw not_found, truncated or corrupt, and name the file.
     Manifest read_manifest(Time time) const;
+    // The time of the newest point whose manifest is sound and wanted.
+    std::optional<Time> find_newest(const std::function<bool(const Manifest&)>& is_wanted) const;
     // Decompresses and checks the piece. `to` has exactly its size.
     void read_piece(const Piece& piece, std::span<std::byte> to) const;
 

@@ -96,6 +96,10 @@ format::Superblock LivePool::superblock() const {
     return format::superblock_of(*source_->view().space()->catalogue);
 }
 
+std::optional<log::Archive> LivePool::archive() const {
+    return log::Archive::of_pool(*source_->view().space()).value_or(std::nullopt);
+}
+
 // An older state of the same pool was written over the file. A view believes in its old ends.
 bool LivePool::has_gone_back() {
     const uint64_t run = source_->view().run_id();
@@ -111,14 +115,17 @@ bool LivePool::has_gone_back() {
 }
 
 Snapshot LivePool::take_snapshot() {
-    value_of(source_->view().check_not_replaced(true));
+    if (!source_->view().check_not_replaced(true))
+        throw_error(Errc::replaced, "the pool " + quoted(path_) +
+                                        " was removed or replaced; restore it, or start the backup "
+                                        "again for the new file");
     if (run_ == UINT64_MAX || has_gone_back()) reopen();
     Snapshot snapshot;
     snapshot.epoch = {reopenings_, source_->view().run_id(), {}};
     const log::PoolSurvey survey = value_of(source_->survey_ends());
     const auto space = source_->view().space();
     const format::Superblock block = format::superblock_of(*space->catalogue);
-    archive_ = log::Archive::of_pool(*space).value_or(std::nullopt);
+    archive_ = archive();
     snapshot.is_skewed = survey.is_skewed;
     snapshot.pool = {space->id,
                      space->segment_bytes,

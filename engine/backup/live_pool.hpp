@@ -41,6 +41,7 @@ class LivePool {
 
     const std::filesystem::path& path() const { return path_; }
     format::Superblock superblock() const;
+    std::optional<log::Archive> archive() const;
 
     Snapshot take_snapshot();
     // Throws if a stream was truncated since the snapshot.
@@ -58,7 +59,7 @@ class LivePool {
 
     const std::filesystem::path path_;
     const std::chrono::milliseconds lock_timeout_;
-    std::unique_ptr<log::PoolSource> source_;
+    std::shared_ptr<log::PoolSource> source_;
     std::optional<log::Archive> archive_;
     uint64_t reopenings_ = 0;
     uint64_t run_ = 0;

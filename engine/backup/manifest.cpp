@@ -2,6 +2,9 @@
 
 #include <xxhash.h>
 #include <zstd.h>
+#if defined(__x86_64__) && __has_include(<xxh_x86dispatch.h>)
+#include <xxh_x86dispatch.h>  // The same hash, with the widest vectors of the processor.
+#endif
 
 #include <algorithm>
 #include <bit>

@@ -1,8 +1,8 @@
 // The manifest of a restore point, and its bytes. FORMAT.md, section 17, specifies them.
 #pragma once
 
-#include <compare>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "cinnabar/result.hpp"
@@ -22,7 +22,10 @@ struct DataFile {
     Time time = 0;
     uint64_t number = 0;
 
-    friend auto operator<=>(const DataFile&, const DataFile&) = default;
+    friend bool operator==(const DataFile&, const DataFile&) = default;
+    friend bool operator<(const DataFile& one, const DataFile& other) {
+        return std::pair(one.time, one.number) < std::pair(other.time, other.number);
+    }
 };
 
 // Whole frames of one segment as they are in the pool, or a part of a region's file.

@@ -83,15 +83,17 @@ bool Point::covers_everything() const {
     });
 }
 
-// The manifests are read twice, so that only their times are held meanwhile.
-Point load_point(const Folder& folder, Time time, bool with_released) {
-    const Time pruned_before = with_released ? folder.list().pruned_before() : UINT64_MAX;
+namespace {
+
+// A full manifest ends the search if the point before it is older than `oldest`. The manifests are
+// read twice, so that only their times are held meanwhile.
+Point load_back_to(const Folder& folder, Time time, Time oldest, bool with_released) {
     std::vector<Time> chain;
     for (Time next = time; next != 0;) {
         const Manifest manifest = folder.read_manifest(next);
         chain.push_back(next);
         const bool is_first =
-            manifest.is_base() || (manifest.is_full && manifest.previous < pruned_before);
+            manifest.is_base() || (manifest.is_full && manifest.previous < oldest);
         next = is_first ? 0 : manifest.previous;
     }
     Point point(with_released);
@@ -105,6 +107,25 @@ Point load_point(const Folder& folder, Time time, bool with_released) {
     return point;
 }
 
+}  // namespace
+
+Point load_point(const Folder& folder, Time time) {
+    return load_back_to(folder, time, time, false);
+}
+
+// A copy of the folder may have kept what the original has pruned.
+Point load_with_released(const Folder& folder, Time time) {
+    const Listing listing = folder.list_backup();
+    const Time pruned_before = listing.pruned_before();
+    auto point = caught([&] {
+        return load_back_to(folder, time, std::min(pruned_before, listing.points.front()), true);
+    });
+    if (!point && is_incomplete(point.error()))
+        point = caught([&] { return load_back_to(folder, time, pruned_before, true); });
+    if (!point) point.error().message += ", and the released records need it; restore without them";
+    return value_of(std::move(point));
+}
+
 void for_each_complete_point(const Folder& folder, std::span<const Time> points,
                              const IsLost& is_lost, const std::function<void(const Point&)>& visit,
                              const std::function<void(Time, const Error&)>& report) {
@@ -114,7 +135,7 @@ void for_each_complete_point(const Folder& folder, std::span<const Time> points,
             Manifest manifest = folder.read_manifest(time);
             if (point.leads_to(manifest)) point.apply(folder, std::move(manifest), is_lost);
         });
-        if (!applied && applied.error().code == Errc::unsupported_version) throw applied.error();
+        if (!applied && !is_fault_of_file(applied.error())) throw applied.error();
         if (!applied) point = Point();
         if (!applied && report) report(time, applied.error());
         if (point.manifest().time == time && !point.has_lost_pieces()) visit(point);
@@ -138,8 +159,7 @@ void verify_pieces(const Folder& folder, std::span<const Piece> pieces, const Bu
     run_job(runner, "verifying the backup", pieces.size(), read,
             [&](size_t item, const Result<void>& done) {
                 if (done) return;
-                const Errc code = done.error().code;
-                if (code == Errc::no_memory || code == Errc::no_resource) throw done.error();
+                if (!is_fault_of_file(done.error())) throw done.error();
                 report(pieces[item], done.error());
             });
 }

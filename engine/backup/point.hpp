@@ -63,10 +63,11 @@ class Point {
     uint64_t changes_since_full_ = 0;
 };
 
-// Reads the manifests that the point needs, and checks that its data files exist. With
-// `with_released` it goes back to the base, or as far as pruning has left them.
+// Reads the manifests that the point needs, and checks that its data files exist.
 // Errors: not_found and truncated (it is incomplete); corrupt.
-Point load_point(const Folder& folder, Time time, bool with_released = false);
+Point load_point(const Folder& folder, Time time);
+// The same, but it goes back to the base, or as far as pruning has left the history.
+Point load_with_released(const Folder& folder, Time time);
 
 // Calls `visit`, in order, for each of the points whose manifests are sound and whose pieces are
 // not lost. `report` gets the errors of the other manifests.

@@ -11,6 +11,15 @@ namespace backup {
 
 namespace {
 
+void note_missing_before(const Folder& folder, Time next, Time listed, RestorePointReport& report) {
+    const auto manifest = caught([&] { return folder.read_manifest(next); });
+    if (!manifest || manifest->previous <= listed) return;
+    ++report.points_skipped;
+    report.pool.notes.push_back(quoted(folder.manifest_path(manifest->previous)) +
+                                " is missing, and perhaps earlier ones, so there may have been a "
+                                "point that is closer to the time");
+}
+
 Point choose_point(const Folder& folder, const RestorePointOptions& options,
                    RestorePointReport& report) {
     const Listing listing = folder.list_backup();
@@ -22,25 +31,29 @@ Point choose_point(const Folder& folder, const RestorePointOptions& options,
                         time_text(*options.until) + " is before the first point of " +
                             quoted(folder.root()) + ", which is " + text_of(points.front()) +
                             "; choose a later time");
+        if (after != points.end()) note_missing_before(folder, *after, after[-1], report);
+        if (*options.until > point_time(clock_now()))
+            report.pool.notes.push_back(time_text(*options.until) + " is in the future");
         points = {points.begin(), after};
     } else if (!listing.data.empty() && listing.data.back().time > points.back()) {
         report.pool.notes.emplace_back(kNewerDataNote);
     }
     auto newest = caught([&] { return load_point(folder, points.back()); });
     if (newest && !options.with_released) return std::move(*newest);
-    if (newest) return load_point(folder, points.back(), true);
+    if (newest) return load_with_released(folder, points.back());
     if (!is_incomplete(newest.error())) throw newest.error();
     const std::optional<Time> complete = last_complete_point(folder, points);
     if (!complete)
         throw_error(Errc::not_found, newest.error().message +
                                          ", and no earlier point is complete; if the folder is a "
                                          "copy, copy it again");
-    report.points_skipped =
+    report.points_skipped +=
         static_cast<uint64_t>(points.end() - std::ranges::upper_bound(points, *complete));
     report.pool.notes.push_back(newest.error().message + ", so the point of " +
                                 text_of(points.back()) +
                                 " is incomplete; the last complete one is " + text_of(*complete));
-    return load_point(folder, *complete, options.with_released);
+    return options.with_released ? load_with_released(folder, *complete)
+                                 : load_point(folder, *complete);
 }
 
 log::Segment read_segment(const Folder& folder, const Point& point, uint32_t stream,

@@ -55,6 +55,7 @@ class Updater {
         if (!loaded && !is_incomplete(loaded.error()) && loaded.error().code != Errc::corrupt)
             throw loaded.error();
         last_.reset();
+        if (loaded) has_regions_ = !loaded->pool().regions.empty();
         if (!loaded)
             why_base_ = loaded.error().message + ", so all is copied again, as a new base";
         else if (loaded->pool().id != pool_.superblock().pool_id)
@@ -90,6 +91,7 @@ class Updater {
         outside_.find_in(pool_, manifest.pool);
         manifest.pool.regions = regions.entries();
         manifest.pieces = std::move(pieces);
+        require_no_worse(manifest.pool);
 
         BackupReport report{.left_out = left_out_of(manifest.pool)};
         const std::vector<uint64_t> from = plan(manifest.pool, snapshot.epoch != epoch_, report);
@@ -109,6 +111,16 @@ class Updater {
         return report;
     }
 
+    // A restore would prefer the new point, and pruning would delete those that can be opened.
+    void require_no_worse(const PoolState& now) const {
+        if (has_regions_ && now.regions.empty() &&
+            std::ranges::count(now.services, Outside::regions, &ServiceEntry::outside) != 0)
+            throw_error(Errc::invalid_argument,
+                        quoted(folder_.root()) +
+                            " has a node's own backup, with its regions, and this point would lack "
+                            "them; let the node back itself up, or choose another folder");
+    }
+
     // Returns for each stream the LSN from which it is to be copied.
     std::vector<uint64_t> plan(const PoolState& now, bool must_compare,
                                BackupReport& report) const {
@@ -116,7 +128,7 @@ class Updater {
         for (const StreamEntry& stream : now.streams) retained.push_back(now.begin_of(stream));
         report.is_base = !last_;
         if (!last_) {
-            if (!why_base_.empty()) report.notes.push_back(why_base_);
+            report.notes.push_back(why_base_);
             return retained;
         }
         bool is_other_history = now.last_stream < last_->pool().last_stream;
@@ -178,6 +190,7 @@ class Updater {
         claim_.require_intact();
         writer.commit(manifest);
         newest_ = manifest.time;
+        has_regions_ = !manifest.pool.regions.empty();
         report.bytes_copied = writer.bytes_copied();
         report.bytes_written = writer.bytes_written();
         if (manifest.is_skewed) report.notes.emplace_back(kSkewedNote);
@@ -194,7 +207,9 @@ class Updater {
     OutsideData outside_;
     Time newest_ = 0;            // Of the folder, or 0.
     std::optional<Point> last_;  // That point, if it is complete and of this pool.
-    std::string why_base_;       // Why it is not.
+    // Why it is not.
+    std::string why_base_ = quoted(folder_.root()) + " had no restore point, so this is its first";
+    bool has_regions_ = false;  // That point has some.
     Time checked_at_ = 0;
     std::optional<Epoch> epoch_;  // In which the pool last had the pieces of that point.
 };

@@ -4,12 +4,27 @@
 
 #include "backup/outside_data.hpp"
 #include "backup/point.hpp"
+#include "log/backup/archive.hpp"
+#include "log/read/segment_summary.hpp"
 
 namespace cinnabar {
 
 namespace backup {
 
 namespace {
+
+// Returns the end of an archived segment if all of its frames verify.
+Result<uint64_t> end_of_sound(const log::Archive& archive, uint32_t stream, uint64_t base_lsn) {
+    const auto file = archive.open(stream, base_lsn);
+    if (!file) return fail(file.error());
+    const log::Segment segment{(*file)->life};
+    for (const log::Hole& hole : log::summarize(segment, {0, (*file)->end_lsn}).holes)
+        if (!hole.is_gap())
+            return fail(Errc::corrupt, quoted((*file)->path) +
+                                           " of the archive is corrupt at LSN " +
+                                           std::to_string(hole.begin));
+    return segment.life.end_lsn();
+}
 
 class Verifier {
   public:
@@ -18,10 +33,12 @@ class Verifier {
     VerifyReport run(const BulkRunner& runner) {
         check_pieces(runner);
         find_ranges();
+        check_archives(runner);
         // A prune may have begun meanwhile.
         const Time pruned_before = folder_.list().pruned_before();
         for (const auto& [path, fault] : faults_)
-            if (fault.needed_by >= pruned_before) report_.faults.push_back({path, fault.error});
+            if (fault.needed_by >= pruned_before || fault.error.code != Errc::not_found)
+                report_.faults.push_back({path, fault.error});
         if (!listing_.data.empty() && listing_.data.back().time > listing_.points.back())
             report_.notes.emplace_back(kNewerDataNote);
         return std::move(report_);
@@ -50,6 +67,7 @@ class Verifier {
         for (const Time time : listing_.points) {
             const auto manifest = caught([&] { return folder_.read_manifest(time); });
             if (!manifest) continue;  // find_ranges() reports it.
+            pools_.insert(manifest->pool.id);
             for (const Piece& piece : manifest->pieces) listed[piece] = time;
             const Time previous = manifest->previous;
             if (previous == 0 || std::ranges::binary_search(listing_.points, previous)) continue;
@@ -88,7 +106,36 @@ class Verifier {
             });
     }
 
+    // No point needs these segments, but a later one may, and so do readers of the archive.
+    void check_archives(const BulkRunner& runner) {
+        std::vector<std::filesystem::path> places = {folder_.root()};
+        for (const format::PoolId& pool : pools_)
+            places.push_back(log::Archive::place_in(folder_.root(), pool));
+        for (const std::filesystem::path& place : places)
+            if (const auto archive = log::Archive::in_folder(place))
+                for (const auto& [stream, lsns] : value_of(archive->list()))
+                    check_archived(*archive, stream, lsns, runner);
+    }
+
+    // Pruning deletes the oldest segments, perhaps just now.
+    void check_archived(const log::Archive& archive, uint32_t stream,
+                        const std::vector<uint64_t>& lsns, const BulkRunner& runner) {
+        const auto check = [&](size_t item) { return end_of_sound(archive, stream, lsns[item]); };
+        const auto report = [&](size_t item, const Result<uint64_t>& end) {
+            if (!end && !is_fault_of_file(end.error())) throw end.error();
+            if (!end && end.error().code != Errc::not_found)
+                add_fault(archive.path_of(stream, lsns[item]), end.error(), kTimeMax);
+            if (!end || item + 1 == lsns.size() || *end == lsns[item + 1]) return;
+            const std::filesystem::path next = archive.path_of(stream, *end);
+            if (!os::status_of(next) && os::status_of(archive.path_of(stream, lsns[item])))
+                add_fault(next, fail(Errc::not_found, quoted(next) + " is missing").value(),
+                          kTimeMax);
+        };
+        run_job(runner, "verifying the archive", lsns.size(), check, report);
+    }
+
     const Folder& folder_;
+    std::set<format::PoolId> pools_;
     const Listing listing_;
     std::set<Piece, ByContent> lost_;
     std::map<std::filesystem::path, Fault> faults_;

@@ -49,6 +49,18 @@ inline void overwrite(const fs::path& from, const fs::path& to) {
     fs::copy_file(from, to, fs::copy_options::overwrite_existing);
 }
 
+// Calls `intrude` once, after the first item of the first job whose name has `part`.
+inline BulkRunner runner_with(std::string part, std::function<void()> intrude) {
+    const auto pending = std::make_shared<std::function<void()>>(std::move(intrude));
+    return [part = std::move(part), pending](const BulkJob& job) {
+        for (size_t item = 0; item < job.items; ++item) {
+            job.prepare(item);
+            if (!job.finish(item)) return;
+            if (*pending && contains(job.name, part)) std::exchange(*pending, {})();
+        }
+    };
+}
+
 class BackupTest : public testing::Test {
   protected:
     void SetUp() override {

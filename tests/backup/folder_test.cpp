@@ -89,6 +89,37 @@ TEST_F(Folders, VerifyNamesEachMissingOrCorruptFile) {
     }
 }
 
+TEST_F(Folders, VerifyReadsTheArchivedSegments) {
+    must(log().set_archive(folder_));
+    make_points(1, true);
+    std::vector<fs::path> segments;
+    for (const auto& entry : fs::directory_iterator(folder_))
+        if (entry.path().extension() == ".segment") segments.push_back(entry.path());
+    std::ranges::sort(segments);
+    fs::remove(segments.at(0));
+    EXPECT_TRUE(faulty_files().empty());
+    fs::remove(segments.at(2));
+    log_test::flip_byte(segments.at(5), kSegmentBytes / 2);
+    EXPECT_EQ(faulty_files(), (std::set{segments[2], segments[5]}));
+}
+
+TEST_F(Folders, ACopyThatKeepsPrunedFilesStillUsesAndChecksThem) {
+    make_points(2, true);
+    make_points(1, true);
+    const uint64_t records = must(restore({.with_released = true})).pool.streams.at(0).records;
+    fs::copy(folder_ / "points", top_ / "kept");
+    ASSERT_FALSE(must(prune_backup(folder_, seconds(0))).deleted.empty());
+    fs::copy(top_ / "kept", folder_ / "points",
+             fs::copy_options::skip_existing | fs::copy_options::recursive);
+    EXPECT_EQ(must(restore({.with_released = true})).pool.streams.at(0).records, records);
+    const fs::path oldest = files(".zst").front();
+    log_test::flip_byte(oldest, 500);
+    EXPECT_EQ(faulty_files(), std::set{oldest});
+    fs::remove(oldest);
+    EXPECT_TRUE(faulty_files().empty());
+    EXPECT_LT(must(restore({.with_released = true})).pool.streams.at(0).records, records);
+}
+
 TEST_F(Folders, APieceThatExpandsBeyondItsSizeIsRefused) {
     make_points(2);
     const fs::path file = files(".zst").back();
@@ -129,6 +160,8 @@ TEST_F(Folders, ATimeSelectsTheLastPointThatIsNotLater) {
     EXPECT_EQ(must(restore({.until = second - tick})).time, first);
     EXPECT_EQ(must(restore({.until = second + tick})).time, second);
     EXPECT_EQ(must(restore({.until = PointTime::max()})).time, points_.rbegin()->first);
+    fs::remove(files(".point").at(1));
+    EXPECT_EQ(must(restore({.until = second})).points_skipped, 1U);
     EXPECT_EQ(code_of(restore_point(folder_, restored_)), Errc::already_exists);
     EXPECT_EQ(code_of(restore_point(top_ / "nothing", top_ / "new")), Errc::not_found);
 }

@@ -28,6 +28,7 @@ class Model : public BackupTest {
             {3, &Model::kill_backup},       {2, &Model::prune},        {6, &Model::restore_any},
             {1, &Model::go_on_from_restore}};
         std::vector<int> weights;
+        weights.reserve(actions.size());
         for (const auto& action : actions) weights.push_back(action.first);
         std::discrete_distribution<size_t> choose(weights.begin(), weights.end());
         for (int step = 0; step < 250 && !HasFailure(); ++step) {

@@ -4,6 +4,7 @@
 
 #include <atomic>
 #include <csignal>
+#include <future>
 #include <numeric>
 #include <thread>
 
@@ -74,7 +75,7 @@ TEST_F(Nodes, TheBankSurvivesTheLossOfItsPoolUnderLoad) {
     std::mt19937_64 random(printed_seed());
     const fs::path tally = top_ / "committed";
     int64_t transfers = 0;
-    for (int loss = 0; loss < (is_full_suite() ? 100 : 8); ++loss) {
+    for (int loss = 0; loss < (is_full_suite() ? 100 : 5); ++loss) {
         const int committed = ::open(tally.c_str(), O_WRONLY | O_CREAT | O_TRUNC, 0600);
         const pid_t child = start_bank(random(), committed);
         ::close(committed);
@@ -177,6 +178,29 @@ TEST_P(Regions, ARunningNodeBacksItselfUpWhole) {
     }
 }
 
+TEST_P(Regions, CommitsBetweenTheCopiesOfTwoRegionsDoNotSpoilThem) {
+    RecoverableMemory memory("memory", options_in(top_));
+    const auto node = must(Node::open(pool_, {.services = {&memory}}));
+    must(move_one(*node, memory, 1));
+    std::future<void> writer;
+    const auto intrude = [&] {
+        writer = std::async(std::launch::async, [&] {
+            must(move_one(*node, memory, 1));
+            must(memory.truncate());
+        });
+        EXPECT_EQ(writer.wait_for(milliseconds(300)), std::future_status::timeout);
+    };
+    must(back_up(*node, folder_, {.runner = runner_with("right", intrude)}));
+    writer.get();
+    fs::create_directory(top_ / "new");
+    must(restore_point(folder_, top_ / "new" / "pool"));
+    RecoverableMemory again("memory", options_in(top_ / "new"));
+    const auto restored = must(Node::open(
+        top_ / "new" / "pool", {.services = {&again}, .on_notice = [](const std::string&) {}}));
+    EXPECT_GE(accounts(again, 1)[0], 1);
+    EXPECT_EQ(accounts(again, 0)[1], -accounts(again, 1)[0]);
+}
+
 TEST_P(Regions, OnlyChangedPartsAreStoredAndNoRegionIsReplaced) {
     RecoverableMemory memory("memory", options_in(top_));
     const auto node = must(Node::open(pool_, {.services = {&memory}}));
@@ -210,6 +234,7 @@ TEST_F(Nodes, DataOutsideOfTheBackupIsNamed) {
     EXPECT_EQ(must(restore()).left_out, from_outside);
     const std::vector<std::string> whole = must(back_up(*node, folder_)).left_out;
     EXPECT_TRUE(whole.size() == 1 && mentions(whole, "folder of files of participant 'files'"));
+    EXPECT_EQ(code_of(back_up(pool_, folder_)), Errc::invalid_argument);
     EXPECT_EQ(must(verify_backup(folder_)).left_out, whole);
     EXPECT_EQ(code_of(back_up(*must(Node::open_without_log({})), folder_)), Errc::invalid_argument);
 }

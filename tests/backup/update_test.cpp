@@ -132,6 +132,39 @@ TEST_F(Update, ATruncationReplacesWhatItDiscarded) {
     expect_all_points_restore();
 }
 
+TEST_F(Update, ATruncationDuringTheCopyIsNotMixedIn) {
+    const std::vector<Lsn> lsns = append(200);
+    const auto truncate = [&] { must(stream().truncate_after(lsns[3])); };
+    must(back_up(pool_, folder_, {.runner = runner_with("copying", truncate)}));
+    must(restore());
+    EXPECT_EQ(restored_records().size(), 4U);
+}
+
+TEST_F(Update, SegmentsThatAreReusedDuringTheCopyComeFromTheArchive) {
+    must(log().set_archive(folder_));
+    append(200);
+    const auto overtake = [&] {
+        for (int lap = 0; lap < 4; ++lap) {
+            release_all();
+            append(1000);
+        }
+    };
+    must(back_up(pool_, folder_, {.runner = runner_with("copying", overtake)}));
+    EXPECT_EQ(must(restore()).pool.streams.at(0).records, 200U);
+}
+
+// The stored end of the stream is the same either way, because it was truncated before.
+TEST_F(Update, ATruncationOfSegmentsThatAreGoneCausesANewBase) {
+    const std::vector<Lsn> lsns = append(200);
+    must(stream().truncate_after(lsns[20]));
+    add_point();
+    must(stream().truncate_after(lsns[5]));
+    release_all();
+    log_.reset();
+    EXPECT_TRUE(must(back_up(pool_, folder_)).is_base);
+    EXPECT_EQ(must(restore({.with_released = true})).pool.streams.at(0).records, 0U);
+}
+
 TEST_F(Update, ARestoredPoolGoesOnInTheSameFolderAndArchive) {
     must(log().set_archive(folder_));
     append(20);
@@ -153,6 +186,28 @@ TEST_F(Update, ARestoredPoolGoesOnInTheSameFolderAndArchive) {
     expect_all_points_restore();
 }
 
+TEST_F(Update, APoolThatWasRestoredTwiceGetsItsArchiveInTheFolder) {
+    append(20);
+    for (int restores = 0; restores < 2; ++restores) {
+        add_point();
+        log_.reset();
+        fs::remove(pool_);
+        must(restore_point(folder_, pool_));
+    }
+    must(log().set_archive(folder_));
+    EXPECT_FALSE(must(examine_archive(pool_)).newest_point);
+    const PointTime time = must(back_up(pool_, log().archive())).time;
+    EXPECT_EQ(must(restore_point(folder_ / "points" / "", restored_)).time, time);
+}
+
+TEST_F(Update, DoesNotCreateAnArchiveThatIsGone) {
+    must(log().set_archive(folder_));
+    add_point();
+    fs::rename(folder_, top_ / "unmounted");
+    EXPECT_EQ(code_of(back_up(pool_, folder_ / "")), Errc::not_found);
+    EXPECT_FALSE(fs::exists(folder_));
+}
+
 TEST_F(Update, RefusesAnotherPoolAndASecondBackup) {
     append(1);
     add_point();
@@ -161,6 +216,7 @@ TEST_F(Update, RefusesAnotherPoolAndASecondBackup) {
     EXPECT_EQ(code_of(must(Log::open(top_ / "other")).set_archive(folder_)),
               Errc::invalid_argument);
     fs::remove(folder_ / "pool-id");
+    must(must(Log::open(top_ / "other")).set_archive(folder_));
     EXPECT_EQ(code_of(back_up(top_ / "other", folder_)), Errc::invalid_argument);
     const Backup first = must(Backup::open(pool_, folder_));
     EXPECT_EQ(code_of(back_up(pool_, folder_)), Errc::locked);
@@ -209,6 +265,7 @@ TEST_F(Update, StoresNoCorruptRecord) {
 TEST_F(Update, TheStreamsOfAPointAreOfOneMoment) {
     log_ = must(Log::open(pool_, emulating(Emulate::cache_line)));
     std::vector<Stream> streams;
+    streams.reserve(40);
     for (int index = 0; index < 40; ++index)
         streams.push_back(must(log().add_stream(std::to_string(index), Writers::one)));
     Backup follower = must(Backup::open(pool_, folder_));

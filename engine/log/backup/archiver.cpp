@@ -34,14 +34,15 @@ bool is_history_of(ReadableStream& stream, const ArchivedSegment& newest) {
     return !successor || can_follow(newest, successor->life, end);
 }
 
-// Such a folder is the archive of the original, or holds it.
+// Such a folder is the archive of the original, or has a place for its archive or for this one.
 bool is_backup_of_original(const std::filesystem::path& folder,
                            const format::Catalogue& catalogue) {
     const format::Superblock pool = format::superblock_of(catalogue);
     const auto found = Archive::in_folder(folder);
     return found && found->pool() != pool.pool_id && os::status_of(folder / kPointsDirectory) &&
            (found->pool() == pool.copied_from ||
-            os::status_of(Archive::place_in(folder, pool.copied_from)));
+            os::status_of(Archive::place_in(folder, pool.copied_from)) ||
+            os::status_of(Archive::place_in(folder, pool.pool_id)));
 }
 
 }  // namespace

@@ -5,11 +5,12 @@
 
 namespace cinnabar::log {
 
-Result<std::unique_ptr<PoolSource>> PoolSource::open(const std::filesystem::path& path,
+Result<std::shared_ptr<PoolSource>> PoolSource::open(const std::filesystem::path& path,
                                                      std::chrono::milliseconds lock_timeout) {
-    return pool::PoolView::open(path,
-                                {.lock_timeout = lock_timeout, .mirror_scope = pool::Scope::all})
-        .map([](const auto& view) { return std::make_unique<PoolSource>(view); });
+    auto view = pool::PoolView::open(
+        path, {.lock_timeout = lock_timeout, .mirror_scope = pool::Scope::all});
+    if (!view) return fail(std::move(view.error()));
+    return std::make_shared<PoolSource>(std::move(*view));
 }
 
 PoolSource::PoolSource(std::shared_ptr<pool::PoolView> view)

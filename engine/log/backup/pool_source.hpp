@@ -11,7 +11,7 @@ namespace cinnabar::log {
 class PoolSource {
   public:
     // Errors: as PoolView::open.
-    static Result<std::unique_ptr<PoolSource>> open(const std::filesystem::path& path,
+    static Result<std::shared_ptr<PoolSource>> open(const std::filesystem::path& path,
                                                     std::chrono::milliseconds lock_timeout);
     explicit PoolSource(std::shared_ptr<pool::PoolView> view);
 

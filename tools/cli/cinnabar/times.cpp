@@ -34,19 +34,18 @@ class TimeReader {
             if (hour_ < 1 || hour_ > 12) return refuse(kNoTime);
             hour_ = hour_ % 12 + (*is_afternoon_ ? 12 : 0);
         }
-        using namespace std::chrono;
-        const year_month_day date{year(*year_), month(static_cast<unsigned>(*month_)),
-                                  day(static_cast<unsigned>(*day_))};
+        const std::chrono::year_month_day date = std::chrono::year(*year_) / *month_ / *day_;
         if (*month_ > 12 || *day_ > 31 || !date.ok() || hour_ > 23)
             return refuse("does not exist in the calendar");
-        if (weekday_ && weekday(sys_days(date)).c_encoding() != static_cast<unsigned>(*weekday_))
+        if (weekday_ && std::chrono::weekday(date).c_encoding() != static_cast<unsigned>(*weekday_))
             return refuse("names another day of the week than its date has");
-        return in_zone(sys_days(date) + hours(hour_) + *clock_);
+        return in_zone(std::chrono::sys_days(date) + std::chrono::hours(hour_) + *clock_);
     }
 
   private:
     static constexpr const char* kNoTime =
-        "is not a time; write it as date -Is does, for example 2026-03-14T09:26:53+01:00";
+        "is not a time; write it as date -Is does, for example 2026-03-14T09:26:53+01:00, or as "
+        "@SECONDS";
 
     tl::unexpected<Error> refuse(const std::string& why) const {
         return fail(Errc::invalid_argument, "'" + text_ + "' " + why);

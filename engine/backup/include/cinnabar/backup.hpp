@@ -55,7 +55,8 @@ class Backup {
   public:
     // The folder is created if it is missing. It may be the pool's archive, and it may hold the
     // backup from which the pool was restored. Errors: as a read-only Log::open; locked (another
-    // backup uses the folder); invalid_argument (it belongs to another pool).
+    // backup uses the folder); invalid_argument (it belongs to another pool); not_found (it is the
+    // pool's archive, and is gone).
     static Result<Backup> open(const std::filesystem::path& pool,
                                const std::filesystem::path& folder,
                                const BackupOptions& options = {});
@@ -73,7 +74,8 @@ class Backup {
     // Adds a point with all that was durable when the call began, unless the newest has that. It is
     // durable at return. After an error, a later call may succeed. Errors: corrupt (the pool);
     // below_low_water (the writer overtook 20 attempts); not_found (the folder is gone);
-    // already_exists (the clock is behind the newest point); replaced (the pool's file); for a
+    // already_exists (the clock is behind the newest point); replaced (the pool's file);
+    // invalid_argument (the newest point has a node's regions, and this one would not); for a
     // node, as RecoverableMemory::flush.
     Result<BackupReport> update();
 
@@ -139,8 +141,8 @@ struct VerifyReport {
     std::vector<std::string> notes = {};
 };
 
-// Reads and checks every point with its data. A faulty file is a finding, and no error.
-// Errors: not_found (the folder has no point).
+// Reads and checks every point with its data, and the archived segments in the folder. A faulty
+// file is a finding, and no error. Errors: not_found (the folder has no point).
 Result<VerifyReport> verify_backup(const std::filesystem::path& folder,
                                    const BulkRunner& runner = {});
 
@@ -166,7 +168,7 @@ Result<PruneReport> prune_backup(const std::filesystem::path& folder, std::chron
 
 struct ArchiveAge {
     std::optional<PointTime> newest_segment = {};  // When it was archived.
-    std::optional<PointTime> newest_point = {};    // Of a backup into the same folder.
+    std::optional<PointTime> newest_point = {};    // Of this pool, in the same folder.
 };
 
 // Looks at the archive of a pool, and reads none of its records. Errors: as a read-only Log::open;
