@@ -67,7 +67,9 @@ void ReadOnlyStream::step_over_forced_frames(const pool::Space& space,
         read_chain(space);
     const bool must_flush =
         space.catalogue->medium.domain == static_cast<uint32_t>(Domain::cache_line);
-    medium::PmemMedium medium(Domain::cache_line);
+    // Making one asks the processor for its features, which takes microseconds in a virtual
+    // machine.
+    static medium::PmemMedium medium(Domain::cache_line);
     for (uint64_t lsn = known_durable_; const auto life = find(space, lsn / span());) {
         uint64_t flushed = lsn;
         format::FrameCursor frame(*life, {lsn, UINT64_MAX});
