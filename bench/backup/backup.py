@@ -2,7 +2,7 @@
 """Measures cinnabar backup with JSON lines of about 200 bytes.
 
 Usage: backup.py CINNABAR [DISK [OTHER]]. DISK is a folder on a disk, /var/tmp by default. OTHER is
-on another file system, /dev/shm by default. Each needs 2 GiB.
+on another file system, /dev/shm by default. Each needs 3 GiB.
 """
 import json
 import random
@@ -71,7 +71,7 @@ class Bench:
     def following(self, pool: Path, folder: Path) -> Iterator[int]:
         shutil.rmtree(folder, ignore_errors=True)
         with subprocess.Popen([self.cinnabar, "backup", pool, folder, "--follow"],
-                              stdout=subprocess.PIPE) as follower:
+                              stdout=subprocess.PIPE, stderr=subprocess.DEVNULL) as follower:
             try:
                 assert follower.stdout and follower.stdout.readline()
                 yield follower.pid
@@ -137,15 +137,14 @@ class Bench:
         compare("`restore`", "restore", new, "--from")
         new.unlink()
 
-    def writer_rate(self, case: str, place: Path, backups: Path, lines: Path, repeats: int,
+    def writer_rate(self, case: str, place: Path, backups: Path, lines: Path,
                     *options: str) -> None:
         def alone(pool: Path | None = None) -> float:
-            pool = pool or self.new_pool(place / "pool", "700M")
-            return sum(self.run("append", pool, "--stream", "s", *options, lines)[0]
-                       for _ in range(repeats))
+            pool = pool or self.new_pool(place / "pool", "1300M")
+            return self.run("append", pool, "--stream", "s", *options, lines)[0]
 
         def followed() -> float:
-            pool = self.new_pool(place / "pool", "700M")
+            pool = self.new_pool(place / "pool", "1300M")
             with self.following(pool, backups / "backup"):
                 return alone(pool)
         row(f"rate of {case} under `--follow`", f"{median_ratio(alone, followed, 7):.2f} ×")
@@ -186,11 +185,12 @@ def main() -> None:
         print("| case | figure |\n|---|---|")
         bench.second_backup()
         bench.ten_times()
-        few = Path(disk, "few")
+        few, many = Path(disk, "few"), Path(disk, "many")
         few.write_bytes(json_lines(25_000, 3))
-        bench.writer_rate("a writer on the disk", bench.disk, bench.other, few, 1)
-        bench.writer_rate("one on emulated persistent memory", bench.other, bench.disk,
-                          bench.lines, 12, "--emulate", "cache_line")
+        many.write_bytes(bench.lines.read_bytes() * 24)
+        bench.writer_rate("a writer on the disk", bench.disk, bench.other, few)
+        bench.writer_rate("one on emulated persistent memory", bench.other, bench.disk, many,
+                          "--emulate", "cache_line")
         lost = max(bench.lost_seconds(1.1 + tenths / 10) for tenths in range(10))
         row("acknowledged records lost with the pool, worst of 10", f"{lost:.1f} s")
 

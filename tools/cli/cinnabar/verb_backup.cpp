@@ -1,5 +1,7 @@
 // cinnabar backup POOL FOLDER [--follow], backup --verify FOLDER, backup --prune FOLDER --keep
 // TIME.
+#include <sys/resource.h>
+
 #include <atomic>
 #include <csignal>
 #include <memory>
@@ -30,6 +32,12 @@ void stop_following_on_signals() {
         handler.sa_flags = static_cast<int>(SA_RESETHAND | SA_RESTART);
         ::sigaction(number, &handler, nullptr);
     }
+}
+
+// Compression would otherwise take the writer's core. An operator's own choice stays.
+void yield_to_writer() {
+    constexpr int kNiceness = 10;
+    if (::getpriority(PRIO_PROCESS, 0) == 0) ::setpriority(PRIO_PROCESS, 0, kNiceness);
 }
 
 void pause_until(std::chrono::steady_clock::time_point time) {
@@ -84,6 +92,7 @@ struct BackupVerb {
 
     // A signal is followed by one more point, so a writer that was stopped before loses nothing.
     ExitCode keep_following() const {
+        yield_to_writer();
         Pipelines pipelines(jobs, Pipelines::Signals::leave_alone);
         auto backup =
             Backup::open(pool, folder, {milliseconds(lock_timeout_ms), pipelines.runner()});
