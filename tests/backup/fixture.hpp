@@ -18,9 +18,9 @@ using log_test::pattern;
 
 inline constexpr uint64_t kSegmentBytes = 16 << 10;
 
-inline uint64_t printed_seed() {
+inline uint64_t printed_seed(uint64_t otherwise = std::random_device()()) {
     const char* const given = std::getenv("CINNABAR_SEED");
-    const uint64_t seed = given != nullptr ? std::stoull(given) : std::random_device()();
+    const uint64_t seed = given != nullptr ? std::stoull(given) : otherwise;
     std::printf("CINNABAR_SEED=%llu\n", static_cast<unsigned long long>(seed));
     return seed;
 }

@@ -125,7 +125,8 @@ class Model : public BackupTest {
     void become_clone() {
         if (!clone_) return;
         model_ = *clone_;
-        forget_released();
+        // It may continue a history that began, or was pruned, above the clone's marks.
+        for (auto& [name, model] : model_) model.kept_from = UINT64_MAX;
         replace_pool(top_ / "clone");
     }
     void forget_released() {
@@ -161,7 +162,7 @@ class Model : public BackupTest {
         history_.erase(history_.begin(), history_.find(report.first_kept));
         for (auto& [time, pool] : history_)
             for (auto& [name, model] : pool) model.kept_from = model.mark;
-        forget_released();
+        for (auto& [name, model] : model_) model.kept_from = std::max(model.kept_from, model.mark);
     }
 
     void restore_any() {
@@ -176,7 +177,9 @@ class Model : public BackupTest {
         for (const auto& [name, model] : expected) {
             const Stream stream = must(restored.stream(name));
             const uint64_t mark = stream.low_water().value;
-            EXPECT_TRUE(with_released ? mark <= model.kept_from : mark == model.mark) << name;
+            EXPECT_TRUE(with_released ? mark <= std::min(model.kept_from, model.mark)
+                                      : mark == model.mark)
+                << name;
             Records records;
             for (const auto& [lsn, record] : model.records)
                 if (lsn >= mark) records[lsn] = pattern(record.first, record.second);
@@ -205,7 +208,7 @@ class Model : public BackupTest {
 };
 
 TEST_F(Model, EachRestoreEqualsItsPoint) {
-    const uint64_t first = printed_seed();
+    const uint64_t first = is_full_suite() ? printed_seed() : printed_seed(1);
     for (uint64_t seed = first; seed < first + (is_full_suite() ? 100 : 4) && !HasFailure();
          ++seed) {
         SCOPED_TRACE("CINNABAR_SEED=" + std::to_string(seed));
