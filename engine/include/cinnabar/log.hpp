@@ -558,11 +558,12 @@ class Log {
     // call that frees the segment does that: release, remove_service, remove_stream, or the first
     // add_service. If the copy fails, that call changes nothing and returns disk_full, permission,
     // io, not_found (the folder is gone), invalid_argument, or already_exists (the archive has
-    // records that the pool has not). Appends do not wait for it. The library deletes no archived
-    // segment. The folder is created if it is missing, and its absolute path is stored in the pool.
-    // An empty path ends archiving. Durable at return. It sets a feature bit, as a large record
-    // does. Errors: invalid_argument (the archive of another pool; a path of more than 1019 bytes),
-    // not_found, permission, disk_full, read_only, io.
+    // records that the pool has not). Appends do not wait for it. Only prune_backup deletes
+    // archived segments. The folder is created if it is missing, and its absolute path is stored in
+    // the pool. A restored pool that names its original's backup gets the directory archive-ID
+    // within it. An empty path ends archiving. Durable at return. It sets a feature bit, as a large
+    // record does. Errors: invalid_argument (the archive of another pool; a path of more than 1019
+    // bytes), not_found, permission, disk_full, read_only, io.
     Result<void> set_archive(const std::filesystem::path& folder);
     std::filesystem::path archive() const;  // empty: there is none
     std::filesystem::path mirror() const;   // Empty if there is none: see mirror.hpp.
