@@ -54,6 +54,7 @@ namespace cinnabar {
     /* a new segment */                                                                \
     X(ceiling_after_header)                                                            \
     X(headers_under_one_fence)                                                         \
+    X(offer_left_out)         /* a sync is credited with a range that it leaves out */ \
     X(headers_of_first_spare) /* the sync leaves its neighbours out */                 \
     X(holding_header_first)                                                            \
     X(holding_header_not_accepted)                                                     \

@@ -104,7 +104,7 @@ TEST_P(DiskWrites, OfANewPoolFindTheirBlocksWritten) {
     EXPECT_GE(static_cast<uint64_t>(hole), 14 * kMegabyte);
 }
 
-TEST_P(DiskWrites, ForSegmentHeadersAreSharedOutAmongForces) {
+TEST_P(DiskWrites, ForSegmentHeadersNeedNoSyncOfTheirOwn) {
     create(64 << 10, 16 * kMegabyte);
     for (int run = 0; run < 2; ++run) {  // The second finds headers that it must make durable.
         Log log = open();
@@ -113,13 +113,12 @@ TEST_P(DiskWrites, ForSegmentHeadersAreSharedOutAmongForces) {
         Stream stream = must(log.stream("s"));
         const ServiceId service =
             run == 0 ? must(log.add_service("s", "service")) : log.services().front().service;
-        uint64_t most = 0;
-        for (uint64_t i = 0; i < 400; ++i) {
-            const uint64_t before = stream.counters().maintenance_fences;
-            must(stream.append(pattern(i, 2000)));
-            most = std::max(most, stream.counters().maintenance_fences - before);
-        }
-        EXPECT_EQ(most, 1U);
+        const uint64_t before = stream.counters().maintenance_fences;
+        const uint64_t first_segment = stream.published().value / (64 << 10);
+        for (uint64_t i = 0; i < 800; ++i) must(stream.append(pattern(i, 2000)));
+        // Each segment has a sync for its link. The second run also wraps around the pool's end.
+        const uint64_t links = stream.published().value / (64 << 10) - first_segment;
+        EXPECT_LE(stream.counters().maintenance_fences - before, links + (run == 0 ? 1 : 8));
         while (stream.append(pattern(0, 10'000), lazy())) continue;
         must(stream.force(Lsn{stream.published().value - 64}));
         must(log.release(service, stream.durable()));

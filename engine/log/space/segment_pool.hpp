@@ -8,8 +8,9 @@
 // exceeds every earlier one in the pool, and a ceiling in the catalogue that is raised durably in
 // blocks, so that generations never repeat even where headers were lost.
 //
-// On a disk that takes several syncs. When the last spare is taken, the following forces share them
-// out, one each, and other calls finish what is left.
+// On a disk that takes several syncs. When half of the spares are taken, each following force does
+// one step, and offers what it has stored to the sync of the next force. Other calls finish what is
+// left.
 //
 // Some free segments are kept back once a stream asks for a restart reserve: `base` for what must
 // be written before space can be released, and those that streams have promised to reservations.
@@ -21,6 +22,7 @@
 #include <deque>
 #include <functional>
 #include <mutex>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -101,7 +103,7 @@ class SegmentPool {
         promised_ += after - before;
         const SegmentId taken = spares_.front();
         spares_.pop_front();
-        wants_step_ = spares_.empty() && options_.spares_max != 0 && shares_syncs();
+        wants_step_ = is_short_of_spares() && shares_syncs();
         return taken;
     }
 
@@ -144,16 +146,16 @@ class SegmentPool {
         return {};
     }
 
-    // Does a part of what the next take() would have to do, with one sync at most. That call
-    // reports an error.
+    // Does a part of what a later take() would have to do. That call reports an error. A step has a
+    // sync of its own only to raise the ceiling, or if the last step's offer was declined.
     void step_towards_spares(Maintenance& maintenance) {
         if (!wants_step_.load(std::memory_order_relaxed) || !wants_step_.exchange(false)) return;
         std::lock_guard lock(mutex_);
-        if (!spares_.empty() || free_.empty()) return;
+        if (!is_short_of_spares() || free_.empty()) return;
         // The pages of the headers are read while the next force runs.
         const auto done = coming_.ids.empty() ? choose_spares(options_.spares_max)
                                               : advance_spares(Steps::one, maintenance);
-        wants_step_ = done && spares_.empty();
+        wants_step_ = done && is_short_of_spares();
     }
 
     // Ends a life: whatever the segment holds belongs to an older generation from now on.
@@ -199,17 +201,30 @@ class SegmentPool {
   private:
     static constexpr uint64_t kCeilingStep = 256;
 
+    // Headers that must be durable before the next step.
+    struct Unsynced {
+        PersistSites sites;
+        const std::byte* begin = nullptr;
+        size_t length = 0;
+        bool is_offered = false;
+    };
+
     // Neighbours in the file that get new generations together.
     struct Batch {
         std::vector<SegmentId> ids;       // The generations are 0 before the first step.
-        std::vector<size_t> copies = {};  // For each secured segment, the header to store next.
+        std::vector<size_t> copies = {};  // For each segment, the header to store next.
         int copies_written = 0;
+        std::optional<Unsynced> unsynced = {};
 
-        bool is_prepared() const { return copies_written == 2; }
+        bool is_prepared() const { return copies_written == 2 && !unsynced; }
     };
     enum class Steps : uint8_t { one, all };
 
     bool shares_syncs() const { return medium_.domain() == Domain::page && !options_.prefault; }
+
+    bool is_short_of_spares() const {
+        return options_.spares_max != 0 && spares_.size() <= options_.spares_max / 2;
+    }
 
     uint32_t free_now() const { return static_cast<uint32_t>(free_.size() + spares_.size()); }
     uint32_t open_now() const { return free_now() - std::min(base_ + promised_, free_now()); }
@@ -259,24 +274,37 @@ class SegmentPool {
         });
     }
 
-    // What a step stores is durable at its end.
     Result<void> prepare(Batch& batch, Steps steps, Maintenance& maintenance) {
         if (medium_.failed()) return fail(pool_failed_error());
         Result<void> done = options_.check_file ? options_.check_file() : Result<void>();
         while (done && !batch.is_prepared()) {
-            if (batch.ids.front().generation == 0)
+            if (batch.unsynced) {
+                if (steps == Steps::one && waits_for_a_force(*batch.unsynced)) break;
+                done = make_durable(*std::exchange(batch.unsynced, std::nullopt), maintenance);
+            } else if (batch.ids.front().generation == 0) {
                 done = give_generations(batch, maintenance);
-            else if (batch.copies.size() < batch.ids.size())
-                done = secure_holding_header(batch.ids[batch.copies.size()].segment, maintenance)
-                           .map([&](size_t first) { batch.copies.push_back(first); });
-            else
-                done = write_header_copies(batch, maintenance);
-            if (steps == Steps::one) break;
+            } else if (batch.copies.empty()) {
+                secure_holding_headers(batch);
+            } else {
+                write_header_copies(batch, maintenance);
+            }
         }
         if (!done || !batch.is_prepared()) return done;
         for (const SegmentId& id : batch.ids) headers_durable_[id.segment] = true;
         return M::mutant(Mutant::ceiling_after_header) ? raise_ceiling(generation_, maintenance)
                                                        : done;
+    }
+
+    bool waits_for_a_force(Unsynced& headers) {
+        if (!std::exchange(headers.is_offered, true))
+            medium_.group().offer(medium_.range_of(headers.begin, headers.length),
+                                  uint64_t{options_.spares_max} * medium_.space().segment_bytes);
+        return medium_.group().offer_state() == OfferState::pending;
+    }
+
+    Result<void> make_durable(const Unsynced& headers, Maintenance& maintenance) {
+        if (headers.is_offered && medium_.group().offer_state() == OfferState::durable) return {};
+        return medium_.persist(headers.sites, headers.begin, headers.length, maintenance);
     }
 
     Result<void> give_generations(Batch& batch, Maintenance& maintenance) {
@@ -297,23 +325,29 @@ class SegmentPool {
         return raised;
     }
 
-    // Returns which copy of the header to store first. The other one is durable at return.
-    Result<size_t> secure_holding_header(uint32_t segment, Maintenance& maintenance) {
-        const format::HeaderReading present =
-            format::read_segment_header(medium_.id(), segment, bases_[segment]);
-        const size_t first =
-            M::mutant(Mutant::holding_header_first) ? 1 - present.store_first : present.store_first;
-        if (present.generation == 0 || headers_durable_[segment] ||
-            M::mutant(Mutant::holding_header_not_accepted))
-            return first;
-        return medium_
-            .accept(bases_[segment] + format::kHeaderOffset[1 - first],
-                    sizeof(format::SegmentHeader), maintenance)
-            .map([first] { return first; });
+    // Chooses which copy of each header to store first. The other one has to be durable before.
+    void secure_holding_headers(Batch& batch) {
+        for (const SegmentId& id : batch.ids) {
+            const format::HeaderReading present =
+                format::read_segment_header(medium_.id(), id.segment, bases_[id.segment]);
+            const size_t first = M::mutant(Mutant::holding_header_first) ? 1 - present.store_first
+                                                                         : present.store_first;
+            batch.copies.push_back(first);
+            if (present.generation == 0 || headers_durable_[id.segment] ||
+                M::mutant(Mutant::holding_header_not_accepted) ||
+                M::mutant(Mutant::nothing_accepted))
+                continue;
+            std::byte* const holding = bases_[id.segment] + format::kHeaderOffset[1 - first];
+            medium_.dirty_pages(holding, sizeof(format::SegmentHeader));
+            if (!batch.unsynced)
+                batch.unsynced = Unsynced{{Site::accept_flush, Site::accept_fence}, holding};
+            batch.unsynced->length = static_cast<size_t>(holding - batch.unsynced->begin) +
+                                     sizeof(format::SegmentHeader);
+        }
     }
 
     // Writes one copy of each segment's header.
-    Result<void> write_header_copies(Batch& batch, Maintenance& maintenance) {
+    void write_header_copies(Batch& batch, Maintenance& maintenance) {
         constexpr Site store[2] = {Site::header_a_store, Site::header_b_store};
         constexpr PersistSites sites[2] = {{Site::header_a_flush, Site::header_a_fence},
                                            {Site::header_b_flush, Site::header_b_fence}};
@@ -335,11 +369,10 @@ class SegmentPool {
         const auto length = static_cast<size_t>(end - begin);
         ++batch.copies_written;
         if (M::mutant(Mutant::spare_before_fence) ||
-            (M::mutant(Mutant::headers_under_one_fence) && !batch.is_prepared())) {
+            (M::mutant(Mutant::headers_under_one_fence) && batch.copies_written == 1))
             medium_.raw().flush(sites[named].flush, begin, length);
-            return {};
-        }
-        return medium_.persist(sites[named], begin, length, maintenance);
+        else
+            batch.unsynced = Unsynced{sites[named], begin, length};
     }
 
     PoolMedium<W>& medium_;

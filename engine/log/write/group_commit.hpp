@@ -13,12 +13,15 @@
 // sync. So only the first of them waits for the frame, as the stream's *deputy*. The others sleep
 // through the open round, which most likely covers them, and the deputy sees that it gets a leader.
 //
-// Two rules keep acknowledgements true:
+// Housekeeping can *offer* a range to the open round, and does not wait. The leader takes it along
+// if it is near the round's own range, because a sync writes all dirty pages between the two.
+//
+// Three rules keep acknowledgements true:
 //   1. A writer never adds bytes to a running round, whose sync may have passed them already.
 //   2. Linux reports a write-back error once, to the first caller, whatever range that caller
-//   names.
-//      So syncs do not overlap, and a failure is recorded before the next round can begin. A
+//      names. So syncs do not overlap, and a failure is recorded before the next round can begin. A
 //      failure is final: it fails every writer of its round and every later one.
+//   3. An offer is durable only if its round has taken it along and has succeeded.
 #pragma once
 
 #include <algorithm>
@@ -46,6 +49,8 @@ struct SyncRange {
         end = std::max(end, other.end);
     }
 };
+
+enum class OfferState : uint8_t { pending, durable, declined };
 
 inline Error pool_failed_error() {
     return {Errc::failed,
@@ -127,8 +132,27 @@ class GroupCommit {
         return fail(ticket.round == failed_round ? error_ : pool_failed_error());
     }
 
+    // The range has been stored completely. It is taken along if at most `gap_max` bytes lie
+    // between it and the round's own. It replaces the previous offer.
+    void offer(const SyncRange& range, uint64_t gap_max) {
+        const std::lock_guard lock(mutex_);
+        offer_ = {range, gap_max, open_round_, false};
+    }
+    OfferState offer_state() {
+        const std::lock_guard lock(mutex_);
+        if (finished_.load(std::memory_order_relaxed) < offer_.round) return OfferState::pending;
+        return offer_.is_taken && !failed() ? OfferState::durable : OfferState::declined;
+    }
+
   private:
     static constexpr uint64_t kNoRound = UINT64_MAX;
+
+    struct Offer {
+        SyncRange range;
+        uint64_t gap_max = 0;
+        uint64_t round = 0;
+        bool is_taken = false;
+    };
 
     // Threads that sleep until a round has finished.
     struct Sleepers {
@@ -180,6 +204,11 @@ class GroupCommit {
         {
             const std::lock_guard lock(mutex_);
             range = std::exchange(open_range_, {});
+            if (offer_.round == round && offer_.range.begin <= range.end + offer_.gap_max &&
+                range.begin <= offer_.range.end + offer_.gap_max) {
+                offer_.is_taken = true;
+                if (!M::mutant(Mutant::offer_left_out)) range.add(offer_.range);
+            }
             ++open_round_;
         }
         if (failed()) {
@@ -240,6 +269,7 @@ class GroupCommit {
     typename W::Mutex mutex_;
     uint64_t open_round_ = 1;
     SyncRange open_range_;
+    Offer offer_;
     std::atomic<uint64_t> finished_{0};      // The last finished round. Written under mutex_.
     std::atomic<uint64_t> vacated_{0};       // The same, once all its followers have woken up.
     std::atomic<uint32_t> still_asleep_{0};  // Followers of the last finished round.

@@ -113,9 +113,21 @@ class PoolMedium {
     Result<void> accept(void* at, size_t length, Maintenance& maintenance,
                         PersistSites sites = {Site::accept_flush, Site::accept_fence}) {
         if (M::mutant(Mutant::nothing_accepted)) return {};
-        auto* bytes = static_cast<std::byte*>(at);
-        if (domain() == Domain::page) dirty_pages(bytes, length);
-        return persist(sites, bytes, length, maintenance);
+        dirty_pages(static_cast<std::byte*>(at), length);
+        return persist(sites, at, length, maintenance);
+    }
+
+    // A page that an earlier write-back failed on may count as clean: storing the same bytes again
+    // makes the next msync write it.
+    void dirty_pages(std::byte* bytes, size_t length) {
+        if (domain() != Domain::page) return;
+        const uintptr_t begin = reinterpret_cast<uintptr_t>(bytes);
+        for (uintptr_t at = begin & ~uintptr_t{7}; at < begin + length;
+             at = (at / format::kPageBytes + 1) * format::kPageBytes) {
+            auto* word = reinterpret_cast<uint64_t*>(at);
+            medium_.store8(Site::accept_store, word, *word);
+            if (M::mutant(Mutant::first_page_accepted)) return;
+        }
     }
 
     // Raises a register: the new value goes to the slot that does not hold the present one. Both
@@ -196,18 +208,6 @@ class PoolMedium {
     void notify_watchers() {
         std::lock_guard lock(watchers_mutex_);
         for (const auto& [who, told] : watchers_) told();
-    }
-
-    // A page that an earlier write-back failed on may count as clean: storing the same bytes again
-    // makes the next msync write it.
-    void dirty_pages(std::byte* bytes, size_t length) {
-        const uintptr_t begin = reinterpret_cast<uintptr_t>(bytes);
-        for (uintptr_t at = begin & ~uintptr_t{7}; at < begin + length;
-             at = (at / format::kPageBytes + 1) * format::kPageBytes) {
-            auto* word = reinterpret_cast<uint64_t*>(at);
-            medium_.store8(Site::accept_store, word, *word);
-            if (M::mutant(Mutant::first_page_accepted)) return;
-        }
     }
 
     const pool::Space& space_;

@@ -37,13 +37,19 @@ constexpr Site kPageOnly[] = {Site::accept_store, Site::page_sync, Site::pad_syn
 // These are tried in the page domain too.
 constexpr Mutant kPageMutants[] = {Mutant::nothing_accepted, Mutant::mirror_not_forced};
 // These are tried only there.
-constexpr Mutant kPageOnlyMutants[] = {
-    Mutant::first_page_accepted,        Mutant::failure_forgotten,
-    Mutant::failure_flagged_late,       Mutant::running_sync_joined,
-    Mutant::sync_of_leader_alone,       Mutant::sync_credited_with_more,
-    Mutant::follower_does_not_wait,     Mutant::follower_ignores_failure,
-    Mutant::request_credited_with_more, Mutant::request_of_first_stream,
-    Mutant::request_ignores_failure,    Mutant::headers_of_first_spare};
+constexpr Mutant kPageOnlyMutants[] = {Mutant::first_page_accepted,
+                                       Mutant::failure_forgotten,
+                                       Mutant::failure_flagged_late,
+                                       Mutant::running_sync_joined,
+                                       Mutant::sync_of_leader_alone,
+                                       Mutant::sync_credited_with_more,
+                                       Mutant::follower_does_not_wait,
+                                       Mutant::follower_ignores_failure,
+                                       Mutant::request_credited_with_more,
+                                       Mutant::request_of_first_stream,
+                                       Mutant::request_ignores_failure,
+                                       Mutant::headers_of_first_spare,
+                                       Mutant::offer_left_out};
 
 bool holds(std::span<const Site> sites, Site site) {
     return std::ranges::find(sites, site) != sites.end();
@@ -238,6 +244,7 @@ constexpr Known kKnown[] = {
     {"ceiling_after_header", "new_space"},
     {"headers_under_one_fence", "preparing_twice"},
     {"headers_of_first_spare_page", "sharing_spares"},
+    {"offer_left_out_page", "sharing_spares"},
     {"request_credited_with_more_page", "requesting_forces"},
     {"request_of_first_stream_page", "requesting_forces"},
     {"request_ignores_failure_page", "requesting_forces"},
