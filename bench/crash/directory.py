@@ -3,9 +3,10 @@
 
     bench/crash/directory.py CINNABAR FOLDER
 
-It prints two tables. The first gives the time for each crash image, beside more and more data that
-the workload does not touch. The second gives the peak memory for more and more SQLite commits. The
-cases are interleaved, and each figure is the median of three rounds. FOLDER needs 4 GiB.
+It prints three tables. The first gives the images per second with one and two jobs. The second gives
+the time for each crash image, beside more and more data that the workload does not touch. The third
+gives the peak memory for more and more SQLite commits. The cases are interleaved, and each figure
+is the median of three rounds. FOLDER needs 4 GiB.
 """
 import json
 import os
@@ -66,8 +67,10 @@ def main(program: str, parent: str) -> None:
         def image_time(mebibytes: int, files: int) -> Callable[[], float]:
             def measure() -> float:
                 prepare(folder, mebibytes, files)
-                short = crash_run(program, folder, 5, CHECK, "--images", "1")
-                long = crash_run(program, folder, 5, CHECK, "--seconds", "10")
+                short = crash_run(program, folder, 5, CHECK, "--images", "1",
+                                  "--recovery-crashes", "0")
+                long = crash_run(program, folder, 5, CHECK, "--seconds", "10",
+                                 "--recovery-crashes", "0")
                 return 1000 * (long[0] - short[0]) / (long[1] - short[1])
             return measure
 
@@ -77,6 +80,15 @@ def main(program: str, parent: str) -> None:
                 return crash_run(program, folder, commits, "true", "--images", "1")[2]
             return measure
 
+        def rate(jobs: int) -> Callable[[], float]:
+            def measure() -> float:
+                prepare(folder, 0, 0)
+                seconds, images, _ = crash_run(program, folder, 5, CHECK, "--seconds", "3",
+                                               "--recovery-crashes", "0", "--jobs", str(jobs))
+                return images / seconds
+            return measure
+
+        table("images per second", {f"--jobs {jobs}": rate(jobs) for jobs in (1, 2)})
         table("milliseconds for each image, with its recovery",
               {name: image_time(*size) for name, size in SIZES.items()})
         table("peak memory in MiB", {f"{count} commits": memory(count) for count in COMMITS})

@@ -11,7 +11,8 @@ namespace {
 // mean nothing; what has such letters already, byte by byte too.
 constexpr unsigned kForBytes = 0xF700;
 
-// Of the letter at the beginning, by its first byte; 0: there is none.
+}  // namespace
+
 size_t utf8_length(std::string_view text) {
     const auto byte = [&](size_t at) { return static_cast<unsigned char>(text[at]); };
     if (text.empty()) return 0;
@@ -28,6 +29,8 @@ size_t utf8_length(std::string_view text) {
         return 0;
     return length;
 }
+
+namespace {
 
 // Of a letter of three bytes.
 unsigned code_of(std::string_view letter) {

@@ -7,6 +7,9 @@
 
 namespace cinnabar {
 
+// The length of the UTF-8 character at the start of the text, or 0 if there is none.
+size_t utf8_length(std::string_view text);
+
 // UTF-8 stays as it is. What a digest or a path holds need not be that, as JSON must be: a byte
 // that is part of none stands as one of the letters U+F780 to U+F7FF, of which it is the low half.
 std::string json_string(const std::string& text);

@@ -58,7 +58,7 @@ class FilesCrash : public testing::TestWithParam<const char*> {
     }
     void TearDown() override { fs::remove_all(top_); }
 
-    crash::Report search(std::chrono::seconds time) const {
+    crash::Report search(std::chrono::seconds time, crash::FailingCalls failing = {}) const {
         const fs::path root = top_ / "files";
         int content = 0;
         for (const char* path : {"gone/saved", "moved/dropped", "moved/stays", "x", "y"})
@@ -82,7 +82,8 @@ class FilesCrash : public testing::TestWithParam<const char*> {
         return must(crash::run_directory(
             top_, test,
             {.search_time_max = time,
-             .search = {.violations_max = 1, .reduction_images_max = 0, .fixes_max = 0}}));
+             .search = {.violations_max = 1, .reduction_images_max = 0, .fixes_max = 0},
+             .failing_calls = failing}));
     }
 
     fs::path top_;
@@ -100,7 +101,9 @@ INSTANTIATE_TEST_SUITE_P(Services, FilesMutant,
 
 TEST_P(FilesCrash, LeavesAllChangesOrNone) {
     const bool is_full = std::getenv("CINNABAR_TEST_FULL") != nullptr;
-    const crash::Report report = search(std::chrono::seconds(is_full ? 60 : 2));
+    const crash::Report report =
+        search(std::chrono::seconds(is_full ? 60 : 2), {true, true, true, is_full ? 300U : 4U});
+    EXPECT_GE(report.failing_runs, 4U);
     EXPECT_TRUE(report.clean() && report.workload_end.empty()) << report.text();
 }
 

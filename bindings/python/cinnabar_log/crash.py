@@ -15,7 +15,7 @@ import os
 import pathlib
 import sys
 import traceback
-from collections.abc import Callable, Coroutine, Generator, Iterator
+from collections.abc import Callable, Coroutine, Generator, Iterable, Iterator
 from typing import Any, Literal, NamedTuple, get_args
 
 from . import _native
@@ -24,6 +24,7 @@ from .errors import Error, InvalidArgument
 
 Domain = Literal["byte", "cache_line", "page"]
 FileModel = Literal["posix", "ext4"]
+FailingCall = Literal["sync", "write", "rename"]
 ReadyOracle = Literal["prefix_of_appends", "acknowledged_subset", "atomic_records"]
 
 
@@ -226,19 +227,32 @@ def run_directory(directory: Path, workload: Workload, recover: DirectoryRecover
                   sector_bytes: int = 512, seconds: float | None = None, seed: int = 1,
                   images_per_crash_point_max: int = 1000, violations_max: int = 10,
                   workload_time_max: float = 600, recovery_time_max: float = 10,
-                  image_folder: Path = "", page_folder: Path = "") -> Report:
+                  image_folder: Path = "", page_folder: Path = "", jobs: int = 1,
+                  recovery_crashes_max: int = 40, fail: str | Iterable[FailingCall] = (),
+                  fail_runs_max: int = 50, replies_acknowledge: bool = True,
+                  uses_recording: bool = False) -> Report:
     """Tests code that keeps its state in ordinary files in `directory`.
 
-    The workload runs once, and its system calls are recorded. It may start threads and programs,
+    The workload's system calls are recorded. It may start threads and programs,
     but only its own process may use the history. It must open its files itself. `recover` gets the
     path of a crashed copy, which it may change, and returns a digest. The workload, the recovery
     and the oracle run in forked processes, and an exception that they raise is a violation.
 
     Every crash point is tested, and then the search deepens for `seconds` (by default 5 to 30).
     The folders must exist outside `directory`. They get each violation's crashed copy and page.
-    Raises Error if the workload dies or exceeds its time. Ctrl-C ends the run. Other Python threads
-    do not run during the call."""
+    `jobs` recoveries run at a time, each with its number in the variable CINNABAR_SLOT. With
+    `uses_recording`, the recording in `image_folder` is searched, and the workload does not run.
+
+    `fail` names kinds of calls, as in "sync,write". The directory is then rewritten and the
+    workload run again for each such call, which fails. In those runs the workload may raise.
+
+    Raises Error if the workload dies or exceeds its time, or if the recovery fails without a crash
+    both before and after it. Ctrl-C ends the run. Other Python threads do not run during the
+    call."""
     _require_directory_tester()
+    kinds = get_args(FailingCall)
+    failing = {choice("fail", kind.strip(), kinds)
+               for kind in (fail.split(",") if isinstance(fail, str) else fail) if kind}
 
     def work(begin: Callable[[bytes], int], acknowledge: Callable[[int], None]) -> str:
         try:
@@ -253,7 +267,9 @@ def run_directory(directory: Path, workload: Workload, recover: DirectoryRecover
         os.fsencode(directory), functions, choice("model", model, get_args(FileModel)),
         sector_bytes, 0 if seconds is None else milliseconds(seconds),
         milliseconds(workload_time_max), seed, images_per_crash_point_max, violations_max,
-        milliseconds(recovery_time_max), os.fsencode(image_folder), os.fsencode(page_folder))
+        milliseconds(recovery_time_max), os.fsencode(image_folder), os.fsencode(page_folder), jobs,
+        recovery_crashes_max, (*(kind in failing for kind in range(len(kinds))), fail_runs_max),
+        replies_acknowledge, uses_recording)
     if workload_end:  # An empty list of violations would look like a pass.
         raise Error(f"{workload_end}\n{text}")
     return Report(text, json.loads(data))

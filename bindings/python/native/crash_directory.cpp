@@ -74,7 +74,9 @@ py::tuple run_in_directory(const std::string& directory, const py::tuple& functi
                            uint64_t sector_bytes, uint32_t search_ms, uint32_t workload_ms,
                            uint64_t seed, uint64_t images_max, uint64_t violations_max,
                            uint32_t recovery_ms, const std::string& image_folder,
-                           const std::string& page_folder) {
+                           const std::string& page_folder, uint32_t jobs,
+                           uint64_t recovery_crashes_max, const py::tuple& failing,
+                           bool replies_acknowledge, bool uses_recording) {
     crash::DirectoryOptions options;
     options.model = static_cast<crash::FileModel>(model);
     options.sector_bytes = sector_bytes;
@@ -86,6 +88,12 @@ py::tuple run_in_directory(const std::string& directory, const py::tuple& functi
     options.search.recovery_time_max = std::chrono::milliseconds(recovery_ms);
     options.search.image_folder = c_text(image_folder);
     options.search.page_folder = c_text(page_folder);
+    options.search.recovery_crashes_max = recovery_crashes_max;
+    options.jobs = jobs;
+    options.failing_calls = {failing[0].cast<bool>(), failing[1].cast<bool>(),
+                             failing[2].cast<bool>(), failing[3].cast<uint64_t>()};
+    options.replies_acknowledge = replies_acknowledge;
+    options.uses_recording = uses_recording;
     // The exception of a signal handler stays set until the run has ended.
     options.on_progress = [](const std::string&) {
         return PyErr_Occurred() == nullptr && PyErr_CheckSignals() == 0;

@@ -9,6 +9,10 @@
 
 namespace cinnabar::crash {
 
+// A search in passes tries so many images of each crash point first, and then this factor more.
+inline constexpr uint64_t kFirstPassImages = 8;
+inline constexpr uint64_t kPassGrowth = 4;
+
 // `images`: how many each level has, or more; `max`: 1 or more.
 sim::LevelCounts shares(const sim::LevelCounts& images, uint64_t max);
 

@@ -154,7 +154,8 @@ void transfer(Violation& violation, const Numbers& number, const Texts& text) {
     for (std::string Violation::*field :
          {&Violation::what, &Violation::where, &Violation::since, &Violation::replay,
           &Violation::lost, &Violation::survived, &Violation::order, &Violation::fix,
-          &Violation::image_file, &Violation::page_file, &Violation::not_written})
+          &Violation::image_file, &Violation::page_file, &Violation::not_written,
+          &Violation::source})
         text(violation.*field);
 }
 

@@ -51,6 +51,7 @@ std::string Report::text() const {
            " of " + power_text(states_log10, static_cast<double>(crash_points)) +
            " possible; not tried: " + power_text(not_tried_log10, 1) + "\n";
     if (recoveries_crashed > 0) out += "during recovery: " + inside_text(*this) + "\n";
+    if (violations.empty() && !rounds.empty()) out += rounds + "\n";
     out += violations.empty() ? std::string("no violation")
                               : count_text(violations.size(), "violation");
     if (!workload_end.empty()) out += (violations.empty() ? ", but " : ", and ") + workload_end;
@@ -76,7 +77,9 @@ std::string Report::json() const {
         .add("seconds", seconds)
         .add("images_per_s", images_per_s)
         .raw("stopped", stopped ? "true" : "false")
-        .add("workload_end", workload_end);
+        .add("workload_end", workload_end)
+        .add("rounds", rounds)
+        .add("failing_runs", failing_runs);
     out.raw("violations",
             json_array(violations, [](const Violation& one) { return explain::json_of(one); }));
     out.raw("remarks", json_array(remarks, [](const Remark& one) {

@@ -13,13 +13,6 @@
 
 namespace cinnabar::crash {
 
-namespace {
-
-constexpr uint64_t kFirstPassImages = 8;
-constexpr uint64_t kPassGrowth = 4;
-
-}  // namespace
-
 void Run::explore(const std::string& where) {
     if (wanted_) return wanted_->crash_point == point_.number ? capture() : void();
     sim::Explored explored;

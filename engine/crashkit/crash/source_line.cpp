@@ -17,12 +17,14 @@
 
 namespace cinnabar::crash {
 
-namespace {
-
 void* libdw() {
     static void* const library = ::dlopen("libdw.so.1", RTLD_LAZY | RTLD_LOCAL);
     return library;
 }
+
+namespace {
+
+std::mutex libdw_mutex;
 
 // The result stays open, because libdw caches the line tables that it has parsed.
 Dwarf* debug_data(const std::string& path) {
@@ -62,9 +64,13 @@ std::string line_text(Dwarf_Die& unit, uint64_t address) {
 
 }  // namespace
 
+bool has_source_lines(const std::string& object_path) {
+    const std::lock_guard locked(libdw_mutex);
+    return libdw() != nullptr && debug_data(object_path) != nullptr;
+}
+
 std::string source_line(const std::string& object_path, uint64_t address) {
-    static std::mutex mutex;
-    const std::lock_guard locked(mutex);
+    const std::lock_guard locked(libdw_mutex);
     Dwarf* dwarf = libdw() == nullptr ? nullptr : debug_data(object_path);
     if (dwarf == nullptr) return "";
     // dwarf_addrdie would need .debug_aranges, which clang does not emit.
@@ -88,6 +94,10 @@ std::string source_line(const std::string& object_path, uint64_t address) {
 
 std::string cinnabar::crash::source_line(const std::string&, uint64_t) {
     return "";
+}
+
+bool cinnabar::crash::has_source_lines(const std::string&) {
+    return false;
 }
 
 #endif

@@ -2,7 +2,9 @@
 
 #include <algorithm>
 #include <cctype>
+#include <cerrno>
 #include <set>
+#include <utility>
 
 #include "crashkit/directory/paths.hpp"
 
@@ -24,6 +26,7 @@ Wording wording_of(const Recording& recording, const Call& call) {
         case Call::Action::create: return {"creation of ", "creating "};
         case Call::Action::link: return {"link of ", "linking "};
         case Call::Action::rename: return {"rename of ", "renaming "};
+        case Call::Action::attributes: return {"change of the attributes of ", ""};
         case Call::Action::remove:
             if (recording.nodes[call.node].kind == Node::Kind::directory)
                 return {"rmdir of ", "removing "};
@@ -69,14 +72,14 @@ std::string text_of_call(const Recording& recording, size_t call) {
     std::string text;
     if (made.action == Call::Action::print)
         text = "the next output";
-    else if (made.action != Call::Action::sync)
+    else if (made.action != Call::Action::sync && made.action != Call::Action::failure)
         text = wording_of(recording, made).noun + paths_of(made);
     else if (made.node == 0)
         text = made.function;
     else if (recording.nodes[made.node].kind == Node::Kind::directory)
         text = made.function + " of " + in_quotes(directory_name(recording, made.path));
     else
-        text = made.function + " of " + in_quotes(made.path);
+        text = made.function + " of " + paths_of(made);
     return text + " (call " + std::to_string(call + 1) + ")";
 }
 
@@ -100,6 +103,32 @@ std::string_view line_printed_by(const Recording& recording, size_t call) {
     const auto line =
         std::string_view(recording.output).substr(begin, recording.calls[call].printed - begin);
     return line.substr(0, line.find('\n'));
+}
+
+std::string failure_text(const std::string& function, int error) {
+    return "failed " + function +
+           (error == EIO      ? " (EIO)"
+            : error == ENOSPC ? " (ENOSPC)"
+                              : " (EDQUOT)");
+}
+
+std::string pattern_of(const std::string& path) {
+    std::string pattern, word;
+    for (const char letter : path + '/') {
+        if (std::isalnum(static_cast<unsigned char>(letter)) != 0) {
+            word += letter;
+            continue;
+        }
+        if (word.find_first_not_of("0123456789abcdefABCDEF") == word.npos) word.clear();
+        std::erase_if(word, [](unsigned char one) { return std::isdigit(one) != 0; });
+        pattern += std::exchange(word, "") + letter;
+    }
+    return pattern;
+}
+
+std::string pattern_of(const Call& call) {
+    return std::to_string(static_cast<int>(call.action)) + " " + std::to_string(call.site) + " " +
+           pattern_of(call.path);
 }
 
 SyncFix fix_for(const Recording& recording, size_t change) {

@@ -1,6 +1,7 @@
 #include "crashkit/directory/crash_point.hpp"
 
 #include <algorithm>
+#include <bitset>
 #include <map>
 #include <tuple>
 
@@ -8,6 +9,7 @@ namespace cinnabar::crash::directory {
 
 CrashPoint::CrashPoint(const Timeline& timeline, Time time)
     : timeline_(timeline), time_(time), durable_(timeline.recording()) {
+    durable_.apply_attributes(time);
     select_changes();
     make_lines();
     newest_.resize((lines_.size() + 1) * sim::kLineBytes);
@@ -96,6 +98,27 @@ bool CrashPoint::loses(size_t change) const {
     const auto at = std::ranges::lower_bound(pending_, change);
     return at != pending_.end() && *at == change &&
            !survivors()[static_cast<size_t>(at - pending_.begin())];
+}
+
+void CrashPoint::lose(const std::function<bool(uint32_t change)>& is_lost) {
+    std::vector<sim::Line> values(lines_.size());
+    std::vector<std::bitset<sim::kWordsPerLine>> has_loss(lines_.size());
+    for (size_t at = 0; at < pending_.size(); ++at) {
+        const auto [line, word] = words_[at];
+        if (is_lost(pending_[at])) has_loss[line].set(word);
+        if (!has_loss[line][word]) values[line].at(word) = uint64_t{pending_[at]} + 1;
+    }
+    for (size_t line = 0; line < values.size(); ++line) image_.put(line, values[line]);
+}
+
+explain::Lines CrashPoint::selection() const {
+    explain::Lines selection;
+    for (const auto& [line, stores] : lines_) selection[line] = image_.line(line);
+    return selection;
+}
+
+void CrashPoint::select(const explain::Lines& selection) {
+    for (const auto& [line, value] : selection) image_.put(line, value);
 }
 
 void CrashPoint::deselect_dependents() {

@@ -10,11 +10,13 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <span>
 #include <vector>
 
 #include "crashkit/directory/directory_state.hpp"
 #include "crashkit/directory/timeline.hpp"
+#include "crashkit/explain/replay.hpp"
 #include "crashkit/sim/image.hpp"
 #include "crashkit/sim/pending_line.hpp"
 
@@ -40,6 +42,11 @@ class CrashPoint {
     std::vector<bool> survivors() const;
     DirectoryState state() const;
     bool loses(size_t change) const;
+    // Makes the image in which these changes are lost, and those that cannot survive without them.
+    void lose(const std::function<bool(uint32_t change)>& is_lost);
+    // What the image holds, and the reverse.
+    explain::Lines selection() const;
+    void select(const explain::Lines& selection);
     // Deselects the directory operations that are lost only because an earlier one is. The state
     // stays the same, and a reduction can then blame the later operation alone.
     void deselect_dependents();

@@ -9,6 +9,7 @@
 #include <iterator>
 #include <utility>
 
+#include "crashkit/directory/call_text.hpp"
 #include "crashkit/directory/failures.hpp"
 #include "crashkit/directory/file_call.hpp"
 #include "crashkit/directory/links.hpp"
@@ -69,20 +70,65 @@ std::vector<SectorRange> merged(std::vector<SectorRange> ranges) {
     return joint;
 }
 
+void remove_entries(const std::string& directory) {
+    ::chmod(directory.c_str(), S_IRWXU);
+    std::error_code ignored;
+    std::vector<std::string> entries;
+    for (const auto& entry : std::filesystem::directory_iterator(directory, ignored))
+        entries.push_back(entry.path());
+    for (const std::string& entry : entries) remove_tree(entry);
+}
+
 }  // namespace
 
 void remove_tree(const std::string& path) {
     if (::unlink(path.c_str()) == 0 || errno == ENOENT) return;
     if (errno == EISDIR) {
-        ::chmod(path.c_str(), S_IRWXU);
-        std::error_code ignored;
-        std::vector<std::string> entries;
-        for (const auto& entry : std::filesystem::directory_iterator(path, ignored))
-            entries.push_back(entry.path());
-        for (const std::string& entry : entries) remove_tree(entry);
+        remove_entries(path);
         if (::rmdir(path.c_str()) == 0) return;
     }
     throw_system_error(in_quotes(path) + " cannot be removed");
+}
+
+void ImageChanges::note(const std::string& root, const FileCall& call) {
+    const auto remember = [&](const std::string& path) {
+        if (const auto inside = relative_to(root, path))
+            patterns.insert(std::to_string(static_cast<int>(call.verb)) + pattern_of(*inside));
+    };
+    const auto mark = [&](uint64_t offset, uint64_t length) {
+        if (!call.is_on_regular_file()) return;
+        ranges.push_back({inode_of(*call.status), offset, length});
+        remember(call.path);
+    };
+    const auto spoil = [&](const std::string& path) {
+        if (const auto inside = relative_to(root, path)) paths.insert(*inside);
+        remember(path);
+    };
+    switch (call.verb) {
+        case Verb::unmodelled: return spoil(root);
+        case Verb::write:
+        case Verb::clone: return mark(call.offset, call.length);
+        case Verb::allocate: return mark(call.offset, UINT64_MAX);
+        case Verb::truncate: return mark(call.length, UINT64_MAX);
+        case Verb::map:  // A mapping can be moved and extended without a traced call.
+            if ((call.flags & O_ACCMODE) == O_RDWR) mark(0, UINT64_MAX);
+            return;
+        case Verb::open:
+            if ((call.flags & O_TRUNC) != 0) mark(0, UINT64_MAX);
+            if (!call.status && (call.flags & O_CREAT) != 0) spoil(call.path);
+            return;
+        case Verb::create:
+            if (!call.status) spoil(call.path);
+            return;
+        // An update of the content restores the attributes too.
+        case Verb::attributes: return call.is_on_regular_file() ? mark(0, 1) : spoil(call.path);
+        case Verb::link:
+        case Verb::rename: spoil(call.source); [[fallthrough]];
+        case Verb::remove:
+            if (call.status || call.verb != Verb::remove) spoil(call.path);
+            return;
+        default: return;
+    }
 }
 
 DirectoryImage::DirectoryImage(const Recording& recording, std::string root, std::string spare)
@@ -123,14 +169,30 @@ void DirectoryImage::install(DirectoryState state) {
     }
     for (const DirectoryState* one : {&state_, &state})
         for (const auto& [node, file] : one->files()) outdated_.insert(node);
+    const size_t applied = state_.attribute_changes(), wanted = state.attribute_changes();
+    for (size_t at = std::min(applied, wanted); at < std::max(applied, wanted); ++at)
+        outdated_.insert(recording_.attribute_changes[at].node);
     state_ = std::move(state);
     for (const std::string& path : missing)
         if (const NodeId node = node_at(path); node != 0 && !placed_.contains(path))
             create(path, node);
-    for (const NodeId node : std::exchange(outdated_, {})) update_file(node);
+    for (const NodeId node : std::exchange(outdated_, {})) update(node);
+    // A directory may lock its owner out, so the deepest comes first.
+    for (auto path = unsettled_.rbegin(); path != unsettled_.rend(); ++path)
+        if (const auto placed = placed_.find(*path); placed != placed_.end())
+            set_attributes(joined(root_, *path), state_.attributes_of(placed->second), refused_);
+    unsettled_.clear();
+}
+
+void DirectoryImage::unlock_above(const std::string& path) {
+    if (path.empty() || unsettled_.contains(parent_of(path))) return;
+    unlock_above(parent_of(path));
+    unsettled_.insert(parent_of(path));
+    ::chmod(joined(root_, parent_of(path)).c_str(), S_IRWXU);
 }
 
 void DirectoryImage::erase(const std::string& path, bool is_intact) {
+    unlock_above(path);
     const auto forget = [&](std::map<std::string, NodeId>::iterator at) {
         const auto& [below, node] = *at;
         Copy& copy = copies_.at(node);
@@ -154,14 +216,37 @@ void DirectoryImage::erase(const std::string& path, bool is_intact) {
     for (auto at = placed_.lower_bound(prefix);
          at != placed_.end() && at->first.starts_with(prefix);)
         at = forget(at);
+    for (auto at = unsettled_.lower_bound(prefix);
+         at != unsettled_.end() && at->starts_with(prefix);)
+        at = unsettled_.erase(at);
+    unsettled_.erase(path);
+    // The root may be a mount point, or the working directory of a process.
+    std::error_code ignored;
+    if (path.empty() &&
+        std::filesystem::is_directory(std::filesystem::symlink_status(root_, ignored)))
+        return remove_entries(root_);
     remove_tree(joined(root_, path));
 }
 
 void DirectoryImage::create(const std::string& path, NodeId node) {
     const Node& facts = recording_.nodes[node];
     const std::string real = joined(root_, path);
-    if (facts.kind == Node::Kind::file) {
+    unlock_above(path);
+    outdated_.insert(node);
+    if (const auto known = copies_.find(node);
+        known != copies_.end() && facts.kind != Node::Kind::directory) {
+        if (!known->second.paths.empty()) unlock_above(*known->second.paths.begin());
+        const std::string from = path_of(node, known->second);
+        check_written(known->second.paths.empty() ? std::rename(from.c_str(), real.c_str()) == 0
+                                                  : ::link(from.c_str(), real.c_str()) == 0,
+                      real);
+    } else if (facts.kind == Node::Kind::file) {
         create_file(real, node);
+    } else if (facts.kind == Node::Kind::special) {
+        if (::mknod(real.c_str(), facts.attributes.mode, facts.attributes.device) != 0) {
+            refused_.insert("special files");
+            return;
+        }
     } else if (facts.kind == Node::Kind::symlink) {
         // A link into the tested directory leads into its copy.
         const auto absolute = absolute_target(recording_.root, path, facts.target);
@@ -172,9 +257,8 @@ void DirectoryImage::create(const std::string& path, NodeId node) {
                                             : *absolute;
         check_written(::symlink(target.c_str(), real.c_str()) == 0, real);
     } else {
-        check_written(
-            ::mkdir(real.c_str(), S_IRWXU) == 0 && ::chmod(real.c_str(), facts.mode | S_IRWXU) == 0,
-            real);
+        check_written(::mkdir(real.c_str(), S_IRWXU) == 0 || (path.empty() && errno == EEXIST),
+                      real);
     }
     placed_[path] = node;
     copies_[node].paths.insert(path);
@@ -183,14 +267,6 @@ void DirectoryImage::create(const std::string& path, NodeId node) {
 }
 
 void DirectoryImage::create_file(const std::string& path, NodeId node) {
-    outdated_.insert(node);
-    if (const auto known = copies_.find(node); known != copies_.end()) {
-        const std::string from = path_of(node, known->second);
-        return check_written(known->second.paths.empty()
-                                 ? std::rename(from.c_str(), path.c_str()) == 0
-                                 : ::link(from.c_str(), path.c_str()) == 0,
-                             path);
-    }
     const os::Descriptor file(::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
     struct stat status = {};
     check_written(file.valid() && ::fstat(file.get(), &status) == 0, path);
@@ -213,68 +289,55 @@ void DirectoryImage::mark_differences(NodeId node, Copy& copy, const FileState& 
     if (before.size < wanted.size) copy.stale.push_back(recording_.store.range_of(before.size, 1));
 }
 
-void DirectoryImage::update_file(NodeId node) {
+void DirectoryImage::update(NodeId node) {
     const auto known = copies_.find(node);
     if (known == copies_.end() || known->second.paths.empty()) return;
     Copy& copy = known->second;
-    const auto wanted = state_.file(node);
-    if (wanted != copy.content) mark_differences(node, copy, *wanted);
-    const bool is_resized = wanted->size != copy.content->size;
-    copy.content = wanted;
-    if (copy.stale.empty() && !is_resized) return;
+    const std::string& below = *copy.paths.begin();
+    if (recording_.nodes[node].kind == Node::Kind::directory)
+        return unlock_above(joined(below, "."));
+    if (copy.content) {
+        const auto wanted = state_.file(node);
+        if (wanted != copy.content) mark_differences(node, copy, *wanted);
+        if (!copy.stale.empty() || wanted->size != copy.content->size) {
+            unlock_above(below);
+            update_content(node, copy, *wanted);
+            copy.attributes = {};
+        }
+        copy.content = wanted;
+    }
+    Attributes wanted = state_.attributes_of(node);
+    if (wanted == copy.attributes) return;
+    unlock_above(below);
+    set_attributes(path_of(node, copy), wanted, refused_);
+    copy.attributes = std::move(wanted);
+}
 
+void DirectoryImage::update_content(NodeId node, Copy& copy, const FileState& wanted) {
     const SectorStore& store = recording_.store;
     const std::string path = path_of(node, copy);
-    const uint32_t mode = recording_.nodes[node].mode;
-    if ((mode & 0600) != 0600) ::chmod(path.c_str(), 0600);
+    const Unlocked writable(path, S_IRUSR | S_IWUSR);
     const os::Descriptor file(::open(path.c_str(), O_RDWR | O_NOFOLLOW | O_CLOEXEC));
-    check_written(file.valid() && ::ftruncate(file.get(), static_cast<off_t>(wanted->size)) == 0 &&
-                      ::fchmod(file.get(), mode) == 0,
+    check_written(file.valid() && ::ftruncate(file.get(), static_cast<off_t>(wanted.size)) == 0,
                   path);
-    SectorWriter writer(file.get(), wanted->size, path);
+    SectorWriter writer(file.get(), wanted.size, path);
     for (const SectorRange& range : merged(std::exchange(copy.stale, {}))) {
         const Sectors sectors = state_.sectors_of(node, range);
         store.compare(
-            file.get(), wanted->size, range, sectors, [&](uint64_t number, std::string_view) {
+            file.get(), wanted.size, range, sectors, [&](uint64_t number, std::string_view) {
                 writer.add(number * store.sector_bytes(), store[content_in(sectors, number)]);
             });
     }
     writer.flush();
 }
 
-void DirectoryImage::note(const FileCall& call) {
-    const auto mark = [&](uint64_t offset, uint64_t length) {
-        const auto known = call.status ? inodes_.find(inode_of(*call.status)) : inodes_.end();
-        if (known == inodes_.end()) return;
+void DirectoryImage::invalidate(const ImageChanges& changes) {
+    spoiled_.insert(changes.paths.begin(), changes.paths.end());
+    for (const auto& [inode, offset, length] : changes.ranges) {
+        const auto known = inodes_.find(inode);
+        if (known == inodes_.end()) continue;
         copies_.at(known->second).stale.push_back(recording_.store.range_of(offset, length));
         outdated_.insert(known->second);
-    };
-    const auto spoil = [&](const std::string& path) {
-        if (const auto inside = relative_to(root_, path)) spoiled_.insert(*inside);
-    };
-    switch (call.verb) {
-        case Verb::unmodelled: return spoil(root_);
-        case Verb::write:
-        case Verb::clone: return mark(call.offset, call.length);
-        case Verb::allocate: return mark(call.offset, UINT64_MAX);
-        case Verb::truncate: return mark(call.length, UINT64_MAX);
-        case Verb::map:  // A mapping can be moved and extended without a traced call.
-            if ((call.flags & O_ACCMODE) == O_RDWR) mark(0, UINT64_MAX);
-            return;
-        case Verb::open:
-            if ((call.flags & O_TRUNC) != 0) mark(0, UINT64_MAX);
-            if (!call.status && (call.flags & O_CREAT) != 0) spoil(call.path);
-            return;
-        case Verb::create:
-            if (!call.status) spoil(call.path);
-            return;
-        case Verb::link:
-        case Verb::rename: spoil(call.source); [[fallthrough]];
-        case Verb::remove:
-        case Verb::chmod:
-            mark(0, 1);  // An update restores the permissions, which other links share.
-            return spoil(call.path);
-        default: return;
     }
 }
 

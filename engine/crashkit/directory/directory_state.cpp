@@ -48,6 +48,24 @@ Sectors DirectoryState::sectors_of(NodeId node, SectorRange range) const {
                     sectors_in(state->written, range));
 }
 
+Attributes DirectoryState::attributes_of(NodeId node) const {
+    const auto applied = std::span(recording_->attribute_changes).first(attribute_changes_);
+    const auto last =
+        std::ranges::find(applied.rbegin(), applied.rend(), node, &AttributeChange::node);
+    const bool is_changed = last != applied.rend();
+    Attributes attributes = is_changed ? last->attributes : recording_->nodes[node].attributes;
+    if (const auto written = file(node)->last_call;
+        written && (!is_changed || last->call < *written))
+        attributes.modified = recording_->calls[*written].modified;
+    return attributes;
+}
+
+void DirectoryState::apply_attributes(Time time) {
+    const auto& changes = recording_->attribute_changes;
+    while (attribute_changes_ < changes.size() && time_of(changes[attribute_changes_].call) < time)
+        ++attribute_changes_;
+}
+
 void DirectoryState::apply(std::span<const Change* const> changes) {
     std::map<NodeId, std::vector<const Change*>> of_files;
     for (const Change* change : changes) {
@@ -68,7 +86,11 @@ void DirectoryState::apply(std::span<const Change* const> changes) {
 void DirectoryState::apply_to_file(NodeId node, std::span<const Change* const> changes) {
     const SectorStore& store = recording_->store;
     const auto before = file(node);
-    FileState state{before->size, before->kept, {}, 0};
+    FileState state{before->size,
+                    before->kept,
+                    {},
+                    0,
+                    std::max(before->last_call.value_or(0), changes.back()->call)};
     uint64_t cut = UINT64_MAX;
     Sectors written;
     for (const Change* change : changes) {
@@ -115,8 +137,9 @@ void DirectoryState::apply_to_file(NodeId node, std::span<const Change* const> c
 uint64_t DirectoryState::hash_of_node(NodeId node) const {
     if (recording_->is_initial(node)) return node;
     const Node& facts = recording_->nodes[node];
-    const uint64_t hash = combined(std::hash<std::string>()(facts.target),
-                                   uint64_t{facts.mode} << 8 | static_cast<uint8_t>(facts.kind));
+    const uint64_t hash =
+        combined(std::hash<std::string>()(facts.target),
+                 uint64_t{facts.attributes.mode} << 8 | static_cast<uint8_t>(facts.kind));
     if (facts.kind == Node::Kind::directory) return combined(hash, hash_of_names(node));
     const auto found = files_.find(node);
     return found == files_.end() ? hash : combined(hash, found->second->hash);
@@ -132,13 +155,23 @@ uint64_t DirectoryState::hash_of_names(NodeId directory) const {
 }
 
 uint64_t DirectoryState::hash() const {
-    uint64_t hash = 0;
+    uint64_t hash = attribute_changes_;
     for (auto at = names_.begin(); at != names_.end() && recording_->is_initial(at->first.first);
          at = names_.lower_bound({at->first.first + 1, ""}))
         hash = combined(hash + at->first.first, hash_of_names(at->first.first));
     for (const auto& [node, state] : files_)
         if (recording_->is_initial(node)) hash = combined(hash + node, state->hash);
     return hash;
+}
+
+DirectoryState final_state_of(const Recording& recording) {
+    std::vector<const Change*> all;
+    all.reserve(recording.changes.size());
+    for (const Change& change : recording.changes) all.push_back(&change);
+    DirectoryState state(recording);
+    state.apply(all);
+    state.apply_attributes(kNever);
+    return state;
 }
 
 }  // namespace cinnabar::crash::directory

@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <map>
 #include <memory>
+#include <optional>
 #include <span>
 #include <string>
 #include <vector>
@@ -17,6 +18,7 @@ struct FileState {
     uint64_t kept = 0;  // So many sectors of the initial content were never truncated away.
     Sectors written;    // These sectors replace the initial content.
     uint64_t hash = 0;
+    std::optional<uint32_t> last_call = {};  // that has changed it
 };
 
 class DirectoryState {
@@ -29,6 +31,8 @@ class DirectoryState {
 
     // Applies these changes, which are in program order.
     void apply(std::span<const Change* const> changes);
+    // Applies the changes of attributes that precede this time.
+    void apply_attributes(Time time);
     // Equal for states that look the same to a recovery, and almost certainly different for others.
     uint64_t hash() const;
 
@@ -36,10 +40,12 @@ class DirectoryState {
     std::map<std::string, NodeId> entries_of(NodeId directory) const;
     std::shared_ptr<const FileState> file(NodeId node) const;
     Sectors sectors_of(NodeId node, SectorRange range) const;
+    Attributes attributes_of(NodeId node) const;
 
     // What differs from the initial state. A name that was removed refers to node 0.
     const Names& names() const { return names_; }
     const Files& files() const { return files_; }
+    size_t attribute_changes() const { return attribute_changes_; }
 
   private:
     NodeId initial_node_at(const Name& name) const;
@@ -50,6 +56,10 @@ class DirectoryState {
     const Recording* recording_;
     Names names_;
     Files files_;
+    size_t attribute_changes_ = 0;
 };
+
+// The state after all calls, without a crash.
+DirectoryState final_state_of(const Recording& recording);
 
 }  // namespace cinnabar::crash::directory

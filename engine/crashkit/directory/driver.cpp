@@ -18,6 +18,7 @@
 #include "crashkit/crash/inside.hpp"
 #include "crashkit/crash/message.hpp"
 #include "crashkit/directory/directory_image.hpp"
+#include "crashkit/directory/examination.hpp"
 #include "crashkit/directory/failures.hpp"
 #include "crashkit/directory/paths.hpp"
 #include "crashkit/directory/run.hpp"
@@ -32,6 +33,15 @@ namespace fs = std::filesystem;
 
 constexpr std::chrono::milliseconds kProgressEvery(100);
 constexpr const char* kWorkFolder = "cinnabar-directory";
+constexpr uint32_t kJobsMax = 256;
+
+// The fields that bytes_of() leaves out.
+constexpr std::array kReportCounts{&Report::operations,         &Report::images_repeated,
+                                   &Report::recoveries_crashed, &Report::recovery_crash_points,
+                                   &Report::recovery_images,    &Report::failing_runs};
+constexpr std::array kReportNumbers{&Report::not_tried_log10, &Report::seconds,
+                                    &Report::images_per_s, &Report::recovery_not_tried_log10,
+                                    &Report::recovery_seconds};
 
 // The driver sends lines of progress. An empty line is followed by the length of the result, and
 // the result.
@@ -39,12 +49,10 @@ std::string encoded(const Result<Report>& result) {
     MessageWriter message;
     message.add(result ? 0 : static_cast<uint64_t>(result.error().code));
     if (!result) return message.add(result.error().message).bytes();
-    message.add(bytes_of(*result))
-        .add(result->operations)
-        .add(result->images_repeated)
-        .add(result->workload_end);
-    for (const double number : {result->not_tried_log10, result->seconds, result->images_per_s})
-        message.add(std::bit_cast<uint64_t>(number));
+    message.add(bytes_of(*result)).add(result->workload_end).add(result->rounds);
+    for (const auto count : kReportCounts) message.add((*result).*count);
+    for (const auto number : kReportNumbers)
+        message.add(std::bit_cast<uint64_t>((*result).*number));
     message.add(result->remarks.size());
     for (const Remark& remark : result->remarks) message.add(remark.rule);
     return message.bytes();
@@ -55,11 +63,11 @@ Result<Report> decoded(std::string_view bytes) {
     if (const uint64_t code = message.number(); code != 0)
         return fail(static_cast<Errc>(code), message.text());
     Report report = report_of(message.text());
-    report.operations = message.number();
-    report.images_repeated = message.number();
     report.workload_end = message.text();
-    for (double* number : {&report.not_tried_log10, &report.seconds, &report.images_per_s})
-        *number = std::bit_cast<double>(message.number());
+    report.rounds = message.text();
+    for (const auto count : kReportCounts) report.*count = message.number();
+    for (const auto number : kReportNumbers)
+        report.*number = std::bit_cast<double>(message.number());
     report.remarks.resize(message.number());
     for (Remark& remark : report.remarks) remark.rule = message.text();
     return report;
@@ -128,6 +136,8 @@ Result<Report> run_in_driver(const Places& places, Subject& subject,
     if (driver == 0) {
         ::prctl(PR_SET_PDEATHSIG, SIGKILL);
         if (::getppid() != caller) ::_exit(1);
+        // The workload's processes must not seem to share memory.
+        ::madvise(shared, sizeof(std::atomic<bool>), MADV_DONTFORK);
         be_driver(places, subject, options, writing.get(), *is_stopped);
     }
     writing = os::Descriptor(-1);
@@ -149,6 +159,14 @@ void check_options(const DirectoryOptions& options) {
                   options.search.recovery_time_max.count() <= 0 ||
                   options.workload_time_max.count() <= 0 || options.search_time_max.count() < 0,
               "the limits on images, violations, time and memory must be positive");
+    refuse_if(options.jobs == 0 || options.jobs > kJobsMax,
+              "the number of jobs must be from 1 to " + std::to_string(kJobsMax));
+    refuse_if(options.failing_calls.runs_max == 0,
+              "the limit on runs with a failing call must be positive");
+    refuse_if(options.uses_recording && options.failing_calls.any(),
+              "calls cannot be made to fail in a saved recording; run the workload instead");
+    refuse_if(options.uses_recording && options.search.image_folder.empty(),
+              "a saved recording needs the image folder of the run that made it");
 }
 
 std::string existing_directory(const std::string& path) {
@@ -168,8 +186,9 @@ std::string apart_from(const std::string& tested, const std::string& path, const
 }
 
 // Removes what the last run has left there.
-void clear_images(const std::string& folder, const std::string& tested) {
-    std::vector<std::string> own{joined(folder, kWorkFolder), joined(folder, kRecordingFile)};
+void clear_images(const std::string& folder, const std::string& tested, bool keeps_recording) {
+    std::vector<std::string> own{joined(folder, kWorkFolder), joined(folder, kSecondRecordingFile)};
+    if (!keeps_recording) own.push_back(joined(folder, kRecordingFile));
     for (const auto& entry : fs::directory_iterator(folder))
         if (explain::is_of_violation(entry.path().filename().native(), ".dir"))
             own.push_back(entry.path());
@@ -184,7 +203,10 @@ void clear_images(const std::string& folder, const std::string& tested) {
 Result<Report> run_checked(const std::string& directory, Subject& subject,
                            DirectoryOptions options) {
     check_options(options);
-    Places places{existing_directory(directory), ""};
+    Places places{options.uses_recording ? fs::weakly_canonical(fs::absolute(directory)).native()
+                                         : existing_directory(directory),
+                  ""};
+    if (places.directory.size() > 1 && places.directory.ends_with('/')) places.directory.pop_back();
     std::string &images = options.search.image_folder, &pages = options.search.page_folder;
     if (!pages.empty()) pages = apart_from(places.directory, pages, "pages");
     if (images.empty()) {
@@ -195,11 +217,13 @@ Result<Report> run_checked(const std::string& directory, Subject& subject,
             throw_system_error(in_quotes(places.work) + " cannot be created");
     } else {
         images = apart_from(places.directory, images, "crash images");
-        clear_images(images, places.directory);
+        clear_images(images, places.directory, options.uses_recording);
         places.work = joined(images, kWorkFolder);
         if (::mkdir(places.work.c_str(), S_IRWXU) != 0)
             throw_system_error(in_quotes(places.work) + " cannot be created");
     }
+    // A recovery that root starts may change to another user.
+    if (::geteuid() == 0) ::chmod(places.work.c_str(), S_IRWXU | S_IXGRP | S_IXOTH);
     explain::remove_violations(pages, ".html");
     auto report = caught<Report>([&] { return run_in_driver(places, subject, options); });
     (void)caught<void>([&] { remove_tree(places.work); });

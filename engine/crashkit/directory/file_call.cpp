@@ -1,6 +1,7 @@
 #include "crashkit/directory/file_call.hpp"
 
 #include <fcntl.h>
+#include <linux/aio_abi.h>
 #include <linux/fs.h>
 #include <linux/seccomp.h>
 #include <seccomp.h>
@@ -34,6 +35,7 @@ namespace {
 // Each letter of `arguments` gives the meaning of one argument:
 //   d  the descriptor of the file, or of the directory that `p` is relative to
 //   p  the path; P if a link at its end is followed
+//   n  flags that can say not to follow that link
 //   u  the address of a socket
 //   a  s  the directory descriptor and the path of the source
 //   o  the offset; O if it is a pointer to the offset
@@ -43,6 +45,7 @@ struct Signature {
     const char* function;
     Verb verb;
     std::string_view arguments;
+    int number = -1;  // Of a call that is newer than libseccomp. All architectures agree on these.
 };
 
 constexpr auto kSignatures = std::to_array<Signature>({
@@ -83,11 +86,64 @@ constexpr auto kSignatures = std::to_array<Signature>({
     {"unlink", Verb::remove, "p"},
     {"unlinkat", Verb::remove, "dp"},
     {"rmdir", Verb::remove, "p"},
-    {"chmod", Verb::chmod, "P"},
-    {"fchmod", Verb::chmod, "d"},
-    {"fchmodat", Verb::chmod, "dP"},
-    {"io_uring_setup", Verb::unmodelled, ""},
-    {"io_submit", Verb::unmodelled, ""},
+    {"chmod", Verb::attributes, "P"},
+    {"fchmod", Verb::attributes, "d"},
+    {"fchmodat", Verb::attributes, "dP"},
+    {"fchmodat2", Verb::attributes, "dP.n", 452},
+    {"chown", Verb::attributes, "P"},
+    {"lchown", Verb::attributes, "p"},
+    {"fchown", Verb::attributes, "d"},
+    {"fchownat", Verb::attributes, "dP..n"},
+    {"utime", Verb::attributes, "P"},
+    {"utimes", Verb::attributes, "P"},
+    {"futimesat", Verb::attributes, "dP"},
+    {"utimensat", Verb::attributes, "dP.n"},
+    {"setxattr", Verb::attributes, "P"},
+    {"lsetxattr", Verb::attributes, "p"},
+    {"fsetxattr", Verb::attributes, "d"},
+    {"setxattrat", Verb::attributes, "dPn", 463},
+    {"removexattr", Verb::attributes, "P"},
+    {"lremovexattr", Verb::attributes, "p"},
+    {"fremovexattr", Verb::attributes, "d"},
+    {"removexattrat", Verb::attributes, "dPn", 466},
+    {"io_submit", Verb::submit, "ol"},
+    {"io_uring_setup", Verb::set_up_ring, ""},
+    {"sendto", Verb::send, "d"},
+    {"sendmsg", Verb::send, "d"},
+    {"sendmmsg", Verb::send, "d"},
+    {"tee", Verb::send, ".d"},
+    {"vmsplice", Verb::send, "d"},
+    {"read", Verb::receive, "d"},
+    {"readv", Verb::receive, "d"},
+    {"recvfrom", Verb::receive, "d"},
+    {"recvmsg", Verb::receive, "d"},
+    {"recvmmsg", Verb::receive, "d"},
+    {"shutdown", Verb::shut_down, "df"},
+    {"close", Verb::release, "d"},
+    {"dup2", Verb::release, ".d"},
+    {"dup3", Verb::release, ".d"},
+    {"close_range", Verb::release_all, ""},
+    {"execve", Verb::release_all, ""},
+    {"execveat", Verb::release_all, ""},
+    {"exit_group", Verb::exit, ""},
+    {"stat", Verb::look, "P"},
+    {"lstat", Verb::look, "p"},
+    {"newfstatat", Verb::look, "dP.n"},
+    {"statx", Verb::look, "dPn"},
+    {"access", Verb::look, "P"},
+    {"faccessat", Verb::look, "dP"},
+    {"faccessat2", Verb::look, "dP.n"},
+    {"getdents64", Verb::look, "d"},
+    {"connect", Verb::wait, ""},
+    {"flock", Verb::wait, ""},
+    {"fcntl", Verb::wait, ""},
+    {"semop", Verb::wait, ""},
+    {"semtimedop", Verb::wait, ""},
+    {"msgrcv", Verb::wait, ""},
+    {"mq_timedreceive", Verb::wait, ""},
+    {"kill", Verb::signal, ""},
+    {"rt_sigqueueinfo", Verb::signal, ""},
+    {"pidfd_send_signal", Verb::signal, ""},
 });
 constexpr uint32_t kForeignTag = kSignatures.size();
 
@@ -95,7 +151,7 @@ constexpr uint64_t kNoAppend = 0x20;  // RWF_NOAPPEND, since Linux 6.9
 constexpr int kLinksMax = 40;         // as in the kernel
 
 // The call stops if one of the conditions holds, or always if there is none.
-std::vector<scmp_arg_cmp> conditions_of(const Signature& call, Traced traced) {
+std::vector<scmp_arg_cmp> conditions_of(const Signature& call) {
     const auto masked = [](size_t argument, uint64_t mask, uint64_t value) {
         return scmp_arg_cmp{static_cast<unsigned>(argument), SCMP_CMP_MASKED_EQ, mask, value};
     };
@@ -103,16 +159,30 @@ std::vector<scmp_arg_cmp> conditions_of(const Signature& call, Traced traced) {
     if (call.verb == Verb::sync_mapping) return {masked(2, MS_SYNC, MS_SYNC)};
     if (call.verb == Verb::clone)
         return {masked(1, UINT32_MAX, FICLONE), masked(1, UINT32_MAX, FICLONERANGE)};
-    std::vector<scmp_arg_cmp> conditions;
-    const size_t flags = call.arguments.find('f');
-    if (call.verb == Verb::open && flags != call.arguments.npos && traced == Traced::workload)
-        for (const uint64_t bit : std::array<uint64_t, 4>{O_WRONLY, O_RDWR, O_CREAT, O_TRUNC})
-            conditions.push_back(masked(flags, bit, bit));
-    return conditions;
+    if (call.function == std::string_view("fcntl"))
+        return {masked(1, UINT32_MAX, F_SETLKW), masked(1, UINT32_MAX, F_OFD_SETLKW)};
+    return {};
 }
 
-std::string process_path(pid_t thread) {
-    return "/proc/" + std::to_string(thread);
+// Returns 0 or a negative error number.
+int add_rules(scmp_filter_ctx filter, uint32_t tag, Traced traced) {
+    const Signature& call = kSignatures[tag];
+    const int number =
+        call.number >= 0 ? call.number : ::seccomp_syscall_resolve_name(call.function);
+    if (number < 0) return 0;  // This architecture does not have it.
+    uint32_t action = SCMP_ACT_TRACE(tag);
+    if (traced == Traced::recovery) {
+        if (call.verb >= Verb::send) return 0;
+        if (call.verb >= Verb::sync_file && call.verb <= Verb::sync_all)
+            action = SCMP_ACT_ERRNO(0U);
+        if (call.verb == Verb::set_up_ring) action = SCMP_ACT_ERRNO(uint32_t{ENOSYS});
+    }
+    const std::vector<scmp_arg_cmp> conditions = conditions_of(call);
+    if (conditions.empty()) return ::seccomp_rule_add_array(filter, action, number, 0, nullptr);
+    for (const scmp_arg_cmp& condition : conditions)
+        if (const int result = ::seccomp_rule_add_array(filter, action, number, 1, &condition))
+            return result;
+    return 0;
 }
 
 // Reads the arguments of one call from a stopped thread.
@@ -134,13 +204,15 @@ class Decoder {
         if (call_.function == std::string_view("creat")) call_.flags = O_WRONLY | O_CREAT | O_TRUNC;
         bool is_valid = true;
         if (const auto address = argument('u'); address && !is_socket_file(*address))
-            return std::nullopt;
-        if (argument('p') || argument('P') || argument('u'))
+            call_.verb = Verb::bind;
+        else if (call_.verb == Verb::submit)
+            is_valid = read_submission();
+        else if (has_path())
             is_valid = read_paths();
         else if (argument('d'))
             is_valid = read_descriptor();
         if (is_valid) return std::move(call_);
-        if (errno != EPERM && errno != EACCES) return std::nullopt;
+        if ((errno != EPERM && errno != EACCES) || call_.verb >= Verb::send) return std::nullopt;
         call_.verb = Verb::unmodelled;
         call_.function = "a process that is not dumpable";
         return std::move(call_);
@@ -152,9 +224,13 @@ class Decoder {
         return at == std::string_view::npos ? std::nullopt : std::optional(arguments_[at]);
     }
 
+    // Without a path, utimensat changes the file of its descriptor.
+    bool has_path() const {
+        return argument('p') || argument('u') || argument('P').value_or(0) != 0;
+    }
+
     bool read_memory(uint64_t address, void* to, size_t length) const {
-        const iovec here{to, length}, there{reinterpret_cast<void*>(address), length};
-        return ::process_vm_readv(call_.thread, &here, 1, &there, 1, 0) >= 0;
+        return directory::read_memory(call_.thread, address, to, length);
     }
 
     std::optional<uint64_t> word_at(uint64_t address) const {
@@ -226,7 +302,9 @@ class Decoder {
         const bool opens_no_link =
             call_.verb == Verb::open && ((call_.flags & O_NOFOLLOW) != 0 ||
                                          (call_.flags & (O_CREAT | O_EXCL)) == (O_CREAT | O_EXCL));
-        const auto path = resolve('d', argument('P') ? 'P' : 'p', argument('P') && !opens_no_link);
+        const bool follows = argument('P') && !opens_no_link &&
+                             (argument('n').value_or(0) & AT_SYMLINK_NOFOLLOW) == 0;
+        const auto path = resolve('d', argument('P') ? 'P' : 'p', follows);
         if (!path) return false;
         call_.path = call_.handle = *path;
         if (struct stat status = {}; ::lstat(path->c_str(), &status) == 0) call_.status = status;
@@ -235,13 +313,42 @@ class Decoder {
 
     bool read_descriptor() {
         const auto descriptor = static_cast<int>(*argument('d'));
+        call_.descriptor = descriptor;
         call_.handle = descriptor_path(call_.thread, descriptor);
         struct stat status = {};
         if (::stat(call_.handle.c_str(), &status) != 0) return false;
         call_.status = status;
         if (!S_ISREG(status.st_mode) && !S_ISDIR(status.st_mode)) return true;
+        if (call_.verb >= Verb::send && call_.verb != Verb::look) return true;
         call_.path = link_target(call_.handle).value_or("");
         return (call_.verb != Verb::write && call_.verb != Verb::map) || read_position(descriptor);
+    }
+
+    // `offset` is the context. Each control block is decoded like its synchronous counterpart.
+    bool read_submission() {
+        static constexpr Signature kWrite{"io_submit", Verb::write, "dow"},
+            kSync{"io_submit", Verb::sync_file, "d"}, kDataSync{"io_submit", Verb::sync_data, "d"};
+        for (uint64_t index = 0; index < call_.length; ++index) {
+            iocb block = {};
+            const auto address = word_at(arguments_[2] + index * sizeof(uint64_t));
+            if (!address || !read_memory(*address, &block, sizeof block)) return index > 0;
+            const std::array<uint64_t, 6> arguments{block.aio_fildes,
+                                                    static_cast<uint64_t>(block.aio_offset),
+                                                    static_cast<uint64_t>(block.aio_rw_flags)};
+            const uint16_t code = block.aio_lio_opcode;
+            const Signature* signature = code == IOCB_CMD_PWRITE || code == IOCB_CMD_PWRITEV
+                                             ? &kWrite
+                                         : code == IOCB_CMD_FSYNC  ? &kSync
+                                         : code == IOCB_CMD_FDSYNC ? &kDataSync
+                                                                   : nullptr;
+            auto part = signature == nullptr
+                            ? std::nullopt
+                            : Decoder(call_.thread, *signature, arguments, watched_).run();
+            // The result of the call counts the other control blocks too.
+            call_.parts.push_back(std::move(part).value_or(FileCall()));
+            call_.parts.back().control_block = *address;
+        }
+        return true;
     }
 
     bool read_position(int descriptor) {
@@ -281,20 +388,14 @@ Filter::Filter(Traced traced) {
     if (!filter) throw Failed(Errc::io, "the system forbids seccomp filters");
     int result =
         ::seccomp_attr_set(filter.get(), SCMP_FLTATR_ACT_BADARCH, SCMP_ACT_TRACE(kForeignTag));
-    for (uint32_t tag = 0; tag < kSignatures.size() && result == 0; ++tag) {
-        const Signature& call = kSignatures[tag];
-        const int number = ::seccomp_syscall_resolve_name(call.function);
-        if (number < 0) continue;  // This architecture does not have it.
-        const bool is_sync = call.verb >= Verb::sync_file && call.verb <= Verb::sync_all;
-        const uint32_t action =
-            is_sync && traced == Traced::recovery ? SCMP_ACT_ERRNO(0U) : SCMP_ACT_TRACE(tag);
-        const std::vector<scmp_arg_cmp> conditions = conditions_of(call, traced);
-        if (conditions.empty())
-            result = ::seccomp_rule_add_array(filter.get(), action, number, 0, nullptr);
-        for (const scmp_arg_cmp& condition : conditions)
-            if (result == 0)
-                result = ::seccomp_rule_add_array(filter.get(), action, number, 1, &condition);
-    }
+    for (uint32_t tag = 0; tag < kSignatures.size() && result == 0; ++tag)
+        result = add_rules(filter.get(), tag, traced);
+    // Only root could read the memory and descriptors of a process that is not dumpable.
+    const std::array hides{scmp_arg_cmp{0, SCMP_CMP_MASKED_EQ, UINT32_MAX, PR_SET_DUMPABLE},
+                           scmp_arg_cmp{1, SCMP_CMP_MASKED_EQ, UINT32_MAX, 0}};
+    if (result == 0)
+        result = ::seccomp_rule_add_array(filter.get(), SCMP_ACT_ERRNO(0U), SCMP_SYS(prctl),
+                                          hides.size(), hides.data());
     const os::Descriptor file(::memfd_create("cinnabar-filter", MFD_CLOEXEC));
     if (result == 0) result = ::seccomp_export_bpf(filter.get(), file.get());
     if (result != 0)
@@ -334,13 +435,23 @@ std::vector<MappedRange> mapped_ranges(pid_t thread, uint64_t address, uint64_t 
         if (std::sscanf(line.c_str(),
                         "%" SCNx64 "-%" SCNx64 " %4s %" SCNx64 " %x:%x %" SCNu64 " %n", &begin,
                         &end, access.data(), &offset, &high, &low, &inode, &path_at) < 7 ||
-            access[3] != 's' || end <= address || begin >= last)
+            (inode == 0 && access[3] != 's') || end <= address || begin >= last)
             continue;
         const uint64_t from = std::max(begin, address);
-        ranges.push_back({line.substr(static_cast<size_t>(path_at)), makedev(high, low), inode,
+        ranges.push_back({line.substr(static_cast<size_t>(path_at)), access[3] == 's',
+                          access[1] == 'w', access[2] == 'x', makedev(high, low), inode,
                           offset + from - begin, std::min(end, last) - from});
     }
     return ranges;
+}
+
+bool read_memory(pid_t thread, uint64_t address, void* to, size_t length) {
+    const iovec here{to, length}, there{reinterpret_cast<void*>(address), length};
+    return ::process_vm_readv(thread, &here, 1, &there, 1, 0) >= 0;
+}
+
+std::string process_path(pid_t thread) {
+    return "/proc/" + std::to_string(thread);
 }
 
 std::string descriptor_path(pid_t thread, int descriptor) {

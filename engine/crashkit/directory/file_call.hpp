@@ -1,5 +1,5 @@
-// The system calls that change files: the seccomp filter that stops a thread at them, and their
-// arguments in one form.
+// The system calls that change files, and those by which processes communicate: the seccomp filter
+// that stops a thread at them, and their arguments in one form.
 #pragma once
 
 #include <linux/filter.h>
@@ -10,6 +10,7 @@
 #include <optional>
 #include <span>
 #include <string>
+#include <string_view>
 #include <vector>
 
 namespace cinnabar::crash::directory {
@@ -31,8 +32,21 @@ struct FileCall {
         link,
         rename,
         remove,
-        chmod,
+        attributes,  // permissions, owner, times or extended attributes
+        submit,      // Linux AIO
+        bind,        // to an address that is not a file
+        set_up_ring,
         unmodelled,  // It can change files in a way that the tracer does not see.
+        // The rest changes no file, and is traced only in a workload.
+        send,
+        receive,
+        shut_down,
+        release,      // It closes a descriptor.
+        release_all,  // It may close any descriptor.
+        exit,
+        look,    // at a file's status, or at the names in a directory
+        wait,    // for another process, by a means that is not followed further
+        signal,  // to another process
     };
 
     Verb verb = Verb::unmodelled;
@@ -53,10 +67,18 @@ struct FileCall {
     uint64_t length = 0;
     // The flags of open, also for a write or a mapping; or those of renameat2 or fallocate.
     uint64_t flags = 0;
+    int descriptor = -1;  // of a call that has no path
+    // The writes and syncs of a submission. The address of its control block identifies each.
+    std::vector<FileCall> parts;
+    uint64_t control_block = 0;
+
+    bool is(std::string_view name) const { return name == function; }
+    bool is_sync() const { return verb >= Verb::sync_file && verb <= Verb::sync_all; }
+    bool is_on_regular_file() const { return status && S_ISREG(status->st_mode); }
 };
 using Verb = FileCall::Verb;
 
-// A recovery also stops when it opens a file to read it, and its syncs succeed without effect.
+// The syncs of a recovery succeed without effect.
 enum class Traced : uint8_t { workload, recovery };
 
 // A compiled seccomp filter.
@@ -76,16 +98,22 @@ class Filter {
 std::optional<FileCall> decode(pid_t thread, uint32_t tag, std::span<const uint64_t, 6> arguments,
                                const std::string& watched);
 
-// A part of a file that a thread has mapped shared.
+// A part of a file that a thread has mapped.
 struct MappedRange {
     std::string path;
+    bool is_shared = false;
+    bool is_writable = false;
+    bool is_executable = false;
     dev_t device = 0;
     ino_t inode = 0;
     uint64_t offset = 0;
     uint64_t length = 0;
 };
-std::vector<MappedRange> mapped_ranges(pid_t thread, uint64_t address, uint64_t length);
+std::vector<MappedRange> mapped_ranges(pid_t thread, uint64_t address = 0,
+                                       uint64_t length = INT64_MAX);
 
+bool read_memory(pid_t thread, uint64_t address, void* to, size_t length);
+std::string process_path(pid_t thread);
 std::string descriptor_path(pid_t thread, int descriptor);
 std::optional<std::string> link_target(const std::string& path);
 

@@ -68,6 +68,19 @@ Rows choose_rows(const Recording& recording, const CrashPoint& point,
     return rows;
 }
 
+// One name can belong to several files in turn. Each then gets the number of its first call.
+void tell_apart(const Recording& recording, Rows& rows) {
+    std::map<std::string, int> uses;
+    for (const auto& [node, row] : rows) ++uses[row.name];
+    for (auto& [node, row] : rows) {
+        if (uses[row.name] == 1) continue;
+        const auto first = std::ranges::find(recording.calls, node, &Call::node);
+        row.name += recording.is_initial(static_cast<NodeId>(node))
+                        ? " (old)"
+                        : " (call " + std::to_string(first - recording.calls.begin() + 1) + ")";
+    }
+}
+
 }  // namespace
 
 PageContent page_content(const Timeline& timeline, const CrashPoint& point,
@@ -76,6 +89,9 @@ PageContent page_content(const Timeline& timeline, const CrashPoint& point,
     const Recording& recording = timeline.recording();
     PageContent page;
     page.finding.files = choose_rows(recording, point, finding);
+    tell_apart(recording, page.finding.files);
+    if (const auto& blamed = finding.lost_store ? finding.lost_store : finding.surviving_store)
+        page.finding.blamed_event = blamed->call;
     std::map<NodeId, Time> dirty_until;
     size_t index = 0;
     for (size_t call = 0; time_of(call) < point.time(); ++call) {
@@ -86,7 +102,8 @@ PageContent page_content(const Timeline& timeline, const CrashPoint& point,
             event = {line.kind, std::move(line.label), {}};
             continue;
         }
-        event = {action == Call::Action::sync ? Kind::sync : Kind::store,
+        event = {action == Call::Action::sync || action == Call::Action::failure ? Kind::sync
+                                                                                 : Kind::store,
                  text_of_call(recording, call),
                  {}};
         for (; index < recording.changes.size() && recording.changes[index].call == call; ++index) {

@@ -21,7 +21,7 @@ bool changes_files(const FileCall& call) {
         case Verb::link:
         case Verb::rename:
         case Verb::remove:
-        case Verb::chmod: return true;
+        case Verb::attributes: return true;
         default: return false;  // It needs a descriptor that was opened for writing.
     }
 }

@@ -5,7 +5,9 @@
 
 #include <algorithm>
 #include <cstdio>
+#include <set>
 
+#include "crashkit/directory/call_text.hpp"
 #include "crashkit/directory/failures.hpp"
 #include "crashkit/directory/links.hpp"
 #include "crashkit/directory/paths.hpp"
@@ -43,16 +45,29 @@ std::string path_of(const os::Descriptor& file) {
 
 }  // namespace
 
-CallRecorder::CallRecorder(Recording& recording, uint64_t bytes_max)
+CallRecorder::CallRecorder(Recording& recording, const DirectoryOptions& options,
+                           Injection injection)
     : recording_(recording),
-      bytes_max_(bytes_max),
-      inodes_(read_initial_state(recording, bytes_max)),
+      options_(options),
+      injection_(std::move(injection)),
+      inodes_(read_initial_state(recording, options.bytes_max)),
       names_(recording) {
     links_[kRoot] = 1;
     for (const Node& node : recording.nodes)
         for (const auto& [name, child] : node.entries) ++links_[child];
     for (const auto& [inode, node] : inodes_)
         if (node == kRoot) device_ = inode.first;
+}
+
+bool CallRecorder::can_be_restored() const {
+    return std::ranges::all_of(inodes_, [&](const auto& known) {
+        const Node& node = recording_.nodes[known.second];
+        const bool is_contained =
+            node.kind == Node::Kind::directory
+                ? known.first.first == device_
+                : node.links == static_cast<uint64_t>(links_.at(known.second));
+        return is_contained && (::geteuid() == 0 || node.attributes.owner == ::geteuid());
+    });
 }
 
 // Nothing if the path is not inside the directory.
@@ -76,10 +91,8 @@ NodeId CallRecorder::find(const std::string& path, const std::optional<struct st
 }
 
 NodeId CallRecorder::add_node(const std::string& path, const struct stat& status) {
-    auto node = node_for(path, status);
-    if (!node) return 0;
     const auto id = static_cast<NodeId>(recording_.nodes.size());
-    recording_.nodes.push_back(std::move(*node));
+    recording_.nodes.push_back(node_for(path, status));
     inodes_[inode_of(status)] = id;
     links_[id] = 0;
     return id;
@@ -102,26 +115,40 @@ Sectors CallRecorder::live_sectors(NodeId node, SectorRange range) {
 }
 
 Observer::Next CallRecorder::begin(const FileCall& call) {
+    if (call.verb == Verb::release_all ||
+        (call.verb == Verb::open && call.path.find(".so") != call.path.npos))
+        call_sites_.forget();
+    // A reply may acknowledge stores to a mapping.
+    if ((call.verb == Verb::send || call.verb == Verb::write) && call.status &&
+        (S_ISSOCK(call.status->st_mode) || S_ISFIFO(call.status->st_mode)))
+        find_stores();
+    if (options_.replies_acknowledge && replies_.begin(call)) return Next::follow;
+    if (call.verb >= Verb::send) return Next::ignore;
+    return begin_call(call, in_flight_[call.thread] = InFlight());
+}
+
+Observer::Next CallRecorder::begin_call(const FileCall& call, InFlight& flight) {
     if (const auto outside = escape_of(call, recording_.outward_links))
         throw NotModelled("the workload was stopped before it changed " + in_quotes(*outside) +
                           " through a link that leads out of the directory; replace the link "
                           "with its target, or test a directory that contains both");
     const NodeId node = find(call.path, call.status);
-    InFlight& flight = in_flight_[call.thread] = InFlight();
     flight.node = node;
     switch (call.verb) {
+        case Verb::set_up_ring:
         case Verb::unmodelled: return Next::follow;
-        case Verb::chmod: return node == 0 ? Next::ignore : Next::follow_alone;
+        case Verb::submit: return begin_submission(call, flight);
+        case Verb::attributes: return node == 0 ? Next::ignore : Next::follow_alone;
         case Verb::write:
         case Verb::truncate:
         case Verb::allocate:
         case Verb::clone:
-        case Verb::map: return begin_on_file(call, node);
+        case Verb::map: return begin_on_file(call, flight);
         case Verb::open:
             if ((call.flags & O_TMPFILE) == O_TMPFILE)
                 return node == 0 ? Next::ignore : Next::follow_alone;
             if (call.status)
-                return (call.flags & O_TRUNC) != 0 ? begin_on_file(call, node) : Next::ignore;
+                return (call.flags & O_TRUNC) != 0 ? begin_on_file(call, flight) : Next::ignore;
             return (call.flags & O_CREAT) != 0 && name_of(call.path) ? Next::follow_alone
                                                                      : Next::ignore;
         case Verb::link:
@@ -140,6 +167,7 @@ Observer::Next CallRecorder::begin(const FileCall& call) {
             break;
         case Verb::sync_mapping:
         case Verb::sync_all: break;
+        default: return Next::ignore;
     }
     // Other threads may write during a sync, which then does not cover their data.
     find_stores();
@@ -147,41 +175,91 @@ Observer::Next CallRecorder::begin(const FileCall& call) {
     return Next::follow;
 }
 
-Observer::Next CallRecorder::begin_on_file(const FileCall& call, NodeId node) {
-    if (node == 0 || !call.status || !S_ISREG(call.status->st_mode)) return Next::ignore;
+Observer::Next CallRecorder::begin_on_file(const FileCall& call, InFlight& flight) {
+    const NodeId node = flight.node;
+    if (node == 0 || !call.is_on_regular_file()) return Next::ignore;
     // Even a read-only mapping can be made writable later, if its descriptor is writable.
-    if (call.verb == Verb::map && ((call.flags & O_ACCMODE) != O_RDWR || mapped_.contains(node)))
-        return Next::ignore;
+    if (call.verb == Verb::map && (call.flags & O_ACCMODE) != O_RDWR) return Next::ignore;
     if (static_cast<uint64_t>(call.status->st_size) != live(node).size)
         throw NotModelled("the size of " + in_quotes(call.path) +
                           " changed without a recorded call; stop other programs that use it");
     if (call.verb != Verb::write || (call.flags & O_DSYNC) != 0) find_stores();
-    os::Descriptor file(::open(call.handle.c_str(), O_RDONLY | O_CLOEXEC));
+    os::Descriptor file = open_to_read(call.handle);
     if (!file.valid() && (errno == ENOENT || errno == ESRCH)) return Next::ignore;
     if (!file.valid()) throw_system_error("cannot read " + in_quotes(call.path));
-    in_flight_.at(call.thread).file = std::move(file);
+    flight.file = std::move(file);
     // A splice may wait for a pipe, whose writer then must not be held up.
-    return call.function == std::string_view("splice") ? Next::follow : Next::follow_alone;
+    return call.is("splice") ? Next::follow : Next::follow_alone;
+}
+
+Observer::Next CallRecorder::begin_submission(const FileCall& call, InFlight& flight) {
+    Next next = Next::ignore;
+    for (const FileCall& part : call.parts) {
+        InFlight of_part;
+        if (part.path.empty() || begin_call(part, of_part) == Next::ignore) continue;
+        flight.parts.emplace(part.control_block, std::move(of_part));
+        next = Next::follow_alone;
+    }
+    return next;
+}
+
+Fault CallRecorder::fault_for(const FileCall& call) {
+    using Kind = FallibleCall::Kind;
+    if (call.verb == Verb::set_up_ring) return Fault::unsupported;
+    const bool is_sync = call.is_sync() && call.verb != Verb::sync_all;
+    if (!is_sync && call.verb != Verb::write && call.verb != Verb::rename) return Fault::none;
+    InFlight& flight = in_flight_.at(call.thread);
+    const std::vector<SyncedRange> ranges = ranges_of_sync(call, flight.node);
+    if (ranges.empty()) return Fault::none;
+    const Kind kind = is_sync ? Kind::sync : call.verb == Verb::write ? Kind::write : Kind::rename;
+    fallible_.push_back({kind, fallible_counts_[kind]++, pattern_of(ranges[0].path)});
+    flight.is_injected = injection_.fault != Fault::none && kind == injection_.call.kind &&
+                         fallible_.back().number == injection_.call.number;
+    return flight.is_injected ? injection_.fault : Fault::none;
 }
 
 void CallRecorder::end(const FileCall& call, std::optional<int64_t> result) {
-    InFlight flight = std::move(in_flight_.at(call.thread));
-    if (result && *result < 0) {
-        // A failed fallocate may have extended the file.
-        if (call.verb == Verb::allocate) end_on_file(call, std::move(flight), 0);
-        return;
-    }
+    if (call.verb >= Verb::send) return replies_.end(call, result);
+    const size_t before = recording_.calls.size();
+    end_call(call, std::move(in_flight_.at(call.thread)), result);
+    if (recording_.calls.size() == before || !result) return;
+    replies_.note_recorded(call.thread);
+    const auto [site, is_new] = site_numbers_.try_emplace(
+        call_sites_.of(call.thread), static_cast<uint32_t>(recording_.sites.size()));
+    if (is_new) recording_.sites.push_back(site->first);
+    for (Call& made : std::span(recording_.calls).subspan(before)) made.site = site->second;
+}
+
+void CallRecorder::thread_ended(pid_t thread) {
+    replies_.thread_ended(thread);
+    call_sites_.forget();
+}
+
+void CallRecorder::end_in_error(const FileCall& call, InFlight flight, int error) {
+    if (call.verb == Verb::set_up_ring) recording_.asks_for_io_uring = true;
+    // A failed fallocate may have extended the file.
+    if (call.verb == Verb::allocate) return end_on_file(call, std::move(flight), 0);
+    if (call.is_sync() && (error == EIO || error == ENOSPC || error == EDQUOT))
+        return end_sync(call, flight, error);
+    if (flight.is_injected)
+        add_call(Action::failure, flight.node, call.path, call.source,
+                 failure_text(call.verb == Verb::write ? "write" : "rename", error));
+}
+
+void CallRecorder::end_call(const FileCall& call, InFlight flight, std::optional<int64_t> result) {
+    if (result && *result < 0)
+        return end_in_error(call, std::move(flight), static_cast<int>(-*result));
     switch (call.verb) {
         case Verb::unmodelled:
             throw NotModelled(std::string("the workload uses ") + call.function +
                               ", whose effects on files cannot be recorded; configure it to use "
                               "ordinary system calls");
-        case Verb::chmod:
-            if (struct stat status = {}; ::stat(call.handle.c_str(), &status) == 0)
-                recording_.nodes[flight.node].mode = status.st_mode & 0777;
-            return;
-        case Verb::map: mapped_.emplace(flight.node, std::move(flight.file)); return;
+        case Verb::attributes: return end_attributes(call, flight.node);
+        case Verb::submit: return end_submission(call, std::move(flight));
+        case Verb::map: return end_map(call, std::move(flight));
         case Verb::write:
+            if (flight.is_injected)
+                add_call(Action::failure, flight.node, call.path, "", "short write");
             return end_on_file(call, std::move(flight),
                                result ? static_cast<uint64_t>(*result) : UINT64_MAX);
         case Verb::truncate: return end_on_file(call, std::move(flight), 0);
@@ -199,7 +277,7 @@ void CallRecorder::end(const FileCall& call, std::optional<int64_t> result) {
             if (result || took_effect(call)) end_on_names(call, flight.node);
             return;
         default:
-            if (result) end_sync(call, flight);
+            if (result && call.is_sync()) end_sync(call, flight, 0);
     }
 }
 
@@ -207,44 +285,95 @@ void CallRecorder::end_on_file(const FileCall& call, InFlight flight, uint64_t l
     const bool is_write = call.verb == Verb::write;
     const SectorRange range =
         length == 0 ? SectorRange{0, 0} : recording_.store.range_of(call.offset, length);
-    read_back(flight.node, flight.file.get(), range, is_write);
+    const struct stat status = status_of(flight.file.get());
+    auto size = static_cast<uint64_t>(status.st_size);
+    // The later parts of a submission are in the file already.
+    if (call.control_block != 0)
+        size = std::min(size, std::max(live(flight.node).size, call.offset + length));
+    const size_t first_change = recording_.changes.size();
+    read_back(flight.node, flight.file.get(), size, range, is_write);
+    if (is_write) record_pages_again(flight.node, first_change, range);
     add_call(is_write || call.verb == Verb::clone ? Action::write
              : call.verb == Verb::allocate        ? Action::allocate
                                                   : Action::truncate,
              flight.node, call.path);
+    recording_.calls.back().modified = modification_time(status);
     // O_SYNC includes the bit of O_DSYNC.
     if (is_write && (call.flags & O_DSYNC) != 0 && length != 0 && length != UINT64_MAX)
         recording_.syncs.push_back({Sync::Kind::data, time_of(recording_.calls.size()) - 1,
-                                    recording_.changes.size(), flight.node, range});
+                                    recording_.changes.size(), flight.node,
+                                    live(flight.node).has_failed_sync ? pages_of(range) : range});
 }
 
 void CallRecorder::end_open(const FileCall& call, InFlight flight, std::optional<int64_t> result) {
     if (flight.file.valid()) return end_on_file(call, std::move(flight), 0);
     if (!call.status) return end_on_names(call, 0);
-    struct stat unnamed = {};
-    if (result &&
-        ::stat(descriptor_path(call.thread, static_cast<int>(*result)).c_str(), &unnamed) == 0)
-        add_node("", unnamed);
+    if (!result) return;
+    const std::string handle = descriptor_path(call.thread, static_cast<int>(*result));
+    if (struct stat unnamed = {}; ::stat(handle.c_str(), &unnamed) == 0) add_node(handle, unnamed);
 }
 
-void CallRecorder::end_sync(const FileCall& call, const InFlight& flight) {
-    const auto add = [&](Sync::Kind kind, NodeId node, const std::string& path, SectorRange range) {
-        recording_.syncs.push_back(
-            {kind, time_of(recording_.calls.size()), flight.covers, node, range});
-        add_call(Action::sync, node, path, "", call.function);
-    };
-    if (call.verb != Verb::sync_mapping)
-        return add(call.verb == Verb::sync_file   ? Sync::Kind::file
-                   : call.verb == Verb::sync_data ? Sync::Kind::data
-                                                  : Sync::Kind::everything,
-                   flight.node, call.path, {});
+// A call that changes nothing, as root's fchown to itself, is left out.
+void CallRecorder::end_attributes(const FileCall& call, NodeId node) {
+    struct stat status = {};
+    if ((call.descriptor < 0 ? ::lstat : ::stat)(call.handle.c_str(), &status) != 0) return;
+    Attributes after = attributes_at(call.handle, status), before = names_.attributes_of(node);
+    if (call.status) before.modified = modification_time(*call.status);
+    if (after == before) return;
+    recording_.attribute_changes.push_back(
+        {static_cast<uint32_t>(recording_.calls.size()), node, std::move(after)});
+    names_.apply_attributes(kNever);
+    add_call(Action::attributes, node, call.path);
+}
+
+// A store of the same bytes cannot be seen. A program that maps a file again after a failed sync is
+// assumed to repeat its stores.
+void CallRecorder::end_map(const FileCall& call, InFlight flight) {
+    const size_t before = recording_.changes.size();
+    record_pages_again(flight.node, before, recording_.store.range_of(call.offset, call.length));
+    if (recording_.changes.size() > before) add_store(flight.node, flight.file);
+    mapped_.try_emplace(flight.node, std::move(flight.file));
+}
+
+// A sync does not cover the writes that are submitted with it.
+void CallRecorder::end_submission(const FileCall& call, InFlight flight) {
+    for (const FileCall& part : call.parts)
+        if (auto of_part = flight.parts.extract(part.control_block))
+            end_call(part, std::move(of_part.mapped()),
+                     static_cast<int64_t>(std::min<uint64_t>(part.length, INT64_MAX)));
+}
+
+std::vector<CallRecorder::SyncedRange> CallRecorder::ranges_of_sync(const FileCall& call,
+                                                                    NodeId node) const {
+    if (call.verb != Verb::sync_mapping) return {{node, call.path}};
+    std::vector<SyncedRange> ranges;
     // On overlayfs and btrfs, a mapping's device and inode may differ from those of its file.
     for (const MappedRange& range : mapped_ranges(call.thread, call.offset, call.length))
-        for (const auto& [node, file] : mapped_)
-            if (inode_of(status_of(file.get())) == Inode(range.device, range.inode) ||
-                path_of(file) == range.path)
-                add(Sync::Kind::data, node, range.path,
-                    recording_.store.range_of(range.offset, range.length));
+        for (const auto& [mapped, file] : mapped_)
+            if (range.is_shared &&
+                (inode_of(status_of(file.get())) == Inode(range.device, range.inode) ||
+                 path_of(file) == range.path))
+                ranges.push_back(
+                    {mapped, range.path, recording_.store.range_of(range.offset, range.length)});
+    return ranges;
+}
+
+void CallRecorder::end_sync(const FileCall& call, const InFlight& flight, int error) {
+    const Sync::Kind kind = call.verb == Verb::sync_file     ? Sync::Kind::file
+                            : call.verb >= Verb::sync_system ? Sync::Kind::everything
+                                                             : Sync::Kind::data;
+    const std::string function = call.is("io_submit") ? "asynchronous fsync" : call.function;
+    for (const auto& [node, path, range] : ranges_of_sync(call, flight.node)) {
+        recording_.syncs.push_back(
+            {kind, time_of(recording_.calls.size()), flight.covers, node, range, error != 0});
+        if (error == 0) {
+            add_call(Action::sync, node, path, "", function);
+            continue;
+        }
+        add_call(Action::failure, node, path, "", failure_text(function, error));
+        for (auto& [other, file] : files_)
+            if (other == node || kind == Sync::Kind::everything) file.has_failed_sync = true;
+    }
 }
 
 // `node` is the file that is linked, renamed or removed.
@@ -268,7 +397,7 @@ void CallRecorder::end_on_names(const FileCall& call, NodeId node) {
         node = inodes_.at(inode_of(*status));
     const bool imports = (call.flags & RENAME_EXCHANGE) != 0 && call.verb == Verb::rename
                              ? name.has_value() != name_of(call.source).has_value()
-                             : name && node == 0 && status && node_for(call.path, *status);
+                             : name && node == 0 && status;
     if (imports)
         throw NotModelled("the workload moves or links " + in_quotes(call.source) + " to " +
                           in_quotes(call.path) +
@@ -301,17 +430,47 @@ void CallRecorder::find_stores() {
         const auto& [node, file] = *at;
         const size_t before = recording_.changes.size();
         record_sectors(node, file.get(), live(node).size, {});
-        if (recording_.changes.size() > before) add_call(Action::store, node, path_of(file));
+        record_pages_again(node, before, {0, 0});
+        if (recording_.changes.size() > before) add_store(node, file);
         // A file that has lost its last name can never get another.
         const bool is_deleted = links_.at(node) < 0 && status_of(file.get()).st_nlink == 0;
         at = is_deleted ? mapped_.erase(at) : std::next(at);
     }
 }
 
-void CallRecorder::read_back(NodeId node, int file, SectorRange range, bool is_write) {
+void CallRecorder::add_store(NodeId node, const os::Descriptor& file) {
+    add_call(Action::store, node, path_of(file));
+    recording_.calls.back().modified = modification_time(status_of(file.get()));
+}
+
+SectorRange CallRecorder::pages_of(SectorRange range) const {
+    const uint64_t per_page = recording_.store.count_for(static_cast<uint64_t>(::getpagesize()));
+    return {range.first / per_page * per_page,
+            std::min(range.end + per_page - 1, UINT64_MAX / 2) / per_page * per_page};
+}
+
+// After a failed sync, the kernel writes a page again only if it is dirtied again. Then it writes
+// all of it, including the sectors whose content stays the same.
+void CallRecorder::record_pages_again(NodeId node, size_t first_change, SectorRange written) {
+    const LiveFile& state = live(node);
+    if (!state.has_failed_sync) return;
+    std::set<uint64_t> changed, again;
+    std::vector<SectorRange> dirty{pages_of(written)};
+    for (const Change& change : std::span(recording_.changes).subspan(first_change))
+        if (change.kind == Change::Kind::sector && changed.insert(change.position).second)
+            dirty.push_back(pages_of({change.position, change.position + 1}));
+    for (const SectorRange& range : dirty)
+        for (auto at = state.sectors.lower_bound(range.first);
+             at != state.sectors.end() && at->first < range.end; ++at)
+            if (!changed.contains(at->first)) again.insert(at->first);
+    for (const uint64_t number : again)
+        add_change({.node = node, .content = state.sectors.at(number), .position = number});
+}
+
+void CallRecorder::read_back(NodeId node, int file, uint64_t size, SectorRange range,
+                             bool is_write) {
     SectorStore& store = recording_.store;
     LiveFile& state = live(node);
-    const auto size = static_cast<uint64_t>(status_of(file).st_size);
     record_sectors(node, file, size, range);
     if (size > state.size && is_write) {
         record_growth(node, state.size, size);
@@ -387,12 +546,25 @@ void CallRecorder::check_size() const {
     const uint64_t bytes = store.size() * store.sector_bytes() + 2 * recording_.output.size() +
                            recording_.changes.size() * (sizeof(Change) + bytes_per_index_entry) +
                            recording_.calls.size() * sizeof(Call);
-    if (bytes > bytes_max_ || recording_.changes.size() + recording_.calls.size() >= UINT32_MAX)
+    if (bytes > options_.bytes_max ||
+        recording_.changes.size() + recording_.calls.size() >= UINT32_MAX)
         throw Failed(Errc::invalid_argument,
                      "the directory and the recording of the workload exceed " +
-                         size_text(bytes_max_) +
+                         size_text(options_.bytes_max) +
                          "; shorten the workload, or raise the limit (--dir-size, bytes_max) if "
                          "that much memory is free");
+}
+
+// Lines keep their order, so none is dated before an earlier one.
+void CallRecorder::before_output(const FileCall& call) {
+    find_stores();
+    output_date_ =
+        std::max(output_date_, options_.replies_acknowledge ? replies_.date_of_output(call)
+                                                            : recording_.calls.size());
+    const auto later = std::span(recording_.calls).subspan(output_date_);
+    recording_.has_output_dated_back =
+        recording_.has_output_dated_back ||
+        std::ranges::any_of(later, [](const Call& made) { return made.action != Action::print; });
 }
 
 // Each line is a call of its own.
@@ -404,18 +576,16 @@ void CallRecorder::output(std::string_view bytes) {
             bytes.substr(0, std::min(bytes.find('\n'), bytes.size() - 1) + 1);
         bytes.remove_prefix(line.size());
         recording_.output += line;
+        print_dates_.push_back(output_date_);
         add_call(Action::print, 0, "");
     }
 }
 
 void CallRecorder::finish() {
     find_stores();
-    std::vector<const Change*> all;
-    all.reserve(recording_.changes.size());
-    for (const Change& change : recording_.changes) all.push_back(&change);
-    DirectoryState replayed(recording_);
-    replayed.apply(all);
-    if (const auto difference = first_difference(recording_, replayed, recording_.root))
+    move_prints(recording_, print_dates_);
+    if (const auto difference =
+            first_difference(recording_, final_state_of(recording_), recording_.root))
         throw NotModelled("the recorded calls do not reproduce the directory: " + *difference +
                           "; a program outside the workload changed it, or the workload used a "
                           "call that is not traced");

@@ -9,26 +9,50 @@
 #include <map>
 #include <optional>
 #include <string>
+#include <vector>
 
+#include "crashkit/directory/call_sites.hpp"
 #include "crashkit/directory/directory_state.hpp"
 #include "crashkit/directory/recording.hpp"
+#include "crashkit/directory/replies.hpp"
 #include "crashkit/directory/snapshot.hpp"
 #include "crashkit/directory/tracer.hpp"
 #include "os/file.hpp"
 
 namespace cinnabar::crash::directory {
 
+// A call that can be made to fail. Each kind of call is numbered in the order of the beginnings.
+struct FallibleCall {
+    enum class Kind : uint8_t { sync, write, rename };
+
+    Kind kind = Kind::sync;
+    uint64_t number = 0;
+    std::string pattern;  // of its path
+};
+
+struct Injection {
+    FallibleCall call;
+    Fault fault = Fault::none;
+};
+
 class CallRecorder final : public Observer {
   public:
-    // Reads the initial state of recording.root. The recording outlives the recorder.
-    CallRecorder(Recording& recording, uint64_t bytes_max);
+    // Reads the initial state of recording.root. The recording and the options outlive the
+    // recorder.
+    CallRecorder(Recording& recording, const DirectoryOptions& options, Injection injection = {});
 
     Next begin(const FileCall& call) override;
+    Fault fault_for(const FileCall& call) override;
     void end(const FileCall& call, std::optional<int64_t> result) override;
     void output(std::string_view bytes) override;
-    void before_output() override { find_stores(); }
+    void before_output(const FileCall& call) override;
+    void thread_ended(pid_t thread) override;
     // The workload has ended. Checks that the recorded calls reproduce the real directory.
     void finish();
+
+    const std::vector<FallibleCall>& fallible_calls() const { return fallible_; }
+    // Whether the initial state can be written back in place of the directory, with nothing lost.
+    bool can_be_restored() const;
 
   private:
     // A file as the page cache has it.
@@ -36,11 +60,19 @@ class CallRecorder final : public Observer {
         uint64_t size = 0;
         uint64_t kept = UINT64_MAX;  // as in FileState
         std::map<uint64_t, ContentId> sectors;
+        bool has_failed_sync = false;
     };
     struct InFlight {
         NodeId node = 0;
         os::Descriptor file{-1};
         uint64_t covers = 0;
+        bool is_injected = false;
+        std::map<uint64_t, InFlight> parts;  // by control block
+    };
+    struct SyncedRange {
+        NodeId node = 0;
+        std::string path;
+        SectorRange range = {};
     };
 
     std::optional<Name> name_of(const std::string& path) const;
@@ -49,15 +81,26 @@ class CallRecorder final : public Observer {
     LiveFile& live(NodeId node);
     Sectors live_sectors(NodeId node, SectorRange range);
 
-    Next begin_on_file(const FileCall& call, NodeId node);
+    Next begin_call(const FileCall& call, InFlight& flight);
+    Next begin_on_file(const FileCall& call, InFlight& flight);
+    Next begin_submission(const FileCall& call, InFlight& flight);
+    void end_call(const FileCall& call, InFlight flight, std::optional<int64_t> result);
+    void end_in_error(const FileCall& call, InFlight flight, int error);
     void end_on_file(const FileCall& call, InFlight flight, uint64_t length);
     void end_open(const FileCall& call, InFlight flight, std::optional<int64_t> result);
-    void end_sync(const FileCall& call, const InFlight& flight);
+    void end_attributes(const FileCall& call, NodeId node);
+    void end_map(const FileCall& call, InFlight flight);
+    void end_submission(const FileCall& call, InFlight flight);
+    std::vector<SyncedRange> ranges_of_sync(const FileCall& call, NodeId node) const;
+    void end_sync(const FileCall& call, const InFlight& flight, int error);
     void end_on_names(const FileCall& call, NodeId node);
     void end_rename(const FileCall& call, NodeId moved);
 
     void find_stores();
-    void read_back(NodeId node, int file, SectorRange range, bool is_write);
+    void add_store(NodeId node, const os::Descriptor& file);
+    void read_back(NodeId node, int file, uint64_t size, SectorRange range, bool is_write);
+    SectorRange pages_of(SectorRange range) const;
+    void record_pages_again(NodeId node, size_t first_change, SectorRange written);
     void record_sectors(NodeId node, int file, uint64_t size, SectorRange range);
     void record_growth(NodeId node, uint64_t from, uint64_t to);
     void record_naming(NodeId node, Naming naming);
@@ -68,7 +111,8 @@ class CallRecorder final : public Observer {
     void check_size() const;
 
     Recording& recording_;
-    const uint64_t bytes_max_;
+    const DirectoryOptions& options_;
+    const Injection injection_;
     std::map<Inode, NodeId> inodes_;
     dev_t device_ = 0;
     DirectoryState names_;  // Only its names are kept up to date.
@@ -76,6 +120,13 @@ class CallRecorder final : public Observer {
     std::map<NodeId, LiveFile> files_;
     std::map<NodeId, os::Descriptor> mapped_;
     std::map<pid_t, InFlight> in_flight_;
+    std::vector<FallibleCall> fallible_;
+    std::map<FallibleCall::Kind, uint64_t> fallible_counts_;
+    CallSites call_sites_;
+    std::map<std::string, uint32_t> site_numbers_{{"", 0}};
+    Replies replies_{recording_};
+    uint64_t output_date_ = 0;           // of the output that is being written
+    std::vector<uint64_t> print_dates_;  // for each print call
 };
 
 }  // namespace cinnabar::crash::directory

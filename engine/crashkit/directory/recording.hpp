@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "cinnabar/crash_directory.hpp"
+#include "crashkit/directory/attributes.hpp"
 #include "crashkit/directory/sector_store.hpp"
 
 namespace cinnabar::crash::directory {
@@ -19,11 +20,12 @@ using NodeId = uint32_t;
 inline constexpr NodeId kRoot = 1;
 
 struct Node {
-    enum class Kind : uint8_t { file, directory, symlink };
+    enum class Kind : uint8_t { file, directory, symlink, special };
 
     Kind kind = Kind::file;
-    uint32_t mode = 0;   // The last permissions that it had. They are not subject to a crash.
-    std::string target;  // of a symlink
+    Attributes attributes;  // before the workload, or at the creation
+    uint64_t links = 0;     // at that time; it is not saved
+    std::string target;     // of a symlink
     // The state before the workload. A node that the workload creates starts empty.
     uint64_t size = 0;
     Sectors sectors;
@@ -41,15 +43,26 @@ struct Call {
         rename,
         remove,
         sync,
-        print
+        print,
+        attributes,
+        failure,  // A write or rename that was made to fail, or a sync that has failed.
     };
 
     Action action = Action::write;
-    std::string function;  // of a sync
+    std::string function;  // of a sync or a failure
     std::string path;      // relative to the directory; the new name of a link or rename
     std::string source;    // the old name
     NodeId node = 0;       // the file that is changed, named, removed or synced
     uint64_t printed = 0;  // the length of the workload's output after this call
+    int64_t modified = 0;  // the file's modification time after a change of its data
+    uint32_t site = 0;     // an index into Recording::sites
+};
+
+// It is not subject to a crash: it holds from its call on.
+struct AttributeChange {
+    uint32_t call = 0;
+    NodeId node = 0;
+    Attributes attributes;
 };
 
 // Call i takes effect at time 2i. A sync that is part of it, or that a fix inserts, follows at
@@ -95,6 +108,7 @@ struct Sync {
     uint64_t covers = 0;  // So many changes were complete when the call began.
     NodeId node = 0;
     SectorRange range = {};
+    bool has_failed = false;  // No later sync writes the sectors that it covers.
 };
 
 struct Recording {
@@ -115,13 +129,22 @@ struct Recording {
     std::vector<Time> outputs;            // when a write of output begins a new line
     std::set<std::string> outward_links;  // the targets of links that lead out of the directory
     std::vector<Time> operations;         // when the operations of a history begin
+    std::vector<AttributeChange> attribute_changes;
+    std::vector<std::string> sites{""};  // the source lines of calls
+    bool has_output_dated_back = false;  // to the reply that led to it
+    bool asks_for_io_uring = false;
+    std::string workload_end;  // as in a report
 };
+
+// Moves each print call to just before the call whose index `dates` gives for it. The dates do not
+// decrease.
+void move_prints(Recording& recording, const std::vector<uint64_t>& dates);
 
 // Identifies a recording and the model under which it was searched.
 uint32_t checksum_of(const Recording& recording, FileModel model);
 
-// The file is private to one build. Both functions throw Failed.
-void save(const Recording& recording, FileModel model, const std::string& path);
-std::pair<Recording, FileModel> load(const std::string& path);
+// Only the build that wrote the file reads it. Both functions throw Failed.
+void save(const Recording& recording, const std::string& path);
+Recording load(const std::string& path);
 
 }  // namespace cinnabar::crash::directory

@@ -1,136 +1,183 @@
 #include "crashkit/directory/recoveries.hpp"
 
-#include <sys/resource.h>
-#include <unistd.h>
+#include <poll.h>
 
 #include <algorithm>
-#include <fstream>
+#include <vector>
 
+#include "base/check.hpp"
 #include "crashkit/crash/desk.hpp"
 #include "crashkit/directory/failures.hpp"
-#include "crashkit/directory/links.hpp"
 #include "crashkit/directory/paths.hpp"
 
 namespace cinnabar::crash::directory {
 
 namespace {
 
-// The address space is not limited, because Go, Java and LMDB reserve far more than they use.
-void limit_recovery(uint64_t bytes_max) {
-    ::setpgid(0, 0);  // A signal from the terminal must not look like a failure of the recovery.
-    const rlimit no_core = {0, 0};
-    ::setrlimit(RLIMIT_CORE, &no_core);
-    std::ifstream statm("/proc/self/statm");
-    uint64_t pages = 0;
-    for (int field = 0; field < 6; ++field) statm >> pages;  // The sixth counts data and stack.
-    const rlim_t used = pages * static_cast<uint64_t>(::getpagesize());
-    if (!statm || bytes_max >= RLIM_INFINITY - used) return;
-    const rlimit data = {used + bytes_max, used + bytes_max};
-    ::setrlimit(RLIMIT_DATA, &data);
+constexpr int kRecoveryPollMilliseconds = 50;
+
+std::string new_spare_directory(const Places& places, uint32_t slot) {
+    std::string spare = image_path(places, slot) + ".spare";
+    remove_tree(spare);
+    if (::mkdir(spare.c_str(), S_IRWXU) != 0)
+        throw_system_error(in_quotes(spare) + " cannot be created");
+    return spare;
 }
 
 }  // namespace
 
+Recoveries::Slot::Slot(const Context& context, const Recording& recording, Subject& subject,
+                       uint32_t number)
+    : image(recording, image_path(context.places, number),
+            new_spare_directory(context.places, number)),
+      worker(context, recording, subject, number) {}
+
+Recoveries::Recoveries(Context& context, const Recording& recording, Subject& subject,
+                       uint32_t jobs, std::optional<bool> may_refuse)
+    : context_(context),
+      recording_(recording),
+      subject_(subject),
+      jobs_(jobs),
+      may_refuse_(may_refuse) {}
+
+Recoveries::Key Recoveries::key_of(const DirectoryState& state, std::string_view printed) const {
+    return {state.hash(),
+            subject_.recovery_reads_output() ? std::hash<std::string_view>()(printed) : 0};
+}
+
+void Recoveries::prepare(const DirectoryState& state, std::string_view printed) {
+    if (Run& run = known_[key_of(state, printed)].first; !run.is_started)
+        start(run, state, printed);
+}
+
 Verdict Recoveries::judge(const DirectoryState& state, std::string_view printed, bool confirms) {
-    Known& known =
-        known_[{state.hash(),
-                subject_.recovery_reads_output() ? std::hash<std::string_view>()(printed) : 0}];
-    const bool is_new = known.first == nullptr;
-    if (is_new) known.first = recover(state, printed);
-    Verdict verdict = verdict_on(*known.first, printed);
-    if (verdict.is_refusal && !starts_with_data()) {
+    Verdict verdict = verdict_on(outcome_of(state, printed), printed);
+    Known& known = known_.at(key_of(state, printed));
+    const bool is_new = !std::exchange(known.is_judged, true);
+    if (verdict.is_refusal && may_refuse()) {
         refusals_ += is_new ? 1 : 0;
         return {};
     }
     if (verdict.what.empty() || !confirms) return verdict;
-    if (known.second == nullptr) known.second = recover(state, printed);
-    if (known.second == known.first || !verdict_on(*known.second, printed).what.empty())
-        return verdict;
+    const Outcome& second = run_alone(known.second, state, printed);
+    if (&second == known.first.outcome || !verdict_on(second, printed).what.empty()) return verdict;
     return {ViolationKind::not_deterministic,
             "first '" + verdict.what + "', but a second recovery of the same image succeeded"};
 }
 
-// Whether the directory held data before the workload, and the recovery accepts that. Such data is
-// as good as acknowledged.
-bool Recoveries::starts_with_data() {
-    if (starts_with_data_) return *starts_with_data_;
-    starts_with_data_ = false;
-    if (std::ranges::any_of(recording_.nodes, [](const Node& node) { return node.size > 0; })) {
-        const Verdict verdict = verdict_on(*recover(DirectoryState(recording_), ""), "");
-        refusals_ += verdict.is_refusal ? 1 : 0;
-        starts_with_data_ = verdict.what.empty();
-    }
-    return *starts_with_data_;
+// A recovery that ran beside others counts only if nothing suggests that they have collided.
+const Recoveries::Outcome& Recoveries::outcome_of(const DirectoryState& state,
+                                                  std::string_view printed) {
+    prepare(state, printed);
+    Run& run = known_.at(key_of(state, printed)).first;
+    while (run.outcome == nullptr) finish_one();
+    if (run.is_alone) return *run.outcome;
+    const std::string beside = verdict_on(*run.outcome, printed).what;
+    if (beside.empty() && !run.found_address_in_use) return *run.outcome;
+    const Run parallel = std::exchange(run, {});
+    const std::string alone = verdict_on(run_alone(run, state, printed), printed).what;
+    const bool shares_address = parallel.found_address_in_use && !run.found_address_in_use;
+    if (beside.empty() == alone.empty() && (!shares_address || beside.empty())) return *run.outcome;
+    throw Failed(
+        Errc::invalid_argument,
+        "recoveries collide when they run in parallel: " +
+            (shares_address  ? "one found its port or socket in use"
+             : alone.empty() ? "an image that passes alone failed with " + in_quotes(beside)
+                             : "an image that fails alone has passed") +
+            "; derive their ports and outside files from $CINNABAR_SLOT, raise their time "
+            "limit, or use one job");
+}
+
+const Recoveries::Outcome& Recoveries::run_alone(Run& run, const DirectoryState& state,
+                                                 std::string_view printed) {
+    if (run.outcome != nullptr) return *run.outcome;
+    while (running_ > 0) finish_one();
+    start(run, state, printed);
+    finish_one();
+    return *run.outcome;
+}
+
+void Recoveries::start(Run& run, const DirectoryState& state, std::string_view printed) {
+    if (running_ == jobs_) finish_one();
+    if (running_ == slots_.size())
+        slots_.emplace_back(context_, recording_, subject_, static_cast<uint32_t>(slots_.size()));
+    Slot& slot = *std::ranges::find(slots_, nullptr, &Slot::run);
+    slot.image.install(state);
+    for (const std::string& refused : slot.image.refused())
+        context_.remark(
+            "the system does not let the images keep the " + refused +
+            " of the directory's files; run as root, with an image directory on the same "
+            "kind of file system");
+    slot.worker.start(printed);
+    slot.run = &run;
+    run.is_started = true;
+    if (++running_ == 1) return;
+    for (Slot& other : slots_)
+        if (other.run != nullptr) other.run->is_alone = false;
+}
+
+void Recoveries::finish_one() {
+    CNB_CHECK(running_ > 0);
+    std::vector<pollfd> workers;
+    workers.reserve(slots_.size());
+    for (const Slot& slot : slots_)
+        workers.push_back({slot.run == nullptr ? -1 : slot.worker.descriptor(), POLLIN, 0});
+    do {
+        if (!context_.goes_on()) throw Stopped();
+    } while (::poll(workers.data(), workers.size(), kRecoveryPollMilliseconds) <= 0);
+    const auto ready =
+        std::ranges::find_if(workers, [](const pollfd& one) { return one.revents != 0; });
+    Slot& slot = *std::next(slots_.begin(), ready - workers.begin());
+    Recovered recovered = slot.worker.finish();
+    slot.image.invalidate(recovered.changes);
+    Run& run = *std::exchange(slot.run, nullptr);
+    --running_;
+    ++count_;
+    run.outcome = &*outcomes_.emplace(recovered.ending, std::move(recovered.said)).first;
+    run.found_address_in_use = recovered.found_address_in_use;
+    for (const std::string& pattern : recovered.changes.patterns)
+        run.pattern_of_changes += std::hash<std::string>()(pattern);
+    has_opened_ = has_opened_ || recovered.has_opened_its_image;
+    if (!recovered.original_opened.empty())
+        context_.remark("the recovery reads " + in_quotes(recovered.original_opened) +
+                        " in the tested directory instead of its image: is an absolute path stored "
+                        "somewhere?");
+}
+
+uint64_t Recoveries::pattern_of_changes(const DirectoryState& state,
+                                        std::string_view printed) const {
+    return known_.at(key_of(state, printed)).first.pattern_of_changes;
+}
+
+// Data that the directory held before the workload, and that the recovery accepts, is as good as
+// acknowledged.
+bool Recoveries::may_refuse() {
+    if (!may_refuse_)
+        may_refuse_ = std::ranges::none_of(recording_.nodes,
+                                           [](const Node& node) { return node.size > 0; }) ||
+                      !verdict_on(outcome_of(DirectoryState(recording_), ""), "").what.empty();
+    return *may_refuse_;
+}
+
+std::optional<std::string> Recoveries::failure_without_a_crash() {
+    const Verdict after =
+        verdict_on(outcome_of(final_state_of(recording_), recording_.output), recording_.output);
+    // An exception of the oracle is reported as the oracle's.
+    if (after.what.empty() || after.kind == ViolationKind::oracle_threw ||
+        verdict_on(outcome_of(DirectoryState(recording_), ""), "").what.empty())
+        return std::nullopt;
+    return after.what;
 }
 
 Verdict Recoveries::verdict_on(const Outcome& outcome, std::string_view printed) {
     if (outcome.first.kind == Ending::Kind::timed_out)
-        return {ViolationKind::hung, "recovery did not finish within " +
-                                         std::to_string(options_.recovery_time_max.count()) +
-                                         " ms"};
+        return {ViolationKind::hung,
+                "recovery did not finish within " +
+                    std::to_string(context_.options.search.recovery_time_max.count()) + " ms"};
     if (outcome.second.size() > Desk::kTextMax)
         return {ViolationKind::threw,
                 "the output of the recovery exceeds " + size_text(Desk::kTextMax)};
     return subject_.judge(outcome.first, outcome.second, printed);
-}
-
-const Recoveries::Outcome* Recoveries::recover(const DirectoryState& state,
-                                               std::string_view printed) {
-    image_.install(state);
-    said_.clear();
-    const Job job{.body =
-                      [&](int output) {
-                          limit_recovery(options_.recovery_memory_bytes_max);
-                          return subject_.recover(image_.root(), printed, output);
-                      },
-                  .watched = image_.root(),
-                  .filter = filter_,
-                  .time_max = options_.recovery_time_max,
-                  .goes_on = goes_on_};
-    const Ending ending = tracer_.run(job, *this);
-    if (ending.kind == Ending::Kind::stopped) throw Stopped();
-    ++count_;
-    return &*outcomes_.emplace(ending, said_).first;
-}
-
-void Recoveries::check_access(const FileCall& call) {
-    if (const auto changed = changed_below(call, recording_.root))
-        throw Failed(Errc::invalid_argument,
-                     "the recovery was stopped before it changed " + in_quotes(*changed) +
-                         " in the tested directory; it must use the path that it is given, and no "
-                         "absolute path that is stored in its files");
-    if (const auto outside = escape_of(call, recording_.outward_links))
-        throw Failed(Errc::invalid_argument,
-                     "the recovery was stopped before it changed " + in_quotes(*outside) +
-                         " through a link that leads out of the directory; replace the link with "
-                         "its target");
-    has_opened_ = has_opened_ || relative_to(image_.root(), call.path);
-    const auto original = relative_to(recording_.root, call.path);
-    if (original && !original_opened_ && call.status && S_ISREG(call.status->st_mode) &&
-        std::ranges::count(recording_.calls, *original, &Call::path) > 0)
-        original_opened_ = original;
-}
-
-Observer::Next Recoveries::begin(const FileCall& call) {
-    check_access(call);
-    if (call.verb != FileCall::Verb::write) {
-        image_.note(call);
-        return Next::ignore;
-    }
-    if (!call.status || !S_ISREG(call.status->st_mode)) return Next::ignore;
-    // The offset is read at the start, so another write must not move it meanwhile.
-    return call.function == std::string_view("splice") ? Next::follow : Next::follow_alone;
-}
-
-void Recoveries::end(const FileCall& call, std::optional<int64_t> result) {
-    if (result && *result <= 0) return;
-    FileCall written = call;
-    if (result) written.length = static_cast<uint64_t>(*result);
-    image_.note(written);
-}
-
-void Recoveries::output(std::string_view bytes) {
-    if (said_.size() <= Desk::kTextMax) said_ += bytes;
 }
 
 }  // namespace cinnabar::crash::directory

@@ -2,14 +2,12 @@
 
 #include <algorithm>
 #include <cmath>
-#include <numeric>
 #include <random>
 
 #include "crashkit/crash/budget.hpp"
 #include "crashkit/crash/run.hpp"
-#include "crashkit/directory/call_text.hpp"
-#include "crashkit/explain/earlier.hpp"
-#include "crashkit/explain/reduce.hpp"
+#include "crashkit/directory/failures.hpp"
+#include "crashkit/directory/turns.hpp"
 #include "crashkit/explain/violation.hpp"
 #include "crashkit/sim/explore.hpp"
 
@@ -17,95 +15,115 @@ namespace cinnabar::crash::directory {
 
 namespace {
 
-constexpr uint64_t kImagesInThirdRound = 8;
-constexpr std::chrono::milliseconds kShortestByDefault(5'000), kLongestByDefault(30'000);
-constexpr size_t kPromisesMax = 16;  // So many of the last acknowledgements can be named.
+using std::chrono::milliseconds;
 
-void put_extreme(CrashPoint& point, bool all_survives) {
-    explain::Reducer(point.lines(), point.image(), {}, 0).put(all_survives, {});
+constexpr milliseconds kShortestByDefault(5'000), kLongestByDefault(30'000);
+constexpr size_t kTargetPoints = 8;  // at each end of the stretch in which the target may fail
+
+size_t points_until(const Timeline& timeline, Time time) {
+    const std::vector<Time>& points = timeline.crash_points();
+    return static_cast<size_t>(std::ranges::upper_bound(points, time) - points.begin());
+}
+
+bool has_same_blame(const Explanation& one, const Explanation& other) {
+    return one.blamed_call && one.blamed_call == other.blamed_call &&
+           is_same_failure({one.violation.kind, one.violation.what}, other.violation);
 }
 
 }  // namespace
 
 Search::Search(const Timeline& timeline, Recoveries& recoveries, const Subject& subject,
-               const Options& options, uint32_t workload)
+               const Options& options, const Scope& scope, uint32_t workload)
     : timeline_(timeline),
-      recording_(timeline.recording()),
       recoveries_(recoveries),
-      subject_(subject),
       options_(options),
-      workload_(workload),
-      points_(timeline.crash_points().size()),
-      begin_(Clock::now()) {}
+      scope_(scope),
+      explainer_(timeline, recoveries, subject, options, workload),
+      first_point_(points_until(timeline, scope.after)),
+      rounds_(timeline, first_point_, options.seed),
+      points_(timeline.crash_points().size()) {}
 
-void Search::run(std::chrono::milliseconds time_max) {
-    time_max_ = time_max.count() > 0 ? time_max : kLongestByDefault;
-    // Consecutive images differ little if the two extremes have separate rounds.
-    for (const bool all_survives : {false, true}) {
-        ++round_;
-        for (done_in_round_ = 0; done_in_round_ < points_.size() && !has_ended(); ++done_in_round_)
-            try_extreme(done_in_round_, all_survives);
-        has_stopped_ = has_stopped_ || done_in_round_ < points_.size();
-        if (options_.images_per_crash_point_max == 1) return;
+void Search::run() {
+    if (scope_.target != nullptr) try_target();
+    while (const auto image = rounds_.next(!has_time())) {
+        if (has_ended()) {
+            has_stopped_ = true;
+            break;
+        }
+        try_likely(*image);
     }
-    if (time_max.count() == 0)
-        time_max_ =
-            std::clamp(10 * (since(begin_) - explaining_), kShortestByDefault, kLongestByDefault);
-    deepening_since_ = Clock::now();
-
-    // A round that the time cuts short must not favour the start of the workload.
-    std::vector<size_t> order(points_.size());
-    std::iota(order.begin(), order.end(), size_t{0});
-    std::shuffle(order.begin(), order.end(), std::mt19937_64(options_.seed));
+    const std::vector<size_t> order = points_in_turns();
     const uint64_t most = options_.images_per_crash_point_max;
-    for (uint64_t images = std::min(kImagesInThirdRound, most); !has_ended();
-         images = images > most / 4 ? most : images * 4) {
-        ++round_;
-        for (done_in_round_ = 0; done_in_round_ < order.size() && !has_ended(); ++done_in_round_)
-            deepen(order[done_in_round_], images);
-        if (images == most) return;
+    for (uint64_t images = std::min(kFirstPassImages, most); most > 2;
+         images = images > most / kPassGrowth ? most : images * kPassGrowth) {
+        for (const size_t index : order)
+            if (has_time() && !has_ended()) deepen(index, images);
+        if (images == most) break;
     }
+    settle(0);
 }
 
-std::chrono::milliseconds Search::since(Clock::time_point begin) const {
-    return std::chrono::duration_cast<std::chrono::milliseconds>(Clock::now() - begin);
+// A fix may only move the failure to a crash point nearby, so those come first.
+void Search::try_target() {
+    const std::vector<uint32_t>& lost = scope_.target->lost_changes;
+    const Change& blamed = timeline_.recording().changes[scope_.target->blamed_change.value()];
+    const size_t first = points_until(timeline_, time_of(blamed.call));
+    const size_t end =
+        std::min(points_until(timeline_, scope_.target->time - 1) + 1, points_.size());
+    for (size_t index = first; index < end && !has_ended(); ++index) {
+        if (index >= first + kTargetPoints && index + kTargetPoints < end) continue;
+        CrashPoint& point = crash_point(index);
+        point.lose([&](uint32_t change) { return std::ranges::binary_search(lost, change); });
+        visit(index, point);
+    }
+    charge(certain_time_);
 }
 
-// Without a violation, the first two rounds are never cut short. Reductions have time of their own.
-bool Search::has_ended() {
-    has_stopped_ = has_stopped_ || failing_ >= options_.violations_max || hung_ >= kHungImagesMax;
-    if (has_stopped_) return true;
-    if (!found_.empty())
-        return since(begin_) - explaining_ > time_max_ || explaining_ > 2 * time_max_;
-    return deepening_since_ && since(*deepening_since_) > time_max_;
+void Search::try_likely(const LikelyImage& image) {
+    const uint64_t most = options_.images_per_crash_point_max;
+    const bool is_certain =
+        image.is_extreme() &&
+        (image.point - first_point_ < scope_.certain_points || image.point + 1 == points_.size());
+    const bool is_allowed = image.is_extreme() ? most > 1 || image.round == Round::nothing
+                                               : points_[image.point].optional_images + 2 < most;
+    if (!is_allowed || (!is_certain && !has_time())) return;
+    CrashPoint& point = crash_point(image.point);
+    image.put_into(point, timeline_.recording());
+    const size_t before = points_[image.point].tried.size();
+    visit(image.point, point, !image.is_extreme());
+    if (!image.is_extreme())
+        points_[image.point].optional_images += points_[image.point].tried.size() - before;
+    ++tried_in_.at(static_cast<size_t>(image.round));
+    charge(is_certain ? certain_time_ : optional_time_);
 }
 
-void Search::try_extreme(size_t index, bool all_survives) {
-    Point& known = points_[index];
-    if (known.is_exhausted) return;
-    CrashPoint point(timeline_, timeline_.crash_points()[index]);
-    if (all_survives)
-        put_extreme(point, true);
-    else
-        known.states_log10 = sim::states_log10(point.lines());
-    known.is_exhausted = point.lines().empty();
-    visit(index, point);
+std::vector<size_t> Search::points_in_turns() const {
+    std::map<std::string, std::vector<size_t>> alike;
+    for (size_t index = first_point_; index < points_.size(); ++index)
+        alike[pattern_of_point(timeline_, index)].push_back(index);
+    std::mt19937_64 random(options_.seed);
+    for (auto& [pattern, points] : alike) std::ranges::shuffle(points, random);
+    return in_turns(alike);
 }
 
 // Names are explored first, with everything else surviving, and then names and sizes. They are few,
 // so a sample of all lines would seldom include them.
 void Search::deepen(size_t index, uint64_t images_max) {
     Point& known = points_[index];
-    if (known.is_exhausted || known.tried.size() >= options_.images_per_crash_point_max) return;
-    CrashPoint point(timeline_, timeline_.crash_points()[index]);
+    const uint64_t most = options_.images_per_crash_point_max;
+    if (known.is_exhausted || known.tried.size() >= most) return;
+    CrashPoint& point = crash_point(index);
     const auto explore = [&](const sim::PendingLines& lines) {
         sim::ExploreOptions levels{.pair_lines_max = options_.pair_lines_max,
                                    .cover_pairs = true,
                                    .random_images = options_.random_images,
                                    .seed = options_.seed + index};
         levels.images_max = shares(sim::images_at_most(lines, levels), images_max);
-        return sim::explore(point.newest(), lines, point.image(), levels,
-                            [&] { return visit(index, point); });
+        return sim::explore(point.newest(), lines, point.image(), levels, [&] {
+            visit(index, point);
+            charge(optional_time_);
+            return has_time() && !has_ended() && known.tried.size() < most;
+        });
     };
     sim::Explored explored;
     size_t lines_before = 0;
@@ -119,140 +137,135 @@ void Search::deepen(size_t index, uint64_t images_max) {
     known.is_exhausted = !explored.stopped && explored.cut_short == 0;
 }
 
-std::string_view Search::printed_at(const CrashPoint& point) const {
-    return std::string_view(recording_.output).substr(0, timeline_.printed_by(point.time()));
+CrashPoint& Search::crash_point(size_t index) {
+    const Time time = timeline_.crash_points()[index];
+    if (!last_point_ || last_point_->time() != time) last_point_.emplace(timeline_, time);
+    if (points_[index].tried.empty())
+        points_[index].states_log10 = sim::states_log10(last_point_->lines());
+    return *last_point_;
 }
 
-bool Search::visit(size_t index, CrashPoint& point) {
-    std::unordered_set<uint64_t>& tried = points_[index].tried;
-    if (!tried.insert(point.image().hash()).second) return true;
-    const DirectoryState state = point.state();
-    const std::string_view printed = printed_at(point);
-    if (judged_.contains({state.hash(), printed.size()})) {
+// The verdicts are taken in the order of the images, so the number of jobs changes no report.
+void Search::visit(size_t index, CrashPoint& point, bool has_one_loss) {
+    if (!points_[index].tried.insert(point.image().hash()).second) return;
+    DirectoryState state = point.state();
+    const std::string_view printed = timeline_.output_before(point.time());
+    if (!judged_.emplace(state.hash(), printed.size()).second) {
         ++repeated_;
-    } else {
-        const Verdict verdict = recoveries_.judge(state, printed, true);
-        judged_.emplace(state.hash(), printed.size());
-        if (!verdict.what.empty()) add_failure(index, point, verdict);
+        return;
     }
-    return !has_ended() && tried.size() < options_.images_per_crash_point_max;
+    recoveries_.prepare(state, printed);
+    pending_.push_back({index, point.selection(), std::move(state), has_one_loss});
+    settle(4 * (recoveries_.jobs() - 1));
+}
+
+void Search::settle(size_t pending_max) {
+    for (; pending_.size() > pending_max && !has_ended(); pending_.pop_front()) {
+        const Pending& image = pending_.front();
+        const std::string_view printed =
+            timeline_.output_before(timeline_.crash_points()[image.point]);
+        const Verdict verdict = recoveries_.judge(image.state, printed, true);
+        if (!verdict.what.empty()) {
+            add_failure(image, verdict);
+        } else if (const uint64_t pattern = recoveries_.pattern_of_changes(image.state, printed)) {
+            auto& alike = repaired_[pattern];
+            if (alike.size() < options_.recovery_crashes_max)
+                alike.push_back({image.state, image.point});
+        }
+    }
 }
 
 // A reduction takes hundreds of recoveries. It is skipped for an image that fails like a known
 // violation, unless it comes earlier or lacks that violation's cause.
-void Search::add_failure(size_t index, CrashPoint& point, const Verdict& verdict) {
-    ++failing_;
+void Search::add_failure(const Pending& image, const Verdict& verdict) {
+    if (scope_.checks_recovery && failing_ == 0)
+        if (const auto failure = recoveries_.failure_without_a_crash())
+            throw Failed(Errc::invalid_argument,
+                         "there is no verdict, because the recovery fails without a crash, both "
+                         "before and after the workload; run it on a copy of the directory, and "
+                         "correct it. It says: " +
+                             *failure);
     hung_ += verdict.kind == ViolationKind::hung ? 1 : 0;
-    auto same = std::ranges::find_if(found_, [&](const Found& known) {
-        return known.violation.kind == verdict.kind && *known.crash_points.begin() <= index &&
-               explain::differ_in_data_alone(known.violation.what, verdict.what) &&
-               (!known.lost_change || point.loses(*known.lost_change));
+    if (scope_.target != nullptr && !is_same_failure(verdict, scope_.target->violation)) {
+        if (other_failure_.empty()) other_failure_ = verdict.what;
+        return;
+    }
+    ++failing_;
+    CrashPoint point(timeline_, timeline_.crash_points()[image.point]);
+    point.select(image.selection);
+    auto same = std::ranges::find_if(found_, [&](const Explanation& known) {
+        return is_same_failure(verdict, known.violation) && known.time <= point.time() &&
+               (!known.blamed_change || point.loses(*known.blamed_change));
     });
     if (same == found_.end()) {
-        const std::chrono::milliseconds searched = since(begin_) - explaining_;
-        Found one = explained(index, point, verdict);
-        explaining_ = since(begin_) - searched;
-        same = std::ranges::find_if(found_, [&](const Found& known) {
-            return explain::is_same_cause(known.violation, one.violation);
+        const Clock::time_point begin = Clock::now();
+        Explanation one = explainer_.explain(image.point, point, verdict,
+                                             image.has_one_loss || scope_.target != nullptr);
+        const Clock::duration spent = Clock::now() - begin;
+        explaining_time_ += spent;
+        charged_until_ += spent;
+        same = std::ranges::find_if(found_, [&](const Explanation& known) {
+            return explain::is_same_cause(known.violation, one.violation) ||
+                   has_same_blame(known, one);
         });
         if (same == found_.end()) {
-            time_to_find_ = searched;
+            time_to_find_ = std::chrono::duration_cast<milliseconds>(optional_time_);
             same = found_.insert(same, std::move(one));
-        } else if (index < *same->crash_points.begin()) {
+            failing_points_.emplace_back();
+        } else if (one.time < same->time) {
             one.violation.images = same->violation.images;
-            one.crash_points = std::move(same->crash_points);
             *same = std::move(one);
         }
     }
+    std::set<size_t>& points = failing_points_[static_cast<size_t>(same - found_.begin())];
+    points.insert(image.point);
     ++same->violation.images;
-    same->crash_points.insert(index);
-    same->violation.crash_points = same->crash_points.size();
+    same->violation.crash_points = points.size();
 }
 
-// The explorer's image is the same afterwards.
-Search::Found Search::explained(size_t index, CrashPoint& point, const Verdict& verdict) {
-    explain::Lines shown;
-    for (const auto& [line, stores] : point.lines()) shown[line] = point.image().line(line);
-    point.deselect_dependents();
-    Violation violation = unexplained(index, verdict);
-    const explain::Finding finding = explain::explain(failure_of(point, verdict.kind), violation);
-    Found one{std::move(violation), point.state(), {}, finding.fix.has_value(), {}, {}};
-    if (finding.lost_store) one.lost_change = finding.lost_store->sequence;
-    if (!options_.page_folder.empty()) one.page = page_content(timeline_, point, finding, subject_);
-    for (const auto& [line, value] : shown) point.image().put(line, value);
-    return one;
+void Search::charge(Clock::duration& account) {
+    const Clock::time_point now = Clock::now();
+    account += now - std::exchange(charged_until_, now);
 }
 
-Violation Search::unexplained(size_t index, const Verdict& verdict) const {
-    const Time time = timeline_.crash_points()[index];
-    Violation violation;
-    violation.kind = verdict.kind;
-    violation.what = verdict.what;
-    violation.images = 0;
-    violation.crash_point = index + 1;
-    violation.where = text_of_time(recording_, time);
-    violation.operations = static_cast<uint64_t>(
-        std::ranges::lower_bound(recording_.operations, time) - recording_.operations.begin());
-    const std::string begun =
-        violation.operations == 0 ? "" : "operation " + std::to_string(violation.operations - 1);
-    violation.since = explain::since_text(violation.crash_point, begun, false);
-    return violation;
+milliseconds Search::time_max() const {
+    if (scope_.time_max.count() > 0) return scope_.time_max;
+    return std::clamp(std::chrono::duration_cast<milliseconds>(10 * certain_time_),
+                      kShortestByDefault, kLongestByDefault);
 }
 
-explain::Failure Search::failure_of(CrashPoint& point, ViolationKind kind) {
-    const auto hung = std::make_shared<uint64_t>(0);
-    return {
-        .pending = point.lines(),
-        .image = point.image(),
-        .wrong =
-            [this, &point, kind, hung] {
-                const Verdict verdict = recoveries_.judge(point.state(), printed_at(point));
-                *hung += verdict.kind == ViolationKind::hung ? 1 : 0;
-                return verdict.kind == kind ? verdict.what : "";
-            },
-        .outcome = {},
-        .has_enough = [hung] { return *hung >= kHungImagesMax; },
-        .tries_max = explain::is_reducible(kind) ? options_.reduction_images_max : 0,
-        .name = {},
-        .workload = workload_,
-        .until =
-            [this, &point](const explain::Finding::Store&) {
-                return broken_promise(point).value_or("what was durable or acknowledged by then");
-            },
-        .why_none_helps =
-            [this, &point] {
-                const auto promise = broken_promise(point);
-                return promise
-                           ? *promise +
-                                 ", but every image fails: is the acknowledged data "
-                                 "written by then?"
-                           : "the durable state already fails, whichever unsynced calls survive";
-            },
-        .describe =
-            [this](const sim::Unit& unit, size_t word) {
-                const bool has_word = (unit.mask & 1U << word) != 0;
-                return describe_change(
-                    recording_, has_word ? CrashPoint::change_in(unit, word) : unit.sequence);
-            }};
+bool Search::has_time() const {
+    return std::chrono::duration_cast<milliseconds>(optional_time_) < time_max();
 }
 
-// The acknowledgement without which, and without all later ones, losing everything is correct.
-std::optional<std::string> Search::broken_promise(CrashPoint& point) {
-    put_extreme(point, false);
-    const DirectoryState state = point.state();
-    std::string printed(printed_at(point));
-    size_t promises = 0;
-    for (size_t end = printed.size(); end > 0 && promises < kPromisesMax;) {
-        const size_t begin = end < 2 ? 0 : printed.rfind('\n', end - 2) + 1;
-        const std::string line = printed.substr(begin, end - begin);
-        const std::string promise = subject_.meaning_of(line.substr(0, line.find('\n'))).promise;
-        end = begin;
-        if (promise.empty()) continue;
-        ++promises;
-        printed.erase(begin, line.size());
-        if (recoveries_.judge(state, printed).what.empty()) return promise;
+// Without a violation, the certain images are never left out. Reductions have time of their own.
+bool Search::has_ended() {
+    has_stopped_ = has_stopped_ || failing_ >= options_.violations_max || hung_ >= kHungImagesMax;
+    if (has_stopped_ || found_.empty()) return has_stopped_;
+    const milliseconds most = scope_.time_max.count() > 0 ? scope_.time_max : kLongestByDefault;
+    return std::chrono::duration_cast<milliseconds>(
+               std::max(certain_time_ + optional_time_, explaining_time_ / 2)) > most;
+}
+
+std::vector<RepairedImage> Search::repaired_images() const {
+    return in_turns(repaired_);
+}
+
+std::string Search::text_of_rounds() const {
+    constexpr std::array<const char*, kRounds> kNames{"every prefix of the calls",
+                                                      "the loss of all unsynced calls",
+                                                      "each single lost call", "each torn write"};
+    std::string completed, unfinished;
+    for (size_t round = 0; round < kRounds; ++round) {
+        const uint64_t images = rounds_.images_in(static_cast<Round>(round));
+        if (tried_in_.at(round) == images)
+            completed += (completed.empty() ? "" : ", ") + std::string(kNames.at(round));
+        else
+            unfinished += kNames.at(round) + (" (" + std::to_string(tried_in_.at(round)) + " of " +
+                                              std::to_string(images) + "), ");
     }
-    return std::nullopt;
+    return "completed at all crash points: " + (completed.empty() ? "no round" : completed) +
+           "; unfinished: " + unfinished + "the deep search (see --seconds and --images)";
 }
 
 Report Search::report() const {
@@ -263,7 +276,7 @@ Report Search::report() const {
             explored.add({.crash_points = 1,
                           .images = point.tried.size(),
                           .states_log10 = point.states_log10});
-    for (const Found& one : found_) report.violations.push_back(one.violation);
+    for (const Explanation& one : found_) report.violations.push_back(one.violation);
     report.crash_points = explored.crash_points;
     report.images_distinct = judged_.size();
     report.images_repeated = repeated_;
@@ -277,15 +290,20 @@ Report Search::report() const {
     report.stopped = has_stopped_;
     report.seconds = std::chrono::duration<double>(Clock::now() - begin_).count();
     report.images_per_s = static_cast<double>(report.images_distinct) / report.seconds;
+    report.rounds = text_of_rounds();
+    if (report.not_tried_log10 == 0 && !has_stopped_ && report.crash_points == points_.size())
+        report.rounds = "all rounds were completed, and every possible image was tried";
     return report;
 }
 
 std::string Search::progress() const {
     using explain::count_text;
-    return "round " + std::to_string(round_) + ": " + std::to_string(done_in_round_) + " of " +
-           count_text(points_.size(), "crash point") + ", " + count_text(judged_.size(), "image") +
-           ", " + count_text(found_.size(), "violation") + ", " +
-           std::to_string(since(begin_).count() / 1000) + " s";
+    return count_text(points_.size() - first_point_, "crash point") + ", " +
+           count_text(judged_.size(), "image") + ", " + count_text(found_.size(), "violation") +
+           ", " +
+           std::to_string(
+               std::chrono::duration_cast<std::chrono::seconds>(Clock::now() - begin_).count()) +
+           " s";
 }
 
 }  // namespace cinnabar::crash::directory

@@ -1,11 +1,12 @@
-// Searches the crash points of one timeline. The first two rounds test every point with nothing and
-// with everything surviving. Each further round allows four times as many images for each point,
-// until all levels of the explorer are exhausted or the time is over.
+// Searches the crash points of one timeline. The likely images come first (rounds.hpp). Then each
+// pass allows four times as many images for each point, until all levels of the explorer are
+// exhausted or the time is over.
 #pragma once
 
 #include <algorithm>
 #include <chrono>
 #include <cstdint>
+#include <deque>
 #include <optional>
 #include <set>
 #include <string>
@@ -13,38 +14,50 @@
 #include <utility>
 #include <vector>
 
-#include "crashkit/directory/crash_point.hpp"
-#include "crashkit/directory/file_rows.hpp"
-#include "crashkit/directory/recoveries.hpp"
-#include "crashkit/explain/explain.hpp"
+#include "crashkit/directory/explanation.hpp"
+#include "crashkit/directory/rounds.hpp"
 
 namespace cinnabar::crash::directory {
 
+// What a search covers.
+struct Scope {
+    Time after = 0;  // Crash points up to this time are left out.
+    // So many of the first crash points, and the last, get their two extreme images in any case.
+    size_t certain_points = SIZE_MAX;
+    // For all other images. Zero selects the default.
+    std::chrono::milliseconds time_max{0};
+    // If set, the search ends when it finds this failure, and explains no other.
+    const Explanation* target = nullptr;
+    // Whether a recovery that fails without a crash, before and after, prevents a verdict.
+    bool checks_recovery = false;
+};
+
+// An image that passed, and whose recovery changes it.
+struct RepairedImage {
+    DirectoryState state;
+    size_t point = 0;
+};
+
 class Search {
   public:
-    // A violation, and what is needed to try its fix and to write its files.
-    struct Found {
-        Violation violation;
-        DirectoryState state;
-        std::optional<size_t> lost_change;
-        bool has_fix = false;  // A sync of that change may help.
-        std::optional<PageContent> page;
-        std::set<size_t> crash_points;
-    };
-
     // Everything outlives it. `workload` identifies the recording in replay tokens.
     Search(const Timeline& timeline, Recoveries& recoveries, const Subject& subject,
-           const Options& options, uint32_t workload);
+           const Options& options, const Scope& scope, uint32_t workload);
 
-    // A time of zero selects the default. If it throws, what it has found until then remains.
-    void run(std::chrono::milliseconds time_max);
+    // If it throws, what it has found until then remains.
+    void run();
 
-    const std::vector<Found>& found() const { return found_; }
+    const std::vector<Explanation>& found() const { return found_; }
+    // The first failure that is not the target.
+    const std::string& other_failure() const { return other_failure_; }
+    // Recoveries that look alike take turns in it.
+    std::vector<RepairedImage> repaired_images() const;
     Report report() const;
     std::string progress() const;
+    std::chrono::milliseconds time_max() const;
     // Enough time for a search with a fix to get further than this one needed.
     std::chrono::milliseconds time_for_a_fix() const {
-        return std::max({time_max_ / 4, 2 * time_to_find_, std::chrono::milliseconds(1)});
+        return std::max({time_max() / 4, 2 * time_to_find_, std::chrono::milliseconds(1)});
     }
 
   private:
@@ -52,42 +65,57 @@ class Search {
     struct Point {
         std::unordered_set<uint64_t> tried;  // hashes of the explorer's images
         double states_log10 = 0;
+        uint64_t optional_images = 0;
         bool is_exhausted = false;
     };
+    // Its recovery has been started.
+    struct Pending {
+        size_t point = 0;
+        explain::Lines selection;
+        DirectoryState state;
+        bool has_one_loss = false;  // Its failure needs no simpler one in its place.
+    };
 
-    void try_extreme(size_t index, bool all_survives);
+    void try_target();
+    void try_likely(const LikelyImage& image);
+    std::vector<size_t> points_in_turns() const;
     void deepen(size_t index, uint64_t images_max);
-    bool visit(size_t index, CrashPoint& point);
-    bool has_ended();
-    std::chrono::milliseconds since(Clock::time_point begin) const;
+    CrashPoint& crash_point(size_t index);
+    void visit(size_t index, CrashPoint& point, bool has_one_loss = false);
+    void settle(size_t pending_max);
+    void add_failure(const Pending& image, const Verdict& verdict);
 
-    std::string_view printed_at(const CrashPoint& point) const;
-    void add_failure(size_t index, CrashPoint& point, const Verdict& verdict);
-    Found explained(size_t index, CrashPoint& point, const Verdict& verdict);
-    explain::Failure failure_of(CrashPoint& point, ViolationKind kind);
-    Violation unexplained(size_t index, const Verdict& verdict) const;
-    std::optional<std::string> broken_promise(CrashPoint& point);
+    void charge(Clock::duration& account);
+    bool has_time() const;
+    bool has_ended();
+    std::string text_of_rounds() const;
 
     const Timeline& timeline_;
-    const Recording& recording_;
     Recoveries& recoveries_;
-    const Subject& subject_;
     const Options& options_;
-    const uint32_t workload_;
+    const Scope scope_;
+    Explainer explainer_;
+    const size_t first_point_;
+    Rounds rounds_;
 
     std::vector<Point> points_;
+    std::optional<CrashPoint> last_point_;
     std::set<std::pair<uint64_t, uint64_t>> judged_;  // states, and the length of the output
-    std::vector<Found> found_;
+    std::deque<Pending> pending_;
+    std::vector<Explanation> found_;
+    std::vector<std::set<size_t>> failing_points_;  // for each of them
+    std::string other_failure_;
+    std::map<uint64_t, std::vector<RepairedImage>> repaired_;  // by the pattern of the changes
+    std::array<uint64_t, kRounds> tried_in_ = {};
     uint64_t repeated_ = 0;
     uint64_t failing_ = 0;
     uint64_t hung_ = 0;
     bool has_stopped_ = false;
-    size_t round_ = 0;
-    size_t done_in_round_ = 0;
-    Clock::time_point begin_;
-    std::optional<Clock::time_point> deepening_since_;
-    std::chrono::milliseconds time_max_{0};
-    std::chrono::milliseconds explaining_{0};
+    const Clock::time_point begin_ = Clock::now();
+    Clock::time_point charged_until_ = begin_;
+    Clock::duration certain_time_{0};
+    Clock::duration optional_time_{0};
+    Clock::duration explaining_time_{0};
     std::chrono::milliseconds time_to_find_{0};
 };
 

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <filesystem>
+#include <forward_list>
 #include <vector>
 
 #include "crashkit/directory/failures.hpp"
@@ -29,16 +30,15 @@ std::map<std::string, RealEntry> real_entries_of(const std::string& directory) {
         struct stat status = {};
         if (::lstat(entry.path().c_str(), &status) != 0)
             throw_system_error("cannot read " + in_quotes(entry.path().native()));
-        if (auto node = node_for(entry.path(), status))
-            entries[entry.path().filename()] = {status, std::move(*node)};
+        entries[entry.path().filename()] = {status, node_for(entry.path(), status)};
     }
     if (error)
         throw Failed(Errc::io, "cannot read " + in_quotes(directory) + ": " + error.message());
     return entries;
 }
 
-os::Descriptor open_to_read(const std::string& path) {
-    os::Descriptor file(::open(path.c_str(), O_RDONLY | O_NOFOLLOW | O_CLOEXEC));
+os::Descriptor opened(const std::string& path) {
+    os::Descriptor file = open_to_read(path);
     if (!file.valid()) throw_system_error("cannot read " + in_quotes(path));
     return file;
 }
@@ -49,7 +49,7 @@ std::optional<std::string> file_difference(const Recording& recording, const Dir
         return " has " + std::to_string(size) + " bytes instead of " +
                std::to_string(state.file(node)->size);
     std::optional<std::string> difference;
-    recording.store.compare(open_to_read(path).get(), size, {}, state.sectors_of(node, {}),
+    recording.store.compare(opened(path).get(), size, {}, state.sectors_of(node, {}),
                             [&](uint64_t number, std::string_view) {
                                 if (!difference)
                                     difference =
@@ -61,6 +61,7 @@ std::optional<std::string> file_difference(const Recording& recording, const Dir
 
 std::optional<std::string> difference_below(const Recording& recording, const DirectoryState& state,
                                             NodeId directory, const std::string& path) {
+    const Unlocked listable(path, S_IRUSR | S_IXUSR);
     const auto real = real_entries_of(path);
     const auto expected = state.entries_of(directory);
     for (const auto& [name, entry] : real)
@@ -84,9 +85,10 @@ std::optional<std::string> difference_below(const Recording& recording, const Di
 
 }  // namespace
 
-std::optional<Node> node_for(const std::string& path, const struct stat& status) {
+Node node_for(const std::string& path, const struct stat& status) {
     Node node;
-    node.mode = status.st_mode & 0777;
+    node.attributes = attributes_at(path, status);
+    node.links = status.st_nlink;
     if (S_ISDIR(status.st_mode)) {
         node.kind = Node::Kind::directory;
     } else if (S_ISLNK(status.st_mode)) {
@@ -94,7 +96,7 @@ std::optional<Node> node_for(const std::string& path, const struct stat& status)
         node.kind = Node::Kind::symlink;
         node.target = std::filesystem::read_symlink(path, ignored);
     } else if (!S_ISREG(status.st_mode)) {
-        return std::nullopt;
+        node.kind = Node::Kind::special;
     }
     return node;
 }
@@ -104,12 +106,14 @@ std::map<Inode, NodeId> read_initial_state(Recording& recording, uint64_t bytes_
     if (::stat(recording.root.c_str(), &root) != 0)
         throw_system_error("cannot read " + in_quotes(recording.root));
     std::vector<Node>& nodes = recording.nodes;
-    nodes.push_back(node_for(recording.root, root).value());
+    nodes.push_back(node_for(recording.root, root));
     std::map<Inode, NodeId> inodes{{inode_of(root), kRoot}};
     std::vector<std::string> paths{"", recording.root};
     uint64_t bytes = 0;
+    std::forward_list<Unlocked> listable;  // It is destroyed from the deepest directory up.
     for (NodeId parent = kRoot; parent < nodes.size(); ++parent) {
         if (nodes[parent].kind != Node::Kind::directory) continue;
+        listable.emplace_front(paths[parent], S_IRUSR | S_IXUSR);
         for (auto& [name, entry] : real_entries_of(paths[parent])) {
             const auto [known, is_new] =
                 inodes.emplace(inode_of(entry.status), static_cast<NodeId>(nodes.size()));
@@ -136,7 +140,7 @@ std::map<Inode, NodeId> read_initial_state(Recording& recording, uint64_t bytes_
                             nodes[id].target, recording.outward_links);
         if (nodes[id].size == 0) continue;
         recording.store.compare(
-            open_to_read(paths[id]).get(), nodes[id].size, {}, {},
+            opened(paths[id]).get(), nodes[id].size, {}, {},
             [&](uint64_t number, std::string_view sector) {
                 nodes[id].sectors.push_back({number, recording.store.add(sector)});
             });

@@ -1,5 +1,5 @@
-// Reads a real directory into a recording, and compares one with a recorded state. Devices, FIFOs
-// and sockets are ignored. Both functions throw Failed.
+// Reads a real directory into a recording, and compares one with a recorded state. Both functions
+// throw Failed.
 #pragma once
 
 #include <sys/stat.h>
@@ -20,8 +20,8 @@ inline Inode inode_of(const struct stat& status) {
     return {status.st_dev, status.st_ino};
 }
 
-// An empty node for the file at this path, unless it is of a kind that is ignored.
-std::optional<Node> node_for(const std::string& path, const struct stat& status);
+// An empty node for the file at this path.
+Node node_for(const std::string& path, const struct stat& status);
 
 // Fills in the initial nodes from recording.root, and returns their inodes. It refuses a directory
 // with more data than `bytes_max` before it reads any.

@@ -27,12 +27,16 @@ class Timeline::Durability {
         while (seen_ < sync.covers) see(seen_++);
         now_ = sync.time;
         const auto covered = static_cast<uint32_t>(sync.covers);
+        if (sync.has_failed) return write_off(sync);
         if (sync.kind == Sync::Kind::everything) {
-            for (; all_durable_ < covered; ++all_durable_) work_.push_back(all_durable_);
+            for (; all_durable_ < covered; ++all_durable_)
+                if (!is_written_off(recording_.changes[all_durable_]))
+                    work_.push_back(all_durable_);
             return drain();
         }
         take(sync.node, covered, [&](const Change& change) {
-            if (change.kind == Change::Kind::sector) return sync.range.contains(change.position);
+            if (change.kind == Change::Kind::sector)
+                return sync.range.contains(change.position) && !is_written_off(change);
             if (change.kind != Change::Kind::naming || sync.kind == Sync::Kind::file) return true;
             // fdatasync of a directory is like fsync. Of a file, it commits only the creation.
             return recording_.nodes[sync.node].kind == Node::Kind::directory ||
@@ -42,6 +46,31 @@ class Timeline::Durability {
     }
 
   private:
+    // After a failed write-back, Linux counts the pages as clean. Their sectors become durable only
+    // with a later change.
+    void write_off(const Sync& sync) {
+        for (NodeId node = 0; node < unsynced_.size(); ++node) {
+            if (node != sync.node && sync.kind != Sync::Kind::everything) continue;
+            for (const uint32_t index : unsynced_[node])
+                if (const Change& change = recording_.changes[index];
+                    index < sync.covers && timeline_.durable_at_[index] == kNever &&
+                    change.kind == Change::Kind::sector && sync.range.contains(change.position))
+                    written_off_[{node, change.position}].insert(index);
+        }
+    }
+
+    bool is_written_off(const Change& change) const {
+        const auto sector = written_off_.find({change.node, change.position});
+        return change.kind == Change::Kind::sector && sector != written_off_.end() &&
+               sector->second.contains(static_cast<uint32_t>(&change - recording_.changes.data()));
+    }
+
+    void take_written_off(const Change& sector, uint32_t index) {
+        if (const auto older = written_off_.find({sector.node, sector.position});
+            older != written_off_.end())
+            work_.insert(work_.end(), older->second.begin(), older->second.lower_bound(index));
+    }
+
     // Lists the change under each node whose fsync makes it durable.
     void see(uint32_t index) {
         const Change& change = recording_.changes[index];
@@ -70,6 +99,7 @@ class Timeline::Durability {
             timeline_.durable_at_[index] = now_;
             for (const uint32_t earlier : timeline_.predecessors_[index]) work_.push_back(earlier);
             const Change& change = recording_.changes[index];
+            if (change.kind == Change::Kind::sector) take_written_off(change, index);
             if (change.kind == Change::Kind::resize) take_superseded(change, index);
             if (change.kind == Change::Kind::naming && timeline_.is_ext4_ &&
                 recording_.naming(change).replaces)
@@ -94,13 +124,15 @@ class Timeline::Durability {
                 index < before && change.allocates)
                 sectors.insert(change.position);
         take(node, before, [&](const Change& change) {
-            return change.kind != Change::Kind::sector || sectors.contains(change.position);
+            return change.kind != Change::Kind::sector ||
+                   (sectors.contains(change.position) && !is_written_off(change));
         });
     }
 
     Timeline& timeline_;
     const Recording& recording_;
-    std::vector<std::vector<uint32_t>> unsynced_;  // by node
+    std::vector<std::vector<uint32_t>> unsynced_;                            // by node
+    std::map<std::pair<NodeId, uint64_t>, std::set<uint32_t>> written_off_;  // by sector
     std::vector<uint32_t> work_;
     uint32_t seen_ = 0;
     uint32_t all_durable_ = 0;

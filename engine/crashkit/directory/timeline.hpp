@@ -6,6 +6,7 @@
 #include <array>
 #include <cstdint>
 #include <span>
+#include <string_view>
 #include <vector>
 
 #include "crashkit/directory/recording.hpp"
@@ -23,6 +24,9 @@ class Timeline {
     Time end() const { return time_of(recording_.calls.size()); }
     // The length of the output before a crash at that time.
     uint64_t printed_by(Time time) const;
+    std::string_view output_before(Time time) const {
+        return std::string_view(recording_.output).substr(0, printed_by(time));
+    }
 
     // The change survives every crash after this time.
     Time durable_at(size_t change) const { return durable_at_[change]; }

@@ -17,6 +17,9 @@
 #include <set>
 
 #include "crashkit/directory/failures.hpp"
+#include "crashkit/directory/injection.hpp"
+#include "crashkit/directory/paths.hpp"
+#include "crashkit/directory/submission.hpp"
 #include "os/file.hpp"
 
 namespace cinnabar::crash::directory {
@@ -52,6 +55,7 @@ class Session {
         output_ = os::Descriptor(ends[0]);
         output_end_ = os::Descriptor(ends[1]);
         ::fcntl(output_.get(), F_SETFL, O_NONBLOCK);
+        ::fchmod(output_.get(), 0666);  // A program of another user may open /dev/stdout.
         ::fstat(output_.get(), &output_status_);
         sigset_t children = {};
         ::sigaddset(&children, SIGCHLD);
@@ -66,12 +70,12 @@ class Session {
         std::array<int, 2> ends = {};
         if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends.data()) != 0)
             throw_system_error("cannot create a socket");
-        const os::Descriptor ours(ends[0]);
+        child_ = os::Descriptor(ends[0]);
         os::Descriptor theirs(ends[1]);
         first_ = ::fork();
         if (first_ < 0) throw_system_error("cannot start a process");
         if (first_ == 0) {
-            ::close(ours.get());
+            ::close(child_.get());
             be_child(theirs.get(), mask);
         }
         theirs = os::Descriptor(-1);
@@ -82,11 +86,8 @@ class Session {
                              "; allow it in the container (docker run --cap-add SYS_PTRACE), set "
                              "kernel.yama.ptrace_scope to 0 or 1, and run without a debugger or "
                              "strace -f");
-        int error = 0;
-        ::send(ours.get(), &error, sizeof error, MSG_NOSIGNAL);
-        if (::recv(ours.get(), &error, sizeof error, MSG_WAITALL) > 0 && error != 0)
-            throw Failed(Errc::io, std::string("the system forbids seccomp filters: ") +
-                                       std::strerror(error));
+        const int go = 0;
+        ::send(child_.get(), &go, sizeof go, MSG_NOSIGNAL);
     }
 
     Ending wait() {
@@ -100,19 +101,37 @@ class Session {
             if (!job_.goes_on()) return finish({Ending::Kind::stopped, 0});
             if (std::chrono::duration_cast<std::chrono::milliseconds>(TraceClock::now() - begin) >
                 job_.time_max)
-                return finish({Ending::Kind::timed_out, 0});
+                return finish(
+                    {Ending::Kind::timed_out, 0, job_.waits_for_descendants ? names() : ""});
             if (thread == 0) sleep();
         }
     }
 
   private:
-    // It sends instead of writing, because the tracer does not serve calls yet.
+    struct Followed {
+        FileCall call;
+        std::function<void()> restore_arguments = {};
+        uint32_t first_completion = 0;
+    };
+
+    std::string names() const {
+        std::set<std::string> distinct;
+        for (const pid_t thread : threads_)
+            if (const auto program = link_target(process_path(thread) + "/exe"))
+                distinct.insert(in_quotes(last_name_of(*program)));
+        std::string text;
+        for (const std::string& name : distinct) text += (text.empty() ? "" : ", ") + name;
+        return text;
+    }
+
     [[noreturn]] void be_child(int tracer, const sigset_t& mask) const {
         int error = 0;
         if (::recv(tracer, &error, sizeof error, MSG_WAITALL) <= 0) ::_exit(125);
         error = job_.filter.install();
-        ::send(tracer, &error, sizeof error, MSG_NOSIGNAL);
-        if (error != 0) ::_exit(125);
+        if (error != 0) {
+            ::send(tracer, &error, sizeof error, MSG_NOSIGNAL);
+            ::_exit(125);
+        }
         ::close(tracer);
         ::sigprocmask(SIG_SETMASK, &mask, nullptr);
         // LeakSanitizer needs ptrace for itself, and fails a process that is already traced.
@@ -149,6 +168,7 @@ class Session {
                                             : Ending{Ending::Kind::signalled, WTERMSIG(status)};
             threads_.erase(thread);
             abandon(thread);
+            observer_.thread_ended(thread);
         }
         while (alone_ == 0 && !waiting_.empty()) {
             const pid_t next = waiting_.front();
@@ -181,21 +201,42 @@ class Session {
         auto call = decode(thread, info->seccomp.ret_data, info->seccomp.args, job_.watched);
         if (!call) return resume(thread);
         read_output();
-        if (call->status && call->status->st_ino == output_status_.st_ino &&
+        if ((call->verb == Verb::write || call->verb == Verb::send) && call->status &&
+            call->status->st_ino == output_status_.st_ino &&
             call->status->st_dev == output_status_.st_dev) {
-            observer_.before_output();
+            observer_.before_output(*call);
             return resume(thread);
         }
         const Observer::Next next = observer_.begin(*call);
         if (next == Observer::Next::ignore) return resume(thread);
+        Followed followed{std::move(*call)};
+        const Fault fault = observer_.fault_for(followed.call);
+        if (fault == Fault::short_write)
+            followed.restore_arguments = shorten_write(followed.call, info->seccomp.args);
+        if (fault != Fault::none && !followed.restore_arguments) {
+            const int error = fault == Fault::io            ? EIO
+                              : fault == Fault::unsupported ? ENOSYS
+                                                            : ENOSPC;
+            fail_call(thread, error);
+            observer_.end(followed.call, -error);
+            return resume(thread);
+        }
+        if (followed.call.verb == Verb::submit)
+            followed.first_completion = next_completion(followed.call);
         if (next == Observer::Next::follow_alone) alone_ = thread;
-        followed_[thread] = std::move(*call);
+        followed_[thread] = std::move(followed);
         resume(thread, PTRACE_SYSCALL);
     }
 
     void leave(pid_t thread, std::optional<int64_t> result) {
         if (alone_ == thread) alone_ = 0;
-        if (const auto call = followed_.extract(thread)) observer_.end(call.mapped(), result);
+        const auto entry = followed_.extract(thread);
+        if (!entry) return;
+        auto& [call, restore_arguments, first_completion] = entry.mapped();
+        if (restore_arguments && result) restore_arguments();
+        if (call.verb == Verb::submit && result > 0)
+            await_parts(call, static_cast<uint64_t>(*result), first_completion);
+        observer_.end(call, result);
     }
 
     void abandon(pid_t thread) {
@@ -209,6 +250,9 @@ class Session {
             for (const pid_t thread : threads_) numbers += " " + std::to_string(thread);
             throw Failed(Errc::io, "these processes of the test cannot be killed:" + numbers);
         }
+        if (int error = 0; ::recv(child_.get(), &error, sizeof error, MSG_DONTWAIT) > 0)
+            throw Failed(Errc::io, std::string("the system forbids seccomp filters: ") +
+                                       std::strerror(error));
         while (!followed_.empty()) leave(followed_.begin()->first, std::nullopt);
         while (read_output()) {
         }
@@ -237,6 +281,7 @@ class Session {
 
     const Job& job_;
     Observer& observer_;
+    os::Descriptor child_{-1};  // It starts the first process, which reports an error here.
     os::Descriptor output_{-1};
     os::Descriptor output_end_{-1};
     os::Descriptor signals_{-1};
@@ -245,7 +290,7 @@ class Session {
     pid_t first_ = 0;
     std::optional<Ending> ending_;  // of the first process
     std::set<pid_t> threads_;
-    std::map<pid_t, FileCall> followed_;
+    std::map<pid_t, Followed> followed_;
     pid_t alone_ = 0;            // The thread whose call excludes all others.
     std::deque<pid_t> waiting_;  // These threads are stopped at the start of a call.
 };
@@ -269,7 +314,16 @@ Tracer::Tracer() {
     ::prctl(PR_SET_CHILD_SUBREAPER, 1);
 }
 
+void Tracer::reap_descendants() {
+    for (const auto end = TraceClock::now() + kKillPatience; TraceClock::now() < end;) {
+        const pid_t child = ::waitpid(-1, nullptr, WNOHANG | __WALL);
+        if (child < 0) return;
+        if (child == 0) ::usleep(200);
+    }
+}
+
 Ending Tracer::run(const Job& job, Observer& observer) const {
+    ::prctl(PR_SET_CHILD_SUBREAPER, 1);  // A fork of the owner does not inherit it.
     Session session(job, observer);
     std::fflush(nullptr);  // The child would write buffered output a second time.
     session.start(mask_);

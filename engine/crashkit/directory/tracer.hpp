@@ -16,6 +16,9 @@
 
 namespace cinnabar::crash::directory {
 
+// What the tracer does to a call. A write that cannot be made shorter fails with ENOSPC.
+enum class Fault : uint8_t { none, io, no_space, short_write, unsupported };
+
 // If one of its functions throws, all traced processes are killed, and a call that is about to
 // begin is not executed.
 class Observer {
@@ -28,11 +31,14 @@ class Observer {
 
     virtual ~Observer() = default;
     virtual Next begin(const FileCall& call) = 0;
+    // Asked after begin(), of a call that is followed.
+    virtual Fault fault_for(const FileCall&) { return Fault::none; }
     // The result is a negative error number on failure, and nothing if the thread died in the call.
     virtual void end(const FileCall& call, std::optional<int64_t> result) = 0;
     // Output is delivered before any call that its writer makes later.
     virtual void output(std::string_view bytes) = 0;
-    virtual void before_output() {}
+    virtual void before_output(const FileCall&) {}
+    virtual void thread_ended(pid_t) {}
 };
 
 // For the output of a job. It gives up if the descriptor fails.
@@ -55,6 +61,8 @@ struct Ending {
 
     Kind kind = Kind::exited;
     int number = 0;  // the exit code or the signal of the first process
+    // The names of the programs that a job which waits for its descendants has timed out on.
+    std::string running = {};
 
     // NOLINTNEXTLINE(modernize-use-nullptr): clang-tidy 14 takes the implicit 0 for a pointer.
     friend auto operator<=>(const Ending&, const Ending&) = default;
@@ -68,6 +76,8 @@ class Tracer {
 
     // No process of the job is left when it returns or throws. Throws Failed.
     Ending run(const Job& job, Observer& observer) const;
+    // Waits until all descendants of this process have ended. They have been killed.
+    static void reap_descendants();
 
   private:
     sigset_t mask_ = {};

@@ -56,6 +56,20 @@ std::string order_of(const Failure& failure, Finding& finding) {
            (known && survived->sequence < lost->sequence ? ", which is called first" : "");
 }
 
+// The image in which only the other parts of the first lost call survive.
+Lines torn_alone(const Failure& failure, const Lines& lost) {
+    const auto first = first_lost(failure.pending, lost, failure.name, failure.describe);
+    Lines image;
+    for (const auto& [line, stores] : failure.pending) {
+        const bool is_own =
+            first && std::ranges::count(stores.units, first->call, &sim::Unit::call) > 0;
+        image[line] = !is_own               ? stores.durable
+                      : lost.contains(line) ? lost.at(line)
+                                            : stores.newest();
+    }
+    return image;
+}
+
 // The smallest images in both directions.
 void reduce(const Failure& failure, Finding& finding) {
     Lines failing, old;
@@ -71,6 +85,12 @@ void reduce(const Failure& failure, Finding& finding) {
     const auto fails = [&] { return !failure.has_enough() && !failure.wrong().empty(); };
     finding.lost = fewest(true, failing, fails);
     const std::string of_lost = failure.tries_max > 0 ? failure.wrong() : "";
+    // Otherwise the reduction could tear another write, which fails in similar words.
+    if (failure.describe && failure.tries_max > 0) {
+        const Lines torn = torn_alone(failure, finding.lost);
+        Reducer(failure.pending, failure.image, {}, 0).put(false, torn);
+        if (fails()) failing = torn;
+    }
     finding.survived = fewest(false, failing, fails);
     if (failure.tries_max == 0 || finding.lost.empty() || !finding.survived.empty()) return;
     // Nothing has to survive: what has to be lost is asked of this very failure, and of no other.

@@ -77,6 +77,7 @@ struct Finding {
     std::string not_asked;
     // If set, the page has these rows instead of lines. The trace's changes name them.
     std::map<uint64_t, FileRow> files;
+    std::optional<size_t> blamed_event;  // The page highlights it.
 };
 
 // Of `lost` the store that was made first, and of `survived` the one that was made last: if the

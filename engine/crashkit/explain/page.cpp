@@ -11,6 +11,7 @@
 #include <map>
 #include <set>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "crashkit/explain/image_file.hpp"
@@ -48,6 +49,7 @@ svg text.small { fill: var(--faint); font-size: 10px; }
 .durable, .kept { fill: var(--durable); } .untouched { fill: none; stroke: var(--clean); }
 .lost { fill: none; stroke: var(--crash); stroke-width: 2; }
 .store { fill: var(--page); stroke: var(--ink); stroke-width: 1.5; }
+.blamed { fill: none; stroke: var(--crash); stroke-width: 3; }
 .same { fill: var(--page); stroke: var(--faint); } svg text.unknown { fill: var(--faint); }
 .flush, .deciding { fill: var(--ink); } .fence { stroke: var(--ink); stroke-width: 1.5; }
 .crash { stroke: var(--crash); stroke-width: 4; stroke-dasharray: 9 3; }
@@ -75,8 +77,14 @@ patternTransform="rotate(45)"><rect width="6" height="6" fill="var(--dirty)"/>
 
 std::string escaped(std::string_view text) {
     std::string out;
-    for (const char letter : text) {
-        if (letter == '<')
+    for (size_t at = 0; at < text.size(); ++at) {
+        const char letter = text[at];
+        const size_t length = utf8_length(text.substr(at));
+        if (length == 0)
+            out += "&#xFFFD;";
+        else if (length > 1)
+            out += text.substr(std::exchange(at, at + length - 1), length);
+        else if (letter == '<')
             out += "&lt;";
         else if (letter == '>')
             out += "&gt;";
@@ -189,7 +197,11 @@ class Picture {
                 shown_.push_back(i);
         }
         if (shown_.size() > kEventsMax) left_out_ = shown_.size() - kEventsMax;
-        shown_.erase(shown_.begin(), shown_.begin() + static_cast<long>(left_out_));
+        // The blamed call stays, however early it is.
+        const auto first = shown_.begin() + static_cast<long>(left_out_);
+        if (std::find(shown_.begin(), first, finding_.blamed_event) != first)
+            *first = *finding_.blamed_event;
+        shown_.erase(shown_.begin(), first);
     }
 
     // Operations whose numbers have room, those that begin and those that are acknowledged apart.
@@ -220,15 +232,27 @@ class Picture {
         return "offset " + std::to_string(lanes_[lane] * sim::kLineBytes);
     }
 
-    // The end of a long name is shown, from the start of a UTF-8 character.
+    // A long name is cut to its end, or to the last part in which it differs from the others.
     std::string lane_label(size_t lane) const {
         constexpr size_t bytes_max = 17;
         const std::string name = lane_name(lane);
         if (!of_files()) return name;
         if (name.size() <= bytes_max) return escaped(name);
-        size_t begin = name.size() - bytes_max + 2;
-        while (begin < name.size() && (name[begin] & 0xC0) == 0x80) ++begin;
-        return ".." + escaped(name.substr(begin)) + title(name);
+        size_t common = 0;
+        for (size_t other = 0; other < lanes_.size(); ++other) {
+            const std::string of_other = lane_name(other);
+            const auto differs =
+                std::mismatch(name.rbegin(), name.rend(), of_other.rbegin(), of_other.rend()).first;
+            if (other != lane)
+                common = std::max(common, static_cast<size_t>(differs - name.rbegin()));
+        }
+        const size_t cut =
+            common + 2 < bytes_max ? 0 : std::min(common - 4, name.size() - bytes_max + 2);
+        size_t end = name.size() - cut, begin = end - (bytes_max - (cut == 0 ? 2 : 4));
+        for (size_t* edge : {&begin, &end})
+            while (*edge < name.size() && (name[*edge] & 0xC0) == 0x80) ++*edge;
+        return ".." + escaped(name.substr(begin, end - begin)) + (cut == 0 ? "" : "..") +
+               title(name);
     }
 
     std::string bars(size_t lane) const {
@@ -356,7 +380,11 @@ class Picture {
             if ((change.words & 1u << word) != 0)
                 text += "\n" + std::to_string(change.line * sim::kLineBytes + word * 8) + ": " +
                         word_text(change.value[word]);
-        return "<circle class=\"store\"" + at({{"cx", x}, {"cy", y}, {"r", 4}}) + ">" +
+        const std::string ring =
+            shown_[i] == finding_.blamed_event
+                ? "<circle class=\"blamed\"" + at({{"cx", x}, {"cy", y}, {"r", 10}}) + "/>"
+                : "";
+        return ring + "<circle class=\"store\"" + at({{"cx", x}, {"cy", y}, {"r", 4}}) + ">" +
                title(text) + "</circle>\n";
     }
 
@@ -429,6 +457,7 @@ std::string legend(bool of_files) {
     item(box("in_flight"), "in flight: waiting for a fence");
     item(box("durable"), "durable", "durable");
     item("<circle class=\"store\" cx=\"13\" cy=\"8\" r=\"4\"/>", "store", "call that changes it");
+    item("<circle class=\"blamed\" cx=\"13\" cy=\"8\" r=\"6\"/>", nullptr, "blamed call");
     item("<path class=\"flush\" d=\"M8 4h10l-5 9z\"/>", "flush");
     item("<path stroke=\"currentColor\" d=\"M13 0v16\"/>", "fence or sync", "sync");
     item("<g class=\"operation\"><path d=\"M9 3v10l8 -5z\"/></g>", "operation begins",
@@ -508,6 +537,7 @@ std::string page_of(const crash::Violation& violation, const Finding& finding,
     out += row(is_smallest ? "Minimal lost set" : "Lost", or_nothing(violation.lost));
     if (is_smallest) out += row("Minimal surviving set", or_nothing(violation.survived));
     out += row("Order", violation.order);
+    out += row("Source", violation.source);
     out += row("Fix tried", violation.fix);
     out += row("Images", images_text(violation));
     out += row("Replay", violation.replay, true);

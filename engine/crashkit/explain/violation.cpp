@@ -149,6 +149,7 @@ std::string details_of(const crash::Violation& violation) {
         text += "  lost: " + or_nothing(violation.lost) + "\n";
     }
     if (!violation.order.empty()) text += "  order: " + violation.order + "\n";
+    if (!violation.source.empty()) text += "  source: " + violation.source + "\n";
     if (!violation.fix.empty()) text += "  fix tried: " + violation.fix + "\n";
     text += "  replay: " + violation.replay + "\n";
     if (!violation.image_file.empty()) text += "  image: " + violation.image_file + "\n";
@@ -200,7 +201,8 @@ JsonObject json_of(const crash::Violation& violation) {
         .add("replay", violation.replay)
         .raw("image", file(violation.image_file))
         .raw("page", file(violation.page_file))
-        .add("not_written", violation.not_written);
+        .add("not_written", violation.not_written)
+        .add("source", violation.source);
 }
 
 }  // namespace cinnabar::explain

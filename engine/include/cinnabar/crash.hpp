@@ -274,6 +274,9 @@ struct Violation {
     std::string image_file;
     std::string page_file;
     std::string not_written;
+    // Set by a directory test: the functions and source lines of the calls that `order` names, if
+    // the program has debug information.
+    std::string source;
 };
 
 // What no image shows, or does not need to: found by watching alone. No violation by itself.
@@ -312,6 +315,10 @@ struct Report {
     std::string workload_end;
     double seconds = 0;  // in recoveries and their checks, without those crashes
     double images_per_s = 0;
+    // Set by a directory test: a sentence on which rounds of the search were completed, and how
+    // many times the workload was run again with a failing call.
+    std::string rounds;
+    uint64_t failing_runs = 0;
 
     bool clean() const { return violations.empty(); }
     std::string text() const;  // for people, several lines

@@ -27,27 +27,50 @@ enum class FileModel : uint8_t {
     ext4,   // The guarantees of ext4's ordered mode hold too.
 };
 
+// The calls that are made to fail, one in each further run of the workload. Such a run starts from
+// the directory's initial content, which is written back into the directory. It may end with an
+// error or an exception, but must not acknowledge what a crash can then lose.
+struct FailingCalls {
+    bool syncs = false;    // EIO and ENOSPC
+    bool writes = false;   // ENOSPC, EIO and a short write
+    bool renames = false;  // EIO and ENOSPC
+    // If there are more failures to try, calls that look alike share these runs.
+    uint64_t runs_max = 50;
+
+    bool any() const { return syncs || writes || renames; }
+};
+
 struct DirectoryOptions {
     FileModel model = FileModel::posix;
     // The unit that a disk writes atomically: a power of two from 8 to 65536.
     uint64_t sector_bytes = 512;
-    // Every crash point is first tested with nothing and with everything surviving. Then the search
-    // deepens for this long. Zero means ten times as long as that took, from 5 to 30 seconds.
+    // Every crash point is tested with nothing and with everything surviving. The other images get
+    // this much time. Zero means ten times as long as those took, from 5 to 30 seconds. Crashes
+    // during recovery get half as much again.
     std::chrono::milliseconds search_time_max{0};
     std::chrono::milliseconds workload_time_max{600'000};
     // The limit on the directory's initial data plus the recording, which are both held in memory.
     uint64_t bytes_max = uint64_t{4} << 30;
-    // As for run(), but recovery_crashes_max is not used, and the memory limit counts private
-    // writable memory. Neither folder may contain the tested directory or be inside it. The image
-    // folder gets "violation-N.dir" and "cinnabar-recording", which the next run there replaces.
+    // As for run(), but the memory limit counts private writable memory. Neither folder may contain
+    // the tested directory or be inside it. The image folder gets "violation-N.dir" and
+    // "cinnabar-recording*", which the next run there replaces.
     Options search = {.images_per_crash_point_max = 1000};
     // Called in the calling thread about ten times a second, with a line for people. If it returns
     // false, the run ends and reports what it has found, with Report::stopped set. It must not
     // throw.
     std::function<bool(const std::string& progress)> on_progress = {};
+    // So many recoveries run at a time, from 1 to 256. Each finds its number, from 0, in the
+    // environment variable CINNABAR_SLOT, and must derive its ports and outside files from it.
+    uint32_t jobs = 1;
+    // An acknowledgement counts from the reply, on a socket or pipe, that led to it.
+    bool replies_acknowledge = true;
+    FailingCalls failing_calls = {};
+    // Searches the recording that an earlier run of this build left in the image folder. The
+    // workload does not run, and need not be set.
+    bool uses_recording = false;
 };
 
-// Runs test.workload once in a traced process, and leaves the directory as the workload does. The
+// Runs test.workload in a traced process, and leaves the directory as its first run does. The
 // workload may start threads and programs, but only its own process may use the history, one thread
 // at a time. test.recover_file gets the path of a crashed copy, which it may change, and test.check
 // judges the digest that it returns. The directory's content at the start counts as durable.
@@ -57,9 +80,12 @@ struct DirectoryOptions {
 // hangs, Report::workload_end says so.
 //
 // Errors: invalid_argument (a function is missing, test.recover is set, an option is out of range,
-// the directories overlap, the data exceeds bytes_max, or the recovery writes through a link out of
-// its copy); not_found (the directory does not exist, or the workload changed nothing in it); io
-// (the system forbids ptrace or seccomp, a file cannot be read or written, or the oracle died).
+// the directories overlap, the data exceeds bytes_max, the recovery writes through a link out of
+// its copy, it fails without a crash both before and after the workload, parallel recoveries
+// collide, the workload does not repeat its calls, or the recording is of another build); not_found
+// (the directory or the recording does not exist, or the workload changed nothing); corrupt (the
+// recording); io (the system forbids ptrace or seccomp, a file cannot be read or written, or the
+// oracle died).
 Result<Report> run_directory(const std::string& directory, const Test& test,
                              const DirectoryOptions& options = {});
 

@@ -112,13 +112,40 @@ def test_a_subprocess_is_traced_and_its_violation_can_be_restored(data, tmp_path
         crash.restore_directory(images, replay, tmp_path / "restored")
 
 
+def test_a_retried_sync_is_found_by_a_failing_call(data):
+    (data / "note").touch()
+
+    def workload(history):
+        with history.operation("ore"):
+            (data / "note").write_text("ore\n")
+            with contextlib.suppress(OSError):
+                sync(data / "note")
+            sync(data / "note")
+
+    def check(digest, operations):
+        return "lost" if ("ore", True) in operations and digest != "ore\n" else None
+
+    report = crash.run_directory(data, workload, read_note, check, fail="write, sync",
+                                 jobs=2, **QUICK)
+    assert "after the failed fsync" in report.violations[0]["where"]
+
+
+def test_a_recording_is_searched_again(data, tmp_path):
+    options = {"image_folder": tmp_path, **QUICK}
+    assert crash.run_directory(data, replace_note(data, False), lambda copy: "ore\n", oracle,
+                               **options).violations == []
+    assert crash.run_directory(data, None, read_note, uses_recording=True, **options).violations
+
+
 @pytest.mark.parametrize("where, kind", [(0, "workload_threw"), (1, "threw"), (2, "oracle_threw")])
 def test_an_exception_is_a_violation(data, where, kind):
     functions = [replace_note(data), read_note, oracle]
     sound = functions[where]
 
     def raising(*arguments):
-        sound(*arguments)
+        result = sound(*arguments)
+        if where == 1 and not result:  # A recovery that always raises gives no verdict.
+            return result
         raise KeyError("slag")
 
     functions[where] = raising
@@ -172,7 +199,8 @@ def test_another_thread_may_wait_for_the_interpreter(data):
 
 
 @pytest.mark.parametrize("options", [{"model": "fat"}, {"sector_bytes": 500}, {"seconds": -1},
-                                     {"check": "none"}, {"violations_max": 0}])
+                                     {"check": "none"}, {"violations_max": 0}, {"jobs": 0},
+                                     {"fail": "read"}])
 def test_a_bad_option_is_refused(data, options):
     with pytest.raises(errors.InvalidArgument):
         crash.run_directory(data, replace_note(data), read_note, **options)

@@ -2,7 +2,7 @@
 if(NOT TARGET cinnabar_crash_directory)
     return()
 endif()
-cinnabar_test(directory SOURCES library_test.cpp model_test.cpp random_test.cpp
+cinnabar_test(directory SOURCES explanation_test.cpp library_test.cpp model_test.cpp random_test.cpp
               LIBRARIES crash_directory LABELS crash UNOPTIMISED)
 
 if(TARGET cinnabar_program AND NOT CINNABAR_SANITIZE)
@@ -10,6 +10,7 @@ if(TARGET cinnabar_program AND NOT CINNABAR_SANITIZE)
     target_link_libraries(stores PRIVATE ${CINNABAR_LEVELDB} PkgConfig::LMDB cinnabar_flags)
     add_executable(static_writer static_writer.cpp)
     target_link_libraries(static_writer PRIVATE -static Threads::Threads cinnabar_flags)
+    target_compile_options(static_writer PRIVATE -g)
     add_executable(without_call without_call.cpp)
     target_link_libraries(without_call PRIVATE PkgConfig::SECCOMP cinnabar_flags)
     add_library(lost_fsync MODULE lost_fsync.cpp)
@@ -18,10 +19,11 @@ if(TARGET cinnabar_program AND NOT CINNABAR_SANITIZE)
                  "STATIC_WRITER=$<TARGET_FILE:static_writer>"
                  "WITHOUT_CALL=$<TARGET_FILE:without_call>"
                  "LOST_FSYNC=$<TARGET_FILE:lost_fsync>")
-    foreach(part real_programs command own_pools own_backups)
+    foreach(part attributes command failing_calls own_backups own_pools real_programs replies
+                 search servers)
         add_test(NAME directory.${part}
                  COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/${part}_test.py)
-        set_tests_properties(directory.${part} PROPERTIES LABELS crash TIMEOUT 600
+        set_tests_properties(directory.${part} PROPERTIES LABELS crash TIMEOUT 3600
                              COST ${cost_long} ENVIRONMENT "${programs}")
     endforeach()
 endif()

@@ -1,5 +1,6 @@
 """cinnabar crash run --dir: its files, and what it does with bad input."""
 import os
+import re
 import shlex
 import shutil
 import signal
@@ -7,9 +8,9 @@ import subprocess
 import sys
 import time
 import unittest
-from pathlib import Path
 
-from directory_run import CHECK_REPLACED, IO, OK, PROGRAM, REFUSED, USAGE, VIOLATION, DirectoryRun
+from directory_run import (CHECK_REPLACED, IO, OK, PROGRAM, REFUSED, USAGE, VIOLATION,
+                           DirectoryRun, manual_example)
 
 UNSYNCED = "cd db; printf new > tmp; mv tmp file0"
 SYNCED = "cd db; printf new > tmp; sync tmp; mv tmp file0; sync .; echo file0"
@@ -20,15 +21,14 @@ class Command(DirectoryRun):
         super().setUp()
         (self.db / "file0").write_text("old")
 
-    def test_the_example_of_the_manual(self):
-        manual = (Path(__file__).parents[3] / "engine/doc/CRASH_DIRECTORY.md").read_text()
-        commands = manual.split("<!-- command: sqlite -->\n```sh\n")[1].split("```")[0]
-        shown = manual.split("<!-- output: sqlite -->\n```text\n")[1].split("...\n")[0]
-        self.images.rmdir()
-        done = subprocess.run(commands.replace("cinnabar", PROGRAM), shell=True, cwd=self.top,
-                              capture_output=True, text=True)
-        self.assertEqual(done.returncode, VIOLATION, done.stderr)
-        self.assertEqual(done.stdout[:len(shown)], shown)
+    def test_the_examples_of_the_manual(self):
+        for name in ("sqlite", "server"):
+            commands, shown = manual_example(name)
+            (self.top / name).mkdir()
+            done = subprocess.run(commands, shell=True, cwd=self.top / name, capture_output=True,
+                                  text=True)
+            self.assertEqual(done.returncode, VIOLATION, done.stderr)
+            self.assertEqual(done.stdout[:len(shown)], shown)
 
     def test_the_replay_line_rebuilds_the_image_without_the_workload(self):
         text = self.crash(VIOLATION, UNSYNCED, CHECK_REPLACED)
@@ -44,7 +44,7 @@ class Command(DirectoryRun):
         (self.images / "mine").write_text("kept")
         self.crash(VIOLATION, UNSYNCED, CHECK_REPLACED, "--page", "images")
         self.crash(OK, SYNCED, CHECK_REPLACED, "--page", "images")
-        self.assertEqual(os.listdir(self.images), ["mine"])
+        self.assertEqual(sorted(os.listdir(self.images)), ["cinnabar-recording", "mine"])
 
     def test_the_page_has_a_row_for_each_file_and_escapes_names(self):
         name = shlex.quote("<b>\nx")
@@ -56,6 +56,17 @@ class Command(DirectoryRun):
         for row in (">db/</text>", ">&lt;b&gt;\nx</text>", "an fsync of", "--replay"):
             self.assertIn(row, page)
         self.assertNotIn("cache line", page)
+
+    def test_the_page_marks_the_blamed_call_and_tells_rows_apart(self):
+        same = "a-long-ending-that-both-names-share"
+        self.crash(VIOLATION, f"cd db; echo 1 > one-{same}; echo 1 > two-{same}; echo 1 > tmp; "
+                   "rm tmp; printf new > tmp; mv tmp file0",
+                   CHECK_REPLACED.replace('echo "a file is n', 'printf "\\377 a file is n'),
+                   "--page", ".")
+        page = (self.top / "violation-1.html").read_bytes().decode()
+        rows = re.findall(r'<g class="lane"><text[^>]*>([^<]*)', page)
+        self.assertEqual((len(rows), len(set(rows))), (5, 5), rows)
+        self.assertRegex(page, r'class="blamed"[^>]*><circle[^>]*><title>write to .tmp. .call 9')
 
     def test_a_workload_that_never_syncs_or_prints_gets_a_verdict(self):
         self.crash(VIOLATION, "printf new > db/file0", CHECK_REPLACED)
@@ -69,12 +80,23 @@ class Command(DirectoryRun):
 
     def test_exit_codes_of_the_recovery(self):
         self.assertIn("refused every image", self.crash(USAGE, UNSYNCED, "exit 2;"))
-        self.assertIn("rejected the image", self.crash(VIOLATION, SYNCED, "exit 2;"))
-        self.assertIn("ended with signal 11", self.crash(VIOLATION, SYNCED, "kill -SEGV $$;"))
+        after = 'f() { [ -z "$(cat)" ] || %s; }; f'
+        self.assertIn("rejected the image", self.crash(VIOLATION, SYNCED, after % "exit 2"))
+        self.assertIn("with signal 11", self.crash(VIOLATION, SYNCED, after % "kill -SEGV $$"))
         self.assertIn("cannot be run", self.crash(USAGE, SYNCED, "./missing"))
         self.assertFalse((self.top / "report.json").exists())
         self.crash(OK, SYNCED, "sleep 100 & true")
-        self.assertIn("(hung)", self.crash(VIOLATION, SYNCED, "sleep 100;", "--milliseconds", "20"))
+        self.assertIn("(hung)", self.crash(VIOLATION, SYNCED, after % "sleep 100",
+                                           "--milliseconds", "1500"))
+
+    def test_a_recovery_that_fails_without_a_crash_gives_no_verdict(self):
+        for check, words in (("echo typo; exit 1;", "It says: typo"), ("exit 2;", "rejected"),
+                             ("kill -SEGV $$;", "signal 11"), ("sleep 100;", "did not finish")):
+            options = ("--milliseconds", "50") if "sleep" in check else ()
+            text = self.crash(USAGE, SYNCED, check, *options)
+            self.assertIn("fails without a crash, both before and after", text)
+            self.assertIn(words, text)
+            self.assertNotIn("violation", text)
 
     def test_only_a_new_directory_may_be_refused(self):
         check = 'f() { grep -qs "old\\|new" "$1/file0" || exit 2; }; f'
@@ -113,13 +135,15 @@ class Command(DirectoryRun):
             self.assertIn("do not reproduce the directory", text)
             self.assertIn(words, text)
 
-    def test_a_call_that_is_not_modelled_is_never_a_pass(self):
+    def test_io_uring_is_not_available(self):
         # io_uring_setup has the number 425 on every architecture.
-        program = [sys.executable, "-c", "import ctypes as c, sys; "
-                   "sys.exit(c.CDLL(None).syscall(425, 1, c.create_string_buffer(120)) < 0)"]
-        if subprocess.run(program).returncode != 0:
-            self.skipTest("this system has no io_uring")
-        self.assertIn("uses io_uring_setup", self.crash(USAGE, program, "true"))
+        (self.top / "ring.py").write_text(
+            "import ctypes as c, errno\nlibrary = c.CDLL(None, use_errno=True)\n"
+            "assert library.syscall(425, 1, c.create_string_buffer(120)) == -1\n"
+            "assert c.get_errno() == errno.ENOSYS\n")
+        ring = f"{sys.executable} -S ring.py"
+        text = self.crash(OK, f"{ring}; {SYNCED}", ring, "--images", "1")
+        self.assertIn("io_uring_setup was made to fail with ENOSYS", text)
 
     def test_a_file_that_is_moved_in_is_never_a_pass(self):
         self.assertIn("test a directory that contains both",
@@ -136,7 +160,7 @@ class Command(DirectoryRun):
         self.assertIn("no violation, but the workload died: Killed", text)
         text = self.crash(VIOLATION, UNSYNCED + "; setsid sleep 100 & sleep 100", CHECK_REPLACED,
                           "--workload-seconds", "2")
-        self.assertIn("did not finish within", text)
+        self.assertRegex(text, "did not finish within 2000 ms .still running: .*'sleep'")
         self.assertIn("cannot be run", self.crash(IO, ["./missing"], "true"))
 
     def test_no_process_outlives_a_signal(self):

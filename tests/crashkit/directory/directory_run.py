@@ -2,7 +2,9 @@
 import json
 import os
 import subprocess
+import sys
 import tempfile
+import textwrap
 import unittest
 from pathlib import Path
 
@@ -15,6 +17,20 @@ CHECK_REPLACED = """f() { for x in "$1"/file?; do case $(cat "$x") in old|new) ;
     *) echo "a file is neither old nor new"; exit 1;; esac; done
     while read -r x; do [ "$(cat "$1/$x")" = new ] || { echo "a file is old"; exit 1; }
     done; }; f"""
+
+# The file `log` has a line "put" for each line of output.
+CHECK_PUTS = """f() { [ "$(grep -ac put "$1/log")" -ge "$(wc -l)" ] ||
+    { echo "an acknowledged put is lost"; exit 1; }; }; f"""
+FAIL = ("--fail", "sync,write,rename", "--fail-runs", "200" if FULL else "4")
+PYTHON = f"{sys.executable} -S"
+
+
+def manual_example(name):
+    """The commands of that example, with the program under test."""
+    manual = (Path(__file__).parents[3] / "engine/doc/CRASH_DIRECTORY.md").read_text()
+    commands = manual.split(f"<!-- command: {name} -->\n```sh\n")[1].split("```")[0]
+    shown = manual.split(f"<!-- output: {name} -->\n```text\n")[1].split("...\n")[0]
+    return commands.replace("cinnabar", PROGRAM), shown
 
 
 class DirectoryRun(unittest.TestCase):
@@ -35,10 +51,18 @@ class DirectoryRun(unittest.TestCase):
     def crash(self, code, workload, check, *options, prefix=(), **how):
         """The default seed of the search is 1."""
         done = subprocess.run([*prefix, *self.words(workload, check, *options)], cwd=self.top,
-                              capture_output=True, text=True, timeout=280, **how)
+                              capture_output=True, errors="replace", timeout=1500 if FULL else 280,
+                              **how)
         self.assertEqual(done.returncode, code, done.stdout + done.stderr)
         self.assertEqual(self.processes(), [])
         return done.stdout + done.stderr
+
+    def write(self, name, text):
+        (self.top / name).write_text(textwrap.dedent(text).lstrip())
+
+    def replay(self, text):
+        command = text.split("replay: ")[1].split("\n  image: ")[0]
+        self.shell(command.replace("cinnabar", PROGRAM, 1))
 
     def report(self):
         return json.loads((self.top / "report.json").read_text())

@@ -88,6 +88,7 @@ TEST_F(DirectoryLibrary, AnUnsyncedAppendIsExplainedFixedAndRestored) {
     fs::resize_file(images / "cinnabar-recording",
                     fs::file_size(images / "cinnabar-recording") - 1);
     EXPECT_EQ(restore_directory(images, violation.replay, top / "x").error().code, Errc::corrupt);
+    given("log", "");
     ASSERT_TRUE(append(0, 2));
     EXPECT_EQ(restore_directory(images, violation.replay, top / "x").error().code,
               Errc::invalid_argument);
@@ -114,19 +115,45 @@ TEST_F(DirectoryLibrary, TheFewestOfManyAppendsAreLost) {
 }
 
 TEST_F(DirectoryLibrary, ARecoveryThatFailsIsAViolationOfItsKind) {
-    recover = [](const std::string&) -> std::string { throw std::runtime_error("no"); };
-    EXPECT_EQ(first_violation(O_DSYNC).what, "recovery threw: no");
-    recover = [](const std::string&) { return std::to_string(std::raise(SIGKILL)); };
-    EXPECT_EQ(first_violation(O_DSYNC).what, "recovery died: Killed (signal 9)");
-    recover = [](const std::string&) -> std::string { ::_exit(0); };
-    EXPECT_EQ(first_violation(O_DSYNC).what, "recovery exited with code 0");
+    const auto fails = [this](const std::function<std::string()>& failure) {
+        recover = [failure](const std::string& image) {
+            return content_of(image + "/log").empty() ? "" : failure();
+        };
+        return first_violation(O_DSYNC);
+    };
+    EXPECT_EQ(fails([]() -> std::string { throw std::runtime_error("no"); }).what,
+              "recovery threw: no");
+    EXPECT_EQ(fails([] { return std::to_string(std::raise(SIGKILL)); }).what,
+              "recovery died: Killed (signal 9)");
+    EXPECT_EQ(fails([]() -> std::string { ::_exit(0); }).what, "recovery exited with code 0");
     recover = [this](const std::string&) {
         return ::mkdir((top / "once").c_str(), 0700) == 0 ? "wrong\n" : "";
     };
     EXPECT_EQ(first_violation(O_DSYNC).kind, ViolationKind::not_deterministic);
-    options.search.recovery_time_max = std::chrono::milliseconds(20);
-    recover = [](const std::string&) { return std::to_string(::pause()); };
-    EXPECT_EQ(first_violation(O_DSYNC).kind, ViolationKind::hung);
+    options.search.recovery_time_max = std::chrono::seconds(2);
+    options.search.violations_max = 1;
+    EXPECT_EQ(fails([] { return std::to_string(::pause()); }).kind, ViolationKind::hung);
+}
+
+TEST_F(DirectoryLibrary, ARecoveryThatAlwaysFailsGivesNoVerdict) {
+    recover = [](const std::string&) -> std::string { throw std::runtime_error("no"); };
+    EXPECT_TRUE(append(O_DSYNC).error().message.ends_with("It says: recovery threw: no"));
+}
+
+TEST_F(DirectoryLibrary, AWorkloadMayThrowAfterAFailedCall) {
+    options.failing_calls.writes = true;
+    options.search.images_per_crash_point_max = 2;
+    const Report report = run(
+                              [](History& history) {
+                                  const size_t operation = history.begin("record");
+                                  if (::write(open_file("log", O_DSYNC), "record\n", 7) != 7)
+                                      throw std::runtime_error("no");
+                                  history.acknowledge(operation);
+                              },
+                              prefix_of_appends())
+                              .value();
+    EXPECT_TRUE(report.clean()) << report.text();
+    EXPECT_EQ(report.failing_runs, 3U);
 }
 
 TEST_F(DirectoryLibrary, AFaultOfTheWorkloadOrOracleIsReported) {

@@ -2,10 +2,10 @@
 import os
 import unittest
 
-from directory_run import FULL, OK, PROGRAM, VIOLATION, DirectoryRun
+from directory_run import FAIL, FULL, OK, PROGRAM, VIOLATION, DirectoryRun
 
 WITHOUT_FSYNC = f"LD_PRELOAD={os.environ['LOST_FSYNC']} "
-BUDGET = ("--seconds", "30" if FULL else "4", "--fixes", "0", "--violations", "1")
+BUDGET = ("--seconds", "30" if FULL else "4", "--fixes", "0", "--violations", "1", *FAIL)
 
 # Record N says N. The workload prints "saved N" once a backup has it. The folder must be sound, and
 # restore that record or a later one as its last.

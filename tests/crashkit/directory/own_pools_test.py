@@ -2,7 +2,7 @@
 import os
 import unittest
 
-from directory_run import FULL, OK, PROGRAM, VIOLATION, DirectoryRun
+from directory_run import FAIL, FULL, OK, PROGRAM, VIOLATION, DirectoryRun
 
 WITHOUT_FSYNC = f"LD_PRELOAD={os.environ['LOST_FSYNC']} "
 CREATE = f"{PROGRAM} create db/pool --size 8M --segment-size 256K"
@@ -33,32 +33,34 @@ CHECK = """f() { cat > "$1/said"; pool=$1/%(name)s
 class OwnPools(DirectoryRun):
     def setUp(self):
         super().setUp()
-        self.write("before", [])
-        self.write("records", [])
+        self.write_records("before", [])
+        self.write_records("records", [])
 
-    def write(self, name, sizes):
+    def write_records(self, name, sizes):
         (self.top / name).write_bytes(b"".join(
             (b"%s %d " % (name.encode(), number)).ljust(size, b"x") + b"\n"
             for number, size in enumerate(sizes)))
 
     def fill(self, sizes, create=CREATE):
-        self.write("before", sizes)
+        self.write_records("before", sizes)
         self.shell(f"{create}; {ADD_STREAM}; {PROGRAM} append db/pool --stream s before")
 
     def search(self, code, workload, name="pool"):
-        return self.crash(code, workload, CHECK % {"name": name, "program": PROGRAM}, *BUDGET)
+        text = self.crash(code, workload, CHECK % {"name": name, "program": PROGRAM}, *BUDGET,
+                          *FAIL)
+        self.assertEqual(self.report()["failing_runs"] > 0, code == OK, text)
 
     def test_creation(self):
         self.search(OK, f"{CREATE}; echo made")
 
     def test_records_through_the_mapping_and_by_system_calls(self):
         self.fill([100])
-        self.write("records", [100, 5000, 40_000, 100, 300_000, 9000])
+        self.write_records("records", [100, 5000, 40_000, 100, 300_000, 9000])
         self.search(OK, APPEND)
 
     def test_automatic_growth(self):
         self.fill([60_000] * 40, CREATE + " --max-size 32M")
-        self.write("records", [200_000] * 6)
+        self.write_records("records", [200_000] * 6)
         self.search(OK, APPEND)
         self.assertGreater((self.db / "pool").stat().st_size, 8 << 20)
 

@@ -71,6 +71,7 @@ class RandomWorkload : public DirectoryTest {
 // whatever a recovery changes must be undone for the next one.
 TEST_F(RandomWorkload, ARecoveryThatChangesItsImageSeesTheSameStates) {
     options.search.images_per_crash_point_max = 12;
+    options.search.recovery_crashes_max = 0;
     for (uint64_t seed = 1; seed <= seeds(); ++seed) {
         std::printf("seed %d\n", static_cast<int>(seed));
         options.model = seed % 2 == 0 ? FileModel::posix : FileModel::ext4;

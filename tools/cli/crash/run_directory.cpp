@@ -2,7 +2,9 @@
 
 #ifdef CINNABAR_WITH_CRASH_DIRECTORY
 
+#include <poll.h>
 #include <sys/mman.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -13,6 +15,7 @@
 #include "crashkit/directory/subject.hpp"
 #include "force/force_bench.hpp"
 #include "interruption.hpp"
+#include "os/file.hpp"
 #include "preload/command_verdict.hpp"
 
 namespace cinnabar::tool {
@@ -76,9 +79,42 @@ class CommandSubject final : public directory::Subject {
     const RunRequest& request_;
 };
 
+// Each run with a failing call needs the same input, so a pipe is replaced by a copy of its
+// content. A pipe that stays silent is taken to be unused.
+Result<void> keep_input() {
+    constexpr int kSilenceMilliseconds = 1000;
+    constexpr size_t kBytesMax = size_t{256} << 20;
+    struct stat status = {};
+    pollfd input{STDIN_FILENO, POLLIN, 0};
+    if (::fstat(STDIN_FILENO, &status) != 0 || !S_ISFIFO(status.st_mode) ||
+        ::poll(&input, 1, kSilenceMilliseconds) <= 0)
+        return {};
+    const os::Descriptor copy(::memfd_create("cinnabar-input", MFD_CLOEXEC));
+    std::string buffer(size_t{64} << 10, '\0');
+    size_t bytes = 0;
+    while (!Interruption::has_come() && bytes <= kBytesMax) {
+        if (::poll(&input, 1, kSilenceMilliseconds) <= 0) continue;
+        const ssize_t length = ::read(STDIN_FILENO, buffer.data(), buffer.size());
+        if (length <= 0) break;
+        directory::write_all(copy.get(), {buffer.data(), static_cast<size_t>(length)});
+        bytes += static_cast<size_t>(length);
+    }
+    if (bytes > kBytesMax || ::lseek(copy.get(), 0, SEEK_CUR) != static_cast<off_t>(bytes) ||
+        ::lseek(copy.get(), 0, SEEK_SET) != 0 || ::dup2(copy.get(), STDIN_FILENO) < 0)
+        return fail(Errc::invalid_argument, "--fail: cannot keep the standard input, of which " +
+                                                size_text(kBytesMax) +
+                                                " fit; redirect it from a file");
+    return {};
+}
+
 }  // namespace
 
 Result<crash::Report> test_directory(const RunRequest& request) {
+    if (!request.failing_calls.empty())
+        if (const auto kept = keep_input(); !kept) return fail(kept.error());
+    const auto fails = [&](const char* kind) {
+        return std::ranges::count(request.failing_calls, kind) > 0;
+    };
     bench::TerminalProgress progress;
     const crash::DirectoryOptions options{
         .model = request.model == "ext4" ? crash::FileModel::ext4 : crash::FileModel::posix,
@@ -93,13 +129,19 @@ Result<crash::Report> test_directory(const RunRequest& request) {
                        std::min<uint64_t>(request.milliseconds, INT64_MAX)),
                    .recovery_memory_bytes_max = request.memory_bytes,
                    .violations_max = request.violations,
+                   .recovery_crashes_max = request.recovery_crashes,
                    .fixes_max = request.fixes,
                    .image_folder = request.image_folder,
                    .page_folder = request.page_folder},
-        .on_progress = [&](const std::string& text) {
-            progress.by_now(text);
-            return !Interruption::has_come();
-        }};
+        .on_progress =
+            [&](const std::string& text) {
+                progress.by_now(text);
+                return !Interruption::has_come();
+            },
+        .jobs = request.jobs,
+        .replies_acknowledge = !request.is_printed_only,
+        .failing_calls = {fails("sync"), fails("write"), fails("rename"), request.failing_runs},
+        .uses_recording = request.uses_recording};
     CommandSubject subject(request);
     return directory::run_subject(request.directory, subject, options);
 }

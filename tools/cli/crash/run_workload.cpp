@@ -226,7 +226,7 @@ std::string RunRequest::command_of(const std::string& line, size_t violation) co
                        shell_word(image);
     if (of_file && sector_bytes != RunRequest().sector_bytes)
         text += " --sector-bytes " + std::to_string(sector_bytes);
-    text += " --";
+    text += workload.empty() ? "" : " --";
     for (const std::string& word : workload) text += " " + shell_word(word);
     return text;
 }

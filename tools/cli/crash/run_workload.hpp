@@ -40,6 +40,11 @@ struct RunRequest {
     uint64_t workload_seconds = 600;
     uint64_t sector_bytes = 512;
     uint64_t seconds = 0;  // The time budget of the search; 0 selects the mode's default.
+    uint32_t jobs = 1;
+    std::vector<std::string> failing_calls;  // "sync", "write" and "rename"
+    uint64_t failing_runs = 50;
+    bool is_printed_only = false;
+    bool uses_recording = false;
     std::vector<std::string> workload;
     std::chrono::steady_clock::time_point started = std::chrono::steady_clock::now();
 

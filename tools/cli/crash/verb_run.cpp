@@ -349,6 +349,11 @@ ExitCode crash_run(const RunRequest& verb) {
         return end_with(
             Error{Errc::invalid_argument, "--dir or --file is required; see --help", {}, {}},
             false);
+    if (verb.workload.empty() && !verb.uses_recording &&
+        (verb.replay.empty() || verb.directory.empty()))
+        return end_with(
+            Error{Errc::invalid_argument, "workload is required, after '--'; see --help", {}, {}},
+            false);
     if (!verb.directory.empty()) return crash_directory(verb);
     if (const auto valid = check(verb); !valid) return end_with(valid.error(), false);
     if (const auto ours = claim_folder(verb); !ours) return end_with(ours.error(), false);
@@ -383,9 +388,11 @@ constexpr const char* kMore =
     "  2      CMD rejected the image. This is a violation once anything has been acknowledged.\n"
     "  other  Violation, as is a signal or a timeout.\n\n"
     "With --dir:\n"
-    "The workload runs once, and the directory stays as it leaves it. Fixes and --replay use the\n"
-    "recording. Each run replaces 'cinnabar-recording' and 'violation-N.dir' in the image\n"
-    "directory. The rest of this text concerns --file.\n\n"
+    "The directory stays as the workload's first run leaves it. Fixes, --replay and --recorded "
+    "use\n"
+    "the recording. Each run replaces 'cinnabar-recording*' and 'violation-N.dir' in the image\n"
+    "directory. A client's output counts from the server's reply that led to it. If CMD changes\n"
+    "its image, it is crash-tested too. The rest of this text concerns --file.\n\n"
     "Requirements for the workload:\n"
     "- It maps the file and makes data durable with libpmem, msync, fsync or fdatasync. The\n"
     "  order of the stores between two such calls is not traced, so any subset may survive:\n"
@@ -449,6 +456,38 @@ CLI::Option* add_target_options(CLI::App& app, RunRequest& verb) {
     return directory;
 }
 
+void add_directory_options(CLI::App& app, RunRequest& verb, CLI::Option* directory) {
+    app.add_option("--jobs", verb.jobs,
+                   "Number of recoveries that run at a time; each finds its number, from 0, in "
+                   "$CINNABAR_SLOT [1]")
+        ->needs(directory)
+        ->check(number_from(1));
+    auto* failing =
+        app.add_option(
+               "--fail", verb.failing_calls,
+               "Run the workload again for each of these calls, and make that call fail; DIR is "
+               "rewritten before each run")
+            ->needs(directory)
+            ->delimiter(',')
+            ->allow_extra_args(false)
+            ->transform(
+                CLI::IsMember({"sync", "write", "rename"}, CLI::ignore_case).description(""))
+            ->type_name("sync,write,rename");
+    app.add_option("--fail-runs", verb.failing_runs, "Maximum number of runs for --fail [50]")
+        ->needs(failing)
+        ->check(number_from(1));
+    auto* printed_only =
+        app.add_flag("--printed-only", verb.is_printed_only,
+                     "Count output from when it is printed, and not from the reply that led to it")
+            ->needs(directory);
+    app.add_flag("--recorded", verb.uses_recording,
+                 "Search the recording of the last run in the image directory, without running the "
+                 "workload")
+        ->needs(directory)
+        ->excludes(failing)
+        ->excludes(printed_only);
+}
+
 }  // namespace
 
 void add_crash_run(CLI::App& program, Chosen& chosen) {
@@ -457,7 +496,7 @@ void add_crash_run(CLI::App& program, Chosen& chosen) {
                                        "Crash-test a program: run its recovery on the states that "
                                        "a power failure could leave in its files");
     app->footer(kMore);
-    CLI::Option* const directory = add_target_options(*app, *verb);
+    add_directory_options(*app, *verb, add_target_options(*app, *verb));
     app->add_option("--image-dir", verb->image_folder,
                     "Directory for crash images; failing images are kept there")
         ->required()
@@ -480,7 +519,6 @@ void add_crash_run(CLI::App& program, Chosen& chosen) {
         ->check(number_from(1));
     app->add_option("--recovery-crashes", verb->recovery_crashes,
                     "Number of recoveries that are themselves crash-tested [40]")
-        ->excludes(directory)
         ->check(number_from(0));
     app->add_option("--fixes", verb->fixes,
                     "Number of suggested fixes to try, one rerun each; 0 disables all reruns [3]")
@@ -503,7 +541,6 @@ void add_crash_run(CLI::App& program, Chosen& chosen) {
     replay->needs(image);
     image->needs(replay);
     app->add_option("workload", verb->workload, "The program to test and its arguments, after '--'")
-        ->required()
         ->type_name("WORKLOAD");
     run_when_chosen(*app, chosen, [verb] {
         // The workload may go elsewhere.

@@ -1,0 +1,209 @@
+#include "crashkit/directory/recovery_worker.hpp"
+
+#include <sys/prctl.h>
+#include <sys/resource.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <cstdlib>
+#include <fstream>
+
+#include "crashkit/crash/desk.hpp"
+#include "crashkit/directory/failures.hpp"
+#include "crashkit/directory/fields.hpp"
+#include "crashkit/directory/links.hpp"
+#include "crashkit/directory/paths.hpp"
+
+namespace cinnabar::crash::directory {
+
+void each_field(ImageChanges::Range& value, auto& each) {
+    each(value.inode, value.offset, value.length);
+}
+void each_field(Recovered& value, auto& each) {
+    each(value.ending.kind, value.ending.number, value.said, value.changes.ranges,
+         value.changes.paths, value.changes.patterns, value.has_opened_its_image,
+         value.found_address_in_use, value.original_opened);
+}
+
+namespace {
+
+// The address space is not limited, because Go, Java and LMDB reserve far more than they use.
+void limit_recovery(uint64_t bytes_max) {
+    ::setpgid(0, 0);  // A signal from the terminal must not look like a failure of the recovery.
+    const rlimit no_core = {0, 0};
+    ::setrlimit(RLIMIT_CORE, &no_core);
+    std::ifstream statm("/proc/self/statm");
+    uint64_t pages = 0;
+    for (int field = 0; field < 6; ++field) statm >> pages;  // The sixth counts data and stack.
+    const rlim_t used = pages * static_cast<uint64_t>(::getpagesize());
+    if (!statm || bytes_max >= RLIM_INFINITY - used) return;
+    const rlimit data = {used + bytes_max, used + bytes_max};
+    ::setrlimit(RLIMIT_DATA, &data);
+}
+
+// A failure shows when the answer is received.
+void send_message(int socket, std::string_view text) {
+    const std::string bytes = MessageWriter().add(text).bytes();
+    ::send(socket, bytes.data(), bytes.size(), MSG_NOSIGNAL);
+}
+
+std::optional<std::string> receive_message(int socket) {
+    const auto receive = [socket](void* to, size_t length) {
+        for (ssize_t part = 0; length > 0; length -= static_cast<size_t>(part)) {
+            part = TEMP_FAILURE_RETRY(::recv(socket, to, length, MSG_WAITALL));
+            if (part <= 0) return false;
+            to = static_cast<char*>(to) + part;
+        }
+        return true;
+    };
+    uint64_t length = 0;
+    if (!receive(&length, sizeof length)) return std::nullopt;
+    std::string text(length, '\0');
+    return receive(text.data(), length) ? std::optional(std::move(text)) : std::nullopt;
+}
+
+// Observes one recovery.
+class RecoveryWatch final : public Observer {
+  public:
+    RecoveryWatch(const std::string& tested, const Recording& recording, const std::string& image)
+        : tested_(tested), recording_(recording), image_(image) {}
+
+    Next begin(const FileCall& call) override {
+        check_access(call);
+        if (call.is("bind")) {
+            recovered.changes.note(image_, call);
+            return Next::follow;
+        }
+        if (call.verb == Verb::submit) return Next::follow_alone;
+        if (call.verb != Verb::write) {
+            recovered.changes.note(image_, call);
+            return Next::ignore;
+        }
+        if (!call.is_on_regular_file()) return Next::ignore;
+        // The offset is read at the start, so another write must not move it meanwhile.
+        return call.is("splice") ? Next::follow : Next::follow_alone;
+    }
+
+    void end(const FileCall& call, std::optional<int64_t> result) override {
+        if (result == -EADDRINUSE) recovered.found_address_in_use = true;
+        if (call.is("bind") || (result && *result <= 0)) return;
+        for (const FileCall& part : call.parts)
+            if (part.verb == Verb::write) recovered.changes.note(image_, part);
+        FileCall written = call;
+        if (result) written.length = static_cast<uint64_t>(*result);
+        recovered.changes.note(image_, written);
+    }
+
+    void output(std::string_view bytes) override {
+        if (recovered.said.size() <= Desk::kTextMax) recovered.said += bytes;
+    }
+
+    Recovered recovered;
+
+  private:
+    void check_access(const FileCall& call) {
+        if (const auto changed = changed_below(call, tested_))
+            throw Failed(
+                Errc::invalid_argument,
+                "the recovery was stopped before it changed " + in_quotes(*changed) +
+                    " in the tested directory; it must use the path that it is given, and no "
+                    "absolute path that is stored in its files");
+        if (const auto outside = escape_of(call, recording_.outward_links))
+            throw Failed(
+                Errc::invalid_argument,
+                "the recovery was stopped before it changed " + in_quotes(*outside) +
+                    " through a link that leads out of the directory; replace the link with "
+                    "its target");
+        if (relative_to(image_, call.path)) recovered.has_opened_its_image = true;
+        const auto original = relative_to(tested_, call.path);
+        if (original && recovered.original_opened.empty() && call.is_on_regular_file() &&
+            std::ranges::count(recording_.calls, *original, &Call::path) > 0)
+            recovered.original_opened = *original;
+    }
+
+    const std::string& tested_;
+    const Recording& recording_;
+    const std::string& image_;
+};
+
+[[noreturn]] void serve(const Context& context, const Recording& recording, Subject& subject,
+                        uint32_t slot, const Filter& filter, int driver) noexcept {
+    const std::string image = image_path(context.places, slot);
+    while (const auto printed = receive_message(driver)) {
+        RecoveryWatch watch(context.places.directory, recording, image);
+        const auto ending = caught<Ending>([&] {
+            return context.tracer.run({.body =
+                                           [&](int output) {
+                                               return run_recovery(context, subject, slot, *printed,
+                                                                   output);
+                                           },
+                                       .watched = image,
+                                       .filter = filter,
+                                       .time_max = context.options.search.recovery_time_max,
+                                       .goes_on = [] { return true; }},
+                                      watch);
+        });
+        watch.recovered.ending = ending.value_or(Ending());
+        FieldWriter write;
+        write(ending.has_value());
+        ending ? write(watch.recovered) : write(ending.error().code, ending.error().message);
+        send_message(driver, write.message.bytes());
+    }
+    ::_exit(0);
+}
+
+}  // namespace
+
+std::string image_path(const Places& places, uint32_t slot) {
+    return joined(places.work, slot == 0 ? "image" : "image-" + std::to_string(slot));
+}
+
+int run_recovery(const Context& context, Subject& subject, uint32_t slot, std::string_view printed,
+                 int output) {
+    limit_recovery(context.options.search.recovery_memory_bytes_max);
+    ::setenv("CINNABAR_SLOT", std::to_string(slot).c_str(), 1);
+    return subject.recover(image_path(context.places, slot), printed, output);
+}
+
+RecoveryWorker::RecoveryWorker(const Context& context, const Recording& recording, Subject& subject,
+                               uint32_t slot) {
+    const Filter filter(Traced::recovery);
+    std::array<int, 2> ends = {};
+    if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends.data()) != 0)
+        throw_system_error("cannot create a socket");
+    socket_ = os::Descriptor(ends[0]);
+    const os::Descriptor theirs(ends[1]);
+    std::fflush(nullptr);
+    const pid_t driver = ::getpid();
+    process_ = ::fork();
+    if (process_ < 0) throw_system_error("cannot start a process");
+    if (process_ != 0) return;
+    ::prctl(PR_SET_PDEATHSIG, SIGKILL);
+    if (::getppid() != driver) ::_exit(1);
+    serve(context, recording, subject, slot, filter, theirs.get());
+}
+
+RecoveryWorker::~RecoveryWorker() {
+    ::kill(process_, SIGKILL);
+}
+
+void RecoveryWorker::start(std::string_view printed) {
+    send_message(socket_.get(), printed);
+}
+
+Recovered RecoveryWorker::finish() {
+    const auto reply = receive_message(socket_.get());
+    if (!reply) throw Failed(Errc::io, "the process that traces the recoveries has died");
+    FieldReader take{MessageReader(*reply)};
+    if (take.message.number() == 0) {
+        const auto code = static_cast<Errc>(take.message.number());
+        throw Failed(code, take.message.text());
+    }
+    Recovered recovered;
+    take(recovered);
+    return recovered;
+}
+
+}  // namespace cinnabar::crash::directory

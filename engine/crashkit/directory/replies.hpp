@@ -1,0 +1,80 @@
+// Dates the output of a client to the reply that led to it.
+//
+// A server that replies before its sync has acknowledged too early, even if its client happens to
+// print only after the sync. So each process has a logical clock: the number of recorded calls that
+// can have influenced it. Messages on sockets and pipes carry the sender's clock. A process that
+// has received a reply could have printed as soon as its clock allows, and its output is dated so.
+//
+// A clock that is too high only hides a violation, and one that is too low invents one. So any
+// other sign of communication sets the clock to the present: shared memory, signals, locks, a look
+// at the tested directory, or data from a sender that is not traced.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <optional>
+
+#include "crashkit/directory/channels.hpp"
+#include "crashkit/directory/recording.hpp"
+
+namespace cinnabar::crash::directory {
+
+class Replies {
+  public:
+    // The recording outlives it.
+    explicit Replies(const Recording& recording) : recording_(recording) {}
+
+    // Any traced call is about to begin. Returns whether end() must follow.
+    bool begin(const FileCall& call);
+    void end(const FileCall& call, std::optional<int64_t> result);
+    // A call of this thread has just been added to the recording.
+    void note_recorded(pid_t thread);
+    void thread_ended(pid_t thread);
+
+    // How many recorded calls must precede what this call prints.
+    uint64_t date_of_output(const FileCall& call);
+
+  private:
+    static constexpr uint64_t kPresent = UINT64_MAX;  // at the time when it is received
+
+    struct Clock {
+        uint64_t calls = 0;
+        bool follows_reply = false;
+    };
+    struct Process {
+        pid_t number = 0;
+        pid_t parent = 0;
+        Clock clock;
+        bool is_writer = false;  // It has changed the directory, or a child of it has.
+        bool shares_memory = false;
+        bool has_exited = false;
+    };
+    struct Messages {
+        std::optional<Clock> sent;
+        std::optional<Clock> released;  // It is the clock of the end of the stream.
+        bool is_shut_down = false;
+    };
+
+    uint64_t now() const { return recording_.calls.size(); }
+    Process& process_of(pid_t thread);
+    bool shares_memory(Process& process);
+    Clock clock_of(Process& process);
+    Clock message_from(Process& process, const Channel& channel);
+    void advance(Process& process, Clock to) const;
+
+    void send(Process& process, const FileCall& call);
+    void receive(Process& process, const FileCall& call, int64_t result);
+    void release(Process& process, int descriptor, const struct stat& status, bool shuts_down);
+    void release_all(Process& process, pid_t thread);
+    void exit(Process& process);
+    void look(Process& process, const FileCall& call);
+
+    const Recording& recording_;
+    Channels channels_;
+    std::map<pid_t, pid_t> threads_;  // and their processes
+    std::map<pid_t, Process> processes_;
+    std::map<Channel, Messages> messages_;
+    uint64_t floor_ = 0;  // Any process may know of so many calls.
+};
+
+}  // namespace cinnabar::crash::directory

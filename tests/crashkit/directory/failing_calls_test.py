@@ -1,0 +1,84 @@
+"""cinnabar crash run --dir --fail."""
+import unittest
+
+from directory_run import CHECK_PUTS, CHECK_REPLACED, OK, PYTHON, USAGE, VIOLATION, DirectoryRun
+
+# Each put has a page of its own.
+WRITER = """
+import mmap, os, sys
+log = os.open("db/log", os.O_RDWR)
+def retried(*steps):
+    try: [step() for step in steps]
+    except OSError: [step() for step in steps]
+def whole(data, at):
+    while data:
+        done = os.pwrite(log, data, at)
+        data, at = data[done:], at + done
+sync = lambda: os.fsync(log)
+view = mmap.mmap(log, 0) if "view" in sys.argv[1] else None
+for at in 0, 4096:
+    write = lambda: whole(b"put\\n", at)
+    exec(sys.argv[1])
+    os.write(1, b"ok\\n")
+"""
+
+
+class FailingCalls(DirectoryRun):
+    def put(self, code, body, kinds):
+        (self.db / "log").write_bytes(bytes(8192))
+        self.write("w.py", WRITER)
+        text = self.crash(code, [*PYTHON.split(), "w.py", body], CHECK_PUTS, "--fail", kinds)
+        self.assertEqual((self.db / "log").read_bytes().count(b"put\n"), 2)
+        self.assertNotIn("Traceback", text)
+        return text
+
+    def test_a_retried_sync_does_not_save_the_data(self):
+        text = self.put(VIOLATION, "write(); retried(sync)", "sync")
+        self.assertRegex(text, r"after the failed fsync \(EIO\) of 'log' \(call \d\)")
+        self.replay(text)
+        self.shell("diff -r violation-1.replayed images/violation-1.dir")
+        self.put(VIOLATION, "write(); retried(sync); os.sync()", "sync")
+        self.put(VIOLATION, "view[at:at + 4] = b'put\\n'; retried(view.flush)", "sync")
+
+    def test_writing_the_page_again_does(self):
+        self.assertIn("failing calls: 4 of 4", self.put(OK, "retried(write, sync)", "sync"))
+        self.put(OK, "write(); retried(lambda: os.pwrite(log, b' ', at + 4000), sync)", "sync")
+
+    def test_a_workload_may_stop(self):
+        self.assertIn("failing calls: 10 of 10", self.put(OK, "write(); sync()", "sync,write"))
+
+    def test_a_short_write(self):
+        for call in ("pwrite(log, b'put\\n', at)", "pwritev(log, [b'put\\n'], at)",
+                     "pwritev(log, [b'pu', b't\\n'], at)"):
+            self.assertIn("after the short write of 'log'",
+                          self.put(VIOLATION, f"os.{call}; sync()", "write"))
+
+    def test_an_ignored_error(self):
+        for kind, workload in (("rename", "printf new > tmp; sync tmp; mv tmp file0 || :"),
+                               ("write", "printf new > tmp || :; sync tmp; mv tmp file0")):
+            self.shell("printf old > db/file0")
+            text = self.crash(VIOLATION, f"cd db; {workload}; sync .; echo file0", CHECK_REPLACED,
+                              "--fail", kind)
+            self.assertIn(f"after the failed {kind} (E", text)
+
+    def test_each_run_gets_the_initial_directory_and_the_same_input(self):
+        self.shell(": > db/log")
+        self.crash(OK, "mkdir db/once; while read x; do echo $x >> db/log; sync db/log; echo ok; "
+                   "done", CHECK_PUTS, "--fail", "sync", "--fail-runs", "3", input="put\nput\n")
+        self.assertIn("failing calls: 3 of 4 (see --fail-runs)", self.report()["rounds"])
+        self.assertEqual((self.db / "log").read_text(), "put\nput\n")
+
+    def test_a_workload_that_does_not_repeat_its_calls(self):
+        text = self.crash(USAGE, "mkdir outside; echo put > db/log; sync db/log", "ls",
+                          "--fail", "sync")
+        self.assertIn("does not repeat its calls: 2 of 2 further runs", text)
+        self.assertEqual((self.db / "log").read_text(), "put\n")
+
+    def test_a_directory_that_cannot_be_restored_is_refused(self):
+        self.shell("echo old > db/log; ln db/log outside")
+        self.assertIn("test a copy", self.crash(USAGE, "echo > db/log", "ls", "--fail", "write"))
+        self.assertEqual((self.db / "log").read_text(), "old\n")
+
+
+if __name__ == "__main__":
+    unittest.main()

@@ -1,0 +1,117 @@
+"""cinnabar crash run --dir: a client's output counts from the reply that led to it."""
+import unittest
+
+from directory_run import CHECK_PUTS, FULL, OK, PYTHON, VIOLATION, DirectoryRun
+
+PRELUDE = """
+import mmap, os, select, signal, socket, sys
+def put():
+    log = os.open("db/log", os.O_WRONLY | os.O_APPEND)
+    os.write(log, b"put\\n")
+    return log
+def connected(kind):
+    if kind == "pipe":
+        one, other = os.pipe(), os.pipe()
+        return (one[0], other[1]), (other[0], one[1])
+    if kind == "tcp":
+        listener = socket.create_server(("127.0.0.1", 0))
+        client = socket.create_connection(listener.getsockname())
+        pair = listener.accept()[0], client
+    else:
+        types = {"datagram": socket.SOCK_DGRAM, "unix": socket.SOCK_STREAM}
+        pair = socket.socketpair(type=types[kind])
+    return [(end.detach(),) * 2 for end in pair]
+def serve(body):
+    server, client = connected(sys.argv[1])
+    if os.fork() == 0:
+        for end in set(client):
+            os.close(end)
+        os.read(server[0], 9)
+        body(server[1])
+        os._exit(0)
+    for end in set(server):
+        os.close(end)
+    os.write(client[1], b"put")
+    return client[0]
+def acknowledge():
+    os.write(1, b"stored\\n")
+"""
+
+# The client prints only when the server has finished. It finds that out with poll, which the tester
+# takes for a delay.
+LATE = """
+finished, go = os.pipe(), os.pipe()
+os.read(serve(lambda out: (%s, os.write(finished[1], b"1"), os.read(go[0], 1))), 2)
+select.select([finished[0]], [], [])
+acknowledge()
+os.write(go[1], b"1")
+"""
+
+HTTP_SERVER = """
+    import http.server, os, socketserver, sys
+    log = os.open("db/log", os.O_WRONLY | os.O_APPEND)
+    class Handler(http.server.BaseHTTPRequestHandler):
+        def do_GET(self):
+            os.write(log, b"put\\n")
+            if sys.argv[1] == "after": os.fsync(log)
+            self.wfile.write(b"HTTP/1.0 200 OK\\r\\nContent-Length: 3\\r\\n\\r\\nOK\\n")
+            os.fsync(log)
+            self.log_message("stored")
+    server = socketserver.TCPServer(("127.0.0.1", 0), Handler)
+    if os.fork(): sys.exit(print(server.server_address[1]))
+    os.close(1)
+    for _ in range(3): server.handle_request()
+"""
+
+
+class Replies(DirectoryRun):
+    def run_script(self, code, script, kind="unix", *options):
+        (self.db / "log").write_text("")
+        (self.top / "w.py").write_text(PRELUDE + script)
+        return self.crash(code, f"{PYTHON} w.py {kind}", CHECK_PUTS, "--fixes", "0", *options)
+
+    def test_a_reply_before_the_sync_is_found_and_one_after_it_is_clean(self):
+        for kind in ("unix", "tcp", "pipe", "datagram"):
+            for code, steps in ((VIOLATION, "os.write(out, b'OK'), os.fsync(log)"),
+                                (OK, "os.fsync(log), os.write(out, b'OK')")):
+                with self.subTest(kind=kind, steps=steps):
+                    self.run_script(code, LATE % f"log := put(), {steps}", kind)
+
+    def test_the_end_of_a_stream_is_a_reply(self):
+        script = "os.read(serve(lambda out: (log := put(), %s)), 2); acknowledge()"
+        self.run_script(OK, script % "os.fsync(log), os.close(out)")
+        self.run_script(OK, script % "os.fsync(log)")
+        self.run_script(OK, script % "os.fsync(log), os.kill(os.getpid(), 9)")
+        self.run_script(VIOLATION, LATE % ("log := put(), os.close(out), os.fsync(log)"))
+
+    def test_it_can_be_switched_off(self):
+        script = LATE % "log := put(), os.write(out, b'OK'), os.fsync(log)"
+        self.assertIn("use --printed-only", self.run_script(VIOLATION, script))
+        self.run_script(OK, script, "unix", "--printed-only")
+
+    def test_a_client_that_learns_of_the_sync_in_another_way_is_no_false_alarm(self):
+        for before, tells, learns in (
+                ("pass", "os.write(out, b'OK')", "os.read(reply, 2)"),
+                ("pass", "os._exit(0)", "os.wait()"),
+                ("pass", "os.mkdir('flag')", "while not os.path.exists('flag'): pass"),
+                ("pass", "os.mkdir('db/flag')", "while not os.path.exists('db/flag'): pass"),
+                ("f = open('file', 'wb', 0)", "f.write(b'1')",
+                 "while not os.stat('file')[6]: pass"),
+                ("m = mmap.mmap(-1, 1)", "m.write(b'1')", "while not m[0]: pass"),
+                ("signal.pthread_sigmask(0, [10])", "os.kill(os.getppid(), 10)",
+                 "signal.sigwait([10])")):
+            with self.subTest(tells):
+                self.run_script(OK, f"{before}\nreply = serve(lambda out: (log := put(), "
+                                f"os.write(out, b'OK'), os.fsync(log), {tells}, os.read(out, 1)))\n"
+                                f"os.read(reply, 2)\n{learns}\nacknowledge()")
+
+    def test_an_http_server_and_curl(self):
+        self.write("server.py", HTTP_SERVER)
+        for when, code in (("before", VIOLATION), ("after", OK)) * (20 if FULL else 1):
+            (self.db / "log").write_text("")
+            self.crash(code, f"port=$({PYTHON} server.py {when}); for n in 1 2 3; do "
+                       'echo "$(curl -s --noproxy \\* 127.0.0.1:$port | cat)"; done', CHECK_PUTS)
+
+
+if __name__ == "__main__":
+    unittest.main()
