@@ -3,10 +3,10 @@
 
     bench/crash/directory.py CINNABAR FOLDER
 
-It prints three tables. The first gives the images per second with one and two jobs. The second gives
-the time for each crash image, beside more and more data that the workload does not touch. The third
-gives the peak memory for more and more SQLite commits. The cases are interleaved, and each figure
-is the median of three rounds. FOLDER needs 4 GiB.
+It prints three tables. The first gives the images per second with one and two jobs. The second
+gives the time for each crash image, beside more and more data that the workload does not touch. The
+third gives the peak memory for more and more SQLite commits. The cases are interleaved, and each
+figure is the median of three rounds. FOLDER needs 4 GiB.
 """
 import json
 import os

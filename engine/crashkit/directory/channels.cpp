@@ -5,6 +5,7 @@
 #include <linux/sock_diag.h>
 #include <linux/unix_diag.h>
 #include <netinet/in.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <sys/syscall.h>
 
@@ -18,6 +19,11 @@ uint16_t port_of(int socket, Ask ask) {
     sockaddr_in6 address = {};
     socklen_t length = sizeof address;
     return ask(socket, reinterpret_cast<sockaddr*>(&address), &length) == 0 ? address.sin6_port : 0;
+}
+
+os::Descriptor copy_of(pid_t process, int descriptor) {
+    const os::Descriptor owner(static_cast<int>(::syscall(SYS_pidfd_open, process, 0)));
+    return os::Descriptor(static_cast<int>(::syscall(SYS_pidfd_getfd, owner.get(), descriptor, 0)));
 }
 
 int option_of(int socket, int name) {
@@ -44,11 +50,15 @@ Channels::Ends Channels::of(pid_t process, int descriptor, const struct stat& st
     return ends;
 }
 
+uint64_t Channels::unread_bytes(pid_t process, int descriptor) {
+    int bytes = 0;
+    ::ioctl(copy_of(process, descriptor).get(), FIONREAD, &bytes);
+    return static_cast<uint64_t>(bytes);
+}
+
 Channels::Ends Channels::inspect_socket(pid_t process, int descriptor, ino_t inode) const {
     using Kind = Channel::Kind;
-    const os::Descriptor owner(static_cast<int>(::syscall(SYS_pidfd_open, process, 0)));
-    const os::Descriptor socket(
-        static_cast<int>(::syscall(SYS_pidfd_getfd, owner.get(), descriptor, 0)));
+    const os::Descriptor socket = copy_of(process, descriptor);
     const int domain = option_of(socket.get(), SO_DOMAIN), type = option_of(socket.get(), SO_TYPE);
     if (type == SOCK_STREAM && (domain == AF_INET || domain == AF_INET6)) {
         const uint16_t own = port_of(socket.get(), ::getsockname);

@@ -40,6 +40,9 @@ class Channels {
     // `status` is that of the descriptor. A device has no channels.
     Ends of(pid_t process, int descriptor, const struct stat& status);
 
+    // How many bytes wait to be read there, or 0 if that is unknown.
+    static uint64_t unread_bytes(pid_t process, int descriptor);
+
   private:
     Ends inspect_socket(pid_t process, int descriptor, ino_t inode) const;
     std::optional<uint32_t> unix_peer_of(ino_t inode) const;

@@ -167,8 +167,10 @@ void DirectoryImage::install(DirectoryState state) {
         erase(path, true);
         missing.insert(path);
     }
-    for (const DirectoryState* one : {&state_, &state})
+    for (const DirectoryState* one : {&state_, &state}) {
         for (const auto& [node, file] : one->files()) outdated_.insert(node);
+        for (const auto& [node, call] : one->last_namings()) outdated_.insert(node);
+    }
     const size_t applied = state_.attribute_changes(), wanted = state.attribute_changes();
     for (size_t at = std::min(applied, wanted); at < std::max(applied, wanted); ++at)
         outdated_.insert(recording_.attribute_changes[at].node);
@@ -251,7 +253,8 @@ void DirectoryImage::create(const std::string& path, NodeId node) {
         // A link into the tested directory leads into its copy.
         const auto absolute = absolute_target(recording_.root, path, facts.target);
         const auto inside = relative_to(recording_.root, absolute.value_or(""));
-        const bool is_kept = !absolute || (!inside && facts.target.starts_with('/'));
+        const bool is_kept =
+            !absolute || root_ == recording_.root || (!inside && facts.target.starts_with('/'));
         const std::string target = is_kept  ? facts.target
                                    : inside ? joined(root_, *inside)
                                             : *absolute;

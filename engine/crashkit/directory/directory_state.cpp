@@ -54,8 +54,9 @@ Attributes DirectoryState::attributes_of(NodeId node) const {
         std::ranges::find(applied.rbegin(), applied.rend(), node, &AttributeChange::node);
     const bool is_changed = last != applied.rend();
     Attributes attributes = is_changed ? last->attributes : recording_->nodes[node].attributes;
-    if (const auto written = file(node)->last_call;
-        written && (!is_changed || last->call < *written))
+    const auto named = last_namings_.find(node);
+    const auto written = named == last_namings_.end() ? file(node)->last_call : named->second;
+    if (written && (!is_changed || last->call < *written))
         attributes.modified = recording_->calls[*written].modified;
     return attributes;
 }
@@ -74,6 +75,7 @@ void DirectoryState::apply(std::span<const Change* const> changes) {
             continue;
         }
         for (const auto& [name, node] : recording_->naming(*change).names) {
+            last_namings_[name.first] = std::max(last_namings_[name.first], change->call);
             if (node == initial_node_at(name))
                 names_.erase(name);
             else

@@ -45,6 +45,8 @@ class DirectoryState {
     // What differs from the initial state. A name that was removed refers to node 0.
     const Names& names() const { return names_; }
     const Files& files() const { return files_; }
+    // For each directory whose names have changed, the last call that did so.
+    const std::map<NodeId, uint32_t>& last_namings() const { return last_namings_; }
     size_t attribute_changes() const { return attribute_changes_; }
 
   private:
@@ -56,6 +58,7 @@ class DirectoryState {
     const Recording* recording_;
     Names names_;
     Files files_;
+    std::map<NodeId, uint32_t> last_namings_;
     size_t attribute_changes_ = 0;
 };
 

@@ -74,17 +74,21 @@ Result<Report> decoded(std::string_view bytes) {
 }
 
 [[noreturn]] void be_driver(const Places& places, Subject& subject, const DirectoryOptions& options,
-                            int caller, const std::atomic<bool>& is_stopped) noexcept {
+                            pid_t parent, int caller,
+                            const std::atomic<bool>& is_stopped) noexcept {
     auto told = std::chrono::steady_clock::now();
+    bool is_orphan = false;
     const GoesOn goes_on = [&](const std::function<std::string()>& progress) {
         if (const auto now = std::chrono::steady_clock::now(); now - told >= kProgressEvery) {
             told = now;
-            write_all(caller, progress() + "\n");
+            is_orphan = ::getppid() != parent;
+            if (!is_orphan) write_all(caller, progress() + "\n");
         }
-        return !is_stopped;
+        return !is_stopped && !is_orphan;
     };
     const auto result = caught<Report>([&] { return run_here(places, subject, options, goes_on); });
-    write_all(caller, "\n" + MessageWriter().add(encoded(result)).bytes());
+    if (::getppid() == parent)
+        write_all(caller, "\n" + MessageWriter().add(encoded(result)).bytes());
     std::fflush(nullptr);
     ::_exit(0);
 }
@@ -134,11 +138,12 @@ Result<Report> run_in_driver(const Places& places, Subject& subject,
     const pid_t caller = ::getpid(), driver = ::fork();
     if (driver < 0) throw_system_error("cannot start a process");
     if (driver == 0) {
-        ::prctl(PR_SET_PDEATHSIG, SIGKILL);
+        // With failing calls it has to put the directory back first, and so ends by itself.
+        if (!options.failing_calls.any()) ::prctl(PR_SET_PDEATHSIG, SIGKILL);
         if (::getppid() != caller) ::_exit(1);
         // The workload's processes must not seem to share memory.
         ::madvise(shared, sizeof(std::atomic<bool>), MADV_DONTFORK);
-        be_driver(places, subject, options, writing.get(), *is_stopped);
+        be_driver(places, subject, options, caller, writing.get(), *is_stopped);
     }
     writing = os::Descriptor(-1);
     return receive(driver, reading.get(), options, *is_stopped);

@@ -59,6 +59,14 @@ void write_files(const Examination& examination, const Search& search,
 
 }  // namespace
 
+std::string text_of_stage(const char* name, uint64_t searched, uint64_t all, uint64_t unfinished) {
+    return std::string("; ") + name + ": " + std::to_string(searched) + " of " +
+           std::to_string(all) +
+           (unfinished == 0
+                ? ""
+                : ", " + std::to_string(unfinished) + " of them with unfinished rounds");
+}
+
 Examined examine(Context& context, const Examination& examination) {
     const Recording& recording = examination.recording;
     const FileModel model = context.options.model;
@@ -85,6 +93,8 @@ Examined examine(Context& context, const Examination& examination) {
     write_files(examination, search, report.violations);
     examined.time_max = search.time_max();
     examined.repaired = search.repaired_images();
+    examined.repaired_count = search.repaired_count();
+    examined.has_completed_rounds = search.has_completed_rounds();
     examined.refusals = recoveries.refusals();
     examined.has_opened_an_image = recoveries.has_opened_an_image();
     return examined;

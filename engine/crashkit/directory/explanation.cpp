@@ -30,7 +30,12 @@ Explanation Explainer::explain(size_t index, CrashPoint& point, Verdict verdict,
         verdict = simplest_failure(point, verdict);
     Violation violation = unexplained(index, verdict);
     const Violation target = violation;
-    const explain::Finding finding = explain::explain(failure_of(point, target), violation);
+    explain::Finding finding = explain::explain(failure_of(point, target), violation);
+    if (is_early_survivor_incidental(point, finding)) {
+        finding.surviving_store.reset();
+        violation.order = finding.lost_store->where + " must be durable before " +
+                          deadline_of(point, *finding.lost_store);
+    }
     violation.source = source_of(finding);
     Explanation explanation{std::move(violation), point.state(), point.time()};
     const std::vector<bool> survives = point.survivors();
@@ -95,13 +100,11 @@ explain::Failure Explainer::failure_of(CrashPoint& point, const Violation& viola
         .tries_max = explain::is_reducible(violation.kind) ? options_.reduction_images_max : 0,
         .name = {},
         .workload = workload_,
-        .until =
-            [this, &point](const explain::Finding::Store&) {
-                return broken_promise(point).value_or("what was durable or acknowledged by then");
-            },
+        .until = [this,
+                  &point](const explain::Finding::Store& lost) { return deadline_of(point, lost); },
         .why_none_helps =
             [this, &point] {
-                const auto promise = broken_promise(point);
+                const auto promise = broken_promise(point, 0);
                 return promise
                            ? *promise +
                                  ", but every image fails: is the acknowledged data "
@@ -117,13 +120,14 @@ explain::Failure Explainer::failure_of(CrashPoint& point, const Violation& viola
             }};
 }
 
-// The acknowledgement without which, and without all later ones, losing everything is correct.
-std::optional<std::string> Explainer::broken_promise(CrashPoint& point) {
-    point.lose([](uint32_t) { return true; });
+// The acknowledgement without which, and without all later ones, the image is correct. Lines up to
+// the time `after` are not considered.
+std::optional<std::string> Explainer::broken_promise(const CrashPoint& point, Time after) {
     const DirectoryState state = point.state();
     std::string printed(timeline_.output_before(point.time()));
     size_t promises = 0;
-    for (size_t end = printed.size(); end > 0 && promises < kPromisesMax;) {
+    for (size_t end = printed.size();
+         end > timeline_.printed_by(after) && promises < kPromisesMax;) {
         const size_t begin = end < 2 ? 0 : printed.rfind('\n', end - 2) + 1;
         const std::string line = printed.substr(begin, end - begin);
         const std::string promise = subject_.meaning_of(line.substr(0, line.find('\n'))).promise;
@@ -134,6 +138,28 @@ std::optional<std::string> Explainer::broken_promise(CrashPoint& point) {
         if (recoveries_.judge(state, printed).what.empty()) return promise;
     }
     return std::nullopt;
+}
+
+// If possible it asks with the earlier calls surviving, so that they break no promise of their own.
+std::string Explainer::deadline_of(CrashPoint& point, const explain::Finding::Store& lost) {
+    const explain::Lines selection = point.selection();
+    point.lose([&](uint32_t change) { return change >= lost.sequence; });
+    if (judge(point).what.empty()) point.select(selection);
+    const auto promise = broken_promise(point, time_of(lost.call));
+    point.select(selection);
+    return promise.value_or("what was durable or acknowledged by then");
+}
+
+// An earlier call may have to survive only so that the failure has these words and not others.
+bool Explainer::is_early_survivor_incidental(CrashPoint& point, const explain::Finding& finding) {
+    if (!finding.lost_store || !finding.surviving_store ||
+        finding.surviving_store->call >= finding.lost_store->call)
+        return false;
+    const explain::Lines selection = point.selection();
+    point.lose([](uint32_t) { return true; });
+    const bool fails_anyway = !judge(point).what.empty();
+    point.select(selection);
+    return fails_anyway;
 }
 
 std::string Explainer::source_of(const explain::Finding& finding) const {

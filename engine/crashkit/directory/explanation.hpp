@@ -46,7 +46,9 @@ class Explainer {
     Verdict simplest_failure(CrashPoint& point, const Verdict& verdict);
     Violation unexplained(size_t index, const Verdict& verdict) const;
     explain::Failure failure_of(CrashPoint& point, const Violation& violation);
-    std::optional<std::string> broken_promise(CrashPoint& point);
+    std::optional<std::string> broken_promise(const CrashPoint& point, Time after);
+    std::string deadline_of(CrashPoint& point, const explain::Finding::Store& lost);
+    bool is_early_survivor_incidental(CrashPoint& point, const explain::Finding& finding);
     std::string source_of(const explain::Finding& finding) const;
 
     const Timeline& timeline_;

@@ -59,15 +59,17 @@ class FailingRuns {
         for (size_t at = 0; at < runs && report.clean() && !report.stopped; ++at)
             run_with(all[at], examined_.time_max / static_cast<int64_t>(runs) +
                                   std::chrono::milliseconds(1));
-        report.rounds += "; failing calls: " + std::to_string(report.failing_runs) + " of " +
-                         std::to_string(all.size()) +
-                         (runs < all.size() ? " (see --fail-runs)" : "");
+        report.rounds +=
+            text_of_stage("failing calls", report.failing_runs, all.size(), unfinished_) +
+            (runs < all.size() ? " (see --fail-runs)" : "");
         if (!report.clean() && report.failing_runs < runs) report.stopped = true;
         if (missed_ == 0) return;
         const std::string cause =
             "the workload does not repeat its calls: " + std::to_string(missed_) + " of " +
             explain::count_text(missed_ + report.failing_runs, "further run") +
-            " ended before the call that was to fail; does it depend on time, on its standard "
+            " ended before the call that was to fail" +
+            (last_miss_.empty() ? "" : " (" + last_miss_ + ")") +
+            "; does it depend on time, on its standard "
             "input, "
             "or on files outside the directory?";
         if (report.failing_runs <= missed_ && report.clean() && !report.stopped)
@@ -93,6 +95,7 @@ class FailingRuns {
             std::ranges::find(calls, Call::Action::failure, &Call::action) - calls.begin());
         if (failure == calls.size()) {
             ++missed_;
+            last_miss_ = run.recording.workload_end;
             return;
         }
         ++report.failing_runs;
@@ -106,7 +109,8 @@ class FailingRuns {
             .options = options.search,
             .scope = {.after = time_of(failure),
                       .certain_points = kPointsAfterAFailure,
-                      .time_max = time},
+                      .time_max = time,
+                      .images_min = kSecondImagesMin},
             .jobs = options.jobs,
             .stage = "failing call " + std::to_string(report.failing_runs) + ", ",
             .annotate = [&](Violation& violation) {
@@ -115,7 +119,9 @@ class FailingRuns {
                     "the run has no violation without that failure, among the images tried";
             }};
         examination.options.fixes_max = examination.options.recovery_crashes_max = 0;
-        Report found = examine(context_, examination).report;
+        Examined one = examine(context_, examination);
+        Report& found = one.report;
+        unfinished_ += one.has_completed_rounds ? 0 : 1;
         report.recoveries += found.recoveries;
         report.violations = std::move(found.violations);
         report.stopped = found.stopped;
@@ -126,7 +132,9 @@ class FailingRuns {
     Subject& subject_;
     const off_t input_at_;
     Examined& examined_;
+    uint64_t unfinished_ = 0;
     uint64_t missed_ = 0;
+    std::string last_miss_;  // how that run ended, if not well
 };
 
 }  // namespace
@@ -136,6 +144,8 @@ void fail_calls(Context& context, const WorkloadRun& first, Subject& subject, of
     const auto restore = [&] {
         DirectoryImage(first.recording, first.recording.root)
             .install(final_state_of(first.recording));
+        if (::syncfs(open_to_read(first.recording.root).get()) != 0)
+            throw_system_error("cannot sync the tested directory");
     };
     try {
         FailingRuns(context, first, subject, input_at, examined).run();

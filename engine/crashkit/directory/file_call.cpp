@@ -115,9 +115,9 @@ constexpr auto kSignatures = std::to_array<Signature>({
     {"vmsplice", Verb::send, "d"},
     {"read", Verb::receive, "d"},
     {"readv", Verb::receive, "d"},
-    {"recvfrom", Verb::receive, "d"},
-    {"recvmsg", Verb::receive, "d"},
-    {"recvmmsg", Verb::receive, "d"},
+    {"recvfrom", Verb::receive, "d..f"},
+    {"recvmsg", Verb::receive, "d.f"},
+    {"recvmmsg", Verb::receive, "d..f"},
     {"shutdown", Verb::shut_down, "df"},
     {"close", Verb::release, "d"},
     {"dup2", Verb::release, ".d"},
@@ -141,9 +141,11 @@ constexpr auto kSignatures = std::to_array<Signature>({
     {"semtimedop", Verb::wait, ""},
     {"msgrcv", Verb::wait, ""},
     {"mq_timedreceive", Verb::wait, ""},
-    {"kill", Verb::signal, ""},
-    {"rt_sigqueueinfo", Verb::signal, ""},
-    {"pidfd_send_signal", Verb::signal, ""},
+    {"wait4", Verb::reap, ""},
+    {"waitid", Verb::reap, ""},
+    {"kill", Verb::signal, "of"},
+    {"rt_sigqueueinfo", Verb::signal, "of"},
+    {"pidfd_send_signal", Verb::signal, ".f"},
 });
 constexpr uint32_t kForeignTag = kSignatures.size();
 

@@ -46,7 +46,8 @@ struct FileCall {
         exit,
         look,    // at a file's status, or at the names in a directory
         wait,    // for another process, by a means that is not followed further
-        signal,  // to another process
+        reap,    // It waits for a child.
+        signal,  // The offset is the process, if it is known, and the flags are the signal.
     };
 
     Verb verb = Verb::unmodelled;
@@ -74,6 +75,11 @@ struct FileCall {
 
     bool is(std::string_view name) const { return name == function; }
     bool is_sync() const { return verb >= Verb::sync_file && verb <= Verb::sync_all; }
+    // It changes no file, but may carry a reply.
+    bool is_communication() const {
+        return verb >= Verb::send || (verb == Verb::write && status &&
+                                      (S_ISSOCK(status->st_mode) || S_ISFIFO(status->st_mode)));
+    }
     bool is_on_regular_file() const { return status && S_ISREG(status->st_mode); }
 };
 using Verb = FileCall::Verb;

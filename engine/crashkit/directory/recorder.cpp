@@ -5,7 +5,6 @@
 
 #include <algorithm>
 #include <cstdio>
-#include <set>
 
 #include "crashkit/directory/call_text.hpp"
 #include "crashkit/directory/failures.hpp"
@@ -17,9 +16,6 @@ namespace cinnabar::crash::directory {
 namespace {
 
 using Action = Call::Action;
-
-// An append that a crash interrupts leaves one of at most so many sizes.
-constexpr uint64_t kSizesPerAppend = 16;
 
 std::optional<struct stat> status_at(const std::string& path) {
     struct stat status = {};
@@ -66,7 +62,9 @@ bool CallRecorder::can_be_restored() const {
             node.kind == Node::Kind::directory
                 ? known.first.first == device_
                 : node.links == static_cast<uint64_t>(links_.at(known.second));
-        return is_contained && (::geteuid() == 0 || node.attributes.owner == ::geteuid());
+        return is_contained && (::geteuid() == 0 || (node.attributes.owner == ::geteuid() &&
+                                                     (node.attributes.group == ::getegid() ||
+                                                      ::group_member(node.attributes.group) != 0)));
     });
 }
 
@@ -98,32 +96,14 @@ NodeId CallRecorder::add_node(const std::string& path, const struct stat& status
     return id;
 }
 
-CallRecorder::LiveFile& CallRecorder::live(NodeId node) {
-    const auto [at, is_new] = files_.try_emplace(node);
-    if (is_new) at->second.size = recording_.nodes[node].size;
-    return at->second;
-}
-
-Sectors CallRecorder::live_sectors(NodeId node, SectorRange range) {
-    const LiveFile& file = live(node);
-    Sectors written;
-    for (auto at = file.sectors.lower_bound(range.first);
-         at != file.sectors.end() && at->first < range.end; ++at)
-        written.push_back({at->first, at->second});
-    const SectorRange kept{range.first, std::min(range.end, file.kept)};
-    return overlaid(sectors_in(recording_.nodes[node].sectors, kept), written);
-}
-
 Observer::Next CallRecorder::begin(const FileCall& call) {
     if (call.verb == Verb::release_all ||
         (call.verb == Verb::open && call.path.find(".so") != call.path.npos))
         call_sites_.forget();
     // A reply may acknowledge stores to a mapping.
-    if ((call.verb == Verb::send || call.verb == Verb::write) && call.status &&
-        (S_ISSOCK(call.status->st_mode) || S_ISFIFO(call.status->st_mode)))
-        find_stores();
+    if (call.is_communication() && call.verb <= Verb::send) find_stores();
     if (options_.replies_acknowledge && replies_.begin(call)) return Next::follow;
-    if (call.verb >= Verb::send) return Next::ignore;
+    if (call.is_communication()) return Next::ignore;
     return begin_call(call, in_flight_[call.thread] = InFlight());
 }
 
@@ -180,7 +160,7 @@ Observer::Next CallRecorder::begin_on_file(const FileCall& call, InFlight& fligh
     if (node == 0 || !call.is_on_regular_file()) return Next::ignore;
     // Even a read-only mapping can be made writable later, if its descriptor is writable.
     if (call.verb == Verb::map && (call.flags & O_ACCMODE) != O_RDWR) return Next::ignore;
-    if (static_cast<uint64_t>(call.status->st_size) != live(node).size)
+    if (static_cast<uint64_t>(call.status->st_size) != files_.size_of(node))
         throw NotModelled("the size of " + in_quotes(call.path) +
                           " changed without a recorded call; stop other programs that use it");
     if (call.verb != Verb::write || (call.flags & O_DSYNC) != 0) find_stores();
@@ -206,6 +186,7 @@ Observer::Next CallRecorder::begin_submission(const FileCall& call, InFlight& fl
 Fault CallRecorder::fault_for(const FileCall& call) {
     using Kind = FallibleCall::Kind;
     if (call.verb == Verb::set_up_ring) return Fault::unsupported;
+    if (call.is_communication()) return Fault::none;
     const bool is_sync = call.is_sync() && call.verb != Verb::sync_all;
     if (!is_sync && call.verb != Verb::write && call.verb != Verb::rename) return Fault::none;
     InFlight& flight = in_flight_.at(call.thread);
@@ -219,15 +200,24 @@ Fault CallRecorder::fault_for(const FileCall& call) {
 }
 
 void CallRecorder::end(const FileCall& call, std::optional<int64_t> result) {
-    if (call.verb >= Verb::send) return replies_.end(call, result);
+    if (call.is_communication()) return replies_.end(call, result);
     const size_t before = recording_.calls.size();
     end_call(call, std::move(in_flight_.at(call.thread)), result);
-    if (recording_.calls.size() == before || !result) return;
+    if (recording_.calls.size() == before) return;
+    if (Call& made = recording_.calls.back();
+        made.action >= Action::create && made.action <= Action::remove)
+        if (const auto parent = status_at(parent_of(name_of(call.path) ? call.path : call.source)))
+            made.modified = modification_time(*parent);
+    if (!result) return;
     replies_.note_recorded(call.thread);
     const auto [site, is_new] = site_numbers_.try_emplace(
         call_sites_.of(call.thread), static_cast<uint32_t>(recording_.sites.size()));
     if (is_new) recording_.sites.push_back(site->first);
     for (Call& made : std::span(recording_.calls).subspan(before)) made.site = site->second;
+}
+
+void CallRecorder::before_signal(int signal) {
+    if (signal != SIGCHLD && signal != SIGURG) replies_.note_signal();
 }
 
 void CallRecorder::thread_ended(pid_t thread) {
@@ -289,10 +279,10 @@ void CallRecorder::end_on_file(const FileCall& call, InFlight flight, uint64_t l
     auto size = static_cast<uint64_t>(status.st_size);
     // The later parts of a submission are in the file already.
     if (call.control_block != 0)
-        size = std::min(size, std::max(live(flight.node).size, call.offset + length));
+        size = std::min(size, std::max(files_.size_of(flight.node), call.offset + length));
     const size_t first_change = recording_.changes.size();
-    read_back(flight.node, flight.file.get(), size, range, is_write);
-    if (is_write) record_pages_again(flight.node, first_change, range);
+    files_.read_back(flight.node, flight.file.get(), size, range, is_write);
+    if (is_write) files_.record_pages_again(flight.node, first_change, range);
     add_call(is_write || call.verb == Verb::clone ? Action::write
              : call.verb == Verb::allocate        ? Action::allocate
                                                   : Action::truncate,
@@ -302,7 +292,7 @@ void CallRecorder::end_on_file(const FileCall& call, InFlight flight, uint64_t l
     if (is_write && (call.flags & O_DSYNC) != 0 && length != 0 && length != UINT64_MAX)
         recording_.syncs.push_back({Sync::Kind::data, time_of(recording_.calls.size()) - 1,
                                     recording_.changes.size(), flight.node,
-                                    live(flight.node).has_failed_sync ? pages_of(range) : range});
+                                    files_.synced_by_write(flight.node, range)});
 }
 
 void CallRecorder::end_open(const FileCall& call, InFlight flight, std::optional<int64_t> result) {
@@ -330,7 +320,8 @@ void CallRecorder::end_attributes(const FileCall& call, NodeId node) {
 // assumed to repeat its stores.
 void CallRecorder::end_map(const FileCall& call, InFlight flight) {
     const size_t before = recording_.changes.size();
-    record_pages_again(flight.node, before, recording_.store.range_of(call.offset, call.length));
+    files_.record_pages_again(flight.node, before,
+                              recording_.store.range_of(call.offset, call.length));
     if (recording_.changes.size() > before) add_store(flight.node, flight.file);
     mapped_.try_emplace(flight.node, std::move(flight.file));
 }
@@ -371,8 +362,7 @@ void CallRecorder::end_sync(const FileCall& call, const InFlight& flight, int er
             continue;
         }
         add_call(Action::failure, node, path, "", failure_text(function, error));
-        for (auto& [other, file] : files_)
-            if (other == node || kind == Sync::Kind::everything) file.has_failed_sync = true;
+        files_.note_failed_sync(kind == Sync::Kind::everything ? 0 : node);
     }
 }
 
@@ -429,8 +419,8 @@ void CallRecorder::find_stores() {
     for (auto at = mapped_.begin(); at != mapped_.end();) {
         const auto& [node, file] = *at;
         const size_t before = recording_.changes.size();
-        record_sectors(node, file.get(), live(node).size, {});
-        record_pages_again(node, before, {0, 0});
+        files_.record_sectors(node, file.get(), files_.size_of(node), {});
+        files_.record_pages_again(node, before, {0, 0});
         if (recording_.changes.size() > before) add_store(node, file);
         // A file that has lost its last name can never get another.
         const bool is_deleted = links_.at(node) < 0 && status_of(file.get()).st_nlink == 0;
@@ -441,73 +431,6 @@ void CallRecorder::find_stores() {
 void CallRecorder::add_store(NodeId node, const os::Descriptor& file) {
     add_call(Action::store, node, path_of(file));
     recording_.calls.back().modified = modification_time(status_of(file.get()));
-}
-
-SectorRange CallRecorder::pages_of(SectorRange range) const {
-    const uint64_t per_page = recording_.store.count_for(static_cast<uint64_t>(::getpagesize()));
-    return {range.first / per_page * per_page,
-            std::min(range.end + per_page - 1, UINT64_MAX / 2) / per_page * per_page};
-}
-
-// After a failed sync, the kernel writes a page again only if it is dirtied again. Then it writes
-// all of it, including the sectors whose content stays the same.
-void CallRecorder::record_pages_again(NodeId node, size_t first_change, SectorRange written) {
-    const LiveFile& state = live(node);
-    if (!state.has_failed_sync) return;
-    std::set<uint64_t> changed, again;
-    std::vector<SectorRange> dirty{pages_of(written)};
-    for (const Change& change : std::span(recording_.changes).subspan(first_change))
-        if (change.kind == Change::Kind::sector && changed.insert(change.position).second)
-            dirty.push_back(pages_of({change.position, change.position + 1}));
-    for (const SectorRange& range : dirty)
-        for (auto at = state.sectors.lower_bound(range.first);
-             at != state.sectors.end() && at->first < range.end; ++at)
-            if (!changed.contains(at->first)) again.insert(at->first);
-    for (const uint64_t number : again)
-        add_change({.node = node, .content = state.sectors.at(number), .position = number});
-}
-
-void CallRecorder::read_back(NodeId node, int file, uint64_t size, SectorRange range,
-                             bool is_write) {
-    SectorStore& store = recording_.store;
-    LiveFile& state = live(node);
-    record_sectors(node, file, size, range);
-    if (size > state.size && is_write) {
-        record_growth(node, state.size, size);
-    } else if (size != state.size) {
-        add_change({.kind = Change::Kind::resize, .node = node, .position = size});
-        state.sectors.erase(state.sectors.lower_bound(store.count_for(size)), state.sectors.end());
-        state.kept = std::min(state.kept, store.count_for(size));
-        // The truncation itself zeroes the rest of its last sector.
-        const uint64_t last = size / store.sector_bytes();
-        std::string bytes(store[content_in(live_sectors(node, {last, last + 1}), last)].substr(
-            0, size % store.sector_bytes()));
-        bytes.resize(store.sector_bytes());
-        state.sectors[last] = store.add(bytes);
-    }
-    state.size = size;
-}
-
-void CallRecorder::record_sectors(NodeId node, int file, uint64_t size, SectorRange range) {
-    SectorStore& store = recording_.store;
-    LiveFile& state = live(node);
-    const Sectors before = live_sectors(node, range);
-    store.compare(file, size, range, before, [&](uint64_t number, std::string_view bytes) {
-        const bool appends = size > state.size && (number + 1) * store.sector_bytes() > state.size;
-        const bool allocates = appends || content_in(before, number) == 0;
-        const ContentId content = state.sectors[number] = store.add(bytes);
-        add_change({Change::Kind::sector, appends, allocates, 0, node, content, number});
-    });
-}
-
-// The intermediate sizes are sector boundaries, spaced by a power of two so that they include page
-// boundaries.
-void CallRecorder::record_growth(NodeId node, uint64_t from, uint64_t to) {
-    uint64_t step = recording_.store.sector_bytes();
-    while ((to - from) / step >= kSizesPerAppend) step *= 2;
-    for (uint64_t size = (from / step + 1) * step; size < to; size += step)
-        add_change({.kind = Change::Kind::growth, .appends = true, .node = node, .position = size});
-    add_change({.kind = Change::Kind::growth, .node = node, .position = to});
 }
 
 // A link count is negative once the node has lost its last name, and zero before its first.

@@ -13,7 +13,7 @@
 
 #include "crashkit/directory/call_sites.hpp"
 #include "crashkit/directory/directory_state.hpp"
-#include "crashkit/directory/recording.hpp"
+#include "crashkit/directory/live_files.hpp"
 #include "crashkit/directory/replies.hpp"
 #include "crashkit/directory/snapshot.hpp"
 #include "crashkit/directory/tracer.hpp"
@@ -46,6 +46,7 @@ class CallRecorder final : public Observer {
     void end(const FileCall& call, std::optional<int64_t> result) override;
     void output(std::string_view bytes) override;
     void before_output(const FileCall& call) override;
+    void before_signal(int signal) override;
     void thread_ended(pid_t thread) override;
     // The workload has ended. Checks that the recorded calls reproduce the real directory.
     void finish();
@@ -55,13 +56,6 @@ class CallRecorder final : public Observer {
     bool can_be_restored() const;
 
   private:
-    // A file as the page cache has it.
-    struct LiveFile {
-        uint64_t size = 0;
-        uint64_t kept = UINT64_MAX;  // as in FileState
-        std::map<uint64_t, ContentId> sectors;
-        bool has_failed_sync = false;
-    };
     struct InFlight {
         NodeId node = 0;
         os::Descriptor file{-1};
@@ -78,8 +72,6 @@ class CallRecorder final : public Observer {
     std::optional<Name> name_of(const std::string& path) const;
     NodeId find(const std::string& path, const std::optional<struct stat>& status) const;
     NodeId add_node(const std::string& path, const struct stat& status);
-    LiveFile& live(NodeId node);
-    Sectors live_sectors(NodeId node, SectorRange range);
 
     Next begin_call(const FileCall& call, InFlight& flight);
     Next begin_on_file(const FileCall& call, InFlight& flight);
@@ -98,11 +90,6 @@ class CallRecorder final : public Observer {
 
     void find_stores();
     void add_store(NodeId node, const os::Descriptor& file);
-    void read_back(NodeId node, int file, uint64_t size, SectorRange range, bool is_write);
-    SectorRange pages_of(SectorRange range) const;
-    void record_pages_again(NodeId node, size_t first_change, SectorRange written);
-    void record_sectors(NodeId node, int file, uint64_t size, SectorRange range);
-    void record_growth(NodeId node, uint64_t from, uint64_t to);
     void record_naming(NodeId node, Naming naming);
     void add_change(Change change);
     // The changes that were added since the last call belong to this one.
@@ -117,7 +104,7 @@ class CallRecorder final : public Observer {
     dev_t device_ = 0;
     DirectoryState names_;  // Only its names are kept up to date.
     std::map<NodeId, int> links_;
-    std::map<NodeId, LiveFile> files_;
+    LiveFiles files_{recording_, [this](Change change) { add_change(change); }};
     std::map<NodeId, os::Descriptor> mapped_;
     std::map<pid_t, InFlight> in_flight_;
     std::vector<FallibleCall> fallible_;

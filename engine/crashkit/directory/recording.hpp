@@ -54,7 +54,7 @@ struct Call {
     std::string source;    // the old name
     NodeId node = 0;       // the file that is changed, named, removed or synced
     uint64_t printed = 0;  // the length of the workload's output after this call
-    int64_t modified = 0;  // the file's modification time after a change of its data
+    int64_t modified = 0;  // the new time of the file, or of the directory of a name
     uint32_t site = 0;     // an index into Recording::sites
 };
 

@@ -84,8 +84,8 @@ void require_repeatable(Context& context, const Recording& of_workload, Subject&
             in_quotes(what.substr(0, what.find('\n'))));
 }
 
-Report crash_one(Context& context, const Timeline& timeline, const RepairedImage& image,
-                 Subject& subject, const Examined& examined) {
+Examined crash_one(Context& context, const Timeline& timeline, const RepairedImage& image,
+                   Subject& subject, const Examined& examined) {
     const Recording& of_workload = timeline.recording();
     const Time time = timeline.crash_points()[image.point];
     AfterCrash after_crash(context, subject, timeline.output_before(time));
@@ -109,11 +109,11 @@ Report crash_one(Context& context, const Timeline& timeline, const RepairedImage
                              .options = options,
                              .scope = {.certain_points = 0,
                                        .time_max = examined.time_max / 2 / kRecoveriesInBudget +
-                                                   std::chrono::milliseconds(1)},
+                                                   std::chrono::milliseconds(1),
+                                       .images_min = kSecondImagesMin},
                              .may_refuse = examined.refusals > 0,
                              .stage = "during recovery, ",
-                             .annotate = annotate})
-        .report;
+                             .annotate = annotate});
 }
 
 }  // namespace
@@ -126,11 +126,15 @@ void crash_recoveries(Context& context, const Recording& recording, Subject& sub
     const Timeline timeline(recording, context.options.model);
     Report& report = examined.report;
     sim::Explored explored;
+    uint64_t searched = 0, unfinished = 0;
     try {
         require_repeatable(context, recording, subject, examined.refusals > 0);
         const Clock::time_point first = Clock::now();
         for (const RepairedImage& image : examined.repaired) {
-            Report inside = crash_one(context, timeline, image, subject, examined);
+            Examined one = crash_one(context, timeline, image, subject, examined);
+            Report& inside = one.report;
+            ++searched;
+            unfinished += one.has_completed_rounds ? 0 : 1;
             report.recoveries_crashed += inside.crash_points > 0 ? 1 : 0;
             report.recoveries += inside.recoveries + 1;
             explored.add({.crash_points = inside.crash_points,
@@ -150,6 +154,8 @@ void crash_recoveries(Context& context, const Recording& recording, Subject& sub
     } catch (const Stopped&) {
         report.stopped = true;
     }
+    report.rounds +=
+        text_of_stage("crashed recoveries", searched, examined.repaired_count, unfinished);
     report.recovery_crash_points = explored.crash_points;
     report.recovery_not_tried_log10 = explored.not_tried_log10();
     report.recovery_seconds = std::chrono::duration<double>(Clock::now() - begin).count();

@@ -72,7 +72,7 @@ class RecoveryWatch final : public Observer {
 
     Next begin(const FileCall& call) override {
         check_access(call);
-        if (call.is("bind")) {
+        if (call.is("bind") || call.verb == Verb::allocate) {
             recovered.changes.note(image_, call);
             return Next::follow;
         }
@@ -87,8 +87,11 @@ class RecoveryWatch final : public Observer {
     }
 
     void end(const FileCall& call, std::optional<int64_t> result) override {
+        if ((result == -ENOSPC || result == -EDQUOT) && relative_to(image_, call.path))
+            throw Failed(Errc::io, "there is no space left for the recovery in " +
+                                       in_quotes(image_) + "; choose a larger image directory");
         if (result == -EADDRINUSE) recovered.found_address_in_use = true;
-        if (call.is("bind") || (result && *result <= 0)) return;
+        if (call.is("bind") || call.verb == Verb::allocate || (result && *result <= 0)) return;
         for (const FileCall& part : call.parts)
             if (part.verb == Verb::write) recovered.changes.note(image_, part);
         FileCall written = call;

@@ -14,14 +14,17 @@ namespace cinnabar::crash::directory {
 
 namespace {
 
+constexpr size_t kMessagesKept = 64;
+
 // These calls receive and send in one.
 bool forwards(const FileCall& call) {
     return call.is("splice") || call.is("sendfile") || call.is("copy_file_range") || call.is("tee");
 }
 
-bool changes_names(const FileCall& call) {
-    return (call.verb >= Verb::create && call.verb <= Verb::remove) ||
-           (call.verb == Verb::open && !call.status && (call.flags & O_CREAT) != 0);
+bool changes_path(const FileCall& call) {
+    if (call.verb == Verb::open) return (call.flags & (call.status ? O_TRUNC : O_CREAT)) != 0;
+    return (call.verb >= Verb::truncate && call.verb <= Verb::clone) ||
+           (call.verb >= Verb::create && call.verb <= Verb::attributes);
 }
 
 std::vector<MappedRange> shared_ranges_of(pid_t process) {
@@ -47,6 +50,8 @@ Replies::Process& Replies::process_of(pid_t thread) {
     }
     threads_[thread] = number;
     const auto known = processes_.find(parent);
+    if (known != processes_.end())
+        for (const auto& [other, call] : known->second.looks) look(known->second, call);
     const Clock clock = known == processes_.end() ? Clock{now(), false} : known->second.clock;
     return processes_.try_emplace(number, Process{number, parent, clock}).first->second;
 }
@@ -86,18 +91,25 @@ void Replies::advance(Process& process, Clock to) const {
                      process.clock.follows_reply || to.follows_reply};
 }
 
-bool Replies::begin(const FileCall& call) {
+Replies::Process& Replies::caller_of(const FileCall& call) {
     Process& process = process_of(call.thread);
-    if (changes_names(call) && !relative_to(recording_.root, call.path))
-        floor_ = std::max(floor_, clock_of(process).calls);
+    for (const auto& [thread, earlier] : process.looks) look(process, earlier);
+    process.looks.erase(call.thread);
+    return process;
+}
+
+bool Replies::begin(const FileCall& call) {
+    Process& process = caller_of(call);
+    if (changes_path(call) && !relative_to(recording_.root, call.path))
+        change_outside(process, call);
     switch (call.verb) {
         case Verb::write:
-        case Verb::send: send(process, call); break;
+        case Verb::send: send(process, call); return call.is_communication();
         case Verb::receive:
             if (!call.is_on_regular_file()) return true;
             [[fallthrough]];
         case Verb::open:
-        case Verb::look: look(process, call); break;
+        case Verb::look: process.looks[call.thread] = call; break;
         case Verb::shut_down:
         case Verb::release:
             if (call.verb == Verb::release || static_cast<int>(call.flags) != SHUT_RD)
@@ -107,9 +119,15 @@ bool Replies::begin(const FileCall& call) {
         case Verb::release_all: release_all(process, call.thread); break;
         case Verb::exit:
             release_all(process, call.thread);
-            exit(process);
+            exit(process, clock_of(process).calls);
             break;
-        case Verb::signal: floor_ = now(); break;
+            // The signal 0 only asks whether a process exists.
+        case Verb::signal:
+            if (static_cast<int>(call.flags) == 0)
+                return static_cast<pid_t>(call.offset) != process.number;
+            signal(process, call);
+            break;
+        case Verb::reap:
         case Verb::wait: return true;
         default: break;
     }
@@ -119,8 +137,15 @@ bool Replies::begin(const FileCall& call) {
 void Replies::end(const FileCall& call, std::optional<int64_t> result) {
     if (!result) return;
     Process& process = process_of(call.thread);
-    if (call.verb == Verb::wait) return advance(process, {kPresent});
-    if (*result >= 0 || *result == -ECONNRESET) receive(process, call, *result);
+    switch (call.verb) {
+        case Verb::signal:
+        case Verb::wait: return advance(process, {kPresent});
+        case Verb::reap: return reap(process, call, *result);
+        case Verb::receive:
+            if (*result >= 0 || *result == -ECONNRESET) receive(process, call, *result);
+            return;
+        default: return end_send(process, call, *result);
+    }
 }
 
 void Replies::send(Process& process, const FileCall& call) {
@@ -128,20 +153,72 @@ void Replies::send(Process& process, const FileCall& call) {
     const auto channel =
         channels_.of(process.number, call.descriptor, call.status.value()).outgoing;
     if (!channel) return;
-    std::optional<Clock>& sent = messages_[*channel].sent;
-    const Clock message = forwards(call) ? Clock{kPresent} : message_from(process, *channel);
-    sent = {std::max(sent.value_or(Clock()).calls, message.calls), message.follows_reply};
+    std::deque<Message>& sent = messages_[*channel].sent;
+    Clock clock = forwards(call) ? Clock{kPresent} : message_from(process, *channel);
+    if (!sent.empty()) clock.calls = std::max(clock.calls, sent.back().clock.calls);
+    sent.push_back({clock, call.thread});
+    if (sent.size() > kMessagesKept) sent.pop_front();
 }
 
+void Replies::end_send(Process& process, const FileCall& call, int64_t result) {
+    const auto channel =
+        channels_.of(process.number, call.descriptor, call.status.value()).outgoing;
+    if (!channel || channel->kind == Channel::Kind::other_sockets || call.is("sendmmsg")) return;
+    std::deque<Message>& sent = messages_[*channel].sent;
+    const auto own = std::ranges::find(sent.rbegin(), sent.rend(), call.thread, &Message::thread);
+    if (own != sent.rend()) own->bytes = std::max<int64_t>(result, 0);
+}
+
+// The messages that are still unread have told the process nothing.
 void Replies::receive(Process& process, const FileCall& call, int64_t result) {
     constexpr unsigned kMemoryDevices = 1;  // such as /dev/urandom
     const struct stat& status = call.status.value();
     if (S_ISCHR(status.st_mode) && major(status.st_rdev) == kMemoryDevices) return;
     const auto channel = channels_.of(process.number, call.descriptor, status).incoming;
-    const Messages messages = channel ? messages_[*channel] : Messages();
-    const auto& last = result > 0 ? messages.sent : messages.released;
-    advance(process, last.value_or(Clock{kPresent}));
-    advance(process, messages.sent.value_or(Clock()));
+    if (!channel) return advance(process, {kPresent});
+    const Messages& messages = messages_[*channel];
+    if (result <= 0) {
+        advance(process, messages.released.value_or(Clock{kPresent}));
+        advance(process, {last_kill_});
+    }
+    if (messages.sent.empty()) return advance(process, {result > 0 ? kPresent : 0});
+    size_t last = messages.sent.size() - 1;
+    uint64_t unread = last == 0 || (call.flags & MSG_PEEK) != 0
+                          ? 0
+                          : Channels::unread_bytes(process.number, call.descriptor);
+    for (; last > 0 && messages.sent[last].bytes.value_or(UINT64_MAX) <= unread; --last)
+        unread -= *messages.sent[last].bytes;
+    advance(process, messages.sent[last].clock);
+}
+
+void Replies::signal(Process& process, const FileCall& call) {
+    const auto target = static_cast<pid_t>(call.offset);
+    note_signal();
+    const uint64_t calls = clock_of(process).calls;
+    if (const auto known = processes_.find(target); known != processes_.end())
+        advance(known->second, {calls});
+    else
+        floor_ = std::max(floor_, calls);
+}
+
+// waitid does not return the child's number.
+void Replies::reap(Process& process, const FileCall& call, int64_t result) {
+    if (result > 0 && !process.children_ended.contains(static_cast<pid_t>(result)))
+        advance(process, {kPresent});
+    std::erase_if(process.children_ended, [&](const auto& child) {
+        if (call.is("waitid") || child.first == result) advance(process, child.second);
+        return child.first == result;
+    });
+}
+
+void Replies::change_outside(Process& process, const FileCall& call) {
+    process.looks[call.thread] = call;
+    const uint64_t calls = clock_of(process).calls;
+    for (const std::string& path : {call.path, call.source}) {
+        if (path.empty()) continue;
+        for (const std::string& changed : {path, parent_of(path) + "/"})
+            paths_[changed] = std::max(paths_[changed], calls);
+    }
 }
 
 // A stream ends when its last descriptor is closed, so the highest clock of any closing is safe.
@@ -170,16 +247,12 @@ void Replies::release_all(Process& process, pid_t thread) {
     }
 }
 
-// The parent may wait for it. Without a traced parent, any process may be watching.
-void Replies::exit(Process& process) {
+void Replies::exit(Process& process, uint64_t calls) {
     process.has_exited = true;
-    const uint64_t calls = clock_of(process).calls;
+    paths_[process_path(process.number)] = calls;
     const auto parent = processes_.find(process.parent);
-    if (parent == processes_.end()) {
-        floor_ = std::max(floor_, calls);
-        return;
-    }
-    advance(parent->second, {calls, process.clock.follows_reply});
+    if (parent == processes_.end()) return;
+    parent->second.children_ended[process.number] = {calls, process.clock.follows_reply};
     parent->second.is_writer = parent->second.is_writer || process.is_writer;
 }
 
@@ -188,10 +261,14 @@ void Replies::look(Process& process, const FileCall& call) {
     if (const auto inside = relative_to(recording_.root, call.path);
         inside && (!inside->empty() || call.is("getdents64")))
         return advance(process, {kPresent});
+    for (std::string path = call.is("getdents64") ? call.path + "/" : call.path; !path.empty();
+         path = parent_of(path))
+        if (const auto changed = paths_.find(path); changed != paths_.end())
+            advance(process, {changed->second});
     if (!call.is_on_regular_file()) return;
     const auto written =
         messages_.find({Channel::Kind::file, call.status->st_dev, call.status->st_ino});
-    if (written != messages_.end()) advance(process, written->second.sent.value_or(Clock()));
+    if (written != messages_.end()) advance(process, written->second.sent.back().clock);
 }
 
 void Replies::note_recorded(pid_t thread) {
@@ -200,15 +277,16 @@ void Replies::note_recorded(pid_t thread) {
     process.is_writer = true;
 }
 
-// A process that is killed closes its descriptors unseen.
 void Replies::thread_ended(pid_t thread) {
     threads_.erase(thread);
-    const auto process = processes_.extract(thread);
-    if (process && !process.mapped().has_exited) floor_ = now();
+    auto process = processes_.extract(thread);
+    if (!process || process.mapped().has_exited) return;
+    note_signal();
+    exit(process.mapped(), now());
 }
 
 uint64_t Replies::date_of_output(const FileCall& call) {
-    Process& process = process_of(call.thread);
+    Process& process = caller_of(call);
     if (!process.clock.follows_reply || forwards(call) || shares_memory(process)) return now();
     return std::max(process.clock.calls, floor_);
 }

@@ -11,8 +11,10 @@
 #pragma once
 
 #include <cstdint>
+#include <deque>
 #include <map>
 #include <optional>
+#include <string>
 
 #include "crashkit/directory/channels.hpp"
 #include "crashkit/directory/recording.hpp"
@@ -29,6 +31,8 @@ class Replies {
     void end(const FileCall& call, std::optional<int64_t> result);
     // A call of this thread has just been added to the recording.
     void note_recorded(pid_t thread);
+    // A process may die of a signal, and close its descriptors unseen.
+    void note_signal() { last_kill_ = now(); }
     void thread_ended(pid_t thread);
 
     // How many recorded calls must precede what this call prints.
@@ -48,9 +52,17 @@ class Replies {
         bool is_writer = false;  // It has changed the directory, or a child of it has.
         bool shares_memory = false;
         bool has_exited = false;
+        // A thread's look has surely returned when that thread makes its next call.
+        std::map<pid_t, FileCall> looks = {};
+        std::map<pid_t, Clock> children_ended = {};  // It has not waited for them yet.
+    };
+    struct Message {
+        Clock clock;  // It is not lower than that of an earlier message.
+        pid_t thread = 0;
+        std::optional<uint64_t> bytes = {};
     };
     struct Messages {
-        std::optional<Clock> sent;
+        std::deque<Message> sent;       // the last ones
         std::optional<Clock> released;  // It is the clock of the end of the stream.
         bool is_shut_down = false;
     };
@@ -63,18 +75,27 @@ class Replies {
     void advance(Process& process, Clock to) const;
 
     void send(Process& process, const FileCall& call);
+    void end_send(Process& process, const FileCall& call, int64_t result);
     void receive(Process& process, const FileCall& call, int64_t result);
+    void signal(Process& process, const FileCall& call);
+    void reap(Process& process, const FileCall& call, int64_t result);
+    void change_outside(Process& process, const FileCall& call);
     void release(Process& process, int descriptor, const struct stat& status, bool shuts_down);
     void release_all(Process& process, pid_t thread);
-    void exit(Process& process);
+    void exit(Process& process, uint64_t calls);
     void look(Process& process, const FileCall& call);
+    Process& caller_of(const FileCall& call);
 
     const Recording& recording_;
     Channels channels_;
     std::map<pid_t, pid_t> threads_;  // and their processes
     std::map<pid_t, Process> processes_;
     std::map<Channel, Messages> messages_;
-    uint64_t floor_ = 0;  // Any process may know of so many calls.
+    // The clocks of the last changes outside of the directory. A path that ends with a slash stands
+    // for the list of a directory's names.
+    std::map<std::string, uint64_t> paths_;
+    uint64_t floor_ = 0;      // Any process may know of so many calls.
+    uint64_t last_kill_ = 0;  // The end of any stream may tell of so many.
 };
 
 }  // namespace cinnabar::crash::directory

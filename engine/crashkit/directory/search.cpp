@@ -45,7 +45,7 @@ Search::Search(const Timeline& timeline, Recoveries& recoveries, const Subject& 
 
 void Search::run() {
     if (scope_.target != nullptr) try_target();
-    while (const auto image = rounds_.next(!has_time())) {
+    while (const auto image = rounds_.next(!may_try_likely())) {
         if (has_ended()) {
             has_stopped_ = true;
             break;
@@ -86,13 +86,14 @@ void Search::try_likely(const LikelyImage& image) {
         (image.point - first_point_ < scope_.certain_points || image.point + 1 == points_.size());
     const bool is_allowed = image.is_extreme() ? most > 1 || image.round == Round::nothing
                                                : points_[image.point].optional_images + 2 < most;
-    if (!is_allowed || (!is_certain && !has_time())) return;
+    if (!is_allowed || (!is_certain && !may_try_likely())) return;
     CrashPoint& point = crash_point(image.point);
     image.put_into(point, timeline_.recording());
-    const size_t before = points_[image.point].tried.size();
+    const size_t before = points_[image.point].tried.size(), judged = judged_.size();
     visit(image.point, point, !image.is_extreme());
     if (!image.is_extreme())
         points_[image.point].optional_images += points_[image.point].tried.size() - before;
+    if (!is_certain) optional_images_ += judged_.size() - judged;
     ++tried_in_.at(static_cast<size_t>(image.round));
     charge(is_certain ? certain_time_ : optional_time_);
 }
@@ -168,6 +169,7 @@ void Search::settle(size_t pending_max) {
         if (!verdict.what.empty()) {
             add_failure(image, verdict);
         } else if (const uint64_t pattern = recoveries_.pattern_of_changes(image.state, printed)) {
+            ++repaired_count_;
             auto& alike = repaired_[pattern];
             if (alike.size() < options_.recovery_crashes_max)
                 alike.push_back({image.state, image.point});
@@ -251,6 +253,12 @@ std::vector<RepairedImage> Search::repaired_images() const {
     return in_turns(repaired_);
 }
 
+bool Search::has_completed_rounds() const {
+    for (size_t round = 0; round < kRounds; ++round)
+        if (tried_in_.at(round) != rounds_.images_in(static_cast<Round>(round))) return false;
+    return true;
+}
+
 std::string Search::text_of_rounds() const {
     constexpr std::array<const char*, kRounds> kNames{"every prefix of the calls",
                                                       "the loss of all unsynced calls",
@@ -292,7 +300,8 @@ Report Search::report() const {
     report.images_per_s = static_cast<double>(report.images_distinct) / report.seconds;
     report.rounds = text_of_rounds();
     if (report.not_tried_log10 == 0 && !has_stopped_ && report.crash_points == points_.size())
-        report.rounds = "all rounds were completed, and every possible image was tried";
+        report.rounds =
+            "all rounds were completed, with every possible image of the workload's calls";
     return report;
 }
 

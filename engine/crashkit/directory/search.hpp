@@ -26,6 +26,8 @@ struct Scope {
     size_t certain_points = SIZE_MAX;
     // For all other images. Zero selects the default.
     std::chrono::milliseconds time_max{0};
+    // So many of them are tried even if that takes longer.
+    uint64_t images_min = 0;
     // If set, the search ends when it finds this failure, and explains no other.
     const Explanation* target = nullptr;
     // Whether a recovery that fails without a crash, before and after, prevents a verdict.
@@ -52,6 +54,8 @@ class Search {
     const std::string& other_failure() const { return other_failure_; }
     // Recoveries that look alike take turns in it.
     std::vector<RepairedImage> repaired_images() const;
+    uint64_t repaired_count() const { return repaired_count_; }
+    bool has_completed_rounds() const;
     Report report() const;
     std::string progress() const;
     std::chrono::milliseconds time_max() const;
@@ -87,6 +91,7 @@ class Search {
 
     void charge(Clock::duration& account);
     bool has_time() const;
+    bool may_try_likely() const { return has_time() || optional_images_ < scope_.images_min; }
     bool has_ended();
     std::string text_of_rounds() const;
 
@@ -107,6 +112,8 @@ class Search {
     std::string other_failure_;
     std::map<uint64_t, std::vector<RepairedImage>> repaired_;  // by the pattern of the changes
     std::array<uint64_t, kRounds> tried_in_ = {};
+    uint64_t repaired_count_ = 0;
+    uint64_t optional_images_ = 0;
     uint64_t repeated_ = 0;
     uint64_t failing_ = 0;
     uint64_t hung_ = 0;

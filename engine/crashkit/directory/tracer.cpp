@@ -192,6 +192,7 @@ class Session {
             if (static_cast<pid_t>(former) != thread) threads_.erase(static_cast<pid_t>(former));
             abandon(thread);
         }
+        if (event == 0) observer_.before_signal(signal);
         resume(thread, PTRACE_CONT, event == 0 ? signal : 0);
     }
 
@@ -307,7 +308,8 @@ void write_all(int descriptor, std::string_view bytes) {
 
 Tracer::Tracer() {
     sigset_t blocked = {};
-    for (const int signal : {SIGCHLD, SIGINT, SIGQUIT, SIGTERM, SIGHUP})
+    for (const int signal :
+         {SIGCHLD, SIGINT, SIGQUIT, SIGTERM, SIGHUP, SIGPIPE, SIGUSR1, SIGUSR2, SIGALRM})
         ::sigaddset(&blocked, signal);
     ::sigprocmask(SIG_BLOCK, &blocked, &mask_);
     std::signal(SIGCHLD, SIG_DFL);  // Children are reaped unseen if it is ignored.

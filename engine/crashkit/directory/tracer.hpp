@@ -38,6 +38,7 @@ class Observer {
     // Output is delivered before any call that its writer makes later.
     virtual void output(std::string_view bytes) = 0;
     virtual void before_output(const FileCall&) {}
+    virtual void before_signal(int) {}
     virtual void thread_ended(pid_t) {}
 };
 
@@ -69,7 +70,7 @@ struct Ending {
 };
 
 // The process that owns it must have one thread and no other children. It blocks SIGCHLD and the
-// signals of a terminal in that process for good, and restores the mask in each child.
+// usual signals that end a process, in that process for good, and restores the mask in each child.
 class Tracer {
   public:
     Tracer();

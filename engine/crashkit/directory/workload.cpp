@@ -52,7 +52,7 @@ WorkloadRun record_workload(Context& context, Subject& subject, std::chrono::mil
         throw Failed(Errc::invalid_argument,
                      "failing calls need to restore " + in_quotes(recording.root) +
                          " before each run, but it holds a mount point, a hard link to the "
-                         "outside, or a file of another user; test a copy of it");
+                         "outside, or a file of another user or group; test a copy of it");
     const auto work = [&](int output) {
         if (injection.fault != Fault::none)
             ::dup2(::open("/dev/null", O_WRONLY | O_CLOEXEC), STDERR_FILENO);

@@ -60,6 +60,11 @@ class Attributes(DirectoryRun):
                         f"chmod 400 db/file; {PUT}",
                         f"""sh -c '[ ! -s "$0/later" ] || exec {PYTHON} look.py check "$0"'""")
 
+    def test_a_new_name_changes_the_time_of_its_directory(self):
+        self.shell("touch -d 2001-02-03 db")
+        self.crash(OK, "touch db/new; sync db; stat -c %y db",
+                   'f() { read -r then || exit 0; [ "$(stat -c %y "$1")" = "$then" ]; }; f')
+
     def test_whatever_needs_no_root_is_recorded_without_root(self):
         self.write("w.py", """
             import ctypes, os

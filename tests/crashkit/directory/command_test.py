@@ -6,7 +6,6 @@ import shutil
 import signal
 import subprocess
 import sys
-import time
 import unittest
 
 from directory_run import (CHECK_REPLACED, IO, OK, PROGRAM, REFUSED, USAGE, VIOLATION,
@@ -174,12 +173,6 @@ class Command(DirectoryRun):
                     run.send_signal(number)
                 self.assertEqual(run.returncode, -number)
                 self.wait_until(lambda: not self.processes())
-
-    def wait_until(self, true):
-        end = time.monotonic() + 60
-        while not true():
-            self.assertLess(time.monotonic(), end)
-            time.sleep(0.01)
 
     def test_nothing_is_written_through_a_link_that_leads_out(self):
         self.shell(f"mkdir outside; printf mine > outside/f; ln -s {self.top}/outside db/out")

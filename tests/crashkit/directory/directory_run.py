@@ -5,6 +5,7 @@ import subprocess
 import sys
 import tempfile
 import textwrap
+import time
 import unittest
 from pathlib import Path
 
@@ -21,7 +22,7 @@ CHECK_REPLACED = """f() { for x in "$1"/file?; do case $(cat "$x") in old|new) ;
 # The file `log` has a line "put" for each line of output.
 CHECK_PUTS = """f() { [ "$(grep -ac put "$1/log")" -ge "$(wc -l)" ] ||
     { echo "an acknowledged put is lost"; exit 1; }; }; f"""
-FAIL = ("--fail", "sync,write,rename", "--fail-runs", "200" if FULL else "4")
+FAIL = ("--fail", "sync,write,rename", "--fail-runs", os.environ.get("RUNS", "4"))
 PYTHON = f"{sys.executable} -S"
 
 
@@ -77,6 +78,12 @@ class DirectoryRun(unittest.TestCase):
             except OSError:
                 pass
         return found
+
+    def wait_until(self, true):
+        end = time.monotonic() + 60
+        while not true():
+            self.assertLess(time.monotonic(), end)
+            time.sleep(0.01)
 
     def shell(self, command):
         subprocess.run(["sh", "-ec", command], cwd=self.top, check=True, stdout=subprocess.DEVNULL)

@@ -1,4 +1,7 @@
 """cinnabar crash run --dir --fail."""
+import os
+import signal
+import subprocess
 import unittest
 
 from directory_run import CHECK_PUTS, CHECK_REPLACED, OK, PYTHON, USAGE, VIOLATION, DirectoryRun
@@ -65,8 +68,21 @@ class FailingCalls(DirectoryRun):
         self.shell(": > db/log")
         self.crash(OK, "mkdir db/once; while read x; do echo $x >> db/log; sync db/log; echo ok; "
                    "done", CHECK_PUTS, "--fail", "sync", "--fail-runs", "3", input="put\nput\n")
-        self.assertIn("failing calls: 3 of 4 (see --fail-runs)", self.report()["rounds"])
+        self.assertRegex(self.report()["rounds"], "failing calls: 3 of 4.* .see --fail-runs")
         self.assertEqual((self.db / "log").read_text(), "put\nput\n")
+
+    def test_the_directory_is_put_back_after_any_signal(self):
+        (self.db / "link").symlink_to("../images")
+        for number in (signal.SIGINT, signal.SIGUSR1, signal.SIGKILL):
+            self.shell("rm -f failed; echo old > db/log")
+            workload = "echo 1 > db/log; sync db/log || { : > failed; sleep 100; }; echo > db/log"
+            with subprocess.Popen(self.words(workload, "ls", "--fail", "sync", "--images", "1"),
+                                  cwd=self.top, stdout=subprocess.DEVNULL) as run:
+                self.wait_until((self.top / "failed").exists)
+                run.send_signal(number)
+            self.wait_until(lambda: not self.processes())
+            self.assertEqual((self.db / "log").read_text(), "\n")
+            self.assertEqual(os.readlink(self.db / "link"), "../images")
 
     def test_a_workload_that_does_not_repeat_its_calls(self):
         text = self.crash(USAGE, "mkdir outside; echo put > db/log; sync db/log", "ls",

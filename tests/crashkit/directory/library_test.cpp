@@ -115,6 +115,7 @@ TEST_F(DirectoryLibrary, TheFewestOfManyAppendsAreLost) {
 }
 
 TEST_F(DirectoryLibrary, ARecoveryThatFailsIsAViolationOfItsKind) {
+    const auto sound = recover;
     const auto fails = [this](const std::function<std::string()>& failure) {
         recover = [failure](const std::string& image) {
             return content_of(image + "/log").empty() ? "" : failure();
@@ -126,8 +127,8 @@ TEST_F(DirectoryLibrary, ARecoveryThatFailsIsAViolationOfItsKind) {
     EXPECT_EQ(fails([] { return std::to_string(std::raise(SIGKILL)); }).what,
               "recovery died: Killed (signal 9)");
     EXPECT_EQ(fails([]() -> std::string { ::_exit(0); }).what, "recovery exited with code 0");
-    recover = [this](const std::string&) {
-        return ::mkdir((top / "once").c_str(), 0700) == 0 ? "wrong\n" : "";
+    recover = [this, sound](const std::string& image) {
+        return ::mkdir((top / "once").c_str(), 0700) == 0 ? "wrong\n" : sound(image);
     };
     EXPECT_EQ(first_violation(O_DSYNC).kind, ViolationKind::not_deterministic);
     options.search.recovery_time_max = std::chrono::seconds(2);

@@ -33,6 +33,9 @@ def serve(body):
         os.close(end)
     os.write(client[1], b"put")
     return client[0]
+def read_late(reply, count):
+    select.select([finished[0]], [], [])
+    os.read(reply, count)
 def acknowledge():
     os.write(1, b"stored\\n")
 """
@@ -82,7 +85,15 @@ class Replies(DirectoryRun):
         self.run_script(OK, script % "os.fsync(log), os.close(out)")
         self.run_script(OK, script % "os.fsync(log)")
         self.run_script(OK, script % "os.fsync(log), os.kill(os.getpid(), 9)")
+        self.run_script(OK, script % "os.fsync(log), signal.raise_signal(15)")
         self.run_script(VIOLATION, LATE % ("log := put(), os.close(out), os.fsync(log)"))
+
+    def test_what_the_client_does_not_see_hides_nothing(self):
+        for later in ("os.write(out, b'bye')", "os.mkdir('status')", "os.kill(os.getpid(), 0)",
+                      "os.write(finished[1], b'1'), os._exit(0)"):
+            with self.subTest(later):
+                script = LATE % f"log := put(), os.write(out, b'OK'), os.fsync(log), {later}"
+                self.run_script(VIOLATION, script.replace("os.read(serve(", "read_late(serve("))
 
     def test_it_can_be_switched_off(self):
         script = LATE % "log := put(), os.write(out, b'OK'), os.fsync(log)"
@@ -97,6 +108,8 @@ class Replies(DirectoryRun):
                 ("pass", "os.mkdir('db/flag')", "while not os.path.exists('db/flag'): pass"),
                 ("f = open('file', 'wb', 0)", "f.write(b'1')",
                  "while not os.stat('file')[6]: pass"),
+                ("os.truncate('file', 1)", "os.truncate('file', 0)",
+                 "while os.stat('file')[6]: pass"),
                 ("m = mmap.mmap(-1, 1)", "m.write(b'1')", "while not m[0]: pass"),
                 ("signal.pthread_sigmask(0, [10])", "os.kill(os.getppid(), 10)",
                  "signal.sigwait([10])")):

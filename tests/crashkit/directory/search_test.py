@@ -35,7 +35,7 @@ class Search(DirectoryRun):
             self.assertLess(self.report()["images_distinct"], 25)
 
     def test_a_clean_verdict_names_the_rounds(self):
-        self.assertIn("all rounds were completed, and every possible image was tried\nno violation",
+        self.assertIn("completed, with every possible image of the workload's calls\nno violation",
                       self.crash(OK, PUTS % 2, CHECK_PUTS, "--seconds", "200"))
         self.write("w.py", "open('db/log', 'a').write('put' * 2000)")
         self.crash(OK, f"{PYTHON} w.py", "ls", "--images", "20", "--seconds", "200")
@@ -94,6 +94,14 @@ class Search(DirectoryRun):
                    'f() { [ -z "$(cat)" ] || grep -qs new "$1/note" || exit 1; }; f')
         self.assertRegex(self.report()["violations"][0]["fix"],
                          "^with an fsync of .* and an fsync of .* no violation is found$")
+
+    def test_an_order_names_no_call_or_line_that_came_before(self):
+        check = 'f() { for x in $(cat); do grep -q $x "$1/log" || { echo $x; exit 1; }; done; }; f'
+        self.crash(VIOLATION, "for x in one two; do { cat db/log; echo $x; } > db/tmp; "
+                   "sync db/tmp; mv db/tmp db/log; echo $x; done", check)
+        self.assertEqual({(one["what"], one["order"].split(" before ")[1].split()[0])
+                          for one in self.report()["violations"]},
+                         {("one", "'one'"), ("two", "'two'")})
 
     def test_the_blamed_call_has_its_source_line(self):
         self.crash(VIOLATION, [os.environ["STATIC_WRITER"], "1", "nosync", "db"], CHECK_REPLACED)
