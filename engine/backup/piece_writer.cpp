@@ -2,6 +2,8 @@
 
 #include <zstd.h>
 
+#include "os/durable_file.hpp"
+
 namespace cinnabar::backup {
 
 namespace {
@@ -25,12 +27,16 @@ CompressedPiece compress(Piece piece, Bytes content) {
     return {piece, {buffer.get(), buffer.get() + bytes}};
 }
 
-// A manifest goes before its data.
+// A crash must not bring the manifest back without its data. So the data stays unless the
+// manifest's removal is durable.
 PieceWriter::~PieceWriter() {
-    while (!uncommitted_.empty()) {
-        ::unlink(uncommitted_.back().c_str());
-        uncommitted_.pop_back();
+    if (!manifest_.empty()) {
+        const bool is_gone = ::unlink(manifest_.c_str()) == 0
+                                 ? os::sync_directory(manifest_.parent_path()).has_value()
+                                 : errno == ENOENT;
+        if (!is_gone) return;
     }
+    for (const std::filesystem::path& path : uncommitted_) ::unlink(path.c_str());
 }
 
 Piece PieceWriter::add(const CompressedPiece& compressed) {
@@ -45,20 +51,20 @@ Piece PieceWriter::add(const CompressedPiece& compressed) {
 
 void PieceWriter::commit(const Manifest& manifest) {
     finish_file();
-    write(folder_.manifest_path(manifest.time), encode(manifest));
+    write(manifest_ = folder_.manifest_path(manifest.time), encode(manifest));
+    manifest_.clear();
     uncommitted_.clear();
 }
 
 void PieceWriter::finish_file() {
     if (pending_.empty()) return;
-    write(folder_.data_path(next_), pending_);
+    write(uncommitted_.emplace_back(folder_.data_path(next_)), pending_);
     ++next_.number;
     pending_.clear();
 }
 
 // The file may exist although the write fails, because the directory is synced last.
 void PieceWriter::write(const std::filesystem::path& path, Bytes bytes) {
-    uncommitted_.push_back(path);
     folder_.write(path, bytes);
     bytes_written_ += bytes.size();
 }

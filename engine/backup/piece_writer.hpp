@@ -35,8 +35,9 @@ class PieceWriter {
 
     const Folder& folder_;
     DataFile next_;
-    std::vector<std::byte> pending_;  // The content of that file so far.
-    std::vector<std::filesystem::path> uncommitted_;
+    std::vector<std::byte> pending_;                  // The content of that file so far.
+    std::vector<std::filesystem::path> uncommitted_;  // the data files
+    std::filesystem::path manifest_;                  // It is set if its write has failed.
     uint64_t bytes_copied_ = 0;
     uint64_t bytes_written_ = 0;
 };

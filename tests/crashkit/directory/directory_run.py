@@ -22,7 +22,7 @@ CHECK_REPLACED = """f() { for x in "$1"/file?; do case $(cat "$x") in old|new) ;
 # The file `log` has a line "put" for each line of output.
 CHECK_PUTS = """f() { [ "$(grep -ac put "$1/log")" -ge "$(wc -l)" ] ||
     { echo "an acknowledged put is lost"; exit 1; }; }; f"""
-FAIL = ("--fail", "sync,write,rename", "--fail-runs", os.environ.get("RUNS", "4"))
+FAIL = ("--fail", "sync,write,rename", "--fail-runs", "100" if FULL else "4")
 PYTHON = f"{sys.executable} -S"
 
 

@@ -33,6 +33,12 @@ class OwnBackups(DirectoryRun):
         self.crash(OK, f"for n in 1 2; do {PROGRAM} backup pool$n db/backup; echo saved $n; done",
                    CHECK, *BUDGET)
 
+    def test_every_sync_of_a_backup_may_fail(self):
+        self.shell(f"{PROGRAM} backup pool1 db/backup")
+        self.crash(OK, f"{PROGRAM} backup pool2 db/backup; echo saved 2", CHECK, "--seconds", "1",
+                   "--fail", "sync")
+        self.assertRegex(self.report()["rounds"], r"failing calls: (\d+) of \1\b")
+
     def test_a_backup_without_its_fsync_is_noticed(self):
         self.crash(VIOLATION, f"{WITHOUT_FSYNC}{PROGRAM} backup pool1 db/backup; echo saved 1",
                    CHECK, *BUDGET)
