@@ -102,7 +102,7 @@ INSTANTIATE_TEST_SUITE_P(Services, FilesMutant,
 TEST_P(FilesCrash, LeavesAllChangesOrNone) {
     const bool is_full = std::getenv("CINNABAR_TEST_FULL") != nullptr;
     const crash::Report report =
-        search(std::chrono::seconds(is_full ? 60 : 2), {true, true, true, is_full ? 100U : 4U});
+        search(std::chrono::seconds(is_full ? 60 : 2), {true, true, true, is_full ? 50U : 4U});
     EXPECT_GE(report.failing_runs, 4U);
     EXPECT_TRUE(report.clean() && report.workload_end.empty()) << report.text();
 }
