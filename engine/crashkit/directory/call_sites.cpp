@@ -31,9 +31,9 @@ std::shared_ptr<Dwfl> unwinder_for(pid_t thread) {
         return range.is_executable && has_source_lines(range.path);
     };
     if (std::ranges::none_of(mapped_ranges(thread), is_debuggable)) return nullptr;
-    static const Dwfl_Callbacks kCallbacks{LIBDWFL(dwfl_linux_proc_find_elf), find_no_debug_file,
-                                           nullptr, nullptr};
-    std::shared_ptr<Dwfl> unwinder(LIBDWFL(dwfl_begin)(&kCallbacks), LIBDWFL(dwfl_end));
+    static const Dwfl_Callbacks callbacks{LIBDWFL(dwfl_linux_proc_find_elf), find_no_debug_file,
+                                          nullptr, nullptr};
+    std::shared_ptr<Dwfl> unwinder(LIBDWFL(dwfl_begin)(&callbacks), LIBDWFL(dwfl_end));
     const bool is_ready = unwinder &&
                           LIBDWFL(dwfl_linux_proc_report)(unwinder.get(), thread) == 0 &&
                           LIBDWFL(dwfl_report_end)(unwinder.get(), nullptr, nullptr) == 0 &&

@@ -180,10 +180,11 @@ void DirectoryImage::install(DirectoryState state) {
             create(path, node);
     for (const NodeId node : std::exchange(outdated_, {})) update(node);
     // A directory may lock its owner out, so the deepest comes first.
-    for (auto path = unsettled_.rbegin(); path != unsettled_.rend(); ++path)
-        if (const auto placed = placed_.find(*path); placed != placed_.end())
-            set_attributes(joined(root_, *path), state_.attributes_of(placed->second), refused_);
-    unsettled_.clear();
+    while (!unsettled_.empty()) {
+        const std::string path = unsettled_.extract(std::prev(unsettled_.end())).value();
+        if (const auto placed = placed_.find(path); placed != placed_.end())
+            set_attributes(joined(root_, path), state_.attributes_of(placed->second), refused_);
+    }
 }
 
 void DirectoryImage::unlock_above(const std::string& path) {

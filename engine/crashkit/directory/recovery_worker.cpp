@@ -87,10 +87,11 @@ class RecoveryWatch final : public Observer {
     }
 
     void end(const FileCall& call, std::optional<int64_t> result) override {
-        if ((result == -ENOSPC || result == -EDQUOT) && relative_to(image_, call.path))
+        const int64_t error = -result.value_or(0);
+        if ((error == ENOSPC || error == EDQUOT) && relative_to(image_, call.path))
             throw Failed(Errc::io, "there is no space left for the recovery in " +
                                        in_quotes(image_) + "; choose a larger image directory");
-        if (result == -EADDRINUSE) recovered.found_address_in_use = true;
+        if (error == EADDRINUSE) recovered.found_address_in_use = true;
         if (call.is("bind") || call.verb == Verb::allocate || (result && *result <= 0)) return;
         for (const FileCall& part : call.parts)
             if (part.verb == Verb::write) recovered.changes.note(image_, part);

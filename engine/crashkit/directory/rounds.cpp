@@ -20,10 +20,11 @@ bool is_sector(const Change& change) {
 }  // namespace
 
 void LikelyImage::put_into(CrashPoint& crash_point, const Recording& recording) const {
-    const auto own = std::ranges::equal_range(recording.changes, call, {}, &Change::call);
+    const std::span own(std::ranges::lower_bound(recording.changes, call, {}, &Change::call),
+                        std::ranges::upper_bound(recording.changes, call, {}, &Change::call));
     // A call's sectors come before its sizes.
     const auto sectors = std::ranges::count_if(own, is_sector);
-    const uint64_t middle = sectors == 0 ? 0 : own[sectors / 2].position;
+    const uint64_t middle = sectors == 0 ? 0 : own[static_cast<size_t>(sectors / 2)].position;
     crash_point.lose([&](uint32_t index) {
         const Change& change = recording.changes[index];
         if (is_extreme()) return loss == Loss::all;

@@ -1,6 +1,7 @@
 // Orders items so that groups of similar ones share a budget, however large each group is.
 #pragma once
 
+#include <cstddef>
 #include <map>
 #include <vector>
 

@@ -57,13 +57,13 @@ class RandomExplanation : public DirectoryTest {
         for (const char file : kFileNames) given({file}, "A");
         const auto workload = [&](History& history) {
             history.begin("");
-            for (auto step = steps_.begin(); step != steps_.end(); ++step) {
-                const int file = open_file(std::string{step->file}.c_str());
-                if (step->kind == Step::Kind::acknowledge) history.acknowledge(0);
-                if (step->kind == Step::Kind::write) put(file, std::string{step->letter});
-                if (step->kind == Step::Kind::sync ||
-                    (step->kind == Step::Kind::write &&
-                     synced_files.find(step->file) != synced_files.npos))
+            for (const Step& step : steps_) {
+                const int file = open_file(std::string{step.file}.c_str());
+                if (step.kind == Step::Kind::acknowledge) history.acknowledge(0);
+                if (step.kind == Step::Kind::write) put(file, std::string{step.letter});
+                if (step.kind == Step::Kind::sync ||
+                    (step.kind == Step::Kind::write &&
+                     synced_files.find(step.file) != synced_files.npos))
                     must(::fsync(file));
             }
         };
@@ -76,9 +76,9 @@ class RandomExplanation : public DirectoryTest {
 
     // The steps that a text names. Each must be what the text says it is.
     std::vector<size_t> named_in(const std::string& text) const {
-        static const std::regex kCall(R"((write to|fsync of) '(.)' \(call (\d+)\))");
+        static const std::regex call_text(R"((write to|fsync of) '(.)' \(call (\d+)\))");
         std::vector<size_t> named;
-        for (std::sregex_iterator at(text.begin(), text.end(), kCall), end; at != end; ++at) {
+        for (std::sregex_iterator at(text.begin(), text.end(), call_text), end; at != end; ++at) {
             const Step& step = steps_.at(named.emplace_back(std::stoul((*at)[3]) - 2));
             EXPECT_EQ(step.kind, (*at)[1] == "write to" ? Step::Kind::write : Step::Kind::sync);
             EXPECT_EQ((*at)[2], std::string{step.file});
@@ -131,11 +131,11 @@ class RandomExplanation : public DirectoryTest {
 
     // Returns whether the fix was credited.
     bool expect_true_fix(const Violation& violation) const {
-        static const std::regex kSync("an fsync of '(.)' after writing it");
+        static const std::regex sync_text("an fsync of '(.)' after writing it");
         const std::string& fix = violation.fix;
         if (fix.empty()) return false;
         std::string files;
-        for (std::sregex_iterator at(fix.begin(), fix.end(), kSync), end; at != end; ++at)
+        for (std::sregex_iterator at(fix.begin(), fix.end(), sync_text), end; at != end; ++at)
             files += (*at)[1];
         const std::vector<Violation> left = search(files).violations;
         const bool remains = fix.find("remains") != fix.npos;
