@@ -2,7 +2,6 @@
 import json
 import os
 import subprocess
-import sys
 import tempfile
 import textwrap
 import time
@@ -23,7 +22,7 @@ CHECK_REPLACED = """f() { for x in "$1"/file?; do case $(cat "$x") in old|new) ;
 CHECK_PUTS = """f() { [ "$(grep -ac put "$1/log")" -ge "$(wc -l)" ] ||
     { echo "an acknowledged put is lost"; exit 1; }; }; f"""
 FAIL = ("--fail", "sync,write,rename", "--fail-runs", "100" if FULL else "4")
-PYTHON = f"{sys.executable} -S"
+PYTHON = "/usr/bin/python3 -S"  # Unlike a user's own Python, every user can run it.
 
 
 def manual_example(name):
