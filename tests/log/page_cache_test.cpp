@@ -115,7 +115,13 @@ TEST_P(DiskWrites, ForSegmentHeadersNeedNoSyncOfTheirOwn) {
             run == 0 ? must(log.add_service("s", "service")) : log.services().front().service;
         const uint64_t before = stream.counters().maintenance_fences;
         const uint64_t first_segment = stream.published().value / (64 << 10);
-        for (uint64_t i = 0; i < 800; ++i) must(stream.append(pattern(i, 2000)));
+        uint64_t most = 0;
+        for (uint64_t i = 0; i < 800; ++i) {
+            const uint64_t earlier = stream.counters().maintenance_fences;
+            must(stream.append(pattern(i, 2000)));
+            most = std::max(most, stream.counters().maintenance_fences - earlier);
+        }
+        EXPECT_EQ(most, 1U);
         // Each segment has a sync for its link. The second run also wraps around the pool's end.
         const uint64_t links = stream.published().value / (64 << 10) - first_segment;
         EXPECT_LE(stream.counters().maintenance_fences - before, links + (run == 0 ? 1 : 8));

@@ -8,7 +8,8 @@
 // change a variable of the caller. Other threads of the caller must hold no lock that the test
 // needs. No process outlives the call.
 //
-// Durability: the files that these functions write are not synced.
+// Durability: images, recordings and pages are not synced. After runs with failing calls, the
+// tested directory is put back and synced, even if the caller has been killed meanwhile.
 #pragma once
 
 #include <chrono>
@@ -82,10 +83,11 @@ struct DirectoryOptions {
 // Errors: invalid_argument (a function is missing, test.recover is set, an option is out of range,
 // the directories overlap, the data exceeds bytes_max, the recovery writes through a link out of
 // its copy, it fails without a crash both before and after the workload, parallel recoveries
-// collide, the workload does not repeat its calls, or the recording is of another build); not_found
-// (the directory or the recording does not exist, or the workload changed nothing); corrupt (the
-// recording); io (the system forbids ptrace or seccomp, a file cannot be read or written, or the
-// oracle died).
+// collide, failing calls could not restore the directory, the workload does not repeat its calls,
+// or the recording is of another build, directory or sector size); not_found (the directory or the
+// recording does not exist, or the workload changed nothing); corrupt (the recording); io (the
+// system forbids ptrace or seccomp, a file cannot be read or written, a recovery finds no space in
+// its copy, or the oracle died).
 Result<Report> run_directory(const std::string& directory, const Test& test,
                              const DirectoryOptions& options = {});
 

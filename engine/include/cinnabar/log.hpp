@@ -85,7 +85,8 @@ struct OpenOptions {
     ModelledLatency modelled;
     std::chrono::milliseconds lock_timeout{0};  // how long to wait for another process
     // Segments that are prepared ahead, at open and by release, for all streams together. On a
-    // disk, an append or a force that finds none left prepares up to so many.
+    // disk, forces prepare up to so many more once half are taken, and an append that finds none
+    // left finishes that.
     uint32_t spare_segments = 4;
     // Called when a stream takes a segment and fewer than `low_space_segments` are left free, and
     // before an append or a reservation is refused with `full`. 0 means a quarter of the segments,

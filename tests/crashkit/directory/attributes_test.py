@@ -1,11 +1,11 @@
-"""cinnabar crash run --dir: an image looks like the directory, whoever runs the tester."""
+"""cinnabar crash run --dir: an image looks like the directory, with and without root."""
 import os
 import subprocess
 import unittest
 
 from directory_run import OK, PROGRAM, PYTHON, DirectoryRun
 
-NOBODY = ["setpriv", "--reuid=65534", "--regid=65534", "--clear-groups"] * (os.getuid() == 0)
+AS_SERVICE = ["setpriv", "--reuid=65534", "--regid=65534", "--clear-groups"] * (os.getuid() == 0)
 
 # It prints or checks all that it can see.
 LOOK = """
@@ -33,12 +33,12 @@ class Attributes(DirectoryRun):
         self.write("look.py", LOOK)
         self.shell(f"mkdir bin; cp {PROGRAM} {PROGRAM}-crash bin; chmod -R a+rwX .")
         self.addCleanup(self.shell, "chmod -R u+rwx db")
-        if NOBODY:
+        if AS_SERVICE:
             self.shell("chown 65534:65534 db; chmod 700 db")
 
     def run_as(self, tester, workload, check):
         """The build directory may be closed to other users."""
-        program = [] if tester else NOBODY
+        program = [] if tester else AS_SERVICE
         words = self.words([*program, "sh", "-ec", workload], " ".join([*program, check]),
                            "--recovery-crashes", "0", "--images", "4")
         self.shell("rm -rf report.json images/*")
@@ -48,13 +48,13 @@ class Attributes(DirectoryRun):
         self.assertNotIn("does not let", done.stdout)
 
     def test_of_the_initial_files(self):
-        subprocess.run([*NOBODY, "sh", "-ec", MAKE], cwd=self.top, check=True)
-        for tester in ([], NOBODY):
+        subprocess.run([*AS_SERVICE, "sh", "-ec", MAKE], cwd=self.top, check=True)
+        for tester in ([], AS_SERVICE):
             self.run_as(tester, f"{PYTHON} look.py print db; {PUT}; {PUT}",
                         f"{PYTHON} look.py check")
 
     def test_as_they_are_at_the_crash(self):
-        for tester in ([], NOBODY):
+        for tester in ([], AS_SERVICE):
             self.shell("chmod -R u+rwx db; rm -rf db/*")
             self.run_as(tester, f"({MAKE}; sync -f .); {PYTHON} look.py print db; {PUT}; echo; "
                         f"chmod 400 db/file; {PUT}",
@@ -77,7 +77,7 @@ class Attributes(DirectoryRun):
                 assert os.fstat(file).st_mode & 0o777 == mode
             ctypes.CDLL(None).syncfs(file)
             print("done")""")
-        self.run_as(NOBODY, f"{PYTHON} w.py",
+        self.run_as(AS_SERVICE, f"{PYTHON} w.py",
                     """sh -c '[ -z "$(cat)" ] || [ $(stat -c %a.%s "$0/drop/128") = 200.6 ]'""")
 
 
