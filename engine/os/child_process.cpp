@@ -26,6 +26,18 @@ Result<std::unique_ptr<ChildProcess>> ChildProcess::start(Options options) {
     return child;
 }
 
+Result<std::unique_ptr<ChildProcess>> ChildProcess::fork(const std::function<void()>& body) {
+    std::unique_ptr<ChildProcess> child(new ChildProcess);
+    const pid_t process = ::fork();
+    if (process < 0) return fail(system_error(errno, "start a process"));
+    if (process == 0) {
+        [&]() noexcept { body(); }();
+        ::_exit(0);
+    }
+    child->process_ = process;
+    return child;
+}
+
 ChildProcess::~ChildProcess() {
     kill();
     wait();

@@ -1,7 +1,8 @@
-// A program that this process has started. The destructor kills it, unless it has been waited for.
+// A process that this one has started. The destructor kills it, unless it has been waited for.
 #pragma once
 
 #include <csignal>
+#include <functional>
 #include <memory>
 #include <utility>
 #include <vector>
@@ -19,6 +20,8 @@ class ChildProcess {
         std::vector<std::pair<int, int>> descriptors = {};  // Ours, and its number in the child.
     };
     static Result<std::unique_ptr<ChildProcess>> start(Options options);
+    // The child exits with 0 when `body` returns, and aborts if that throws.
+    static Result<std::unique_ptr<ChildProcess>> fork(const std::function<void()>& body);
     ChildProcess(const ChildProcess&) = delete;
     ChildProcess& operator=(const ChildProcess&) = delete;
     ~ChildProcess();

@@ -6,6 +6,7 @@
 #include "os/child_process.hpp"
 #include "os/durable_file.hpp"
 #include "os/mapping.hpp"
+#include "os/worker_process.hpp"
 
 namespace cinnabar::os {
 namespace {
@@ -92,6 +93,46 @@ TEST_F(Os, AChildGetsItsVariablesAndDescriptorsAndIsKilledWithItsOwner) {
     EXPECT_TRUE(ChildProcess::start({"/bin/sleep", {"sleep", "1000"}}));
     EXPECT_EQ(::waitpid(-1, nullptr, WNOHANG), -1);
     EXPECT_EQ(ChildProcess::start({folder_ / "none", {"none"}}).error().code, Errc::not_found);
+}
+
+TEST(WorkerProcess, ExchangesMessagesOfAnyLength) {
+    const auto echo = WorkerProcess::start([](const Channel& parent) {
+        while (const auto message = parent.receive()) parent.send(*message);
+    });
+    ASSERT_TRUE(echo);
+    const std::array<const WorkerProcess*, 2> workers{nullptr, &*echo};
+    EXPECT_EQ(wait_for_any(workers, std::chrono::milliseconds(1)), std::nullopt);
+    for (const std::string& message : {std::string(), std::string(size_t{8} << 20, 'x')}) {
+        echo->channel().send(message);
+        EXPECT_EQ(wait_for_any(workers, std::chrono::minutes(1)), 1U);
+        EXPECT_TRUE(echo->channel().receive() == message);
+    }
+}
+
+TEST(WorkerProcess, APartOfAMessageIsNotReceived) {
+    const auto worker = WorkerProcess::start(
+        [](const Channel& parent) { parent.send(std::string(size_t{64} << 20, 'x')); });
+    ASSERT_TRUE(worker);
+    ASSERT_EQ(wait_for_any(std::array{&*worker}, std::chrono::minutes(1)), 0U);
+    worker->process().kill();
+    EXPECT_FALSE(worker->channel().receive().has_value());
+    EXPECT_EQ(WTERMSIG(worker->process().wait()), SIGKILL);
+}
+
+// The inner worker inherits the outer one's channel, which therefore ends only when both have.
+TEST(WorkerProcess, EndsWithItsParent) {
+    const auto outer = WorkerProcess::start([](const Channel& test) {
+        const auto inner = WorkerProcess::start([&](const Channel&) {
+            test.send("running");
+            ::sleep(60);
+            test.send("still running");
+        });
+        ::pause();
+    });
+    ASSERT_TRUE(outer);
+    EXPECT_EQ(outer->channel().receive(), "running");
+    outer->process().kill();
+    EXPECT_EQ(outer->channel().receive(), std::nullopt);
 }
 
 }  // namespace

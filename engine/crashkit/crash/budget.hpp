@@ -1,19 +1,29 @@
-// How a budget of images is shared among the levels of a crash point: each has an equal share, and
-// what it does not need the others have. One image comes before all others: that in which nothing
-// survives.
+// What the public options mean for a search, of a mapped file and of a directory alike.
 #pragma once
 
 #include <cstdint>
 
-#include "crashkit/sim/explore.hpp"
+#include "cinnabar/crash.hpp"
+#include "crashkit/sim/budget.hpp"
 
 namespace cinnabar::crash {
 
-// A search in passes tries so many images of each crash point first, and then this factor more.
-inline constexpr uint64_t kFirstPassImages = 8;
-inline constexpr uint64_t kPassGrowth = 4;
+// Each of them takes all the time that a recovery may have.
+inline constexpr uint64_t kHungImagesMax = 3;
 
-// `images`: how many each level has, or more; `max`: 1 or more.
-sim::LevelCounts shares(const sim::LevelCounts& images, uint64_t max);
+inline sim::ExploreOptions budget_of(const Options& options, uint64_t crash_point,
+                                     uint64_t pass_images_max) {
+    return {.pair_lines_max = options.pair_lines_max,
+            .cover_pairs = true,
+            .random_images = options.random_images,
+            .seed = options.seed + crash_point,
+            .point_images_max = options.images_per_crash_point_max,
+            .pass_images_max = pass_images_max};
+}
+
+// The hung images are among the failing ones.
+inline bool has_enough_failures(const Options& options, uint64_t failing, uint64_t hung) {
+    return failing >= options.violations_max || hung >= kHungImagesMax;
+}
 
 }  // namespace cinnabar::crash

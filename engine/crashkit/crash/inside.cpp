@@ -17,9 +17,9 @@
 #include "crashkit/crash/run.hpp"
 #include "crashkit/crash/thrown_by.hpp"
 #include "crashkit/crash/unavailable.hpp"
-#include "crashkit/crash/worker.hpp"
 #include "crashkit/crash/worker_image.hpp"
 #include "crashkit/explain/violation.hpp"
+#include "os/worker_process.hpp"
 
 namespace cinnabar::crash {
 
@@ -253,7 +253,7 @@ Report report_of(std::string_view bytes) {
 
 void be_inside(Desk& desk, int shared_image, const Test& test, const Options& options,
                const FileCrashes& file_crashes) {
-    leave_nothing_behind();
+    os::confine_worker();
     desk.wait_for(kRequest);
     desk.unavailable = false;
     std::string reply;

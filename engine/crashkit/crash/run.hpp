@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "cinnabar/crash.hpp"
+#include "crashkit/crash/budget.hpp"
 #include "crashkit/crash/inside.hpp"
 #include "crashkit/crash/postponed.hpp"
 #include "crashkit/crash/recorder.hpp"
@@ -30,9 +31,6 @@ namespace cinnabar::crash {
 
 // Beside the images, while a further run looks at earlier crash points: a folder for what it keeps.
 inline constexpr const char* kEarlierFolders = "cinnabar-earlier.";
-
-// Each takes all the time that a recovery may have.
-inline constexpr uint64_t kHungImagesMax = 3;
 
 class Run {
   public:
@@ -149,9 +147,7 @@ class Run {
     bool visit(const std::string& where);
     void capture();
     bool is_done() const { return report_.stopped || capture_ || unavailable_; }
-    bool has_enough() const {
-        return bad_images_ >= options_.violations_max || hung_images_ >= kHungImagesMax;
-    }
+    bool has_enough() const { return has_enough_failures(options_, bad_images_, hung_images_); }
     Verdict judge(bool check, bool tell_written = false);
     Verdict verdict_on(const Outcome& outcome);
     Verdict judge_digest(const std::string& digest, const History& history) const;

@@ -4,10 +4,6 @@
 // the whole set at once. With a deadline it searches in passes: the first tries a few images of
 // each set while the workload runs, and each later pass tries four times as many. No image is
 // recovered twice, and a search that finishes in time has tried exactly the same sets.
-#include <algorithm>
-#include <cmath>
-#include <numeric>
-
 #include "crashkit/crash/budget.hpp"
 #include "crashkit/crash/run.hpp"
 
@@ -20,7 +16,7 @@ void Run::explore(const std::string& where) {
         verdicts_.clear();
         explored = show_earlier([&] { return visit(where); });
     } else {
-        explored = show_levels(where, passes_ ? kFirstPassImages : UINT64_MAX);
+        explored = show_levels(where, passes_ ? sim::kFirstPassImages : UINT64_MAX);
         if (is_partial_ && !is_done() &&
             !postponed_.add(point_, where, *pending_, live_, passes_->postponed_bytes_max) &&
             has_time())
@@ -31,31 +27,24 @@ void Run::explore(const std::string& where) {
     explored_.add(explored);
 }
 
-// Tries about `depth` images of the crash point's set. If the levels have more images than the
-// budget, each level gets a share of it.
+// Tries about `depth` images of the crash point's set.
 sim::Explored Run::show_levels(const std::string& where, uint64_t depth) {
     verdicts_.clear();
-    sim::ExploreOptions options{.pair_lines_max = options_.pair_lines_max,
-                                .cover_pairs = true,
-                                .random_images = options_.random_images,
-                                .seed = options_.seed + point_.number};
-    const sim::LevelCounts images = sim::images_at_most(*pending_, options);
-    options.images_max = shares(images, options_.images_per_crash_point_max);
-    const auto selected = std::reduce(options.images_max.begin(), options.images_max.end());
-    const double possible = std::round(std::pow(10, point_.states_log10)) - 1;
-    // A set of up to twice the depth is not worth another pass.
-    is_partial_ =
-        std::min(static_cast<double>(selected), possible) > 2 * static_cast<double>(depth);
-    if (is_partial_) options.part_max = shares(options.images_max, depth);
+    const sim::ExploreOptions options = budget_of(options_, point_.number, depth);
     const bool is_first_pass = point_.tried == 0;
-    if (inserted_ && is_first_pass && (is_partial_ || options.images_max != images))
-        show_own_lines(where);
+    if (inserted_ && is_first_pass) {
+        const sim::LevelCounts images = sim::images_at_most(*pending_, options);
+        if (!sim::selection_of(images, point_.states_log10, options).shows_all_of(images))
+            show_own_lines(where);
+    }
+    is_partial_ = false;
     sim::Explored explored = sim::explore(live_, *pending_, *image_, options, [&] {
         if (passes_ && !point_.hashes.insert(image_->hash()).second) return true;
         if (is_first_pass || has_time()) return visit(where);
         is_partial_ = true;
         return false;
     });
+    is_partial_ = is_partial_ || explored.is_partial;
     if (is_partial_) explored.repeated = 0;  // The last pass counts them.
     return explored;
 }
@@ -74,7 +63,8 @@ bool Run::has_time() {
 
 void Run::deepen() {
     bool has_more = unfinished_ > 0;
-    for (uint64_t depth = kFirstPassImages * kPassGrowth; has_more; depth *= kPassGrowth) {
+    for (uint64_t depth = sim::next_pass(sim::kFirstPassImages); has_more;
+         depth = sim::next_pass(depth)) {
         has_more = false;
         ++pass_;
         postponed_.for_each([&](Postponed::Entry& entry, std::span<const std::byte> live) {

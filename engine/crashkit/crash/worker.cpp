@@ -1,12 +1,7 @@
 #include "crashkit/crash/worker.hpp"
 
-#include <sys/prctl.h>
-#include <sys/resource.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
-#include <csignal>
-#include <cstdio>
 #include <exception>
 #include <new>
 #include <optional>
@@ -15,6 +10,7 @@
 #include "crashkit/crash/unavailable.hpp"
 #include "crashkit/crash/worker_image.hpp"
 #include "crashkit/crash/workers.hpp"
+#include "os/worker_process.hpp"
 
 namespace cinnabar::crash {
 
@@ -59,20 +55,6 @@ Outcome caught(Desk& desk, Recovery& recovery, const Options& options) {
     }
 }
 
-void limit_memory(uint64_t memory_bytes_max) {
-    unsigned long long pages = 0;
-    if (std::FILE* file = std::fopen("/proc/self/statm", "re")) {
-        if (std::fscanf(file, "%llu", &pages) != 1) pages = 0;
-        std::fclose(file);
-    }
-    if (pages == 0) return;
-    const rlim_t start = pages * 4096;
-    if (memory_bytes_max >= RLIM_INFINITY - start) return;
-    const rlim_t bytes = start + memory_bytes_max;
-    const struct rlimit limit = {bytes, bytes};
-    ::setrlimit(RLIMIT_AS, &limit);
-}
-
 void answer(Desk& desk, Outcome outcome) {
     if (!desk.put(outcome.text)) {
         outcome = {false, ViolationKind::threw,
@@ -88,14 +70,8 @@ void answer(Desk& desk, Outcome outcome) {
 
 }  // namespace
 
-void leave_nothing_behind() {
-    ::prctl(PR_SET_PDEATHSIG, SIGKILL);
-    const struct rlimit none = {0, 0};
-    ::setrlimit(RLIMIT_CORE, &none);
-}
-
 void be_worker(Desk& desk, int shared_image, const Test& test, const Options& options) {
-    leave_nothing_behind();
+    os::confine_worker();
     std::optional<Recovery> recovery;
     try {
         recovery.emplace(shared_image, test, options.image_folder);
@@ -104,7 +80,7 @@ void be_worker(Desk& desk, int shared_image, const Test& test, const Options& op
         answer(desk, {.recovered = false, .text = error.what(), .unavailable = true});
         for (;;) ::pause();  // until it is killed: an end would be an answer too
     }
-    limit_memory(options.recovery_memory_bytes_max);
+    os::limit_memory(os::Memory::address_space, options.recovery_memory_bytes_max);
     while (desk.wait_for(kRequest)) answer(desk, caught(desk, *recovery, options));
     ::_exit(0);
 }

@@ -6,9 +6,6 @@
 
 namespace cinnabar::crash {
 
-// Of a process that the zygote has forked: it ends with that one, and dumps no core.
-void leave_nothing_behind();
-
 [[noreturn]] void be_worker(Desk& desk, int shared_image, const Test& test, const Options& options);
 
 }  // namespace cinnabar::crash

@@ -1,12 +1,10 @@
 #include "crashkit/directory/call_text.hpp"
 
-#include <algorithm>
-#include <cctype>
 #include <cerrno>
 #include <set>
-#include <utility>
 
 #include "crashkit/directory/paths.hpp"
+#include "crashkit/directory/similar_names.hpp"
 
 namespace cinnabar::crash::directory {
 
@@ -37,28 +35,6 @@ Wording wording_of(const Recording& recording, const Call& call) {
 
 std::string paths_of(const Call& call) {
     return (call.source.empty() ? "" : in_quotes(call.source) + " to ") + in_quotes(call.path);
-}
-
-// Whether one statement of a program may have made both names: they differ only in numbers, or in
-// the six last letters, which mkstemp draws.
-bool are_alike(const std::string& one_path, const std::string& other_path) {
-    constexpr size_t drawn = 6;
-    std::string one = last_name_of(one_path), other = last_name_of(other_path);
-    const auto is_drawn = [&](const std::string& name) {
-        return name.size() > drawn && name.find('.', name.size() - drawn) == name.npos;
-    };
-    if (is_drawn(one) && is_drawn(other) &&
-        one.substr(0, one.size() - drawn) == other.substr(0, other.size() - drawn))
-        return true;
-    const auto is_number = [](const std::string& name) {
-        return std::ranges::all_of(name,
-                                   [](unsigned char letter) { return std::isxdigit(letter) != 0; });
-    };
-    if (is_number(one) && is_number(other) && one.size() == other.size() && one.size() > drawn)
-        return true;
-    for (std::string* name : {&one, &other})
-        std::erase_if(*name, [](unsigned char letter) { return std::isdigit(letter) != 0; });
-    return one == other;
 }
 
 }  // namespace
@@ -112,28 +88,11 @@ std::string failure_text(const std::string& function, int error) {
                               : " (EDQUOT)");
 }
 
-std::string pattern_of(const std::string& path) {
-    std::string pattern, word;
-    for (const char letter : path + '/') {
-        if (std::isalnum(static_cast<unsigned char>(letter)) != 0) {
-            word += letter;
-            continue;
-        }
-        if (word.find_first_not_of("0123456789abcdefABCDEF") == word.npos) word.clear();
-        std::erase_if(word, [](unsigned char one) { return std::isdigit(one) != 0; });
-        pattern += std::exchange(word, "") + letter;
-    }
-    return pattern;
-}
-
-std::string pattern_of(const Call& call) {
-    return std::to_string(static_cast<int>(call.action)) + " " + std::to_string(call.site) + " " +
-           pattern_of(call.path);
-}
-
 SyncFix fix_for(const Recording& recording, size_t change) {
     const Call& lost = recording.calls[recording.changes[change].call];
     const bool is_naming = recording.changes[change].kind == Change::Kind::naming;
+    const SimilarNames names(recording.calls);
+    const std::string pattern = names.pattern_of_name(lost.path);
     SyncFix fix;
     std::set<std::string> paths;
     for (size_t index = 0; index < recording.changes.size(); ++index) {
@@ -146,7 +105,7 @@ SyncFix fix_for(const Recording& recording, size_t change) {
                 recording.calls[next.call].action == call.action)
                 continue;
         }
-        if (call.action != lost.action || !are_alike(call.path, lost.path)) continue;
+        if (call.action != lost.action || names.pattern_of_name(call.path) != pattern) continue;
         const NodeId node = is_naming ? recording.naming(made).names.back().first.first : made.node;
         fix.syncs.push_back({Sync::Kind::file, time_of(made.call) + 1, index + 1, node});
         paths.insert(call.path);

@@ -24,11 +24,6 @@ std::string directory_name(const Recording& recording, const std::string& path);
 // For Call::function of a failure: "failed fsync (EIO)".
 std::string failure_text(const std::string& function, int error);
 
-// Equal for paths that one statement of a program may have made: their numbers are left out.
-std::string pattern_of(const std::string& path);
-// Equal for calls that look alike.
-std::string pattern_of(const Call& call);
-
 struct SyncFix {
     std::string text;  // "an fsync of 'db/' after unlinking 'db-journal'"
     std::vector<Sync> syncs;

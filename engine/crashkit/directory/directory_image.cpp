@@ -9,11 +9,11 @@
 #include <iterator>
 #include <utility>
 
-#include "crashkit/directory/call_text.hpp"
 #include "crashkit/directory/failures.hpp"
 #include "crashkit/directory/file_call.hpp"
 #include "crashkit/directory/links.hpp"
 #include "crashkit/directory/paths.hpp"
+#include "crashkit/directory/similar_names.hpp"
 #include "os/file.hpp"
 
 namespace cinnabar::crash::directory {
@@ -93,7 +93,8 @@ void remove_tree(const std::string& path) {
 void ImageChanges::note(const std::string& root, const FileCall& call) {
     const auto remember = [&](const std::string& path) {
         if (const auto inside = relative_to(root, path))
-            patterns.insert(std::to_string(static_cast<int>(call.verb)) + pattern_of(*inside));
+            patterns.insert(std::to_string(static_cast<int>(call.verb)) +
+                            SimilarNames().pattern_of_path(*inside));
     };
     const auto mark = [&](uint64_t offset, uint64_t length) {
         if (!call.is_on_regular_file()) return;

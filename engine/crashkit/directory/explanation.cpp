@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <set>
 
-#include "crashkit/crash/run.hpp"
+#include "crashkit/crash/budget.hpp"
 #include "crashkit/directory/call_text.hpp"
 #include "crashkit/explain/earlier.hpp"
 #include "crashkit/explain/reduce.hpp"

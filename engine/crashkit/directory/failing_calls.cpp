@@ -8,6 +8,7 @@
 
 #include "crashkit/directory/call_text.hpp"
 #include "crashkit/directory/failures.hpp"
+#include "crashkit/directory/similar_names.hpp"
 #include "crashkit/directory/turns.hpp"
 #include "crashkit/explain/violation.hpp"
 
@@ -27,13 +28,14 @@ std::vector<Fault> faults_of(FallibleCall::Kind kind, const FailingCalls& wanted
     return {};
 }
 
-std::vector<Injection> injections_for(const std::vector<FallibleCall>& calls,
-                                      const DirectoryOptions& options) {
+std::vector<Injection> injections_for(const WorkloadRun& run, const DirectoryOptions& options) {
+    const SimilarNames names(run.recording.calls);
     std::map<std::tuple<size_t, FallibleCall::Kind, std::string>, std::vector<Injection>> alike;
-    for (const FallibleCall& call : calls) {
+    for (const FallibleCall& call : run.fallible_calls) {
         const std::vector<Fault> faults = faults_of(call.kind, options.failing_calls);
         for (size_t rank = 0; rank < faults.size(); ++rank)
-            alike[{rank, call.kind, call.pattern}].push_back({call, faults[rank]});
+            alike[{rank, call.kind, names.pattern_of_path(call.path)}].push_back(
+                {call, faults[rank]});
     }
     std::mt19937_64 random(options.search.seed);
     for (auto& [key, group] : alike) std::ranges::shuffle(group, random);
@@ -51,7 +53,7 @@ class FailingRuns {
           examined_(examined) {}
 
     void run() {
-        const std::vector<Injection> all = injections_for(first_.fallible_calls, context_.options);
+        const std::vector<Injection> all = injections_for(first_, context_.options);
         const auto runs = std::min<uint64_t>(all.size(), context_.options.failing_calls.runs_max);
         Report& report = examined_.report;
         if (all.empty())
@@ -69,9 +71,7 @@ class FailingRuns {
             explain::count_text(missed_ + report.failing_runs, "further run") +
             " ended before the call that was to fail" +
             (last_miss_.empty() ? "" : " (" + last_miss_ + ")") +
-            "; does it depend on time, on its standard "
-            "input, "
-            "or on files outside the directory?";
+            "; does it depend on time, on its standard input, or on files outside the directory?";
         if (report.failing_runs <= missed_ && report.clean() && !report.stopped)
             throw Failed(Errc::invalid_argument, cause);
         context_.remark(cause);

@@ -193,7 +193,7 @@ Fault CallRecorder::fault_for(const FileCall& call) {
     const std::vector<SyncedRange> ranges = ranges_of_sync(call, flight.node);
     if (ranges.empty()) return Fault::none;
     const Kind kind = is_sync ? Kind::sync : call.verb == Verb::write ? Kind::write : Kind::rename;
-    fallible_.push_back({kind, fallible_counts_[kind]++, pattern_of(ranges[0].path)});
+    fallible_.push_back({kind, fallible_counts_[kind]++, ranges[0].path});
     flight.is_injected = injection_.fault != Fault::none && kind == injection_.call.kind &&
                          fallible_.back().number == injection_.call.number;
     return flight.is_injected ? injection_.fault : Fault::none;

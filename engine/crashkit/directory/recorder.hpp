@@ -27,7 +27,7 @@ struct FallibleCall {
 
     Kind kind = Kind::sync;
     uint64_t number = 0;
-    std::string pattern;  // of its path
+    std::string path;
 };
 
 struct Injection {

@@ -1,7 +1,5 @@
 #include "crashkit/directory/recoveries.hpp"
 
-#include <poll.h>
-
 #include <algorithm>
 #include <vector>
 
@@ -14,7 +12,7 @@ namespace cinnabar::crash::directory {
 
 namespace {
 
-constexpr int kRecoveryPollMilliseconds = 50;
+constexpr std::chrono::milliseconds kRecoveryPollTime(50);
 
 std::string new_spare_directory(const Places& places, uint32_t slot) {
     std::string spare = image_path(places, slot) + ".spare";
@@ -118,16 +116,16 @@ void Recoveries::start(Run& run, const DirectoryState& state, std::string_view p
 
 void Recoveries::finish_one() {
     CNB_CHECK(running_ > 0);
-    std::vector<pollfd> workers;
+    std::vector<const os::WorkerProcess*> workers;
     workers.reserve(slots_.size());
     for (const Slot& slot : slots_)
-        workers.push_back({slot.run == nullptr ? -1 : slot.worker.descriptor(), POLLIN, 0});
-    do {
+        workers.push_back(slot.run == nullptr ? nullptr : &slot.worker.process());
+    std::optional<size_t> ready;
+    while (!ready) {
         if (!context_.goes_on()) throw Stopped();
-    } while (::poll(workers.data(), workers.size(), kRecoveryPollMilliseconds) <= 0);
-    const auto ready =
-        std::ranges::find_if(workers, [](const pollfd& one) { return one.revents != 0; });
-    Slot& slot = *std::next(slots_.begin(), ready - workers.begin());
+        ready = os::wait_for_any(workers, kRecoveryPollTime);
+    }
+    Slot& slot = *std::next(slots_.begin(), static_cast<ptrdiff_t>(*ready));
     Recovered recovered = slot.worker.finish();
     slot.image.invalidate(recovered.changes);
     Run& run = *std::exchange(slot.run, nullptr);

@@ -1,14 +1,9 @@
 #include "crashkit/directory/recovery_worker.hpp"
 
-#include <sys/prctl.h>
-#include <sys/resource.h>
-#include <sys/socket.h>
 #include <unistd.h>
 
 #include <algorithm>
-#include <array>
 #include <cstdlib>
-#include <fstream>
 
 #include "crashkit/crash/desk.hpp"
 #include "crashkit/directory/failures.hpp"
@@ -28,41 +23,6 @@ void each_field(Recovered& value, auto& each) {
 }
 
 namespace {
-
-// The address space is not limited, because Go, Java and LMDB reserve far more than they use.
-void limit_recovery(uint64_t bytes_max) {
-    ::setpgid(0, 0);  // A signal from the terminal must not look like a failure of the recovery.
-    const rlimit no_core = {0, 0};
-    ::setrlimit(RLIMIT_CORE, &no_core);
-    std::ifstream statm("/proc/self/statm");
-    uint64_t pages = 0;
-    for (int field = 0; field < 6; ++field) statm >> pages;  // The sixth counts data and stack.
-    const rlim_t used = pages * static_cast<uint64_t>(::getpagesize());
-    if (!statm || bytes_max >= RLIM_INFINITY - used) return;
-    const rlimit data = {used + bytes_max, used + bytes_max};
-    ::setrlimit(RLIMIT_DATA, &data);
-}
-
-// A failure shows when the answer is received.
-void send_message(int socket, std::string_view text) {
-    const std::string bytes = MessageWriter().add(text).bytes();
-    ::send(socket, bytes.data(), bytes.size(), MSG_NOSIGNAL);
-}
-
-std::optional<std::string> receive_message(int socket) {
-    const auto receive = [socket](void* to, size_t length) {
-        for (ssize_t part = 0; length > 0; length -= static_cast<size_t>(part)) {
-            part = TEMP_FAILURE_RETRY(::recv(socket, to, length, MSG_WAITALL));
-            if (part <= 0) return false;
-            to = static_cast<char*>(to) + part;
-        }
-        return true;
-    };
-    uint64_t length = 0;
-    if (!receive(&length, sizeof length)) return std::nullopt;
-    std::string text(length, '\0');
-    return receive(text.data(), length) ? std::optional(std::move(text)) : std::nullopt;
-}
 
 // Observes one recovery.
 class RecoveryWatch final : public Observer {
@@ -132,10 +92,10 @@ class RecoveryWatch final : public Observer {
     const std::string& image_;
 };
 
-[[noreturn]] void serve(const Context& context, const Recording& recording, Subject& subject,
-                        uint32_t slot, const Filter& filter, int driver) noexcept {
+void serve(const Context& context, const Recording& recording, Subject& subject, uint32_t slot,
+           const Filter& filter, const os::Channel& driver) {
     const std::string image = image_path(context.places, slot);
-    while (const auto printed = receive_message(driver)) {
+    while (const auto printed = driver.receive()) {
         RecoveryWatch watch(context.places.directory, recording, image);
         const auto ending = caught<Ending>([&] {
             return context.tracer.run({.body =
@@ -153,9 +113,18 @@ class RecoveryWatch final : public Observer {
         FieldWriter write;
         write(ending.has_value());
         ending ? write(watch.recovered) : write(ending.error().code, ending.error().message);
-        send_message(driver, write.message.bytes());
+        driver.send(write.message.bytes());
     }
-    ::_exit(0);
+}
+
+os::WorkerProcess start_worker(const Context& context, const Recording& recording, Subject& subject,
+                               uint32_t slot) {
+    const Filter filter(Traced::recovery);
+    auto worker = os::WorkerProcess::start([&](const os::Channel& driver) {
+        serve(context, recording, subject, slot, filter, driver);
+    });
+    if (!worker) throw Failed(Errc::io, worker.error().message);
+    return std::move(*worker);
 }
 
 }  // namespace
@@ -166,39 +135,20 @@ std::string image_path(const Places& places, uint32_t slot) {
 
 int run_recovery(const Context& context, Subject& subject, uint32_t slot, std::string_view printed,
                  int output) {
-    limit_recovery(context.options.search.recovery_memory_bytes_max);
+    ::setpgid(0, 0);  // A signal from the terminal must not look like a failure of the recovery.
+    os::confine_worker();
+    // Go, Java and LMDB reserve far more address space than they use.
+    os::limit_memory(os::Memory::data, context.options.search.recovery_memory_bytes_max);
     ::setenv("CINNABAR_SLOT", std::to_string(slot).c_str(), 1);
     return subject.recover(image_path(context.places, slot), printed, output);
 }
 
 RecoveryWorker::RecoveryWorker(const Context& context, const Recording& recording, Subject& subject,
-                               uint32_t slot) {
-    const Filter filter(Traced::recovery);
-    std::array<int, 2> ends = {};
-    if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends.data()) != 0)
-        throw_system_error("cannot create a socket");
-    socket_ = os::Descriptor(ends[0]);
-    const os::Descriptor theirs(ends[1]);
-    std::fflush(nullptr);
-    const pid_t driver = ::getpid();
-    process_ = ::fork();
-    if (process_ < 0) throw_system_error("cannot start a process");
-    if (process_ != 0) return;
-    ::prctl(PR_SET_PDEATHSIG, SIGKILL);
-    if (::getppid() != driver) ::_exit(1);
-    serve(context, recording, subject, slot, filter, theirs.get());
-}
-
-RecoveryWorker::~RecoveryWorker() {
-    ::kill(process_, SIGKILL);
-}
-
-void RecoveryWorker::start(std::string_view printed) {
-    send_message(socket_.get(), printed);
-}
+                               uint32_t slot)
+    : worker_(start_worker(context, recording, subject, slot)) {}
 
 Recovered RecoveryWorker::finish() {
-    const auto reply = receive_message(socket_.get());
+    const auto reply = worker_.channel().receive();
     if (!reply) throw Failed(Errc::io, "the process that traces the recoveries has died");
     FieldReader take{MessageReader(*reply)};
     if (take.message.number() == 0) {

@@ -9,6 +9,7 @@
 #include "crashkit/directory/context.hpp"
 #include "crashkit/directory/directory_image.hpp"
 #include "crashkit/directory/subject.hpp"
+#include "os/worker_process.hpp"
 
 namespace cinnabar::crash::directory {
 
@@ -26,24 +27,20 @@ std::string image_path(const Places& places, uint32_t slot);
 int run_recovery(const Context& context, Subject& subject, uint32_t slot, std::string_view printed,
                  int output);
 
-// Its functions throw Failed. The destructor kills the process, and with it the recovery. The owner
-// reaps them.
+// Its functions throw Failed. The destructor kills the process, and with it the recovery, which
+// the owner reaps.
 class RecoveryWorker {
   public:
     RecoveryWorker(const Context& context, const Recording& recording, Subject& subject,
                    uint32_t slot);
-    RecoveryWorker(const RecoveryWorker&) = delete;
-    RecoveryWorker& operator=(const RecoveryWorker&) = delete;
-    ~RecoveryWorker();
 
-    void start(std::string_view printed);
-    // It becomes readable when the recovery has ended.
-    int descriptor() const { return socket_.get(); }
+    void start(std::string_view printed) { worker_.channel().send(printed); }
+    // It sends a message when the recovery has ended.
+    const os::WorkerProcess& process() const { return worker_; }
     Recovered finish();
 
   private:
-    pid_t process_ = 0;
-    os::Descriptor socket_{-1};
+    os::WorkerProcess worker_;
 };
 
 }  // namespace cinnabar::crash::directory

@@ -4,8 +4,7 @@
 #include <bit>
 #include <random>
 
-#include "crashkit/crash/budget.hpp"
-#include "crashkit/directory/call_text.hpp"
+#include "crashkit/sim/budget.hpp"
 
 namespace cinnabar::crash::directory {
 
@@ -41,14 +40,20 @@ void LikelyImage::put_into(CrashPoint& crash_point, const Recording& recording) 
     });
 }
 
-std::string pattern_of_point(const Timeline& timeline, size_t point) {
+std::string Rounds::pattern_of(const Call& call) const {
+    return std::to_string(static_cast<int>(call.action)) + " " + std::to_string(call.site) + " " +
+           names_.pattern_of_path(call.path);
+}
+
+std::string Rounds::pattern_of_point(const Timeline& timeline, size_t point) const {
     const std::vector<Call>& calls = timeline.recording().calls;
     const size_t next = timeline.crash_points()[point] / 2;
     return (next == 0 ? "" : pattern_of(calls[next - 1])) + "\n" +
            (next == calls.size() ? "" : pattern_of(calls[next]));
 }
 
-Rounds::Rounds(const Timeline& timeline, size_t first_point, uint64_t seed) {
+Rounds::Rounds(const Timeline& timeline, size_t first_point, uint64_t seed)
+    : names_(timeline.recording().calls) {
     for (size_t point = first_point; point < timeline.crash_points().size(); ++point) {
         const std::string pattern = "\n" + pattern_of_point(timeline, point);
         add(pattern, {Round::prefix, Loss::none, point}, point);
@@ -112,9 +117,10 @@ std::optional<LikelyImage> Rounds::next(bool only_extremes) {
     for (;; ++cycle_, turn_ = groups_.begin()) {
         const auto first = std::ranges::find_if(groups_, is_open);
         if (first == groups_.end()) return std::nullopt;
-        const bool is_sample = cycle_ < std::bit_width(kFirstPassImages);
-        const uint64_t turn_length =
-            is_sample ? (uint64_t{1} << cycle_) - (uint64_t{1} << cycle_) / 2 : kFirstPassImages;
+        const bool is_sample = cycle_ < std::bit_width(sim::kFirstPassImages);
+        const uint64_t turn_length = is_sample
+                                         ? (uint64_t{1} << cycle_) - (uint64_t{1} << cycle_) / 2
+                                         : sim::kFirstPassImages;
         for (; turn_ != groups_.end(); ++turn_, taken_ = 0)
             if (taken_ < turn_length && is_open(*turn_) &&
                 (is_sample || turn_->first.first == first->first.first))

@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "crashkit/directory/crash_point.hpp"
+#include "crashkit/directory/similar_names.hpp"
 
 namespace cinnabar::crash::directory {
 
@@ -37,9 +38,6 @@ struct LikelyImage {
     void put_into(CrashPoint& crash_point, const Recording& recording) const;
 };
 
-// Equal for crash points that look alike.
-std::string pattern_of_point(const Timeline& timeline, size_t point);
-
 class Rounds {
   public:
     // Of the crash points from `first_point` on.
@@ -47,6 +45,8 @@ class Rounds {
 
     std::optional<LikelyImage> next(bool only_extremes);
     uint64_t images_in(Round round) const { return images_.at(static_cast<size_t>(round)); }
+    // Equal for crash points that look alike.
+    std::string pattern_of_point(const Timeline& timeline, size_t point) const;
 
   private:
     // It is tried at its last crash point, and then at the others in order.
@@ -61,10 +61,12 @@ class Rounds {
     };
     using Groups = std::map<std::pair<Round, std::string>, Group>;
 
+    std::string pattern_of(const Call& call) const;
     void add(const std::string& pattern, const LikelyImage& image, size_t last_point);
     void add_call(const Timeline& timeline, size_t first_point, size_t begin, size_t end);
     LikelyImage take();
 
+    const SimilarNames names_;
     Groups groups_;  // None is empty.
     Groups::iterator turn_;
     uint64_t taken_ = 0;  // in this turn

@@ -5,7 +5,6 @@
 #include <random>
 
 #include "crashkit/crash/budget.hpp"
-#include "crashkit/crash/run.hpp"
 #include "crashkit/directory/failures.hpp"
 #include "crashkit/directory/turns.hpp"
 #include "crashkit/explain/violation.hpp"
@@ -53,12 +52,11 @@ void Search::run() {
         try_likely(*image);
     }
     const std::vector<size_t> order = points_in_turns();
-    const uint64_t most = options_.images_per_crash_point_max;
-    for (uint64_t images = std::min(kFirstPassImages, most); most > 2;
-         images = images > most / kPassGrowth ? most : images * kPassGrowth) {
+    bool has_more = options_.images_per_crash_point_max > 2;
+    for (uint64_t pass = sim::kFirstPassImages; has_more; pass = sim::next_pass(pass)) {
+        has_more = false;
         for (const size_t index : order)
-            if (has_time() && !has_ended()) deepen(index, images);
-        if (images == most) break;
+            if (has_time() && !has_ended() && deepen(index, pass)) has_more = true;
     }
     settle(0);
 }
@@ -101,7 +99,7 @@ void Search::try_likely(const LikelyImage& image) {
 std::vector<size_t> Search::points_in_turns() const {
     std::map<std::string, std::vector<size_t>> alike;
     for (size_t index = first_point_; index < points_.size(); ++index)
-        alike[pattern_of_point(timeline_, index)].push_back(index);
+        alike[rounds_.pattern_of_point(timeline_, index)].push_back(index);
     std::mt19937_64 random(options_.seed);
     for (auto& [pattern, points] : alike) std::ranges::shuffle(points, random);
     return in_turns(alike);
@@ -109,18 +107,14 @@ std::vector<size_t> Search::points_in_turns() const {
 
 // Names are explored first, with everything else surviving, and then names and sizes. They are few,
 // so a sample of all lines would seldom include them.
-void Search::deepen(size_t index, uint64_t images_max) {
+bool Search::deepen(size_t index, uint64_t pass_images_max) {
     Point& known = points_[index];
     const uint64_t most = options_.images_per_crash_point_max;
-    if (known.is_exhausted || known.tried.size() >= most) return;
+    if (known.is_exhausted || known.tried.size() >= most) return false;
     CrashPoint& point = crash_point(index);
+    const sim::ExploreOptions budget = budget_of(options_, index, pass_images_max);
     const auto explore = [&](const sim::PendingLines& lines) {
-        sim::ExploreOptions levels{.pair_lines_max = options_.pair_lines_max,
-                                   .cover_pairs = true,
-                                   .random_images = options_.random_images,
-                                   .seed = options_.seed + index};
-        levels.images_max = shares(sim::images_at_most(lines, levels), images_max);
-        return sim::explore(point.newest(), lines, point.image(), levels, [&] {
+        return sim::explore(point.newest(), lines, point.image(), budget, [&] {
             visit(index, point);
             charge(optional_time_);
             return has_time() && !has_ended() && known.tried.size() < most;
@@ -135,7 +129,8 @@ void Search::deepen(size_t index, uint64_t images_max) {
         lines_before = lines.size();
     }
     if (!explored.stopped) explored.add(explore(point.lines()));
-    known.is_exhausted = !explored.stopped && explored.cut_short == 0;
+    known.is_exhausted = !explored.stopped && !explored.is_partial;
+    return !known.is_exhausted;
 }
 
 CrashPoint& Search::crash_point(size_t index) {
@@ -242,7 +237,7 @@ bool Search::has_time() const {
 
 // Without a violation, the certain images are never left out. Reductions have time of their own.
 bool Search::has_ended() {
-    has_stopped_ = has_stopped_ || failing_ >= options_.violations_max || hung_ >= kHungImagesMax;
+    has_stopped_ = has_stopped_ || has_enough_failures(options_, failing_, hung_);
     if (has_stopped_ || found_.empty()) return has_stopped_;
     const milliseconds most = scope_.time_max.count() > 0 ? scope_.time_max : kLongestByDefault;
     return std::chrono::duration_cast<milliseconds>(

@@ -83,7 +83,8 @@ class Search {
     void try_target();
     void try_likely(const LikelyImage& image);
     std::vector<size_t> points_in_turns() const;
-    void deepen(size_t index, uint64_t images_max);
+    // Returns whether selected images remain.
+    bool deepen(size_t index, uint64_t pass_images_max);
     CrashPoint& crash_point(size_t index);
     void visit(size_t index, CrashPoint& point, bool has_one_loss = false);
     void settle(size_t pending_max);

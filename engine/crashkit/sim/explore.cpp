@@ -7,6 +7,7 @@
 #include <utility>
 #include <vector>
 
+#include "crashkit/sim/budget.hpp"
 #include "crashkit/sim/pair_cover.hpp"
 #include "crashkit/sim/sample.hpp"
 
@@ -60,6 +61,8 @@ class Levels {
     Explored run() {
         explored_.crash_points = 1;
         explored_.states_log10 = states_log10(pending_);
+        selection_ = selection_of(counts_, explored_.states_log10, options_);
+        explored_.is_partial = selection_.is_partial();
         for (const auto& [level, show_images] : {std::pair(Level::boundary, &Levels::boundary),
                                                  std::pair(Level::one_line, &Levels::one_line),
                                                  std::pair(Level::two_lines, &Levels::two_lines),
@@ -82,10 +85,8 @@ class Levels {
     };
 
     LevelImages& images() { return explored_.levels[static_cast<size_t>(level_)]; }
-    uint64_t images_max() const { return options_.images_max[static_cast<size_t>(level_)]; }
-    uint64_t shown_max() const {
-        return std::min(images_max(), options_.part_max[static_cast<size_t>(level_)]);
-    }
+    uint64_t images_max() const { return selection_.selected[static_cast<size_t>(level_)]; }
+    uint64_t shown_max() const { return selection_.shown[static_cast<size_t>(level_)]; }
 
     // Of the images that the level has, but for so many that are taken in any case.
     Sample sample(uint64_t taken = 0) {
@@ -223,6 +224,7 @@ class Levels {
     std::vector<OpenLine> lines_;   // with more than one content: others differ in no image
     std::vector<size_t> contents_;  // how many each of them has
     LevelCounts counts_ = {};
+    Selection selection_;
     std::mt19937_64 random_{options_.seed};
     std::unordered_set<uint64_t> seen_;
     Explored explored_;
@@ -253,6 +255,7 @@ void Explored::add(const Explored& other) {
     }
     sum += other.sum;
     stopped = stopped || other.stopped;
+    is_partial = is_partial || other.is_partial;
 }
 
 double states_log10(const PendingLines& pending) {

@@ -32,9 +32,10 @@ struct ExploreOptions {
     uint64_t random_images = 0;
     LevelCounts images_max = {UINT64_MAX, UINT64_MAX, UINT64_MAX, UINT64_MAX};  // the budgets
     uint64_t seed = 1;
-    // Shows only this many of the images that the budgets select, so that a caller can search in
-    // passes. The two extreme boundaries are shown in any case.
-    LevelCounts part_max = {UINT64_MAX, UINT64_MAX, UINT64_MAX, UINT64_MAX};
+    uint64_t point_images_max = UINT64_MAX;  // The levels share it. It is at least 1.
+    // Shows about this many of the selected images, so that a caller can search in passes. A larger
+    // pass shows those of a smaller one again. The two extreme boundaries are shown in any case.
+    uint64_t pass_images_max = UINT64_MAX;
 };
 
 // How many images each level has, or rather more: some come again, and of rows it is not known.
@@ -56,6 +57,7 @@ struct Explored {
     std::array<LevelImages, kLevels> levels = {};
     uint64_t sum = 0;         // of the images shown: other images, another sum, in all likelihood
     bool stopped = false;     // by the visitor
+    bool is_partial = false;  // Selected images are left for a larger pass.
     double states_log10 = 0;  // of 1 + the images that the rules allow, at all crash points
 
     // Of 1 + the images that were not shown: 0 where every one was.

@@ -1,10 +1,8 @@
 #include "verify/log/campaign.hpp"
 
 #include <cstring>
-#include <map>
 
 #include "base/check.hpp"
-#include "verify/log/letter.hpp"
 
 namespace cinnabar::trials {
 
@@ -77,23 +75,21 @@ std::vector<CampaignRun> all_runs(const CampaignOptions& options) {
 
 std::vector<CampaignRun> run_campaign(const CampaignOptions& options) {
     std::vector<CampaignRun> runs = all_runs(options);
-    std::map<size_t, Letter> letters;  // what images there were, of runs that may have many
-    for (size_t i = 0; i < runs.size(); ++i)
-        if (!runs[i].is_mutant()) letters[i];
-    const auto run = [&](size_t i, Outcome& outcome) {
+    const auto run = [&](size_t i, Outcome& outcome, const os::Channel& parent) {
         std::vector<uint64_t> images;
         run_broken(runs[i].tried, outcome, [&](Trial& trial) { trial.keep = &images; });
         CNB_CHECK(images.size() == outcome.images_distinct);
-        if (const auto at = letters.find(i); at != letters.end()) at->second.write(text_of(images));
+        if (!runs[i].is_mutant()) parent.send(text_of(images));
     };
     ForkOptions processes = options.processes;
     // So many as were asked for.
     if (options.images != 0 && !options.mutants)
         processes.cpu_seconds_max = processes.clock_seconds_max = 0;
-    const auto outcomes = run_forked(runs.size(), processes, run, options.look);
-    for (size_t i = 0; i < runs.size(); ++i) runs[i].outcome = outcomes[i];
-    for (const auto& [i, letter] : letters)
-        if (outcomes[i].has_ended) runs[i].images = hashes_in(letter.read());
+    const Forked forked = run_forked(runs.size(), processes, run, options.look);
+    for (size_t i = 0; i < runs.size(); ++i) {
+        runs[i].outcome = forked.outcomes[i];
+        runs[i].images = hashes_in(forked.messages[i]);
+    }
     std::erase_if(runs, [](const CampaignRun& one) { return !one.outcome.has_ended; });
     return runs;
 }

@@ -9,7 +9,6 @@
 #include "crashkit/explain/image_file.hpp"
 #include "crashkit/explain/page.hpp"
 #include "crashkit/explain/violation.hpp"
-#include "verify/log/letter.hpp"
 #include "verify/log/replayed.hpp"
 
 namespace cinnabar::trials {
@@ -74,11 +73,11 @@ class Explainer {
   private:
     // In a process of its own: recoveries may die of it, or not end.
     static Outcome judge(Trial& trial, const Crash& crash) {
-        const auto check = [&](size_t, Outcome& outcome) {
+        const auto check = [&](Outcome& outcome) {
             trial.looking = false;
             outcome.set_wrong(crash.check(crash.image));
         };
-        return run_forked(1, {.clock_seconds_max = kSecondsForAnImage}, check)[0];
+        return run_forked({.clock_seconds_max = kSecondsForAnImage}, check);
     }
 
     void explain_at(Trial& trial, const Crash& crash) {
@@ -133,8 +132,7 @@ explain::Earlier earlier_than(const Explainer& one) {
 // begun.
 std::optional<Outcome> look_earlier(const ScenarioRun& run, const Explainer& one) {
     if (!one.finding.lost_store && !one.finding.surviving_store) return std::nullopt;
-    const Outcome outcome =
-        run_forked(1, {}, [&](size_t, Outcome& its_own) { run_broken(run, its_own); })[0];
+    const Outcome outcome = run_forked({}, [&](Outcome& its_own) { run_broken(run, its_own); });
     const bool is_earlier = outcome.wrong[0] != 0 && outcome.kind == one.violation.kind &&
                             outcome.at.crash_point != 0 &&
                             outcome.at.crash_point < one.violation.crash_point;
@@ -158,8 +156,7 @@ void try_fix(const ScenarioRun& run, Explainer& one, const std::function<void()>
         one.violation.fix = outcome_of(*one.finding.fix, run.broken.domain, one.violation, tried);
         tell();
     };
-    const Outcome outcome =
-        run_forked(1, {}, [&](size_t, Outcome& its_own) { run_broken(again, its_own); })[0];
+    const Outcome outcome = run_forked({}, [&](Outcome& its_own) { run_broken(again, its_own); });
     if (outcome.wrong[0] == 0) return say({});
     Explainer other(again, outcome);
     say({other.violation});
@@ -168,7 +165,7 @@ void try_fix(const ScenarioRun& run, Explainer& one, const std::function<void()>
 }
 
 // What is known by now.
-std::string letter_of(const Unexplained& one, const Violation& violation) {
+std::string message_of(const Unexplained& one, const Violation& violation) {
     std::string text = explain::details_of(violation);
     if (one.outcome.at == Place{})
         text = "  no image: no single crash image causes this violation\n";
@@ -179,7 +176,7 @@ std::string letter_of(const Unexplained& one, const Violation& violation) {
     return text + '\0' + explain::json_of(violation).text();
 }
 
-void explain_one(const Unexplained& one, const Letter& letter) {
+void explain_one(const Unexplained& one, const os::Channel& parent) {
     ScenarioRun run = one.run;
     run.traced = !one.page_file.empty();
     std::optional<Explainer> explainer(std::in_place, run, one.outcome);
@@ -190,7 +187,7 @@ void explain_one(const Unexplained& one, const Letter& letter) {
             explain::note_file(explain::write_page(one.page_file, page), one.page_file,
                                &Violation::page_file, told);
         }
-        letter.write(letter_of(one, told));
+        parent.send(message_of(one, told));
     };
     const auto explain_it = [&] {
         explainer->explain(one.image_file);
@@ -213,13 +210,11 @@ void explain_one(const Unexplained& one, const Letter& letter) {
 }  // namespace
 
 std::vector<Explained> explain_all(std::span<const Unexplained> all, const LookAtOutcomes& look) {
-    std::vector<Letter> letters(all.size());
-    run_forked(
+    const Forked forked = run_forked(
         all.size(), {.at_once = 2, .cpu_seconds_max = 0, .clock_seconds_max = kSecondsForAll},
-        [&](size_t i, Outcome&) { explain_one(all[i], letters[i]); }, look);
+        [&](size_t i, Outcome&, const os::Channel& parent) { explain_one(all[i], parent); }, look);
     std::vector<Explained> explained;
-    for (const Letter& letter : letters) {
-        const std::string both = letter.read();
+    for (const std::string& both : forked.messages) {
         const size_t end = both.find('\0');
         explained.push_back({both.substr(0, end), both.substr(end + 1)});
     }

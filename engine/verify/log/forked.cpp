@@ -1,7 +1,6 @@
 #include "verify/log/forked.hpp"
 
 #include <sys/mman.h>
-#include <sys/prctl.h>
 #include <sys/time.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -12,9 +11,7 @@
 #include <cstring>
 #include <ctime>
 #include <exception>
-#include <map>
 #include <new>
-#include <thread>
 
 #include "base/check.hpp"
 
@@ -51,19 +48,29 @@ void bound_time(const ForkOptions& options) {
     alarm(options.clock_seconds_max);
 }
 
-[[noreturn]] void run_one(size_t i, const ForkOptions& options, int said, Outcome& outcome,
-                          const std::function<void(size_t, Outcome&)>& work) {
-    prctl(PR_SET_PDEATHSIG, SIGKILL);
-    bound_time(options);
-    dup2(said, STDERR_FILENO);
-    try {
-        work(i, outcome);
-    } catch (const std::exception& error) {
-        outcome.kind = crash::ViolationKind::threw;
-        outcome.set_wrong(std::string("throws ") + error.what());
-    }
-    outcome.seconds = static_cast<double>(std::clock()) / CLOCKS_PER_SEC;
-    _exit(0);
+struct Running {
+    size_t job;
+    os::Descriptor said;  // what it writes to its standard error
+    os::WorkerProcess worker;
+};
+
+Running start_job(size_t job, const ForkOptions& options, Outcome& outcome,
+                  const ForkedWork& work) {
+    os::Descriptor said(memfd_create("said", MFD_CLOEXEC));
+    CNB_CHECK(said.valid());
+    auto worker = os::WorkerProcess::start([&](const os::Channel& parent) {
+        bound_time(options);
+        dup2(said.get(), STDERR_FILENO);
+        try {
+            work(job, outcome, parent);
+        } catch (const std::exception& error) {
+            outcome.kind = crash::ViolationKind::threw;
+            outcome.set_wrong(std::string("throws ") + error.what());
+        }
+        outcome.seconds = static_cast<double>(std::clock()) / CLOCKS_PER_SEC;
+    });
+    CNB_CHECK(worker.has_value());
+    return {job, std::move(said), std::move(*worker)};
 }
 
 std::string first_line(int file) {
@@ -74,6 +81,7 @@ std::string first_line(int file) {
 }
 
 void note_end(int status, int said, Outcome& outcome) {
+    CNB_CHECK(status != -1);
     outcome.has_ended = true;
     if (WIFEXITED(status) && WEXITSTATUS(status) == 0) return;
     if (WIFSIGNALED(status) && (WTERMSIG(status) == SIGPROF || WTERMSIG(status) == SIGALRM)) {
@@ -94,50 +102,44 @@ void Outcome::set_wrong(std::string_view text) {
     wrong[length] = 0;
 }
 
-std::vector<Outcome> run_forked(size_t count, const ForkOptions& options,
-                                const std::function<void(size_t, Outcome&)>& work,
-                                const LookAtOutcomes& look) {
+Forked run_forked(size_t count, const ForkOptions& options, const ForkedWork& work,
+                  const LookAtOutcomes& look) {
+    constexpr std::chrono::milliseconds kLookEvery(10);
     if (count == 0) return {};
     Shared shared(count);
-    struct Child {
-        size_t job;
-        int said;  // what it writes to its standard error
+    std::vector<std::string> messages(count);
+    const auto receive = [&](const Running& one) {
+        auto message = one.worker.channel().receive();
+        if (message) messages[one.job] = std::move(*message);
+        return message.has_value();
     };
-    std::map<pid_t, Child> running;
+    std::vector<Running> running;
     size_t started = 0, done = 0;
     while (done < count) {
-        for (; started < count && running.size() < options.at_once; ++started) {
-            const int said = memfd_create("said", MFD_CLOEXEC);
-            CNB_CHECK(said >= 0);
-            const pid_t child = fork();
-            CNB_CHECK(child >= 0);
-            if (child == 0) run_one(started, options, said, shared[started], work);
-            running[child] = {started, said};
-        }
-        for (auto at = running.begin(); at != running.end();) {
-            int status = 0;
-            const pid_t child = waitpid(at->first, &status, WNOHANG);
-            CNB_CHECK(child >= 0);
-            if (child == 0) {
-                ++at;
-                continue;
-            }
-            note_end(status, at->second.said, shared[at->second.job]);
-            close(at->second.said);
-            at = running.erase(at);
+        for (; started < count && running.size() < options.at_once; ++started)
+            running.push_back(start_job(started, options, shared[started], work));
+        std::vector<const os::WorkerProcess*> workers;
+        for (const Running& one : running) workers.push_back(&one.worker);
+        if (const auto ready = os::wait_for_any(workers, kLookEvery);
+            ready && !receive(running[*ready])) {
+            const auto one = running.begin() + static_cast<ptrdiff_t>(*ready);
+            note_end(one->worker.process().wait(), one->said.get(), shared[one->job]);
+            running.erase(one);
             ++done;
         }
-        if (look && !look(done, shared.all())) {
-            for (const auto& [child, job] : running) kill(child, SIGKILL);
-            for (const auto& [child, job] : running) {
-                CNB_CHECK(waitpid(child, nullptr, 0) == child);
-                close(job.said);
-            }
-            break;
-        }
-        std::this_thread::sleep_for(std::chrono::milliseconds(1));
+        if (look && !look(done, shared.all())) break;
     }
-    return {shared.all().begin(), shared.all().end()};
+    for (const Running& one : running) {
+        one.worker.process().kill();
+        while (receive(one)) {
+        }
+    }
+    return {{shared.all().begin(), shared.all().end()}, std::move(messages)};
+}
+
+Outcome run_forked(const ForkOptions& options, const std::function<void(Outcome&)>& work) {
+    const auto one = [&](size_t, Outcome& outcome, const os::Channel&) { work(outcome); };
+    return run_forked(1, options, one).outcomes[0];
 }
 
 }  // namespace cinnabar::trials

@@ -11,6 +11,7 @@
 
 #include "cinnabar/crash.hpp"
 #include "crashkit/sim/explore.hpp"
+#include "os/worker_process.hpp"
 #include "verify/log/place.hpp"
 
 namespace cinnabar::trials {
@@ -40,12 +41,19 @@ struct ForkOptions {
     unsigned clock_seconds_max = 600;
 };
 
-// Runs work(i, outcome) for each i below `count`; calls `look` again and again meanwhile, with how
-// many have ended and all outcomes. Where that returns false, what has not ended is killed, and
-// nothing more begins. To be called while this process has one thread.
+struct Forked {
+    std::vector<Outcome> outcomes;
+    std::vector<std::string> messages;  // the last that each piece of work has sent
+};
+
+// Runs work(i, outcome, channel) for each i below `count`; calls `look` again and again meanwhile,
+// with how many have ended and all outcomes. Where that returns false, what has not ended is
+// killed, and nothing more begins. To be called while this process has one thread.
+using ForkedWork = std::function<void(size_t, Outcome&, const os::Channel&)>;
 using LookAtOutcomes = std::function<bool(size_t ended, std::span<const Outcome>)>;
-std::vector<Outcome> run_forked(size_t count, const ForkOptions& options,
-                                const std::function<void(size_t, Outcome&)>& work,
-                                const LookAtOutcomes& look = {});
+Forked run_forked(size_t count, const ForkOptions& options, const ForkedWork& work,
+                  const LookAtOutcomes& look = {});
+// The same for one piece of work that sends nothing.
+Outcome run_forked(const ForkOptions& options, const std::function<void(Outcome&)>& work);
 
 }  // namespace cinnabar::trials

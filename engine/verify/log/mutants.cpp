@@ -347,10 +347,10 @@ void run_broken(const ScenarioRun& run, Outcome& outcome,
 }
 
 std::string notice(const Broken& broken, const Scenario& scenario) {
-    const auto outcomes = run_forked(1, {}, [&](size_t, Outcome& outcome) {
+    const auto run = [&](Outcome& outcome) {
         run_broken({.broken = broken, .scenario = &scenario}, outcome);
-    });
-    return outcomes[0].wrong;
+    };
+    return run_forked({}, run).wrong;
 }
 
 }  // namespace cinnabar::trials

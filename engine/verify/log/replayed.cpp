@@ -5,7 +5,6 @@
 
 #include "base/crc32c.hpp"
 #include "crashkit/explain/explain.hpp"
-#include "verify/log/letter.hpp"
 
 namespace cinnabar::trials {
 
@@ -27,24 +26,23 @@ Result<std::vector<std::byte>> image_of(std::span<const ScenarioRun> runs, std::
                         "' is from a different scenario, --seed, --images or --break");
     const std::string ended =
         "the scenario ends before the crash point of '" + replay->text() + "'";
-    const Letter letter;
-    letter.write('-' + ended);
-    const auto look_for = [&](size_t, Outcome& outcome) {
+    const auto look_for = [&](size_t, Outcome& outcome, const os::Channel& parent) {
         run_broken(*run, outcome, [&](Trial& trial) {
             trial.wanted = {replay->crash_point, 1};
             trial.found = [&](const Crash& crash) {
                 const auto put = put_replayed(*replay, replay->workload, crash.life.medium().live(),
                                               crash.life.medium().pending(), crash.image);
                 const auto image = crash.image.image();
-                letter.write(put ? '+' + std::string(reinterpret_cast<const char*>(image.data()),
-                                                     image.size())
-                                 : '-' + put.error().message);
+                parent.send(put ? '+' + std::string(reinterpret_cast<const char*>(image.data()),
+                                                    image.size())
+                                : '-' + put.error().message);
                 return "found";
             };
         });
     };
-    run_forked(1, {.cpu_seconds_max = 0, .clock_seconds_max = 0}, look_for);
-    const std::string answer = letter.read();
+    const std::string answer =
+        run_forked(1, {.cpu_seconds_max = 0, .clock_seconds_max = 0}, look_for).messages[0];
+    if (answer.empty()) return fail(Errc::invalid_argument, ended);
     if (answer[0] == '-') return fail(Errc::invalid_argument, answer.substr(1));
     const auto* bytes = reinterpret_cast<const std::byte*>(answer.data());
     return std::vector<std::byte>(bytes + 1, bytes + answer.size());

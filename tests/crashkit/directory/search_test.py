@@ -34,6 +34,26 @@ class Search(DirectoryRun):
             self.assertIn(order, self.report()["violations"][0]["order"])
             self.assertLess(self.report()["images_distinct"], 25)
 
+    def test_temporary_files_share_one_budget_and_one_fix(self):
+        self.write("w.py", """
+            import os, random, sys, tempfile
+            tempfile._Random = lambda: random.Random(1)
+            for n in range(int(sys.argv[1])):
+                file, name = tempfile.mkstemp(dir="db", prefix="a-file")
+                os.write(file, b"new")
+                if sys.argv[2] == "sync": os.fsync(file)
+                os.rename(name, "db/file0"); os.fsync(os.open("db", os.O_RDONLY))
+            if sys.argv[2] == "sync": open("db/log", "r+").write("b" * 2000)""")
+        (self.db / "log").write_text("a" * 2000)
+        self.crash(VIOLATION, f"{PYTHON} w.py 60 sync",
+                   'f() { grep -qxE "a{2000}|b{2000}" "$1/log"; }; f',
+                   "--violations", "1", "--fixes", "0", "--seconds", "200")
+        self.assertLess(self.report()["images_distinct"], 25)
+        self.shell("printf old > db/file0")
+        self.crash(VIOLATION, f"{PYTHON} w.py 6 nosync", CHECK_REPLACED, "--violations", "1")
+        self.assertRegex(self.report()["violations"][0]["fix"],
+                         "likewise for 5 more.* no violation is found")
+
     def test_a_clean_verdict_names_the_rounds(self):
         self.assertIn("completed, with every possible image of the workload's calls\nno violation",
                       self.crash(OK, PUTS % 2, CHECK_PUTS, "--seconds", "200"))

@@ -339,6 +339,35 @@ TEST_F(ExploreTest, ABudgetCutsEachLevelShortAndSaysSo) {
     EXPECT_EQ(exact.cut_short, 0u);
 }
 
+TEST_F(ExploreTest, EachPassShowsMoreOfOneSelection) {
+    const std::vector<std::byte> live(64 * kLineBytes);
+    PendingLines many;
+    for (uint64_t line = 0; line < 64; ++line) {
+        many[line] = pending({bag_store(0xFF, 1)});
+        many[line].units[0].sequence = line;
+    }
+    Image image(live.size());
+    const auto images_of = [&](uint64_t pass, bool is_partial) {
+        std::set<uint64_t> hashes;
+        const Explored explored = explore(live, many, image,
+                                          {.cover_pairs = true,
+                                           .random_images = 100,
+                                           .point_images_max = 200,
+                                           .pass_images_max = pass},
+                                          [&] { return hashes.insert(image.hash()).second; });
+        EXPECT_EQ(explored.is_partial, is_partial) << pass;
+        EXPECT_LE(hashes.size(), is_partial ? pass : 200);
+        for (const LevelImages& level : explored.levels) EXPECT_GT(level.shown, 0u);
+        return hashes;
+    };
+    const auto first = images_of(8, true), second = images_of(32, true);
+    const auto last = images_of(128, false);
+    EXPECT_TRUE(std::ranges::includes(second, first));
+    EXPECT_TRUE(std::ranges::includes(last, second));
+    EXPECT_EQ(last, images_of(UINT64_MAX, false));
+    EXPECT_GT(last.size(), 190u);
+}
+
 // The first and the last, and others from everywhere.
 TEST_F(ExploreTest, WhatABudgetTakesOfALevelIsFromAllOfIt) {
     constexpr uint64_t lines = 2048;

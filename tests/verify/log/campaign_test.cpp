@@ -22,9 +22,7 @@ using trials::Outcome;
 
 std::string outcome_of(const std::function<void(Outcome&)>& work,
                        const trials::ForkOptions& options = {}) {
-    return trials::run_forked(1, options, [&](size_t, Outcome& outcome) { work(outcome); })
-        .at(0)
-        .wrong;
+    return trials::run_forked(options, work).wrong;
 }
 
 TEST(Forked, EachEndHasAnOutcome) {
@@ -77,8 +75,13 @@ TEST(Forked, WorkInsideOfWorkHasBoundsOfItsOwn) {
 
 TEST(Forked, EachPieceHasItsOwn) {
     size_t looks = 0, most = 0;
-    const auto outcomes = trials::run_forked(
-        20, {.at_once = 3}, [](size_t i, Outcome& outcome) { outcome.appends = i; },
+    const auto [outcomes, messages] = trials::run_forked(
+        20, {.at_once = 3},
+        [](size_t i, Outcome& outcome, const os::Channel& parent) {
+            outcome.appends = i;
+            parent.send("first");
+            parent.send(std::to_string(i));
+        },
         [&](size_t ended, std::span<const Outcome> all) {
             ++looks;
             most = std::max(most, ended);
@@ -89,18 +92,20 @@ TEST(Forked, EachPieceHasItsOwn) {
     for (size_t i = 0; i < 20; ++i) {
         EXPECT_EQ(outcomes[i].appends, i);
         EXPECT_TRUE(outcomes[i].has_ended);
+        EXPECT_EQ(messages[i], std::to_string(i));
     }
     EXPECT_EQ(most, 20u);
     EXPECT_GT(looks, 1u);
-    EXPECT_TRUE(trials::run_forked(0, {}, {}).empty());
+    EXPECT_TRUE(trials::run_forked(0, {}, {}).outcomes.empty());
 }
 
 // What has ended by then is there, what has not is gone, and the rest never begins.
 TEST(Forked, WhoLooksMayEndIt) {
     const auto begin = std::chrono::steady_clock::now();
-    const auto outcomes = trials::run_forked(
+    const auto [outcomes, messages] = trials::run_forked(
         4, {.at_once = 2},
-        [](size_t i, Outcome& outcome) {
+        [](size_t i, Outcome& outcome, const os::Channel& parent) {
+            for (int number = 1; number <= 100; ++number) parent.send(std::to_string(number));
             outcome.appends = static_cast<uint64_t>(getpid());
             if (i != 0) std::this_thread::sleep_for(std::chrono::seconds(60));
         },
@@ -111,6 +116,7 @@ TEST(Forked, WhoLooksMayEndIt) {
     ASSERT_EQ(outcomes.size(), 4u);
     for (size_t i = 0; i < 4; ++i) {
         EXPECT_EQ(outcomes[i].has_ended, i == 0);
+        EXPECT_EQ(messages[i], i < 3 ? "100" : "");
         EXPECT_EQ(std::string_view(outcomes[i].wrong), "");
     }
     for (const size_t i : {size_t{1}, size_t{2}})

@@ -75,8 +75,8 @@ std::string wrong_for_another_reason(Trial& trial) {
 }
 
 Outcome outcome_of(const ScenarioRun& run, unsigned seconds_max) {
-    return run_forked(1, {.clock_seconds_max = seconds_max},
-                      [&](size_t, Outcome& outcome) { run_broken(run, outcome); })[0];
+    return run_forked({.clock_seconds_max = seconds_max},
+                      [&](Outcome& outcome) { run_broken(run, outcome); });
 }
 
 std::string path_of(const std::string& name) {
