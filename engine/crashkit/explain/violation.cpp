@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cctype>
+#include <cstdio>
 #include <string_view>
 #include <vector>
 
@@ -159,10 +160,15 @@ std::string details_of(const crash::Violation& violation) {
 }
 
 std::string text_of(const crash::Violation& violation) {
-    // A recovery's own lines must not pass for lines of the report.
+    // A recovery's own lines must not pass for lines of the report, and need not be UTF-8.
     std::string what;
-    for (const char letter : violation.what)
-        what += letter == '\n' ? "\n  | " : std::string(1, letter);
+    for (std::string_view rest = violation.what; !rest.empty();) {
+        const size_t length = utf8_length(rest);
+        char escaped[8];
+        std::snprintf(escaped, sizeof escaped, "\\x%02x", static_cast<unsigned char>(rest[0]));
+        what += rest[0] == '\n' ? "\n  | " : length == 0 ? escaped : rest.substr(0, length);
+        rest.remove_prefix(std::max<size_t>(length, 1));
+    }
     return "violation (" + std::string(name_of(violation.kind)) + "): " + what + "\n" +
            details_of(violation);
 }

@@ -58,10 +58,10 @@ class Command(DirectoryRun):
 
     def test_the_page_marks_the_blamed_call_and_tells_rows_apart(self):
         same = "a-long-ending-that-both-names-share"
-        self.crash(VIOLATION, f"cd db; echo 1 > one-{same}; echo 1 > two-{same}; echo 1 > tmp; "
-                   "rm tmp; printf new > tmp; mv tmp file0",
-                   CHECK_REPLACED.replace('echo "a file is n', 'printf "\\377 a file is n'),
-                   "--page", ".")
+        check = CHECK_REPLACED.replace('echo "a file is n', 'printf "\\377\\233 \u20ac is n')
+        text = self.crash(VIOLATION, f"cd db; echo 1 > one-{same}; echo 1 > two-{same}; echo 1 > "
+                          "tmp; rm tmp; printf new > tmp; mv tmp file0", check, "--page", ".")
+        self.assertIn("(wrong): \\xff\\x9b \u20ac is neither", text)
         page = (self.top / "violation-1.html").read_bytes().decode()
         rows = re.findall(r'<g class="lane"><text[^>]*>([^<]*)', page)
         self.assertEqual((len(rows), len(set(rows))), (5, 5), rows)
