@@ -1,5 +1,6 @@
 """cinnabar crash run --dir --fail."""
 import os
+import select
 import signal
 import subprocess
 import unittest
@@ -70,6 +71,19 @@ class FailingCalls(DirectoryRun):
                    "done", CHECK_PUTS, "--fail", "sync", "--fail-runs", "3", input="put\nput\n")
         self.assertRegex(self.report()["rounds"], "failing calls: 3 of 4.* .see --fail-runs")
         self.assertEqual((self.db / "log").read_text(), "put\nput\n")
+
+    def test_a_wait_for_the_end_of_the_input_is_announced(self):
+        reading, writing = os.pipe()
+        os.write(writing, b"put\n")
+        words = self.words("cat > db/input", "ls", "--fail", "write", "--fail-runs", "1")
+        with subprocess.Popen(words, cwd=self.top, stdin=reading, stdout=subprocess.DEVNULL,
+                              stderr=subprocess.PIPE, text=True) as run:
+            os.close(reading)
+            announced = select.select([run.stderr], [], [], 60)[0]
+            os.close(writing)
+            self.assertIn("waits for the end of standard input", run.stderr.read())
+        self.assertTrue(announced)
+        self.assertEqual((run.returncode, (self.db / "input").read_text()), (OK, "put\n"))
 
     def test_the_directory_is_put_back_after_any_signal(self):
         (self.db / "link").symlink_to("../images")

@@ -9,6 +9,8 @@
 
 #include <algorithm>
 #include <chrono>
+#include <cstdio>
+#include <utility>
 
 #include "crashkit/crash/printable.hpp"
 #include "crashkit/directory/failures.hpp"
@@ -92,8 +94,15 @@ Result<void> keep_input() {
     const os::Descriptor copy(::memfd_create("cinnabar-input", MFD_CLOEXEC));
     std::string buffer(size_t{64} << 10, '\0');
     size_t bytes = 0;
+    bool has_waited = false;
     while (!Interruption::has_come() && bytes <= kBytesMax) {
-        if (::poll(&input, 1, kSilenceMilliseconds) <= 0) continue;
+        if (::poll(&input, 1, kSilenceMilliseconds) <= 0) {
+            if (!std::exchange(has_waited, true) && !Interruption::has_come())
+                std::fputs(
+                    "cinnabar: --fail waits for the end of standard input, which each run gets\n",
+                    stderr);
+            continue;
+        }
         const ssize_t length = ::read(STDIN_FILENO, buffer.data(), buffer.size());
         if (length <= 0) break;
         directory::write_all(copy.get(), {buffer.data(), static_cast<size_t>(length)});
