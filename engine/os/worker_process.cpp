@@ -10,6 +10,7 @@
 #include <array>
 #include <cstdio>
 #include <fstream>
+#include <locale>
 #include <vector>
 
 namespace cinnabar::os {
@@ -92,6 +93,7 @@ void confine_worker() {
 void limit_memory(Memory kind, uint64_t bytes_max) {
     // The first field counts the pages of the address space, and the sixth those of data and stack.
     std::ifstream statm("/proc/self/statm");
+    statm.imbue(std::locale::classic());  // In some locales a space separates thousands.
     uint64_t pages = 0;
     for (int field = kind == Memory::data ? 6 : 1; field > 0; --field) statm >> pages;
     const rlim_t used = pages * static_cast<uint64_t>(::getpagesize());
