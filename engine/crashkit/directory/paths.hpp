@@ -1,10 +1,12 @@
 // Operations on absolute paths that contain no links, and on paths relative to a tested directory.
 #pragma once
 
+#include <algorithm>
 #include <optional>
 #include <string>
 #include <string_view>
 
+#include "base/json.hpp"
 #include "crashkit/crash/printable.hpp"
 
 namespace cinnabar::crash::directory {
@@ -30,11 +32,14 @@ inline std::string last_name_of(const std::string& path) {
     return path.substr(path.rfind('/') + 1);
 }
 
-// For a report, in which a name must not start a line of its own.
+// For a report, which is UTF-8, and in which a name must not start a line of its own.
 inline std::string in_quotes(std::string_view name) {
     std::string text = "'";
-    for (const char& letter : name)
-        text += (letter & 0x80) != 0 ? std::string(1, letter) : printable({&letter, 1});
+    while (!name.empty()) {
+        const std::string_view letter = name.substr(0, std::max<size_t>(utf8_length(name), 1));
+        text += letter.size() > 1 ? std::string(letter) : printable(letter);
+        name.remove_prefix(letter.size());
+    }
     return text + "'";
 }
 

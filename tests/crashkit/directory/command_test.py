@@ -56,6 +56,12 @@ class Command(DirectoryRun):
             self.assertIn(row, page)
         self.assertNotIn("cache line", page)
 
+    def test_a_name_in_latin_1_is_escaped_and_one_in_utf_8_is_not(self):
+        workload = 'cd db; n=$(printf "caf\\351-\u20ac"); printf new > "$n"; mv "$n" file0'
+        text = self.crash(VIOLATION, workload, CHECK_REPLACED)
+        self.assertIn("write to 'caf\\xe9-\u20ac' (call 2)", text)
+        self.assertNotIn("\ufffd", text)
+
     def test_the_page_marks_the_blamed_call_and_tells_rows_apart(self):
         same = "a-long-ending-that-both-names-share"
         check = CHECK_REPLACED.replace('echo "a file is n', 'printf "\\377\\233 \u20ac is n')
