@@ -89,13 +89,17 @@ Lines Reducer::fewest(bool all_survives, const Lines& failing) {
     for (const auto& [line, value] : failing)
         if (value != base_of(pending_.at(line), all_survives)) differ.insert({line, value});
     drop_lines(all_survives, differ);
-    std::vector<uint64_t> lines;
-    for (const auto& [line, value] : differ) lines.push_back(line);
-    for (const uint64_t line : lines) {
-        if (bisects_ && pending_.at(line).units.front().kind == sim::Unit::Kind::word)
-            bisect(all_survives, differ, line);
-        else
-            shrink(all_survives, differ, line);
+    // Once a line has another state, the failure may no longer need some of the other lines.
+    for (size_t count = 0; count != differ.size();) {
+        const Lines before = differ;
+        for (const auto& [line, value] : before) {
+            if (bisects_ && pending_.at(line).units.front().kind == sim::Unit::Kind::word)
+                bisect(all_survives, differ, line);
+            else
+                shrink(all_survives, differ, line);
+        }
+        count = differ.size();
+        if (count > 1 && differ != before) drop_lines(all_survives, differ);
     }
     put(all_survives, differ);
     return differ;

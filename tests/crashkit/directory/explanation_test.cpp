@@ -152,7 +152,9 @@ TEST_F(RandomExplanation, EveryStatementIsTrue) {
     options.search.image_folder = top / "images";
     fs::create_directory(top / "images");
     int credited = 0;
-    for (uint64_t seed = 1; seed <= (is_full_suite() ? 300 : 12); ++seed) {
+    for (uint64_t seed = 1; seed <= 300; ++seed) {
+        // With seed 172, a write is no longer needed once another file has an older state.
+        if (seed > 12 && seed != 172 && !is_full_suite()) continue;
         std::printf("seed %d\n", static_cast<int>(seed));
         draw(seed);
         options.search.fixes_max = 9;
