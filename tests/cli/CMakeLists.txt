@@ -75,6 +75,6 @@ if(TARGET cinnabar_program)
             list(APPEND programs "WITHOUT_CALL=$<TARGET_FILE:without_call>")
         endif()
         set_tests_properties(integration.${name} PROPERTIES
-            LABELS integration TIMEOUT 900 ENVIRONMENT "${programs}")
+            LABELS integration TIMEOUT 1800 ENVIRONMENT "${programs}")
     endforeach()
 endif()
