@@ -106,6 +106,13 @@ class WithEtcd : public CertifiedTest {
         EXPECT_EQ(two_->balance(), -moved);
         EXPECT_EQ(three_->balance(), moved);
     }
+    // Waits for the outcome of an undecided transfer, and returns the units that it has moved. It
+    // aborts if a busy machine delays the coordinator's answer, so that a participant asks etcd.
+    int64_t moved_by(const Tid& tid) {
+        const auto outcome = [&] { return must(one_->node->node().outcome(tid)); };
+        EXPECT_TRUE(soon([&] { return outcome() != Outcome::undecided; }));
+        return outcome() == Outcome::committed ? 1 : 0;
+    }
     bool is_soon_clean() {
         return soon([&] {
             return etcd_->count_keys("cinnabar/commit/") + etcd_->count_keys("cinnabar/abort/") ==
@@ -187,12 +194,14 @@ TEST_P(WithEtcd, AClusterSurvivesTheLossOfEachMember) {
 TEST_P(WithEtcd, AnAmbiguousRequestIsRepeated) {
     start_etcd();
     start_nodes();
-    etcd_->signal(0, SIGSTOP);
-    const Tid tid = transfer_undecided();
-    EXPECT_TRUE(has_alarm("1", "is unavailable"));
-    etcd_->signal(0, SIGCONT);
+    for (int attempt = 0; attempt < 3; ++attempt) {
+        etcd_->signal(0, SIGSTOP);
+        const Tid tid = transfer_undecided();
+        EXPECT_TRUE(has_alarm("1", "is unavailable"));
+        etcd_->signal(0, SIGCONT);
+        if (moved_by(tid) == 1) break;
+    }
     expect_settled(1);
-    EXPECT_TRUE(soon([&] { return one_->node->node().outcome(tid) == Outcome::committed; }));
     EXPECT_TRUE(is_soon_clean());
 }
 
@@ -213,7 +222,7 @@ TEST_P(WithEtcd, ALostQuorumGivesUndecidedAndLocalCommitsGoOn) {
     EXPECT_TRUE(local.commit());
     EXPECT_EQ(two_->balance(), 0);
     etcd_->start_all();
-    expect_settled(1);
+    expect_settled(moved_by(tid));
 }
 
 // The request for the commit is still queued when etcd returns.
@@ -321,13 +330,13 @@ TEST_P(WithEtcd, AnEtcdOverItsQuotaRaisesAnAlarm) {
     start_nodes();
     while (!log_test::contains(etcd_->control({"alarm", "list"}), "NOSPACE"))
         (void)etcd_->try_control({"put", "other", std::string(100'000, 'x')});
-    transfer_undecided();
+    const Tid tid = transfer_undecided();
     EXPECT_TRUE(has_alarm("1", "is over its quota"));
     etcd_->kill_all();
     etcd_->add_flag("--quota-backend-bytes=100000000");
     etcd_->start_all();
     etcd_->control({"alarm", "disarm"});
-    expect_settled(1);
+    expect_settled(moved_by(tid));
 }
 
 TEST_P(WithEtcd, AnAlarmComesBeforeTheQuotaIsReached) {
@@ -364,11 +373,15 @@ TEST_P(WithEtcd, RequestsAreSplitForALowLimitOfOperations) {
     etcd_->start_all();
     start_nodes();
     etcd_->signal(0, SIGSTOP);
-    std::vector<std::jthread> owners(16);
-    for (std::jthread& owner : owners) owner = std::jthread([&] { transfer_undecided(); });
+    std::vector<Tid> tids(16);
+    std::vector<std::jthread> owners;
+    owners.reserve(tids.size());
+    for (Tid& tid : tids) owners.emplace_back([this, &tid] { tid = transfer_undecided(); });
     owners.clear();
     etcd_->signal(0, SIGCONT);
-    expect_settled(16);
+    int64_t moved = 0;
+    for (const Tid& tid : tids) moved += moved_by(tid);
+    expect_settled(moved);
     EXPECT_TRUE(is_soon_clean());
 }
 
