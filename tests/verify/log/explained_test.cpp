@@ -94,7 +94,7 @@ struct Said {
     std::string line;  // of the replay
 };
 
-Said said_of(const ScenarioRun& run, unsigned seconds_max = 30) {
+Said said_of(const ScenarioRun& run, unsigned seconds_max = ForkOptions().clock_seconds_max) {
     Said said;
     said.outcome = outcome_of(run, seconds_max);
     const Unexplained one{.run = run,

@@ -507,11 +507,14 @@ TEST(Trap, L19_ASalvageKeepsLsnsAndItsGapsAreNotCorrupt) {
     std::vector<Chained> expected(appended.begin() + 2, appended.begin() + 5);
     for (size_t i = 6; i < appended.size(); ++i)
         if (appended[i].lsn.value < kSpan || i >= first_after) expected.push_back(appended[i]);
+    const auto expect_only_gaps = [](Life& life) {
+        const std::vector<Damage> found = life.engine().check({}).value();
+        for (const Damage& damage : found) EXPECT_EQ(damage.verdict, "gap");
+    };
     for (SimPool* pool : {&fresh, &again}) {
         Life life(*pool, setup.options);
         ASSERT_TRUE(life.open()) << "nothing in it is corrupt";
-        for (const Damage& damage : life.engine().check({}).value())
-            EXPECT_EQ(damage.verdict, "gap");
+        expect_only_gaps(life);
         EXPECT_EQ(life.engine().mark(keeper), mark);
         EXPECT_EQ(life.engine().stream("s")->durable(),
                   appended.back().lsn.value + format::padded_bytes(150));
@@ -528,8 +531,7 @@ TEST(Trap, L19_ASalvageKeepsLsnsAndItsGapsAreNotCorrupt) {
         life.kill();
         ASSERT_TRUE(life.open());
         EXPECT_EQ(read_behind_gaps(life).size(), expected.size() + 30);
-        for (const Damage& damage : life.engine().check({}).value())
-            EXPECT_EQ(damage.verdict, "gap");
+        expect_only_gaps(life);
     }
 }
 
