@@ -45,8 +45,10 @@ uint64_t mark_of(const pool::Space& space, const format::StreamRow& entry, const
     for (uint32_t row = 0; row < format::kServiceRows; ++row) {
         const uint32_t stream = space.catalogue->services[row].stream;
         const bool verifies = pool::service_row_verifies(space, row);
-        const auto mark = verifies && stream != 0 ? pool::mark_of(space, row) : std::nullopt;
-        is_complete &= verifies && (stream == 0 || mark);
+        is_complete &= verifies;
+        if (!verifies || stream == 0) continue;
+        const std::optional<uint64_t> mark = pool::mark_of(space, row);
+        is_complete &= mark.has_value();
         if (mark && stream == entry.stream) lowest = std::min(lowest.value_or(*mark), *mark);
     }
     return lowest.value_or(is_complete || chain.empty()
