@@ -460,6 +460,11 @@ std::vector<Chained> read_behind_gaps(Life& life, std::optional<Lsn> from = {}) 
     }
 }
 
+void expect_only_gaps(Life& life) {
+    const std::vector<Damage> found = life.engine().check({}).value();
+    for (const Damage& damage : found) EXPECT_EQ(damage.verdict, "gap");
+}
+
 // Back distances, marks and LSNs held elsewhere lead to the same records, none of the testimonies
 // of the old pool makes a gap corrupt, and the log goes on.
 TEST(Trap, L19_ASalvageKeepsLsnsAndItsGapsAreNotCorrupt) {
@@ -507,10 +512,6 @@ TEST(Trap, L19_ASalvageKeepsLsnsAndItsGapsAreNotCorrupt) {
     std::vector<Chained> expected(appended.begin() + 2, appended.begin() + 5);
     for (size_t i = 6; i < appended.size(); ++i)
         if (appended[i].lsn.value < kSpan || i >= first_after) expected.push_back(appended[i]);
-    const auto expect_only_gaps = [](Life& life) {
-        const std::vector<Damage> found = life.engine().check({}).value();
-        for (const Damage& damage : found) EXPECT_EQ(damage.verdict, "gap");
-    };
     for (SimPool* pool : {&fresh, &again}) {
         Life life(*pool, setup.options);
         ASSERT_TRUE(life.open()) << "nothing in it is corrupt";
