@@ -222,7 +222,7 @@ TEST_P(WithEtcd, ALostQuorumGivesUndecidedAndLocalCommitsGoOn) {
     EXPECT_TRUE(local.commit());
     EXPECT_EQ(two_->balance(), 0);
     etcd_->start_all();
-    expect_settled(moved_by(tid));
+    expect_settled(1);
 }
 
 // The request for the commit is still queued when etcd returns.
@@ -373,15 +373,11 @@ TEST_P(WithEtcd, RequestsAreSplitForALowLimitOfOperations) {
     etcd_->start_all();
     start_nodes();
     etcd_->signal(0, SIGSTOP);
-    std::vector<Tid> tids(16);
-    std::vector<std::jthread> owners;
-    owners.reserve(tids.size());
-    for (Tid& tid : tids) owners.emplace_back([this, &tid] { tid = transfer_undecided(); });
+    std::vector<std::jthread> owners(16);
+    for (std::jthread& owner : owners) owner = std::jthread([&] { transfer_undecided(); });
     owners.clear();
     etcd_->signal(0, SIGCONT);
-    int64_t moved = 0;
-    for (const Tid& tid : tids) moved += moved_by(tid);
-    expect_settled(moved);
+    expect_settled(16);
     EXPECT_TRUE(is_soon_clean());
 }
 
