@@ -97,6 +97,10 @@ NodeId CallRecorder::add_node(const std::string& path, const struct stat& status
 }
 
 Observer::Next CallRecorder::begin(const FileCall& call) {
+    // The many runs with a failing call would take too long.
+    if (options_.replies_acknowledge && injection_.fault == Fault::none &&
+        replies_.should_postpone(call))
+        return Next::postpone;
     if (call.verb == Verb::release_all ||
         (call.verb == Verb::open && call.path.find(".so") != call.path.npos))
         call_sites_.forget();

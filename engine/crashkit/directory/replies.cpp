@@ -3,6 +3,7 @@
 #include <fcntl.h>
 #include <sys/socket.h>
 #include <sys/sysmacros.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <filesystem>
@@ -98,6 +99,14 @@ Replies::Process& Replies::caller_of(const FileCall& call) {
     return process;
 }
 
+bool Replies::should_postpone(const FileCall& call) {
+    if (call.verb != Verb::exit || has_postponed_) return false;
+    const Process& process = process_of(call.thread);
+    has_postponed_ =
+        process.stage == Stage::synced_after_reply && processes_.contains(process.parent);
+    return has_postponed_;
+}
+
 bool Replies::begin(const FileCall& call) {
     Process& process = caller_of(call);
     if (changes_path(call) && !relative_to(recording_.root, call.path))
@@ -153,6 +162,9 @@ void Replies::send(Process& process, const FileCall& call) {
     const auto channel =
         channels_.of(process.number, call.descriptor, call.status.value()).outgoing;
     if (!channel) return;
+    if (process.stage == Stage::asked && channel->kind != Channel::Kind::file &&
+        call.descriptor != STDERR_FILENO)
+        process.stage = Stage::replied;
     std::deque<Message>& sent = messages_[*channel].sent;
     Clock clock = forwards(call) ? Clock{kPresent} : message_from(process, *channel);
     if (!sent.empty()) clock.calls = std::max(clock.calls, sent.back().clock.calls);
@@ -177,6 +189,7 @@ void Replies::receive(Process& process, const FileCall& call, int64_t result) {
     const auto channel = channels_.of(process.number, call.descriptor, status).incoming;
     if (!channel) return advance(process, {kPresent});
     const Messages& messages = messages_[*channel];
+    if (result > 0 && process.stage <= Stage::replied) process.stage = Stage::asked;
     if (result <= 0) {
         advance(process, messages.released.value_or(Clock{kPresent}));
         advance(process, {last_kill_});
@@ -195,10 +208,12 @@ void Replies::signal(Process& process, const FileCall& call) {
     const auto target = static_cast<pid_t>(call.offset);
     note_signal();
     const uint64_t calls = clock_of(process).calls;
-    if (const auto known = processes_.find(target); known != processes_.end())
+    if (const auto known = processes_.find(target); known != processes_.end()) {
         advance(known->second, {calls});
-    else
+        known->second.stage = Stage::signalled;
+    } else {
         floor_ = std::max(floor_, calls);
+    }
 }
 
 // waitid does not return the child's number.
@@ -275,6 +290,9 @@ void Replies::note_recorded(pid_t thread) {
     Process& process = process_of(thread);
     process.clock = {now(), false};
     process.is_writer = true;
+    if (process.stage == Stage::replied && !recording_.syncs.empty() &&
+        recording_.syncs.back().time >= time_of(now() - 1))
+        process.stage = Stage::synced_after_reply;
 }
 
 void Replies::thread_ended(pid_t thread) {

@@ -26,6 +26,10 @@ class Replies {
     // The recording outlives it.
     explicit Replies(const Recording& recording) : recording_(recording) {}
 
+    // A shell reaps its background jobs unasked, which cannot be told from waiting for them. So a
+    // server that has synced after its reply should end only when the shell has printed. This is
+    // true of the exit of the first such process, and only once.
+    bool should_postpone(const FileCall& call);
     // Any traced call is about to begin. Returns whether end() must follow.
     bool begin(const FileCall& call);
     void end(const FileCall& call, std::optional<int64_t> result);
@@ -45,6 +49,8 @@ class Replies {
         uint64_t calls = 0;
         bool follows_reply = false;
     };
+    // How far a process has come with a request. The last two stages are final.
+    enum class Stage : uint8_t { idle, asked, replied, synced_after_reply, signalled };
     struct Process {
         pid_t number = 0;
         pid_t parent = 0;
@@ -52,6 +58,7 @@ class Replies {
         bool is_writer = false;  // It has changed the directory, or a child of it has.
         bool shares_memory = false;
         bool has_exited = false;
+        Stage stage = Stage::idle;
         // A thread's look has surely returned when that thread makes its next call.
         std::map<pid_t, FileCall> looks = {};
         std::map<pid_t, Clock> children_ended = {};  // It has not waited for them yet.
@@ -96,6 +103,7 @@ class Replies {
     std::map<std::string, uint64_t> paths_;
     uint64_t floor_ = 0;      // Any process may know of so many calls.
     uint64_t last_kill_ = 0;  // The end of any stream may tell of so many.
+    bool has_postponed_ = false;
 };
 
 }  // namespace cinnabar::crash::directory

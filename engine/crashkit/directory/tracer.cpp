@@ -30,6 +30,7 @@ using TraceClock = std::chrono::steady_clock;
 
 constexpr int kPollMilliseconds = 50;
 constexpr std::chrono::seconds kKillPatience(5);
+constexpr std::chrono::milliseconds kPostponement(2000);
 constexpr long kTraceOptions = PTRACE_O_TRACESECCOMP | PTRACE_O_TRACESYSGOOD | PTRACE_O_TRACEFORK |
                                PTRACE_O_TRACEVFORK | PTRACE_O_TRACECLONE | PTRACE_O_TRACEEXEC |
                                PTRACE_O_EXITKILL;
@@ -97,6 +98,7 @@ class Session {
             const pid_t thread = ::waitpid(-1, &status, WNOHANG | __WALL);
             if (thread < 0) return finish(ending_.value_or(Ending()));
             if (thread > 0) handle(thread, status);
+            enter_waiting();
             if (ending_ && !job_.waits_for_descendants) return finish(*ending_);
             if (!job_.goes_on()) return finish({Ending::Kind::stopped, 0});
             if (std::chrono::duration_cast<std::chrono::milliseconds>(TraceClock::now() - begin) >
@@ -170,6 +172,14 @@ class Session {
             abandon(thread);
             observer_.thread_ended(thread);
         }
+    }
+
+    void enter_waiting() {
+        std::erase_if(postponed_, [this](const auto& thread) {
+            if (TraceClock::now() < thread.second) return false;
+            waiting_.push_back(thread.first);
+            return true;
+        });
         while (alone_ == 0 && !waiting_.empty()) {
             const pid_t next = waiting_.front();
             waiting_.pop_front();
@@ -210,6 +220,10 @@ class Session {
         }
         const Observer::Next next = observer_.begin(*call);
         if (next == Observer::Next::ignore) return resume(thread);
+        if (next == Observer::Next::postpone) {
+            postponed_[thread] = TraceClock::now() + std::min(kPostponement, job_.time_max / 4);
+            return;
+        }
         Followed followed{std::move(*call)};
         const Fault fault = observer_.fault_for(followed.call);
         if (fault == Fault::short_write)
@@ -242,6 +256,7 @@ class Session {
 
     void abandon(pid_t thread) {
         std::erase(waiting_, thread);
+        postponed_.erase(thread);
         leave(thread, std::nullopt);
     }
 
@@ -294,6 +309,7 @@ class Session {
     std::map<pid_t, Followed> followed_;
     pid_t alone_ = 0;            // The thread whose call excludes all others.
     std::deque<pid_t> waiting_;  // These threads are stopped at the start of a call.
+    std::map<pid_t, TraceClock::time_point> postponed_;  // These join them at that time.
 };
 
 }  // namespace

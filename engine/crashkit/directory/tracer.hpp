@@ -27,6 +27,7 @@ class Observer {
         ignore,
         follow,        // end() is called when the call returns.
         follow_alone,  // Likewise, and no other traced call begins until then.
+        postpone,      // Its thread waits for up to two seconds, and begin() is then called again.
     };
 
     virtual ~Observer() = default;

@@ -66,6 +66,26 @@ HTTP_SERVER = """
     for _ in range(3): server.handle_request()
 """
 
+ONE_REPLY_SERVER = """
+    import os, socket
+    client = socket.create_server("sock", family=socket.AF_UNIX).accept()[0]
+    log = os.open("db/log", os.O_WRONLY)
+    os.write(log, client.recv(9))
+    client.send(b"OK")
+    os.fsync(log)
+    os._exit(0)
+"""
+
+SLOW_CLIENT = """
+import os, socket, time
+server = socket.socket(socket.AF_UNIX)
+while server.connect_ex("sock"): time.sleep(0.01)
+server.send(b"put")
+server.recv(2)
+time.sleep(0.1)
+os._exit(0)
+"""
+
 
 class Replies(DirectoryRun):
     def run_script(self, code, script, kind="unix", *options):
@@ -117,6 +137,16 @@ class Replies(DirectoryRun):
                 self.run_script(OK, f"{before}\nreply = serve(lambda out: (log := put(), "
                                 f"os.write(out, b'OK'), os.fsync(log), {tells}, os.read(out, 1)))\n"
                                 f"os.read(reply, 2)\n{learns}\nacknowledge()")
+
+    def test_a_shell_that_reaps_the_server_unasked_hides_nothing(self):
+        self.write("server.py", ONE_REPLY_SERVER)
+        client = f"{PYTHON} -c '{SLOW_CLIENT}'"
+        for shell in ("sh", "bash"):
+            for code, waits in ((VIOLATION, ""), (OK, "wait;")):
+                with self.subTest(shell=shell, waits=waits):
+                    self.shell("rm -f sock; : > db/log")
+                    script = f"{PYTHON} server.py & {client}; {waits} echo stored"
+                    self.crash(code, [shell, "-ec", script], CHECK_PUTS, "--fixes", "0")
 
     def test_an_http_server_and_curl(self):
         self.write("server.py", HTTP_SERVER)
