@@ -349,6 +349,7 @@ class Decoder {
             // The result of the call counts the other control blocks too.
             call_.parts.push_back(std::move(part).value_or(FileCall()));
             call_.parts.back().control_block = *address;
+            call_.parts.back().has_eventfd = (block.aio_flags & IOCB_FLAG_RESFD) != 0;
         }
         return true;
     }

@@ -72,6 +72,8 @@ struct FileCall {
     // The writes and syncs of a submission. The address of its control block identifies each.
     std::vector<FileCall> parts;
     uint64_t control_block = 0;
+    bool has_eventfd = false;
+    uint32_t completion = 0;  // the place of its event in the context's ring
 
     bool is(std::string_view name) const { return name == function; }
     bool is_sync() const { return verb >= Verb::sync_file && verb <= Verb::sync_all; }

@@ -17,6 +17,8 @@ namespace {
 
 using Action = Call::Action;
 
+constexpr const char* kAsynchronousSync = "asynchronous sync";
+
 std::optional<struct stat> status_at(const std::string& path) {
     struct stat status = {};
     return ::lstat(path.c_str(), &status) == 0 ? std::optional(status) : std::nullopt;
@@ -33,6 +35,14 @@ bool took_effect(const FileCall& call) {
     const auto now = status_at(call.path);
     if (!now || !call.status) return now.has_value() != call.status.has_value();
     return inode_of(*now) != inode_of(*call.status);
+}
+
+std::vector<uint32_t> sectors_since(const Recording& recording, size_t first_change) {
+    std::vector<uint32_t> sectors;
+    for (size_t index = first_change; index < recording.changes.size(); ++index)
+        if (recording.changes[index].kind == Change::Kind::sector)
+            sectors.push_back(static_cast<uint32_t>(index));
+    return sectors;
 }
 
 std::string path_of(const os::Descriptor& file) {
@@ -101,6 +111,7 @@ Observer::Next CallRecorder::begin(const FileCall& call) {
     if (options_.replies_acknowledge && injection_.fault == Fault::none &&
         replies_.should_postpone(call))
         return Next::postpone;
+    find_completions(call);
     if (call.verb == Verb::release_all ||
         (call.verb == Verb::open && call.path.find(".so") != call.path.npos))
         call_sites_.forget();
@@ -156,6 +167,7 @@ Observer::Next CallRecorder::begin_call(const FileCall& call, InFlight& flight) 
     // Other threads may write during a sync, which then does not cover their data.
     find_stores();
     flight.covers = recording_.changes.size();
+    flight.too_late = parts_.sectors_of(call.verb >= Verb::sync_mapping ? 0 : node);
     return Next::follow;
 }
 
@@ -180,6 +192,7 @@ Observer::Next CallRecorder::begin_submission(const FileCall& call, InFlight& fl
     Next next = Next::ignore;
     for (const FileCall& part : call.parts) {
         InFlight of_part;
+        of_part.context = call.offset;
         if (part.path.empty() || begin_call(part, of_part) == Next::ignore) continue;
         flight.parts.emplace(part.control_block, std::move(of_part));
         next = Next::follow_alone;
@@ -225,6 +238,10 @@ void CallRecorder::before_signal(int signal) {
 }
 
 void CallRecorder::thread_ended(pid_t thread) {
+    FileCall exit;
+    exit.verb = Verb::exit;
+    exit.thread = thread;
+    find_completions(exit);
     replies_.thread_ended(thread);
     call_sites_.forget();
 }
@@ -292,11 +309,17 @@ void CallRecorder::end_on_file(const FileCall& call, InFlight flight, uint64_t l
                                                   : Action::truncate,
              flight.node, call.path);
     recording_.calls.back().modified = modification_time(status);
+    if (!is_write || length == 0 || length == UINT64_MAX) return;
+    std::optional<Sync> sync;
     // O_SYNC includes the bit of O_DSYNC.
-    if (is_write && (call.flags & O_DSYNC) != 0 && length != 0 && length != UINT64_MAX)
-        recording_.syncs.push_back({Sync::Kind::data, time_of(recording_.calls.size()) - 1,
-                                    recording_.changes.size(), flight.node,
-                                    files_.synced_by_write(flight.node, range)});
+    if ((call.flags & O_DSYNC) != 0)
+        sync = {Sync::Kind::data, time_of(recording_.calls.size()) - 1, recording_.changes.size(),
+                flight.node, files_.synced_by_write(flight.node, range)};
+    if (may_outlast_submission(call))
+        parts_.add({call.thread, flight.context, call.completion, flight.node, call.path,
+                    sectors_since(recording_, first_change), std::move(sync)});
+    else if (sync)
+        recording_.syncs.push_back(*std::move(sync));
 }
 
 void CallRecorder::end_open(const FileCall& call, InFlight flight, std::optional<int64_t> result) {
@@ -357,10 +380,14 @@ void CallRecorder::end_sync(const FileCall& call, const InFlight& flight, int er
     const Sync::Kind kind = call.verb == Verb::sync_file     ? Sync::Kind::file
                             : call.verb >= Verb::sync_system ? Sync::Kind::everything
                                                              : Sync::Kind::data;
-    const std::string function = call.is("io_submit") ? "asynchronous fsync" : call.function;
+    const std::string function = call.is("io_submit") ? kAsynchronousSync : call.function;
     for (const auto& [node, path, range] : ranges_of_sync(call, flight.node)) {
-        recording_.syncs.push_back(
-            {kind, time_of(recording_.calls.size()), flight.covers, node, range, error != 0});
+        Sync sync{kind, time_of(recording_.calls.size()), flight.covers, node, range, error != 0};
+        sync.too_late = flight.too_late;
+        if (may_outlast_submission(call))
+            return parts_.add(
+                {call.thread, flight.context, call.completion, node, path, {}, std::move(sync)});
+        recording_.syncs.push_back(std::move(sync));
         if (error == 0) {
             add_call(Action::sync, node, path, "", function);
             continue;
@@ -417,6 +444,16 @@ void CallRecorder::end_rename(const FileCall& call, NodeId moved) {
     if (naming.names.empty()) return;
     record_naming(moved, std::move(naming));
     add_call(Action::rename, moved, call.path, call.source);
+}
+
+void CallRecorder::find_completions(const FileCall& call) {
+    for (PartsInProgress::Part& part : parts_.take_completed(call)) {
+        if (!part.sync) continue;
+        part.sync->time = time_of(recording_.calls.size());
+        recording_.syncs.push_back(*std::move(part.sync));
+        add_call(Action::sync, part.node, part.path, "", kAsynchronousSync);
+        replies_.note_recorded(part.thread);
+    }
 }
 
 void CallRecorder::find_stores() {
@@ -484,6 +521,7 @@ void CallRecorder::check_size() const {
 
 // Lines keep their order, so none is dated before an earlier one.
 void CallRecorder::before_output(const FileCall& call) {
+    find_completions(call);
     find_stores();
     output_date_ =
         std::max(output_date_, options_.replies_acknowledge ? replies_.date_of_output(call)

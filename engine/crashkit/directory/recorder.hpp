@@ -16,6 +16,7 @@
 #include "crashkit/directory/live_files.hpp"
 #include "crashkit/directory/replies.hpp"
 #include "crashkit/directory/snapshot.hpp"
+#include "crashkit/directory/submission.hpp"
 #include "crashkit/directory/tracer.hpp"
 #include "os/file.hpp"
 
@@ -60,6 +61,8 @@ class CallRecorder final : public Observer {
         NodeId node = 0;
         os::Descriptor file{-1};
         uint64_t covers = 0;
+        std::vector<uint32_t> too_late;  // for a sync
+        uint64_t context = 0;            // of a part of a submission
         bool is_injected = false;
         std::map<uint64_t, InFlight> parts;  // by control block
     };
@@ -88,6 +91,7 @@ class CallRecorder final : public Observer {
     void end_on_names(const FileCall& call, NodeId node);
     void end_rename(const FileCall& call, NodeId moved);
 
+    void find_completions(const FileCall& call);
     void find_stores();
     void add_store(NodeId node, const os::Descriptor& file);
     void record_naming(NodeId node, Naming naming);
@@ -107,6 +111,7 @@ class CallRecorder final : public Observer {
     LiveFiles files_{recording_, [this](Change change) { add_change(change); }};
     std::map<NodeId, os::Descriptor> mapped_;
     std::map<pid_t, InFlight> in_flight_;
+    PartsInProgress parts_;
     std::vector<FallibleCall> fallible_;
     std::map<FallibleCall::Kind, uint64_t> fallible_counts_;
     CallSites call_sites_;

@@ -46,7 +46,7 @@ void each_field(Naming& value, auto& each) {
 }
 void each_field(Sync& value, auto& each) {
     each(value.kind, value.time, value.covers, value.node, value.range.first, value.range.end,
-         value.has_failed);
+         value.has_failed, value.too_late);
 }
 
 namespace {

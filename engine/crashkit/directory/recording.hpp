@@ -109,6 +109,8 @@ struct Sync {
     NodeId node = 0;
     SectorRange range = {};
     bool has_failed = false;  // No later sync writes the sectors that it covers.
+    // It does not cover these changes of sectors, whose writes were still in progress.
+    std::vector<uint32_t> too_late = {};
 };
 
 struct Recording {

@@ -81,6 +81,12 @@ Report test_recording(Context& context, const WorkloadRun& run, Subject& subject
         context.remark(
             "output counts as printed when the reply that led to it was sent on a socket or pipe; "
             "if that reply promises nothing, use --printed-only");
+    if (!report.clean() && !std::ranges::all_of(recording.syncs, [](const Sync& sync) {
+            return sync.too_late.empty();
+        }))
+        context.remark(
+            "a sync began before the program had collected the completion of a direct write of "
+            "Linux AIO, so it does not cover that write");
     if (goes_on()) crash_recoveries(context, recording, subject, examined);
     if (options.failing_calls.any() && goes_on() && recording.workload_end.empty())
         fail_calls(context, run, subject, input_at, examined);

@@ -23,7 +23,27 @@ class Timeline::Durability {
           recording_(timeline.recording_),
           unsynced_(recording_.nodes.size()) {}
 
+    // The sectors that come too late are written off for this sync alone. On ext4, an append is
+    // complete when it has been submitted.
     void add(const Sync& sync) {
+        std::vector<uint32_t> too_late = sync.too_late;
+        if (timeline_.is_ext4_)
+            std::erase_if(too_late,
+                          [&](uint32_t index) { return recording_.changes[index].appends; });
+        const auto written_off_at = [&](uint32_t index) -> std::set<uint32_t>& {
+            return written_off_[{recording_.changes[index].node,
+                                 recording_.changes[index].position}];
+        };
+        for (const uint32_t index : too_late) written_off_at(index).insert(index);
+        apply(sync);
+        for (const uint32_t index : too_late) {
+            written_off_at(index).erase(index);
+            all_durable_ = std::min(all_durable_, index);
+        }
+    }
+
+  private:
+    void apply(const Sync& sync) {
         while (seen_ < sync.covers) see(seen_++);
         now_ = sync.time;
         const auto covered = static_cast<uint32_t>(sync.covers);
@@ -45,7 +65,6 @@ class Timeline::Durability {
         drain();
     }
 
-  private:
     // After a failed write-back, Linux counts the pages as clean. Their sectors become durable only
     // with a later change.
     void write_off(const Sync& sync) {

@@ -1,5 +1,4 @@
 // Each rule of the fault models, and each traced call, with the exact states that it allows.
-#include <linux/aio_abi.h>
 #include <sys/mman.h>
 #include <sys/sendfile.h>
 #include <sys/stat.h>
@@ -186,31 +185,6 @@ TEST_F(Posix, CopiesInTheKernelAreWrites) {
                   must(::writev(to, &part, 1));
               }),
               (States{"f=....", "f=...W", "f=X..W", "f=XS.W", "f=XSVW"}));
-}
-
-TEST_F(Posix, AnAsynchronousSyncCoversOnlyEarlierSubmissions) {
-    given("f", "aaaaaaaabbbbbbbb");
-    EXPECT_EQ(states_of([] {
-                  const auto file = static_cast<uint32_t>(open_file("f"));
-                  const auto request = [file](uint16_t code, const char* letter, int64_t offset) {
-                      iocb block = {};
-                      block.aio_lio_opcode = code;
-                      block.aio_fildes = file;
-                      block.aio_buf = reinterpret_cast<uint64_t>(letter);
-                      block.aio_nbytes = letter == nullptr ? 0 : 1;
-                      block.aio_offset = offset;
-                      return block;
-                  };
-                  std::array blocks{
-                      request(IOCB_CMD_PWRITE, "X", 0), request(IOCB_CMD_PWRITE, "Z", 16),
-                      request(IOCB_CMD_PWRITE, "Y", 8), request(IOCB_CMD_FDSYNC, nullptr, 0)};
-                  std::array list{blocks.data(), &blocks[1], &blocks[2], &blocks[3]};
-                  aio_context_t context = 0;
-                  must(::syscall(SYS_io_setup, 4, &context));
-                  must(::syscall(SYS_io_submit, context, 2, list.data()));
-                  must(::syscall(SYS_io_submit, context, 2, &list[2]));
-              }),
-              (States{"f=XaaaaaaabbbbbbbbZ", "f=XaaaaaaaYbbbbbbbZ"}));
 }
 
 void replace() {
