@@ -1,5 +1,6 @@
 // Each statement of a report is checked against the calls of a random workload. The workload writes
 // one letter to a file of one sector in each call, so this test knows all that a crash can leave.
+// One file may get its letters by renames instead, and is then synced through its directory.
 #include <cstdio>
 #include <random>
 #include <regex>
@@ -26,6 +27,7 @@ class RandomExplanation : public DirectoryTest {
     void draw(uint64_t seed) {
         std::mt19937_64 random(seed);
         steps_.clear();
+        renamed_ = seed % 4 == 0 ? '\0' : kFileNames[seed % 4 - 1];
         for (char letter = 'B'; letter < 'J'; ++letter)
             steps_.push_back({random() % 4 == 0 ? Step::Kind::sync : Step::Kind::write,
                               kFileNames[random() % 3], letter});
@@ -55,16 +57,20 @@ class RandomExplanation : public DirectoryTest {
     // It also syncs these files after each write.
     Report search(const std::string& synced_files) const {
         for (const char file : kFileNames) given({file}, "A");
+        for (const Step& step : steps_) given({step.letter}, {step.letter});
         const auto workload = [&](History& history) {
             history.begin("");
             for (const Step& step : steps_) {
-                const int file = open_file(std::string{step.file}.c_str());
+                const std::string name{step.file}, letter{step.letter};
                 if (step.kind == Step::Kind::acknowledge) history.acknowledge(0);
-                if (step.kind == Step::Kind::write) put(file, std::string{step.letter});
+                if (step.kind == Step::Kind::write && step.file == renamed_)
+                    fs::rename(letter, name);
+                else if (step.kind == Step::Kind::write)
+                    put(open_file(name.c_str()), letter);
                 if (step.kind == Step::Kind::sync ||
                     (step.kind == Step::Kind::write &&
                      synced_files.find(step.file) != synced_files.npos))
-                    must(::fsync(file));
+                    sync_path(step.file == renamed_ ? "." : name.c_str());
             }
         };
         return run(workload,
@@ -74,14 +80,23 @@ class RandomExplanation : public DirectoryTest {
             .value();
     }
 
+    std::string text_of(const Step& step) const {
+        const std::string name{'\'', step.file, '\''};
+        if (step.kind == Step::Kind::acknowledge) return "";
+        if (step.kind == Step::Kind::sync)
+            return "fsync of " + (step.file == renamed_ ? "'db/'" : name);
+        if (step.file != renamed_) return "write to " + name;
+        return "rename of '" + std::string{step.letter} + "' to " + name;
+    }
+
     // The steps that a text names. Each must be what the text says it is.
     std::vector<size_t> named_in(const std::string& text) const {
-        static const std::regex call_text(R"((write to|fsync of) '(.)' \(call (\d+)\))");
+        static const std::regex call_text(
+            R"(((?:write to|rename of '.' to|fsync of) '[^']+') \(call (\d+)\))");
         std::vector<size_t> named;
         for (std::sregex_iterator at(text.begin(), text.end(), call_text), end; at != end; ++at) {
-            const Step& step = steps_.at(named.emplace_back(std::stoul((*at)[3]) - 2));
-            EXPECT_EQ(step.kind, (*at)[1] == "write to" ? Step::Kind::write : Step::Kind::sync);
-            EXPECT_EQ((*at)[2], std::string{step.file});
+            const Step& step = steps_.at(named.emplace_back(std::stoul((*at)[2]) - 2));
+            EXPECT_EQ((*at)[1], text_of(step));
         }
         return named;
     }
@@ -102,15 +117,20 @@ class RandomExplanation : public DirectoryTest {
     std::string wrong_after(size_t crash, bool all_survive,
                             const std::vector<size_t>& named) const {
         std::string state = "p=A q=A r=A";
-        bool is_acknowledged = false;
+        bool is_acknowledged = false, has_lost_rename = false;
         for (size_t at = 0; at < crash; ++at) {
             const Step& step = steps_[at];
             is_acknowledged = is_acknowledged || step.kind == Step::Kind::acknowledge;
             const bool is_exception = std::ranges::any_of(named, [&](size_t other) {
                 return steps_[other].file == step.file && (all_survive ? other <= at : other >= at);
             });
-            if (step.kind == Step::Kind::write &&
-                (is_durable(at, crash) || all_survive != is_exception))
+            if (step.kind != Step::Kind::write) continue;
+            // A rename survives only with the earlier ones, so a surviving set names them all.
+            if (step.file == renamed_ && !all_survive && !is_durable(at, crash)) {
+                has_lost_rename = has_lost_rename || std::ranges::count(named, at) == 0;
+                if (has_lost_rename) continue;
+            }
+            if (is_durable(at, crash) || all_survive != is_exception)
                 state[state.find(step.file) + 2] = step.letter;
         }
         return wrong_with(state, is_acknowledged);
@@ -131,20 +151,22 @@ class RandomExplanation : public DirectoryTest {
 
     // Returns whether the fix was credited.
     bool expect_true_fix(const Violation& violation) const {
-        static const std::regex sync_text("an fsync of '(.)' after writing it");
+        static const std::regex sync_text(
+            "an fsync of (?:'(.)' after writing it|'db/' after renaming '.' to '(.)')");
         const std::string& fix = violation.fix;
         if (fix.empty()) return false;
         std::string files;
         for (std::sregex_iterator at(fix.begin(), fix.end(), sync_text), end; at != end; ++at)
-            files += (*at)[1];
+            files += (*at)[1].str() + (*at)[2].str();
         const std::vector<Violation> left = search(files).violations;
         const bool remains = fix.find("remains") != fix.npos;
         EXPECT_EQ(std::ranges::count(left, violation.what, &Violation::what) > 0, remains);
-        EXPECT_EQ(left.empty(), fix.ends_with("no violation is found"));
+        EXPECT_EQ(left.empty(), fix.find("no violation is found") != fix.npos);
         return !remains;
     }
 
     std::vector<Step> steps_;
+    char renamed_ = '\0';
 };
 
 TEST_F(RandomExplanation, EveryStatementIsTrue) {
