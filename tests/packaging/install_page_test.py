@@ -15,9 +15,12 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 BLOCKS = re.findall(r"^```sh\n(.*?)^```$", (ROOT / "engine/doc/INSTALL.md").read_text("utf-8"),
                     re.MULTILINE | re.DOTALL)
 (PLAIN,) = (block for block in BLOCKS if "cmake -B build" in block)
-ONLY_PMDK = """#!/bin/sh
+# The page names these for the command line.
+ONLY_REQUIRED = """#!/bin/sh
 case "$*" in *libpmemobj++* | *libpmemlog*) exit 1 ;; esac
-case "$*" in --version | --help | *libpmem*) exec pkg-config "$@" ;; esac
+case "$*" in
+    --version | --help | *libpmem* | *tbb* | *libzstd* | *libxxhash*) exec pkg-config "$@" ;;
+esac
 exit 1
 """
 
@@ -51,7 +54,7 @@ class Page(unittest.TestCase):
     def test_minimal(self):
         """Every optional dependency is hidden."""
         finder = self.home / "pkg-config"
-        finder.write_text(ONLY_PMDK)
+        finder.write_text(ONLY_REQUIRED)
         finder.chmod(0o755)
         said = self.run_script(
             PLAIN + "tests/release/exchange_pools build/tools/cli/cinnabar/cinnabar pools\n"
