@@ -94,14 +94,15 @@ bool may_outlast_submission(const FileCall& part) {
 // Both io_getevents and a program that reads the ring itself advance its head.
 std::vector<PartsInProgress::Part> PartsInProgress::take_completed(const FileCall& call) {
     std::map<std::pair<pid_t, uint64_t>, RingHeader> rings;
-    const auto completed = std::ranges::stable_partition(parts_, [&](const Part& part) {
-        const auto [ring, is_new] = rings.try_emplace({part.thread, part.context});
-        if (is_new && !ends_with(call, part.thread))
-            ring->second = ring_at(part.thread, part.context);
-        return holds_event(ring->second, part.completion);
-    });
-    std::vector<Part> taken(completed.begin(), completed.end());
-    parts_.erase(completed.begin(), completed.end());
+    const auto completed =
+        std::stable_partition(parts_.begin(), parts_.end(), [&](const Part& part) {
+            const auto [ring, is_new] = rings.try_emplace({part.thread, part.context});
+            if (is_new && !ends_with(call, part.thread))
+                ring->second = ring_at(part.thread, part.context);
+            return holds_event(ring->second, part.completion);
+        });
+    std::vector<Part> taken(completed, parts_.end());
+    parts_.erase(completed, parts_.end());
     return taken;
 }
 
