@@ -347,8 +347,10 @@ TEST_P(WithEtcd, AnAlarmComesBeforeTheQuotaIsReached) {
             etcd_->require_tls(sign("etcd", "etcd,IP:" + etcd_->host()), sign("user", "node/1"));
         etcd_->start_all();
         const auto node = branch(has_tls ? 2 : 1, {}, etcd_->options());
-        for (int i = 0; i < 15; ++i)  // Well above the 60 % of the alarm, and below the quota.
-            (void)etcd_->try_control({"put", "other", std::string(100'000, 'x')});
+        // etcd may refuse the last ones, well above the alarm's 60 %. Larger values leave so many
+        // free pages that the file can reach the quota before the alarm.
+        for (int i = 0; i < 44; ++i)
+            (void)etcd_->try_control({"put", "other", std::string(30'000, 'x')});
         EXPECT_TRUE(has_alarm(has_tls ? "2" : "1", "of its 2000000 bytes"));
     }
 }
