@@ -49,7 +49,7 @@ class Replies {
         uint64_t calls = 0;
         bool follows_reply = false;
     };
-    // How far a process has come with a request. The last two stages are final.
+    // How far a process has come with a request. A new request does not undo the last two stages.
     enum class Stage : uint8_t { idle, asked, replied, synced_after_reply, signalled };
     struct Process {
         pid_t number = 0;
