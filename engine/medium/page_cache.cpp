@@ -1,18 +1,15 @@
 #include "medium/page_cache.hpp"
 
 #include <fcntl.h>
-#include <linux/fiemap.h>
-#include <linux/fs.h>
-#include <sys/ioctl.h>
 #include <sys/mman.h>
 #include <unistd.h>
 
 #include <algorithm>
-#include <array>
 #include <functional>
 #include <utility>
 
 #include "base/system_page.hpp"
+#include "os/extents.hpp"
 #include "os/mapping.hpp"
 
 namespace cinnabar::medium {
@@ -28,29 +25,15 @@ constexpr uint64_t kUnitsPerFolioMax = (uint64_t{2} << 20) / kUnitBytes;
 // A unit that was prepared this recently is assumed to be still in the cache.
 constexpr std::chrono::seconds kFreshFor{10};
 
-// A range with more extents keeps the rest unwritten.
-constexpr uint32_t kExtentsAsked = 32;
-
 // Returns whether the range has blocks that are reserved and were never written.
 bool dirty_unwritten_blocks(const os::File& file, std::byte* base, uint64_t offset,
                             uint64_t length) {
-    alignas(fiemap) std::array<std::byte, sizeof(fiemap) + kExtentsAsked * sizeof(fiemap_extent)>
-        buffer = {};
-    auto* const map = reinterpret_cast<fiemap*>(buffer.data());
-    map->fm_start = offset;
-    map->fm_length = length;
-    map->fm_extent_count = kExtentsAsked;
-    if (::ioctl(file.descriptor(), FS_IOC_FIEMAP, map) != 0) return false;
-
-    const uint64_t page_bytes = system_page_bytes();
     bool any = false;
-    for (const fiemap_extent& extent : std::span(&map->fm_extents[0], map->fm_mapped_extents)) {
-        if ((extent.fe_flags & FIEMAP_EXTENT_UNWRITTEN) == 0) continue;
-        const uint64_t begin =
-            std::max<uint64_t>(extent.fe_logical, offset) / page_bytes * page_bytes;
-        const uint64_t end =
-            std::min<uint64_t>(extent.fe_logical + extent.fe_length, offset + length);
-        ::madvise(base + begin, end - begin, MADV_POPULATE_WRITE);
+    for (const os::Extent& extent :
+         os::extents_of(file, {offset, length}).value_or(std::vector<os::Extent>())) {
+        if (!extent.is_unwritten) continue;
+        const uint64_t begin = whole_pages_of(extent.begin);
+        ::madvise(base + begin, extent.end - begin, MADV_POPULATE_WRITE);
         any = true;
     }
     return any;

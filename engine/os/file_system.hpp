@@ -19,6 +19,9 @@ struct FileSystem {
     std::string name = "unknown";  // "ext4", "tmpfs", ...
     bool pseudo = false;           // made of the kernel's own data, no place for files
     Flock flock = Flock::separate;
+
+    // It has no device, so a sync has nothing to write and cannot fail.
+    bool is_in_memory() const { return name == "tmpfs" || name == "ramfs"; }
 };
 FileSystem file_system_of(int descriptor);
 

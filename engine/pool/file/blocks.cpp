@@ -1,13 +1,10 @@
 #include "pool/file/blocks.hpp"
 
-#include <linux/fiemap.h>
-#include <linux/fs.h>
-#include <sys/ioctl.h>
 #include <sys/statvfs.h>
 
-#include <array>
 #include <vector>
 
+#include "os/extents.hpp"
 #include "os/file_system.hpp"
 
 namespace cinnabar::pool {
@@ -28,26 +25,15 @@ struct Shortfall {
 };
 
 // Returns nothing if the file system does not list extents.
-std::optional<Shortfall> shortfall_by_extents(int file, uint64_t file_bytes) {
-    constexpr uint32_t kExtentsAtOnce = 64;
+std::optional<Shortfall> shortfall_by_extents(const os::File& file, uint64_t file_bytes) {
+    const auto extents = os::extents_of(file, {0, file_bytes});
+    if (!extents) return std::nullopt;
     Shortfall found;
     uint64_t at = 0;
-    while (at < file_bytes) {
-        alignas(fiemap)
-            std::array<std::byte, sizeof(fiemap) + kExtentsAtOnce * sizeof(fiemap_extent)>
-                buffer = {};
-        auto* const map = reinterpret_cast<fiemap*>(buffer.data());
-        map->fm_start = at;
-        map->fm_length = file_bytes - at;
-        map->fm_extent_count = kExtentsAtOnce;
-        if (::ioctl(file, FS_IOC_FIEMAP, map) != 0) return std::nullopt;
-        if (map->fm_mapped_extents == 0) break;
-        for (const fiemap_extent& extent : std::span(&map->fm_extents[0], map->fm_mapped_extents)) {
-            const uint64_t begin = std::max<uint64_t>(extent.fe_logical, at);
-            found.add(found.holes, at, begin);
-            at = std::min<uint64_t>(extent.fe_logical + extent.fe_length, file_bytes);
-            if ((extent.fe_flags & FIEMAP_EXTENT_SHARED) != 0) found.add(found.shared, begin, at);
-        }
+    for (const os::Extent& extent : *extents) {
+        found.add(found.holes, at, extent.begin);
+        if (extent.is_shared) found.add(found.shared, extent.begin, extent.end);
+        at = extent.end;
     }
     found.add(found.holes, at, file_bytes);
     return found;
@@ -90,7 +76,7 @@ Result<void> allocate_ranges(const os::File& file, int mode, const std::vector<B
 }  // namespace
 
 Result<void> allocate_blocks(const os::File& pool, uint64_t file_bytes) {
-    const auto listed = shortfall_by_extents(pool.descriptor(), file_bytes);
+    const auto listed = shortfall_by_extents(pool, file_bytes);
     const Shortfall missing = listed ? *listed : shortfall_by_count(pool, file_bytes);
     return check_free_space(pool, missing.bytes)
         .and_then([&] { return allocate_ranges(pool, 0, missing.holes); })
