@@ -86,6 +86,11 @@ class FailingDiskTest : public testing::TestWithParam<std::string> {
     }
     // Affects the blocks that are free now, and thus the data of new files.
     void fail_free_blocks() {
+        // ext4 would put small files into blocks that it has set aside and does not list as free.
+        if (!is_xfs()) {
+            const auto settings = "/sys/fs/ext4" / std::filesystem::path(device_path_).filename();
+            check(::write(Descriptor(settings / "mb_stream_req", O_WRONLY).number, "0", 1), "tune");
+        }
         prepare_holes();
         punch(free_blocks());
     }
