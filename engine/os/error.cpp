@@ -53,6 +53,12 @@ Error system_error(int number, const std::string& doing) {
                  std::nullopt, std::nullopt};
 }
 
+Error with_device_advice(Error error) {
+    if (error.code == Errc::io)
+        error.message += "; repair the device or mount its file system again, and then retry";
+    return error;
+}
+
 tl::unexpected<Error> failed_to(const char* verb, const std::filesystem::path& path, int number) {
     return fail(system_error(number, verb + (" " + quoted(path))));
 }

@@ -1,7 +1,11 @@
 #include "os/file.hpp"
 
+#include <sys/mman.h>
 #include <sys/random.h>
 #include <sys/resource.h>
+#include <sys/uio.h>
+
+#include "os/dax.hpp"
 
 namespace cinnabar::os {
 
@@ -22,6 +26,17 @@ Result<File> File::open(const std::filesystem::path& path, int flags) {
     return file;
 }
 
+std::optional<File> File::in_memory(uint64_t bytes) {
+    const Descriptor made(::memfd_create("cinnabar", MFD_CLOEXEC));
+    auto owned = std::make_shared<Descriptor>(made.duplicate());
+    File file(owned->get(), "/proc/self/fd/" + std::to_string(owned->get()));
+    file.owned_ = std::move(owned);
+    if (!is_same_file(file.status(), status_of(file.path())) || !is_allowed_size(bytes) ||
+        ::ftruncate(file.descriptor(), static_cast<off_t>(bytes)) != 0)
+        return std::nullopt;
+    return file;
+}
+
 std::optional<struct stat> File::status() const {
     struct stat status = {};
     return ::fstat(descriptor_, &status) == 0 ? std::optional(status) : std::nullopt;
@@ -29,6 +44,7 @@ std::optional<struct stat> File::status() const {
 
 uint64_t File::size() const {
     const auto found = status();
+    if (const auto device = dax_device_of(found)) return device->bytes;
     return found ? static_cast<uint64_t>(found->st_size) : 0;
 }
 
@@ -37,7 +53,10 @@ Result<size_t> File::read(uint64_t offset, std::span<std::byte> to) const {
     for (ssize_t count = 1; count != 0 && done < to.size(); done += static_cast<size_t>(count)) {
         count = TEMP_FAILURE_RETRY(
             ::pread(descriptor_, &to[done], to.size() - done, static_cast<off_t>(offset + done)));
-        if (count < 0) return failed_to("read", path_);
+        if (count >= 0) continue;
+        const int number = errno;
+        if (const auto device = dax_device_of(status())) return device->read(*this, offset, to);
+        return failed_to("read", path_, number);
     }
     return done;
 }
@@ -51,6 +70,17 @@ Result<void> File::write(uint64_t offset, Bytes bytes) const {
         done += static_cast<size_t>(count);
     }
     return {};
+}
+
+// A write that is short, or that the system does not know, is repeated the ordinary way.
+Result<void> File::write_through(uint64_t offset, Bytes bytes) const {
+    if (!is_allowed_size(offset + bytes.size())) return failed_to("write", path_, EFBIG);
+    const iovec part{const_cast<std::byte*>(bytes.data()), bytes.size()};
+    const ssize_t count = TEMP_FAILURE_RETRY(
+        ::pwritev2(descriptor_, &part, 1, static_cast<off_t>(offset), RWF_DSYNC));
+    if (count == std::ssize(bytes)) return {};
+    if (count < 0 && errno != EOPNOTSUPP && errno != ENOSYS) return failed_to("write", path_);
+    return write(offset, bytes).and_then([this] { return sync(); });
 }
 
 Result<void> File::sync() const {

@@ -52,12 +52,16 @@ class File {
     static File open_quietly(const std::filesystem::path& path) {
         return open(path).value_or(File());
     }
+    // A sparse file in memory, which can be opened again by its path. Returns nothing without
+    // /proc, or if the system refuses such a file or its size.
+    static std::optional<File> in_memory(uint64_t bytes);
 
     int descriptor() const { return descriptor_; }
     const std::filesystem::path& path() const { return path_; }
     std::optional<struct stat> status() const;
-    uint64_t size() const;  // It is 0 if the status is unknown.
+    uint64_t size() const;  // It is 0 if the status is unknown. A DAX device has a size too.
 
+    // It also reads a DAX device, which the calls that write refuse.
     // Returns the number of bytes, which is less than asked for only at the end of the file.
     Result<size_t> read(uint64_t offset, std::span<std::byte> to) const;
     template <class T>
@@ -69,6 +73,9 @@ class File {
 
     Result<void> write(uint64_t offset, Bytes bytes) const;
     Result<void> sync() const;
+    // Makes these bytes durable, and does not wait for the rest of the file as write_durably does.
+    // Like a sync, it reports any write-back error of the file that this descriptor has not seen.
+    Result<void> write_through(uint64_t offset, Bytes bytes) const;
     template <class T>
     Result<void> write_durably(uint64_t offset, const T& value) const {
         auto done = write(offset, std::as_bytes(std::span(&value, 1)));

@@ -68,6 +68,8 @@ std::string process_sentence(long process) {
 }  // namespace
 
 FileSystem file_system_of(int descriptor) {
+    if (struct stat file = {}; ::fstat(descriptor, &file) == 0 && S_ISCHR(file.st_mode))
+        return {"devdax"};
     struct statfs status = {};
     if (::fstatfs(descriptor, &status) != 0) return {};
     const auto magic = static_cast<uint64_t>(static_cast<uint32_t>(status.f_type));

@@ -14,7 +14,7 @@ enum class Flock {
     mandatory_range,  // It is such a lock, and IO through other descriptors fails.
 };
 
-// The file system that holds the file or directory.
+// The file system that holds the file or directory. For a DAX device its name is "devdax".
 struct FileSystem {
     std::string name = "unknown";  // "ext4", "tmpfs", ...
     bool pseudo = false;           // made of the kernel's own data, no place for files

@@ -6,6 +6,7 @@
 #include <atomic>
 
 #include "base/system_page.hpp"
+#include "os/dax.hpp"
 
 namespace cinnabar::os {
 
@@ -51,7 +52,9 @@ Result<std::unique_ptr<Mapping>> Mapping::map(const File& file, Access access, u
     const int flags = access == Access::private_copy ? MAP_PRIVATE | MAP_NORESERVE
                       : access == Access::write_dax  ? MAP_SHARED_VALIDATE | MAP_SYNC
                                                      : MAP_SHARED;
-    for (const uint64_t bytes : {std::max(wanted_bytes, file_bytes), file_bytes}) {
+    const auto device = dax_device_of(file.status());
+    for (const uint64_t asked : {std::max(wanted_bytes, file_bytes), file_bytes}) {
+        const uint64_t bytes = device ? device->round_up(asked) : asked;
         void* const base =
             ::mmap(nullptr, bytes, mapping->protection_, flags, file.descriptor(), 0);
         if (base == MAP_FAILED) continue;
@@ -59,7 +62,7 @@ Result<std::unique_ptr<Mapping>> Mapping::map(const File& file, Access access, u
             ::madvise(base, bytes, MADV_RANDOM);
         mapping->bytes_ = {static_cast<std::byte*>(base), bytes};
         // The handler has few places, so a probe of one page gets none.
-        if (bytes > system_page_bytes()) mapping->known_.know(file.path(), base, bytes);
+        if (asked > system_page_bytes()) mapping->known_.know(file.path(), base, bytes);
         return mapping;
     }
     return failed_to("map", file.path());

@@ -160,10 +160,7 @@ class Reload {
 
 Result<void> reload_from_device(const File& file) {
     if (file_system_of(file.descriptor()).is_in_memory()) return {};
-    auto done = Reload(file).run();
-    if (!done && done.error().code == Errc::io)
-        done.error().message += "; repair the device or mount its file system again, and retry";
-    return done;
+    return Reload(file).run().map_error(with_device_advice);
 }
 
 }  // namespace cinnabar::os
