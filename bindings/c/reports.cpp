@@ -35,7 +35,8 @@ static void to_json(nlohmann::json& json, const StreamInfo& stream) {
 CNB_FIELDS(ByteRange, offset_bytes, length_bytes)
 CNB_FIELDS(Damage, stream, verdict, lsn, range, in_mirror, repairable)
 CNB_FIELDS(ModelledLatency, fence_ns, line_ns)
-CNB_FIELDS(MediumInfo, domain, emulated, modelled, flush, file_system, checksum_path)
+CNB_FIELDS(MediumInfo, domain, emulated, modelled, flush, file_system, checksum_path,
+           may_be_volatile, lacks_dax_option)
 CNB_FIELDS(ServiceInfo, service, name, stream, low_water, restored)
 CNB_FIELDS(StreamReport, name, segments, begin, low_water, testified, end, end_verdict,
            frames_verified, bytes_verified, bytes_flushed, lines_erased, segments_renewed)

@@ -18,7 +18,7 @@ struct EngineOptions : WriteOptions {
     std::function<void(const LowSpace&)> on_low_space;  // may be empty
     std::function<void(std::byte*, size_t)> prefault;   // may be empty
     std::function<void(const std::byte*)> load_page;    // As PageCache::load. May be empty.
-    // With which check() asks before it reads; may be empty.
+    // With which check(), and recovery on a disk, ask before they read; may be empty.
     std::function<std::vector<Bytes>(const std::byte*, uint64_t)> find_unreadable;
     ParallelFor parallel_for;
     // Fails if another program has overwritten the pool's file. Empty where there is no file.
@@ -45,8 +45,10 @@ class Engine final : public WritableEngine, public Grower::Target, private Strea
     // the error is io. Errors: corrupt, io.
     static Result<std::unique_ptr<Engine>> open(const pool::Space& space, M& medium,
                                                 EngineOptions options, OpenReport& report) {
+        pool::Space probed = space;
+        if (options.has_failed_write != nullptr) probed.find_unreadable = options.find_unreadable;
         const PoolScan scan =
-            scan_pool(space, options.parallel_for, M::mutant(Mutant::torn_run_accepted));
+            scan_pool(probed, options.parallel_for, M::mutant(Mutant::torn_run_accepted));
         report_scan(scan, space, report);
         if (!scan.damage.empty()) {
             const Damage& damage = scan.damage.front();
@@ -57,7 +59,8 @@ class Engine final : public WritableEngine, public Grower::Target, private Strea
                  damage.lsn, damage.range});
         }
         auto engine = std::unique_ptr<Engine>(new Engine(space, medium, std::move(options)));
-        if (auto done = engine->recover(scan, report); !done) return fail(std::move(done.error()));
+        if (auto done = engine->recover(scan, probed, report); !done)
+            return fail(std::move(done.error()));
         return engine;
     }
 
@@ -212,12 +215,12 @@ class Engine final : public WritableEngine, public Grower::Target, private Strea
         });
     }
 
-    Result<void> recover(const PoolScan& scan, OpenReport& report) {
+    Result<void> recover(const PoolScan& scan, const pool::Space& probed, OpenReport& report) {
         uint64_t generation = M::mutant(Mutant::ceiling_not_heeded) ? 0 : scan.ceiling;
         for (const SegmentHead& head : scan.heads)
             generation = std::max(generation, head.header.generation);
         segments_.adopt(generation, scan.ceiling, scan.free);
-        Recovery<W> recovery(medium_, segments_, scan);
+        Recovery<W> recovery(medium_, segments_, scan, probed);
         if (auto done = recovery.accept_what_streams_stand_on(); !done) return done;
         for (size_t i = 0; i < scan.streams.size(); ++i) {
             const ResolvedStream& stream = scan.streams[i];

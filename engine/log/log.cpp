@@ -196,7 +196,8 @@ Result<void> Log::create(const std::filesystem::path& path, const CreateOptions&
     return catch_refusal("create the pool", [&] {
         return pool::create_pool(path, {.pool_bytes = options.pool_bytes,
                                         .segment_bytes = options.segment_bytes,
-                                        .max_pool_bytes = options.max_pool_bytes});
+                                        .max_pool_bytes = options.max_pool_bytes,
+                                        .overwrite_device = options.overwrite_device});
     });
 }
 

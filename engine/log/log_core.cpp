@@ -244,6 +244,7 @@ Result<void> LogCore::close() {
     if (grower_) grower_->stop();
     if (forcer_) forcer_->stop();
     auto done = engine_->close();
+    if (!done && pool_) pool_->note_failed_sync();
     auto unmapped = unmap();
     return done ? unmapped : done;
 }

@@ -67,6 +67,7 @@ class LogCoreOn final : public LogCore {
         if (pool_->mirror() != nullptr) use_mirror(options);
         auto engine = log::Engine<W>::open(pool_->space(), medium_, std::move(options), report_);
         report_.recovery_ns = nanoseconds_since(begin);
+        if (!engine && engine.error().code == Errc::io) pool_->note_failed_sync();
         if (!engine) return fail(std::move(engine.error()));
         if (auto kept = pool_->keep_medium(); !kept) return kept;
         grower_->start(**engine);

@@ -77,6 +77,13 @@ Result<RepairReport> repair(const std::filesystem::path& path, const MirrorOptio
 
 Result<void> set(const std::filesystem::path& named, const std::filesystem::path& mirror,
                  const MirrorOptions& options) {
+    for (const std::filesystem::path& one : {named, mirror})
+        if (const auto status = os::status_of(one);
+            status && (S_ISCHR(status->st_mode) || S_ISBLK(status->st_mode)) && !mirror.empty())
+            return fail(Errc::invalid_argument,
+                        quoted(one) +
+                            " is a device, and both halves of a mirrored pool must be files; use a "
+                            "file system that is mounted with the option dax");
     if (pool::is_same_file(named, mirror))
         return fail(Errc::invalid_argument,
                     quoted(named) + " cannot be its own mirror; name a new file");

@@ -15,7 +15,9 @@ namespace cinnabar::medium {
 // libpmemobj maps with such faults wherever they are granted. libpmem is not asked: of a mapping
 // that it did not make itself pmem_is_pmem always says no, and an environment variable makes it
 // pretend.
-Domain find_domain(int descriptor);
+//
+// A DAX device can only be mapped in multiples of `alignment_bytes`.
+Domain find_domain(int descriptor, size_t alignment_bytes = 1);
 
 // Was libpmem told by its environment (PMEM_IS_PMEM_FORCE) to take any mapping for persistent
 // memory? Asked with one that is none. Then libpmemobj flushes it, and writes no page back.

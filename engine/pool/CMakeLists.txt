@@ -1,15 +1,15 @@
 # The pool file. Only pmemobj/ knows libpmemobj.
 cinnabar_room(pool
-    SOURCES pool.cpp
+    SOURCES create.cpp pool.cpp
             catalogue/find_catalogue.cpp catalogue/superblock.cpp catalogue/tables.cpp
-            file/blocks.cpp file/file_watch.cpp file/growth.cpp file/pool_lock.cpp
-            file/pool_view.cpp file/raw_pool.cpp
+            file/blocks.cpp file/device.cpp file/file_watch.cpp file/growth.cpp file/place.cpp
+            file/pool_lock.cpp file/pool_view.cpp file/raw_pool.cpp
             mirror/compare_copies.cpp mirror/mirror.cpp mirror/mirror_files.cpp
             mirror/mirror_setup.cpp mirror/pairing.cpp
-            pmemobj/create.cpp pmemobj/layout.cpp pmemobj/metadata.cpp pmemobj/pool_mapping.cpp
-            pmemobj/probe.cpp
+            pmemobj/empty_pool.cpp pmemobj/layout.cpp pmemobj/metadata.cpp pmemobj/pool_mapping.cpp
+            pmemobj/probe.cpp pmemobj/working_copy.cpp
     USES format medium os
-    LIBRARIES PkgConfig::PMEMOBJ)
+    LIBRARIES PkgConfig::PMEMOBJ PkgConfig::PMEM)
 
 if(CINNABAR_WITH_LIBPMEMOBJCPP)
     target_sources(cinnabar_pool PRIVATE pmemobj/object_pool.cpp)

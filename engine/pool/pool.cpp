@@ -12,6 +12,7 @@
 #include "pool/catalogue/tables.hpp"
 #include "pool/file/blocks.hpp"
 #include "pool/mirror/mirror.hpp"
+#include "pool/pmemobj/metadata.hpp"
 #include "pool/pmemobj/pool_mapping.hpp"
 
 namespace cinnabar::pool {
@@ -34,7 +35,7 @@ Error explain_lock_failure(Error error, const std::filesystem::path& path) {
 
 struct Pool::Impl {
     std::unique_ptr<PoolLock> file_lock;
-    PoolMapping pool;
+    std::unique_ptr<PoolMapping> pool;  // It is null once the pool is closed.
     const uint32_t life = begin_life();
     const pid_t owner = ::getpid();
     std::filesystem::path path;
@@ -46,7 +47,8 @@ struct Pool::Impl {
     format::Superblock superblock;
     std::vector<std::string> notes;
     mutable std::mutex tables;
-    os::KnownMapping mapping;
+    std::atomic<bool> has_failed_change = false;
+    bool has_failed_sync = false;
     std::optional<FileWatch> watch;
     std::optional<Growth> growth;
     std::unique_ptr<Mirror> mirror;
@@ -60,9 +62,11 @@ struct Pool::Impl {
     Result<void> check_content() const;
     Result<void> check_path() const;
     Result<void> advance_epoch(bool is_open);
+    bool is_durable_in_pages() const;
+    Result<void> sync_files() const;
     Result<void> close();
     void lay_out(const Probed& probed);
-    void replace_damaged_copy(const Probed& probed);
+    Result<void> replace_damaged_copy(const Probed& probed);
     Result<void> writable() const;
     Catalogue& catalogue() const { return *space.catalogue; }
 
@@ -77,8 +81,8 @@ struct Pool::Impl {
     Result<void> keep_mark_of_last(const ServiceRow& last);
     template <class T>
     Result<void> store(T& place, const T& value);
-    template <class T>
-    Result<void> copy_to_mirror(const T& place);
+    using Write = Result<void> (PoolMapping::*)(uint64_t, Bytes);
+    Result<void> write(Write how, const void* place, Bytes value);
 };
 
 Pool::Impl::~Impl() {
@@ -90,31 +94,48 @@ bool Pool::Impl::is_owner() const {
     return alive_word().load(std::memory_order_relaxed) == life && owner == ::getpid();
 }
 
+// An emulated pool promises nothing about its pages. An open that has failed has no Growth yet.
+bool Pool::Impl::is_durable_in_pages() const {
+    return !read_only && growth && medium.domain == Domain::page && !file_lock->is_mandatory();
+}
+
+// It fails if any write-back has failed since the open, whichever thread was told of that.
+Result<void> Pool::Impl::sync_files() const {
+    if (!is_durable_in_pages()) return {};
+    return file_lock->locked_file().sync().and_then(
+        [this] { return mirror ? mirror->sync() : Result<void>(); });
+}
+
 // In a child after fork the pool belongs to the parent: libpmemobj would write to it.
 Result<void> Pool::Impl::close() {
-    if (pool.base() == nullptr) return {};
+    if (!pool) return {};
     const bool is_watched = is_owner() && watch;
-    const Result<void> content = is_watched ? watch->check_content() : Result<void>{};
-    Result<void> place = is_watched && content
-                             ? check_content().and_then([this] { return check_path(); })
-                             : Result<void>{};
-    if (is_watched && is_epoch_open && content && place) place = advance_epoch(false);
-    // Before it is unmapped: what is mapped at this place afterwards is somebody else's.
-    mapping.forget();
+    const Result<void> sound =
+        is_watched ? watch->check_content().and_then([this] { return sync_files(); })
+                   : Result<void>{};
+    Result<void> done =
+        is_watched && sound ? check_content().and_then([this] { return check_path(); }) : sound;
+    if (is_watched && is_epoch_open && done) done = advance_epoch(false);
+    const bool is_clean = done && !has_failed_sync && is_durable_in_pages();
     const os::ForkBarrier barrier;
     const std::unique_ptr<PoolLock> released_last = std::move(file_lock);
+    const std::unique_ptr<PoolMapping> mapping = std::move(pool);
     mirror.reset();
     watch.reset();
     growth.reset();
-    if (is_owner() && content) {
-        pool.close(path);
-        return place;
+    if (!is_owner() || !sound || has_failed_change) {
+        mapping->abandon(!is_owner());
+        return done;
     }
-    pool.abandon();
-    return content;
+    auto closed = mapping->close();
+    if (closed && is_clean) closed = set_clean_mark(released_last->locked_file());
+    return done ? closed : done;
 }
 
 Result<void> Pool::Impl::check_content() const {
+    if (has_failed_change)
+        return fail(Errc::failed, "an earlier change of the tables of " + name +
+                                      " could not be written: close the log and open it again");
     if (!watch) return {};
     return watch->check_content().and_then(
         [this] { return mirror ? mirror->check_content() : Result<void>{}; });
@@ -150,37 +171,30 @@ Result<void> Pool::Impl::advance_epoch(bool is_open) {
 void Pool::Impl::lay_out(const Probed& probed) {
     superblock = probed.superblock;
     notes = probed.notes;
-    if (pool.had_unsafe_shutdown()) notes.push_back(name + " " + kUnsafeShutdown);
+    if (pool->had_unsafe_shutdown()) notes.push_back(name + " " + kUnsafeShutdown);
     file_bytes = probed.file_bytes;
-    space = space_of(superblock, pool.base(), probed.catalogue_offset);
+    space = space_of(superblock, pool->base(), probed.catalogue_offset);
     if (!read_only) space.unmap_pages = os::unmap_pages;
 }
 
-// From here on both copies verify.
-void Pool::Impl::replace_damaged_copy(const Probed& probed) {
-    Catalogue& to = catalogue();
-    if (probed.copy_a_damaged)
-        pool.pmemobj().memcpy_persist(&to.superblock_a, &superblock, sizeof(superblock));
-    if (probed.copy_b_damaged)
-        pool.pmemobj().memcpy_persist(&to.superblock_b, &superblock, sizeof(superblock));
+// From here on both copies verify. The mirror gets them when it begins to follow.
+Result<void> Pool::Impl::replace_damaged_copy(const Probed& probed) {
+    if (!probed.copy_a_damaged && !probed.copy_b_damaged) return {};
+    return pool->store(probed.catalogue_offset + (probed.copy_a_damaged ? 0 : kCopyBOffset),
+                       std::as_bytes(std::span(&superblock, 1)));
 }
 
 Result<void> Pool::Impl::writable() const {
     if (read_only)
         return fail(Errc::read_only, name + " was opened read-only; open it for writing");
-    return {};
+    return has_failed_change ? check_content() : Result<void>();
 }
 
 // Makes `row` hold `value` with its checksum, whole or not at all. A free row is all zeros.
 template <class Row>
 Result<void> Pool::Impl::change(Row& row, Row value) {
     if (!format::same_bytes(value, Row{})) value.sum = row_sum(space.id, value);
-    try {
-        pool.pmemobj().copy_atomically(&row, std::as_bytes(std::span(&value, 1)));
-    } catch (const std::exception& error) {
-        return fail(Errc::io, "cannot change the tables of " + name + ": " + error.what());
-    }
-    return copy_to_mirror(row);
+    return write(&PoolMapping::change, &row, std::as_bytes(std::span(&value, 1)));
 }
 
 template <class Row, size_t kRows>
@@ -232,14 +246,16 @@ Result<void> Pool::Impl::keep_mark_of_last(const ServiceRow& last) {
 
 template <class T>
 Result<void> Pool::Impl::store(T& place, const T& value) {
-    pool.pmemobj().memcpy_persist(&place, &value, sizeof place);
-    return copy_to_mirror(place);
+    return write(&PoolMapping::store, &place, std::as_bytes(std::span(&value, 1)));
 }
 
-template <class T>
-Result<void> Pool::Impl::copy_to_mirror(const T& place) {
-    if (!mirror) return {};
-    return mirror->write(space.offset_of(&place), std::as_bytes(std::span(&place, 1)));
+Result<void> Pool::Impl::write(Write how, const void* place, Bytes value) {
+    const uint64_t offset = space.offset_of(place);
+    auto done = std::invoke(how, *pool, offset, value);
+    if (done) return mirror ? mirror->write(offset, value) : done;
+    has_failed_change = true;
+    done.error().message += "; close the log, and open it again when the device works";
+    return done;
 }
 
 Result<void> check_catalogue_readable(const Space& space, const std::string& pool_name) {
@@ -267,9 +283,15 @@ Result<Probed> Pool::Impl::lock_and_map(const std::filesystem::path& named,
                                         std::chrono::steady_clock::time_point deadline) {
     auto acquired = PoolLock::acquire(path, PoolLock::Access::write, deadline, !read_only);
     if (!acquired) return fail(explain_lock_failure(std::move(acquired.error()), path));
+    // Without the clean mark, a write-back may have failed. A foreign file is left alone.
+    const os::File file = (*acquired)->file();
+    const bool reloads = !read_only && options.emulate == Emulate::no && !has_clean_mark(file) &&
+                         (has_layout_name(file) || Pairing::find(named));
+    if (reloads)
+        if (auto done = (*acquired)->reload(); !done) return fail(std::move(done.error()));
     std::unique_ptr<Mirror> locked;
     if (!read_only && options.mirror_scope) {
-        auto opened = Mirror::open(named, (*acquired)->file(), *options.mirror_scope, deadline);
+        auto opened = Mirror::open(named, file, *options.mirror_scope, reloads, deadline);
         if (!opened) return fail(std::move(opened.error()));
         locked = std::move(*opened);
     }
@@ -290,17 +312,15 @@ Result<Probed> Pool::Impl::probe_and_map(std::unique_ptr<PoolLock>& lock,
     if (!probed) return probed;
     // An interrupted growth is taken back.
     auto done = probed->is_longer && !read_only ? file.resize(probed->file_bytes) : Result<void>();
-    if (done) done = (read_only ? check_space_to_read : allocate_blocks)(file, probed->file_bytes);
+    if (done && !probed->is_dax_device)
+        done = (read_only ? check_space_to_read : allocate_blocks)(file, probed->file_bytes);
     if (!done) return fail(std::move(done.error()));
 
     const os::ForkBarrier barrier;
-    lock->hand_over_flock();
-    auto opened = PoolMapping::open(file, probed->file_bytes, options);
+    auto opened = PoolMapping::open(*lock, *probed, options);
     if (!opened) return fail(std::move(opened.error()));
     pool = std::move(*opened);
     file_lock = std::move(lock);
-    file_lock->take_back_flock();
-    file_lock->replace_in_children(pool.base(), whole_pages_of(probed->file_bytes));
     return probed;
 }
 
@@ -325,7 +345,6 @@ Result<Pool> Pool::open(const std::filesystem::path& named, const OpenOptions& o
     if (probed->is_longer && options.read_only)
         impl->watch->expect_size(probed->file_bytes, UINT64_MAX);
     impl->lay_out(*probed);
-    impl->mapping.know(path, impl->space.base, whole_pages_of(impl->file_bytes));
     if (auto done = check_catalogue_readable(impl->space, impl->name); !done)
         return fail(done.error());
     const Catalogue& catalogue = impl->catalogue();
@@ -335,24 +354,27 @@ Result<Pool> Pool::open(const std::filesystem::path& named, const OpenOptions& o
     // A read-only open takes damage as it is: whoever reads reports it.
     if (!options.read_only) {
         if (probed->domain == Domain::page && options.emulate == Emulate::no &&
-            medium::libpmem_pretends(impl->space.base))
+            impl->pool->is_in_place() && medium::libpmem_pretends(impl->space.base))
             return fail(Errc::invalid_argument,
                         impl->name +
                             " is not on persistent memory, but PMEM_IS_PMEM_FORCE makes libpmemobj "
                             "assume so: a new stream would not be durable; unset the variable, or "
                             "open the pool in emulated mode");
-        impl->replace_damaged_copy(*probed);
+        if (auto done = impl->replace_damaged_copy(*probed); !done) return fail(done.error());
         if (impl->mirror)
             if (auto done = impl->mirror->follow(*probed, impl->space); !done)
                 return fail(done.error());
         if (auto done = check_tables(impl->space, impl->name); !done) return fail(done.error());
     }
     Probed slower = *probed;
-    if (impl->mirror) slower.domain = std::max(slower.domain, impl->mirror->probed().domain);
+    if (impl->mirror) {
+        slower.domain = std::max(slower.domain, impl->mirror->probed().domain);
+        slower.may_be_volatile &= impl->mirror->probed().may_be_volatile;
+    }
     impl->medium = medium_of(slower, options.emulate, options.modelled);
     Pool pool(std::move(impl));
-    pool.impl_->growth.emplace(os::File(pool.descriptor(), path), probed->domain,
-                               Bytes(pool.space().base, probed->file_bytes));
+    pool.impl_->growth.emplace(os::File(pool.descriptor(), path), pool.impl_->pool->mapped_file(),
+                               probed->domain, Bytes(pool.space().base, probed->file_bytes));
     return pool;
 }
 
@@ -398,6 +420,10 @@ void Pool::admit_readers() {
     impl_->file_lock->admit_readers();
 }
 
+void Pool::note_failed_sync() {
+    impl_->has_failed_sync = true;
+}
+
 Result<void> Pool::close() {
     return impl_ ? impl_->close() : Result<void>{};
 }
@@ -434,7 +460,7 @@ Result<void> Pool::check_path() const {
     return impl_->check_path();
 }
 bool Pool::had_unsafe_shutdown() const {
-    return impl_->pool.had_unsafe_shutdown();
+    return impl_->pool->had_unsafe_shutdown();
 }
 
 // --- tables -------------------------------------------------------------------------------------

@@ -4,7 +4,7 @@
 //
 // A Pool may be used by several threads; its table calls take a lock of their own. A file is open
 // as one Pool at a time, even read-only; a PoolView reads it beside that one. In a child after
-// fork, a Pool may only be destroyed, which unmaps the file, keeps its addresses reserved, and
+// fork, a Pool may only be destroyed, which unmaps the file and
 // writes nothing. The child does not hold the lock (pool_lock.hpp).
 #pragma once
 
@@ -24,6 +24,7 @@ struct CreateOptions {
     uint32_t segments_min = kSegmentsMin;  // fewer are an error
     uint64_t max_pool_bytes = 0;           // 0: the pool does not grow by itself
     std::filesystem::path copy_of = {};    // A copy that root makes gets the owner of this file.
+    bool overwrite_device = false;
 };
 
 // A pool whose file has become longer.
@@ -75,11 +76,13 @@ std::vector<ServiceInfo> services_in(const Space& space);
 // The smallest and the greatest pool_bytes that create() takes.
 uint64_t pool_bytes_min(uint64_t segment_bytes, uint32_t segments = kSegmentsMin);
 inline constexpr uint64_t kPoolBytesMax = uint64_t{255} << 30;
+// The greatest pool that fits if `path` is a DAX device, and otherwise nothing.
+std::optional<uint64_t> pool_bytes_on_device(const std::filesystem::path& path);
 
 // Makes a pool file of mode 0600 with os::create_file, so `path` names a whole pool or nothing. It
-// is durable at return. If `fill` is empty, the pool has no streams. Errors: invalid_argument,
-// already_exists, not_found, permission, disk_full, cannot_map, io, no_memory, no_resource, and
-// those of `fill`.
+// is durable at return. If `fill` is empty, the pool has no streams. A DAX device is erased, and
+// gets its header last. Errors: invalid_argument, already_exists, not_found, permission, disk_full,
+// cannot_map, io, locked, no_memory, no_resource, and those of `fill`.
 Result<void> create_pool(const std::filesystem::path& path, const CreateOptions& options,
                          const Fill& fill = {});
 
@@ -123,7 +126,8 @@ class Pool {
     // An open for writing fails with unsafe_shutdown instead, unless the options accept it.
     bool had_unsafe_shutdown() const;
 
-    // See FileWatch. The path of a read-only pool is not checked. Errors: replaced.
+    // See FileWatch. The path of a read-only pool is not checked. Errors: replaced, mirror_lost,
+    // failed (a table change could not be written).
     Result<void> check_content() const;
     Result<void> check_path() const;
 
@@ -143,7 +147,8 @@ class Pool {
     void admit_readers();
 
     // Table changes are durable at return, and whole or not at all after a crash. Each may return
-    // read_only, and io where the change could not be made.
+    // read_only, and io or disk_full if a write fails. The next open then finds the change whole or
+    // not at all, and all further changes return failed.
     //
     // Gives the stream a number that no stream of this pool ever had, also after a crash.
     // invalid_argument (name), already_exists, full.
@@ -173,7 +178,12 @@ class Pool {
     std::vector<StreamInfo> streams() const;
     std::vector<ServiceInfo> services() const;
 
-    // Unmaps the pool and lets others open it. A second call does nothing. replaced, io.
+    // A sync of the log has failed, so the next open must not trust the page cache. close() learns
+    // of a failed write-back by itself, but not of a failed flush of the device's own cache.
+    void note_failed_sync();
+
+    // Unmaps the pool and lets others open it. A second call does nothing. Errors: replaced,
+    // failed, and io or disk_full if any write-back of its files has failed since the open.
     Result<void> close();
 
   private:

@@ -81,7 +81,7 @@ namespace cinnabar {
     X(kept_headers_not_accepted)                                                       \
     X(frames_not_accepted)                                                             \
     X(nothing_accepted)                                                                \
-    X(first_page_accepted)     /* and no other of a range */                           \
+    X(first_page_accepted)     /* and no other is reloaded */                          \
     X(weak_testimony_believed) /* of a life on a medium that asked for less */         \
     X(cut_not_erased)                                                                  \
     X(tail_erased_in_part)      /* the rest is left for the next recovery */           \

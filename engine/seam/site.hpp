@@ -57,7 +57,7 @@ namespace cinnabar {
     X(superblock_flush)                                                                \
     X(superblock_fence)                                                                \
     /* recovery */                                                                     \
-    X(accept_store) /* page domain: accepted bytes stored again, for msync to write */ \
+    X(accept_store) /* page domain: an open reloads the pages that failed to write  */ \
     X(accept_flush)                                                                    \
     X(accept_fence)                                                                    \
     X(erase_store)                                                                     \

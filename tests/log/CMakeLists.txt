@@ -11,6 +11,10 @@ cinnabar_test(log
             stalled_writer_test.cpp
             ../medium/instruction.cpp ../medium/single_step.cpp
     LIBRARIES log UNOPTIMISED)
+# This program replaces the calls that sync, so it is separate. It mounts file systems.
+if(NOT CMAKE_CROSSCOMPILING)
+    cinnabar_test(log_disk_errors SOURCES disk_errors_test.cpp LIBRARIES log UNOPTIMISED)
+endif()
 foreach(file_system xfs overlay tmpfs)
     add_test(NAME file_systems.${file_system} COMMAND
              ${CMAKE_CURRENT_SOURCE_DIR}/file_systems_test $<TARGET_FILE:test_log> ${file_system})

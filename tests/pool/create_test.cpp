@@ -217,6 +217,20 @@ Result<void> mount_small_tmpfs(const std::filesystem::path& path) {
     return {};
 }
 
+TEST_P(Create, NamesDevicesAndNeverAdvisesToRemoveThem) {
+    const auto refusal_of = [](const std::filesystem::path& path) {
+        const auto made = create_pool(path, {kPoolBytes, kSegmentBytes, 4, 0, {}, true});
+        return made ? std::string() : made.error().message;
+    };
+    EXPECT_TRUE(contains(refusal_of("/dev/null"), "is a device, but not a DAX device"));
+    EXPECT_TRUE(contains(refusal_of("/dev/dax999.0"), "there is no device"));
+    EXPECT_FALSE(std::filesystem::remove("/dev/dax999.0"));
+    // No driver has this number, and only root can make the node.
+    if (::mknod(path_.c_str(), S_IFBLK | 0600, 0) != 0) return;
+    EXPECT_TRUE(contains(refusal_of(path_), "is a block device"));
+    EXPECT_TRUE(contains(open_error().message, "is a block device"));
+}
+
 TEST_P(Create, AFullDiskIsNamedAndLeftEmpty) {
     const Outcome full = in_child([&]() -> Result<void> {
         if (auto done = mount_small_tmpfs(folder_); !done) return done;

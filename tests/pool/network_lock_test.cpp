@@ -21,8 +21,15 @@ extern "C" int flock(int fd, int operation) noexcept {
         errno = EWOULDBLOCK;
         return -1;
     }
-    // libpmemobj also asks for an exclusive flock on a descriptor that is open for reading.
+    // libpmemobj also asks for an exclusive flock on a descriptor that is open for reading. NFS
+    // refuses that, but its working copy is not on NFS.
     const bool writable = (::fcntl(fd, F_GETFL) & O_ACCMODE) != O_RDONLY;
+    struct stat status = {};
+    if (pretended_magic == NFS_SUPER_MAGIC && (operation & LOCK_EX) != 0 && !writable &&
+        ::fstat(fd, &status) == 0 && status.st_nlink != 0) {
+        errno = EBADF;
+        return -1;
+    }
     struct flock all = {};
     all.l_type = writable ? F_WRLCK : F_RDLCK;
     if ((operation & LOCK_UN) != 0) all.l_type = F_UNLCK;
@@ -50,6 +57,8 @@ TEST_P(NetworkLock, ThePoolOpensAndExcludesOthers) {
         EXPECT_TRUE(pool.add_stream(std::to_string(magic), false));
         EXPECT_EQ(open_error().code, Errc::locked);
         EXPECT_EQ(pool.descriptor() >= 0, magic == NFS_SUPER_MAGIC);
+        EXPECT_TRUE(pool.close());
+        EXPECT_EQ(open({.read_only = true}).streams().back().name, std::to_string(magic));
     }
 }
 

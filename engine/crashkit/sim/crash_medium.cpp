@@ -18,6 +18,10 @@ namespace {
 using format::kPageBytes;
 constexpr size_t kHeaderBytes = sizeof(FrameWords);
 
+uint64_t page_of(uint64_t line) {
+    return line * kLineBytes / kPageBytes;
+}
+
 }  // namespace
 
 CrashMedium::CrashMedium(std::span<std::byte> live, Domain domain)
@@ -30,6 +34,7 @@ CrashMedium::CrashMedium(std::span<std::byte> live, const CrashMedium& killed)
     : CrashMedium(live, killed.domain_) {
     CNB_CHECK(std::ranges::equal(live, killed.live_));
     pending_ = killed.pending_;
+    failed_pages_ = killed.failed_pages_;
     sequence_ = killed.sequence_;
     kill();
 }
@@ -55,11 +60,23 @@ void CrashMedium::kill() {
 }
 
 void CrashMedium::drop_unwritten_pages(std::mt19937_64& random) {
+    while (!failed_pages_.empty()) drop_first_failed_page(random);
+}
+
+void CrashMedium::drop_first_failed_page(std::mt19937_64& random) {
+    const uint64_t page = failed_pages_.extract(failed_pages_.begin()).value();
     std::erase_if(pending_, [&](const auto& entry) {
         const auto& [line, pending] = entry;
-        if (pending.written_off) put_line(live_, line, pending.drawn(random));
-        return pending.written_off;
+        if (page_of(line) == page) put_line(live_, line, pending.drawn(random));
+        return page_of(line) == page;
     });
+}
+
+void CrashMedium::reload() {
+    if (failed_pages_.empty() || is_dropped(Site::accept_store)) return;
+    std::mt19937_64 random(sequence_);
+    if (mutant(Mutant::first_page_accepted)) return drop_first_failed_page(random);
+    drop_unwritten_pages(random);
 }
 
 std::vector<std::byte> CrashMedium::image_of_power_loss(std::mt19937_64& random) const {
@@ -75,11 +92,13 @@ void CrashMedium::lose_power(std::mt19937_64& random) {
 void CrashMedium::go_back_to(std::span<const std::byte> image) {
     std::copy_n(image.data(), image.size(), live_.data());
     pending_.clear();
+    failed_pages_.clear();
     forget_process();
 }
 
 void CrashMedium::begin_here() {
     pending_.clear();
+    failed_pages_.clear();
 }
 
 // All of them, or these words alone.
@@ -121,7 +140,6 @@ void CrashMedium::store_words(Site site, Unit::Kind kind, std::byte* to, const s
         unit.apply_to(value);
         put_line(live_, line, value);
         asked_for_[line] = false;
-        dirty_page(line);
         if (std::ranges::any_of(pending.units, [&](const Unit& other) {
                 return (other.kind == Unit::Kind::non_temporal) !=
                        (kind == Unit::Kind::non_temporal);
@@ -159,15 +177,6 @@ void CrashMedium::tell(Trace::Kind kind, Site site, const std::byte* from, size_
         for (auto [line, last] = lines_of(from, length); line <= last; ++line)
             lines.push_back(line);
     trace_->add(kind, std::string(name_of(site)), std::move(lines), pending_, domain_);
-}
-
-// A store makes its whole page count as dirty again.
-void CrashMedium::dirty_page(uint64_t line) {
-    constexpr uint64_t lines = kPageBytes / kLineBytes;
-    const uint64_t first = line / lines * lines;
-    for (auto at = pending_.lower_bound(first); at != pending_.end() && at->first < first + lines;
-         ++at)
-        at->second.written_off = false;
 }
 
 void CrashMedium::store8(Site site, uint64_t* word, uint64_t value) {
@@ -370,7 +379,8 @@ Result<void> CrashMedium::sync(Site site, const std::byte* from, size_t length) 
         note_idle(counts_.idle_fences, site, "sync", is_first);
     while (at != pending_.end() && at->first <= last) {
         PendingLine& pending = at->second;
-        if (!pending.written_off) settle(pending, pending.units.size(), current_thread());
+        if (!failed_pages_.contains(page_of(at->first)))
+            settle(pending, pending.units.size(), current_thread());
         at = pending.units.empty() ? pending_.erase(at) : std::next(at);
     }
     if (trace_ != nullptr) tell(Trace::Kind::sync, site, nullptr, 0);
@@ -381,7 +391,7 @@ Result<void> CrashMedium::sync(Site site, const std::byte* from, size_t length) 
 
 Result<void> CrashMedium::report_write_back_error() {
     fail_sync_ = false;
-    for (auto& [line, pending] : pending_) pending.written_off = true;
+    for (const auto& [line, pending] : pending_) failed_pages_.insert(page_of(line));
     switch_point();
     return fail(Errc::io, "msync: Input/output error (simulated)");
 }

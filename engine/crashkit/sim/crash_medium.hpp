@@ -91,12 +91,15 @@ class CrashMedium {
     // them is counted.
     void force_behind(Site site) { forced_ = site; }
     // The next sync reports an error, whatever range it asks for, and, as on Linux, the pages that
-    // could not be written count as clean until they are stored to again: a second sync succeeds
-    // and writes nothing. Here these are all pages that are dirty then.
+    // could not be written count as clean: a second sync succeeds and writes nothing. As on ext4 of
+    // Linux 6.12, later stores to them do not become durable either, until the pages are dropped.
+    // Here these are all pages that are dirty then.
     void fail_next_sync() { fail_sync_ = true; }
     // The system drops these pages and reads the file again, which holds of each line what `random`
     // draws: the live bytes change under whoever uses them.
     void drop_unwritten_pages(std::mt19937_64& random);
+    // Drops them as the open of a pool file does (os/reload.hpp). Its site is accept_store.
+    void reload();
 
     // Called before each store, with the offset in the live memory and what will stand there: who
     // runs over an image (sim/image.hpp) takes it back; others kill the process here.
@@ -149,7 +152,7 @@ class CrashMedium {
     bool is_dropped(Site site) const { return dropped_ && *dropped_ == site; }
     void store_words(Site site, Unit::Kind kind, std::byte* to, const std::byte* from,
                      size_t length, const std::vector<bool>* words = nullptr);
-    void dirty_page(uint64_t line);
+    void drop_first_failed_page(std::mt19937_64& random);
     void force(Site site, const std::byte* from, size_t length);
     void tell(Trace::Kind kind, Site site, const std::byte* from, size_t length) const;
     struct Lines {
@@ -171,6 +174,7 @@ class CrashMedium {
     const std::span<std::byte> live_;
     const Domain domain_;
     PendingLines pending_;
+    std::set<uint64_t> failed_pages_;  // Their write-back has failed, and they are still cached.
     uint64_t sequence_ = 0;  // of the next unit
     std::function<void(Site)> on_crash_point_;
     OnStore on_store_;

@@ -41,7 +41,6 @@ struct PendingLine {
     Line durable = {};
     std::vector<Unit> units;           // in the order of the stores
     std::map<size_t, size_t> flushed;  // by thread: units covered by a flush awaiting its fence
-    bool written_off = false;          // page domain: a failed write-back left the page "clean"
 
     // The newest cached store that no flush of the thread covers; nullptr: there is none.
     const Unit* unflushed(size_t thread) const;

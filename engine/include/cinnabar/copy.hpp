@@ -33,6 +33,7 @@ struct CopyOptions {
     uint64_t pool_bytes = 0;
     std::chrono::milliseconds lock_timeout{0};  // how long to wait for another process
     BulkRunner runner = {};  // Verifies and copies segments in parallel. Further error: aborted.
+    bool overwrite_device = false;  // As in CreateOptions. By default a copy fills a DAX device.
 };
 
 // A run of a stream that is lost: reading the new pool gives Errc::gap there.
@@ -86,7 +87,8 @@ struct RestoreOptions {
     bool with_released = false;
     uint64_t pool_bytes = 0;  // 0: as the backup, or enough to leave a quarter free
     std::chrono::milliseconds lock_timeout{0};
-    BulkRunner runner = {};  // As in CopyOptions.
+    BulkRunner runner = {};  // These two are as in CopyOptions.
+    bool overwrite_device = false;
 };
 
 // Makes a pool of a backup and of the segments that were archived since (Log::set_archive). The

@@ -66,6 +66,10 @@ struct CreateOptions {
     // (8 to 256 MiB) when less than a fifth is free, and at once when an append needs more. 0: the
     // pool keeps its size.
     uint64_t max_pool_bytes = 0;
+    // The path may be a DAX device such as /dev/dax0.0. The pool then takes its first pool_bytes,
+    // and max_pool_bytes must be 0. A device that holds anything but zeros is refused with
+    // already_exists, unless this is set, which erases all of it. A file is never overwritten.
+    bool overwrite_device = false;
 };
 
 // The pool runs out of segments.
@@ -477,12 +481,14 @@ class Log {
     // Creates a pool file, or leaves nothing behind. The file and its directory entry are durable
     // at return. It has no streams. Mode 0600.
     // Errors: already_exists, not_found (the directory), permission, disk_full, cannot_map,
-    // invalid_argument (sizes; CINNABAR_CPU_PATH, as for open), io.
+    // invalid_argument (sizes; a device other than a DAX device; CINNABAR_CPU_PATH, as for open),
+    // io, locked (the DAX device is in use).
     static Result<void> create(const std::filesystem::path& path,
                                const CreateOptions& options = {});
 
     // Opens a pool and recovers every stream: verifies what is not testified durable, makes durable
-    // what it accepts, erases what it cuts; only then returns.
+    // what it accepts, erases what it cuts; only then returns. If the pool is on a disk and was not
+    // closed without an error, its page cache is dropped first, and only the device is trusted.
     // Errors: not_found, permission, locked (the message names the process), not_a_pool,
     // wrong_layout, truncated, unsupported_version, cannot_map, io; disk_full (a sparse or
     // reflinked copy gets its own blocks first, and there are too few); unsafe_shutdown (only for
@@ -579,7 +585,8 @@ class Log {
 
     // Closes: writes a testifying frame to each stream that this life appended to, so that a later
     // loss of its last records is noticed; not where its segment is full or kept back (Reserve).
-    // Idempotent. Errors: io, failed, replaced. The log is closed in any case.
+    // Idempotent. Errors: io or disk_full (a write-back has failed since the open), failed,
+    // replaced. The log is closed in any case.
     Result<void> close();
 
   private:

@@ -33,6 +33,12 @@ struct MediumInfo {
     std::string flush;
     std::string file_system;    // "ext4", "tmpfs", ...; "unknown" where it has no name here
     std::string checksum_path;  // name_of(Crc32cPath)
+    // The memory is mapped directly, but the kernel does not report it as persistent. Volatile CXL
+    // memory and RAM that was declared with memmap= lose the pool when the power fails.
+    bool may_be_volatile = false;
+    // The file is on persistent memory, but goes through the page cache, because its file system is
+    // not mounted with the option dax.
+    bool lacks_dax_option = false;
 
     // One line for people: "cache_line domain, emulated on tmpfs, clwb".
     std::string sentence() const;

@@ -22,13 +22,19 @@ Result<CopyReport> make_copy(const pool::Space& old, const log::PoolSurvey& surv
                              uint64_t old_file_bytes, const std::filesystem::path& from,
                              const std::filesystem::path& to, const CopyOptions& options,
                              const PoolSource* live = nullptr) {
-    pool::CreateOptions create{options.pool_bytes, old.segment_bytes,
-                               std::max(survey.segments_needed(), pool::kSegmentsMin), 0, from};
+    pool::CreateOptions create{options.pool_bytes,
+                               old.segment_bytes,
+                               std::max(survey.segments_needed(), pool::kSegmentsMin),
+                               0,
+                               from,
+                               options.overwrite_device};
+    const auto device = pool::pool_bytes_on_device(to);
     if (create.pool_bytes == 0)
         create.pool_bytes =
-            std::max(old_file_bytes, pool::pool_bytes_min(old.segment_bytes, create.segments_min));
+            device.value_or(std::max(std::min(old_file_bytes, pool::kPoolBytesMax),
+                                     pool::pool_bytes_min(old.segment_bytes, create.segments_min)));
     if (const uint64_t most = format::superblock_of(*old.catalogue).max_pool_bytes;
-        most >= create.pool_bytes && most <= pool::kPoolBytesMax)
+        !device && most >= create.pool_bytes && most <= pool::kPoolBytesMax)
         create.max_pool_bytes = most;
     CopyReport report{.notes = survey.notes,
                       .pool_bytes = create.pool_bytes / format::kPageBytes * format::kPageBytes};
@@ -78,7 +84,9 @@ Result<CopyReport> restore(const std::filesystem::path& backup,
     if (auto done = log::continue_from_archive(*old.space(), archive, options, *survey); !done)
         return fail(std::move(done.error()));
     return log::make_restored_pool(*old.space(), *survey, old.file_bytes(), backup, to,
-                                   {.pool_bytes = options.pool_bytes, .runner = options.runner});
+                                   {.pool_bytes = options.pool_bytes,
+                                    .runner = options.runner,
+                                    .overwrite_device = options.overwrite_device});
 }
 
 // Only libpmemobj knows the device's count. Returns the warning, if there is one.

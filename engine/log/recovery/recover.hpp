@@ -18,8 +18,10 @@ class Recovery {
   public:
     using M = typename W::Medium;
 
-    Recovery(PoolMedium<W>& medium, SegmentPool<W>& segments, const PoolScan& scan)
-        : medium_(medium), segments_(segments), scan_(scan) {}
+    // `probed` is the space that was scanned, which finds unreadable pages.
+    Recovery(PoolMedium<W>& medium, SegmentPool<W>& segments, const PoolScan& scan,
+             const pool::Space& probed)
+        : medium_(medium), segments_(segments), scan_(scan), probed_(probed) {}
 
     // Before any stream is applied.
     Result<void> accept_what_streams_stand_on() {
@@ -132,6 +134,7 @@ class Recovery {
         std::byte* base = medium_.space().segments[stream.segments.back().segment];
         const uint64_t cut = format::kFramesOffset + stream.end - (end - span);
         const uint64_t length = medium_.space().segment_bytes - cut;
+        if (auto done = zero_unreadable(base + cut, length); !done) return done;
         for (uint64_t at = cut; at < cut + length; at += format::kLineBytes) {
             if (is_zero_line(base + at)) continue;
             if (M::mutant(Mutant::tail_erased_in_part) && report.lines_erased == 3) break;
@@ -146,6 +149,29 @@ class Recovery {
         }
         if (M::mutant(Mutant::zeros_not_accepted) && report.lines_erased == 0) return {};
         return accept_erased(base + cut, length);
+    }
+
+    // The scan has read up to the recovered end, so these pages hold no record. On a disk, a copy
+    // of whole pages is a system call that need not read them.
+    Result<void> zero_unreadable(std::byte* tail, uint64_t length) {
+        const std::vector<Bytes> lost = probed_.unreadable_in(tail, length);
+        for (const Bytes& pages : lost) {
+            auto* const first = const_cast<std::byte*>(pages.data());
+            if (medium_.domain() != Domain::page || first < tail ||
+                first + pages.size() > tail + length)
+                break;
+            const std::vector<std::byte> zeros(pages.size());
+            medium_.raw().copy(Site::erase_store, first, zeros.data(), zeros.size());
+        }
+        const std::vector<Bytes> left = lost.empty() ? lost : probed_.unreadable_in(tail, length);
+        if (left.empty()) return {};
+        const ByteRange range{probed_.offset_of(left.front().data()), left.front().size()};
+        return fail({Errc::io,
+                     "the pool cannot be read or overwritten after the end of a stream " +
+                         pool::bytes_text(range) +
+                         "; repair the device, or save the records with cinnabar copy",
+                     {},
+                     range});
     }
 
     bool is_zero_line(const std::byte* line) const {
@@ -163,6 +189,7 @@ class Recovery {
     PoolMedium<W>& medium_;
     SegmentPool<W>& segments_;
     const PoolScan& scan_;
+    const pool::Space& probed_;
     Maintenance maintenance_;
 };
 

@@ -338,7 +338,6 @@ class SegmentPool {
                 M::mutant(Mutant::nothing_accepted))
                 continue;
             std::byte* const holding = bases_[id.segment] + format::kHeaderOffset[1 - first];
-            medium_.dirty_pages(holding, sizeof(format::SegmentHeader));
             if (!batch.unsynced)
                 batch.unsynced = Unsynced{{Site::accept_flush, Site::accept_fence}, holding};
             batch.unsynced->length = static_cast<size_t>(holding - batch.unsynced->begin) +

@@ -54,9 +54,7 @@ class PoolMedium {
         return {offset, offset + length};
     }
 
-    // Makes the new segments part of the pool, durably. The syncs of the superblock still go
-    // through the old mapping, which reports the write-back errors from before the new one was
-    // made.
+    // Makes the new segments part of the pool, durably.
     Result<void> adopt(const pool::Grown& grown) {
         auto changed = change_superblock([&](format::Superblock& to) {
             to.extents = grown.superblock.extents;
@@ -109,25 +107,11 @@ class PoolMedium {
     }
 
     // Makes durable what an earlier life may have left in caches alone: it was read, and will be
-    // relied upon. Cold.
+    // relied upon. The pool has reloaded the pages whose write-back has failed. Cold.
     Result<void> accept(void* at, size_t length, Maintenance& maintenance,
                         PersistSites sites = {Site::accept_flush, Site::accept_fence}) {
         if (M::mutant(Mutant::nothing_accepted)) return {};
-        dirty_pages(static_cast<std::byte*>(at), length);
         return persist(sites, at, length, maintenance);
-    }
-
-    // A page that an earlier write-back failed on may count as clean: storing the same bytes again
-    // makes the next msync write it.
-    void dirty_pages(std::byte* bytes, size_t length) {
-        if (domain() != Domain::page) return;
-        const uintptr_t begin = reinterpret_cast<uintptr_t>(bytes);
-        for (uintptr_t at = begin & ~uintptr_t{7}; at < begin + length;
-             at = (at / format::kPageBytes + 1) * format::kPageBytes) {
-            auto* word = reinterpret_cast<uint64_t*>(at);
-            medium_.store8(Site::accept_store, word, *word);
-            if (M::mutant(Mutant::first_page_accepted)) return;
-        }
     }
 
     // Raises a register: the new value goes to the slot that does not hold the present one. Both

@@ -21,7 +21,8 @@ FileWatch::FileWatch(const os::File& file, uint64_t file_bytes)
 Result<void> FileWatch::check_content() const {
     const uint64_t bytes_min = bytes_min_;  // A growth may end during this call.
     const auto status = file_.status();
-    if (!status) return {};
+    // Programs such as cp cannot write to a DAX device.
+    if (!status || !S_ISREG(status->st_mode)) return {};
     const auto bytes = static_cast<uint64_t>(status->st_size);
     const auto run = run_identity_of(file_);
     // The canary is read last: after the end of the file, that would raise SIGBUS.

@@ -4,6 +4,7 @@
 
 #include "base/system_page.hpp"
 #include "format/codec.hpp"
+#include "os/dax.hpp"
 #include "os/fork_cleanup.hpp"
 #include "pool/catalogue/superblock.hpp"
 #include "pool/pmemobj/metadata.hpp"
@@ -40,6 +41,10 @@ format::Superblock with_extents_for(format::Superblock superblock, uint64_t file
 
 Result<uint64_t> Growth::check(uint64_t present_bytes, uint64_t wanted_bytes) const {
     const std::string doing = "grow " + quoted(file_.path()) + " to " + size_text(wanted_bytes);
+    if (os::dax_device_of(file_.status()))
+        return fail(
+            Errc::invalid_argument,
+            "cannot " + doing + ": a pool on a DAX device cannot grow; copy it into a larger pool");
     if (wanted_bytes < present_bytes)
         return fail(Errc::invalid_argument,
                     "cannot " + doing + ": it has " + size_text(present_bytes) +
@@ -86,15 +91,8 @@ Result<Grown> Growth::add_segments(const Space& present, uint64_t file_bytes) {
                  last_.size()};
 }
 
-// The mapping gets an open file description of its own. A sync through a shared one would consume
-// the write-back errors that the log's next msync has to report.
 Result<void> Growth::map(uint64_t file_bytes, uint64_t max_bytes) {
-    const std::string own = "/proc/self/fd/" + std::to_string(file_.descriptor());
-    const os::Descriptor file = os::Descriptor::open(own, O_RDWR);
-    if (const int number = errno; !file.valid())
-        return fail(os::system_error(
-            number, "open " + quoted(file_.path()) + " again, as " + own + ", to grow it"));
-    auto mapping = os::Mapping::map({file.get(), file_.path()}, access_for(domain_), file_bytes,
+    auto mapping = os::Mapping::map(mapped_, access_for(domain_), file_bytes,
                                     max_bytes >= file_bytes ? max_bytes : 2 * file_bytes);
     if (!mapping) return fail(std::move(mapping.error()));
     const os::ForkBarrier barrier;  // A child unmaps them.

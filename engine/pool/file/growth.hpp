@@ -20,9 +20,10 @@ inline os::Mapping::Access access_for(Domain domain) {
 // Owns the mappings that growth has added. One thread at a time.
 class Growth {
   public:
-    // `first` is libpmemobj's mapping.
-    Growth(os::File file, Domain domain, Bytes first)
-        : file_(std::move(file)), domain_(domain), last_(first) {}
+    // `first` is the mapping that the pool was opened with. The new ones are made through `mapped`,
+    // which has been open as long, so that a sync through them reports every error since then.
+    Growth(os::File file, os::File mapped, Domain domain, Bytes first)
+        : file_(std::move(file)), mapped_(std::move(mapped)), domain_(domain), last_(first) {}
 
     // The size that a request comes to. Changes nothing. Errors: invalid_argument, disk_full,
     // unsupported_version.
@@ -36,6 +37,7 @@ class Growth {
     Result<void> map(uint64_t file_bytes, uint64_t max_bytes);
 
     const os::File file_;
+    const os::File mapped_;
     const Domain domain_;  // The real one, whatever is emulated.
     std::vector<std::unique_ptr<os::Mapping>> mappings_;
     std::vector<Bytes> earlier_;

@@ -6,7 +6,11 @@
 #include <thread>
 
 #include "base/fork_guard.hpp"
+#include "medium/domain.hpp"
+#include "os/dax.hpp"
 #include "os/file_system.hpp"
+#include "os/reload.hpp"
+#include "pool/file/place.hpp"
 
 namespace cinnabar::pool {
 
@@ -82,6 +86,7 @@ PoolLock::~PoolLock() {
     mapping_ = nullptr;
     lock_ = Descriptor(-1);
     file_ = Descriptor(-1);
+    mapped_ = Descriptor(-1);
 }
 
 Result<std::unique_ptr<PoolLock>> PoolLock::acquire(const std::filesystem::path& path,
@@ -106,8 +111,9 @@ Result<void> PoolLock::try_lock(const std::filesystem::path& path, Access access
     const std::string name = quoted(path);
     const auto status = os::status_of(path);
     if (!status) return os::failed_to("open", path);
-    // Opening a device or a FIFO can block, or have effects.
-    if (!S_ISREG(status->st_mode)) return fail(Errc::not_a_pool, name + " is not a regular file");
+    // Opening another device or a FIFO can block, or have effects.
+    if (!os::is_file_or_dax_device(status))
+        return fail(Errc::not_a_pool, name + " " + why_no_pool(status->st_mode));
 
     const os::ForkBarrier barrier;
     lock_ = open_pool_file(path, access);
@@ -136,6 +142,26 @@ bool PoolLock::is_at(const std::filesystem::path& path) const {
            os::is_same_file(named, file().status());
 }
 
+Result<os::File> PoolLock::open_for_mapping() {
+    if (mandatory_) return file();
+    const os::ForkBarrier barrier;
+    mapped_ = Descriptor::open(path_, O_RDWR | O_NONBLOCK);
+    if (!mapped_.valid()) return os::failed_to("open", path_);
+    const os::File opened(mapped_.get(), path_);
+    if (os::is_same_file(opened.status(), file().status())) return opened;
+    return fail(Errc::io, quoted(path_) + " was replaced while it was being opened; try again");
+}
+
+// Directly mapped memory has no page cache.
+Result<void> PoolLock::reload() const {
+    if (os::dax_device_of(file().status()) || medium::find_domain(file_.get()) != Domain::page)
+        return {};
+    return os::reload_from_device(file()).and_then([this] {
+        const bool has_seen_all = locked_file().sync().has_value();
+        return has_seen_all ? Result<void>() : locked_file().sync();
+    });
+}
+
 void PoolLock::admit_readers() {
     lock_byte(lock_.get(), kReadyLockByte, F_WRLCK);
 }
@@ -161,6 +187,7 @@ void PoolLock::drop_in_child() {
         os::revoke_mapping(mapping_, mapping_bytes_);
     lock_ = Descriptor(-1);
     file_ = Descriptor(-1);
+    mapped_ = Descriptor(-1);
 }
 
 Error locked_error(const std::filesystem::path& path) {

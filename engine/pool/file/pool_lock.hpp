@@ -6,6 +6,11 @@
 //   in /proc/locks. libpmemobj insists on taking the flock itself, so it is handed over for that.
 //
 // A child of fork() keeps neither part (fork_cleanup.hpp).
+//
+// Linux reports a write-back error once to each open file description of the file. So each party
+// that acknowledges anything has a description of its own, and sees every error whatever the others
+// do: group commit has open_for_mapping(), and table changes and close have locked_file(). All
+// other IO uses file(). FAULT_MODEL.md lists the users.
 #pragma once
 
 #include <algorithm>
@@ -49,7 +54,7 @@ class PoolLock {
 
     // Tries until `deadline`, and at least once. If it is patient, it also waits for readers that
     // are inspecting the pool.
-    // Errors: locked (naming the holder), not_found, permission, not_a_pool (no regular file), io.
+    // Errors: locked (naming the holder), not_found, permission, not_a_pool (wrong kind), io.
     static Result<std::unique_ptr<PoolLock>> acquire(const std::filesystem::path& path,
                                                      Access access,
                                                      std::chrono::steady_clock::time_point deadline,
@@ -62,6 +67,14 @@ class PoolLock {
     // The locked file, for IO and mappings, which do not prolong the lock. Its descriptor is -1 in
     // a child of fork().
     os::File file() const { return {file_.get(), path_}; }
+
+    // The descriptor that holds the lock. It must not be mapped.
+    os::File locked_file() const { return {lock_.get(), path_}; }
+    // Opens the file once more for writing, until this object goes. Errors: io, no_resource.
+    Result<os::File> open_for_mapping();
+
+    // As os::reload_from_device. No descriptor of this object reports an earlier error afterwards.
+    Result<void> reload() const;
 
     // Whether the file system refuses IO through all descriptors but the one that holds the flock.
     bool is_mandatory() const { return mandatory_; }
@@ -79,8 +92,9 @@ class PoolLock {
     // on its mapping to keep the flock, which a mapping on overlayfs does not do.
     void take_back_flock();
 
-    // Names the mapping that keeps libpmemobj's flock. A child of fork() gets a private mapping of
-    // the file in its place: records stay readable there, and stores do not reach the file.
+    // Names the log's mapping, which may keep libpmemobj's flock. A child of fork() gets a private
+    // mapping of the file in its place: records stay readable there, and stores do not reach the
+    // file.
     void replace_in_children(void* base, size_t length);
 
   private:
@@ -93,6 +107,7 @@ class PoolLock {
     std::filesystem::path path_;
     os::Descriptor lock_{-1};
     os::Descriptor file_{-1};
+    os::Descriptor mapped_{-1};
     bool mandatory_ = false;
     bool met_inspector_ = false;
     void* mapping_ = nullptr;

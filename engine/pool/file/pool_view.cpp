@@ -5,6 +5,7 @@
 
 #include "base/shared_word.hpp"
 #include "format/codec.hpp"
+#include "os/dax.hpp"
 #include "pool/catalogue/superblock.hpp"
 #include "pool/catalogue/tables.hpp"
 #include "pool/file/blocks.hpp"
@@ -19,7 +20,7 @@ namespace {
 using Access = os::Mapping::Access;
 
 Result<void> open_to_read(const std::filesystem::path& path, os::File& opened) {
-    if (const auto status = os::status_of(path); status && S_ISREG(status->st_mode))
+    if (os::is_file_or_dax_device(os::status_of(path)))
         return os::File::open(path, O_RDONLY).map([&](const os::File& file) { opened = file; });
     return probe(path).and_then([&](const Probed&) -> Result<void> {
         return fail(Errc::io, quoted(path) + " was replaced while it was being opened; try again");
@@ -118,8 +119,9 @@ Result<void> PoolView::try_open(const OpenOptions& options) {
     }
     const os::ForkBarrier barrier;
     lock_byte(file_.descriptor(), kInspectorLockByte, F_RDLCK);
-    auto opened = inspect(options);
-    if (!opened && opened.error().code == Errc::permission)
+    const bool is_device = os::dax_device_of(file_.status()).has_value();
+    auto opened = is_device ? Result<void>() : inspect(options);
+    if (is_device || (!opened && opened.error().code == Errc::permission))
         opened =
             PoolLock::acquire(path_, PoolLock::Access::read, {}, false).and_then([&](const auto&) {
                 return probe_and_map(options);
@@ -200,7 +202,7 @@ std::shared_ptr<const Space> PoolView::space() {
     if (!is_private_ && catalogue.superblock_a == superblock_) return space_;
     const format::Superblock now = format::superblock_of(catalogue);
     const auto end = end_of_segments(now, catalogue_offset_);
-    const uint64_t file_bytes = file_.size();
+    const uint64_t file_bytes = os::dax_device_of(file_.status()) ? file_bytes_ : file_.size();
     if (is_intact(now) && now.pool_id == superblock_.pool_id && end && *end <= file_bytes &&
         (is_private_ || now != superblock_))
         (void)map(now, file_bytes, false);

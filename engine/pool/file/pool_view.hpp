@@ -3,8 +3,8 @@
 // It holds no lock, so a writer may open the pool at any time, and every byte may change while it
 // is read. If there is no writer, the open locks the pool for a moment, to let libpmemobj verify
 // its metadata and roll back an interrupted change of a table row. That needs write permission, and
-// is left out without it. What a mirror has better is corrected in a private mapping, as far as
-// recovery reads it. Any thread may use a view.
+// a private mapping, which a DAX device does not allow. Otherwise it is left out. What a mirror has
+// better is corrected in a private mapping, as far as recovery reads it. Any thread may use a view.
 #pragma once
 
 #include <mutex>

@@ -1,6 +1,7 @@
 #include "pool/file/raw_pool.hpp"
 
 #include "base/system_page.hpp"
+#include "os/dax.hpp"
 #include "pool/catalogue/find_catalogue.hpp"
 #include "pool/catalogue/superblock.hpp"
 #include "pool/file/blocks.hpp"
@@ -77,7 +78,9 @@ Result<void> RawPool::lay_out() {
 Result<RawPool> RawPool::open(const std::filesystem::path& path,
                               std::chrono::milliseconds lock_timeout) {
     const auto status = os::status_of(path);
-    if (!status || !S_ISREG(status->st_mode) || status->st_size == 0) return fail(explain(path));
+    if (!os::dax_device_of(status) &&
+        (!status || !S_ISREG(status->st_mode) || status->st_size == 0))
+        return fail(explain(path));
     auto lock = PoolLock::acquire(path, PoolLock::Access::read, deadline_after(lock_timeout));
     if (!lock) return fail(std::move(lock.error()));
     RawPool pool(std::move(*lock));

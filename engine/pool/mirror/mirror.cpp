@@ -1,19 +1,39 @@
 #include "pool/mirror/mirror.hpp"
 
+#include "pool/pmemobj/metadata.hpp"
+
 namespace cinnabar::pool {
 
-Result<std::unique_ptr<Mirror>> Mirror::open(const std::filesystem::path& named, os::File pool,
-                                             Scope scope,
-                                             std::chrono::steady_clock::time_point deadline) {
-    const auto pairing = Pairing::find(named);
+namespace {
+
+Result<std::optional<Pairing>> pairing_of(const std::filesystem::path& named,
+                                          const std::filesystem::path& pool) {
+    auto pairing = Pairing::find(named);
     if (pairing && pairing->error) return fail(*pairing->error);
-    if ((pairing ? pairing->pool.path : named) != pool.path())
-        return fail(Errc::io, "the mirror of " + quoted(pool.path()) +
-                                  " was changed while it was being opened; try again");
-    if (!pairing) return nullptr;
-    auto lock = PoolLock::acquire(pairing->mirror.path, PoolLock::Access::write, deadline);
+    if ((pairing ? pairing->pool.path : named) == pool) return pairing;
+    return fail(Errc::io, "the mirror of " + quoted(pool) +
+                              " was changed while it was being opened; try again");
+}
+
+}  // namespace
+
+Result<std::unique_ptr<Mirror>> Mirror::open(const std::filesystem::path& named, os::File pool,
+                                             Scope scope, bool reloads,
+                                             std::chrono::steady_clock::time_point deadline) {
+    auto found = pairing_of(named, pool.path());
+    if (!found) return fail(std::move(found.error()));
+    if (!*found) return nullptr;
+    auto lock = PoolLock::acquire((*found)->mirror.path, PoolLock::Access::write, deadline);
     if (!lock) return fail(std::move(lock.error()));
+    if (reloads) found = (*lock)->reload().and_then([&] { return pairing_of(named, pool.path()); });
+    if (!found) return fail(std::move(found.error()));
+    const std::optional<Pairing>& pairing = *found;
+    if (!pairing) return nullptr;
     std::unique_ptr<Mirror> mirror(new Mirror(std::move(pool), std::move(*lock)));
+    for (const os::File& file : {mirror->pool_, mirror->file_})
+        if (has_clean_mark(file))
+            if (auto done = clear_clean_mark(file); !done)
+                return fail(os::with_device_advice(std::move(done.error())));
     auto repaired = reconcile(*pairing, mirror->pool_, mirror->file_, scope);
     if (!repaired) return fail(std::move(repaired.error()));
     mirror->repaired_ = std::move(*repaired);
@@ -57,14 +77,13 @@ Result<void> Mirror::follow(const Probed& of_pool, Space& space) {
     auto probed = probe(file_.path(), file_.descriptor());
     if (!probed) return fail(std::move(probed.error()));
     probed_ = std::move(*probed);
-    const auto synced = os::File::open(file_.path(), O_RDWR | O_DSYNC);
-    if (!synced) return fail(synced.error());
-    synced_ = *synced;
     if (!lock_->is_at(file_.path())) return fail(lost("was replaced while it was being opened"));
-    auto mapping = os::Mapping::map(file_, access_for(probed_.domain), of_pool.file_bytes);
+    const auto mapped = lock_->open_for_mapping();
+    if (!mapped) return fail(mapped.error());
+    auto mapping = os::Mapping::map(*mapped, access_for(probed_.domain), of_pool.file_bytes);
     if (!mapping) return fail(std::move(mapping.error()));
     mapping_ = std::move(*mapping);
-    growth_.emplace(synced_, probed_.domain, Bytes(mapping_->base(), mapping_->bytes()));
+    growth_.emplace(file_, *mapped, probed_.domain, Bytes(mapping_->base(), mapping_->bytes()));
     watch_.emplace(file_, of_pool.file_bytes);
     space.mirror = mapping_->base();
     space.find_unreadable = os::find_unreadable;
@@ -84,7 +103,7 @@ Result<void> Mirror::follow(const Probed& of_pool, Space& space) {
 }
 
 Result<void> Mirror::write(uint64_t offset, Bytes bytes) {
-    auto done = synced_.write(offset, bytes);
+    auto done = lock_->locked_file().write_through(offset, bytes);
     if (!done) has_failed_ = true;
     return done;
 }

@@ -12,9 +12,10 @@ namespace cinnabar::pool {
 class Mirror {
   public:
     // Locks the mirror of a locked pool, and reconciles the two. `named` is either file. Returns
-    // null if the pool has no mirror. Errors: those of Pairing, PoolLock and reconcile.
+    // null if the pool has no mirror. `reloads` says that the pool had to be reloaded from its
+    // device, and so must the mirror. Errors: those of Pairing, PoolLock and reconcile.
     static Result<std::unique_ptr<Mirror>> open(const std::filesystem::path& named, os::File pool,
-                                                Scope scope,
+                                                Scope scope, bool reloads,
                                                 std::chrono::steady_clock::time_point deadline);
 
     // The pool was refused with this error. It succeeds if the pool has got libpmemobj's bytes from
@@ -27,11 +28,13 @@ class Mirror {
     // These two hold after follow().
     const Probed& probed() const { return probed_; }
     // It does not share the open file description of any mapping.
-    int descriptor() const { return synced_.descriptor(); }
+    int descriptor() const { return file_.descriptor(); }
     const std::vector<Difference>& repaired() const { return repaired_; }
 
     // Stores bytes of the catalogue, durably. After a failure check_content() fails. Errors: io.
     Result<void> write(uint64_t offset, Bytes bytes);
+    // Errors: io, disk_full (a write-back has failed since the open).
+    Result<void> sync() const { return lock_->locked_file().sync(); }
     // Replaces the pages of a range that only one of the files can read. Errors: io.
     Result<void> replace_unreadable(const Space& space, ByteRange range) const;
 
@@ -53,7 +56,6 @@ class Mirror {
     const os::File pool_;
     const std::unique_ptr<PoolLock> lock_;
     const os::File file_;
-    os::File synced_;  // It is open with O_DSYNC.
     uint64_t catalogue_offset_ = 0;
     std::optional<Difference> borrowed_;  // The last of the ranges that probe_and_borrow() took.
     Probed probed_;

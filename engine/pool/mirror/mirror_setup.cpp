@@ -36,6 +36,13 @@ Result<std::unique_ptr<PoolLock>> lock(const std::filesystem::path& path,
     return PoolLock::acquire(path, PoolLock::Access::write, deadline_after(timeout));
 }
 
+// The caller has locked the file, and is about to change it without opening the pool.
+Result<void> begin_change(const PoolLock& locked) {
+    return locked.reload().and_then([&] {
+        return has_clean_mark(locked.file()) ? clear_clean_mark(locked.file()) : Result<void>();
+    });
+}
+
 // A link may be what puts the file on another device, so the file behind it is the one to make.
 std::filesystem::path follow_links(std::filesystem::path path) {
     constexpr int kLinksMax = 40;
@@ -118,6 +125,8 @@ Result<void> adopt_partner(const std::filesystem::path& path, const std::filesys
     if (auto fits = check_adoptable(Member::read(path), Member::read(partner)); !fits) return fits;
     const auto other_lock = lock(partner, lock_timeout);
     if (!other_lock) return fail(other_lock.error());
+    for (const PoolLock* locked : {own_lock->get(), other_lock->get()})
+        if (auto done = begin_change(*locked); !done) return done;
     const Member own = Member::read(path);
     const Member other = Member::read(partner);
     if (auto fits = check_adoptable(own, other); !fits) return fits;
@@ -137,6 +146,9 @@ Result<void> drop_partner(const std::filesystem::path& path,
                           std::chrono::milliseconds lock_timeout) {
     const auto locked = lock(path, lock_timeout);
     if (!locked) return fail(locked.error());
+    if (const Member cached = Member::read(path); cached.catalogue && cached.has_partner() &&
+                                                  check_versions(cached.catalogue->superblock, ""))
+        if (auto done = begin_change(**locked); !done) return done;
     const Member own = Member::read(path);
     if (!own.catalogue || !own.has_partner()) return probe(path).map([](const Probed&) {});
     if (auto known = check_versions(own.catalogue->superblock, quoted(path)); !known) return known;

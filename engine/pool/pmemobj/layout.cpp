@@ -35,9 +35,15 @@ struct LogPlace {
     uint64_t offset;  // in the lane
     uint64_t capacity_bytes;
 };
-constexpr std::array<LogPlace, 3> kLogs = {{{0, 192}, {256, 640}, {960, 2048}}};
+constexpr std::array<LogPlace, 3> kLogs = {{{0, 192}, {256, 640}, {kUndoLogOffset, 2048}}};
 constexpr uint64_t kUndoEntryOffset = kLogs[2].offset + sizeof(LogHeader);
 static_assert(kUndoEntryOffset + kLogs[2].capacity_bytes == kLaneBytes);
+static_assert(kUndoHeadBytes == sizeof(LogHeader) + sizeof(UndoEntry));
+
+// libpmemobj does not see the zones of a WorkingCopy's pool, so these are checked as it would.
+constexpr uint32_t kZoneMagic = 0xC3F0A2D2;
+constexpr uint16_t kLastChunkType = 5;
+constexpr uint16_t kChunkFlags = 0xF;
 
 bool is_sound(const LogHeader& header, const LogPlace& place) {
     const bool emptied = header.capacity_bytes == 0;  // as libpmemobj leaves some of them
@@ -77,6 +83,7 @@ Result<std::optional<ByteRange>> find_damaged_chunk_in(const ReadAt& read, uint6
     ZoneHeader zone;
     if (auto done = read(zone_offset, &zone, sizeof(zone)); !done) return fail(done.error());
     if (zone.magic == 0) return std::nullopt;
+    if (zone.magic != kZoneMagic) return ByteRange{zone_offset, sizeof(zone)};
     if (zone.chunks != chunks_in(zone_bytes) &&
         !(has_grown && zone.chunks - 1U < chunks_in(zone_bytes)))
         return ByteRange{zone_offset, sizeof(zone)};
@@ -84,7 +91,8 @@ Result<std::optional<ByteRange>> find_damaged_chunk_in(const ReadAt& read, uint6
         const uint64_t offset = zone_offset + sizeof(zone) + at * sizeof(ChunkHeader);
         ChunkHeader chunk;
         if (auto done = read(offset, &chunk, sizeof(chunk)); !done) return fail(done.error());
-        if (chunk.chunks == 0 || chunk.chunks > zone.chunks - at)
+        if (chunk.chunks == 0 || chunk.chunks > zone.chunks - at || chunk.type == 0 ||
+            chunk.type > kLastChunkType || chunk.flags > kChunkFlags)
             return ByteRange{offset, sizeof(chunk)};
         at += chunk.chunks;
     }

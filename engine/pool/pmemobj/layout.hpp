@@ -14,6 +14,9 @@ namespace cinnabar::pool {
 
 inline constexpr uint32_t kPmemobjFormat = 6;
 inline constexpr uint64_t kDescriptorOffset = 4096;
+// The device's count of unsafe shutdowns, a flag that is set while the pool is open, and a
+// checksum.
+inline constexpr ByteRange kShutdownStateRange = {4024, 64};
 
 struct PmemobjHeader {
     std::array<char, 8> signature;
@@ -53,6 +56,10 @@ inline constexpr uint64_t kHeapBytesOffset =
 inline constexpr uint64_t kLanesOffset = 8192;  // in the file
 inline constexpr uint64_t kLanes = 1024;
 inline constexpr uint64_t kLaneBytes = 3072;
+// A lane's undo log begins with a header that counts its transactions, and with the offset,
+// checksum and length of its first entry.
+inline constexpr uint64_t kUndoLogOffset = 960;
+inline constexpr uint64_t kUndoHeadBytes = 88;
 
 // The heap is made of chunks, and its zones of so many at most.
 inline constexpr uint64_t kChunkBytes = 256 << 10;

@@ -1,12 +1,20 @@
 #include "pool/pmemobj/metadata.hpp"
 
+#include <libpmem.h>
+
+#include "os/dax.hpp"
+#include "os/mapping.hpp"
 #include "pool/pmemobj/layout.hpp"
+#include "pool/pmemobj/root.hpp"
 
 namespace cinnabar::pool {
 
 namespace {
 
 constexpr uint64_t kOpenFlagOffset = 4040;
+constexpr uint64_t kRunIdOffset = kDescriptorOffset + offsetof(PmemobjDescriptor, run_id);
+// It is in padding of libpmemobj's, and shares a page with the run id.
+constexpr uint64_t kCleanMarkOffset = kLanesOffset - sizeof(uint64_t);
 
 // libpmemobj has checksums for these ranges, and never changes them.
 constexpr ByteRange kSummedRanges[] = {
@@ -34,6 +42,21 @@ const char* untested_part(const os::File& file) {
     const auto descriptor = file.read_value<PmemobjDescriptor>(kDescriptorOffset);
     if (!descriptor || descriptor->heap_offset != kHeapOffset) return "heap offset";
     return file.read_value<HeapHeader>(kHeapOffset) == HeapHeader() ? nullptr : "heap header";
+}
+
+// The file may be a DAX device.
+template <class T>
+Result<void> write_in_header(const os::File& file, uint64_t offset, const T& value) {
+    if (!os::dax_device_of(file.status())) return file.write_durably(offset, value);
+    return os::Mapping::map(file, os::Mapping::Access::write_dax, kLanesOffset)
+        .map([&](const auto& header) {
+            pmem_memcpy_persist(header->base() + offset, &value, sizeof value);
+        });
+}
+
+Result<void> write_clean_mark(const os::File& file, uint64_t mark) {
+    if (!os::is_allowed_size(kLanesOffset)) return {};
+    return file.write_through(kCleanMarkOffset, std::as_bytes(std::span(&mark, 1)));
 }
 
 }  // namespace
@@ -85,16 +108,33 @@ std::optional<ByteRange> first_difference(const os::File& sound, const os::File&
     return differs(heap_size_range()) ? std::optional(heap_size_range()) : std::nullopt;
 }
 
+bool has_layout_name(const os::File& file) {
+    using Name = std::array<char, sizeof kLayoutName>;
+    return file.read_value<Name>(kDescriptorOffset) == std::to_array(kLayoutName);
+}
+
+bool has_clean_mark(const os::File& file) {
+    const uint64_t mark = file.read_value<uint64_t>(kCleanMarkOffset).value_or(0);
+    return mark != 0 && file.read_value<uint64_t>(kRunIdOffset) == mark && has_layout_name(file);
+}
+
+Result<void> set_clean_mark(const os::File& file) {
+    return write_clean_mark(file, file.read_value<uint64_t>(kRunIdOffset).value_or(0));
+}
+
+Result<void> clear_clean_mark(const os::File& file) {
+    return write_clean_mark(file, 0);
+}
+
 bool was_left_open(const std::filesystem::path& path) {
-    std::error_code ignored;
-    return std::filesystem::is_regular_file(path, ignored) &&
+    return os::is_file_or_dax_device(os::status_of(path)) &&
            os::File::open_quietly(path).read_value<uint8_t>(kOpenFlagOffset).value_or(0) != 0;
 }
 
 // The shutdown state has a checksum of its own. libpmemobj starts anew when that does not verify.
 Result<void> clear_open_flag(const os::File& file) {
     if (auto known = check_tested_layout(file); !known) return known;
-    return file.write_durably(kOpenFlagOffset, uint8_t{0});
+    return write_in_header(file, kOpenFlagOffset, uint8_t{0});
 }
 
 // The header's checksum is in another sector, so a crash could come between two writes. It is a
@@ -109,8 +149,9 @@ Result<void> change_pmemobj_id(const os::File& file) {
     if (auto done = os::fill_randomly(std::as_writable_bytes(std::span(&change, 1))); !done)
         return done;
     change |= 1U;
-    return file.write_durably(
-        kOffset, std::array{(*words)[0] + change, (*words)[1] - 2 * change, (*words)[2] + change});
+    return write_in_header(
+        file, kOffset,
+        std::array{(*words)[0] + change, (*words)[1] - 2 * change, (*words)[2] + change});
 }
 
 std::vector<ByteRange> data_of_zones(uint64_t file_bytes) {

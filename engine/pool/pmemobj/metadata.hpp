@@ -29,6 +29,16 @@ std::optional<RunIdentity> run_identity_of(const os::File& file);
 std::optional<ByteRange> first_difference(const os::File& sound, const os::File& other);
 ByteRange heap_size_range();
 
+// Whether the file has the layout name of a cinnabar pool, whatever its other bytes are.
+bool has_layout_name(const os::File& file);
+
+// The clean mark says that the page cache of the pool and of its mirror agrees with their devices.
+// It is a copy of the run id, so an open for writing by any release makes it invalid. Whatever else
+// writes to a closed pool clears it first. The two calls do nothing beyond the limit of file sizes.
+bool has_clean_mark(const os::File& file);
+Result<void> set_clean_mark(const os::File& file);
+Result<void> clear_clean_mark(const os::File& file);
+
 // Whether the last process that had the pool open for writing has not closed it.
 bool was_left_open(const std::filesystem::path& path);
 // Clears that flag. libpmemobj then accepts a changed count of the device's unsafe shutdowns.

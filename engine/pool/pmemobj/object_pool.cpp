@@ -44,10 +44,12 @@ void ObjectPool::memcpy_persist(void* to, const void* from, size_t bytes) {
     pool_base(handle_).memcpy_persist(to, from, bytes);
 }
 
-void ObjectPool::copy_atomically(void* to, std::span<const std::byte> from) {
+void ObjectPool::copy_atomically(void* to, std::span<const std::byte> from,
+                                 const std::function<void()>& on_saved) {
     pool_base pool(handle_);
     pmem::obj::transaction::run(pool, [&] {
         pmem::obj::transaction::snapshot(static_cast<const std::byte*>(to), from.size());
+        if (on_saved) on_saved();
         std::memcpy(to, from.data(), from.size());
     });
 }

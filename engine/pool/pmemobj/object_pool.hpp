@@ -8,6 +8,7 @@
 
 #include <cstddef>
 #include <filesystem>
+#include <functional>
 #include <span>
 #include <stdexcept>
 
@@ -31,7 +32,8 @@ class ObjectPool {
   public:
     ObjectPool() = default;
 
-    // These three throw PoolRefused. The first call of `root` allocates the root, zeroed.
+    // These three throw PoolRefused. The first call of `root` allocates the root, zeroed. With a
+    // size of 0, `create` uses a file that exists and holds zeros.
     static ObjectPool create(const std::filesystem::path& path, size_t bytes, mode_t mode);
     static ObjectPool open(const std::filesystem::path& path);
     Root& root();
@@ -43,8 +45,10 @@ class ObjectPool {
     // The copy is durable at return. A crash may tear it.
     void memcpy_persist(void* to, const void* from, size_t bytes);
     // The copy is durable at return, and atomic under crashes. If its transaction fails, nothing is
-    // changed and std::runtime_error is thrown.
-    void copy_atomically(void* to, std::span<const std::byte> from);
+    // changed and std::runtime_error is thrown. `on_saved` runs when the undo log has the old
+    // bytes.
+    void copy_atomically(void* to, std::span<const std::byte> from,
+                         const std::function<void()>& on_saved = {});
 
   private:
     explicit ObjectPool(PMEMobjpool* handle) : handle_(handle) {}

@@ -44,9 +44,11 @@ void ObjectPool::memcpy_persist(void* to, const void* from, size_t bytes) {
 
 // A call that fails aborts the transaction. pmemobj_tx_end must follow even a failed begin, and
 // returns the cause.
-void ObjectPool::copy_atomically(void* to, std::span<const std::byte> from) {
+void ObjectPool::copy_atomically(void* to, std::span<const std::byte> from,
+                                 const std::function<void()>& on_saved) {
     if (pmemobj_tx_begin(handle_, nullptr, TX_PARAM_NONE) == 0 &&
         pmemobj_tx_add_range_direct(to, from.size()) == 0) {
+        if (on_saved) on_saved();
         std::memcpy(to, from.data(), from.size());
         pmemobj_tx_commit();
     }

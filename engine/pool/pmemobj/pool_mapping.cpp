@@ -1,38 +1,16 @@
 #include "pool/pmemobj/pool_mapping.hpp"
 
-#include <libpmemobj/ctl.h>
 #include <sys/mman.h>
 
-#include <mutex>
+#include <cstring>
 
 #include "base/system_page.hpp"
-#include "os/fork_cleanup.hpp"
-#include "pool/file/pool_lock.hpp"
 #include "pool/pmemobj/metadata.hpp"
+#include "pool/pmemobj/setting.hpp"
 
 namespace cinnabar::pool {
 
 namespace {
-
-constexpr char kCopyOnWrite[] = "copy_on_write.at_open";
-
-// Opens of this process, one at a time: what decides between sharing and copying is a switch of
-// the whole process, set for the length of the call and put back.
-ObjectPool open_pmemobj(const std::filesystem::path& path, bool read_only) {
-    static std::mutex switch_mutex;
-    const std::lock_guard lock(switch_mutex);
-    int before = 0;
-    int wanted = read_only ? 1 : 0;
-    const bool known = pmemobj_ctl_get(nullptr, kCopyOnWrite, &before) == 0;
-    if (!known || (wanted != before && pmemobj_ctl_set(nullptr, kCopyOnWrite, &wanted) != 0))
-        throw PoolRefused(errno, pmemobj_errormsg());
-    struct PutBack {
-        int value;
-        ~PutBack() { pmemobj_ctl_set(nullptr, kCopyOnWrite, &value); }
-    } put_back{before};
-    errno = 0;
-    return ObjectPool::open(path);
-}
 
 // Why libpmemobj refused a file that has passed the probe.
 Error explain_refusal(int number, const std::string& what, const std::filesystem::path& path) {
@@ -44,6 +22,10 @@ Error explain_refusal(int number, const std::string& what, const std::filesystem
     if (number == EEXIST)
         return error(Errc::already_exists,
                      "cannot open " + name + ": this process has a copy of it open; try again");
+    if (number == EBADF)
+        return error(Errc::io, "cannot open " + name +
+                                   ": libpmemobj cannot lock a file on NFS, and could not be given "
+                                   "a copy in memory instead; mount /proc, and allow memfd_create");
     // The error number is EINVAL, as for corruption.
     if (what.find("ADR failure") != std::string::npos)
         return error(Errc::unsafe_shutdown,
@@ -54,19 +36,6 @@ Error explain_refusal(int number, const std::string& what, const std::filesystem
         return error(Errc::corrupt, name + " is corrupt in libpmemobj's metadata (" + what +
                                         "); restore it from a backup, or run cinnabar salvage");
     return os::system_error(number, "open " + name);
-}
-
-Result<ObjectPool> try_open(const std::filesystem::path& path, bool read_only) {
-    const os::FileAtHand at_hand(path);
-    try {
-        return open_pmemobj(path, read_only);
-    } catch (const PoolRefused& error) {
-        return fail(explain_refusal(error.number(), error.what(), path));
-    } catch (const std::bad_alloc&) {
-        return fail(os::system_error(ENOMEM, "open " + quoted(path)));
-    } catch (const std::exception& error) {
-        return fail(Errc::io, "cannot open " + quoted(path) + ": " + error.what());
-    }
 }
 
 }  // namespace
@@ -81,45 +50,156 @@ bool has_memory_for_pool(uint64_t file_bytes) {
     return is_granted;
 }
 
-Result<PoolMapping> PoolMapping::open(const os::File& file, uint64_t file_bytes,
-                                      const OpenOptions& options) {
-    const std::filesystem::path& path = file.path();
-    if (!has_memory_for_pool(file_bytes))
-        return fail(os::system_error(ENOMEM, "open " + quoted(path)));
-    PoolMapping mapping;
-    mapping.bytes_ = whole_pages_of(file_bytes);
-    auto opened = try_open(path, options.read_only);
-    const auto is_refused = [&](Errc why) { return !opened && opened.error().code == why; };
-    const auto reopen = [&] { return try_open(path, false); };
-    mapping.had_unsafe_shutdown_ = is_refused(Errc::unsafe_shutdown);
+std::string abort_notice_for(const std::filesystem::path& path) {
+    return "cinnabar: libpmemobj is ending the process, as it does when a write to " +
+           quoted(path) +
+           " fails. Acknowledged records are intact; repair the device, and open the pool again\n";
+}
 
-    if (options.read_only && (mapping.had_unsafe_shutdown_ || is_refused(Errc::already_exists))) {
-        auto own = os::Mapping::map(file, os::Mapping::Access::private_copy, mapping.bytes_);
-        if (!own) return fail(std::move(own.error()));
-        mapping.own_ = std::move(*own);
-        mapping.base_ = mapping.own_->base();
-        return mapping;
+PoolMapping::PoolMapping(PoolLock& lock, const Probed& probed, bool read_only)
+    : lock_(lock),
+      bytes_(whole_pages_of(probed.is_dax_device ? lock.file().size() : probed.file_bytes)),
+      read_only_(read_only),
+      can_sync_fail_(probed.can_sync_fail),
+      mapped_file_(lock.file()) {
+    if (can_sync_fail_ && !lock.is_mandatory() && !probed.lacks_dax_option)
+        copy_ = WorkingCopy::make(lock.locked_file(), probed.catalogue_offset);
+}
+
+Result<std::unique_ptr<PoolMapping>> PoolMapping::open(PoolLock& lock, const Probed& probed,
+                                                       const OpenOptions& options) {
+    std::unique_ptr<PoolMapping> mapping(new PoolMapping(lock, probed, options.read_only));
+    if (auto done = mapping->map_for_log(); !done) return fail(std::move(done.error()));
+    if (auto done = mapping->open_pmemobj(options); !done) return fail(std::move(done.error()));
+    Result<void> done;
+    if (options.read_only)
+        done = mapping->map_privately(probed.catalogue_offset);
+    else if (mapping->copy_)
+        done = mapping->copy_->write_open(mapping->pmemobj_);
+    if (!done) {
+        mapping->abandon(false);
+        return fail(os::with_device_advice(std::move(done.error())));
     }
-    if (mapping.had_unsafe_shutdown_ && options.accept_unsafe_shutdown)
-        opened = clear_open_flag(file).and_then(reopen);
-    if (is_refused(Errc::already_exists)) opened = change_pmemobj_id(file).and_then(reopen);
-    if (!opened) return fail(std::move(opened.error()));
-    mapping.pmemobj_ = *opened;
-    mapping.base_ = reinterpret_cast<std::byte*>(opened->handle());
+    lock.replace_in_children(mapping->base(), mapping->bytes_);
+    if (!mapping->own_)
+        mapping->known_.know(lock.file().path(), mapping->base(), mapping->bytes_);
+    else if (mapping->pmemobj_base() != nullptr)
+        mapping->cleanup_.emplace(
+            [base = mapping->pmemobj_base(), bytes = mapping->pmemobj_bytes()] {
+                os::revoke_mapping(base, bytes);
+            });
     return mapping;
 }
 
-void PoolMapping::close(const std::filesystem::path& path) {
-    base_ = nullptr;
-    if (own_) return own_.reset();
-    const os::FileAtHand at_hand(path);
-    pmemobj_.close();
+Result<void> PoolMapping::map_for_log() {
+    if (read_only_ || !can_sync_fail_ || lock_.is_mandatory()) return {};
+    const auto file = lock_.open_for_mapping();
+    if (!file) return fail(file.error());
+    mapped_file_ = *file;
+    auto mapping = os::Mapping::map(mapped_file_, os::Mapping::Access::write, bytes_);
+    if (!mapping) return fail(std::move(mapping.error()));
+    own_ = std::move(*mapping);
+    if (copy_) return {};
+    // A device that rejects this write would make libpmemobj abort.
+    return clear_clean_mark(lock_.locked_file()).map_error(os::with_device_advice);
 }
 
-void PoolMapping::abandon() {
-    if (!own_) os::revoke_mapping(base_, bytes_);
-    base_ = nullptr;
+Result<void> PoolMapping::open_pmemobj(const OpenOptions& options) {
+    const os::File file = lock_.file();
+    if (!has_memory_for_pool(pmemobj_bytes()))
+        return fail(os::system_error(ENOMEM, "open " + quoted(file.path())));
+    if (!copy_) lock_.hand_over_flock();
+    auto opened = try_open();
+    const auto is_refused = [&](Errc why) { return !opened && opened.error().code == why; };
+    const auto reopen = [this] { return try_open(); };
+    had_unsafe_shutdown_ = is_refused(Errc::unsafe_shutdown);
+    if (read_only_ && (had_unsafe_shutdown_ || is_refused(Errc::already_exists)))
+        opened = ObjectPool();
+    if (!opened && had_unsafe_shutdown_ && options.accept_unsafe_shutdown)
+        opened = clear_open_flag(file).and_then(reopen);
+    if (is_refused(Errc::already_exists)) opened = change_pmemobj_id(file).and_then(reopen);
+    if (!opened) return fail(std::move(opened.error()));
+    pmemobj_ = *opened;
+    if (!copy_) lock_.take_back_flock();
+    return {};
+}
+
+Result<ObjectPool> PoolMapping::try_open() {
+    const std::filesystem::path path = lock_.file().path();
+    if (copy_)
+        if (auto loaded = copy_->load(); !loaded) return fail(std::move(loaded.error()));
+    const os::FileAtHand at_hand(path);
+    try {
+        const auto last_words = notice();
+        const Setting is_private("copy_on_write.at_open", read_only_ && !copy_);
+        errno = 0;
+        return ObjectPool::open(copy_ ? copy_->path() : path);
+    } catch (const PoolRefused& error) {
+        return fail(explain_refusal(error.number(), error.what(), path));
+    } catch (const std::bad_alloc&) {
+        return fail(os::system_error(ENOMEM, "open " + quoted(path)));
+    } catch (const std::exception& error) {
+        return fail(Errc::io, "cannot open " + quoted(path) + ": " + error.what());
+    }
+}
+
+// The mapping shows the catalogue as libpmemobj has rolled it back.
+Result<void> PoolMapping::map_privately(uint64_t catalogue_offset) {
+    if (!copy_ && pmemobj_base() != nullptr) return {};
+    auto mapping = os::Mapping::map(lock_.file(), os::Mapping::Access::private_copy, bytes_);
+    if (!mapping) return fail(std::move(mapping.error()));
+    own_ = std::move(*mapping);
+    std::byte* const catalogue = own_->base() + catalogue_offset;
+    if (pmemobj_base() != nullptr &&
+        os::find_unreadable(catalogue, sizeof(format::Catalogue)).empty())
+        std::memcpy(catalogue, pmemobj_base() + catalogue_offset, sizeof(format::Catalogue));
+    return {};
+}
+
+std::unique_ptr<os::AbortNotice> PoolMapping::notice() const {
+    if (copy_ || read_only_ || !can_sync_fail_) return nullptr;
+    return std::make_unique<os::AbortNotice>(abort_notice_for(mapped_file_.path()));
+}
+
+Result<void> PoolMapping::store(uint64_t offset, Bytes value) {
+    if (copy_) return lock_.locked_file().write_through(offset, value);
+    const auto last_words = notice();
+    pmemobj_.memcpy_persist(pmemobj_base() + offset, value.data(), value.size());
+    return {};
+}
+
+Result<void> PoolMapping::change(uint64_t offset, Bytes value) {
+    try {
+        if (copy_) return copy_->change(pmemobj_, offset, value);
+        const auto last_words = notice();
+        pmemobj_.copy_atomically(pmemobj_base() + offset, value);
+        return {};
+    } catch (const std::exception& error) {
+        return fail(Errc::io, "cannot change the tables of " + quoted(mapped_file_.path()) + ": " +
+                                  error.what());
+    }
+}
+
+Result<void> PoolMapping::close() {
+    known_.forget();
+    cleanup_.reset();
     own_.reset();
+    if (pmemobj_base() == nullptr) return {};
+    const os::FileAtHand at_hand(mapped_file_.path());
+    const auto last_words = notice();
+    pmemobj_.close();
+    return copy_ && !read_only_ ? copy_->write_close() : Result<void>();
+}
+
+void PoolMapping::abandon(bool is_in_child) {
+    known_.forget();
+    cleanup_.reset();
+    own_.reset();
+    if (pmemobj_base() == nullptr) return;
+    if (copy_ && !is_in_child)
+        pmemobj_.close();
+    else
+        os::revoke_mapping(pmemobj_base(), pmemobj_bytes());
 }
 
 }  // namespace cinnabar::pool

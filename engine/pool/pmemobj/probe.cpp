@@ -9,10 +9,12 @@
 #include "base/crc32c.hpp"
 #include "format/codec.hpp"
 #include "medium/domain.hpp"
+#include "os/dax.hpp"
 #include "os/file_system.hpp"
 #include "os/mapping.hpp"
 #include "pool/catalogue/find_catalogue.hpp"
 #include "pool/catalogue/superblock.hpp"
+#include "pool/file/place.hpp"
 #include "pool/pmemobj/layout.hpp"
 #include "pool/pmemobj/root.hpp"
 
@@ -80,12 +82,6 @@ class Prober {
     Probed found_;
 };
 
-std::string kind_of(mode_t mode) {
-    if (S_ISDIR(mode)) return "a directory";
-    if (S_ISCHR(mode) || S_ISBLK(mode)) return "a device";
-    return "not a regular file";
-}
-
 Result<Probed> Prober::run() {
     for (auto step : {&Prober::open_file, &Prober::check_mappable, &Prober::check_header,
                       &Prober::locate_catalogue, &Prober::read_superblock, &Prober::check_versions,
@@ -97,9 +93,9 @@ Result<Probed> Prober::run() {
 Result<void> Prober::open_file() {
     const auto status = os::status_of(file_.path());
     if (!status) return os::failed_to("open", file_.path());
-    if (!S_ISREG(status->st_mode))
-        return refuse(Errc::not_a_pool,
-                      "is " + kind_of(status->st_mode) + "; a pool is one regular file");
+    if (!os::is_file_or_dax_device(status))
+        return refuse(Errc::not_a_pool, why_no_pool(status->st_mode));
+    found_.is_dax_device = !S_ISREG(status->st_mode);
     const auto file = file_.descriptor() < 0 ? os::File::open(file_.path()) : file_;
     if (!file) return fail(file.error());
     file_ = *file;
@@ -115,11 +111,17 @@ Result<void> Prober::check_mappable() {
                       "is on " + file_system.name +
                           ", which does not support memory-mapped files; choose a file system on a "
                           "disk, on persistent memory, or tmpfs");
+    if (file_system.name == "hugetlbfs") return refuse(Errc::cannot_map, kOnHugetlbfs);
+    if (found_.file_bytes == 0 && found_.is_dax_device)
+        return refuse(Errc::not_a_pool, "is a DAX device without memory; see daxctl list");
     if (found_.file_bytes == 0)
         return refuse(Errc::not_a_pool, "is empty; remove the file and create the pool first");
-    if (const auto page = os::Mapping::map(file_, os::Mapping::Access::read, 1); !page)
-        return fail(page.error());
-    found_.domain = medium::find_domain(file_.descriptor());
+    const auto page = os::Mapping::map(file_, os::Mapping::Access::read, 1);
+    if (!page) return fail(page.error());
+    found_.domain = medium::find_domain(file_.descriptor(), (*page)->bytes());
+    found_.can_sync_fail = found_.domain == Domain::page && !file_system.is_in_memory();
+    found_.may_be_volatile = found_.domain != Domain::page && !os::is_reported_persistent(file_);
+    found_.lacks_dax_option = found_.can_sync_fail && os::is_on_memory_device(file_);
     return {};
 }
 
@@ -218,6 +220,10 @@ Result<void> Prober::check_heap(const PmemobjDescriptor& descriptor) {
     if (descriptor.heap_offset > end || end > file_bytes)
         return refuse_cut("its header says " + std::to_string(end));
     if (end == file_bytes / format::kPageBytes * format::kPageBytes) return {};
+    if (found_.is_dax_device && end % format::kPageBytes == 0) {
+        found_.file_bytes = end;  // The pool need not fill the device.
+        return {};
+    }
     const auto found = search_catalogue(file_);
     if (!found || (found->superblock.incompatible_features & format::kGrownFeature) == 0 ||
         end % format::kPageBytes != 0 || end < end_of_segments(found->superblock, 0))
@@ -362,6 +368,8 @@ MediumInfo medium_of(const Probed& probed, Emulate emulate, const ModelledLatenc
     }
     medium.modelled = modelled;
     medium.file_system = probed.file_system;
+    medium.may_be_volatile = probed.may_be_volatile;
+    medium.lacks_dax_option = probed.lacks_dax_option;
     medium.checksum_path = name_of(crc32c_path());
     switch (medium.domain) {
         case Domain::byte: medium.flush = "none"; break;

@@ -18,6 +18,10 @@ struct Probed {
     bool is_longer = false;  // The file is longer than that, because a growth was interrupted.
     std::string file_system;
     Domain domain = Domain::page;  // of a shared mapping
+    bool can_sync_fail = false;    // It is in the page domain, and has a device.
+    bool is_dax_device = false;
+    bool may_be_volatile = false;  // These two are as in MediumInfo.
+    bool lacks_dax_option = false;
     bool copy_a_damaged = false;   // then copy B verified, and the reverse
     bool copy_b_damaged = false;
     std::vector<std::string> notes;

@@ -111,6 +111,7 @@ Result<void> Life::open() {
     options.parallel_for = sim::run_serially;
     options.wake_forcer = [] { return Result<void>(); };  // A scenario runs the rounds itself.
     report_ = {};
+    medium_.reload();
     if (options_.opener != nullptr)
         return options_.opener(*this, options, report_).map([this](auto engine) {
             engine_ = std::move(engine);

@@ -283,7 +283,7 @@ TEST_F(FrameStore, PageDomainKeepsNonTemporalStoresInOrder) {
         EXPECT_TRUE(state[0] != 0 || state[1] == 0) << state[0] << " " << state[1];
 }
 
-// As on Linux: the error is told once, and the pages count as clean until they are stored to.
+// As on Linux: the error is told once, and the pages stay unwritten until they are dropped.
 TEST_F(CrashMediumTest, AFailedSyncIsForgottenByTheNext) {
     CrashMedium medium = make(Domain::page);
     medium.store8(Site::mark_store, word(0), 1);
@@ -293,7 +293,11 @@ TEST_F(CrashMediumTest, AFailedSyncIsForgottenByTheNext) {
     EXPECT_EQ(failed.error().code, Errc::io);
     EXPECT_TRUE(medium.sync(Site::page_sync, at(0), 64));
     EXPECT_TRUE(states(medium, {0}).count({0}));
-    medium.store8(Site::accept_store, word(0), 1);
+    medium.store8(Site::mark_store, word(0), 1);
+    EXPECT_TRUE(medium.sync(Site::page_sync, at(0), 64));
+    EXPECT_TRUE(states(medium, {0}).count({0})) << "storing the page again does not help";
+    medium.reload();
+    medium.store8(Site::mark_store, word(0), 1);
     EXPECT_TRUE(medium.sync(Site::page_sync, at(0), 64));
     EXPECT_EQ(states(medium, {0}), (States{{1}}));
 }

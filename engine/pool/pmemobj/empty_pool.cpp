@@ -1,18 +1,14 @@
-// Creates a pool: libpmemobj makes the file, and all of its heap is allocated at once.
+#include "pool/pmemobj/empty_pool.hpp"
+
 #include <libpmemobj.h>
 
-#include <bit>
-
-#include "base/system_page.hpp"
 #include "format/codec.hpp"
-#include "medium/page_cache.hpp"
 #include "os/fork_cleanup.hpp"
-#include "pool/catalogue/find_catalogue.hpp"
-#include "pool/catalogue/superblock.hpp"
 #include "pool/catalogue/tables.hpp"
 #include "pool/file/growth.hpp"
 #include "pool/pmemobj/layout.hpp"
 #include "pool/pmemobj/pool_mapping.hpp"
+#include "pool/pmemobj/setting.hpp"
 
 namespace cinnabar::pool {
 
@@ -21,8 +17,6 @@ namespace {
 using format::Catalogue;
 using format::kExtentsMax;
 using format::kPageBytes;
-
-constexpr mode_t kMode = 0600;
 
 // What libpmemobj 1.12 does with a file: it allocates whole chunks, at most one zone of them at a
 // time, and its own data, our root and the catalogue come before the first free chunk.
@@ -42,7 +36,9 @@ class OpenPool {
   public:
     OpenPool(const std::filesystem::path& path, uint64_t pool_bytes) {
         const os::ForkBarrier barrier;
-        pool_ = ObjectPool::create(path, pool_bytes, kMode);
+        const Setting allocates("fallocate.at_create", false);
+        const Setting touches_all("prefault.at_create", false);
+        pool_ = ObjectPool::create(path, 0, 0);
         cleanup_.emplace([this, pool_bytes] { os::revoke_mapping(pool_.handle(), pool_bytes); });
     }
     OpenPool(const OpenPool&) = delete;
@@ -60,33 +56,6 @@ class OpenPool {
     ObjectPool pool_;
     std::optional<os::ForkCleanup> cleanup_;
 };
-
-Result<void> check_options(const CreateOptions& options) {
-    const uint64_t segment_bytes = options.segment_bytes;
-    if (!std::has_single_bit(segment_bytes) || segment_bytes < format::kSegmentBytesMin ||
-        segment_bytes > format::kSegmentBytesMax)
-        return fail(Errc::invalid_argument, "a segment size of " + size_text(segment_bytes) +
-                                                " is invalid; choose a power of two from " +
-                                                size_text(format::kSegmentBytesMin) + " to " +
-                                                size_text(format::kSegmentBytesMax));
-    const uint64_t bytes_min = pool_bytes_min(segment_bytes, options.segments_min);
-    if (options.pool_bytes < bytes_min)
-        return fail(Errc::invalid_argument,
-                    "a pool of " + size_text(options.pool_bytes) + " is too small; with " +
-                        std::to_string(options.segments_min) + " segments of " +
-                        size_text(segment_bytes) + " it needs " + size_text(bytes_min));
-    if (options.pool_bytes > kPoolBytesMax)
-        return fail(Errc::invalid_argument, "a pool of " + size_text(options.pool_bytes) +
-                                                " is too large; the maximum is " +
-                                                size_text(kPoolBytesMax));
-    if (options.max_pool_bytes != 0 &&
-        (options.max_pool_bytes < options.pool_bytes || options.max_pool_bytes > kPoolBytesMax))
-        return fail(Errc::invalid_argument,
-                    "a maximum size of " + size_text(options.max_pool_bytes) +
-                        " is invalid; choose one from the pool's size, " +
-                        size_text(options.pool_bytes) + ", to " + size_text(kPoolBytesMax));
-    return {};
-}
 
 [[noreturn]] void throw_allocation_error() {
     throw std::runtime_error(std::string("allocation in the new pool: ") + pmemobj_errormsg());
@@ -137,24 +106,12 @@ uint64_t write_catalogue(ObjectPool& pool, Root& root, const format::Superblock&
     return offset;
 }
 
-// Spares the first forces that work (medium/page_cache.hpp). The limit keeps creation quick.
-Result<void> write_first_blocks(const std::filesystem::path& path, std::byte* base,
-                                const format::Superblock& block) {
-    constexpr uint64_t kBytesMax = uint64_t{128} << 20;
-    const format::Extent& extent = block.extents.front();
-    return medium::write_reserved_blocks(
-        os::File::open_quietly(path), base, extent.file_offset,
-        std::min(extent.segment_count * block.segment_bytes, kBytesMax));
-}
-
-Result<void> make(const std::filesystem::path& path, const CreateOptions& options,
-                  const Fill& fill) {
+Result<FoundCatalogue> make(const os::File& file, const CreateOptions& options) {
     format::Superblock block;
     if (auto done = os::fill_randomly(std::as_writable_bytes(std::span(block.pool_id))); !done)
-        return done;
+        return fail(std::move(done.error()));
 
-    // libpmemobj maps whole pages of the kernel, and the probe expects its heap to fill the file.
-    OpenPool pool(path, whole_pages_of(options.pool_bytes));
+    OpenPool pool(file.path(), file.size());
     Root& root = pool->root();
     if (pmemobj_alloc(pool->handle(), &root.catalogue, sizeof(Catalogue) + kPageBytes,
                       kCatalogueType, nullptr, nullptr) != 0)
@@ -177,25 +134,18 @@ Result<void> make(const std::filesystem::path& path, const CreateOptions& option
                                                 ", and " + std::to_string(options.segments_min) +
                                                 " are needed; make it larger");
     block.sum = format::superblock_sum(block);
-    const uint64_t catalogue_offset = write_catalogue(*pool, root, block);
-    auto* base = reinterpret_cast<std::byte*>(pool->handle());
-    if (!fill) return write_first_blocks(path, base, block);
-    Space space = space_of(block, base, catalogue_offset);
-    space.unmap_pages = os::unmap_pages;
-    return fill(space);  // made durable as a file, at the end
+    return FoundCatalogue{block, write_catalogue(*pool, root, block)};
 }
 
-// libpmemobj's exceptions as errors.
-Result<void> make_or_explain(const std::filesystem::path& temporary,
-                             const std::filesystem::path& path, const CreateOptions& options,
-                             const Fill& fill) {
-    const std::string doing = "create " + quoted(path);
-    if (!os::is_allowed_size(whole_pages_of(options.pool_bytes)))
-        return fail(os::system_error(EFBIG, doing + " with " + size_text(options.pool_bytes)));
+}  // namespace
+
+Result<FoundCatalogue> lay_out_empty_pool(const os::File& file, const CreateOptions& options,
+                                          const std::filesystem::path& shown) {
+    const std::string doing = "create " + quoted(shown);
     if (!has_memory_for_pool(options.pool_bytes)) return fail(os::system_error(ENOMEM, doing));
     try {
         errno = 0;
-        return make(temporary, options, fill);
+        return make(file, options);
     } catch (const PoolRefused& error) {
         const Errc code = os::code_of(error.number());
         if (code != Errc::io && code != Errc::already_exists && code != Errc::invalid_argument)
@@ -209,21 +159,10 @@ Result<void> make_or_explain(const std::filesystem::path& temporary,
     }
 }
 
-}  // namespace
-
 uint64_t pool_bytes_min(uint64_t segment_bytes, uint32_t segments) {
     const uint64_t end =
         round_up(kFirstFreeBytes, extent_alignment(segment_bytes)) + segments * segment_bytes;
     return std::max<uint64_t>(PMEMOBJ_MIN_POOL, round_up(end + kChunkBytes, kChunkBytes));
-}
-
-Result<void> create_pool(const std::filesystem::path& path, const CreateOptions& options,
-                         const Fill& fill) {
-    if (auto done = check_options(options); !done) return done;
-    return os::create_file(
-        path,
-        [&](const auto& temporary) { return make_or_explain(temporary, path, options, fill); },
-        os::other_owner_of(os::status_of(options.copy_of)));
 }
 
 }  // namespace cinnabar::pool

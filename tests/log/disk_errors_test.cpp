@@ -1,0 +1,342 @@
+// Pools on a real file system whose device fails. This program replaces the calls that sync, so
+// that the device can reject exactly one of them.
+#include <sys/mman.h>
+#include <sys/resource.h>
+#include <sys/syscall.h>
+#include <sys/uio.h>
+
+#include <csignal>
+#include <functional>
+
+#include "cinnabar/copy.hpp"
+#include "cinnabar/mirror.hpp"
+#include "failing_disk.hpp"
+#include "fixture.hpp"
+#include "os/file.hpp"
+#include "os/mapping.hpp"
+
+namespace {
+
+// They run before and after each sync.
+std::function<void()> before_sync, after_sync;
+bool refuses_memory_files = false;
+
+template <class... Arguments>
+long sync_call(long number, Arguments... arguments) {
+    if (before_sync) before_sync();
+    const long result = ::syscall(number, arguments...);
+    const int error = errno;
+    if (after_sync) after_sync();
+    errno = error;
+    return result;
+}
+
+}  // namespace
+
+// NOLINTBEGIN(readability-inconsistent-declaration-parameter-name)
+extern "C" int msync(void* at, size_t length, int flags) {
+    return static_cast<int>(sync_call(SYS_msync, at, length, flags));
+}
+extern "C" int fdatasync(int file) {
+    return static_cast<int>(sync_call(SYS_fdatasync, file));
+}
+extern "C" ssize_t pwritev2(int file, const iovec* parts, int count, off_t offset, int flags) {
+    return sync_call(SYS_pwritev2, file, parts, count, offset, 0, flags);
+}
+extern "C" int memfd_create(const char* name, unsigned flags) noexcept {
+    errno = ENOSYS;
+    return refuses_memory_files ? -1 : static_cast<int>(::syscall(SYS_memfd_create, name, flags));
+}
+// NOLINTEND(readability-inconsistent-declaration-parameter-name)
+
+namespace cinnabar::log_test {
+namespace {
+
+constexpr size_t kRecordBytes = 1000;
+
+class DiskErrors : public FailingDiskTest {
+  protected:
+    ~DiskErrors() override {
+        before_sync = after_sync = nullptr;
+        refuses_memory_files = false;
+    }
+
+    std::filesystem::path pool() const { return path() / "pool"; }
+    std::filesystem::path mirror() const { return path() / "mirror"; }
+
+    // The pool has the stream "s" with ten records.
+    void create() const {
+        must(Log::create(pool(), {.pool_bytes = kPoolBytes, .segment_bytes = 256 << 10}));
+        Log log = must(Log::open(pool()));
+        Stream stream = must(log.add_stream("s", Writers::one));
+        append_patterns(stream, 0, 10, kRecordBytes);
+    }
+
+    // Unlike a new pool, a copy has blocks that were never written.
+    void create_with_unwritten_blocks() const {
+        create();
+        std::filesystem::rename(pool(), path() / "original");
+        must(copy_pool(path() / "original", pool()));
+    }
+
+    static Lsn append_lazily(Stream& stream, uint64_t count, size_t length = kRecordBytes) {
+        Lsn last;
+        for (uint64_t i = 0; i < count; ++i) last = must(stream.append(pattern(i, length), lazy()));
+        return last;
+    }
+
+    // Appends to a stream, empties the cache, and looks for the records and the first ten.
+    void expect_appends_to_last(const char* name = "s") {
+        std::vector<Lsn> lsns;
+        {
+            Log log = must(Log::open(pool()));
+            Stream stream = log.stream(name) ? must(log.stream(name))
+                                             : must(log.add_stream(name, Writers::one));
+            lsns = append_patterns(stream, 1000, 200, kRecordBytes);
+            must(log.close());
+        }
+        reader_.reset();
+        remount();
+        Log log = must(Log::open(pool()));
+        EXPECT_EQ(lsns_in(read_all(must(log.stream(name)), lsns.front())), lsns);
+        EXPECT_EQ(read_all(must(log.stream("s"))).at(9).payload, pattern(9, kRecordBytes));
+        EXPECT_TRUE(must(log.check()).empty());
+    }
+
+    void fail_a_force(const std::filesystem::path& file) {
+        Log log = must(Log::open(pool()));
+        Stream stream = must(log.stream("s"));
+        fail_unwritten_blocks(file);
+        // Crossing into the next segment syncs too.
+        Result<Lsn> last;
+        for (uint64_t i = 0; i < 220 && last; ++i)
+            last = stream.append(pattern(i, kRecordBytes), lazy());
+        EXPECT_FALSE(last && stream.force(*last));
+        EXPECT_FALSE(log.close());
+        heal();
+    }
+
+    // The kernel does not drop the pages that a reader has mapped.
+    void map_as_a_reader(const std::filesystem::path& file) {
+        const os::File opened = must(os::File::open(file));
+        reader_ = must(os::Mapping::map(opened, os::Mapping::Access::read, opened.size()));
+        EXPECT_TRUE(os::find_unreadable(reader_->base(), reader_->bytes()).empty());
+    }
+
+    static void drop_cache(const std::filesystem::path& file) {
+        ::posix_fadvise(must(os::File::open(file)).descriptor(), 0, 0, POSIX_FADV_DONTNEED);
+    }
+
+    // Returns whether the nth sync was reached.
+    bool with_rejected_sync(int nth, const std::function<void()>& work) {
+        int syncs = 0;
+        before_sync = [&] {
+            if (++syncs == nth) reject_writes();
+        };
+        after_sync = [&] {
+            if (syncs == nth) heal();
+        };
+        work();
+        before_sync = after_sync = nullptr;
+        return syncs >= nth;
+    }
+
+    // Lazy records fail in a write-back that no call has waited for. Returns the last.
+    Lsn fail_in_background(Stream& stream, const std::filesystem::path& file) {
+        fail_unwritten_blocks(file);
+        const Lsn last = append_lazily(stream, 220);
+        write_back(file);
+        heal();
+        return last;
+    }
+
+    std::unique_ptr<os::Mapping> reader_;
+};
+INSTANTIATE_TEST_SUITE_P(Log, DiskErrors, kExt4AndXfs, name_of_file_system);
+
+TEST_P(DiskErrors, AReopenTrustsOnlyTheDevice) {
+    create_with_unwritten_blocks();
+    fail_a_force(pool());
+    expect_appends_to_last();
+}
+
+TEST_P(DiskErrors, AReopenBesideAReaderTrustsOnlyTheDevice) {
+    create_with_unwritten_blocks();
+    fail_a_force(pool());
+    map_as_a_reader(pool());
+    expect_appends_to_last();
+}
+
+TEST_P(DiskErrors, AReopenSurvivesFailedPagesThatHaveLeftTheCache) {
+    create_with_unwritten_blocks();
+    fail_a_force(pool());
+    drop_cache(pool());
+    expect_appends_to_last();
+}
+
+TEST_P(DiskErrors, AReopenTrustsOnlyTheDeviceOfTheMirror) {
+    create();
+    must(set_mirror(pool(), mirror()));
+    {
+        Log log = must(Log::open(pool()));
+        Stream stream = must(log.stream("s"));
+        const Lsn last = append_lazily(stream, 100);
+        write_back(pool());
+        reject_writes();
+        EXPECT_FALSE(stream.force(last));
+        EXPECT_FALSE(log.close());
+        heal();
+    }
+    expect_appends_to_last();
+}
+
+// On ext4 of some kernels, such a page cannot be read until it is written again.
+TEST_P(DiskErrors, AnOpenOverwritesAnUnreadablePageAfterTheEnd) {
+    create_with_unwritten_blocks();
+    const uint64_t last = offset_in_file(pool(), pattern(9, kRecordBytes));
+    {
+        const os::File file = must(os::File::open(pool(), O_RDWR));
+        fail_unwritten_blocks(pool());
+        must(file.write(last / 4096 * 4096 + (128 << 10), pattern(0, 4096)));
+        EXPECT_FALSE(file.sync());
+        heal();
+    }
+    drop_cache(pool());
+    expect_appends_to_last();
+}
+
+TEST_P(DiskErrors, AnySyncOfAnOpenATableChangeOrACloseMayFail) {
+    int errors = 0;
+    for (int nth = 1;; ++nth) {
+        SCOPED_TRACE("sync " + std::to_string(nth));
+        std::filesystem::remove(pool());
+        create();
+        remount();  // The journal has nothing left to write.
+        const bool was_reached = with_rejected_sync(nth, [&] {
+            auto log = Log::open(pool());
+            const bool has_added = log && log->add_stream("t", Writers::one);
+            errors += log && log->close() && has_added ? 0 : 1;
+        });
+        if (!was_reached) break;
+        // XFS stops when a write of its own log fails.
+        if (GetParam() == "xfs" && !os::File::open(pool())) remount();
+        expect_appends_to_last("t");
+    }
+    EXPECT_GE(errors, 6);
+}
+
+TEST_P(DiskErrors, AFailedTableChangeFailsThePool) {
+    create();
+    Log log = must(Log::open(pool()));
+    reject_writes();
+    EXPECT_EQ(code_of(log.add_stream("t", Writers::one)), Errc::io);
+    heal();
+    EXPECT_EQ(code_of(log.add_stream("t", Writers::one)), Errc::failed);
+    EXPECT_FALSE(log.close());
+}
+
+TEST_P(DiskErrors, CloseAndOpenReturnErrorsWhileTheDeviceFails) {
+    create();
+    {
+        Log log = must(Log::open(pool()));
+        Stream stream = must(log.stream("s"));
+        must(stream.append(pattern(10, kRecordBytes)));
+        reject_writes();
+        EXPECT_EQ(code_of(stream.append(pattern(11, kRecordBytes))), Errc::io);
+        EXPECT_FALSE(log.close());
+    }
+    for (int attempt = 0; attempt < 3; ++attempt) EXPECT_EQ(code_of(Log::open(pool())), Errc::io);
+    remount();
+    expect_appends_to_last();
+}
+
+TEST_P(DiskErrors, ACreationReturnsAnErrorAndLeavesNothing) {
+    create();
+    fail_free_blocks();
+    EXPECT_FALSE(Log::create(path() / "new", {.pool_bytes = kPoolBytes, .segment_bytes = 4096}));
+    EXPECT_FALSE(copy_pool(pool(), path() / "new"));
+    for (const auto& entry : std::filesystem::directory_iterator(path()))
+        EXPECT_TRUE(entry.path() == pool() || entry.path().filename() == "lost+found") << entry;
+}
+
+// Each of these syncs through a descriptor that is not the one of the forces.
+TEST_P(DiskErrors, NoOtherCallTakesTheErrorFromAForce) {
+    const std::vector<std::function<void(Log&)>> calls = {
+        [](Log&) {}, [](Log& log) { EXPECT_FALSE(log.add_stream("t", Writers::one)); },
+        [](Log& log) {
+            // The second size adds no segment, so the superblock stays as it is.
+            for (int attempt = 0; attempt < 2; ++attempt)
+                std::ignore = log.grow(log.pool_bytes() + 8192);
+        }};
+    for (const auto& call : calls) {
+        for (const char* name : {"pool", "original"}) std::filesystem::remove(path() / name);
+        create_with_unwritten_blocks();
+        must(must(Log::open(pool())).grow(kPoolBytes + kMegabyte));
+        Log log = must(Log::open(pool()));
+        Stream stream = must(log.stream("s"));
+        const Lsn last = fail_in_background(stream, pool());
+        call(log);
+        EXPECT_FALSE(stream.force(last));
+        EXPECT_FALSE(log.close());
+    }
+}
+
+TEST_P(DiskErrors, ACloseReportsAnErrorThatNoForceHasSeen) {
+    create();
+    Log log = must(Log::open(pool()));
+    const os::File other = must(os::File::open(pool(), O_RDWR));
+    must(other.write(kPoolBytes - 4096, std::vector<std::byte>(4096)));
+    reject_writes();
+    EXPECT_FALSE(other.sync());
+    heal();
+    EXPECT_FALSE(log.close());
+}
+
+TEST_P(DiskErrors, LazyAppendsDoNotWaitForTheMirror) {
+    create();
+    must(set_mirror(pool(), mirror()));
+    Log log = must(Log::open(pool()));
+    Stream stream = must(log.stream("s"));
+    fail_unwritten_blocks(mirror());
+    const Lsn last = append_lazily(stream, 28, 8000);
+    const auto forced = stream.force(last);
+    ASSERT_FALSE(forced);
+    EXPECT_TRUE(contains(forced.error().message, "mirror")) << forced.error().message;
+}
+
+// An emulated run does not make its pages durable, so its close is not a clean one.
+TEST_P(DiskErrors, OnlyAnOpenAfterACleanCloseKeepsTheCache) {
+    create();
+    const auto bytes_read_by_open = [&] {
+        file_bytes(pool());
+        rusage before = {}, after = {};
+        ::getrusage(RUSAGE_SELF, &before);
+        const Log log = must(Log::open(pool()));
+        ::getrusage(RUSAGE_SELF, &after);
+        return static_cast<uint64_t>(after.ru_inblock - before.ru_inblock) * 512;
+    };
+    // Each open reads libpmemobj's 3 MiB of logs.
+    EXPECT_LT(bytes_read_by_open(), 2 * kMegabyte);
+    OpenOptions emulated;
+    emulated.emulate = Emulate::cache_line;
+    must(must(Log::open(pool(), emulated)).close());
+    EXPECT_GE(bytes_read_by_open(), 3 * kMegabyte);
+}
+
+TEST_P(DiskErrors, WhereLibpmemobjWritesItselfAnAbortSaysWhy) {
+    refuses_memory_files = true;
+    create();
+    EXPECT_EXIT(
+        {
+            Log log = must(Log::open(pool()));
+            reject_writes();
+            std::ignore = log.add_stream("t", Writers::one);
+        },
+        testing::KilledBySignal(SIGABRT), "libpmemobj is ending the process.*/pool");
+    EXPECT_EQ(code_of(Log::open(pool())), Errc::io);
+    remount();
+    expect_appends_to_last();
+}
+
+}  // namespace
+}  // namespace cinnabar::log_test
