@@ -8,7 +8,8 @@ add_library(cinnabar_bench_force STATIC
     force/plan.cpp force/progress.cpp force/records.cpp force/results_file.cpp
     force/statistics.cpp force/stop.cpp force/table.cpp force/throughput.cpp force/wire.cpp
     force/worker_main.cpp force/worker_process.cpp
-    force/caveats.cpp force/findings.cpp force/html.cpp force/summary.cpp force/text.cpp
+    force/caveats.cpp force/device.cpp force/findings.cpp force/html.cpp force/summary.cpp
+    force/text.cpp
     rivals/direct.cpp rivals/file.cpp rivals/floor.cpp rivals/lane.cpp rivals/mapping.cpp
     rivals/msync.cpp rivals/floor_copies.cpp rivals/pmemobj_tx.cpp rivals/registry.cpp
     rivals/walk.cpp

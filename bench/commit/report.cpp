@@ -5,6 +5,7 @@
 #include <ostream>
 
 #include "commit/commit_bench.hpp"
+#include "force/environment.hpp"
 
 namespace cinnabar::bench {
 
@@ -70,7 +71,7 @@ void print_table(const CommitBenchReport& report, std::ostream& out) {
     out << "cinnabar " << e.version << ", transactions on " << e.cpu << ", " << e.cores
         << (e.cores == 1 ? " core, " : " cores, ") << e.kernel << "\n"
         << "memory: " << e.medium.file_system << " at " << e.medium.directory << ", "
-        << (!e.floor.emulated          ? "persistent memory"
+        << (!e.floor.emulated          ? name_of_real_memory(e)
             : e.emulate != Emulate::no ? "EMULATED: this is not persistent memory"
                                        : "page cache: durable by msync only")
         << "; build: " << e.build_type << ", " << e.compiler << "; medians; "

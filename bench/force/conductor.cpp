@@ -4,6 +4,7 @@
 #include <filesystem>
 
 #include "base/crc32c_path.hpp"
+#include "force/device.hpp"
 #include "force/environment.hpp"
 #include "force/force_bench.hpp"
 #include "force/place.hpp"
@@ -124,6 +125,14 @@ class Conductor {
             ++(info.on_disk ? on_disk : in_memory);
             (info.on_disk ? disk_beside_bytes : beside_bytes) += uint64_t{info.beside_mib} << 20;
         }
+        if (is_dax_device(options_.directory)) {
+            auto claimed =
+                ScratchDevice::claim(options_.directory, area_wish(0), options_.overwrite_device);
+            if (!claimed) return fail(claimed.error());
+            device_ = std::move(*claimed);
+            report_.environment.medium = device_->place();
+            return on_disk == 0 ? Result<void>{} : choose_disk(on_disk, disk_beside_bytes);
+        }
         auto place = choose_place(directories_or(options_.directory, usual_directories()),
                                   in_memory, area_wish(beside_bytes));
         if (!place) return fail(place.error());
@@ -138,7 +147,7 @@ class Conductor {
     Result<void> choose_disk(unsigned engines, uint64_t beside_bytes) {
         const MediumPlace& medium = report_.environment.medium;
         std::vector<std::string> usual;
-        if (!is_memory(medium.file_system)) usual = {medium.directory};
+        if (!is_memory(medium.file_system) && !device_) usual = {medium.directory};
         for (std::string& d : usual_disk_directories()) usual.push_back(std::move(d));
         auto place = choose_place(directories_or(options_.disk_directory, usual), engines,
                                   area_wish(beside_bytes));
@@ -188,8 +197,20 @@ class Conductor {
     std::string reason_to_skip(const EngineInfo& info) const {
         if (info.absent != nullptr) return info.absent;
         if (info.on_disk && !disk_scratch_) return no_disk_;
+        // The floor is the first to open.
+        if (device_ && !info.on_disk && (!info.ours || competitors_.size() >= 2))
+            return "a DAX device holds only the floor and one cinnabar engine; see --only";
         if (options_.modelled.any() && !info.models) return "cannot add modelled latency";
         return "";
+    }
+
+    std::string fresh_file(const EngineInfo& info) const {
+        const auto& scratch = info.on_disk ? *disk_scratch_ : *scratch_;
+        const std::string path =
+            std::filesystem::absolute(scratch.path()).string() + "/" + info.name;
+        std::error_code nothing_there;
+        std::filesystem::remove(path, nothing_there);  // what a worker that was killed left
+        return path;
     }
 
     Result<void> open_engine(Competitor& competitor) {
@@ -200,12 +221,7 @@ class Conductor {
         Order order;
         order.verb = Verb::open;
         put_text(order.engine, competitor.info->name);
-        const auto& scratch = disk ? *disk_scratch_ : *scratch_;
-        const std::string path =
-            std::filesystem::absolute(scratch.path()).string() + "/" + competitor.info->name;
-        std::error_code nothing_there;
-        std::filesystem::remove(path, nothing_there);  // what a worker that was killed left
-        put_text(order.path, path);
+        put_text(order.path, device_ && !disk ? place.directory : fresh_file(*competitor.info));
         order.area_bytes = place.area_bytes;
         order.emulate = e.emulate;
         order.modelled = options_.modelled;
@@ -387,6 +403,7 @@ class Conductor {
     ForceBenchReport report_;
     std::vector<uint32_t> trace_sizes_;
     // Outlive the workers, whose files lie in them.
+    std::unique_ptr<ScratchDevice> device_;
     std::optional<ScratchDirectory> scratch_;
     std::optional<ScratchDirectory> disk_scratch_;
     std::string no_disk_;

@@ -67,6 +67,12 @@ void note_medium(Environment& e, const MediumPlace& place, Emulate emulate,
     e.emulate = medium.emulated ? emulate : Emulate::no;
     e.floor.domain = medium.domain;
     e.floor.emulated = medium.emulated || medium.domain == Domain::page;
+    e.floor.may_be_volatile = medium.may_be_volatile;
+}
+
+const char* name_of_real_memory(const Environment& e) {
+    return e.floor.may_be_volatile ? "memory that the kernel does NOT report as persistent"
+                                   : "persistent memory";
 }
 
 }  // namespace cinnabar::bench

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <tuple>
 
+#include "force/environment.hpp"
 #include "force/place.hpp"
 #include "force/text.hpp"
 
@@ -13,14 +14,14 @@ namespace {
 constexpr double kNoisySpread = 1.15;
 
 std::string medium_name(const Environment& e) {
-    if (!e.floor.emulated) return "persistent memory";
+    if (!e.floor.emulated) return name_of_real_memory(e);
     if (e.emulate != Emulate::no) return "emulated persistent memory";
     return e.medium.file_system + " through the page cache";
 }
 
 std::string medium_label(const Environment& e) {
     const std::string place = "medium: " + e.medium.file_system + " at " + e.medium.directory;
-    if (!e.floor.emulated) return place + ", persistent memory";
+    if (!e.floor.emulated) return place + ", " + name_of_real_memory(e);
     if (e.emulate != Emulate::no) {
         return place + ", EMULATED persistent memory: nothing survives a power failure";
     }

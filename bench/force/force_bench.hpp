@@ -33,8 +33,10 @@ inline constexpr const char* kWorkerVerb = "bench-worker";
 int bench_worker_main(int argc, char** argv);
 
 struct ForceBenchOptions {
-    // Where the engines' files go; empty: where the most room is, memory before disks.
+    // Where the engines' files go; empty: where the most room is, memory before disks. It may be
+    // a DAX device, which must hold zeros unless overwrite_device is set.
     std::string directory;
+    bool overwrite_device = false;
     // Where the rivals on disk go; empty: the same if it is on a disk, else a disk that has room.
     std::string disk_directory;
     // How a medium that is not persistent memory is treated. Absent: cache_line on tmpfs, which is

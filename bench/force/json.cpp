@@ -58,7 +58,8 @@ json medium_json(const Environment& e) {
                            : e.emulate == Emulate::byte ? Domain::byte
                                                         : Domain::cache_line;
     medium["domain"] = cinnabar::name_of(treated);
-    medium["persistent_memory"] = !e.floor.emulated;
+    medium["persistent_memory"] = !e.floor.emulated && !e.floor.may_be_volatile;
+    medium["may_be_volatile"] = e.floor.may_be_volatile;
     medium["emulated"] = emulated;
     medium["modelled"] = {{"fence_ns", e.modelled.fence_ns}, {"line_ns", e.modelled.line_ns}};
     return medium;

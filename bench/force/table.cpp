@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "force/caveats.hpp"
+#include "force/environment.hpp"
 #include "force/force_bench.hpp"
 #include "force/place.hpp"
 #include "force/text.hpp"
@@ -151,7 +152,7 @@ void print_environment(const ForceBenchReport& report, std::ostream& out) {
         << (e.cores == 1 ? " core, " : " cores, ") << e.kernel << "\n";
     out << "medium: " << e.medium.file_system << " at " << e.medium.directory << ", "
         << (e.medium.area_bytes >> 20) << " MiB for each engine, "
-        << (!e.floor.emulated          ? "persistent memory"
+        << (!e.floor.emulated          ? name_of_real_memory(e)
             : e.emulate != Emulate::no ? "EMULATED: this is not persistent memory"
                                        : "page cache: durable by msync only")
         << "\n";

@@ -4,6 +4,7 @@
 #include <nlohmann/json.hpp>
 #include <ostream>
 
+#include "force/environment.hpp"
 #include "recovery/recovery_bench.hpp"
 #include "recovery/writer.hpp"
 
@@ -61,7 +62,7 @@ void print_table(const RecoveryBenchReport& report, std::ostream& out) {
     out << "cinnabar " << e.version << ", recovery on " << e.cpu << ", " << e.cores
         << (e.cores == 1 ? " core, " : " cores, ") << e.kernel << "\n"
         << "medium: " << e.medium.file_system << " at " << e.medium.directory << ", "
-        << (persistent                 ? "persistent memory"
+        << (persistent                 ? name_of_real_memory(e)
             : e.emulate != Emulate::no ? "EMULATED: this is not persistent memory"
                                        : "page cache: durable by msync only")
         << "\nchecksum: " << e.checksum_path << "; build: " << e.build_type << ", " << e.compiler

@@ -142,6 +142,7 @@ class Run {
         Environment& e = report_.environment;
         e.floor.domain = medium.domain;
         e.floor.emulated = medium.emulated || medium.domain == Domain::page;
+        e.floor.may_be_volatile = medium.may_be_volatile;
         if (!medium.emulated) e.emulate = Emulate::no;
     }
 

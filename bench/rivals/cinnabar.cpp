@@ -127,6 +127,7 @@ class CinnabarEngine final : public EngineOf<CinnabarWorker<kCalls>> {
         file_.own(setup.path);
         area_bytes_ = setup.area_bytes;
         CreateOptions create;
+        create.overwrite_device = true;  // The run has claimed it.
         // On a disk, an area of the default pool's size has the default segments too.
         const bool has_default_segments = on_disk_ && area_bytes_ >= create.pool_bytes;
         if (!has_default_segments)

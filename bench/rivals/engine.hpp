@@ -39,7 +39,7 @@ struct Cell {
 };
 
 struct Setup {
-    std::string path;         // of the engine's file; must not exist
+    std::string path;         // of the engine's file; must not exist, unless it is a DAX device
     uint64_t area_bytes = 0;  // space for records, all threads together, about
     Emulate emulate = Emulate::no;
     ModelledLatency modelled;
@@ -56,6 +56,7 @@ enum class Counts : uint8_t {
 struct Taken {
     Domain domain = Domain::page;
     bool emulated = false;  // treated as persistent memory, and is not
+    bool may_be_volatile = false;  // As in MediumInfo.
     Counts counts = Counts::none;
     std::array<char, 96> how = {};  // "64-byte non-temporal stores, sfence"
 

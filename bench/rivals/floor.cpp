@@ -4,6 +4,7 @@
 #include <libpmem.h>
 
 #include "force/statistics.hpp"
+#include "os/dax.hpp"
 #include "rivals/floor_copies.hpp"
 #include "rivals/lane_engine.hpp"
 #include "rivals/mapping.hpp"
@@ -82,6 +83,8 @@ class FloorEngine final : public LaneEngine<FloorWorker> {
         Taken taken;
         taken.domain = pmem_has_auto_flush() == 1 ? Domain::byte : Domain::cache_line;
         taken.emulated = !mapping_.is_pmem();
+        taken.may_be_volatile =
+            mapping_.is_pmem() && !os::is_reported_persistent(os::File::open_quietly(setup.path));
         taken.counts = Counts::counted;
         taken.say(copy_.name);
         return taken;

@@ -9,12 +9,13 @@
 #include <cstring>
 #include <vector>
 
+#include "force/device.hpp"
 #include "os/mapping.hpp"
 
 namespace cinnabar::bench {
 
 FileGuard::~FileGuard() {
-    if (!path_.empty()) ::unlink(path_.c_str());
+    if (!path_.empty() && !is_dax_device(path_)) ::unlink(path_.c_str());
 }
 
 std::string errno_text(const std::string& what) {
@@ -37,6 +38,10 @@ Errc errc_of_errno() {
 }
 
 Result<void> Mapping::create(const std::string& path, uint64_t bytes) {
+    if (is_dax_device(path)) {
+        offset_ = floor_offset_on_device(bytes);
+        return open(path).map([&] { prefault(data(), bytes); });
+    }
     int is_pmem = 0;
     size_t mapped = 0;
     void* at = pmem_map_file(path.c_str(), bytes, PMEM_FILE_CREATE | PMEM_FILE_EXCL, 0600, &mapped,

@@ -23,7 +23,8 @@ class FileGuard {
     std::string path_;
 };
 
-// A shared mapping of a whole file through libpmem, which finds out what the file is.
+// A shared mapping of a whole file through libpmem, which finds out what the file is. Of a DAX
+// device it shows the part from the floor's area on.
 class Mapping {
   public:
     Mapping() = default;
@@ -35,13 +36,14 @@ class Mapping {
     Result<void> open(const std::string& path);
     void unmap();
 
-    std::byte* data() const { return data_; }
-    uint64_t size() const { return size_; }
+    std::byte* data() const { return data_ + offset_; }
+    uint64_t size() const { return size_ - offset_; }
     bool is_pmem() const { return is_pmem_; }
 
   private:
     std::byte* data_ = nullptr;
     uint64_t size_ = 0;
+    uint64_t offset_ = 0;
     bool is_pmem_ = false;
 };
 

@@ -10,6 +10,8 @@
 
 #include "user_text.hpp"
 
+#include "pool/pmemobj/probe.hpp"
+
 namespace cinnabar::tool {
 
 namespace {
@@ -34,16 +36,26 @@ Json document() {
 Json document(const Log& log) {
     Json out = document();
     out["emulated"] = log.medium().emulated;
+    out["may_be_volatile"] = log.medium().may_be_volatile;
     return out;
 }
 
 std::string labelled(const Log& log, const std::string& sentence) {
+    if (log.medium().may_be_volatile) return sentence + "; " + log.medium().sentence();
     if (!log.medium().emulated) return sentence;
     return sentence + "; " + log.medium().sentence() + ": nothing survives a power failure";
 }
 
 void say_if_emulated(const Log& log) {
-    if (log.medium().emulated) say(log.medium().sentence());
+    if (log.medium().emulated || log.medium().may_be_volatile) say(log.medium().sentence());
+}
+
+bool say_if_volatile(const std::string& pool) {
+    const auto probed = pool::probe(pool);
+    if (!probed || !probed->may_be_volatile) return false;
+    say("the kernel does not report the memory of '" + pool +
+        "' as persistent, so a power failure may erase the pool");
+    return true;
 }
 
 void say_if_on_one_device(const std::string& pool, const std::string& mirror) {

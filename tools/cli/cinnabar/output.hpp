@@ -17,10 +17,12 @@ using Json = nlohmann::ordered_json;
 Json document();
 // One about an open log: "emulated" says whether its medium is what it is treated as.
 Json document(const Log& log);
-// The sentence, labelled where the log's medium is emulated.
+// The sentence, labelled where the log's medium is emulated or may be volatile.
 std::string labelled(const Log& log, const std::string& sentence);
 // The label alone, for verbs that end without a sentence.
 void say_if_emulated(const Log& log);
+// The same for a pool that is not open. Returns whether it may be volatile.
+bool say_if_volatile(const std::string& pool);
 // Remarks on stderr if both files exist and one device holds them.
 void say_if_on_one_device(const std::string& pool, const std::string& mirror);
 // Adds the keys "mirror" and "mirror_error".

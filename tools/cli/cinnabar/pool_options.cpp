@@ -45,4 +45,9 @@ void add_pool_options(CLI::App& app, PoolOptions& options) {
         ->type_name("cache_line|byte");
 }
 
+CLI::Option* add_overwrite_option(CLI::App& app, bool& overwrite) {
+    return app.add_flag("--overwrite", overwrite,
+                        "Erase a DAX device that holds data; a file is never overwritten");
+}
+
 }  // namespace cinnabar::tool

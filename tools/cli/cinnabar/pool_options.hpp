@@ -36,4 +36,6 @@ void run_when_chosen(CLI::App& app, Chosen& chosen, Work work) {
     app.callback([&chosen, work] { chosen = work; });
 }
 
+CLI::Option* add_overwrite_option(CLI::App& app, bool& overwrite);
+
 }  // namespace cinnabar::tool

@@ -189,6 +189,9 @@ void add_force(CLI::App& group, Chosen& chosen) {
                   "Fewer configurations and smaller logs: less than 20 s");
     add_cells(*app, verb->options);
     add_medium(*app, *verb);
+    CLI::Option* const directory = app->get_option("--directory");
+    directory->description(directory->get_description() + "; or a DAX device");
+    add_overwrite_option(*app, verb->options.overwrite_device);
     add_rivals(*app, verb->options);
     app->add_option("--rounds", verb->options.rounds,
                     "Measurement rounds per engine and configuration [11]")

@@ -25,6 +25,7 @@ struct CopyVerb {
     uint64_t pool_bytes = 0;
     uint32_t lock_timeout_ms = 0;
     uint32_t jobs = 0;
+    bool overwrite = false;
     bool json = false;
 };
 
@@ -95,6 +96,7 @@ ExitCode tell(const CopyVerb& verb, Result<CopyReport> report,
     if (!report) return end_with(with_lock_timeout(std::move(report.error())), verb.json);
     Json out = json_of(verb, *report);
     out.update(further);
+    out["may_be_volatile"] = say_if_volatile(verb.to);
     if (verb.json)
         put_json(out);
     else
@@ -110,7 +112,8 @@ ExitCode run(const CopyVerb& verb) {
     auto report = verb.work(verb.from, verb.to,
                             {.pool_bytes = verb.pool_bytes,
                              .lock_timeout = std::chrono::milliseconds(verb.lock_timeout_ms),
-                             .runner = Pipelines(verb.jobs).runner()});
+                             .runner = Pipelines(verb.jobs).runner(),
+                             .overwrite_device = verb.overwrite});
     return tell(verb, std::move(report));
 }
 
@@ -156,7 +159,8 @@ struct RestoreVerb {
                                     .with_released = with_released,
                                     .pool_bytes = copy.pool_bytes,
                                     .lock_timeout = std::chrono::milliseconds(copy.lock_timeout_ms),
-                                    .runner = Pipelines(copy.jobs).runner()});
+                                    .runner = Pipelines(copy.jobs).runner(),
+                                    .overwrite_device = copy.overwrite});
         // The library says so only if the backup has an archive, which a copy has not.
         const auto is_said = [](const std::string& note) { return note.starts_with(kNoArchive); };
         if (report && std::ranges::none_of(report->notes, is_said))
@@ -172,10 +176,11 @@ void add(CLI::App& program, Chosen& chosen, CopyVerb words, const char* name, co
     app->add_option("old", verb->from, "The source pool file; it is not modified")
         ->required()
         ->type_name("OLD");
-    app->add_option("new", verb->to, "The new pool file; it must not exist")
+    app->add_option("new", verb->to, "A file that does not exist, or a DAX device")
         ->required()
         ->type_name("NEW");
     add_size_option(*app, "--size", verb->pool_bytes, "Size of the new file [same as the source]");
+    add_overwrite_option(*app, verb->overwrite);
     add_lock_timeout_option(*app, verb->lock_timeout_ms);
     add_jobs_option(*app, verb->jobs);
     add_json_option(*app, verb->json);
@@ -235,6 +240,7 @@ void add_restore(CLI::App& program, Chosen& chosen) {
                   "Start with the oldest archived segment, and lower all low-water marks to it");
     add_size_option(*app, "--size", copy.pool_bytes,
                     "Size of the new file [as the backup, or enough to leave a quarter free]");
+    add_overwrite_option(*app, copy.overwrite)->excludes(from);
     add_lock_timeout_option(*app, copy.lock_timeout_ms);
     add_jobs_option(*app, copy.jobs);
     add_json_option(*app, copy.json);

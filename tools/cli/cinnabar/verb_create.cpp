@@ -7,6 +7,8 @@
 #include "interruption.hpp"
 #include "option_checks.hpp"
 #include "output.hpp"
+#include "pool/file/device.hpp"
+#include "pool/pool.hpp"
 #include "pool_options.hpp"
 
 namespace cinnabar::tool {
@@ -34,6 +36,13 @@ struct Create {
         return log->close().map([&] { return stored; });
     }
 
+    void remove_pool() const {
+        if (!pool::pool_bytes_on_device(path))
+            ::unlink(path.c_str());
+        else if (const auto device = pool::Device::open(path))
+            device->erase();
+    }
+
     // An error removes the pool and its mirror. The archive is set last, because a folder stays
     // bound to the pool that first used it.
     Result<Stored> set_mirror_and_archive() const {
@@ -41,16 +50,22 @@ struct Create {
         const Interruption interruption;  // A signal must not leave a pool without either.
         const auto mirrored = mirror.empty() ? Result<void>() : set_mirror(path, mirror);
         auto stored = mirrored.and_then([&] { return set_archive(); });
-        if (!stored) ::unlink(path.c_str());
+        if (!stored) remove_pool();
         if (!stored && mirrored && !mirror.empty()) ::unlink(mirror.c_str());
         return stored;
     }
 
-    ExitCode run() const {
+    ExitCode run(bool has_size) {
+        if (const auto bytes = pool::pool_bytes_on_device(path)) {
+            if (!has_size) options.pool_bytes = *bytes;
+            // It refuses a device before it changes anything.
+            if (!mirror.empty()) return end_with(set_mirror(path, mirror).error(), json);
+        }
         if (auto made = Log::create(path, options); !made) return end_with(made.error(), json);
         const auto stored = set_mirror_and_archive();
         if (!stored) return end_with(stored.error(), json);
         say_if_on_one_device(path, mirror);
+        const bool is_volatile = say_if_volatile(path);
         const uint64_t max_bytes = options.max_pool_bytes;
         if (json) {
             Json out = document();
@@ -60,6 +75,7 @@ struct Create {
             out["max_pool_bytes"] = max_bytes == 0 ? Json() : Json(max_bytes);
             out["archive"] = json_or_null(stored->archive);
             out["mirror"] = json_or_null(stored->mirror);
+            out["may_be_volatile"] = is_volatile;
             put_json(out);
         } else {
             say("created '" + path + "', " + size_text(options.pool_bytes) + " in segments of " +
@@ -78,10 +94,12 @@ struct Create {
 void add_create(CLI::App& program, Chosen& chosen) {
     auto* app = program.add_subcommand("create", "Create a pool file");
     auto verb = std::make_shared<Create>();
-    app->add_option("pool", verb->path, "The pool file; it must not exist")
+    app->add_option("pool", verb->path, "A file that does not exist, or a DAX device")
         ->required()
         ->type_name("POOL");
-    add_size_option(*app, "--size", verb->options.pool_bytes, "Size of the file [64M]");
+    add_size_option(*app, "--size", verb->options.pool_bytes,
+                    "Size of the pool [64M; all of a DAX device]");
+    add_overwrite_option(*app, verb->options.overwrite_device);
     add_size_option(
         *app, "--segment-size", verb->options.segment_bytes,
         "Size of a segment, a power of two; space is released and archived in segments [1M]");
@@ -97,7 +115,7 @@ void add_create(CLI::App& program, Chosen& chosen) {
         ->check(not_empty())
         ->type_name("FILE");
     add_json_option(*app, verb->json);
-    run_when_chosen(*app, chosen, [verb] { return verb->run(); });
+    run_when_chosen(*app, chosen, [verb, app] { return verb->run(app->count("--size") != 0); });
 }
 
 }  // namespace cinnabar::tool

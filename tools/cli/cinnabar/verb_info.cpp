@@ -11,9 +11,14 @@ namespace cinnabar::tool {
 namespace {
 
 Json json_of(const MediumInfo& medium) {
-    return {{"sentence", medium.sentence()},     {"domain", name_of(medium.domain)},
-            {"emulated", medium.emulated},       {"flush", medium.flush},
-            {"file_system", medium.file_system}, {"checksum_path", medium.checksum_path}};
+    return {{"sentence", medium.sentence()},
+            {"domain", name_of(medium.domain)},
+            {"emulated", medium.emulated},
+            {"flush", medium.flush},
+            {"file_system", medium.file_system},
+            {"checksum_path", medium.checksum_path},
+            {"may_be_volatile", medium.may_be_volatile},
+            {"lacks_dax_option", medium.lacks_dax_option}};
 }
 
 Json json_of(const StreamReport& report) {
@@ -84,6 +89,10 @@ void put_text(const PoolOptions& options, const Log& log) {
     }
     put_line("medium    " + log.medium().sentence() + ", checksum by " +
              log.medium().checksum_path);
+    if (log.medium().lacks_dax_option)
+        put_line(
+            "hint      the device is persistent memory, but the pool goes through the page cache; "
+            "mount its file system with -o dax");
     put_line("segments  " + std::to_string(log.segments_total()) + " of " +
              size_text(log.segment_bytes()) + ", " + std::to_string(log.segments_free()) + " free" +
              (log.segments_kept_back() == 0
