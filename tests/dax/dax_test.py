@@ -1,27 +1,16 @@
 """Our programs under a real kernel, on persistent memory that a virtual machine emulates: what they
 call the medium, and what is left when the power fails.
 
-Usage: dax_test.py TEST. The environment names CINNABAR_PROGRAM, DAX_GUEST (guest.cpp),
-CINNABAR_KERNEL_DIR, and DAX_FOLDER for the machines' files. A store of the guest is in the file of
+Usage: dax_test.py TEST, in the environment of suite.py. A store of the guest is in the file of
 its NVDIMM at once, flushed or not: what is shown is the path through kernel and file system, and
 not that no flush is missing."""
 import json
-import os
-import pathlib
 import random
 import re
-import sys
-import time
-import traceback
 
-import machine
-from machine import Failure, Machine, Missing, expect
-
-FOLDER = pathlib.Path(os.environ["DAX_FOLDER"])
-KERNEL = os.environ["CINNABAR_KERNEL_DIR"]
-PROGRAMS = [os.environ["CINNABAR_PROGRAM"], os.environ["DAX_GUEST"]]
-INITRAMFS = FOLDER / "initramfs"
-TEMPLATE = FOLDER / "template"
+import suite
+from machine import Failure, expect
+from suite import seed_of_run
 
 MOUNT = "mount_dax /dev/pmem0 /dax\n"
 KILLS = 5
@@ -31,14 +20,8 @@ STEPS_MORE = 8      # or fewer, in another run: an instruction that faults is st
 FORCED_EVERY = 300  # in the page domain
 
 
-def seed_of_run():
-    seed = int(os.environ.get("CINNABAR_SEED", random.randrange(2**32)))
-    print(f"CINNABAR_SEED={seed}", flush=True)
-    return seed
-
-
 def new_machine(name):
-    return Machine(FOLDER / name, KERNEL, INITRAMFS, TEMPLATE)
+    return suite.new_machine(name, template=suite.FOLDER / "template")
 
 
 def numbers_of(lines, word):
@@ -90,8 +73,7 @@ def live_and_kill(a_machine, job, randomly, promises, **options):
 
 def prepare():
     """The template: file systems on all devices, a pool with a stream on each."""
-    machine.build_initramfs(INITRAMFS, KERNEL, PROGRAMS)
-    made = Machine(TEMPLATE, KERNEL, INITRAMFS)
+    made = suite.new_machine("template")
     made.run("""
         make_mappable
         for device in pmem0 pmem1 vda; do make_file_system /dev/$device; done
@@ -264,27 +246,5 @@ def private_memory():
     expect_broken(promises, a_machine.run(MOUNT + "guest check /dax/pool"))
 
 
-TESTS = {test.__name__: test for test in (
-    prepare, domains, kills, sweep, pages, creation, private_memory)}
-
-
-def main():
-    name = sys.argv[1]
-    began = time.monotonic()
-    try:
-        machine.require_parts(KERNEL)
-        TESTS[name]()
-    except Missing as missing:
-        print(f"skipped: {missing}")
-        return 77
-    except Exception:
-        machine.print_transcript()
-        traceback.print_exc()
-        return 1
-    boots = sum(line.startswith("--- boot") for line in machine.transcript)
-    print(f"{name}: {boots} boots, {time.monotonic() - began:.1f} s")
-    return 0
-
-
 if __name__ == "__main__":
-    sys.exit(main())
+    suite.main(prepare, domains, kills, sweep, pages, creation, private_memory)

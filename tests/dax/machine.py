@@ -1,8 +1,8 @@
 """A virtual machine whose power fails when the test says so: QEMU emulates a PC with an NVDIMM, a
 disk and a virtio-pmem device, each of which is a file. The guest's memory is gone with the process;
 what is in the files stays, and the next boot finds it."""
-import base64
 import itertools
+import lzma
 import os
 import pathlib
 import re
@@ -12,9 +12,8 @@ import subprocess
 import time
 
 QEMU = "qemu-system-x86_64"
-# In the order in which they are loaded.
-MODULES = ("libnvdimm nd_btt nd_pmem nfit virtio_ring virtio virtio_pci_legacy_dev "
-           "virtio_pci_modern_dev virtio_pci virtio_blk nd_virtio virtio_pmem").split()
+# Every guest loads these modules, and those that they depend on.
+MODULES = "nd_pmem nfit virtio_pci virtio_blk virtio_pmem".split()
 BOOT_S = 100  # a boot takes three seconds on an idle machine
 SIZES = {"nvdimm": 192 << 20, "disk": 128 << 20, "vpmem": 64 << 20}
 END = "guest: end, code "  # init says so
@@ -38,29 +37,44 @@ def expect(condition, text):
         raise Failure(text)
 
 
-def kernel_of(folder):
-    """(kernel image, {module: file}) of an unpacked kernel package."""
-    folder = pathlib.Path(folder)
-    images = sorted(folder.glob("boot/vmlinuz-*"))
-    if not images:
-        raise Missing(f"no kernel in {folder}; tools/setup puts one there")
-    found = {path.stem: path for path in folder.rglob("*.ko")}
-    for name in MODULES:
-        if name not in found:
-            raise Missing(f"no module {name} of the kernel in {folder}")
-    return images[-1], {name: found[name] for name in MODULES}
+class Kernel:
+    """An unpacked kernel package. The name of its folder is its series, such as 6.12."""
+
+    def __init__(self, folder):
+        self.series = folder.name
+        images = sorted(folder.glob("boot/vmlinuz-*"))
+        if not images:
+            raise Missing(f"no kernel in {folder}; tools/setup unpacks those that apt offers")
+        self.image = images[-1]
+        self.files = {module_name(path.name): path for path in folder.rglob("*.ko*")}
+        self.built_in = {module_name(line) for path in folder.rglob("modules.builtin")
+                         for line in path.read_text().split()}
+
+    def modules(self, names):
+        """Returns {name: contents} of the modules and their dependencies, in loading order."""
+        found = {}
+        for name in map(module_name, names):
+            if name in self.built_in:
+                continue
+            expect(name in self.files, f"Linux {self.series} has no module {name}")
+            contents = self.files[name].read_bytes()
+            if self.files[name].suffix == ".xz":
+                contents = lzma.decompress(contents)
+            needed = re.search(rb"\0depends=([^\0]*)", contents).group(1).decode()
+            found |= self.modules(filter(None, needed.split(","))) | {name: contents}
+        return found
 
 
-def require_parts(kernel_folder):
-    for program in (QEMU, "busybox", "cpio", "mke2fs", "setpriv"):
-        if which(program) is None:
-            raise Missing(f"no {program}; tools/setup installs it")
-    kernel_of(kernel_folder)
+def module_name(file):
+    return os.path.basename(file).split(".")[0].replace("-", "_")
 
 
 def which(program):
-    """Also where the path of users does not lead, as to mke2fs."""
-    return shutil.which(program, path=os.environ.get("PATH", "") + ":/usr/sbin:/sbin")
+    """Finds a program, also in the folders that only root has in its path."""
+    path = shutil.which(program, path=os.environ.get("PATH", "") + ":/usr/sbin:/sbin")
+    if path is None:
+        raise Missing(f"no {program}; tools/setup installs it")
+    return path
 
 
 def libraries_of(program):
@@ -71,42 +85,46 @@ def libraries_of(program):
     return {word for word in said.split() if word.startswith("/")}
 
 
-def build_initramfs(to, kernel_folder, programs):
-    """Packs init, busybox, mke2fs, the kernel's modules and our programs with their libraries."""
+def pack(archive, root, names, *options):
+    subprocess.run([which("cpio"), "--quiet", "-o", "-H", "newc", "-F", archive, *options],
+                   cwd=root, input="\n".join(names).encode(), check=True)
+
+
+def build_initramfs(to, kernel, programs, modules):
+    """Packs init, busybox, the modules, and the programs with their libraries."""
     root = to.with_suffix(".root")
-    shutil.rmtree(root, ignore_errors=True)
-    for folder in ("bin", "sbin", "modules", "dev", "proc", "sys"):
+    for folder in ("bin", "usr/bin", "modules", "dev", "proc", "sys"):
         (root / folder).mkdir(parents=True)
     shutil.copy(HERE / "init", root / "init")
     shutil.copy(which("busybox"), root / "bin/busybox")
-    shutil.copy(which("mke2fs"), root / "sbin/mke2fs")
-    libraries = libraries_of(which("mke2fs"))
-    for program in programs:
-        subprocess.run(["strip", "-o", root / "bin" / os.path.basename(program), program],
+    for program in map(which, programs):
+        subprocess.run(["strip", "-o", root / "usr/bin" / os.path.basename(program), program],
                        check=True)
-        libraries |= libraries_of(program)
-    for library in libraries:
-        (root / library[1:]).parent.mkdir(parents=True, exist_ok=True)
-        shutil.copy(library, root / library[1:])
-    for name, path in kernel_of(kernel_folder)[1].items():
-        shutil.copy(path, root / "modules")
-    (root / "modules/order").write_text("\n".join(MODULES) + "\n")
-    names = "\n".join(str(path.relative_to(root)) for path in sorted(root.rglob("*")))
-    with open(to, "wb") as archive:
-        subprocess.run(["cpio", "--quiet", "-o", "-H", "newc"], cwd=root, input=names.encode(),
-                       stdout=archive, check=True)
+        for library in libraries_of(program):
+            (root / library[1:]).parent.mkdir(parents=True, exist_ok=True)
+            shutil.copy(library, root / library[1:])
+    loaded = kernel.modules([*MODULES, *modules])
+    for name, contents in loaded.items():
+        (root / f"modules/{name}.ko").write_bytes(contents)
+    (root / "modules/order").write_text("\n".join(loaded) + "\n")
+    pack(to, root, [str(path.relative_to(root)) for path in sorted(root.rglob("*"))])
     shutil.rmtree(root)
 
 
 class Machine:
-    """The files of one machine, copied from a template, or made empty."""
+    """The files of one machine. Its devices are copied from a template, or are empty.
 
-    def __init__(self, folder, kernel_folder, initramfs, template=None):
-        self.folder = pathlib.Path(folder)
-        self.kernel = kernel_of(kernel_folder)[0]
-        self.initramfs = initramfs
+    programs  paths, or names of the host's programs, which the guest finds in /usr/bin
+    modules   what the guest loads besides MODULES
+    """
+
+    def __init__(self, folder, kernel, programs, modules=(), template=None):
+        self.folder = pathlib.Path(folder).absolute()
+        self.kernel = kernel
+        self.initramfs = self.folder / "initramfs"
         shutil.rmtree(self.folder, ignore_errors=True)
         self.folder.mkdir(parents=True)
+        build_initramfs(self.initramfs, kernel, programs, modules)
         for name, size in SIZES.items():
             if template:
                 subprocess.run(["cp", "--sparse=always", template / name, self.folder / name],
@@ -131,30 +149,40 @@ class Boot:
     persistence  of the NVDIMM: "mem-ctrl", the caches are lost; "cpu", they are not
     kept         False: what the guest stores to the NVDIMM goes nowhere
     virtio       are there the disk and the virtio-pmem device too?
+    labels       True: the NVDIMM has a label area, as real ones do; it starts uninitialised
+    memory_mib   the guest's ordinary memory
+    arguments    more words for the kernel's command line
+    seconds      how long the boot and the job may take
     """
 
-    def __init__(self, machine, job, persistence="mem-ctrl", kept=True, virtio=False):
+    def __init__(self, machine, job, seconds=BOOT_S, **hardware):
         self.began = time.monotonic()
+        self.seconds = seconds
         self.pending = b""
         self.lines = []
-        note(f"--- boot, persistence={persistence}, kept={kept}, virtio={virtio}: {job.strip()}")
+        note(f"--- boot of Linux {machine.kernel.series}, {hardware}: {job.strip()}")
+        # Of several files with one name in an initramfs, the kernel keeps the last.
+        (machine.folder / "job").write_text(job + "\n")
+        pack(machine.initramfs, machine.folder, ["job"], "--append")
         self.process = subprocess.Popen(
-            self.command(machine, job, persistence, kept, virtio), stdin=subprocess.DEVNULL,
+            self.command(machine, **hardware), stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
 
-    def command(self, machine, job, persistence, kept, virtio):
+    def command(self, machine, persistence="mem-ctrl", kept=True, virtio=False, labels=False,
+                memory_mib=256, arguments=""):
         # no_timer_check: on a busy host the ticks come too late for the kernel's test of them.
-        append = ("console=ttyS0 quiet panic=-1 no_timer_check norandmaps job=" +
-                  base64.b64encode(job.encode()).decode())
-        expect(len(append) < 2000, "the job is too long for a kernel's command line")
+        append = ("console=ttyS0 quiet panic=-1 no_timer_check norandmaps mitigations=off " +
+                  arguments)
         # Not even a driver that is killed leaves it behind.
-        words = ["setpriv", "--pdeathsig", "KILL", QEMU,
+        words = [which("setpriv"), "--pdeathsig", "KILL", which(QEMU),
                  "-machine", f"q35,nvdimm=on,nvdimm-persistence={persistence}",
-                 "-accel", "tcg", "-cpu", "max", "-smp", "1", "-m", "256M,slots=2,maxmem=1G",
+                 "-accel", "tcg", "-cpu", "max", "-smp", "1",
+                 "-m", f"{memory_mib}M,slots=2,maxmem={memory_mib + 768}M",
                  "-nodefaults", "-no-user-config", "-display", "none", "-no-reboot",
                  "-serial", "stdio", "-device", "isa-debug-exit,iobase=0xf4,iosize=0x04",
-                 "-kernel", machine.kernel, "-initrd", machine.initramfs, "-append", append,
-                 *memory("nvdimm", machine, kept), "-device", "nvdimm,id=dimm,memdev=nvdimm"]
+                 "-kernel", machine.kernel.image, "-initrd", machine.initramfs, "-append", append,
+                 *memory("nvdimm", machine, kept), "-device",
+                 "nvdimm,id=dimm,memdev=nvdimm" + (",label-size=16M" if labels else "")]
         if virtio:
             # What the guest writes is in the file; its flushes need not reach the host's own disk.
             words += ["-drive", f"file={machine.folder / 'disk'},format=raw,if=none,id=disk,"
@@ -206,7 +234,7 @@ class Boot:
                     return line
                 expect(not line.startswith((WRONG, END)), f"no '{start}' came, but '{line}'")
             seen = len(self.lines)
-            if not self.read_some(self.began + BOOT_S):
+            if not self.read_some(self.began + self.seconds):
                 raise Failure(f"{self.why_silent()} before the guest said '{start}'")
 
     def wait_end(self):
@@ -219,7 +247,7 @@ class Boot:
 
     def wait_crash(self):
         """Until the guest has cut its own power."""
-        while self.read_some(self.began + BOOT_S):
+        while self.read_some(self.began + self.seconds):
             pass
         for line in self.lines:
             expect(not line.startswith((WRONG, END)), f"no crash came, but '{line}'")
@@ -229,7 +257,7 @@ class Boot:
 
     def why_silent(self):
         if not self.process.stdout.closed:
-            return f"{BOOT_S} s passed"
+            return f"{self.seconds} s passed"
         return f"QEMU ended with {self.process.wait()}"
 
     def kill_after(self, seconds):

@@ -8,7 +8,7 @@ set(environment PYTHONPATH=${cinnabar_SOURCE_DIR}/tests/cli RELEASED_BUILD=${rel
     CINNABAR_PROGRAM=$<TARGET_FILE:cinnabar_program>
     CINNABAR_EXAMPLES=$<TARGET_FILE_DIR:example_editor>)
 
-add_test(NAME release.build COMMAND ${here}/make_release ${release})
+add_test(NAME release.build COMMAND ${here}/make_release 0.2.0 ${release})
 add_test(NAME release.mixed COMMAND ${Python3_EXECUTABLE} -B ${here}/mixed_nodes_test.py)
 set_tests_properties(release.build PROPERTIES FIXTURES_SETUP released COST ${cost_long})
 set_tests_properties(release.mixed PROPERTIES FIXTURES_REQUIRED released)
