@@ -1,16 +1,30 @@
-# This build beside the programs of release 0.2.0, which the first test builds.
+# This build beside the programs of earlier releases, which a first test builds.
 if(NOT TARGET cinnabar_node_program OR NOT TARGET example_editor)
     return()
 endif()
-set(here ${CMAKE_CURRENT_SOURCE_DIR})
-set(release ${CMAKE_CURRENT_BINARY_DIR}/0.2.0)
-set(environment PYTHONPATH=${cinnabar_SOURCE_DIR}/tests/cli RELEASED_BUILD=${release}/build
-    CINNABAR_PROGRAM=$<TARGET_FILE:cinnabar_program>
-    CINNABAR_EXAMPLES=$<TARGET_FILE_DIR:example_editor>)
+add_executable(direct_node direct_node.cpp)
+target_link_libraries(direct_node PRIVATE cinnabar::ipc cinnabar::cinnabar cinnabar_flags
+                      cinnabar_unoptimised)
 
-add_test(NAME release.build COMMAND ${here}/make_release 0.2.0 ${release})
-add_test(NAME release.mixed COMMAND ${Python3_EXECUTABLE} -B ${here}/mixed_nodes_test.py)
-set_tests_properties(release.build PROPERTIES FIXTURES_SETUP released COST ${cost_long})
-set_tests_properties(release.mixed PROPERTIES FIXTURES_REQUIRED released)
-set_tests_properties(release.build release.mixed PROPERTIES LABELS full TIMEOUT 1800
-                     SKIP_RETURN_CODE 77 ENVIRONMENT "${environment}")
+# release_tests(VERSION CLASS...) runs these classes of mixed_nodes_test.py.
+function(release_tests VERSION)
+    set(here ${CMAKE_CURRENT_SOURCE_DIR})
+    set(release ${CMAKE_CURRENT_BINARY_DIR}/${VERSION})
+    set(environment PYTHONPATH=${cinnabar_SOURCE_DIR}/tests/cli RELEASED_BUILD=${release}/build
+        CINNABAR_PROGRAM=$<TARGET_FILE:cinnabar_program> DIRECT_NODE=$<TARGET_FILE:direct_node>
+        CINNABAR_EXAMPLES=$<TARGET_FILE_DIR:example_editor>)
+    set(build release.build.${VERSION})
+    set(mixed release.mixed.${VERSION})
+
+    add_test(NAME ${build} COMMAND ${here}/make_release ${VERSION} ${release})
+    add_test(NAME ${mixed} COMMAND ${Python3_EXECUTABLE} -B ${here}/mixed_nodes_test.py ${ARGN})
+    # tests/dax builds in the same folder.
+    set_tests_properties(${build} PROPERTIES FIXTURES_SETUP released_${VERSION} COST ${cost_long}
+                         TIMEOUT 1800 RESOURCE_LOCK release_${VERSION})
+    set_tests_properties(${mixed} PROPERTIES FIXTURES_REQUIRED released_${VERSION} TIMEOUT 300)
+    set_tests_properties(${build} ${mixed} PROPERTIES LABELS full SKIP_RETURN_CODE 77
+                         ENVIRONMENT "${environment}")
+endfunction()
+
+release_tests(0.2.0 Mixed MixedWithEtcd)
+release_tests(0.3.0 Mixed MixedWithEtcd MixedOverTheDirectLink)

@@ -1,16 +1,22 @@
-"""Nodes of release 0.2.0 and nodes of this build commit transactions together."""
+"""Nodes of an earlier release and nodes of this build commit transactions together.
+
+The environment names the release's build folder in RELEASED_BUILD, and this build's direct_node.cpp
+in DIRECT_NODE."""
 import contextlib
 import os
+import signal
 import subprocess
 import sys
 import unittest
 import unittest.mock
 
 from etcd_nodes import EtcdNodesTest
-from nodes import NodesTest
+from nodes import CONFIG, NodesTest
 
 RELEASED = {"program": os.environ["RELEASED_BUILD"] + "/tools/cli/cinnabar/cinnabar",
             "examples": os.environ["RELEASED_BUILD"] + "/bindings/examples"}
+DIRECT_NODES = {"old": os.environ["RELEASED_BUILD"] + "/direct_node",
+                "new": os.environ["DIRECT_NODE"]}
 RED = {"ore": "red\n"}
 
 
@@ -71,8 +77,49 @@ class MixedWithEtcd(EtcdNodesTest):
         expect_committed(self)
 
 
+class MixedOverTheDirectLink(NodesTest):
+    """Release 0.2.0 lacks this link."""
+
+    def bank(self, age, port=0):
+        process = self.start("bank", DIRECT_NODES[age], "serve", f"tcp://127.0.0.1:{port}")
+        self.hears("bank", " is served\n")
+        self.port = int(self.said("bank").split()[1])
+        self.address = f"tcp://127.0.0.1:{self.port}"
+        return process
+
+    def transfer(self, age, crash_at=""):
+        client = self.start("client", DIRECT_NODES[age], "call", self.address, crash_at=crash_at)
+        return client.wait(60), self.said("client")
+
+    def test_each_release_calls_the_other(self):
+        bank = self.bank("old")
+        self.assertEqual(self.transfer("new"), (0, "1 here, 1 there\n"))
+        self.kill(bank)
+        self.bank("new", self.port)
+        self.assertEqual(self.transfer("old"), (0, "2 here, 2 there\n"))
+
+    def replace_both_while_in_doubt(self, bank_age, client_age):
+        bank = self.bank(bank_age)
+        self.assertEqual(self.transfer(client_age, "send ended")[0], -signal.SIGKILL)
+        self.assertEqual(len(self.listed("--node", self.address, "--plain-text")), 1)
+        self.kill(bank)
+        self.bank(client_age, self.port)
+        self.assertEqual(self.transfer(bank_age), (0, "2 here, 2 there\n"))
+
+    def test_an_old_participant_is_upgraded_while_it_is_in_doubt(self):
+        self.replace_both_while_in_doubt("old", "new")
+
+    def test_an_old_coordinator_is_upgraded_while_its_participant_is_in_doubt(self):
+        self.replace_both_while_in_doubt("new", "old")
+
+    def test_an_old_operator_asks_a_new_node(self):
+        self.serve(CONFIG.replace("unix:9", "tcp://127.0.0.1:0"))
+        subprocess.run([RELEASED["program"], "txn", "list", "--node", self.served["address"],
+                        "--plain-text"], check=True)
+
+
 if __name__ == "__main__":
     if not os.path.exists(RELEASED["program"]):
-        print("skipped: release.build was skipped")
+        print("skipped: the build of the release was skipped")
         sys.exit(77)
     unittest.main()
