@@ -8,9 +8,13 @@ set(CINNABAR_KERNEL_DIR ${cinnabar_SOURCE_DIR}/build/kernel CACHE PATH
 add_executable(dax_guest guest.cpp)
 set_target_properties(dax_guest PROPERTIES OUTPUT_NAME guest)
 target_link_libraries(dax_guest PRIVATE cinnabar::cinnabar PkgConfig::PMEM cinnabar_flags)
+add_subdirectory(faults)
 
+set(released ${cinnabar_BINARY_DIR}/tests/release/0.3.0)
 set(environment "CINNABAR_PROGRAM=$<TARGET_FILE:cinnabar_program>"
                 "DAX_GUEST=$<TARGET_FILE:dax_guest>"
+                "DAX_FAULTS=$<TARGET_FILE:dax_faults>"
+                "DAX_RELEASED_FAULTS=${released}/build/faults/faults"
                 "CINNABAR_KERNEL_DIR=${CINNABAR_KERNEL_DIR}"
                 "DAX_FOLDER=${CMAKE_CURRENT_BINARY_DIR}/machines")
 
@@ -28,3 +32,29 @@ foreach(name domains kills sweep pages creation private_memory)
     guest_test(${name} dax_test.py ${name})
     set_tests_properties(dax.${name} PROPERTIES FIXTURES_REQUIRED dax_template)
 endforeach()
+
+# Without any kernel, the tests of one series are still listed, and say why they are skipped.
+file(GLOB all_series CONFIGURE_DEPENDS RELATIVE ${CINNABAR_KERNEL_DIR} ${CINNABAR_KERNEL_DIR}/[0-9]*)
+if(NOT all_series)
+    set(all_series 6.12)
+endif()
+foreach(series IN LISTS all_series)
+    foreach(file_system ext4 xfs)
+        set(place ${series} ${file_system})
+        foreach(group log node)
+            guest_test(faults.${series}.${file_system}.${group}
+                       fault_test.py faults ${place} ${group})
+        endforeach()
+        guest_test(faults.${series}.${file_system}.controls fault_test.py controls ${place})
+    endforeach()
+    foreach(name pool mirror)
+        guest_test(nfs.${series}.${name} nfs_test.py ${name} ${series})
+    endforeach()
+endforeach()
+
+add_test(NAME dax.build_released
+         COMMAND ${cinnabar_SOURCE_DIR}/tests/release/make_release 0.3.0 ${released} dax_faults)
+set_tests_properties(dax.build_released PROPERTIES LABELS dax TIMEOUT 1800 SKIP_RETURN_CODE 77
+                     FIXTURES_SETUP dax_released RESOURCE_LOCK release_0.3.0)
+guest_test(faults.released fault_test.py released)
+set_tests_properties(dax.faults.released PROPERTIES FIXTURES_REQUIRED dax_released)

@@ -1,0 +1,68 @@
+"""Real kernels judge durability: writers run on ext4 and XFS while writes and the power fail.
+
+The work is done within one boot by the program in faults/. Besides what suite.py needs, the
+environment names that program in DAX_FAULTS, and its build on release 0.3.0 in DAX_RELEASED_FAULTS.
+CINNABAR_ROUNDS sets the number of rounds for each workload."""
+import json
+import os
+import re
+
+import suite
+from machine import Missing, expect
+
+WORKLOADS = {"log": "growth recycling archive mirror in_flight tables".split(),
+             "node": "state memory memory_in_place files locks".split()}
+ROUNDS = int(os.environ.get("CINNABAR_ROUNDS", 16))
+CONTROL_ROUNDS = 200  # A control stops at its first loss.
+
+
+def run_rounds(name, series, file_system, workloads, rounds, control="none", program=None):
+    """Returns the tally of each workload (faults/rounds.hpp)."""
+    programs = [program or os.environ["DAX_FAULTS"],
+                "mkfs.xfs" if file_system == "xfs" else "mke2fs"]
+    a_machine = suite.new_machine(f"{name}.{series}.{file_system}", series, programs,
+                                  modules=["brd", "loop", "dm_delay", file_system])
+    lines = a_machine.run(
+        f"faults rounds {file_system} {control} {suite.seed_of_run()} {rounds} "
+        + " ".join(workloads) + " || { dmesg | tail -n 20; false; }",
+        memory_mib=1024, seconds=20 * rounds + 200,
+        arguments="loglevel=0 brd.rd_nr=1 brd.rd_size=327680")
+    said = [line for line in lines if re.search(r"^{|: refused |: loss: ", line)]
+    print("\n".join(said), flush=True)
+    tallies = [json.loads(line) for line in said if line.startswith("{")]
+    expect(len(tallies) == len(workloads), "a workload has not reported")
+    return tallies
+
+
+def faults(series, file_system, group):
+    """Nothing that was acknowledged is lost, and no process dies of a signal. `group` is a key of
+    WORKLOADS, or names workloads with commas between them."""
+    tallies = run_rounds(group, series, file_system, WORKLOADS.get(group, group.split(",")), ROUNDS)
+    for tally in tallies:
+        expect(tally["losses"] == 0, f"{tally['workload']} has lost acknowledged data")
+        expect(tally["signals"] == 0, f"a process of {tally['workload']} has died of a signal")
+        expect(tally["reopened"] > tally["refused"], f"{tally['workload']} is mostly refused")
+    expect(sum(tally["errors"] for tally in tallies) >= len(tallies),
+           "hardly any write has failed, so this shows nothing")
+
+
+def controls(series, file_system):
+    """Every workload loses data if its syncs do nothing. So does one if the disk is not flushed."""
+    for control, workloads in (("no_syncs", WORKLOADS["log"] + WORKLOADS["node"]),
+                               ("no_flushes", ["recycling"])):
+        for tally in run_rounds(control, series, file_system, workloads, CONTROL_ROUNDS, control):
+            expect(tally["losses"] and tally["steps"],
+                   f"{tally['workload']} has lost nothing with {control}")
+
+
+def released():
+    """Release 0.3.0 trusts the page cache after a failed write, which ext4 of 6.12 punishes."""
+    program = os.environ["DAX_RELEASED_FAULTS"]
+    if not os.path.exists(program):
+        raise Missing("the build of release 0.3.0 was skipped")
+    tally, = run_rounds("released", "6.12", "ext4", ["in_flight"], CONTROL_ROUNDS, program=program)
+    expect(tally["losses"] and tally["reopened"], "release 0.3.0 has lost nothing after a reopen")
+
+
+if __name__ == "__main__":
+    suite.main(faults, controls, released)
