@@ -1,5 +1,5 @@
 # Our programs in a virtual machine with a real kernel, persistent memory and failing disks.
-if(NOT TARGET cinnabar_program)
+if(NOT TARGET cinnabar_program OR NOT TARGET cinnabar_backup)
     return()
 endif()
 set(CINNABAR_KERNEL_DIR ${cinnabar_SOURCE_DIR}/build/kernel CACHE PATH
@@ -34,14 +34,15 @@ foreach(name domains kills sweep pages creation private_memory)
 endforeach()
 
 # Without any kernel, the tests of one series are still listed, and say why they are skipped.
-file(GLOB all_series CONFIGURE_DEPENDS RELATIVE ${CINNABAR_KERNEL_DIR} ${CINNABAR_KERNEL_DIR}/[0-9]*)
+file(GLOB all_series CONFIGURE_DEPENDS RELATIVE ${CINNABAR_KERNEL_DIR}
+     ${CINNABAR_KERNEL_DIR}/[0-9]*)
 if(NOT all_series)
     set(all_series 6.12)
 endif()
 foreach(series IN LISTS all_series)
     foreach(file_system ext4 xfs)
         set(place ${series} ${file_system})
-        foreach(group log node)
+        foreach(group log copies node)
             guest_test(faults.${series}.${file_system}.${group}
                        fault_test.py faults ${place} ${group})
         endforeach()

@@ -10,7 +10,8 @@ import re
 import suite
 from machine import Missing, expect
 
-WORKLOADS = {"log": "growth recycling archive mirror in_flight tables".split(),
+WORKLOADS = {"log": "growth own_growth recycling in_flight tables".split(),
+             "copies": "mirror archive backup".split(),
              "node": "state memory memory_in_place files locks".split()}
 ROUNDS = int(os.environ.get("CINNABAR_ROUNDS", 16))
 CONTROL_ROUNDS = 200  # A control stops at its first loss.
@@ -36,8 +37,8 @@ def run_rounds(name, series, file_system, workloads, rounds, control="none", pro
 
 def faults(series, file_system, group):
     """Nothing that was acknowledged is lost, and no process dies of a signal. `group` is a key of
-    WORKLOADS, or names workloads with commas between them."""
-    tallies = run_rounds(group, series, file_system, WORKLOADS.get(group, group.split(",")), ROUNDS)
+    WORKLOADS, or a workload."""
+    tallies = run_rounds(group, series, file_system, WORKLOADS.get(group, [group]), ROUNDS)
     for tally in tallies:
         expect(tally["losses"] == 0, f"{tally['workload']} has lost acknowledged data")
         expect(tally["signals"] == 0, f"a process of {tally['workload']} has died of a signal")
@@ -48,7 +49,7 @@ def faults(series, file_system, group):
 
 def controls(series, file_system):
     """Every workload loses data if its syncs do nothing. So does one if the disk is not flushed."""
-    for control, workloads in (("no_syncs", WORKLOADS["log"] + WORKLOADS["node"]),
+    for control, workloads in (("no_syncs", sum(WORKLOADS.values(), [])),
                                ("no_flushes", ["recycling"])):
         for tally in run_rounds(control, series, file_system, workloads, CONTROL_ROUNDS, control):
             expect(tally["losses"] and tally["steps"],

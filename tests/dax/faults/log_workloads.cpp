@@ -3,6 +3,7 @@
 #include <optional>
 #include <set>
 
+#include "cinnabar/backup.hpp"
 #include "cinnabar/mirror.hpp"
 #include "workload.hpp"
 
@@ -10,12 +11,15 @@ namespace cinnabar::faults {
 namespace {
 
 constexpr char kMirror[] = "mirror";
+constexpr char kArchive[] = "archive";
 constexpr char kStream[] = "records";
 
 struct Features {
-    bool grows = false;      // The pool grows on request and on its own.
+    bool grows = false;      // The writer grows the pool in small steps.
+    bool fills = false;      // The writer fills the pool quickly, so that it grows on its own.
     bool releases = false;   // The pool is small, and its segments are reused.
     bool archives = false;   // Released records must be in the archive.
+    bool backs_up = false;   // The archive also gets restore points.
     bool mirrors = false;    // Either file alone must have every acknowledged record.
     bool in_flight = false;  // The writer does not wait for its forces.
 };
@@ -26,17 +30,21 @@ class Appending final : public Workload {
     Appending(Progress& progress, Features features) : Workload(progress), features_(features) {}
 
     void create() override {
-        create_grown_pool(features_.releases || features_.grows ? 8 : 96,
-                          features_.grows ? uint64_t{64} << 20 : 0);
+        if (features_.fills)
+            must(Log::create(kPool, {kPoolBytes, kSegmentBytes, 8 * kPoolBytes}));
+        else
+            create_grown_pool(features_.releases || features_.grows ? 8 : 96);
         log_ = must(Log::open(kPool));
+        if (features_.fills) must(log_->add_stream("ballast", Writers::many));
         must(log_->add_stream(kStream, Writers::many));
         must(log_->add_service(kStream, "consumer"));
-        if (features_.archives) must(log_->set_archive("archive"));
+        if (features_.archives) must(log_->set_archive(kArchive));
         close();
         if (features_.mirrors) must(set_mirror(kPool, kMirror));
     }
 
-    void rebuild_a_copy(uint64_t random) override {
+    void use_copies(uint64_t random) override {
+        if (progress().backed_up > 0) check_backup();
         if (!features_.mirrors) return;
         const bool loses_pool = random % 2 == 0;
         std::filesystem::remove(loses_pool ? kPool : kMirror);
@@ -47,23 +55,14 @@ class Appending final : public Workload {
         log_ = must(Log::open(kPool));
         stream_ = must(log_->stream(kStream));
         expect_sound(*log_);
-        Reader reader = must(stream_->read(must(stream_->oldest())));
-        uint64_t first = 0;
-        uint64_t count = 0;
-        while (const auto record = must(reader.next())) {
-            const uint64_t number = number_of(record->payload);
-            if (count == 0) first = number;
-            if (number != first + count++)
-                throw Wrong("record " + std::to_string(number) + " is out of order");
-            if (record->lsn >= stream_->low_water()) unreleased_.push_back(record->lsn);
-        }
-        const bool may_be_released = features_.releases && !features_.archives && count >= kKept;
-        if (first > 0 && !may_be_released)
-            throw Wrong("the records before " + std::to_string(first) + " are missing");
-        return first + count;
+        return verify_records(*stream_, unreleased_);
     }
 
     void step(uint64_t number) override {
+        if (features_.fills)
+            must(must(log_->stream("ballast"))
+                     .append(bytes_of(std::string(kSegmentBytes / 2, 'b')),
+                             {.durability = Durability::lazy}));
         const bool is_forced = !features_.in_flight && number % 4 == 3;
         const Lsn lsn = must(
             stream_->append(bytes_of(value_of(number)),
@@ -75,6 +74,10 @@ class Appending final : public Workload {
             unreleased_.erase(unreleased_.begin(), unreleased_.end() - kKept);
             must(log_->release(log_->services().at(0).service, unreleased_.front()));
         }
+        if (features_.backs_up && number % 8 == 7) {
+            must(back_up(kPool, kArchive));
+            progress().backed_up = number + 1;
+        }
         // Lazy records are pending here, and every other growth adds no segment.
         if (features_.grows && number % 4 == 2)
             must(log_->grow(log_->pool_bytes() + kSegmentBytes / 2));
@@ -85,6 +88,38 @@ class Appending final : public Workload {
   private:
     static constexpr uint32_t kKept = 8;  // A release keeps so many records.
     static constexpr size_t kInFlightMax = 6;
+
+    // Returns the number of steps that the stream holds.
+    uint64_t verify_records(const Stream& stream, std::deque<Lsn>& unreleased) const {
+        Reader reader = must(stream.read(must(stream.oldest())));
+        uint64_t first = 0;
+        uint64_t count = 0;
+        while (const auto record = must(reader.next())) {
+            const uint64_t number = number_of(record->payload);
+            if (count == 0) first = number;
+            if (number != first + count++)
+                throw Wrong("record " + std::to_string(number) + " is out of order");
+            if (record->lsn >= stream.low_water()) unreleased.push_back(record->lsn);
+        }
+        const bool may_be_released = features_.releases && !features_.archives && count >= kKept;
+        if (first > 0 && !may_be_released)
+            throw Wrong("the records before " + std::to_string(first) + " are missing");
+        return first + count;
+    }
+
+    void check_backup() const {
+        constexpr char kRestored[] = "/tmp/restored";  // It is not on the failing disk.
+        for (const FaultyFile& fault : must(verify_backup(kArchive)).faults)
+            throw Wrong(fault.error.message);
+        std::filesystem::remove(kRestored);
+        must(restore_point(kArchive, kRestored, {.with_released = true}));
+        std::deque<Lsn> unreleased;
+        Log restored = must(Log::open(kRestored));
+        const uint64_t steps = verify_records(must(restored.stream(kStream)), unreleased);
+        if (steps < progress().backed_up)
+            throw Wrong("the backup holds " + std::to_string(steps) + " of " +
+                        std::to_string(progress().backed_up) + " steps");
+    }
 
     void request_force(Lsn lsn, uint64_t number) {
         must(stream_->on_durable(lsn, [this, number](const Result<Lsn>& durable) {
@@ -196,8 +231,10 @@ std::unique_ptr<Workload> log_workload(std::string_view name, Progress& progress
         return std::make_unique<Appending>(progress, features);
     };
     if (name == "growth") return appending({.grows = true});
+    if (name == "own_growth") return appending({.fills = true});
     if (name == "recycling") return appending({.releases = true});
     if (name == "archive") return appending({.releases = true, .archives = true});
+    if (name == "backup") return appending({.releases = true, .archives = true, .backs_up = true});
     if (name == "mirror") return appending({.grows = true, .mirrors = true});
     if (name == "in_flight") return appending({.in_flight = true});
     if (name == "tables") return std::make_unique<Tables>(progress);

@@ -134,13 +134,13 @@ class Rounds {
 
     // The body of a writer. It ends after `steps`, unless the parent moves Shared::stop_at.
     void write(Process::Report& report, uint64_t steps, bool closes,
-               std::optional<uint64_t> rebuilds) {
+               std::optional<uint64_t> copies) {
         if (control_ == Control::no_syncs) skip_syncs();
         Progress& progress = shared_->progress;
         // It is static so that a writer which does not close ends as if it were killed.
         static const auto workload = make_workload(workload_, progress);
-        report.doing("repair");
-        if (rebuilds) workload->rebuild_a_copy(*rebuilds);
+        report.doing("a repair or restore");
+        if (copies) workload->use_copies(*copies);
         report.doing("open");
         const uint64_t held = workload->open();
         if (held < progress.acknowledged || held > progress.begun)
@@ -161,12 +161,12 @@ class Rounds {
         if (closes) workload->close();
     }
 
-    void start_writer(uint64_t steps, bool may_rebuild = false) {
+    void start_writer(uint64_t steps, bool uses_copies = false) {
         const bool closes = !one_in(3);
-        const auto rebuilds = may_rebuild ? std::optional(random_()) : std::nullopt;
+        const auto copies = uses_copies ? std::optional(random_()) : std::nullopt;
         note(std::string("a writer starts, which will ") + (closes ? "close" : "not close"));
         shared_->is_open = false;
-        writer_.emplace([&](Process::Report& report) { write(report, steps, closes, rebuilds); });
+        writer_.emplace([&](Process::Report& report) { write(report, steps, closes, copies); });
     }
 
     // Follows every stream as a read-only open, whose errors do not matter here.

@@ -23,10 +23,8 @@ uint64_t number_of(Bytes value) {
     return number;
 }
 
-void create_grown_pool(uint64_t free_segments, uint64_t max_pool_bytes) {
-    must(Log::create(kPool, {.pool_bytes = uint64_t{8} << 20,
-                             .segment_bytes = kSegmentBytes,
-                             .max_pool_bytes = max_pool_bytes}));
+void create_grown_pool(uint64_t free_segments) {
+    must(Log::create(kPool, {.pool_bytes = kPoolBytes, .segment_bytes = kSegmentBytes}));
     Log log = must(Log::open(kPool));
     Stream filler = must(log.add_stream("filler", Writers::one));
     const std::string record(filler.record_bytes_max(), 'f');

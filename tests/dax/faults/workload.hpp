@@ -18,6 +18,7 @@ namespace cinnabar::faults {
 struct Progress {
     std::atomic<uint64_t> begun = 0;         // The number of steps that may have had an effect.
     std::atomic<uint64_t> acknowledged = 0;  // The number of steps that must survive.
+    std::atomic<uint64_t> backed_up = 0;     // The number of steps that the backup must hold.
     std::atomic<uint32_t> incarnation = 0;   // The highest one that was handed out.
 
     void acknowledge(uint64_t steps) {
@@ -34,8 +35,8 @@ class Workload {
     virtual ~Workload() = default;
 
     virtual void create() = 0;
-    // Removes one of the files that are copies of each other, and rebuilds it from the rest.
-    virtual void rebuild_a_copy(uint64_t /*random*/) {}
+    // Relies on a mirror or a backup, as after the loss of a file. It is called before open().
+    virtual void use_copies(uint64_t /*random*/) {}
     // Recovers, verifies all data, and returns the number of steps that it holds.
     virtual uint64_t open() = 0;
     // Does a step, and acknowledges the steps that the library has called durable.
@@ -70,6 +71,7 @@ T must(Result<T> result) {
 }
 
 inline constexpr char kPool[] = "pool";
+inline constexpr uint64_t kPoolBytes = uint64_t{8} << 20;  // At its creation.
 inline constexpr uint64_t kSegmentBytes = uint64_t{64} << 10;
 inline constexpr uint64_t kValueBytesMax = 12'000;
 
@@ -84,7 +86,7 @@ inline Bytes bytes_of(std::string_view text) {
 
 // Creates kPool so that all of its free segments are in a grown part, whose blocks were never
 // written.
-void create_grown_pool(uint64_t free_segments, uint64_t max_pool_bytes = 0);
+void create_grown_pool(uint64_t free_segments);
 // Throws Wrong if Log::check finds corruption, even if a mirror could repair it.
 void expect_sound(const Log& log);
 
