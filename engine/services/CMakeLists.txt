@@ -4,7 +4,7 @@ cinnabar_room(services
             locks/locks.cpp locks/lock_manager.cpp locks/lock_queue.cpp
             state/logged_state.cpp state/pending_writes.cpp state/state_format.cpp
             files/files.cpp files/file_view.cpp files/original_files.cpp files/staging.cpp
-            files/inode.cpp files/fingerprint.cpp
+            files/inode.cpp files/fingerprint.cpp files/unsynced_files.cpp
             memory/memory.cpp memory/memory_core.cpp memory/regions.cpp memory/store_checker.cpp
             memory/heap.cpp memory/heap_blocks.cpp memory/free_tree.cpp
     USES node LIBRARIES Threads::Threads PkgConfig::PMEM)

@@ -21,3 +21,6 @@ if(TARGET cinnabar_crash_directory AND NOT CINNABAR_SANITIZE)
                   LIBRARIES services crash_interposer UNOPTIMISED)
     target_link_options(test_services_in_place PRIVATE LINKER:--wrap=pmem_flush,--wrap=pmem_drain)
 endif()
+
+cinnabar_test(services_failing_disk SOURCES failing_disk_test.cpp LIBRARIES services UNOPTIMISED)
+target_link_options(test_services_failing_disk PRIVATE LINKER:--wrap=pmem_msync)

@@ -156,7 +156,6 @@ TEST_P(Files, RandomTransactionsDoWhatTheKernelDoes) {
 
 TEST_P(Files, EachOfManyFilesIsSynced) {
     Transaction transaction = node().begin();
-    for (int i = 0; i < 200; ++i) must(files_->write(transaction.tid(), std::to_string(i), "x"));
     std::mutex mutex;
     std::set<fs::path> synced;
     skips_fsync = [&](const fs::path& path) {
@@ -164,6 +163,7 @@ TEST_P(Files, EachOfManyFilesIsSynced) {
         if (fs::is_regular_file(path) && path.filename() != "plan") synced.insert(path);
         return true;
     };
+    for (int i = 0; i < 200; ++i) must(files_->write(transaction.tid(), std::to_string(i), "x"));
     const Result<void> done = transaction.commit();
     skips_fsync = nullptr;
     must(done);

@@ -44,11 +44,6 @@ KeyRange key_of(const std::string& path) {
     return parent_path(path) + '\0' + last_name(path);
 }
 
-// Starting the write-back early lets the syncs at the vote share one commit of the journal.
-void start_write_back(const OpenFile& file) {
-    ::sync_file_range(file.descriptor(), 0, 0, SYNC_FILE_RANGE_WRITE);
-}
-
 }  // namespace
 
 FileView::FileView(const OpenFile& folder, Staging& staging, TakeLock take_lock)
@@ -187,6 +182,14 @@ OpenFile FileView::open_staged(const Entry& entry, int flags) {
     return staging_.directory().open(std::to_string(entry.number), flags);
 }
 
+void FileView::write_staged(const Entry& entry, int flags, uint64_t offset,
+                            std::string_view bytes) {
+    const OpenFile staging = staging_.directory();
+    const OpenFile file = staging.open(std::to_string(entry.number), O_WRONLY | flags);
+    file.write(offset, bytes);
+    unsynced_.add(staging, entry.number);
+}
+
 FileView::Entry& FileView::adopt_staged(const OpenFile& staging, uint64_t number) {
     const struct statx staged = staging.status(std::to_string(number)).value();
     return entries_.emplace_back(Entry{status_of(staged), number});
@@ -238,6 +241,7 @@ FileView::Entry& FileView::stage_replacement(const Place& place, bool keeps_cont
     if (keeps_content) {
         copy_with_holes(original, file);
         originals_.verify(old.origin, original);
+        unsynced_.add(staging, last_number_);
     }
     Entry& entry = adopt_staged(staging, last_number_);
     entry.is_mode_changed = std::exchange(entry.status.mode, old.status.mode) != old.status.mode;
@@ -252,14 +256,15 @@ void FileView::write(std::string_view path, std::string_view content, bool must_
         throw_invalid(path, "is not a regular file");
     if (place.entry == nullptr) {
         require_changeable(place);
-        const OpenFile staging = staging_like(*place.parent);
-        stage_file(staging).write(0, content);
+        const OpenFile staging = staging_like(*place.parent), file = stage_file(staging);
+        file.write(0, content);
+        unsynced_.add(staging, last_number_);
         return put(place, &adopt_staged(staging, last_number_));
     }
     // ext4 writes a file back when it is closed after O_TRUNC.
     const bool is_staged = place.entry->number != 0;
     Entry& entry = is_staged ? *place.entry : stage_replacement(place, false);
-    open_staged(entry, O_WRONLY | (is_staged ? O_TRUNC : 0)).write(0, content);
+    write_staged(entry, is_staged ? O_TRUNC : 0, 0, content);
     entry.status.bytes = content.size();
 }
 
@@ -267,7 +272,7 @@ void FileView::write_at(std::string_view path, uint64_t offset, std::string_view
     if (offset > INT64_MAX - bytes.size()) throw_invalid(path, "cannot have that offset");
     const Place place = resolve_file(path, LockMode::exclusive);
     Entry* const entry = place.entry->number != 0 ? place.entry : &stage_replacement(place, true);
-    open_staged(*entry, O_WRONLY).write(offset, bytes);
+    write_staged(*entry, 0, offset, bytes);
     if (!bytes.empty()) entry->status.bytes = std::max(entry->status.bytes, offset + bytes.size());
 }
 
@@ -294,6 +299,7 @@ void FileView::copy_in(const OpenFile& source, std::string_view path) {
         !set &&
         metadata_of(file).attributes.contains(kAccessAcl) != wanted.attributes.contains(kAccessAcl))
         value_of(std::move(set));
+    unsynced_.add(staging, last_number_);
     Entry& entry = adopt_staged(staging, last_number_);
     entry.status.mode &= ~added;
     entry.is_mode_changed = true;
@@ -316,6 +322,7 @@ void FileView::move_in(const std::string& source, std::string_view path) {
                        std::to_string(++last_number_).c_str()),
             "move", source);
     Entry& entry = adopt_staged(staging, last_number_);
+    entry.is_moved_in = true;
     entry.status.target = target;
     put(place, &entry);
 }
@@ -461,6 +468,23 @@ void FileView::plan_entries(const Entry& directory, const std::string& path, Pla
     }
 }
 
+// Every other file is in `unsynced_` already, or has been synced since its last change.
+void FileView::sync_staged(const std::vector<const Entry*>& files) {
+    std::vector<uint64_t> numbers;
+    numbers.reserve(files.size());
+    for (const Entry* entry : files) numbers.push_back(entry->number);
+    std::ranges::sort(numbers);
+    unsynced_.keep_only(numbers);
+    std::optional<OpenFile> staging;
+    for (const Entry* entry : files) {
+        if (!entry->is_mode_changed && !entry->is_moved_in) continue;
+        if (!staging) staging = staging_.directory();
+        unsynced_.add(*staging, entry->number,
+                      entry->is_mode_changed ? std::optional(entry->status.mode) : std::nullopt);
+    }
+    unsynced_.sync();
+}
+
 std::vector<Step> FileView::prepare() {
     using Kind = Step::Kind;
     Planning planning;
@@ -497,21 +521,7 @@ std::vector<Step> FileView::prepare() {
     steps.insert(steps.end(), planning.attaches.begin(), planning.attaches.end());
     steps.insert(steps.end(), planning.chmods.begin(), planning.chmods.end());
 
-    // A file stays open until it is synced, because its new mode may not allow opening it again.
-    constexpr size_t kOpenFilesMax = 128;
-    std::optional<OpenFile> staging;
-    std::vector<OpenFile> files;
-    for (const Entry* entry : planning.staged_files) {
-        if (!staging) staging = staging_.directory();
-        const OpenFile& file =
-            files.emplace_back(staging->open(std::to_string(entry->number), O_RDONLY));
-        if (entry->is_mode_changed)
-            checked(::fchmod(file.descriptor(), entry->status.mode), "set the mode of",
-                    file.path());
-        start_write_back(file);
-        if (files.size() == kOpenFilesMax || entry == planning.staged_files.back())
-            sync_all(std::exchange(files, {}));  // Rule 1.
-    }
+    sync_staged(planning.staged_files);  // Rule 1.
     for (const std::string& origin : overwritten_)
         if (const auto file = caught([&] { return originals_.open(origin); }))
             require_no_writer(*file);

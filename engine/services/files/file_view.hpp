@@ -17,6 +17,7 @@
 #include "cinnabar/files.hpp"
 #include "services/files/original_files.hpp"
 #include "services/files/staging.hpp"
+#include "services/files/unsynced_files.hpp"
 
 namespace cinnabar::services {
 
@@ -41,6 +42,8 @@ class FileView {
 
     // Syncs the staged files, checks the originals, and returns the steps of the commit.
     std::vector<Step> prepare();
+    // NFS cannot remove a directory in which a deleted file is still open.
+    void close_staged_files() { unsynced_.keep_only({}); }
 
   private:
     struct Entry {
@@ -52,6 +55,7 @@ class FileView {
         bool is_mode_changed = false;
         std::map<std::string, Entry*> children = {};  // Null: the name does not exist.
         std::optional<Metadata> metadata = {};        // The commit sets it, with `status.mode`.
+        bool is_moved_in = false;                     // Another descriptor has written it.
 
         bool is_directory() const { return status.type == std::filesystem::file_type::directory; }
     };
@@ -77,6 +81,8 @@ class FileView {
     Entry& stage_replacement(const Place& place, bool keeps_content);
     Metadata metadata_in_view(const Entry& entry);
     OpenFile open_staged(const Entry& entry, int flags);
+    void write_staged(const Entry& entry, int flags, uint64_t offset, std::string_view bytes);
+    void sync_staged(const std::vector<const Entry*>& files);
     static void put(const Place& place, Entry* entry);
     Fingerprint fingerprint_for_metadata(const Entry& entry) const;
     void plan_metadata(const Entry& entry, const std::string& path, Planning& planning);
@@ -87,6 +93,7 @@ class FileView {
     const TakeLock take_lock_;
     std::deque<Entry> entries_;             // The first is the folder.
     std::vector<std::string> overwritten_;  // The originals that get another content.
+    UnsyncedFiles unsynced_;
     uint64_t last_number_ = 0;
 };
 

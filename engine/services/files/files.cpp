@@ -168,6 +168,7 @@ void TransactionalFiles::Transactions::end(const Tid& tid, Ending how) {
     CNB_CHECK(!has_committed || vote == Vote::recoverable || vote == Vote::volatile_state,
               {"transaction", tid.sequence});
     state->is_closed = true;
+    state->view.close_staged_files();
     const Result<void> done =
         caught([&] { has_committed ? state->staging.commit() : state->staging.discard(); });
     guard.unlock();

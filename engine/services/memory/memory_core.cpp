@@ -63,6 +63,10 @@ Memory::Memory(RecoverableMemory& owner, MemoryOptions options)
       locks_([this](const Tid& tid) { return owner_.enter(tid); }),
       is_heap_in_use_(options_.regions.size()) {}
 
+Memory::~Memory() {
+    if (is_recovered_ && regions_ && !has_failed_) regions_->mark_closed();
+}
+
 std::span<std::byte> Memory::region(size_t index) const {
     if (!regions_ || index >= regions_->count()) return {};
     return std::as_writable_bytes(regions_->view(index));
@@ -70,8 +74,8 @@ std::span<std::byte> Memory::region(size_t index) const {
 
 void Memory::require_intact() const {
     if (has_failed_)
-        throw_error(Errc::failed,
-                    "a region of '" + owner_.name() + "' could not be synced: open the node again");
+        throw_error(Errc::failed, "a region of '" + owner_.name() +
+                                      "' could not be synced or restored: open the node again");
 }
 
 // After a failed sync the kernel may have dropped the pages, and report success for the next one.
@@ -311,20 +315,33 @@ void Memory::add_commit(std::string_view redo, std::optional<Lsn> last_record) {
     if (epoch_.size() >= epoch_bytes_max_ && !must_await_space_) must_await_space_ = true;
 }
 
+// If a page cannot be restored, the memory refuses further work, and the next open recovers it.
 void Memory::undo(const MemoryTransaction& transaction) {
+    const Result<void> undone = caught([&] {
+        restore_from_copies(transaction);
+        if (!transaction.without_undo.ranges().empty())
+            restore_from_files(transaction.without_undo);
+    });
+    if (!undone) has_failed_ = true;
+}
+
+void Memory::restore_from_copies(const MemoryTransaction& transaction) {
     for (size_t edit = transaction.undo.size(); edit-- > 0;)
         for_each_change(transaction.undo[edit], [&](uint64_t address, std::string_view old) {
+            regions_->require_writable_in_view(address, old.size());
             old.copy(regions_->in_view(address, old.size()).data(), old.size());
         });
-    if (!transaction.without_undo.ranges().empty()) restore_from_files(transaction.without_undo);
 }
 
 // The committed value of a byte is its last one in the file, the epoch and the lazy commits.
 void Memory::restore_from_files(const RangeSet& ranges) {
     const std::scoped_lock guard(files_mutex_, mutex_);
-    for (const auto& [begin, end] : ranges.ranges())
+    for (const auto& [begin, end] : ranges.ranges()) {
+        regions_->require_readable_in_file(begin, end - begin);
+        regions_->require_writable_in_view(begin, end - begin);
         std::ranges::copy(regions_->in_file(begin, end - begin),
                           regions_->in_view(begin, end - begin).data());
+    }
     const auto restore = [&](uint64_t address, std::string_view bytes) {
         auto range = ranges.ranges().upper_bound(address);
         if (range != ranges.ranges().begin()) --range;
@@ -458,10 +475,10 @@ void Memory::truncate() {
 // otherwise fill the log: when the epoch outgrows the last one by a quarter before it starts, or
 // reaches half of that size while it runs.
 void Memory::truncate_locked() {
-    require_intact();
     std::unique_lock storing(files_mutex_);
     std::unique_lock guard(mutex_);
     std::unique_lock all_open(open_);
+    require_intact();  // A transaction whose undo has failed must keep its records.
     std::vector<Tid> open;
     open_.for_each([&](const Tid& tid, const OpenMemoryTransaction&) { open.push_back(tid); });
     CheckpointWriter checkpoint = value_of(owner_.begin_checkpoint(open));
@@ -562,9 +579,10 @@ void Memory::recover_files(Replay& replay, std::optional<Written> first) {
     regions_->require_not_after(possible);
     regions_->accept();
 
-    for (size_t index = 0; index < regions_->count(); ++index) regions_->announce(index, progress_);
+    regions_->announce_in_all(progress_);
+    Regions::Pages pages;
     for_each_change(redo, [&](uint64_t address, std::string_view bytes) {
-        bytes.copy(regions_->in_file(address, bytes.size()).data(), bytes.size());
+        regions_->store_in_file(address, bytes, pages);
     });
     recover_undo(undo_records);
 }
@@ -577,6 +595,7 @@ void Memory::recover(Replay& replay) {
                       : !replay.checkpoint_bytes());
     const std::optional<Written> written = value_of(replay.next());
     require_own(state || !written);
+    is_recovered_ = false;
     regions_.emplace(options_, state);
     recover_files(replay, written);
     if (options_.check_stores) checker_.emplace(*regions_);
@@ -584,6 +603,7 @@ void Memory::recover(Replay& replay) {
     open_.for_each([&](const Tid& tid, const OpenMemoryTransaction& in_doubt) {
         MemoryTransaction* const transaction = in_doubt.state.get();
         for_each_change(transaction->redo, [&](uint64_t address, std::string_view bytes) {
+            regions_->require_writable_in_view(address, bytes.size());
             bytes.copy(regions_->in_view(address, bytes.size()).data(), bytes.size());
         });
         if (checker_)
@@ -591,6 +611,7 @@ void Memory::recover(Replay& replay) {
                 checker_->open(tid, begin, end);
         if (options_.in_place) transaction->without_undo = {};
     });
+    is_recovered_ = true;
 }
 
 void Memory::recover_in_doubt(const Written& written) {
@@ -612,13 +633,13 @@ void Memory::recover_in_doubt(const Written& written) {
 // The first truncation makes the result durable, and until then the records remain.
 void Memory::recover_undo(const std::vector<std::pair<Outcome, std::string>>& records) {
     RangeSet kept;
+    Regions::Pages pages;
     for (size_t index = records.size(); index-- > 0;)
         for_each_change(records[index].second, [&](uint64_t address, std::string_view old) {
             if (records[index].first != Outcome::aborted)
                 return kept.add(address, address + old.size());
             kept.for_each_gap(address, address + old.size(), [&](uint64_t begin, uint64_t end) {
-                old.copy(regions_->in_file(begin, end - begin).data(), end - begin,
-                         begin - address);
+                regions_->store_in_file(begin, old.substr(begin - address, end - begin), pages);
             });
         });
 }

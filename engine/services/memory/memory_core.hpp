@@ -83,6 +83,7 @@ struct EditState {
 class Memory {
   public:
     Memory(RecoverableMemory& owner, MemoryOptions options);
+    ~Memory();
 
     std::span<std::byte> region(size_t index) const;
     MemoryEdit edit(const Tid& tid, Restore restore, bool is_lazy);
@@ -126,6 +127,7 @@ class Memory {
     void finish_in_place(const Tid& tid, EditState& edit);
     Lsn append(const Tid& tid, EditState& edit, std::string_view list, uint16_t kind);
     void undo(const MemoryTransaction& transaction);
+    void restore_from_copies(const MemoryTransaction& transaction);
     void restore_from_files(const RangeSet& ranges);
     void recover_files(Replay& replay, std::optional<Written> first);
     void require_own(bool is_own) const;
@@ -138,6 +140,7 @@ class Memory {
     std::vector<std::atomic<bool>> is_heap_in_use_;  // By region.
     std::optional<Regions> regions_;
     std::optional<StoreChecker> checker_;
+    bool is_recovered_ = false;
     std::atomic<bool> has_truncated_ = false, has_failed_ = false;
     std::atomic<bool> has_lazy_commits_ = false, must_await_space_ = false;
     std::atomic<bool> is_held_ = false;  // By HeldRegions, which has truncation_mutex_.

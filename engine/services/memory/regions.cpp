@@ -4,14 +4,19 @@
 #include <libpmem.h>
 #include <sys/mman.h>
 #include <sys/random.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
+#include <array>
 #include <atomic>
 #include <cerrno>
 #include <cstdio>
+#include <mutex>
 #include <tuple>
-#include <unordered_set>
 
+#include "base/system_page.hpp"
+#include "os/file_system.hpp"
+#include "os/reload.hpp"
 #include "services/memory/memory_changes.hpp"
 
 namespace cinnabar::services {
@@ -23,7 +28,12 @@ constexpr uint64_t kRegionHeaderBytes = 64 << 10;
 constexpr uint64_t kRegionBytesMax = uint64_t{1} << 46;
 constexpr uint64_t kOffsetMask = (uint64_t{1} << kRegionShift) - 1;
 
-constexpr uint64_t kBytesOffset = 24, kRunsOffset = 40, kEditsOffset = 56, kNoteOffset = 64;
+constexpr uint64_t kIdOffset = 16, kBytesOffset = 24;
+constexpr uint64_t kRunsOffset = 40, kEditsOffset = 56, kNoteOffset = 64;
+
+constexpr uint64_t kRegionPageBytes = 4096;
+// These are MADV_POPULATE_READ and MADV_POPULATE_WRITE, which older headers lack.
+constexpr int kPopulateForReads = 22, kPopulateForStores = 23;
 
 // The last bytes of a trailer.
 struct TrailerEnd {
@@ -34,7 +44,7 @@ struct TrailerEnd {
 // The bytes after the file's end read as zeros.
 template <class T>
 T read_object(const OpenFile& file, uint64_t offset) {
-    T object;
+    T object = {};
     file.read(offset, sizeof object).copy(reinterpret_cast<char*>(&object), sizeof object);
     return object;
 }
@@ -110,6 +120,22 @@ void sync_name_of(const std::filesystem::path& path) {
 
 }  // namespace
 
+template <class Sync>
+void OverlappingSyncs::run(const OpenFile& file, const Sync& sync) {
+    std::shared_lock running(running_);
+    try {
+        sync();
+    } catch (...) {
+        has_failed_ = true;
+        throw;
+    }
+    running.unlock();
+    const std::lock_guard await_others(running_);
+    if (has_failed_)
+        throw_error(Errc::io, "another thread's sync of the region " + in_quotes(file.path()) +
+                                  " has failed: repair the device, and open the node again");
+}
+
 void Regions::Unmap::operator()(char* address) const {
     ::munmap(address, bytes);
 }
@@ -129,6 +155,23 @@ Progress& Regions::File::trailer() const {
 // Release 0.2.0 made files without room for a trailer.
 bool Regions::File::must_extend() const {
     return stated_bytes > found_bytes || found_file_bytes < file_bytes_for(stated_bytes);
+}
+
+void Regions::File::reload_unless_closed() const {
+    if (has_device && ::fremovexattr(file.descriptor(), kClosedAttribute) != 0 && !is_new)
+        value_of(os::reload_from_device({file.descriptor(), file.path()}));
+}
+
+// Other errors of madvise say nothing about the disk.
+void Regions::File::populate(std::span<char> range, int advice) const {
+    if (!has_device || is_persistent_memory) return;
+    const size_t into_page = reinterpret_cast<uintptr_t>(range.data()) % system_page_bytes();
+    if (TEMP_FAILURE_RETRY(::madvise(range.data() - into_page, into_page + range.size(), advice)) !=
+            0 &&
+        (errno == EFAULT || errno == EHWPOISON))
+        throw_error(Errc::io, "cannot access a page of the region " + in_quotes(file.path()) +
+                                  ": its disk fails or is full; repair the device or mount its "
+                                  "file system again, and open the node again");
 }
 
 void Regions::File::read_trailer() {
@@ -162,7 +205,7 @@ void Regions::File::flush(const void* first, size_t bytes) const {
     if (is_persistent_memory)
         ::pmem_flush(first, bytes);
     else
-        checked(::pmem_msync(first, bytes), "sync", file.path());
+        syncs->run(file, [&] { checked(::pmem_msync(first, bytes), "sync", file.path()); });
 }
 
 Regions::Regions(const MemoryOptions& options, std::optional<std::string_view> checkpoint)
@@ -202,6 +245,14 @@ void Regions::accept() {
         close_and_remove_new_files();
         throw;
     }
+}
+
+// A child of fork() does not know what its parent has done since.
+void Regions::mark_closed() const noexcept {
+    if (::getpid() != process_) return;
+    for (const File& opened : files_)
+        if (opened.has_device && caught([&] { opened.file.sync(); }))
+            ::fsetxattr(opened.file.descriptor(), kClosedAttribute, "1", 1, 0);
 }
 
 // This is step 1, for all files or none. A file that cannot be cut back is still valid.
@@ -253,13 +304,16 @@ Regions::File Regions::open_file(const RegionOptions& region,
         refuse(
             listed && is_cut ? Errc::truncated : Errc::wrong_layout,
             "lacks a region's header: name a file that does not exist, or put the right one back");
-    std::string_view numbers = std::string_view(header).substr(kRegionMagic.size());
-    const uint64_t id = take_number(numbers), bytes = take_number(numbers);
-    const uint64_t generation = take_number(numbers);
+    const auto id = read_object<uint64_t>(opened.file, kIdOffset);
     for (const File& earlier : files_)
         if (earlier.listing.id == id) refuse(Errc::invalid_argument, "is named twice");
     opened.lock = FileLock::try_take(open());
     if (!opened.lock) refuse(Errc::locked, "is in use: close the other RecoverableMemory");
+    opened.is_new = is_new;
+    opened.has_device = !os::file_system_of(opened.file.descriptor()).is_in_memory();
+    opened.reload_unless_closed();
+    const auto [bytes, generation] =
+        read_object<std::array<uint64_t, 2>>(opened.file, kBytesOffset);
     if (listed ? listed->id != id : generation != 0)
         refuse(Errc::wrong_layout, "belongs to another pool, or to another place in the list");
     if (listed && generation - listed->generation > 1)
@@ -278,7 +332,6 @@ Regions::File Regions::open_file(const RegionOptions& region,
         refuse(Errc::wrong_layout, "is longer than its header says: restore it with its pool");
     opened.listing = listed.value_or(Listing{id, 0});
     opened.is_listed = listed.has_value();
-    opened.is_new = is_new;
     opened.found_bytes = bytes;
     opened.found_file_bytes = status.stx_size;
     opened.stated_bytes = region.bytes;
@@ -333,6 +386,15 @@ void Regions::announce(size_t index, const Progress& progress) const {
     }
 }
 
+void Regions::announce_in_all(const Progress& progress) const {
+    for (size_t index = 0; index < count(); ++index) {
+        const File& opened = files_[index];
+        opened.populate({reinterpret_cast<char*>(&opened.trailer()), sizeof(Progress)},
+                        kPopulateForStores);
+        announce(index, progress);
+    }
+}
+
 uint64_t Regions::count_edit(size_t index) const {
     const File& opened = files_[index];
     const uint64_t count = ++std::atomic_ref(opened.edits());
@@ -369,6 +431,24 @@ std::span<char> Regions::in_file(uint64_t address, uint64_t bytes) const {
     return {file_of(address, bytes).data() + (address & kOffsetMask), bytes};
 }
 
+void Regions::require_readable_in_file(uint64_t address, uint64_t bytes) const {
+    file_of(address, bytes).populate(in_file(address, bytes), kPopulateForReads);
+}
+
+void Regions::require_writable_in_view(uint64_t address, uint64_t bytes) const {
+    file_of(address, bytes).populate(in_view(address, bytes), kPopulateForStores);
+}
+
+void Regions::store_in_file(uint64_t address, std::string_view bytes, Pages& pages) const {
+    const std::span<char> range = in_file(address, bytes.size());
+    const size_t known = pages.size();
+    for (uint64_t page = address - address % kRegionPageBytes; page < address + bytes.size();
+         page += kRegionPageBytes)
+        pages.insert(page);
+    if (pages.size() != known) file_of(address, bytes.size()).populate(range, kPopulateForStores);
+    bytes.copy(range.data(), bytes.size());
+}
+
 void Regions::flush(uint64_t address, uint64_t bytes) const {
     const File& opened = file_of(address, bytes);
     opened.flush(opened.data() + (address & kOffsetMask), bytes);
@@ -380,20 +460,16 @@ void Regions::drain() const {
 
 std::vector<uint64_t> Regions::store_in_files(std::string_view changes,
                                               const Progress& progress) const {
-    for (size_t index = 0; index < count(); ++index) announce(index, progress);
-    constexpr uint64_t kPageBytes = 4096;
-    std::unordered_set<uint64_t> changed;
+    announce_in_all(progress);
+    Pages changed;
     for_each_change(changes, [&](uint64_t address, std::string_view bytes) {
-        bytes.copy(in_file(address, bytes.size()).data(), bytes.size());
-        for (uint64_t page = address - address % kPageBytes; page < address + bytes.size();
-             page += kPageBytes)
-            changed.insert(page);
+        store_in_file(address, bytes, changed);
     });
     std::vector<uint64_t> pages;
     for (const uint64_t page : changed) {
         // On real persistent memory, sync() flushes these pages. Emulation must cost the same.
         if (file_of(page, 1).is_persistent_memory)
-            ::pmem_flush(in_file(page, 1).data(), kPageBytes);
+            ::pmem_flush(in_file(page, 1).data(), kRegionPageBytes);
         else
             pages.push_back(page);
     }
@@ -418,7 +494,7 @@ std::string Regions::sync(const Progress& progress) {
         opened.file.write(offset_of_run(opened.next_generation()), run);
         opened.file.write(
             0, region_header(opened.listing.id, opened.view.size(), opened.next_generation()));
-        opened.file.sync();
+        opened.syncs->run(opened.file, [&] { opened.file.sync(); });
         put_number(state, opened.listing.id);
         put_number(state, opened.next_generation());
     }

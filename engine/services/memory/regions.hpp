@@ -22,15 +22,25 @@
 // The checkpoint has kCheckpointMagic, the run, a Progress, and then the id and the generation of
 // each file. Version 1 has kRegionMagic, no run and no Progress, and its files have no trailer.
 //
+// After a failed write-back, the page cache shows bytes that the disk lacks. So an open reloads
+// each file from its device, unless the last run synced it when it closed and never saw an error.
+// That run leaves the extended attribute kClosedAttribute, which the next open removes. A flag in
+// the header would not do: its removal could itself be lost in a failed write-back.
+//
 // Each file has a shared mapping. Unless stores are made in place, the program gets a second,
 // private one, so its stores never reach the file. Errors are thrown.
 #pragma once
 
+#include <unistd.h>
+
 #include <algorithm>
+#include <atomic>
 #include <optional>
+#include <shared_mutex>
 #include <span>
 #include <string>
 #include <string_view>
+#include <unordered_set>
 #include <vector>
 
 #include "cinnabar/memory.hpp"
@@ -40,6 +50,7 @@ namespace cinnabar::services {
 
 inline constexpr std::string_view kRegionMagic = "cinnabar region1";
 inline constexpr std::string_view kCheckpointMagic = "cinnabar region2";
+inline constexpr const char* kClosedAttribute = "user.cinnabar.closed";
 
 // How much of the log has reached the files, or may have.
 struct Progress {
@@ -58,6 +69,19 @@ struct TrailerNote {
     uint64_t has_trailer = 0;  // If it is 1, the trailer is where the size says, and has the id.
 };
 
+// Linux reports a failed write-back to only one of the threads that sync through a descriptor or
+// its mappings. So a sync counts only when all that overlapped it have succeeded too.
+class OverlappingSyncs {
+  public:
+    // `sync` throws if it fails. All later calls then fail too.
+    template <class Sync>
+    void run(const OpenFile& file, const Sync& sync);
+
+  private:
+    std::shared_mutex running_;
+    std::atomic<bool> has_failed_ = false;
+};
+
 class Regions {
   public:
     // `checkpoint` is the state of the participant's last checkpoint. This creates the files that
@@ -73,6 +97,9 @@ class Regions {
     // their stated sizes. If the disk has no room for all of them, no file changes. After any error
     // there are no regions.
     void accept();
+    // Spares the next open the reload, if the files can be synced. Call it after the last store,
+    // and only if there was no error.
+    void mark_closed() const noexcept;
 
     // These may be called by any thread.
     size_t count() const { return files_.size(); }
@@ -82,11 +109,19 @@ class Regions {
     // The range in the program's view, and in the file. They throw `corrupt` if there is none.
     std::span<char> in_view(uint64_t address, uint64_t bytes) const;
     std::span<char> in_file(uint64_t address, uint64_t bytes) const;
+    // An access to a page that the disk cannot supply or back raises SIGBUS. These throw `io`
+    // instead, and make the pages present. They do nothing before Linux 5.14.
+    void require_readable_in_file(uint64_t address, uint64_t bytes) const;
+    void require_writable_in_view(uint64_t address, uint64_t bytes) const;
+    // Stores to the file with that check, which is left out for `pages`. It adds its own to them.
+    using Pages = std::unordered_set<uint64_t>;
+    void store_in_file(uint64_t address, std::string_view bytes, Pages& pages) const;
     // In place: a range is durable after flush() and then drain().
     void flush(uint64_t address, uint64_t bytes) const;
     void drain() const;
     // Call this before the stores that it covers.
     void announce(size_t index, const Progress& progress) const;
+    void announce_in_all(const Progress& progress) const;
     // In place: counts an edit whose stores are done, and returns the count. It needs drain().
     uint64_t count_edit(size_t index) const;
 
@@ -119,6 +154,8 @@ class Regions {
         TrailerNote found = {};  // Its Progress includes the trailer's.
         uint64_t stated_bytes = 0;
         bool is_persistent_memory = false;
+        bool has_device = true;  // It is false on tmpfs.
+        std::unique_ptr<OverlappingSyncs> syncs = std::make_unique<OverlappingSyncs>();
         Mapping shared = {nullptr, {}}, copy = {nullptr, {}};
         std::span<char> view = {};  // It is empty until accept().
 
@@ -126,6 +163,8 @@ class Regions {
         uint64_t& edits() const;
         Progress& trailer() const;
         bool must_extend() const;
+        void reload_unless_closed() const;
+        void populate(std::span<char> range, int advice) const;
         void read_trailer();
         void grow() const;
         void write_trailer() const;
@@ -141,6 +180,7 @@ class Regions {
 
     std::vector<File> files_;
     const uint64_t run_;
+    const pid_t process_ = ::getpid();
     uint64_t listed_run_ = 0;  // It is 0 without a checkpoint, and for version 1.
     Progress at_checkpoint_;
 };

@@ -6,8 +6,10 @@
 namespace cinnabar::services {
 
 StoreChecker::StoreChecker(const Regions& regions) : regions_(regions) {
-    for (size_t index = 0; index < regions.count(); ++index)
+    for (size_t index = 0; index < regions.count(); ++index) {
+        regions.require_readable_in_file(index << kRegionShift, regions.view(index).size());
         copies_.emplace_back(regions.view(index).data(), regions.view(index).size());
+    }
 }
 
 std::span<char> StoreChecker::in_copy(uint64_t address, uint64_t bytes) {

@@ -1,0 +1,51 @@
+#include "services/files/unsynced_files.hpp"
+
+#include <fcntl.h>
+
+#include <algorithm>
+#include <atomic>
+
+namespace cinnabar::services {
+
+namespace {
+
+// Many processes may have only 1024 descriptors.
+constexpr size_t kUnsyncedInTransactionMax = 128, kUnsyncedInProcessMax = 256;
+constinit std::atomic<size_t> unsynced_in_process = 0;
+
+}  // namespace
+
+UnsyncedFiles::~UnsyncedFiles() {
+    unsynced_in_process -= files_.size();
+}
+
+void UnsyncedFiles::add(const OpenFile& staging, uint64_t number, std::optional<uint32_t> mode) {
+    if (!files_.contains(number)) {
+        files_.emplace(number, staging.open(std::to_string(number), O_RDONLY));
+        ++unsynced_in_process;
+    }
+    if (const OpenFile& file = files_.at(number); mode)
+        checked(::fchmod(file.descriptor(), *mode), "set the mode of", file.path());
+    if (files_.size() >= kUnsyncedInTransactionMax || unsynced_in_process >= kUnsyncedInProcessMax)
+        sync();
+}
+
+void UnsyncedFiles::keep_only(const std::vector<uint64_t>& numbers) {
+    unsynced_in_process -= std::erase_if(
+        files_, [&](const auto& one) { return !std::ranges::binary_search(numbers, one.first); });
+}
+
+void UnsyncedFiles::sync() {
+    if (!state_) throw Error(state_.error());
+    std::vector<OpenFile> files;
+    files.reserve(files_.size());
+    for (auto& [number, file] : files_) files.push_back(std::move(file));
+    unsynced_in_process -= std::exchange(files_, {}).size();
+    // Starting all write-backs first lets the syncs share one commit of the journal.
+    for (const OpenFile& file : files)
+        ::sync_file_range(file.descriptor(), 0, 0, SYNC_FILE_RANGE_WRITE);
+    state_ = caught([&] { sync_all(files); });
+    if (!state_) throw Error(state_.error());
+}
+
+}  // namespace cinnabar::services
