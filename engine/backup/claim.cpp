@@ -55,7 +55,7 @@ void make_directory(const Folder& folder, const LivePool& pool) {
         first && first->pool() != id ? log::Archive::place_in(folder.root(), id) : folder.root(),
         id);
     own.create_for(os::File::open_quietly(pool.path()));
-    if (auto claimed = own.check_owner() ? Result<void>() : own.claim(); !claimed) {
+    if (auto claimed = own.check_owner() ? own.sync_names() : own.claim(); !claimed) {
         claimed.error().message = "cannot begin a backup: " + claimed.error().message;
         throw claimed.error();
     }

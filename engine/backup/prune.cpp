@@ -62,7 +62,8 @@ void delete_files(const Folder& folder, Time first_kept, const Paths& paths) {
                                      O_RDONLY | O_CREAT | O_NOFOLLOW | O_NONBLOCK);
     // Pruning is the remedy for a full disk, so then the mark is made afterwards.
     if (!mark && mark.error().code != Errc::disk_full) throw mark.error();
-    if (mark) value_of(os::sync_directory(folder.directory()));
+    // This also covers the points that are kept, whose backup may not have synced their names.
+    value_of(os::sync_directory(folder.directory()));
     std::set<std::filesystem::path> directories;
     for (const std::filesystem::path& path : paths) {
         if (::unlink(path.c_str()) != 0 && errno != ENOENT)

@@ -30,6 +30,8 @@ class Updater {
           folder_(anchored(folder)),
           pool_(anchored(pool), options.lock_timeout),
           claim_(folder_, pool_) {
+        // An earlier backup may have ended between its last rename and the sync.
+        value_of(os::sync_directory(folder_.directory()));
         const Listing listing = folder_.list();
         if (!listing.points.empty()) newest_ = listing.points.back();
         load_newest();

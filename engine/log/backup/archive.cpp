@@ -7,6 +7,7 @@
 #include <tuple>
 
 #include "base/crc32c.hpp"
+#include "os/reload.hpp"
 
 namespace cinnabar::log {
 
@@ -75,13 +76,15 @@ std::string read_whole(const fs::path& path) {
 }  // namespace
 
 // A segment may be archived, stay in the pool because of a crash, and be truncated then. The
-// last one of a stream that was to be removed may also be continued.
+// last one of a stream that was to be removed may also be continued. A line that the archive's disk
+// cannot read proves nothing.
 bool is_later_state_of(const ArchivedSegment& old, const format::SegmentLife& life) {
     const format::SegmentLife& archived = old.life;
     if (archived.generation != life.generation || archived.segment_bytes != life.segment_bytes)
         return false;
     for (uint64_t at = format::kFramesOffset; at < life.offset_of(old.end_lsn);
          at += format::kLineBytes) {
+        if (!archived.readable(archived.base + at, format::kLineBytes)) continue;
         if (std::memcmp(archived.base + at, life.base + at, format::kLineBytes) == 0) continue;
         format::FrameHeader line = format::read_frame_header(life.base + at);
         line.checksum = 0;
@@ -158,10 +161,18 @@ Result<void> Archive::claim() const {
         return os::failed_to("create the archive", folder_);
     auto owned = check_owner();
     if (!owned && owned.error().code != Errc::not_found) return owned;
-    if (auto given = give_folder_away(); !given || owned) return given;
+    if (auto given = give_folder_away(); !given) return given;
+    if (owned) return sync_names();
     const std::string id = id_text(pool_);
     auto done = write_file(folder_ / kOwnerFile, {std::as_bytes(std::span(id))});
     return done ? os::sync_directory(folder_ / "..") : done;
+}
+
+// The folder's parent may be closed to this user, if another one has created the archive.
+Result<void> Archive::sync_names() const {
+    if (auto done = os::sync_directory(folder_); !done) return done;
+    auto done = os::sync_directory(folder_ / "..");
+    return !done && done.error().code == Errc::permission ? Result<void>() : done;
 }
 
 fs::path Archive::path_of(uint32_t stream, uint64_t base_lsn) const {
@@ -214,15 +225,21 @@ Result<void> Archive::write_into(const char* name, std::optional<uint64_t> offse
             [&](const os::File& file) { return file.write(offset.value_or(file.size()), bytes); });
 }
 
-// The newline comes first, so that a line that a crash has torn does not spoil the next.
+// The newline comes first, so that a line that a crash has torn does not spoil the next. The write
+// of an earlier line to the same page may have failed, so the file is reloaded.
 Result<void> Archive::store_run(const WriterRun& run) const {
+    if (const auto file = os::File::open(folder_ / kRunsFile, O_RDWR | O_NONBLOCK | O_NOFOLLOW))
+        if (auto done = os::reload_from_device(*file); !done) return done;
     const std::string line = '\n' + run.line();
     return write_into(kRunsFile, {}, std::as_bytes(std::span(line)));
 }
 
+// A failed append leaves zeros in the place of its line, and of the newline before it.
 WriterRuns Archive::read_runs() const {
     WriterRuns runs;
-    std::istringstream lines(read_whole(folder_ / kRunsFile));
+    std::string text = read_whole(folder_ / kRunsFile);
+    std::ranges::replace(text, '\0', '\n');
+    std::istringstream lines(text);
     for (std::string line; std::getline(lines, line);)
         if (const auto run = WriterRun::from_line(line)) runs.emplace(run->id, *run);
     return runs;

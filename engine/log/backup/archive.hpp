@@ -64,6 +64,8 @@ class Archive {
     Result<void> claim() const;
     // Errors: not_found (the folder is gone, or not mounted), invalid_argument (as for claim).
     Result<void> check_owner() const;
+    // Makes the folder and its files' names durable. An earlier call may have failed to.
+    Result<void> sync_names() const;
 
     // These are durable at return. Errors: already_exists (the archive holds other records at these
     // LSNs), and those of the system.

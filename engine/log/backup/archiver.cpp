@@ -1,7 +1,5 @@
 #include "log/backup/archiver.hpp"
 
-#include <tuple>
-
 #include "base/check.hpp"
 #include "log/backup/same_history.hpp"
 
@@ -85,7 +83,9 @@ Result<void> Archiver::resume(std::vector<std::string>& notes) {
     auto archive = Archive::of_pool(pool_.space()).value_or(std::nullopt);
     if (!archive || !archive->check_owner()) return {};
     archive->create_for(pool_.file());
-    std::ignore = store_run(*archive);
+    if (const auto stored = store_run(*archive); !stored)
+        notes.push_back("no space can be released until the archive can be written: " +
+                        stored.error().message);
     for (const auto& [number, end] : archive->read_ends()) {
         const auto stream = stream_of(number);
         const uint64_t span = pool_.space().span();
