@@ -1,7 +1,7 @@
 # For those whom libpmemlog has left: its files are read, and its calls answered.
 add_library(cinnabar_byte_log STATIC byte_log.cpp old_pool.cpp prepared_file.cpp)
 set_target_properties(cinnabar_byte_log PROPERTIES POSITION_INDEPENDENT_CODE ON)
-target_include_directories(cinnabar_byte_log PUBLIC ..)
+target_include_directories(cinnabar_byte_log PUBLIC .. PRIVATE ${cinnabar_SOURCE_DIR}/engine)
 target_link_libraries(cinnabar_byte_log PUBLIC cinnabar::log PRIVATE cinnabar_flags)
 if(NOT CINNABAR_BUILD_BINDINGS)
     return()

@@ -10,6 +10,8 @@
 #include <map>
 #include <system_error>
 
+#include "os/reload.hpp"
+
 namespace cinnabar::pmemlog {
 
 namespace {
@@ -62,10 +64,24 @@ int store_image(int file, const SparseImage& image) {
         if (const int number = write_block(file, offset, image.at(offset))) return number;
     if (::fsync(file) != 0) return errno;
     if (const int number = write_block(file, 0, image.at(0))) return number;
-    return ::fsync(file) == 0 ? 0 : errno;
+    if (::fsync(file) == 0) return 0;
+    const int number = errno;
+    write_block(file, 0, Block{});  // The file can then be formatted again.
+    return number;
 }
 
 }  // namespace
+
+// A file with other content may be in use, so it is left alone.
+Result<void> check_prepared(int file, const std::filesystem::path& path) {
+    Block head = {};
+    if (::pread(file, head.data(), kBlockBytes, 0) < 0 || head == Block{}) {
+        if (auto done = os::reload_from_device({file, path}); !done) return done;
+        if (::pread(file, head.data(), kBlockBytes, 0) < 0) return os::failed_to("read", path);
+    }
+    if (head != Block{}) return fail(Errc::already_exists, "the file does not begin with zeros");
+    return {};
+}
 
 Result<void> move_pool_into(int file, const std::filesystem::path& path,
                             const std::filesystem::path& made) {

@@ -16,6 +16,7 @@
 #include "c/handles.hpp"
 #include "pmemlog/byte_log.hpp"
 #include "pmemlog/old_pool.hpp"
+#include "pmemlog/prepared_file.hpp"
 
 namespace cinnabar::pmemlog {
 
@@ -132,9 +133,7 @@ void format_prepared(const std::string& path) {
     struct stat status = {};
     ::fstat(file.get(), &status);
     const uint64_t capacity = capacity_of(static_cast<size_t>(status.st_size));
-    std::string head(kPageBytes, 'x');
-    if (::pread(file.get(), head.data(), kPageBytes, 0) < 0 || head != std::string(kPageBytes, 0))
-        refuse(CNB_E_ALREADY_EXISTS, "the file does not begin with zeros");
+    must(check_prepared(file.get(), path));
     must(ByteLog::create(std::filesystem::canonical(path),
                          {.capacity = capacity, .prepared_file = file.get()}));
 }

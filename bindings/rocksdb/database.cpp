@@ -193,8 +193,8 @@ void Database::claim(const Path& wal_folder) {
     }
     for (const Path& folder : {folder_, wal_folder}) {
         sync_folder(folder);
-        // RocksDB does not sync the name of a new directory. Its parent need not be readable.
-        if (token_ == kNoToken) (void)attempt([&] { sync_folder(folder / ".."); });
+        // RocksDB does not sync the name of a new directory.
+        if (token_ == kNoToken) sync_name_of_folder(folder);
     }
     // The writes of a destroyed database go first: with a token, they would count as missing.
     pool_->release([&](uint64_t id) { return !live.contains(id); });
@@ -288,7 +288,10 @@ Exported export_database(const Path& pool, const Path& folder, const Path& wal_f
                                     "was lost, use --salvage, and then repair the database");
     check_pool_exists(pool, folder);
     const StdioFile lock = lock_database(folder);
-    if (current.token == kNoToken && Placeholder::all_in(wal_folder).empty()) return {};
+    if (current.token == kNoToken && Placeholder::all_in(wal_folder).empty()) {
+        sync_folder(folder);  // An earlier export may have failed in its last sync.
+        return {};
+    }
     if (!has_wal_file(wal_folder)) (void)attempt([&] { Database({pool}, folder, salvage); });
     if (!has_wal_file(wal_folder) && !salvage)
         refuse(Errc::not_found, shown(wal_folder) +

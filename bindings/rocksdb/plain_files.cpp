@@ -78,6 +78,14 @@ void sync_folder(const Path& path) {
     check_call(folder && ::fsync(::fileno(folder.get())) == 0, "sync", path);
 }
 
+void sync_name_of_folder(const Path& path) {
+    const Path parent = path / "..";
+    const StdioFile folder(std::fopen(parent.c_str(), "re"), std::fclose);
+    check_call(folder ? ::fsync(::fileno(folder.get())) == 0 || errno == EINVAL || errno == EROFS
+                      : errno == EACCES || errno == EPERM,
+               "sync", parent);
+}
+
 StdioFile lock_database(const Path& folder) {
     const Path path = folder / "LOCK";
     StdioFile file(std::fopen(path.c_str(), "ae"), std::fclose);

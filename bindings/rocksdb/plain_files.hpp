@@ -48,6 +48,8 @@ std::optional<std::string> read_head(const Path& path);
 void replace_file(const Path& path, const Path& like, const std::function<std::string()>& next);
 void replace_file(const Path& path, const Path& like, std::string content);
 void sync_folder(const Path& path);
+// Syncs the folder's parent, unless that is unreadable or its file system cannot sync a directory.
+void sync_name_of_folder(const Path& path);
 // Takes the lock that RocksDB holds on an open database, until the result is destroyed.
 StdioFile lock_database(const Path& folder);
 

@@ -6,6 +6,12 @@ endif()
 if(TARGET cinnabar_postgres)
     add_subdirectory(postgres)
 endif()
+if(TARGET cinnabar_pmemlog)
+    cinnabar_test(bindings_failing_disk
+                  SOURCES failing_disk_test.cpp $<TARGET_OBJECTS:cinnabar_pmemlog>
+                  LIBRARIES cinnabar_byte_log cinnabar_handles cinnabar_wal_pool UNOPTIMISED)
+    target_link_options(test_bindings_failing_disk PRIVATE LINKER:--wrap=fsync)
+endif()
 if(NOT TARGET cinnabar_c)
     return()
 endif()
