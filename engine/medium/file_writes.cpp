@@ -1,5 +1,6 @@
 #include "medium/file_writes.hpp"
 
+#include <sys/mman.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -10,6 +11,7 @@
 #include <utility>
 
 #include "base/crc32c.hpp"
+#include "base/system_page.hpp"
 #include "format/frame.hpp"
 #include "medium/store_frame.hpp"
 #include "os/thread.hpp"
@@ -74,12 +76,12 @@ bool FileWrites::store_frame(std::byte* to, const FrameWords& header, std::span<
     const bool follows_large = std::ranges::any_of(last_large_ends_, [&](const auto& end) {
         return address - end.load(std::memory_order_relaxed) < kAfterLargeBytes;
     });
-    if (kind == StoreKind::cached && payload_bytes < kPayloadBytesMin && !follows_large)
-        return false;
     const uint64_t length = format::padded_bytes(payload_bytes);
+    if (kind == StoreKind::cached && payload_bytes < kPayloadBytesMin && !follows_large)
+        return !make_writable(to, length);
     const Target target = target_of(to, length);
     Staging* const staging = target.cache != nullptr ? staging_of_this_thread() : nullptr;
-    if (staging == nullptr) return false;
+    if (staging == nullptr) return !make_writable(to, length);
 
     if (length >= kLargeWriteBytes) {
         target.cache->make_way(to, length);
@@ -106,8 +108,39 @@ bool FileWrites::store_frame(std::byte* to, const FrameWords& header, std::span<
 
 bool FileWrites::copy(std::byte* to, Bytes from) {
     const Target target = target_of(to, from.size());
-    if (target.cache != nullptr) write(target, 0, from);
-    return target.cache != nullptr;
+    if (target.cache == nullptr) return !make_writable(to, from.size());
+    write(target, 0, from);
+    return true;
+}
+
+// Other errors of madvise say nothing about the file. Before Linux 5.14 it always has one.
+bool FileWrites::make_writable(const std::byte* to, uint64_t length) {
+    constexpr int kPopulateWrite = 23;  // Older headers lack MADV_POPULATE_WRITE.
+    const auto begin = reinterpret_cast<uintptr_t>(to);
+    const uintptr_t first = begin / format::kPageBytes;
+    const uintptr_t last = (begin + length - 1) / format::kPageBytes;
+    const auto known = [this](uintptr_t page) -> std::atomic<uintptr_t>& {
+        return writable_pages_[page % writable_pages_.size()];
+    };
+    if (last - first <= 1 && known(first).load(std::memory_order_relaxed) == first &&
+        known(last).load(std::memory_order_relaxed) == last)
+        return true;
+    const uint64_t into_page = begin % system_page_bytes();
+    if (::madvise(const_cast<std::byte*>(to) - into_page, into_page + length, kPopulateWrite) !=
+            0 &&
+        (errno == EFAULT || errno == EHWPOISON)) {
+        record_failure(
+            "cannot store to a page of the pool: its device fails or is full, its file system has "
+            "shut down, or the file was truncated");
+        return false;
+    }
+    known(first).store(first, std::memory_order_relaxed);
+    known(last).store(last, std::memory_order_relaxed);
+    return true;
+}
+
+void FileWrites::forget_writable_pages() {
+    for (std::atomic<uintptr_t>& known : writable_pages_) known.store(0, std::memory_order_relaxed);
 }
 
 Result<void> FileWrites::status() const {
@@ -132,9 +165,12 @@ FileWrites::Target FileWrites::target_of(const std::byte* to, uint64_t length) c
 void FileWrites::write(const Target& target, uint64_t at, Bytes bytes) {
     const os::NoCancellation between_taking_and_publishing;
     const Result<void> written = target.cache->file().write(target.offset + at, bytes);
-    if (written) return;
+    if (!written) record_failure(written.error().message);
+}
+
+void FileWrites::record_failure(std::string message) {
     std::call_once(first_failure_, [&] {
-        failure_ = {Errc::io, written.error().message, std::nullopt, std::nullopt};
+        failure_ = {Errc::io, std::move(message), std::nullopt, std::nullopt};
         has_failed_.store(true);
     });
 }

@@ -6,12 +6,17 @@
 //
 // Unlike a store, a system call can fail after the frame has its LSN. The failure is recorded
 // before the frame is published, and every later sync reports it. Any thread may call the methods.
+//
+// A store raises SIGBUS if its fault fails, as it does once the file system has shut down. So the
+// fault for the first store to a page after each sync is taken in a system call, and its failure is
+// recorded in the same way.
 #pragma once
 
 #include <array>
 #include <atomic>
 #include <mutex>
 #include <span>
+#include <string>
 #include <vector>
 
 #include "medium/page_cache.hpp"
@@ -29,6 +34,11 @@ class FileWrites {
                      uint32_t seed, StoreKind kind);
     bool copy(std::byte* to, Bytes from);
 
+    // Takes the faults for a store through the mapping. If it returns false, the store is left out.
+    bool make_writable(const std::byte* to, uint64_t length);
+    // A sync has protected the pages that it has written.
+    void forget_writable_pages();
+
     const std::atomic<bool>& has_failed() const { return has_failed_; }
     // Errors: io (a write has failed).
     Result<void> status() const;
@@ -41,11 +51,13 @@ class FileWrites {
 
     Target target_of(const std::byte* to, uint64_t length) const;
     void write(const Target& target, uint64_t at, Bytes bytes);
+    void record_failure(std::string message);
 
     std::vector<PageCache*> caches_;
     // Where the last large frames ended, for a few streams and their mirrors.
     std::array<std::atomic<uintptr_t>, 8> last_large_ends_ = {};
     std::atomic<size_t> next_large_{0};
+    std::array<std::atomic<uintptr_t>, 31> writable_pages_ = {};  // By their number's remainder.
     std::atomic<bool> has_failed_{false};
     std::once_flag first_failure_;
     Error failure_ = {};  // It is written before has_failed_.

@@ -37,6 +37,7 @@ class PmemMedium {
 
     // Release order keeps the compiler from moving earlier stores of the line behind this one.
     void store8(Site, uint64_t* word, uint64_t value) {
+        if (files_ != nullptr && !can_store(word, sizeof value)) return;
         std::atomic_ref<uint64_t>(*word).store(value, std::memory_order_release);
     }
 
@@ -46,7 +47,7 @@ class PmemMedium {
     }
 
     void zero(Site, std::byte* to, size_t length) {
-        if (length != 0) std::memset(to, 0, length);
+        if (length != 0 && (files_ == nullptr || can_store(to, length))) std::memset(to, 0, length);
     }
 
     void store_frame(Site, std::byte* to, const FrameWords& header, std::span<const Bytes> parts,
@@ -93,6 +94,7 @@ class PmemMedium {
     }
 
   private:
+    bool can_store(const void* to, size_t length);
     bool write_to_file(std::byte* to, Bytes from);
     void store_in_pages(std::byte* to, const FrameWords& header, std::span<const Bytes> parts,
                         uint32_t seed, StoreKind kind);

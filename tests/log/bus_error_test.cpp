@@ -33,7 +33,9 @@ class BusErrorTest : public LogTest {
         Stream stream = must(log.add_stream("s", Writers::one));
         must(stream.append(pattern(1, 100)));
         std::filesystem::resize_file(path_, 8192);
-        for (uint64_t i = 0; i < 1000; ++i) must(stream.append(pattern(i, 100)));
+        // On a disk the append returns an error, and the signal comes from the catalogue.
+        EXPECT_EQ(code_of(stream.append(pattern(2, 100))), Errc::io);
+        (void)log.streams();
     }
 };
 INSTANTIATE_TEST_SUITE_P(Log, BusErrorTest, kBoth, medium_name);

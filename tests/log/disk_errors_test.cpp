@@ -250,6 +250,41 @@ TEST_P(DiskErrors, CloseAndOpenReturnErrorsWhileTheDeviceFails) {
     expect_appends_to_last();
 }
 
+// A file system shuts down when it cannot write its journal. Each store that faults then fails.
+TEST_P(DiskErrors, EachCallReturnsAnErrorAfterTheFileSystemHasShutDown) {
+    using Call = std::function<bool(Log&, Stream&)>;
+    const std::vector<Call> calls = {
+        [](Log&, Stream& stream) { return stream.append(pattern(0, 100)).has_value(); },
+        [](Log&, Stream& stream) {
+            const auto lsn = stream.append(pattern(0, 100), lazy());
+            return lsn && stream.force(*lsn);
+        },
+        [](Log&, Stream& stream) { return stream.append(pattern(0, 300'000)).has_value(); },
+        [](Log& log, Stream&) {
+            return log.release(log.services()[0].service, Lsn{64}).has_value();
+        },
+        [](Log& log, Stream&) { return log.add_service("s", "other").has_value(); },
+        [](Log& log, Stream&) { return log.grow(2 * kPoolBytes).has_value(); },
+        [](Log& log, Stream&) { return log.close().has_value(); }};
+    create();
+    must(must(Log::open(pool())).add_service("s", "service"));
+    for (const Call& call : calls) {
+        {
+            Log log = must(Log::open(pool()));
+            Stream stream = must(log.stream("s"));
+            must(stream.append(pattern(10, kRecordBytes)));
+            const os::File file = must(os::File::open(pool()));
+            must(file.sync());
+            uint32_t without_flush = 2;
+            ASSERT_EQ(::ioctl(file.descriptor(), _IOR('X', 125, uint32_t), &without_flush), 0);
+            EXPECT_FALSE(call(log, stream)) << &call - calls.data();
+        }
+        EXPECT_FALSE(Log::open(pool()));
+        remount();
+    }
+    expect_appends_to_last();
+}
+
 TEST_P(DiskErrors, ACreationReturnsAnErrorAndLeavesNothing) {
     create();
     fail_free_blocks();
@@ -297,7 +332,7 @@ TEST_P(DiskErrors, LazyAppendsDoNotWaitForTheMirror) {
     must(set_mirror(pool(), mirror()));
     Log log = must(Log::open(pool()));
     Stream stream = must(log.stream("s"));
-    fail_unwritten_blocks(mirror());
+    fail_blocks(mirror(), (offset_in_file(pool(), pattern(9, kRecordBytes)) / 4096 + 2) * 4096);
     const Lsn last = append_lazily(stream, 28, 8000);
     const auto forced = stream.force(last);
     ASSERT_FALSE(forced);

@@ -185,10 +185,10 @@ TEST_P(FileWrites, AFileThatWasTruncatedIsNotLengthenedAgain) {
         Stream stream = must(log.add_stream("s", Writers::one));
         must(stream.append(pattern(1, 100)));
         std::filesystem::resize_file(path_, 8192);
-        must(stream.append(pattern(2, 5000)));
-        ::_exit(0);
+        const bool has_failed = code_of(stream.append(pattern(2, 5000))) == Errc::io;
+        ::_exit(has_failed && std::filesystem::file_size(path_) == 8192 ? 0 : 1);
     };
-    EXPECT_EXIT(append_after_truncation(), ::testing::KilledBySignal(SIGBUS), "");
+    EXPECT_EXIT(append_after_truncation(), ::testing::ExitedWithCode(0), "");
     ::unsetenv("CINNABAR_TEST_FOLDER");
 }
 
