@@ -22,8 +22,9 @@ set(environment "CINNABAR_PROGRAM=$<TARGET_FILE:cinnabar_program>"
 function(guest_test NAME SCRIPT)
     add_test(NAME dax.${NAME}
              COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/${SCRIPT} ${ARGN})
+    # tools/test runs two tests for each core, and QEMU needs a whole one.
     set_tests_properties(dax.${NAME} PROPERTIES LABELS dax TIMEOUT 300 SKIP_RETURN_CODE 77
-                         ENVIRONMENT "${environment}")
+                         PROCESSORS 2 ENVIRONMENT "${environment}")
 endfunction()
 
 guest_test(prepare dax_test.py prepare)

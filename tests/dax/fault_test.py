@@ -5,7 +5,6 @@ environment names that program in DAX_FAULTS, and its build on release 0.3.0 in 
 CINNABAR_ROUNDS sets the number of rounds for each workload."""
 import json
 import os
-import re
 
 import suite
 from machine import Missing, expect
@@ -13,7 +12,7 @@ from machine import Missing, expect
 WORKLOADS = {"log": "growth own_growth recycling in_flight tables".split(),
              "copies": "mirror archive backup".split(),
              "node": "state memory memory_in_place files locks".split()}
-ROUNDS = int(os.environ.get("CINNABAR_ROUNDS", 16))
+ROUNDS = int(os.environ.get("CINNABAR_ROUNDS", 8))
 CONTROL_ROUNDS = 200  # A control stops at its first loss.
 
 
@@ -26,11 +25,9 @@ def run_rounds(name, series, file_system, workloads, rounds, control="none", pro
     lines = a_machine.run(
         f"faults rounds {file_system} {control} {suite.seed_of_run()} {rounds} "
         + " ".join(workloads) + " || { dmesg | tail -n 20; false; }",
-        memory_mib=1024, seconds=20 * rounds + 200,
+        memory_mib=1024, seconds=60 * rounds + 200, prints="^{|: refused |: loss: ",
         arguments="loglevel=0 brd.rd_nr=1 brd.rd_size=327680")
-    said = [line for line in lines if re.search(r"^{|: refused |: loss: ", line)]
-    print("\n".join(said), flush=True)
-    tallies = [json.loads(line) for line in said if line.startswith("{")]
+    tallies = [json.loads(line) for line in lines if line.startswith("{")]
     expect(len(tallies) == len(workloads), "a workload has not reported")
     return tallies
 

@@ -153,11 +153,13 @@ class Boot:
     memory_mib   the guest's ordinary memory
     arguments    more words for the kernel's command line
     seconds      how long the boot and the job may take
+    prints       a regular expression; lines that contain it are printed at once
     """
 
-    def __init__(self, machine, job, seconds=BOOT_S, **hardware):
+    def __init__(self, machine, job, seconds=BOOT_S, prints=None, **hardware):
         self.began = time.monotonic()
         self.seconds = seconds
+        self.prints = prints
         self.pending = b""
         self.lines = []
         note(f"--- boot of Linux {machine.kernel.series}, {hardware}: {job.strip()}")
@@ -223,6 +225,8 @@ class Boot:
         for line in whole:
             self.lines.append(line.decode(errors="replace").rstrip("\r"))
             note(f"{time.monotonic() - self.began:8.3f} s  {self.lines[-1]}")
+            if self.prints and re.search(self.prints, self.lines[-1]):
+                print(self.lines[-1], flush=True)
         return True
 
     def wait_for(self, start):
