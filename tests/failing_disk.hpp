@@ -33,16 +33,7 @@ namespace cinnabar {
 
 // The parameter is "ext4" or "xfs". The methods throw if the system refuses them.
 class FailingDiskTest : public testing::TestWithParam<std::string> {
-  protected:
-    void SetUp() override {
-        try {
-            make_disk();
-        } catch (const std::system_error& error) {
-            GTEST_SKIP() << "this test needs root, a loop device and mkfs." << GetParam() << ": "
-                         << error.what();
-        }
-    }
-
+  public:
     ~FailingDiskTest() override {
         if (folder_.empty()) return;
         ::unlink((folder_ / "filler").c_str());
@@ -51,6 +42,16 @@ class FailingDiskTest : public testing::TestWithParam<std::string> {
         ::ioctl(device_.number, LOOP_SET_STATUS64, &info);
         ::umount2(folder_.c_str(), MNT_DETACH);
         ::rmdir(folder_.c_str());
+    }
+
+  protected:
+    void SetUp() override {
+        try {
+            make_disk();
+        } catch (const std::system_error& error) {
+            GTEST_SKIP() << "this test needs root, a loop device and mkfs." << GetParam() << ": "
+                         << error.what();
+        }
     }
 
     // A subclass may override this. XFS needs 300 MiB, and gets at least that.

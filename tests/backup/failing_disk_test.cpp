@@ -26,8 +26,10 @@ namespace cinnabar::backup_test {
 namespace {
 
 class FailingDirectory : public BackupTest {
-  protected:
+  public:
     ~FailingDirectory() override { unsyncable.clear(); }
+
+  protected:
 };
 
 TEST_F(FailingDirectory, SettingAnArchiveAgainSyncsWhatTheFirstAttemptCouldNot) {
@@ -56,12 +58,14 @@ TEST_F(FailingDirectory, APointThatIsFoundIsNotReportedUnlessItIsDurable) {
 }
 
 class ArchiveOnFailingDisk : public FailingDiskTest {
+  public:
+    ~ArchiveOnFailingDisk() override { fs::remove_all(healthy_); }
+
   protected:
     ArchiveOnFailingDisk() {
         EXPECT_NE(::mkdtemp(healthy_.data()), nullptr);
         must(Log::create(pool(), {.pool_bytes = 8 << 20, .segment_bytes = 256 << 10}));
     }
-    ~ArchiveOnFailingDisk() override { fs::remove_all(healthy_); }
 
     fs::path pool() const { return healthy_ + "/pool"; }
     fs::path folder() const { return path() / "archive"; }

@@ -39,9 +39,10 @@ namespace {
 namespace fs = std::filesystem;
 
 class PreparedFile : public FailingDiskTest {
-  protected:
+  public:
     ~PreparedFile() override { before_fsync = {}; }
 
+  protected:
     fs::path file() const { return path() / "log"; }
 
     // The format syncs the file twice: before and after it writes the first page.
@@ -89,16 +90,18 @@ TEST_P(PreparedFile, IsFormattedAgainAfterItsFirstPageFailed) {
 
 // ext4 and XFS stop working when the sync of a directory fails, so they cannot show a retry.
 class FailingDirectory : public testing::Test {
+  public:
+    ~FailingDirectory() override {
+        before_fsync = {};
+        unsyncable.clear();
+        fs::remove_all(top_);
+    }
+
   protected:
     FailingDirectory() {
         std::string name = "/dev/shm/cinnabar-test.XXXXXX";
         EXPECT_NE(::mkdtemp(name.data()), nullptr);
         top_ = name;
-    }
-    ~FailingDirectory() override {
-        before_fsync = {};
-        unsyncable.clear();
-        fs::remove_all(top_);
     }
 
     fs::path database() const { return top_ / "db"; }

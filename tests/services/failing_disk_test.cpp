@@ -28,12 +28,14 @@ namespace cinnabar::services_test {
 namespace {
 
 class NodeBesideFailingDisk : public FailingDiskTest {
+  public:
+    ~NodeBesideFailingDisk() override { fs::remove_all(healthy_); }
+
   protected:
     NodeBesideFailingDisk() {
         EXPECT_NE(::mkdtemp(healthy_.data()), nullptr);
         must(Log::create(pool(), {.pool_bytes = 8 << 20, .segment_bytes = 256 << 10}));
     }
-    ~NodeBesideFailingDisk() override { fs::remove_all(healthy_); }
 
     fs::path pool() const { return healthy_ + "/pool"; }
     Result<void> open_node(Service& service) {
@@ -50,10 +52,11 @@ class NodeBesideFailingDisk : public FailingDiskTest {
 // --- Regions ------------------------------------------------------------------------------------
 
 class RegionOnFailingDisk : public NodeBesideFailingDisk {
+  public:
+    ~RegionOnFailingDisk() override { close(); }
+
   protected:
     static constexpr size_t kBytes = 16 << 20, kFar = 8 << 20;
-
-    ~RegionOnFailingDisk() override { close(); }
 
     fs::path file() const { return path() / "region"; }
     void close() {
@@ -216,9 +219,10 @@ TEST_P(RegionOnFailingDisk, AnAbortInPlaceSurvivesAFileSystemThatHasStopped) {
 // --- Transactional files ------------------------------------------------------------------------
 
 class FilesOnFailingDisk : public NodeBesideFailingDisk {
-  protected:
+  public:
     ~FilesOnFailingDisk() override { close(); }
 
+  protected:
     fs::path root() const { return path() / "files"; }
     void close() {
         node_.reset();
