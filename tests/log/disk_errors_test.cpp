@@ -56,7 +56,7 @@ constexpr size_t kRecordBytes = 1000;
 
 class DiskErrors : public FailingDiskTest {
   protected:
-    ~DiskErrors() override {
+    void TearDown() override {
         before_sync = after_sync = nullptr;
         refuses_memory_files = false;
     }
