@@ -40,7 +40,7 @@ def run_on_nfs(name, series, job):
 
 
 def pool(series):
-    """A pool on NFS is created, written, grown and checked, and admits one writer."""
+    """A pool on NFS is created, written, grown and checked, and its writer has it alone."""
     lines = run_on_nfs("nfs_pool", series, """
         cinnabar create /nfs/pool --size 12M --segment-size 64K
         cinnabar stream add /nfs/pool s
@@ -52,7 +52,7 @@ def pool(series):
         exec 3> /tmp/records 4< /tmp/acknowledged
         echo 1001 >&3; read -r _ <&4
         cinnabar stream add /nfs/pool t || echo "a second writer exits with $?"
-        echo "a live reader sees $(cinnabar dump /nfs/pool --stream s | tail -n 1)"
+        cinnabar dump /nfs/pool --stream s > /dev/null || echo "a live reader exits with $?"
         kill -9 $!; wait $! || true
 
         umount /nfs; mount_nfs
@@ -62,7 +62,7 @@ def pool(series):
             cinnabar check /$folder/pool
             cinnabar dump /$folder/pool --stream s | cmp - /tmp/expected
         done""")
-    for line in "a second writer exits with 5", "a live reader sees 1001":
+    for line in "a second writer exits with 5", "a live reader exits with 5":
         expect(line in lines, f"the guest did not say '{line}'")
 
 
