@@ -77,7 +77,7 @@ Result<size_t> DaxDevice::read(const File& file, uint64_t offset, std::span<std:
     if (base == MAP_FAILED) return failed_to("map", file.path());
     const std::byte* const from = static_cast<const std::byte*>(base) + (offset - begin);
     const bool is_readable = find_unreadable(from, length).empty();
-    if (is_readable) std::memcpy(to.data(), from, length);
+    if (is_readable) std::copy_n(from, length, to.data());
     ::munmap(base, mapped_bytes);
     if (!is_readable) return failed_to("read", file.path(), EIO);
     return length;

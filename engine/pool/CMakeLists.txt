@@ -9,7 +9,7 @@ cinnabar_room(pool
             pmemobj/empty_pool.cpp pmemobj/layout.cpp pmemobj/metadata.cpp pmemobj/pool_mapping.cpp
             pmemobj/probe.cpp pmemobj/working_copy.cpp
     USES format medium os
-    LIBRARIES PkgConfig::PMEMOBJ PkgConfig::PMEM)
+    LIBRARIES PkgConfig::PMEMOBJ)
 
 if(CINNABAR_WITH_LIBPMEMOBJCPP)
     target_sources(cinnabar_pool PRIVATE pmemobj/object_pool.cpp)

@@ -1,11 +1,10 @@
 // Creates a pool, in a new file or on a DAX device. libpmemobj lays it out in memory, for the
 // reasons in working_copy.hpp, and the few pages that it has written are copied.
-#include <libpmem.h>
-
 #include <bit>
 
 #include "base/system_page.hpp"
 #include "medium/page_cache.hpp"
+#include "medium/persist.hpp"
 #include "os/dax.hpp"
 #include "pool/catalogue/superblock.hpp"
 #include "pool/file/device.hpp"
@@ -120,8 +119,8 @@ Result<void> write_device(const Device& device, const os::File& image,
             .and_then(
                 [&] { return fill ? run_fill(fill, catalogue, device.base()) : Result<void>(); });
     if (!done) return done;
-    pmem_persist(device.base(), image.size());
-    pmem_memcpy_persist(device.base(), header.data(), header.size());
+    medium::persist({device.base(), image.size()});
+    medium::copy_and_persist(device.base(), header);
     return {};
 }
 

@@ -1,8 +1,7 @@
 #include "pool/file/device.hpp"
 
-#include <libpmem.h>
-
 #include "format/codec.hpp"
+#include "medium/persist.hpp"
 #include "pool/pmemobj/metadata.hpp"
 
 namespace cinnabar::pool {
@@ -36,7 +35,7 @@ Result<void> Device::check_empty() const {
 void Device::erase() const {
     for (auto piece = next_data(0); !piece.empty();
          piece = next_data(static_cast<uint64_t>(piece.data() - base()) + piece.size()))
-        pmem_memset_persist(piece.data(), 0, piece.size());
+        medium::zero_and_persist(piece);
 }
 
 }  // namespace cinnabar::pool

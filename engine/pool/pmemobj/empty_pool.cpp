@@ -147,6 +147,10 @@ Result<FoundCatalogue> lay_out_empty_pool(const os::File& file, const CreateOpti
         errno = 0;
         return make(file, options);
     } catch (const PoolRefused& error) {
+        if (error.number() == EBADF)
+            return fail(Errc::io, "cannot " + doing +
+                                      ": libpmemobj cannot lock a file on NFS, and could not lock "
+                                      "one in memory instead; mount /proc, and allow memfd_create");
         const Errc code = os::code_of(error.number());
         if (code != Errc::io && code != Errc::already_exists && code != Errc::invalid_argument)
             return fail(

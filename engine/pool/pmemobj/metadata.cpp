@@ -1,7 +1,6 @@
 #include "pool/pmemobj/metadata.hpp"
 
-#include <libpmem.h>
-
+#include "medium/persist.hpp"
 #include "os/dax.hpp"
 #include "os/mapping.hpp"
 #include "pool/pmemobj/layout.hpp"
@@ -50,7 +49,7 @@ Result<void> write_in_header(const os::File& file, uint64_t offset, const T& val
     if (!os::dax_device_of(file.status())) return file.write_durably(offset, value);
     return os::Mapping::map(file, os::Mapping::Access::write_dax, kLanesOffset)
         .map([&](const auto& header) {
-            pmem_memcpy_persist(header->base() + offset, &value, sizeof value);
+            medium::copy_and_persist(header->base() + offset, std::as_bytes(std::span(&value, 1)));
         });
 }
 
