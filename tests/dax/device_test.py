@@ -131,7 +131,7 @@ def volatile_memory(series):
         make_device_dax
         {ask("/dev/dax0.0", "on devdax, clwb, checksum")}
         """, memory_mib=512, arguments="memmap=128M!256M", seconds=240)
-    labels = [document["may_be_volatile"] for document in documents_in(lines)]
+    labels = [document.get("may_be_volatile", False) for document in documents_in(lines)]
     expect(labels == 6 * [True] + 3 * [False], f"the labels are {labels}")
 
 

@@ -1,3 +1,4 @@
+# The tests of engine/log.
 cinnabar_test(log
     SOURCES append_test.cpp batch_test.cpp bus_error_test.cpp byte_class_test.cpp carry_test.cpp
             close_test.cpp copy_test.cpp counters_test.cpp damage_test.cpp failed_pool_test.cpp

@@ -75,7 +75,8 @@ TEST_P(BusErrorTest, NamesThePoolAmongOthers) {
         Log after = must(Log::open(folder_ / "other1", options()));
         Stream stream = must(log.add_stream("s", Writers::many));
         std::filesystem::resize_file(path_, 8192);
-        for (uint64_t i = 0; i < 1000; ++i) must(stream.append(pattern(i, 100)));
+        EXPECT_EQ(code_of(stream.append(pattern(0, 100))), Errc::io);
+        (void)log.streams();
     });
 }
 

@@ -1,5 +1,7 @@
 // The log in production, from the instructions that it executes: what an append or a force has made
 // durable when it returns. Of the medium's own calls, tests/medium/instructions_test.cpp.
+#include <sys/syscall.h>
+
 #include "../medium/single_step.hpp"
 
 #include "fixture.hpp"
@@ -83,7 +85,10 @@ TEST_P(LogInstructions, AForcedRecordIsDurableWhenItsAppendReturns) {
             Steps steps = second_of_two([&](Bytes record) { must(stream.append(record)); });
             SCOPED_TRACE(testing::PrintToString(steps));
             if (GetParam().emulate == Emulate::no) {
-                ASSERT_EQ(steps.size(), 1u);
+                // The first call takes the fault of the page that the last force has protected.
+                ASSERT_EQ(steps.size(), 2u);
+                EXPECT_EQ(steps[0].address, static_cast<uintptr_t>(SYS_madvise));
+                steps.erase(steps.begin());
                 EXPECT_EQ(steps[0].kind, Kind::msync);
                 EXPECT_TRUE(holds(
                     reinterpret_cast<const std::byte*>(steps[0].address + steps[0].bytes - kFrame),

@@ -1,4 +1,4 @@
-// Preloaded into a workload: fsync of a regular file reports success and does nothing.
+// Preloaded into a workload: fsync and fdatasync of a regular file report success and do nothing.
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>
@@ -7,4 +7,8 @@ extern "C" int fsync(int fd) {
     struct stat status = {};
     if (::fstat(fd, &status) == 0 && S_ISREG(status.st_mode)) return 0;
     return static_cast<int>(::syscall(SYS_fsync, fd));
+}
+
+extern "C" int fdatasync(int fildes) {
+    return fsync(fildes);
 }

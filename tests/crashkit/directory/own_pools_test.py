@@ -72,7 +72,6 @@ class OwnPools(DirectoryRun):
         self.fill([100, 5000, 40_000])
         self.search(OK, f"{PROGRAM} copy db/pool db/copy; echo made", "copy")
 
-    # libpmemobj syncs all that an empty pool holds. A copy's records rely on the final fsync.
     def test_a_new_pool_without_its_fsync_is_noticed(self):
         self.fill([100, 5000, 40_000])
         self.search(VIOLATION, f"{WITHOUT_FSYNC}{PROGRAM} copy db/pool db/copy; echo made", "copy")

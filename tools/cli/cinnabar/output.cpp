@@ -36,7 +36,7 @@ Json document() {
 Json document(const Log& log) {
     Json out = document();
     out["emulated"] = log.medium().emulated;
-    out["may_be_volatile"] = log.medium().may_be_volatile;
+    if (log.medium().may_be_volatile) out["may_be_volatile"] = true;
     return out;
 }
 

@@ -96,7 +96,7 @@ ExitCode tell(const CopyVerb& verb, Result<CopyReport> report,
     if (!report) return end_with(with_lock_timeout(std::move(report.error())), verb.json);
     Json out = json_of(verb, *report);
     out.update(further);
-    out["may_be_volatile"] = say_if_volatile(verb.to);
+    if (say_if_volatile(verb.to)) out["may_be_volatile"] = true;
     if (verb.json)
         put_json(out);
     else

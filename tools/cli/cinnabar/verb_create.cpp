@@ -75,7 +75,7 @@ struct Create {
             out["max_pool_bytes"] = max_bytes == 0 ? Json() : Json(max_bytes);
             out["archive"] = json_or_null(stored->archive);
             out["mirror"] = json_or_null(stored->mirror);
-            out["may_be_volatile"] = is_volatile;
+            if (is_volatile) out["may_be_volatile"] = true;
             put_json(out);
         } else {
             say("created '" + path + "', " + size_text(options.pool_bytes) + " in segments of " +
