@@ -55,7 +55,7 @@ enum class Counts : uint8_t {
 // What an engine found its file to be, and what it does there.
 struct Taken {
     Domain domain = Domain::page;
-    bool emulated = false;  // treated as persistent memory, and is not
+    bool emulated = false;         // treated as persistent memory, and is not
     bool may_be_volatile = false;  // As in MediumInfo.
     Counts counts = Counts::none;
     std::array<char, 96> how = {};  // "64-byte non-temporal stores, sfence"

@@ -175,7 +175,7 @@ class CrashMedium {
     const Domain domain_;
     PendingLines pending_;
     std::set<uint64_t> failed_pages_;  // Their write-back has failed, and they are still cached.
-    uint64_t sequence_ = 0;  // of the next unit
+    uint64_t sequence_ = 0;            // of the next unit
     std::function<void(Site)> on_crash_point_;
     OnStore on_store_;
     std::optional<Site> dropped_;

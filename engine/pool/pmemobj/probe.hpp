@@ -22,7 +22,7 @@ struct Probed {
     bool is_dax_device = false;
     bool may_be_volatile = false;  // These two are as in MediumInfo.
     bool lacks_dax_option = false;
-    bool copy_a_damaged = false;   // then copy B verified, and the reverse
+    bool copy_a_damaged = false;  // then copy B verified, and the reverse
     bool copy_b_damaged = false;
     std::vector<std::string> notes;
 };

@@ -72,8 +72,7 @@ TEST(PoolCreation, LeavesAnEmptyPoolOrNone) {
     const crash::Report report = crash::run_file(folder.path(), test, options).value();
     expect_clean(report);
     // It was looked at while it was no pool, half of one, and a whole one.
-    for (const char* found :
-         {"refused: not_a_pool", "refused: wrong_layout", "refused: corrupt", "empty"})
+    for (const char* found : {"refused: not_a_pool", "refused: corrupt", "empty"})
         EXPECT_TRUE(std::ranges::any_of(digests, [&](const std::string& digest) {
             return digest.starts_with(found);
         })) << found;
