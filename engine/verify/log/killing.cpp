@@ -196,8 +196,8 @@ std::string killed_opening(Trial& trial) {
         KilledLife killed(trial, setup, 2, [&] {
             if (auto opened = setup.life.open(); !opened) wrong = opened.error().message;
         });
-        // In the page domain the two spares share their syncs.
-        if (wrong.empty()) wrong = killed.verdict(options.domain == Domain::page ? 9 : 10);
+        // In the page domain the two spares share their syncs, and nothing is flushed.
+        if (wrong.empty()) wrong = killed.verdict(options.domain == Domain::page ? 8 : 10);
         if (!wrong.empty()) return wrong;
     }
     return "";
