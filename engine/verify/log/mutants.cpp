@@ -204,7 +204,7 @@ constexpr Known kKnown[] = {
     {"accept_flush", "killed_threads"},
     {"accept_fence", "killing"},
     {"accept_fence_byte", "killing"},
-    {"accept_fence_page", "failing"},
+    {"accept_fence_page", "killing"},
     {"erase_store", "reviving"},
     {"erase_flush", "reviving"},
     {"erase_fence", "reviving"},

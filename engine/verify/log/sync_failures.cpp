@@ -16,7 +16,8 @@ void drop_pages(uint64_t seed, Life& life) {
 }
 
 // Page domain: a force fails, the process gives up, and the next one finds the records in the page
-// cache. What it delivers must be on the file, though the kernel takes the pages for clean.
+// cache. What it delivers and appends must be on the file, though the kernel takes the pages for
+// clean.
 std::string failing_once(Trial& trial, uint64_t drops, uint64_t segment_bytes,
                          const std::vector<size_t>& lazy) {
     SimPool pool({.segment_bytes = segment_bytes, .age = Age::zero, .seed = trial.seed});
@@ -40,6 +41,11 @@ std::string failing_once(Trial& trial, uint64_t drops, uint64_t segment_bytes,
     if (auto opened = life.open(); !opened) return opened.error().message;
     life.note_durable(history, "s");
     explorer.look("after recovery");
+    const uint64_t end = life.engine().stream("s")->appended();
+    std::erase_if(history["s"].appended, [&](const Appended& one) { return one.lsn.value >= end; });
+    for (int i = 0; i < 5; ++i)
+        if (!life.append(history, "s", 900, Durability::forced)) return "append after recovery";
+    explorer.look("after further appends");
     return explorer.failure;
 }
 
