@@ -59,6 +59,8 @@ if(CINNABAR_BUILD_BENCH)
     target_include_directories(cinnabar_service_bench PRIVATE ${CMAKE_CURRENT_SOURCE_DIR})
     target_link_libraries(cinnabar_service_bench PRIVATE cinnabar_flags cinnabar::node
                           Threads::Threads)
+    add_executable(cinnabar_timed_calls release/timed_calls.cpp)
+    target_link_libraries(cinnabar_timed_calls PRIVATE cinnabar_flags cinnabar::log)
 endif()
 if(CINNABAR_BUILD_BENCH AND TARGET cinnabar_python)
     add_library(cinnabar_bench_loops MODULE bindings/loops.cpp)
