@@ -113,9 +113,11 @@ CopyReport make_pool(const Folder& folder, const Point& point, const std::filesy
     old.catalogue = catalogue.get();
     old.id = pool.id;
     old.segment_bytes = pool.segment_bytes;
-    return value_of(log::make_restored_pool(
-        old, survey_of(folder, point, options.with_released), pool.pool_bytes, folder.directory(),
-        to, {.pool_bytes = options.pool_bytes, .runner = options.runner}));
+    return value_of(log::make_restored_pool(old, survey_of(folder, point, options.with_released),
+                                            pool.pool_bytes, folder.directory(), to,
+                                            {.pool_bytes = options.pool_bytes,
+                                             .runner = options.runner,
+                                             .overwrite_device = options.overwrite_device}));
 }
 
 // Regions of one name get their place in the list as a suffix.

@@ -79,11 +79,17 @@ def commands(series):
         cinnabar info $D | grep '188 MiB'
         seq 301 400 | cinnabar append $D --stream s
         cinnabar check $D; holds $D 400; [ -c $D ]
+        refused 'holds a cinnabar pool' cinnabar restore --from /tmp/backup $D
+        cinnabar restore --from /tmp/backup $D --overwrite; holds $D 200
 
         mkdir /huge; mount -t hugetlbfs none /huge
         refused 'is on hugetlbfs' cinnabar create /huge/pool
         refused 'is a block device' cinnabar create /dev/vda
         refused 'there is no device' cinnabar create /dev/dax1.0
+        refused 'there is no device' cinnabar mirror /tmp/copy /dev/dax1.0
+        refused 'is on hugetlbfs' cinnabar mirror /tmp/copy /huge/mirror
+        refused 'lost at the next boot' cinnabar archive /tmp/copy /dev/sdb1
+        refused 'lost at the next boot' cinnabar backup /tmp/copy /dev/sdb1/
         """, virtio=True, memory_mib=512, seconds=240)
 
 

@@ -8,6 +8,7 @@
 
 #include "base/crc32c.hpp"
 #include "os/reload.hpp"
+#include "pool/file/place.hpp"
 
 namespace cinnabar::log {
 
@@ -157,6 +158,7 @@ Result<void> Archive::give_folder_away() const {
 
 Result<void> Archive::claim() const {
     constexpr mode_t kMode = 0700;
+    if (auto fits = pool::check_place_for_folder(folder_); !fits) return fits;
     if (::mkdir(folder_.c_str(), kMode) != 0 && errno != EEXIST)
         return os::failed_to("create the archive", folder_);
     auto owned = check_owner();
@@ -165,7 +167,7 @@ Result<void> Archive::claim() const {
     if (owned) return sync_names();
     const std::string id = id_text(pool_);
     auto done = write_file(folder_ / kOwnerFile, {std::as_bytes(std::span(id))});
-    return done ? os::sync_directory(folder_ / "..") : done;
+    return done ? sync_names() : done;
 }
 
 // The folder's parent may be closed to this user, if another one has created the archive.

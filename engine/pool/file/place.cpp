@@ -31,4 +31,15 @@ Result<void> check_place_for_file(const std::filesystem::path& path) {
     return {};
 }
 
+Result<void> check_place_for_folder(const std::filesystem::path& path) {
+    const std::filesystem::path folder = path.has_filename() ? path : path.parent_path();
+    if (os::status_of(folder) ||
+        !os::is_same_file(os::status_of(folder.parent_path() / "."), os::status_of("/dev")))
+        return {};
+    return fail(Errc::invalid_argument,
+                "a folder " + quoted(path) +
+                    " in /dev would be lost at the next boot; mount the device, and name a folder "
+                    "on it");
+}
+
 }  // namespace cinnabar::pool

@@ -17,5 +17,7 @@ std::string why_no_pool(mode_t mode);
 // Refuses a path for a new pool file if it names a device, or lies in /dev or on hugetlbfs.
 // Errors: invalid_argument, not_found, cannot_map.
 Result<void> check_place_for_file(const std::filesystem::path& path);
+// Refuses a new folder in /dev. Errors: invalid_argument.
+Result<void> check_place_for_folder(const std::filesystem::path& path);
 
 }  // namespace cinnabar::pool

@@ -1,4 +1,5 @@
 #include "pool/mirror/mirror_setup.hpp"
+#include "pool/file/place.hpp"
 
 #include "pool/catalogue/superblock.hpp"
 #include "pool/catalogue/tables.hpp"
@@ -87,6 +88,7 @@ Result<void> check_adoptable(const Member& own, const Member& other) {
 // The source is opened, so that libpmemobj verifies its bytes and leaves no transaction in them.
 Result<void> make_partner(const std::filesystem::path& source, const std::filesystem::path& target,
                           Side side, bool replaces, std::chrono::milliseconds lock_timeout) {
+    if (auto fits = check_place_for_file(follow_links(target)); !fits) return fits;
     auto pool = Pool::open(source, {.lock_timeout = lock_timeout, .mirror_scope = std::nullopt});
     if (!pool) return fail(std::move(pool.error()));
     const FoundCatalogue catalogue{pool->superblock(),

@@ -128,9 +128,9 @@ struct RestoreVerb {
     std::optional<PointTime> until_time;
 
     ExitCode run_from_folder() const {
-        auto report = restore_point(
-            folder, copy.to,
-            {until_time, with_released, copy.pool_bytes, Pipelines(copy.jobs).runner()});
+        auto report = restore_point(folder, copy.to,
+                                    {until_time, with_released, copy.pool_bytes,
+                                     Pipelines(copy.jobs).runner(), copy.overwrite});
         if (!report) return end_with(report.error(), copy.json);
         Json further{{"time", time_text(report->time)},
                      {"points_skipped", report->points_skipped},
@@ -240,7 +240,7 @@ void add_restore(CLI::App& program, Chosen& chosen) {
                   "Start with the oldest archived segment, and lower all low-water marks to it");
     add_size_option(*app, "--size", copy.pool_bytes,
                     "Size of the new file [as the backup, or enough to leave a quarter free]");
-    add_overwrite_option(*app, copy.overwrite)->excludes(from);
+    add_overwrite_option(*app, copy.overwrite);
     add_lock_timeout_option(*app, copy.lock_timeout_ms);
     add_jobs_option(*app, copy.jobs);
     add_json_option(*app, copy.json);

@@ -96,6 +96,7 @@ struct RestorePointOptions {
     bool with_released = false;
     uint64_t pool_bytes = 0;  // 0: as the pool was, or enough to leave a quarter free.
     BulkRunner runner = {};
+    bool overwrite_device = false;  // As in CreateOptions. A point with regions needs a file.
 };
 
 struct RestoredRegion {
