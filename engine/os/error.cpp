@@ -46,15 +46,18 @@ Errc code_of(int number) {
 
 Error system_error(int number, const std::string& doing) {
     const Errc code = code_of(number);
-    const char* const remedy =
-        number == EFBIG ? "; raise the limit of file size (ulimit -f), or make the pool smaller"
-                        : advice(code);
+    const char* remedy = advice(code);
+    if (number == EFBIG)
+        remedy = "; raise the limit of file size (ulimit -f), or make the pool smaller";
+    if (number == EROFS)
+        remedy = "; choose another location, or mount it for writing (dmesg shows disk errors)";
     return Error{code, "cannot " + doing + ": " + std::generic_category().message(number) + remedy,
                  std::nullopt, std::nullopt};
 }
 
 Error with_device_advice(Error error) {
-    if (error.code == Errc::io)
+    // A message that has advice gives it after a semicolon.
+    if (error.code == Errc::io && error.message.find("; ") == std::string::npos)
         error.message += "; repair the device or mount its file system again, and then retry";
     return error;
 }

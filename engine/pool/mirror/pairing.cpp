@@ -84,6 +84,14 @@ bool is_remnant(const std::filesystem::path& destroyed, const std::filesystem::p
     return id != format::PoolId{} && id == own_pmemobj_id(os::File::open_quietly(sound));
 }
 
+bool fails_to_read(const std::filesystem::path& path) {
+    const os::File file = os::File::open_quietly(path);
+    const auto status = file.status();
+    if (!status || !S_ISREG(status->st_mode)) return false;
+    std::vector<std::byte> start(kCatalogueEndMax);
+    return !file.read(0, start);
+}
+
 // The folder from which a path with ".." began may be removed later.
 std::filesystem::path without_dot_dot(const std::filesystem::path& path, std::error_code& error) {
     std::filesystem::path result;
@@ -115,6 +123,11 @@ class Judge {
         else if (!other_.id() && is_located(own_) &&
                  has_segment_of(other_.path, own_.catalogue->superblock))
             return;  // Reconciling gives it a catalogue again.
+        else if (!other_.id() && fails_to_read(other_.path))
+            pairing_.error =
+                fail(Errc::mirror_lost,
+                     subject_ + " cannot be read; repair its device and retry, or " + pair_anew())
+                    .value();
         else if (!other_.id())
             lose("is destroyed, or is not a pool", is_remnant(other_.path, own_.path));
         else if (other_.id() != own_.id())
