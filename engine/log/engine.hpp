@@ -17,7 +17,9 @@ struct EngineOptions : WriteOptions {
     uint32_t low_space_segments = 0;
     std::function<void(const LowSpace&)> on_low_space;  // may be empty
     std::function<void(std::byte*, size_t)> prefault;   // may be empty
-    std::function<void(const std::byte*)> load_page;    // As PageCache::load. May be empty.
+    // These two are those of PageCache, or empty.
+    std::function<Result<void>(Bytes)> prepare_catalogue;
+    std::function<Result<void>(const std::byte*)> prepare_headers;
     // With which check(), and recovery on a disk, ask before they read; may be empty.
     std::function<std::vector<Bytes>(const std::byte*, uint64_t)> find_unreadable;
     ParallelFor parallel_for;
@@ -52,11 +54,14 @@ class Engine final : public WritableEngine, public Grower::Target, private Strea
         report_scan(scan, space, report);
         if (!scan.damage.empty()) {
             const Damage& damage = scan.damage.front();
-            return fail(
-                {Errc::corrupt,
-                 words_of(damage) +
-                     "; the log was not modified. Open it read-only to read the intact records",
-                 damage.lsn, damage.range});
+            const char* const advice =
+                damage.verdict == "corrupt_unreadable"
+                    ? "If the device has failed, repair it and open the log again. Otherwise open"
+                    : "Open";
+            return fail({Errc::corrupt,
+                         words_of(damage) + "; the log was not modified. " + advice +
+                             " it read-only to read the intact records",
+                         damage.lsn, damage.range});
         }
         auto engine = std::unique_ptr<Engine>(new Engine(space, medium, std::move(options)));
         if (auto done = engine->recover(scan, probed, report); !done)
@@ -202,7 +207,7 @@ class Engine final : public WritableEngine, public Grower::Target, private Strea
     Engine(const pool::Space& space, M& medium, EngineOptions options)
         : options_(std::move(options)),
           medium_(space, medium),
-          segments_(medium_, {options_.spares_max, options_.prefault, options_.load_page,
+          segments_(medium_, {options_.spares_max, options_.prefault, options_.prepare_headers,
                               options_.check_file,
                               [this](uint32_t segment) { return replace_unreadable(segment); }}) {}
 
@@ -234,9 +239,9 @@ class Engine final : public WritableEngine, public Grower::Target, private Strea
         if (largest != report.streams.end() && is_low())
             report.low_space = low_space(largest->name);
         // These are the pages that the first forces and every release will write.
-        if (options_.prepare_pages)
-            options_.prepare_pages(reinterpret_cast<const std::byte*>(medium_.space().catalogue),
-                                   sizeof(format::Catalogue));
+        const Bytes catalogue = std::as_bytes(std::span(medium_.space().catalogue, 1));
+        if (options_.prepare_catalogue)
+            if (auto done = options_.prepare_catalogue(catalogue); !done) return done;
         for (const auto& [name, core] : streams_)
             core->parts().frames().prepare_pages_after(core->published());
         return fill_spares();
@@ -252,6 +257,10 @@ class Engine final : public WritableEngine, public Grower::Target, private Strea
             const uint64_t end = core->published();
             const auto last = core->pin(end - format::kLineBytes);
             if (!last) continue;
+            if (options_.has_failed_write != nullptr &&
+                !options_.find_unreadable(last->life.base, last->life.offset_of(end)).empty())
+                return fail(Errc::io, "cannot read the newest records of stream '" + name +
+                                          "'; repair the device, and run cinnabar check");
             const Segment repaired = SegmentSource(*medium_.present_space()).repaired(*last, end);
             if (!std::ranges::all_of(summarize(repaired, {0, end}).holes, &Hole::is_gap))
                 return fail(Errc::replaced, "the newest records of stream '" + name +

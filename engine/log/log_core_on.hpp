@@ -37,7 +37,9 @@ class LogCoreOn final : public LogCore {
                          std::optional<std::chrono::nanoseconds> force_period) {
         if (pages_.is_for_disk()) {
             options.prepare_pages = std::bind_front(&log::PagePreparer::prepare, &pages_);
-            options.load_page = std::bind_front(&log::PagePreparer::load, &pages_);
+            options.prepare_catalogue =
+                std::bind_front(&log::PagePreparer::prepare_catalogue, &pages_);
+            options.prepare_headers = std::bind_front(&log::PagePreparer::prepare_headers, &pages_);
             options.has_failed_write = &pages_.file_writes()->has_failed();
         } else {
             options.prefault = std::bind_front(&log::PagePreparer::prefault, &pages_);
@@ -79,6 +81,7 @@ class LogCoreOn final : public LogCore {
   private:
     Result<void> unmap() override {
         mirror_syncer_.stop();
+        pages_.release_catalogue();
         return LogCore::unmap();
     }
 

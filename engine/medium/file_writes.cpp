@@ -1,6 +1,5 @@
 #include "medium/file_writes.hpp"
 
-#include <sys/mman.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -11,9 +10,9 @@
 #include <utility>
 
 #include "base/crc32c.hpp"
-#include "base/system_page.hpp"
 #include "format/frame.hpp"
 #include "medium/store_frame.hpp"
+#include "os/mapping.hpp"
 #include "os/thread.hpp"
 
 namespace cinnabar::medium {
@@ -113,9 +112,7 @@ bool FileWrites::copy(std::byte* to, Bytes from) {
     return true;
 }
 
-// Other errors of madvise say nothing about the file. Before Linux 5.14 it always has one.
 bool FileWrites::make_writable(const std::byte* to, uint64_t length) {
-    constexpr int kPopulateWrite = 23;  // Older headers lack MADV_POPULATE_WRITE.
     const auto begin = reinterpret_cast<uintptr_t>(to);
     const uintptr_t first = begin / format::kPageBytes;
     const uintptr_t last = (begin + length - 1) / format::kPageBytes;
@@ -125,10 +122,7 @@ bool FileWrites::make_writable(const std::byte* to, uint64_t length) {
     if (last - first <= 1 && known(first).load(std::memory_order_relaxed) == first &&
         known(last).load(std::memory_order_relaxed) == last)
         return true;
-    const uint64_t into_page = begin % system_page_bytes();
-    if (::madvise(const_cast<std::byte*>(to) - into_page, into_page + length, kPopulateWrite) !=
-            0 &&
-        (errno == EFAULT || errno == EHWPOISON)) {
+    if (!os::make_writable(to, length)) {
         record_failure(
             "cannot store to a page of the pool: its device fails or is full, its file system has "
             "shut down, or the file was truncated");

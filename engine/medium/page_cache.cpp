@@ -9,8 +9,9 @@
 #include <utility>
 
 #include "base/system_page.hpp"
+#include "format/layout.hpp"
 #include "os/extents.hpp"
-#include "os/mapping.hpp"
+#include "os/stale_blocks.hpp"
 
 namespace cinnabar::medium {
 
@@ -55,7 +56,10 @@ bool PageCache::Unit::is_fresh() const {
     return pages >= Pages::requested && Clock::now() - since < kFreshFor;
 }
 
-PageCache::PageCache(os::File file, std::span<std::byte> mapping) : file_(std::move(file)) {
+PageCache::PageCache(os::File file, std::span<std::byte> mapping, uint64_t segment_bytes)
+    : file_(std::move(file)),
+      segment_bytes_(segment_bytes),
+      may_expose_stale_blocks_(os::may_expose_stale_blocks(file_)) {
     grow(mapping);
 }
 
@@ -97,6 +101,8 @@ void PageCache::prepare(const std::byte* from, size_t length) {
         const uint64_t bytes = std::min(kUnitBytes, mapping->size() - offset);
         ::madvise(mapping->data() + offset, bytes, MADV_POPULATE_READ);
         unit.pages = Unit::Pages::mapped;
+        // The unit may contain the headers of another segment.
+        if (may_expose_stale_blocks_ && segment_bytes_ < kUnitBytes) continue;
         // This advice starts the write-back and leaves mapped pages in the cache. Unlike
         // sync_file_range, it passes through overlayfs.
         if (!std::exchange(unit.has_written_blocks, true) &&
@@ -128,8 +134,24 @@ void PageCache::request(uint64_t unit) {
     units_[unit].since = Clock::now();
 }
 
-void PageCache::load(const std::byte* at) const {
-    if (const auto offset = offset_of(at)) advise(*offset, 1, POSIX_FADV_WILLNEED);
+Result<void> PageCache::prepare_catalogue(Bytes catalogue) {
+    prepare(catalogue.data(), catalogue.size());
+    if (!os::find_unreadable(catalogue.data(), catalogue.size()).empty())
+        return os::failed_to("read the catalogue of", file_.path(), EIO);
+    locked_catalogue_.emplace(file_,
+                              ByteRange{offset_of(catalogue.data()).value(), catalogue.size()});
+    return {};
+}
+
+// A segment that is smaller than a page shares it with one that may be in use.
+Result<void> PageCache::prepare_headers(const std::byte* segment) const {
+    const uint64_t offset = offset_of(segment).value();
+    if (may_expose_stale_blocks_ && segment_bytes_ >= system_page_bytes())
+        if (auto done = os::write_reserved_blocks_directly(file_, {offset, format::kPageBytes});
+            !done)
+            return done;
+    advise(offset, 1, POSIX_FADV_WILLNEED);
+    return {};
 }
 
 // Only pages that the write covers whole are dropped, so it need not read any.

@@ -12,8 +12,8 @@
 // A large write costs least in large folios, which it allocates itself where the cache is empty. So
 // single pages that no small force has used lately make way for it.
 //
-// All of this is only an optimisation: it changes no byte, whatever other threads store meanwhile,
-// and it ignores failures. Any thread may call the methods, but not before recovery has made
+// No method changes a byte, whatever other threads store meanwhile. Those without a result are only
+// an optimisation, and ignore failures. Any thread may call them, but not before recovery has made
 // durable what it accepts: a page whose write-back failed counts as clean, and would be dropped.
 #pragma once
 
@@ -25,7 +25,7 @@
 #include <span>
 #include <vector>
 
-#include "os/file.hpp"
+#include "os/mapping.hpp"
 
 namespace cinnabar::medium {
 
@@ -43,7 +43,7 @@ class PageCache {
     // `mapping` is a shared, writable mapping of the whole file. `file` must not share the
     // mapping's open file description, so that its syncs do not consume the mapping's write-back
     // errors. Both must be valid during each call.
-    PageCache(os::File file, std::span<std::byte> mapping);
+    PageCache(os::File file, std::span<std::byte> mapping, uint64_t segment_bytes);
 
     const os::File& file() const { return file_; }
     // The file has grown, and this mapping covers it now. The earlier ones remain valid.
@@ -53,8 +53,13 @@ class PageCache {
 
     // Prepares a range of a mapping for small forces, and begins to read what follows it.
     void prepare(const std::byte* from, size_t length);
-    // Begins to read one page. A fault would read its neighbours too.
-    void load(const std::byte* at) const;
+    // Prepares the catalogue, and keeps it in memory: the log reads it without probing. The open
+    // calls it, and the close calls release_catalogue(). Errors: io.
+    Result<void> prepare_catalogue(Bytes catalogue);
+    void release_catalogue() { locked_catalogue_.reset(); }
+    // Begins to read the page of a free segment's headers; a fault would read its neighbours too.
+    // Stale bytes there would be corruption (os/stale_blocks.hpp). Errors: io, disk_full.
+    Result<void> prepare_headers(const std::byte* segment) const;
     // The caller is about to overwrite this range with a system call.
     void make_way(const std::byte* from, size_t length);
 
@@ -80,6 +85,9 @@ class PageCache {
     void advise(uint64_t offset, uint64_t length, int advice) const;
 
     const os::File file_;
+    const uint64_t segment_bytes_;
+    const bool may_expose_stale_blocks_;
+    std::optional<os::LockedPages> locked_catalogue_;
     mutable std::mutex mutex_;
     std::vector<std::span<std::byte>> mappings_;  // The newest is the first.
     std::vector<Unit> units_;

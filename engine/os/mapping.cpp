@@ -7,29 +7,31 @@
 
 #include "base/system_page.hpp"
 #include "os/dax.hpp"
+#include "os/fork_cleanup.hpp"
 
 namespace cinnabar::os {
 
 namespace {
 
-constexpr int kPopulateRead = 22;  // MADV_POPULATE_READ, which older headers lack
+// Older headers lack MADV_POPULATE_READ and MADV_POPULATE_WRITE.
+constexpr int kPopulateRead = 22, kPopulateWrite = 23;
 #ifdef MADV_POPULATE_READ
-static_assert(kPopulateRead == MADV_POPULATE_READ);
+static_assert(kPopulateRead == MADV_POPULATE_READ && kPopulateWrite == MADV_POPULATE_WRITE);
 #endif
 
 // The system would raise SIGBUS (EFAULT) or knows the page to be poisoned (EHWPOISON). Any other
 // failure says nothing about the medium.
-bool is_unreadable(uintptr_t page, uint64_t length) {
+bool fails_to_populate(uintptr_t page, uint64_t length, int advice) {
     int number = 0;
     do {
-        number = ::madvise(reinterpret_cast<void*>(page), length, kPopulateRead) == 0 ? 0 : errno;
+        number = ::madvise(reinterpret_cast<void*>(page), length, advice) == 0 ? 0 : errno;
     } while (number == EINTR || number == EAGAIN);
     return number == EFAULT || number == EHWPOISON;
 }
 
 // Halves a range in which something cannot be read, down to pages.
 void search(uintptr_t begin, uintptr_t end, std::vector<Bytes>& found) {
-    if (!is_unreadable(begin, end - begin)) return;
+    if (!fails_to_populate(begin, end - begin, kPopulateRead)) return;
     const size_t page_bytes = system_page_bytes();
     if (end - begin > page_bytes) {
         const uintptr_t middle = begin + (end - begin) / 2 / page_bytes * page_bytes;
@@ -83,6 +85,22 @@ Result<void> Mapping::replace_with_zeros(Bytes pages) {
     return {};
 }
 
+LockedPages::LockedPages(const File& file, ByteRange range)
+    : bytes_(range.offset_bytes % system_page_bytes() + range.length_bytes) {
+    {
+        const ForkBarrier barrier;
+        base_ = ::mmap(nullptr, bytes_, PROT_READ, MAP_SHARED, file.descriptor(),
+                       static_cast<off_t>(whole_pages_of(range.offset_bytes)));
+        if (base_ == MAP_FAILED) return;
+        ::madvise(base_, bytes_, MADV_DONTFORK);
+    }
+    ::mlock(base_, bytes_);
+}
+
+LockedPages::~LockedPages() {
+    if (base_ != MAP_FAILED && owner_ == ::getpid()) ::munmap(base_, bytes_);
+}
+
 std::vector<Bytes> find_unreadable(const std::byte* begin, uint64_t length) {
     std::vector<Bytes> found;
     if (length == 0) return found;
@@ -102,17 +120,22 @@ std::vector<Bytes> read_ahead_and_probe(const std::byte* from, uint64_t length) 
     return find_unreadable(from, length);
 }
 
-void prefault(std::byte* begin, size_t length) {
-    if (length == 0) return;
+bool make_writable(const std::byte* begin, uint64_t length) {
+    const auto address = reinterpret_cast<uintptr_t>(begin);
+    const uint64_t into_page = address % system_page_bytes();
+    return !fails_to_populate(address - into_page, into_page + length, kPopulateWrite);
+}
+
+bool prefault(std::byte* begin, size_t length) {
+    if (length == 0) return true;
+    if (!make_writable(begin, length)) return false;
     const auto first = reinterpret_cast<uintptr_t>(begin) & ~(uintptr_t{system_page_bytes()} - 1);
     const uintptr_t end = reinterpret_cast<uintptr_t>(begin) + length;
-#ifdef MADV_POPULATE_WRITE
-    ::madvise(reinterpret_cast<void*>(first), end - first, MADV_POPULATE_WRITE);
-#endif
     // Where a hypervisor hands out zeroed pages the kernel may spare itself writing zeros: then the
     // first touch costs 20 us a page. Adding nothing cannot undo what another thread stores there.
     for (uintptr_t page = first; page < end; page += system_page_bytes())
         std::atomic_ref(*reinterpret_cast<uint64_t*>(page)).fetch_add(0, std::memory_order_relaxed);
+    return true;
 }
 
 void unmap_pages(const std::byte* begin, uint64_t length) {

@@ -35,9 +35,28 @@ class Mapping {
     KnownMapping known_;
 };
 
+// Keeps a range of a file in the page cache while it exists, if RLIMIT_MEMLOCK allows that. It has
+// a mapping of its own, because a lock would split another, and an msync syncs each part
+// separately. A child of fork() does not inherit it.
+class LockedPages {
+  public:
+    LockedPages(const File& file, ByteRange range);
+    LockedPages(const LockedPages&) = delete;
+    LockedPages& operator=(const LockedPages&) = delete;
+    ~LockedPages();
+
+  private:
+    const pid_t owner_ = ::getpid();
+    const uint64_t bytes_;
+    void* base_ = nullptr;
+};
+
+// Takes the faults of a store to the range in a system call. Returns false if the store would raise
+// SIGBUS. Before Linux 5.14 it does nothing.
+bool make_writable(const std::byte* begin, uint64_t length);
 // Makes every page of the range present and writable, so that no later store waits for one. It
-// changes no byte, whatever other threads store there meanwhile.
-void prefault(std::byte* begin, size_t length);
+// changes no byte, whatever other threads store there meanwhile. Returns as make_writable.
+bool prefault(std::byte* begin, size_t length);
 // Takes the pages of a shared mapping out of this process's resident memory.
 void unmap_pages(const std::byte* begin, uint64_t length);
 

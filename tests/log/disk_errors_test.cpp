@@ -6,14 +6,16 @@
 #include <sys/uio.h>
 
 #include <csignal>
+#include <fstream>
 #include <functional>
 
 #include "cinnabar/copy.hpp"
 #include "cinnabar/mirror.hpp"
 #include "failing_disk.hpp"
 #include "fixture.hpp"
-#include "os/file.hpp"
+#include "os/extents.hpp"
 #include "os/mapping.hpp"
+#include "os/stale_blocks.hpp"
 
 namespace {
 
@@ -125,6 +127,27 @@ class DiskErrors : public FailingDiskTest {
 
     static void drop_cache(const std::filesystem::path& file) {
         ::posix_fadvise(must(os::File::open(file)).descriptor(), 0, 0, POSIX_FADV_DONTNEED);
+    }
+
+    // Takes all pages of the pool out of memory that the kernel could reclaim.
+    void reclaim_pages() const {
+        must(must(os::File::open(pool())).sync());
+        std::ifstream maps("/proc/self/maps");
+        for (std::string line; std::getline(maps, line);) {
+            if (!line.ends_with(pool().native()) || !contains(line, "s ")) continue;
+            size_t dash = 0;
+            const uintptr_t begin = std::stoull(line, &dash, 16);
+            ::madvise(reinterpret_cast<void*>(begin),
+                      std::stoull(line.substr(dash + 1), nullptr, 16) - begin, MADV_DONTNEED);
+        }
+        drop_cache(pool());
+    }
+
+    static void shut_down_file_system_of(const std::filesystem::path& file) {
+        uint32_t without_flush = 2;
+        ASSERT_EQ(::ioctl(must(os::File::open(file)).descriptor(), _IOR('X', 125, uint32_t),
+                          &without_flush),
+                  0);
     }
 
     // Returns whether the nth sync was reached.
@@ -273,16 +296,101 @@ TEST_P(DiskErrors, EachCallReturnsAnErrorAfterTheFileSystemHasShutDown) {
             Log log = must(Log::open(pool()));
             Stream stream = must(log.stream("s"));
             must(stream.append(pattern(10, kRecordBytes)));
-            const os::File file = must(os::File::open(pool()));
-            must(file.sync());
-            uint32_t without_flush = 2;
-            ASSERT_EQ(::ioctl(file.descriptor(), _IOR('X', 125, uint32_t), &without_flush), 0);
+            must(must(os::File::open(pool())).sync());
+            shut_down_file_system_of(pool());
             EXPECT_FALSE(call(log, stream)) << &call - calls.data();
         }
         EXPECT_FALSE(Log::open(pool()));
         remount();
     }
     expect_appends_to_last();
+}
+
+TEST_P(DiskErrors, CallsReturnAfterTheKernelHasReclaimedTheirPages) {
+    using Call = std::function<bool(Log&, Stream&)>;
+    const std::vector<Call> calls = {
+        [](Log& log, Stream&) { return log.close().has_value(); },
+        [](Log& log, Stream&) { return log.add_stream("t", Writers::one).has_value(); },
+        [](Log& log, Stream&) {
+            return log.release(log.services()[0].service, Lsn{64}).has_value();
+        }};
+    create();
+    must(must(Log::open(pool())).add_service("s", "service"));
+    for (const Call& call : calls) {
+        {
+            Log log = must(Log::open(pool()));
+            Stream stream = must(log.stream("s"));
+            must(stream.append(pattern(10, kRecordBytes)));
+            reclaim_pages();
+            reject_writes();
+            EXPECT_FALSE(call(log, stream)) << &call - calls.data();
+        }
+        remount();
+    }
+    expect_appends_to_last();
+}
+
+TEST_P(DiskErrors, AnOpenReturnsAnErrorIfTheDeviceStopsAfterAnySync) {
+    create();
+    int errors = 0;
+    for (int nth = 1, syncs = 1; syncs >= nth - 1; ++nth) {
+        SCOPED_TRACE("sync " + std::to_string(nth));
+        must(must(Log::open(pool())).close());
+        syncs = 0;
+        after_sync = [&] {
+            if (++syncs == nth) reject_writes();
+        };
+        if (const auto log = Log::open(pool()); !log) {
+            ++errors;
+            EXPECT_TRUE(contains(log.error().message, "repair")) << log.error().message;
+        }
+        after_sync = nullptr;
+        remount();
+    }
+    EXPECT_GE(errors, 5);
+    expect_appends_to_last();
+}
+
+TEST_P(DiskErrors, ACopyReturnsAnErrorIfItsFileSystemShutsDown) {
+    const std::filesystem::path memory = "/dev/shm/cinnabar-test." + std::to_string(::getpid());
+    create();
+    std::filesystem::copy_file(pool(), memory);
+    CopyOptions options;
+    options.runner = [&](const BulkJob& job) {
+        if (job.name.starts_with("copying")) shut_down_file_system_of(pool());
+        for (size_t item = 0; item < job.items; ++item) {
+            job.prepare(item);
+            if (!job.finish(item)) return;
+        }
+    };
+    EXPECT_EQ(code_of(copy_pool(memory, path() / "new", options)), Errc::io);
+    std::filesystem::remove(memory);
+}
+
+TEST_P(DiskErrors, AMirrorThatCannotBeReadIsNotCalledDestroyed) {
+    const std::filesystem::path memory = "/dev/shm/cinnabar-test." + std::to_string(::getpid());
+    must(Log::create(memory, {.pool_bytes = kPoolBytes, .segment_bytes = 256 << 10}));
+    must(set_mirror(memory, mirror()));
+    drop_cache(mirror());
+    reject_writes();
+    const auto log = Log::open(memory);
+    EXPECT_TRUE(!log && contains(log.error().message, "repair its device"));
+    remount();
+    EXPECT_TRUE(Log::open(memory));
+    std::filesystem::remove(memory);
+}
+
+TEST_P(DiskErrors, ADirectWriteOfReservedBlocksChangesNoByte) {
+    const os::File file = must(os::File::open(pool(), O_RDWR | O_CREAT));
+    const ByteRange whole{0, 3 * kMegabyte};
+    must(file.resize(whole.length_bytes));
+    must(file.write(kMegabyte + 10, pattern(1, 100)));  // It is only in the cache.
+    const auto before = file_bytes(pool());
+    must(os::write_reserved_blocks_directly(file, whole));
+    EXPECT_TRUE(
+        std::ranges::none_of(os::extents_of(file, whole).value(), &os::Extent::is_unwritten));
+    drop_cache(pool());
+    EXPECT_TRUE(file_bytes(pool()) == before);
 }
 
 TEST_P(DiskErrors, ACreationReturnsAnErrorAndLeavesNothing) {

@@ -141,6 +141,17 @@ TEST_P(RegionOnFailingDisk, AnOpenAfterACleanCloseKeepsTheCache) {
     EXPECT_TRUE(is_cached(kFar));
 }
 
+// Release 0.3.0 writes to a region and leaves its clean mark.
+TEST_P(RegionOnFailingDisk, AWriteAfterTheCloseCancelsTheCleanMark) {
+    must(open());
+    must(commit(kFar, "one"));
+    must(memory_->truncate());
+    close();
+    fs::last_write_time(file(), fs::last_write_time(file()) + std::chrono::seconds(1));
+    must(open());
+    EXPECT_FALSE(is_cached(kFar));
+}
+
 TEST_P(RegionOnFailingDisk, AnEditFailsIfAnotherThreadHasConsumedItsError) {
     must(open(true));
     must(commit(0, "old"));

@@ -32,6 +32,11 @@ void store_value(T& to, const T& value) {
                         reinterpret_cast<const std::byte*>(&value), sizeof value);
 }
 
+Error cannot_store() {
+    return {Errc::io, "cannot write the new pool: its device fails or is full; nothing was copied",
+            std::nullopt, std::nullopt};
+}
+
 // A segment of the new pool. Its generation is its number plus 1. Each frame records its own LSN as
 // durable, because the pool gets its name only when all of it is.
 class NewSegment {
@@ -39,8 +44,13 @@ class NewSegment {
     NewSegment(const pool::Space& fresh, uint32_t segment, uint64_t base_lsn)
         : life_(life_of(fresh, segment, segment + 1, base_lsn)), base_(fresh.segments[segment]) {}
 
+    // A page has refused a store, which was left out.
+    bool has_failed() const { return has_failed_; }
+
     void begin(uint32_t stream, bool is_first, uint64_t end_lsn) {
-        os::prefault(base_, life_.offset_of(end_lsn));
+        has_failed_ = !os::prefault(base_, life_.offset_of(end_lsn));
+        if (has_failed_) return;
+        is_writable_ = true;
         for (const size_t offset : format::kHeaderOffset)
             store_value(*reinterpret_cast<format::SegmentHeader*>(base_ + offset),
                         format::segment_header(life_.pool, life_.segment, life_.generation));
@@ -54,9 +64,15 @@ class NewSegment {
         header.generation = static_cast<uint32_t>(life_.generation);
         header.checksum = 0;
         header.distance_lines = 0;
-        plain_medium().store_frame(Site::none, base_ + life_.offset_of(header.lsn),
-                                   FrameWords{format::words_of(header)}, parts, life_.seed,
-                                   StoreKind::cached);
+        std::byte* const to = base_ + life_.offset_of(header.lsn);
+        if (!is_writable_) {
+            uint64_t payload_bytes = 0;
+            for (const Bytes& part : parts) payload_bytes += part.size();
+            has_failed_ |= !os::make_writable(to, format::padded_bytes(payload_bytes));
+        }
+        if (has_failed_) return;
+        plain_medium().store_frame(Site::none, to, FrameWords{format::words_of(header)}, parts,
+                                   life_.seed, StoreKind::cached);
     }
 
     void store_new(uint64_t lsn, FrameType type, uint64_t payload_bytes, Bytes payload = {}) {
@@ -70,6 +86,8 @@ class NewSegment {
   private:
     const SegmentLife life_;
     std::byte* const base_;
+    bool is_writable_ = false;  // begin() has taken the faults of all its frames.
+    bool has_failed_ = false;
 };
 
 // Which frame of a record survived: what a carried copy says of the frame it was copied from must
@@ -160,6 +178,7 @@ class StreamCopier {
         const uint64_t end = std::min(stream_.end, base_of(i + 1));
         NewSegment to = target(i);
         to.begin(stream_.number(), i == 0, end);
+        if (to.has_failed()) return {.from = {}, .error = cannot_store(), .left = {}};
         auto hole = std::ranges::lower_bound(stream_.holes, base_of(i), {}, &Hole::begin);
         for (uint64_t lsn = base_of(i) + kLineBytes;; lsn = hole++->end) {
             const bool has_hole = hole != stream_.holes.end() && hole->begin < end;
@@ -211,6 +230,7 @@ class StreamCopier {
                              "' reused or truncated a segment before it was copied",
                          Lsn{base_of(i)}, std::nullopt});
         if (copied.error) return fail(*copied.error);
+        if (to.has_failed()) return fail(cannot_store());
         report_.records += copied.records;
         report_.payload_bytes += copied.payload_bytes;
         has_runs_ |= copied.has_runs;
@@ -339,6 +359,9 @@ Result<void> copy_pool_into(const pool::Space& old, const PoolSurvey& survey,
         report.streams.push_back(std::move(*copied));
         has_runs |= copier.has_runs();
     }
+    if (!os::make_writable(reinterpret_cast<const std::byte*>(fresh.catalogue),
+                           sizeof(format::Catalogue)))
+        return fail(cannot_store());
     store_tables(survey, fresh, segments,
                  has_runs || survey.has_writer || survey.archive || survey.open_in_backup);
     store_superblocks(old, survey, fresh, has_runs);

@@ -53,8 +53,8 @@ class SegmentPool {
         uint32_t spares_max = 0;
         // Called with a segment's bytes before it first becomes a spare, to touch its pages.
         std::function<void(std::byte*, size_t)> prefault;
-        // Called with a segment's first page before its headers are read.
-        std::function<void(const std::byte*)> load_page;
+        // Called with a free segment before its headers are read. An error prevents its use.
+        std::function<Result<void>(const std::byte*)> prepare_headers;
         // Called before a segment is prepared. An error prevents that.
         std::function<Result<void>()> check_file;
         // Called with a free segment before anything touches it. An error prevents its use.
@@ -256,7 +256,8 @@ class SegmentPool {
                  bases_[segment] != bases_[ids.back().segment] + medium_.space().segment_bytes))
                 break;
             if (auto done = make_readable(segment); !done) return done;
-            if (options_.load_page) options_.load_page(bases_[segment]);
+            if (options_.prepare_headers)
+                if (auto done = options_.prepare_headers(bases_[segment]); !done) return done;
             ids.push_back({segment, 0});
         }
         coming_ = {std::move(ids)};

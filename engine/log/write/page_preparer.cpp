@@ -17,11 +17,11 @@ PagePreparer::PagePreparer(const pool::Pool& pool)
     const size_t bytes = whole_pages_of(pool.file_bytes());
     if (is_disk(pool.medium().file_system))
         writes_.add(cache_.emplace(os::File(pool.descriptor(), pool.file().path()),
-                                   std::span(space_->base, bytes)));
+                                   std::span(space_->base, bytes), space_->segment_bytes));
     if (const pool::Mirror* mirror = pool.mirror();
         mirror != nullptr && is_disk(mirror->probed().file_system))
         writes_.add(mirror_cache_.emplace(os::File(mirror->descriptor(), mirror->path()),
-                                          std::span(space_->mirror, bytes)));
+                                          std::span(space_->mirror, bytes), space_->segment_bytes));
 }
 
 void PagePreparer::prepare(const std::byte* from, size_t length) {
@@ -29,9 +29,20 @@ void PagePreparer::prepare(const std::byte* from, size_t length) {
     if (mirror_cache_) mirror_cache_->prepare(in_mirror(from), length);
 }
 
-void PagePreparer::load(const std::byte* at) const {
-    if (cache_) cache_->load(at);
-    if (mirror_cache_) mirror_cache_->load(in_mirror(at));
+Result<void> PagePreparer::prepare_catalogue(Bytes catalogue) {
+    auto done = cache_ ? cache_->prepare_catalogue(catalogue) : Result<void>();
+    if (!done || !mirror_cache_) return done;
+    return mirror_cache_->prepare_catalogue({in_mirror(catalogue.data()), catalogue.size()});
+}
+
+void PagePreparer::release_catalogue() {
+    if (cache_) cache_->release_catalogue();
+    if (mirror_cache_) mirror_cache_->release_catalogue();
+}
+
+Result<void> PagePreparer::prepare_headers(const std::byte* segment) const {
+    auto done = cache_ ? cache_->prepare_headers(segment) : Result<void>();
+    return done && mirror_cache_ ? mirror_cache_->prepare_headers(in_mirror(segment)) : done;
 }
 
 void PagePreparer::prefault(std::byte* from, size_t length) const {

@@ -17,6 +17,7 @@
 #include "base/system_page.hpp"
 #include "os/file_system.hpp"
 #include "os/reload.hpp"
+#include "os/stale_blocks.hpp"
 #include "services/memory/memory_changes.hpp"
 
 namespace cinnabar::services {
@@ -157,9 +158,25 @@ bool Regions::File::must_extend() const {
     return stated_bytes > found_bytes || found_file_bytes < file_bytes_for(stated_bytes);
 }
 
+// Release 0.3.0 leaves the attribute alone, but its first store to the file changes the time.
+std::string Regions::File::closed_mark() const {
+    const statx_timestamp time = file.status().value().stx_mtime;
+    return std::to_string(time.tv_sec) + " " + std::to_string(time.tv_nsec);
+}
+
 void Regions::File::reload_unless_closed() const {
-    if (has_device && ::fremovexattr(file.descriptor(), kClosedAttribute) != 0 && !is_new)
+    if (!has_device || is_new) return;
+    std::array<char, 64> mark = {};
+    ::fgetxattr(file.descriptor(), kClosedAttribute, mark.data(), mark.size() - 1);
+    if (::fremovexattr(file.descriptor(), kClosedAttribute) != 0 || mark.data() != closed_mark())
         value_of(os::reload_from_device({file.descriptor(), file.path()}));
+}
+
+// Recovery stores only the changed bytes of a page, and relies on the others.
+void Regions::File::prevent_stale_blocks() const {
+    const os::File whole(file.descriptor(), file.path());
+    if (!is_persistent_memory && os::may_expose_stale_blocks(whole))
+        value_of(os::write_reserved_blocks_directly(whole, {0, file_bytes_for(stated_bytes)}));
 }
 
 // Other errors of madvise say nothing about the disk.
@@ -235,6 +252,7 @@ void Regions::accept() {
     try {
         extend_files();
         for (File& opened : files_) {
+            opened.prevent_stale_blocks();
             const bool grows = opened.stated_bytes > opened.found_bytes;
             if (grows) opened.grow();
             if (grows || opened.found.has_trailer == 0) opened.write_trailer();
@@ -251,8 +269,12 @@ void Regions::accept() {
 void Regions::mark_closed() const noexcept {
     if (::getpid() != process_) return;
     for (const File& opened : files_)
-        if (opened.has_device && caught([&] { opened.file.sync(); }))
-            ::fsetxattr(opened.file.descriptor(), kClosedAttribute, "1", 1, 0);
+        std::ignore = caught([&] {
+            if (!opened.has_device) return;
+            opened.file.sync();
+            const std::string mark = opened.closed_mark();
+            ::fsetxattr(opened.file.descriptor(), kClosedAttribute, mark.data(), mark.size(), 0);
+        });
 }
 
 // This is step 1, for all files or none. A file that cannot be cut back is still valid.

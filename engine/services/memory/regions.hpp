@@ -163,7 +163,9 @@ class Regions {
         uint64_t& edits() const;
         Progress& trailer() const;
         bool must_extend() const;
+        std::string closed_mark() const;
         void reload_unless_closed() const;
+        void prevent_stale_blocks() const;
         void populate(std::span<char> range, int advice) const;
         void read_trailer();
         void grow() const;

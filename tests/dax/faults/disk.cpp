@@ -148,6 +148,15 @@ std::vector<char> free_blocks() {
     return blocks;
 }
 
+// A block that a file gets without writing it must not look like unused space.
+void fill_with_old_data(const std::string& path, uint64_t bytes) {
+    const OpenFile file(path, O_WRONLY);
+    const std::string block(kBlockBytes, '\xA5');
+    for (uint64_t at = 0; at < bytes; at += kBlockBytes)
+        checked(static_cast<int>(::write(file.number, block.data(), block.size())), "fill");
+    checked(::fsync(file.number), "fill");
+}
+
 // Moves about half of the blocks from the cache to the medium, as a disk may do at any time.
 void write_back_some(const std::vector<Extent>& extents, Random& random) {
     const OpenFile power(node_of("power"), O_RDONLY);
@@ -182,6 +191,7 @@ void for_each_file(const std::function<void(int, uint64_t)>& visit) {
 
 Disk::Disk(std::string file_system) : file_system_(std::move(file_system)) {
     for (const char* name : {"disk", "failing", "dead", "power"}) create_device(name);
+    fill_with_old_data(kMedium, kBlocks * kBlockBytes);
     const std::string make = file_system_ == "xfs"
                                  ? "/usr/bin/mkfs.xfs -q -K "
                                  : "/usr/bin/mke2fs -q -t ext4 -b 4096 -I 256 -N 4096 -J size=16 "
@@ -209,6 +219,9 @@ void Disk::power_on() {
 }
 
 void Disk::clear() {
+    for_each_file([](int file, uint64_t bytes) {
+        fill_with_old_data("/proc/self/fd/" + std::to_string(file), bytes);
+    });
     std::filesystem::remove_all(kFolder);
     std::filesystem::create_directory(kFolder);
     ::sync();

@@ -56,6 +56,7 @@ class MemorySlots final : public Slots {
                   {.regions = {{"region", (kSlots + 1) * sizeof(Slot)}}, .in_place = in_place}) {}
     Service& participant() override { return memory_; }
     std::string get(const Tid&, uint64_t slot) override {
+        if (at(slot).never_stored != 0) return "bytes that no transaction has stored";
         return {at(slot).value, std::min(at(slot).bytes, kValueBytesMax)};
     }
     void put(const Tid& tid, uint64_t slot, const std::string& value) override {
@@ -70,6 +71,7 @@ class MemorySlots final : public Slots {
     struct Slot {
         uint64_t bytes;
         char value[kValueBytesMax];
+        uint64_t never_stored;
     };
 
     Slot& at(uint64_t slot) const { return reinterpret_cast<Slot*>(memory_.region().data())[slot]; }
@@ -119,12 +121,16 @@ class LockedSlots final : public Slots, Service {
 
 class Committing final : public Workload {
   public:
+    // With 0 `segments` the pool has only written blocks, so that the participant's fail first.
     Committing(Progress& progress, std::unique_ptr<Slots> slots, uint64_t segments)
         : Workload(progress), slots_(std::move(slots)), segments_(segments) {}
 
     // The first open creates the participant's files, so faults hit that too.
     void create() override {
-        create_grown_pool(segments_);
+        if (segments_ == 0)
+            must(Log::create(kPool, {.pool_bytes = kPoolBytes, .segment_bytes = kSegmentBytes}));
+        else
+            create_grown_pool(segments_);
         std::filesystem::create_directory("folder");
     }
 
@@ -173,7 +179,7 @@ std::unique_ptr<Workload> node_workload(std::string_view name, Progress& progres
     };
     if (name == "state") return committing(std::make_unique<StateSlots>(), 48);
     if (name == "memory") return committing(std::make_unique<MemorySlots>(false), 48);
-    if (name == "memory_in_place") return committing(std::make_unique<MemorySlots>(true), 48);
+    if (name == "memory_in_place") return committing(std::make_unique<MemorySlots>(true), 0);
     if (name == "files") return committing(std::make_unique<FileSlots>(), 16);
     if (name == "locks") return committing(std::make_unique<LockedSlots>(), 128);
     return nullptr;

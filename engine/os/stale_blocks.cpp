@@ -1,0 +1,55 @@
+#include "os/stale_blocks.hpp"
+
+#include <sys/utsname.h>
+
+#include <algorithm>
+#include <array>
+#include <cstring>
+#include <memory>
+
+#include "os/extents.hpp"
+#include "os/file_system.hpp"
+
+namespace cinnabar::os {
+
+namespace {
+
+struct alignas(4096) AlignedBuffer {
+    std::array<std::byte, size_t{1} << 20> bytes;
+};
+
+// A reserved block can have newer bytes in the page cache, which a direct read writes first.
+Result<void> write_again(const File& direct, const Extent& extent) {
+    const auto buffer = std::make_unique_for_overwrite<AlignedBuffer>();
+    for (uint64_t at = extent.begin; at < extent.end; at += sizeof(AlignedBuffer)) {
+        const auto piece =
+            std::span(buffer->bytes).first(std::min(extent.end - at, sizeof(AlignedBuffer)));
+        auto done = direct.read(at, piece).and_then(
+            [&](size_t count) { return direct.write(at, piece.first(count)); });
+        if (!done) return done;
+    }
+    return {};
+}
+
+}  // namespace
+
+bool may_expose_stale_blocks(const File& file) {
+    utsname kernel = {};
+    return file_system_of(file.descriptor()).name == "ext4" && ::uname(&kernel) == 0 &&
+           ::strverscmp(kernel.release, "6.15") < 0;
+}
+
+Result<void> write_reserved_blocks_directly(const File& file, ByteRange range) {
+    std::vector<Extent> extents = extents_of(file, range).value_or(std::vector<Extent>());
+    std::erase_if(extents, [](const Extent& extent) { return !extent.is_unwritten; });
+    if (extents.empty()) return {};
+    // Other threads use the file's own description, so that one cannot get the flag.
+    const Descriptor direct =
+        Descriptor::open("/proc/self/fd/" + std::to_string(file.descriptor()), O_RDWR | O_DIRECT);
+    if (!direct.valid()) return {};
+    for (const Extent& extent : extents)
+        if (auto done = write_again({direct.get(), file.path()}, extent); !done) return done;
+    return {};
+}
+
+}  // namespace cinnabar::os

@@ -1,0 +1,21 @@
+// Keeps a failed write from showing what a block held before the file got it.
+//
+// If the first write-back of a reserved block fails, older versions of ext4 mark the block as
+// written all the same. It then reads as the data of some deleted file, where it read as zeros. A
+// direct write that fails leaves the block as it was. So a block whose zeros matter is first
+// written directly.
+#pragma once
+
+#include "os/file.hpp"
+
+namespace cinnabar::os {
+
+// Whether the file is on ext4 of a Linux before 6.15. Some of those have the correction too.
+bool may_expose_stale_blocks(const File& file);
+
+// Writes the reserved blocks of a range with O_DIRECT, and changes no byte. No thread or process
+// writes to the range meanwhile. If the file cannot be opened again for that, it does nothing.
+// Errors: io, disk_full.
+Result<void> write_reserved_blocks_directly(const File& file, ByteRange range);
+
+}  // namespace cinnabar::os
