@@ -308,7 +308,7 @@ Result<Probed> Pool::Impl::lock_and_map(const std::filesystem::path& named,
 Result<Probed> Pool::Impl::probe_and_map(std::unique_ptr<PoolLock>& lock,
                                          const OpenOptions& options) {
     const os::File file = lock->file();
-    auto probed = probe(path, file.descriptor());
+    auto probed = probe(path, file.descriptor(), Lanes::left_to_caller);
     if (!probed) return probed;
     // An interrupted growth is taken back.
     auto done = probed->is_longer && !read_only ? file.resize(probed->file_bytes) : Result<void>();

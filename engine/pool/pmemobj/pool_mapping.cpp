@@ -69,6 +69,9 @@ PoolMapping::PoolMapping(PoolLock& lock, const Probed& probed, bool read_only)
 Result<std::unique_ptr<PoolMapping>> PoolMapping::open(PoolLock& lock, const Probed& probed,
                                                        const OpenOptions& options) {
     std::unique_ptr<PoolMapping> mapping(new PoolMapping(lock, probed, options.read_only));
+    if (!mapping->copy_)
+        if (auto done = check_lanes(lock.file(), probed.catalogue_offset); !done)
+            return fail(std::move(done.error()));
     if (auto done = mapping->map_for_log(); !done) return fail(std::move(done.error()));
     if (auto done = mapping->open_pmemobj(options); !done) return fail(std::move(done.error()));
     Result<void> done;

@@ -34,7 +34,8 @@ std::string abort_notice_for(const std::filesystem::path& path);
 
 class PoolMapping {
   public:
-    // The lock outlives the mapping. The owner has to close or abandon it. Errors: as Pool::open.
+    // The lock outlives the mapping. The owner has to close or abandon it. It checks the lanes.
+    // Errors: as Pool::open.
     static Result<std::unique_ptr<PoolMapping>> open(PoolLock& lock, const Probed& probed,
                                                      const OpenOptions& options);
 

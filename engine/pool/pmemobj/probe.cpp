@@ -38,10 +38,19 @@ constexpr const char* kOtherMachineName = "x86-64";
 constexpr const char* kHalf = "its creation was interrupted, or its header is corrupt";
 constexpr const char* kByMirror = "; if it had a mirror, run cinnabar check --repair on that";
 
+tl::unexpected<Error> corrupt_at(const std::string& name, ByteRange range, const std::string& what,
+                                 const char* advice = "") {
+    return fail({Errc::corrupt,
+                 name + " is corrupt: " + what + " " + bytes_text(range) +
+                     "; restore it from a backup, or run cinnabar salvage" + advice,
+                 {},
+                 range});
+}
+
 class Prober {
   public:
-    Prober(const std::filesystem::path& path, int descriptor)
-        : name_(quoted(path)), file_(descriptor, path) {}
+    Prober(const std::filesystem::path& path, int descriptor, Lanes lanes)
+        : name_(quoted(path)), file_(descriptor, path), lanes_(lanes) {}
 
     Result<Probed> run();
 
@@ -69,15 +78,12 @@ class Prober {
     }
     tl::unexpected<Error> corrupt(uint64_t offset, uint64_t length, const std::string& what,
                                   const char* advice = "") {
-        return fail({Errc::corrupt,
-                     name_ + " is corrupt: " + what + " " + bytes_text({offset, length}) +
-                         "; restore it from a backup, or run cinnabar salvage" + advice,
-                     {},
-                     ByteRange{offset, length}});
+        return corrupt_at(name_, {offset, length}, what, advice);
     }
 
     std::string name_;
     os::File file_;
+    Lanes lanes_;
     uint64_t heap_offset_ = 0;
     Probed found_;
 };
@@ -240,17 +246,8 @@ Result<void> Prober::check_lanes(const PmemobjDescriptor& descriptor) {
         descriptor.heap_offset < kLanesOffset + kLanes * kLaneBytes)
         return corrupt(kDescriptorOffset + offsetof(PmemobjDescriptor, lanes_offset), 24,
                        "the offset of libpmemobj's transaction logs");
-    // A buffer for all lanes would cost each open 768 page faults.
-    constexpr uint64_t kPieceLanes = 16;
-    static_assert(kLanes % kPieceLanes == 0);
-    std::vector<std::byte> piece(kPieceLanes * kLaneBytes);
-    for (uint64_t at = kLanesOffset; at < kLanesOffset + kLanes * kLaneBytes; at += piece.size()) {
-        if (auto done = read(at, piece.data(), piece.size()); !done) return done;
-        if (const auto damaged = find_damaged_log(piece, at, found_.catalogue_offset))
-            return corrupt(damaged->offset_bytes, damaged->length_bytes,
-                           "one of libpmemobj's transaction logs");
-    }
-    return {};
+    if (lanes_ == Lanes::left_to_caller) return {};
+    return pool::check_lanes(file_, found_.catalogue_offset);
 }
 
 Result<void> Prober::check_layout(const PmemobjDescriptor& descriptor) {
@@ -355,8 +352,25 @@ Result<void> Prober::check_geometry() {
 
 }  // namespace
 
-Result<Probed> probe(const std::filesystem::path& path, int descriptor) {
-    return Prober(path, descriptor).run();
+Result<Probed> probe(const std::filesystem::path& path, int descriptor, Lanes lanes) {
+    return Prober(path, descriptor, lanes).run();
+}
+
+Result<void> check_lanes(const os::File& file, uint64_t catalogue_offset, const UseLanes& use) {
+    // A buffer for all lanes would cost each open 768 page faults.
+    constexpr uint64_t kPieceLanes = 16;
+    static_assert(kLanes % kPieceLanes == 0);
+    std::vector<std::byte> piece(kPieceLanes * kLaneBytes);
+    for (uint64_t at = kLanesOffset; at < kLanesOffset + kLanes * kLaneBytes; at += piece.size()) {
+        const auto count = file.read(at, piece);
+        if (!count) return fail(count.error());
+        if (*count != piece.size()) return os::failed_to("read", file.path(), EIO);
+        if (const auto damaged = find_damaged_log(piece, at, catalogue_offset))
+            return corrupt_at(quoted(file.path()), *damaged,
+                              "one of libpmemobj's transaction logs");
+        if (auto done = use ? use(at, piece) : Result<void>(); !done) return done;
+    }
+    return {};
 }
 
 MediumInfo medium_of(const Probed& probed, Emulate emulate, const ModelledLatency& modelled) {

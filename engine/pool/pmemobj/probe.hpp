@@ -3,6 +3,7 @@
 // the missing pages, and libpmemobj changes every file that it opens.
 #pragma once
 
+#include <functional>
 #include <vector>
 
 #include "cinnabar/medium.hpp"
@@ -27,8 +28,17 @@ struct Probed {
     std::vector<std::string> notes;
 };
 
+// The lanes are libpmemobj's transaction logs. They have 3 MiB, so an open reads them only once.
+enum class Lanes : uint8_t { checked, left_to_caller };
+
 // Reads through `descriptor` if one is given, and opens `path` otherwise.
-Result<Probed> probe(const std::filesystem::path& path, int descriptor = -1);
+Result<Probed> probe(const std::filesystem::path& path, int descriptor = -1,
+                     Lanes lanes = Lanes::checked);
+
+// Passes the lanes to `use`, if it is given, in pieces of whole lanes that it has checked.
+// Errors: corrupt, io, and those of `use`.
+using UseLanes = std::function<Result<void>(uint64_t offset, Bytes lanes)>;
+Result<void> check_lanes(const os::File& file, uint64_t catalogue_offset, const UseLanes& use = {});
 
 // The medium that the log will use for the file.
 MediumInfo medium_of(const Probed& probed, Emulate emulate, const ModelledLatency& modelled);

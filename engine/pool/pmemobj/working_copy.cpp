@@ -6,6 +6,7 @@
 #include "base/check.hpp"
 #include "base/system_page.hpp"
 #include "pool/catalogue/find_catalogue.hpp"
+#include "pool/pmemobj/probe.hpp"
 
 namespace cinnabar::pool {
 
@@ -28,21 +29,24 @@ Result<void> WorkingCopy::load(uint64_t offset, std::span<std::byte> buffer) con
     const auto count = pool_.read(offset, buffer);
     if (!count) return fail(count.error());
     if (*count != buffer.size()) return os::failed_to("read", pool_.path(), EIO);
-    if (!copy_.write(offset, buffer)) return os::failed_to("open", pool_.path(), ENOMEM);
+    return store(offset, buffer);
+}
+
+Result<void> WorkingCopy::store(uint64_t offset, Bytes bytes) const {
+    if (!copy_.write(offset, bytes)) return os::failed_to("open", pool_.path(), ENOMEM);
     return {};
 }
 
 Result<void> WorkingCopy::load() {
-    constexpr uint64_t kPieceLanes = 16;
-    static_assert(kLanes % kPieceLanes == 0 &&
-                  sizeof(format::Catalogue) <= kPieceLanes * kLaneBytes);
-    std::vector<std::byte> piece(kPieceLanes * kLaneBytes);
-    for (uint64_t first = 0; first < kLanes; first += kPieceLanes) {
-        if (auto done = load(kLanesOffset + first * kLaneBytes, piece); !done) return done;
-        for (uint64_t lane = 0; lane < kPieceLanes; ++lane)
-            std::memcpy(undo_heads_[first + lane].data(),
-                        &piece[lane * kLaneBytes + kUndoLogOffset], kUndoHeadBytes);
-    }
+    const auto store_lanes = [this](uint64_t offset, Bytes lanes) {
+        for (uint64_t at = 0; at < lanes.size(); at += kLaneBytes)
+            std::memcpy(undo_heads_[(offset + at - kLanesOffset) / kLaneBytes].data(),
+                        &lanes[at + kUndoLogOffset], kUndoHeadBytes);
+        return store(offset, lanes);
+    };
+    if (auto done = check_lanes(pool_, catalogue_offset_, store_lanes); !done) return done;
+    static_assert(kLanesOffset <= sizeof(format::Catalogue));
+    std::vector<std::byte> piece(sizeof(format::Catalogue));
     if (auto done = load(0, std::span(piece).first(kLanesOffset)); !done) return done;
     std::memcpy(&heap_bytes_, &piece[kHeapBytesOffset], sizeof heap_bytes_);
     uint64_t heap_offset = 0;
@@ -50,9 +54,7 @@ Result<void> WorkingCopy::load() {
                 sizeof heap_offset);
     const uint64_t short_heap_bytes = bytes_ - heap_offset;
     return load(heap_offset, std::span(piece).first(kHeapHeaderBytes))
-        .and_then([&] {
-            return load(catalogue_offset_, std::span(piece).first(sizeof(format::Catalogue)));
-        })
+        .and_then([&] { return load(catalogue_offset_, piece); })
         .and_then([&] {
             return copy_.write(kHeapBytesOffset, std::as_bytes(std::span(&short_heap_bytes, 1)));
         });

@@ -26,7 +26,7 @@ class WorkingCopy {
     // nothing if os::File::in_memory does.
     static std::optional<WorkingCopy> make(os::File pool, uint64_t catalogue_offset);
 
-    // Fills the copy from the file. libpmemobj then opens path().
+    // Checks the lanes, and fills the copy from the file. libpmemobj then opens path().
     Result<void> load();
     const std::filesystem::path& path() const { return copy_.path(); }
     uint64_t bytes() const { return bytes_; }
@@ -44,6 +44,7 @@ class WorkingCopy {
 
     WorkingCopy(os::File pool, os::File copy, uint64_t bytes, uint64_t catalogue_offset);
     Result<void> load(uint64_t offset, std::span<std::byte> buffer) const;
+    Result<void> store(uint64_t offset, Bytes bytes) const;
     Result<void> write_from_copy(ByteRange range) const;
     std::vector<uint64_t> take_changed_lanes(const ObjectPool& opened);
     Result<void> write_lanes(const std::vector<uint64_t>& offsets) const;
