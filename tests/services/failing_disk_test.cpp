@@ -2,10 +2,12 @@
 #include "failing_disk.hpp"
 
 #include <sys/mman.h>
+#include <sys/personality.h>
 
 #include "files_fixture.hpp"
 #include "memory_fixture.hpp"
 #include "os/durable_file.hpp"
+#include "os/extents.hpp"
 
 namespace {
 std::function<void()> after_failed_msync;
@@ -86,11 +88,19 @@ class RegionOnFailingDisk : public NodeBesideFailingDisk {
         EXPECT_EQ(::mincore(&memory_->region()[offset], 1, &state), 0);
         return (state & 1U) != 0;
     }
+    bool has_unwritten_blocks() const {
+        const os::File opened = must(os::File::open(file()));
+        return std::ranges::any_of(os::extents_of(opened, {0, opened.size()}).value(),
+                                   &os::Extent::is_unwritten);
+    }
     // The log has "one" at kFar, and the disk has healed.
     void fail_a_truncation() {
         must(open());
         must(commit(kFar, "one"));
-        fail_unwritten_blocks(file());
+        if (has_unwritten_blocks())
+            fail_unwritten_blocks(file());
+        else
+            fail_blocks(file(), kFar);
         EXPECT_FALSE(memory_->truncate());
         EXPECT_EQ(code_of(commit(0, "bad")), Errc::failed);
         close();
@@ -139,6 +149,15 @@ TEST_P(RegionOnFailingDisk, AnOpenAfterACleanCloseKeepsTheCache) {
     must(memory_->truncate());
     must(open());
     EXPECT_TRUE(is_cached(kFar));
+}
+
+TEST_P(RegionOnFailingDisk, OnExt4OfAnOldKernelEveryBlockIsWrittenFirst) {
+    const int before = ::personality(UNAME26);  // The kernel then calls itself 2.6.
+    if (before < 0) GTEST_SKIP() << "the system refuses personality()";
+    const Result<void> opened = open();
+    ::personality(static_cast<unsigned>(before));
+    must(opened);
+    EXPECT_EQ(has_unwritten_blocks(), GetParam() != "ext4");
 }
 
 // Release 0.3.0 writes to a region and leaves its clean mark.
