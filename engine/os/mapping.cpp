@@ -94,7 +94,7 @@ LockedPages::LockedPages(const File& file, ByteRange range)
         if (base_ == MAP_FAILED) return;
         ::madvise(base_, bytes_, MADV_DONTFORK);
     }
-    ::mlock(base_, bytes_);
+    ::mlock2(base_, bytes_, 0);  // Sanitizers make mlock do nothing.
 }
 
 LockedPages::~LockedPages() {

@@ -178,6 +178,7 @@ TEST_P(FileWrites, ALimitOnFileSizesDoesNotHoldWithinThePool) {
 
 TEST_P(FileWrites, AFileThatWasTruncatedIsNotLengthenedAgain) {
     create(64 << 10);
+    if (is_in_memory(open())) GTEST_SKIP() << "/tmp is not on a disk";
     ::setenv("CINNABAR_TEST_FOLDER", folder_.c_str(), 1);
     const auto append_after_truncation = [&] {
         ::signal(SIGBUS, SIG_DFL);  // Sanitizers have a handler of their own.
