@@ -195,7 +195,12 @@ TEST(PoolItself, BothCopiesUnderOneFenceAreFound) {
         pool.catalogue().superblock_b = next;
         pool.persist(&pool.catalogue(), sizeof(format::Catalogue));
     };
-    expect_found(copies_report(0, mend, until_found()), "neither copy of its superblock is valid");
+    // Copy B alone may be torn too, and either violation can be found first.
+    crash::Options options = until_found();
+    options.violations_max = 2;
+    const crash::Report report = copies_report(0, mend, options);
+    EXPECT_NE(report.text().find("neither copy of its superblock is valid"), std::string::npos)
+        << report.text();
 }
 
 // Acknowledged, and not made durable.
