@@ -59,7 +59,8 @@ bool PageCache::Unit::is_fresh() const {
 PageCache::PageCache(os::File file, std::span<std::byte> mapping, uint64_t segment_bytes)
     : file_(std::move(file)),
       segment_bytes_(segment_bytes),
-      may_expose_stale_blocks_(os::may_expose_stale_blocks(file_)) {
+      // On XFS, a direct write could share a folio with a segment that is in use.
+      may_expose_stale_blocks_(os::may_expose_stale_blocks(file_, os::Overlay::ignored)) {
     grow(mapping);
 }
 

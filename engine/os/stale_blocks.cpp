@@ -33,10 +33,11 @@ Result<void> write_again(const File& direct, const Extent& extent) {
 
 }  // namespace
 
-bool may_expose_stale_blocks(const File& file) {
+bool may_expose_stale_blocks(const File& file, Overlay overlay) {
+    const std::string name = file_system_of(file.descriptor()).name;
     utsname kernel = {};
-    return file_system_of(file.descriptor()).name == "ext4" && ::uname(&kernel) == 0 &&
-           ::strverscmp(kernel.release, "6.15") < 0;
+    return (name == "ext4" || (name == "overlayfs" && overlay == Overlay::as_ext4)) &&
+           ::uname(&kernel) == 0 && ::strverscmp(kernel.release, "6.15") < 0;
 }
 
 Result<void> write_reserved_blocks_directly(const File& file, ByteRange range) {

@@ -11,7 +11,9 @@
 namespace cinnabar::os {
 
 // Whether the file is on ext4 of a Linux before 6.15. Some of those have the correction too.
-bool may_expose_stale_blocks(const File& file);
+// overlayfs does not tell what is below it, so the caller says whether that counts as ext4.
+enum class Overlay : uint8_t { ignored, as_ext4 };
+bool may_expose_stale_blocks(const File& file, Overlay overlay);
 
 // Writes the reserved blocks of a range with O_DIRECT, and changes no byte. No thread or process
 // writes to the range meanwhile. If the file cannot be opened again for that, it does nothing.

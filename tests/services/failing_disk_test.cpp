@@ -160,6 +160,22 @@ TEST_P(RegionOnFailingDisk, OnExt4OfAnOldKernelEveryBlockIsWrittenFirst) {
     EXPECT_EQ(has_unwritten_blocks(), GetParam() != "ext4");
 }
 
+TEST_P(RegionOnFailingDisk, OnOverlayfsOfAnOldKernelEveryBlockIsWrittenFirst) {
+    std::string layers;
+    for (const std::string layer : {"lower", "upper", "work"}) {
+        fs::create_directory(path() / layer);
+        layers += (layers.empty() ? "" : ",") + layer + "dir=" + (path() / layer).string();
+    }
+    if (::mount("overlay", path().c_str(), "overlay", 0, layers.c_str()) != 0)
+        GTEST_SKIP() << "the system refuses overlayfs";
+    const int before = ::personality(UNAME26);
+    if (before < 0) GTEST_SKIP() << "the system refuses personality()";
+    const Result<void> opened = open();
+    ::personality(static_cast<unsigned>(before));
+    must(opened);
+    EXPECT_FALSE(has_unwritten_blocks());
+}
+
 // Release 0.3.0 writes to a region and leaves its clean mark.
 TEST_P(RegionOnFailingDisk, AWriteAfterTheCloseCancelsTheCleanMark) {
     must(open());

@@ -175,7 +175,7 @@ void Regions::File::reload_unless_closed() const {
 // Recovery stores only the changed bytes of a page, and relies on the others.
 void Regions::File::prevent_stale_blocks() const {
     const os::File whole(file.descriptor(), file.path());
-    if (!is_persistent_memory && os::may_expose_stale_blocks(whole))
+    if (!is_persistent_memory && os::may_expose_stale_blocks(whole, os::Overlay::as_ext4))
         value_of(os::write_reserved_blocks_directly(whole, {0, file_bytes_for(stated_bytes)}));
 }
 
