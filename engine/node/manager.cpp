@@ -77,7 +77,8 @@ Manager::Manager(const NodeOptions& options, Setup setup)
       transport_(*setup.surroundings.transport),
       space_(std::move(setup.space)),
       reporter_(options_),
-      tids_(setup.life),
+      tids_(setup.shares_tids ? TidAllocator::of_this_process(setup.life)
+                              : std::make_shared<TidAllocator>(setup.life)),
       outcomes_(setup.life.node),
       table_(protocol_options(setup)),
       log_(std::move(setup.pool), mutex_, executor_, reporter_),
@@ -321,7 +322,7 @@ Branch& Manager::begin(std::optional<std::chrono::milliseconds> deadline, uint64
     const Time now = executor_.now();
     const Time until = now + std::min(deadline.value_or(options_.deadline), kDeadlineMax);
     const auto on_calendar = (opened_on_calendar_ + (now - opened_)).time_since_epoch();
-    const Tid tid = tids_.next();
+    const Tid tid = tids_->next();
     std::lock_guard lock(mutex_.of(tid));
     Branch& branch = table_.open_branch(tid);
     branch.local.move_to(LocalState::Stage::working);
@@ -515,7 +516,7 @@ void Manager::answer(const commit::VoteGiven& vote) {
 // The log gets the same two records as for a local commit by the protocol. If the second one is
 // refused, abort is presumed. The mutex keeps a checkpoint's point from falling between them.
 Result<Lsn> Manager::append_committed(ServiceId service, Bytes record, uint16_t kind) {
-    const Tid tid = tids_.next();
+    const Tid tid = tids_->next();
     std::lock_guard lock(mutex_.of(tid));
     auto lsn = participant_log_.append(tid, service, record, kind).and_then([&](Lsn) {
         return log_.append_commit(tid);

@@ -85,6 +85,8 @@ class Manager {
         std::unique_ptr<Executor> threads = {};  // The executor, if the manager is to own it.
         NodeLife life = {};
         std::optional<NodePool> pool = {};
+        // See TidAllocator::of_this_process. Simulated nodes are independent of each other.
+        bool shares_tids = false;
         // The log's callback for low space refers to it, and is made before the manager.
         std::shared_ptr<SpaceReclaimer> space = std::make_shared<SpaceReclaimer>();
     };
@@ -251,7 +253,7 @@ class Manager {
 
     // A part refers only to parts that are declared before it.
     Reporter reporter_;
-    TidAllocator tids_;
+    const std::shared_ptr<TidAllocator> tids_;
     Sharded<NodeStats> stats_;
     PeerTable peers_;
     Sharded<OutcomeCache> outcomes_;

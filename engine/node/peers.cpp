@@ -213,7 +213,7 @@ Result<Work> Manager::enter_standing(NodeId client) {
     Tid tid = peers_.standing_of(client);
     if (!tid) {
         Actions none;
-        tid = tids_.next();
+        tid = tids_->next();
         step(commit::Begin{tid}, none);
         peers_.set_standing(client, tid);
         Branch& branch = table_.branch(tid);

@@ -10,6 +10,7 @@
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
+#include <memory>
 
 #include "cinnabar/tid.hpp"
 #include "node/shards.hpp"
@@ -19,6 +20,9 @@ namespace cinnabar::node {
 class TidAllocator {
   public:
     explicit TidAllocator(const NodeLife& self);
+    // Two pools may have the same node id and incarnation. While their nodes are open in one
+    // process, they share an allocator, so that neither takes the other's Tid for its own.
+    static std::shared_ptr<TidAllocator> of_this_process(const NodeLife& self);
 
     Tid next();
 
