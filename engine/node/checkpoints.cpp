@@ -14,6 +14,10 @@ namespace {
 // RecordWriter has the same limit, so a longer state is always a run, and sets the pool's feature
 // bit.
 constexpr uint64_t kSmallStateBytesMax = uint64_t{1} << 20;
+// A stream of states leaves up to two segments partly unused. A pool has room for a few of those.
+// With more participants, only a state that is longer than this waste gets a stream.
+constexpr size_t kFewParticipants = 4;
+constexpr uint64_t kUnusedSegmentsOfStream = 2;
 
 tl::unexpected<Error> in_forked_child() {
     return fail(Errc::forked, "the checkpoint was begun before fork: the child cannot continue it");
@@ -210,11 +214,13 @@ Result<Lsn> Checkpoints::append(ServiceId service, const CheckpointPlan& plan, u
     NodePool& pool = log_.pool();
     const std::vector<std::byte> header = encode(plan.header);
     const Bytes pieces[] = {header, state};
+    const bool is_one_frame = header.size() + state.size() <= pool.stream().record_bytes_max();
     return pool.stream().append(
-        pieces, {.durability = Durability::lazy,
-                 .service = service,
-                 .kind = kind,
-                 .checkpoint = frees_oldest_segment(pool, service, plan.needed_from)});
+        pieces,
+        {.durability = Durability::lazy,
+         .service = service,
+         .kind = kind,
+         .checkpoint = is_one_frame && frees_oldest_segment(pool, service, plan.needed_from)});
 }
 
 // The checkpoint is durable. The records go first: a copy of the pool that has the older low-water
@@ -233,7 +239,9 @@ OpenCheckpoint::OpenCheckpoint(Checkpoints& checkpoints, ServiceId service, Chec
       plan_(std::move(plan)),
       id_(id),
       small_bytes_max_(
-          std::min(checkpoints.log_.pool().stream().record_bytes_max(), kSmallStateBytesMax)) {}
+          checkpoints.participants_.record_keepers() <= kFewParticipants
+              ? std::min(checkpoints.log_.pool().stream().record_bytes_max(), kSmallStateBytesMax)
+              : kUnusedSegmentsOfStream * checkpoints.log_.pool().log().segment_bytes()) {}
 
 OpenCheckpoint::~OpenCheckpoint() {
     large_.reset();
@@ -244,17 +252,18 @@ OpenCheckpoint::~OpenCheckpoint() {
 
 Result<void> OpenCheckpoint::write(Bytes bytes) {
     if (is_forked()) return in_forked_child();
+    StateStream states(checkpoints_.log_.pool().log(), service_);
+    if (!large_ && small_.size() + bytes.size() > small_bytes_max_ && !states.is_available())
+        small_bytes_max_ = UINT64_MAX;
     if (!large_ && small_.size() + bytes.size() <= small_bytes_max_) {
         small_.insert(small_.end(), bytes.begin(), bytes.end());
         return {};
     }
     Result<void> done;
     if (!large_)
-        done = StateStream(checkpoints_.log_.pool().log(), service_)
-                   .begin(id_)
-                   .and_then([&](RecordWriter writer) {
-                       return large_.emplace(std::move(writer)).write(std::exchange(small_, {}));
-                   });
+        done = states.begin(id_).and_then([&](RecordWriter writer) {
+            return large_.emplace(std::move(writer)).write(std::exchange(small_, {}));
+        });
     if (done) done = large_->write(bytes);
     if (!done && done.error().code == Errc::full)
         done.error().message +=

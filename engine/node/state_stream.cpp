@@ -16,6 +16,11 @@ std::optional<ServiceInfo> StateStream::row() const {
     return {};
 }
 
+bool StateStream::is_available() const {
+    return row() || (log_.services().size() < format::kServiceRows &&
+                     (log_.stream(name_) || log_.streams().size() < format::kStreamRows));
+}
+
 Result<RecordWriter> StateStream::begin(const StateId& id) {
     auto stream = log_.stream(name_);
     if (!stream) stream = log_.add_stream(name_, Writers::many);

@@ -17,6 +17,8 @@ class StateStream {
   public:
     StateStream(Log& log, ServiceId participant);
 
+    // False if the stream is yet to be added, and the pool's tables are full.
+    bool is_available() const;
     // Begins a state's record and writes its id. Errors: as Log::add_stream and Log::add_service.
     Result<RecordWriter> begin(const StateId& id);
 

@@ -183,8 +183,9 @@ class CheckpointWriter {
     CheckpointWriter& operator=(CheckpointWriter&&) noexcept;
     ~CheckpointWriter();
 
-    // Adds bytes to the state, in constant memory. Errors: as Stream::append, Log::add_stream and
-    // Log::add_service; ended (the checkpoint was finished or abandoned).
+    // Adds bytes to the state, in constant memory unless the pool's table of services is full
+    // (engine/doc/LIMITS.md). Errors: as Stream::append, Log::add_stream and Log::add_service;
+    // ended (the checkpoint was finished or abandoned).
     Result<void> write(Bytes state);
     // The checkpoint is durable at return, and the log before its point is released.
     // Errors: as write() and Log::release.
@@ -292,8 +293,8 @@ class Service {
     // change from their making until this returns: hold the one lock under which Works add to
     // `open` and end() applies. What transactions under way have written is copied to the end of
     // the log, if there is room. A state of more than a quarter segment needs free space beside the
-    // previous one, and a stream and a service of its own in the pool's tables; it cannot use the
-    // restart reserve. Errors: as CheckpointWriter::finish; invalid_argument (the service keeps no
+    // previous one, and cannot use the restart reserve.
+    // Errors: as CheckpointWriter::finish; invalid_argument (the service keeps no
     // records; a transaction in `open` has ended); working (another checkpoint of the service is in
     // progress); failed (the service is in no node).
     Result<void> checkpoint(Bytes state, std::span<const Tid> open);
