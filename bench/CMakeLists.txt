@@ -55,9 +55,9 @@ if(CINNABAR_BUILD_BENCH)
     add_subdirectory(disk)
     add_subdirectory(store)
     add_executable(cinnabar_service_bench service/main.cpp service/large.cpp service/beside.cpp
-                   force/statistics.cpp)
+                   service/scaling.cpp force/statistics.cpp)
     target_include_directories(cinnabar_service_bench PRIVATE ${CMAKE_CURRENT_SOURCE_DIR})
-    target_link_libraries(cinnabar_service_bench PRIVATE cinnabar_flags cinnabar::node
+    target_link_libraries(cinnabar_service_bench PRIVATE cinnabar_flags cinnabar::services
                           Threads::Threads)
     add_executable(cinnabar_timed_calls release/timed_calls.cpp)
     target_link_libraries(cinnabar_timed_calls PRIVATE cinnabar_flags cinnabar::log)

@@ -47,5 +47,6 @@ void tailing(const Place& place);
 void growing(const Place& place);
 void opening(const Place& place);
 void mirroring(const Place& place);
+void scaling(const Place& place);
 
 }  // namespace cinnabar::service_bench

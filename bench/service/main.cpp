@@ -1,5 +1,5 @@
 // cinnabar_service_bench [CASE [DISK_FOLDER]]: what large state, growth, live readers and a mirror
-// cost.
+// cost, and how the cost of a participant's calls grows.
 #include <unistd.h>
 
 #include <array>
@@ -18,13 +18,14 @@ namespace {
 
 constexpr int kRounds = 7;
 
-constexpr std::array<std::pair<std::string_view, void (*)(const Place&)>, 6> kCases = {{
+constexpr std::array<std::pair<std::string_view, void (*)(const Place&)>, 7> kCases = {{
     {"large", large_records},
     {"checkpoint", checkpoints},
     {"tail", tailing},
     {"grow", growing},
     {"open", opening},
     {"mirror", mirroring},
+    {"scaling", scaling},
 }};
 
 std::ostream& begin_row(const Place& place, const std::string& what) {
@@ -84,9 +85,9 @@ int main(int argc, char** argv) {
     for (const Place& place : places) {
         try {
             if (cinnabar::service_bench::run(chosen, place)) continue;
-            std::cerr
-                << "usage: cinnabar_service_bench [all|large|checkpoint|tail|grow|open|mirror "
-                   "[DISK_FOLDER]]\n";
+            std::cerr << "usage: cinnabar_service_bench "
+                         "[all|large|checkpoint|tail|grow|open|mirror|scaling "
+                         "[DISK_FOLDER]]\n";
         } catch (const std::exception& error) {
             std::error_code ignored;
             std::filesystem::remove_all(place.folder, ignored);

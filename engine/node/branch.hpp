@@ -119,6 +119,7 @@ struct Branch {
     bool has_owner = false;
     bool is_adopted = false;  // It was handed over to this process, which may not know that yet.
     bool is_async = false;    // The owner has asked for a commit, and does not wait.
+    Cause abort_cause = {};   // It is set when the protocol forgets an aborted transaction.
     std::optional<End> end = {};                  // The outcome, once it is durable.
     std::function<void(const End&)> on_end = {};  // Set while the owner waits for the outcome.
     // Meanwhile, this may point to where the owner receives Question::explain_abort.

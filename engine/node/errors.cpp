@@ -11,6 +11,19 @@ Error make_error(Errc code, std::string message) {
     return {code, std::move(message), std::nullopt, std::nullopt};
 }
 
+// Says why the transaction has aborted, if this node knows that.
+std::string how_it_ended(const Tid& tid, const TransactionTable& table) {
+    const commit::Transaction* const transaction = table.find(tid);
+    Cause cause;
+    if (transaction != nullptr && transaction->outcome() == Outcome::aborted)
+        cause = transaction->cause();
+    else if (table.has_branch(tid) && table.branch(tid).abort_cause)
+        cause = table.branch(tid).abort_cause;
+    if (cause.reason == Reason::deadline || (transaction != nullptr && transaction->has_expired()))
+        return "has passed its deadline: if it needs more time, give it a later one when it begins";
+    return cause ? "has ended, aborted: " + cinnabar::text_of(cause) : "has ended, or is about to";
+}
+
 }  // namespace
 
 Error error_of(const Tid& tid, commit::Refusal refusal, const TransactionTable& table) {
@@ -33,7 +46,7 @@ Error error_of(const Tid& tid, commit::Refusal refusal, const TransactionTable& 
                           "no coordinator for " + name + " yet: call a node that has a log");
     if (refusal == Refusal::restarted)
         return make_error(Errc::aborted, name + " can only abort: a participant has lost its work");
-    return make_error(Errc::ended, name + " has ended, or is about to");
+    return make_error(Errc::ended, name + " " + how_it_ended(tid, table));
 }
 
 Error error_of(const Tid& tid, const End& end, NodeId self, const Participants& participants) {

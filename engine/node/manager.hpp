@@ -76,6 +76,7 @@ struct Call {
     std::chrono::milliseconds time_left{0};  // Until the transaction's deadline.
     uint64_t key = 0;
     uint64_t began_us = 0;  // See Branch::began_us.
+    bool is_owned_here = false;  // This is for the caller, and is not carried.
 };
 
 class Manager {
@@ -147,6 +148,8 @@ class Manager {
     // Registers an outgoing call. Errors: ended, not_found, aborted (a node has restarted).
     Result<Call> make_call(const Tid& tid, const NodeLife& callee, bool can_coordinate);
     bool has_called(const Tid& tid, NodeId node);
+    bool has_open_calls(const Tid& tid);
+    bool is_undecided(const Tid& tid);
     // Returns the time until the transaction's deadline, or 0 if it has ended here.
     std::chrono::milliseconds time_left(const Tid& tid);
     // `reply` is empty if the call failed and it is unknown how far it got.

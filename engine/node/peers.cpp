@@ -37,7 +37,7 @@ Result<Call> Manager::make_call(const Tid& tid, const NodeLife& callee, bool can
     if (answer.refusal) return fail(error_of(tid, *answer.refusal, table_));
     Branch& branch = table_.branch(tid);
     return Call{answer.tag, timers_.time_left(branch.timers), key_of(branch, life(), transport_),
-                branch.began_us};
+                branch.began_us, branch.has_owner};
 }
 
 Seniority Manager::seniority(const Tid& tid) {
@@ -56,6 +56,17 @@ bool Manager::has_called(const Tid& tid, NodeId node) {
     std::lock_guard lock(mutex_.of(tid));
     const commit::Transaction* transaction = table_.find(tid);
     return transaction != nullptr && transaction->has_called(node);
+}
+
+bool Manager::has_open_calls(const Tid& tid) {
+    std::lock_guard lock(mutex_.of(tid));
+    const commit::Transaction* transaction = table_.find(tid);
+    return transaction != nullptr && transaction->has_open_calls();
+}
+
+bool Manager::is_undecided(const Tid& tid) {
+    std::lock_guard lock(mutex_.of(tid));
+    return table_.is_undecided(tid);
 }
 
 std::chrono::milliseconds Manager::time_left(const Tid& tid) {

@@ -144,6 +144,7 @@ void EffectRouter::forgotten(const Tid& tid) {
     const commit::Transaction& transaction = *to_.table.find(tid);
     Branch& branch = to_.table.branch(tid);
     const Outcome outcome = transaction.outcome();
+    if (outcome == Outcome::aborted) branch.abort_cause = transaction.cause();
     const NodeId client = std::exchange(branch.client, {});
     // A standing transaction always aborts, and counts neither as an abort nor against a limit.
     if (!branch.is_standing) {

@@ -1,6 +1,9 @@
 // A LoggedState with large transactions, deferred records, and checkpoints beside its commits.
+#include <random>
 #include "cinnabar/retry.hpp"
 #include "examples/large_store.hpp"
+
+#include "base/lock_list.hpp"
 #include "fixture.hpp"
 
 namespace cinnabar::services_test {
@@ -56,6 +59,80 @@ TEST_P(LargeState, ALookUpGetsOnlyTheOwnRecordsOfItsKeys) {
     EXPECT_EQ(seen("c"), "1");
     EXPECT_EQ(seen({"a", "b"}), "");
     EXPECT_EQ(seen({"a", std::nullopt}), "1234");
+}
+
+TEST_P(LargeState, LookUpsAgreeWithAListOfTheWrites) {
+    const uint64_t seed = number_from("CINNABAR_SEED", 1);
+    std::printf("CINNABAR_SEED=%lu\n", seed);
+    std::mt19937_64 random(seed);
+    const auto draw_keys = [&]() -> KeyRange {
+        const uint64_t first = 100 + random() % 60, kind = random() % 20;
+        if (kind == 0) return {std::to_string(first), std::nullopt};
+        if (kind > 5) return std::to_string(first);
+        return {std::to_string(first), std::to_string(first + random() % 8)};
+    };
+    HeldStore store("store");
+    const auto node = open_node({&store}, path_);
+    const Transaction transaction = node->begin();
+    std::vector<KeyRange> written;
+    while (written.size() < 1500) {
+        const KeyRange keys = draw_keys();
+        std::vector<size_t> expected, found;
+        for (size_t i = 0; i < written.size(); ++i)
+            if (LockView::of(keys, {}).overlaps(LockView::of(written[i], {})))
+                expected.push_back(i);
+        must(store.look_up(transaction.tid(), keys, [&](std::span<const Fields* const> own) {
+            for (const Fields* record : own) found.push_back(std::stoul(record->at(1)));
+        }));
+        ASSERT_EQ(found, expected);
+        written.push_back(draw_keys());
+        must(store.write(transaction.tid(), written.back(),
+                         {"", std::to_string(written.size() - 1)}));
+    }
+}
+
+// If a step took time for each earlier one, the transaction would pass its deadline.
+TEST_P(LargeState, ManyLookUpsBetweenWritesTakeLinearTime) {
+    HeldStore store("store");
+    const auto node = open_node({&store}, make_pool(1, 64 << 20));
+    const Transaction transaction = node->begin();
+    const Tid& tid = transaction.tid();
+    must(store.write(tid, {"a", "b"}, {"", ""}));
+    for (size_t i = 1; i <= 60'000; ++i) {
+        const std::string key = std::to_string(1'000'000 + i);
+        must(store.look_up(tid, "a", [&](auto own) { EXPECT_EQ(own.size(), i); }));
+        must(store.put(tid, "a", ""));
+        must(store.look_up(tid, key, [&](auto own) { EXPECT_TRUE(own.empty()); }));
+        must(store.write(tid, {"", key + "!"}, {"", ""}));
+    }
+}
+
+// As in the manual, the pool has three times the states, 12 segments and 4 MiB for its tables.
+TEST_P(LargeState, AsManyStatesAsANodeAcceptsRunForEver) {
+    constexpr size_t kSegmentBytes = 128 << 10, kStates = 63;
+    for (const size_t state_bytes : {kSegmentBytes / 8, kSegmentBytes / 3, kSegmentBytes * 9 / 4}) {
+        SCOPED_TRACE(state_bytes);
+        const auto path = folder_ / std::to_string(state_bytes);
+        const size_t needed = 3 * kStates * state_bytes + 12 * kSegmentBytes;
+        must(Log::create(path, {.pool_bytes = (4 << 20) + needed, .segment_bytes = kSegmentBytes}));
+        std::vector<Data> committed(kStates);
+        for (int run = 0; run < 2; ++run) {
+            std::deque<Store> stores;
+            std::vector<Service*> services(kStates);
+            for (Service*& one : services)
+                one = &stores.emplace_back(std::to_string(stores.size()));
+            const auto node = open_node(services, path);
+            for (size_t i = 0; i < kStates; ++i) ASSERT_TRUE(stores[i].data == committed[i]);
+            for (size_t i = 0; stores[0].saves < 4; ++i) {
+                const size_t store = i % kStates, part = i / kStates % 4;
+                const std::string key = std::to_string(part);
+                const std::string value(state_bytes / 4, static_cast<char>(i));
+                put_and_commit(*node, stores[store], key, value);
+                committed[store][key] = value;
+            }
+        }
+    }
+    EXPECT_EQ(alarms_, "");
 }
 
 TEST_P(LargeState, ReadsThatAnnounceAWriteNeverAbort) {

@@ -145,6 +145,38 @@ TEST_P(Locks, WithoutAConflictNoSharedMutexIsTaken) {
     second.abort();
 }
 
+// A request that waited for ever would pass its deadline, and not be the victim of a deadlock.
+TEST_P(Locks, ManyWaitersForKeysAndRangesExcludeEachOtherAndAllAdvance) {
+    constexpr size_t kKeys = 4, kThreads = 24;
+    const uint64_t seed = number_from("CINNABAR_SEED", 1);
+    std::printf("CINNABAR_SEED=%lu\n", seed);
+    std::array<std::atomic<int>, kKeys> writers = {};
+    const auto run = [&](uint64_t thread) {
+        std::mt19937_64 random(seed * 100 + thread);
+        for (int round = 0; round < 100; ++round) {
+            const Transaction transaction = begin(milliseconds(100'000));
+            for (uint64_t locks = 1 + random() % 3; locks > 0; --locks) {
+                const size_t key = random() % kKeys;
+                const std::string name = std::to_string(key);
+                const bool writes = random() % 2 == 0;
+                const KeyRange keys = random() % 8 == 0 ? KeyRange(name, std::nullopt) : name;
+                const auto done = one_.lock(transaction.tid(), keys, writes ? kExclusive : kShared);
+                if (!done) {
+                    EXPECT_TRUE(contains(done.error().message, "youngest in a deadlock"));
+                    break;
+                }
+                EXPECT_EQ(writers.at(key).fetch_add(writes ? 1 : 0), 0);
+                std::this_thread::yield();
+                writers.at(key) -= writes ? 1 : 0;
+            }
+        }
+    };
+    std::vector<std::future<void>> threads(kThreads);
+    for (size_t i = 0; i < kThreads; ++i) threads[i] = std::async(std::launch::async, run, i);
+    threads.clear();
+    EXPECT_EQ(one_.table.waiting(), 0U);
+}
+
 // Each scan would be slow if it looked at all locks again.
 TEST_P(Locks, ManyLocksAndManyScansTakeLinearTime) {
     const uint64_t locks = number_from("CINNABAR_TEST_FULL", 0) != 0 ? 1'000'000 : 50'000;
@@ -259,7 +291,7 @@ TEST(GrantedLocks, AgreeWithAListOfLocks) {
     const auto key = [&] {
         return std::string(random() % 3, static_cast<char>('a' + random() % 4));
     };
-    services::GrantedLocks granted;
+    GrantedLocks<Tid> granted;
     std::map<Tid, std::vector<Lock>> model;
     const auto release = [&](const Tid& tid) {
         for (const Lock& lock : std::exchange(model[tid], {})) granted.remove(tid, lock.keys);
@@ -269,12 +301,14 @@ TEST(GrantedLocks, AgreeWithAListOfLocks) {
         const std::array<KeyRange, 3> shapes{{key(), {key(), key()}, {key(), std::nullopt}}};
         const Lock lock{shapes[random() % 3], random() % 4 == 0 ? kExclusive : kShared};
         if (random() % 4 == 0) release(tid);
-        if (services::LockView::of(lock.keys, lock.mode).is_empty()) continue;
+        if (LockView::of(lock.keys, lock.mode).is_empty()) continue;
         std::set<Tid> found, expected;
         granted.any_conflict(lock, [&](const Tid& holder) { return found.insert(holder), false; });
         for (const auto& [holder, locks] : model)
             for (const Lock& held : locks)
-                if (services::conflict(held, lock)) expected.insert(holder);
+                if (conflict(held.mode, lock.mode) &&
+                    LockView::of(held.keys, {}).overlaps(LockView::of(lock.keys, {})))
+                    expected.insert(holder);
         ASSERT_EQ(found, expected) << "step " << step;
         granted.add(tid, lock);
         model[tid].push_back(lock);

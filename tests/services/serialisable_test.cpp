@@ -3,6 +3,7 @@
 #include <array>
 #include <random>
 
+#include "base/handler_turns.hpp"
 #include "cinnabar/retry.hpp"
 #include "fixture.hpp"
 #include "services/locks/lock_manager.hpp"
@@ -24,7 +25,9 @@ bool is_serialisable(const History& history) {
     std::map<std::pair<uint64_t, uint64_t>, size_t> writers;
     for (size_t one = 0; one < history.size(); ++one)
         for (const Access& access : history[one])
-            if (access.is_write) writers[{access.key, access.version}] = one;
+            if (access.is_write &&
+                !writers.emplace(std::pair(access.key, access.version), one).second)
+                return false;
     std::vector<std::vector<size_t>> successors(history.size());
     std::vector<size_t> predecessors(history.size());
     const auto order = [&](size_t first, size_t second) {
@@ -60,6 +63,25 @@ class Versions final : public LoggedState {
     }
     Result<void> change(const Tid& tid, uint64_t key) {
         return write(tid, name_of_key(key), {text_of(tid), std::to_string(key)});
+    }
+
+    // For handlers. The versions include the transaction's own writes.
+    Result<void> use(const Tid& tid, uint64_t first, uint64_t count, bool writes,
+                     std::vector<Access>& seen) {
+        const auto look = [&](std::span<const Fields* const> own) {
+            for (uint64_t key = first; key < first + count; ++key) {
+                uint64_t version = versions_.at(key);
+                for (const Fields* record : own) version += (*record)[1] == std::to_string(key);
+                seen.push_back({key, version, false});
+            }
+        };
+        const KeyRange keys = count == 1 ? KeyRange(name_of_key(first))
+                                         : KeyRange(name_of_key(first), name_of_key(first + count));
+        auto done = look_up(tid, keys, look, writes ? LockMode::exclusive : LockMode::shared);
+        if (!done || !writes) return done;
+        std::this_thread::sleep_for(std::chrono::microseconds(20));
+        seen.push_back({seen.back().key, seen.back().version + 1, true});
+        return change(tid, seen.back().key);
     }
 
     std::map<std::string, std::vector<Access>> applied;
@@ -121,6 +143,55 @@ class AddressedVersions final : public Service {
     std::array<uint64_t, kHistoryKeys> versions_ = {};
 };
 
+// Runs functions as the handlers of calls, each in a thread, without a link between nodes.
+class Handlers final : private HandlerTurns::Transactions {
+  public:
+    using Body = std::function<Result<void>(std::mt19937_64&, std::vector<Access>&)>;
+
+    explicit Handlers(bool take_turns) : take_turns_(take_turns) {}
+
+    // Each handler does a part of its work in a call that comes back. Adds a line to the history
+    // for each handler.
+    Result<void> run(const Tid& tid, uint64_t seed, const Body& body, History& history) {
+        history.assign(3, {});
+        std::vector<std::future<Result<void>>> calls;
+        for (std::vector<Access>& seen : history)
+            calls.push_back(call(
+                tid,
+                [&, own_seed = ++seed] {
+                    std::mt19937_64 random(own_seed);
+                    const auto work = [&] { return body(random, seen); };
+                    return work()
+                        .and_then([&] { return call(tid, work, false).get(); })
+                        .and_then(work);
+                },
+                true));
+        Result<void> done;
+        for (auto& one : calls)
+            if (auto returned = one.get(); !returned) done = returned;
+        return done;
+    }
+
+  private:
+    std::future<Result<void>> call(const Tid& tid, const std::function<Result<void>()>& handler,
+                                   bool is_owner) {
+        const HandlerTurns::Handler::Call call{tid, calls_ += 2, 0,
+                                               turns_.lineage_of_call(tid, is_owner), take_turns_};
+        return std::async(std::launch::async, [this, call, handler] {
+            HandlerTurns::Handler own(turns_, call);
+            own.attach();
+            return handler();
+        });
+    }
+    bool is_undecided(const Tid&) const override { return true; }
+    bool has_open_calls(const Tid&) const override { return false; }
+    void doom(const Tid&) const override {}
+
+    const bool take_turns_;
+    std::atomic<uint64_t> calls_ = 0;
+    HandlerTurns turns_{*this};
+};
+
 class Serialisable : public node_test::NodeTest {
   protected:
     void SetUp() override {
@@ -171,6 +242,35 @@ class Serialisable : public node_test::NodeTest {
         return history;
     }
 
+    // The history has a line for each handler, so it shows whether they ran in turn.
+    History record_handlers(bool take_turns) {
+        const uint64_t each = number_from("CINNABAR_TEST_FULL", 0) != 0 ? 2000 : 60;
+        Versions store("versions");
+        const auto node = open_node({&store}, make_pool(++pools_));
+        Handlers handlers(take_turns);
+        History history;
+        const auto run = [&](uint64_t thread) {
+            std::mt19937_64 seeds(seed_ * 1000 + thread);
+            for (uint64_t commit = 0; commit < each; ++commit) {
+                History last;
+                must(run_transaction(*node, [&](const Tid& tid) {
+                    const auto use = [&](std::mt19937_64& random, std::vector<Access>& seen) {
+                        const uint64_t key = random() % (kHistoryKeys - 1);
+                        return store.use(tid, key, 1 + (random() % 8 == 0), random() % 2 == 0,
+                                         seen);
+                    };
+                    return handlers.run(tid, seeds(), use, last);
+                }));
+                std::lock_guard guard(mutex_);
+                history.insert(history.end(), last.begin(), last.end());
+            }
+        };
+        auto other = std::async(std::launch::async, run, 1);
+        run(0);
+        other.get();
+        return history;
+    }
+
     const uint64_t seed_ = number_from("CINNABAR_SEED", 1);
     int pools_ = 0;
 };
@@ -185,6 +285,17 @@ TEST_P(Serialisable, KeysAndRangesOfALoggedState) {
 TEST_P(Serialisable, RangesOfAddresses) {
     AddressedVersions store(false);
     EXPECT_TRUE(is_serialisable(record(store)));
+}
+
+TEST_P(Serialisable, TheHandlersOfOneTransaction) {
+    EXPECT_TRUE(is_serialisable(record_handlers(true)));
+}
+
+TEST_P(Serialisable, HandlersThatTakeNoTurnsAreCaught) {
+    bool is_caught = false;
+    for (int attempt = 0; attempt < 20 && !is_caught; ++attempt)
+        is_caught = !is_serialisable(record_handlers(false));
+    EXPECT_TRUE(is_caught);
 }
 
 TEST_P(Serialisable, ALockThatIsReleasedEarlyIsCaught) {

@@ -7,6 +7,9 @@
 // table's `patience`, and then aborts. Cycles through other locks, such as PostgreSQL's, end at a
 // deadline. So do those of a local transaction that calls a node while it waits in another thread.
 //
+// Handlers. Those of one transaction's calls run at once. A handler that asks for a lock waits
+// until the others that have asked for a conflicting one have returned (engine/doc/RPC.md).
+//
 // Threads. Any thread may call any method. A lock on one key that meets no conflict takes no shared
 // mutex. Conflicts take one that the tables of a process share. So does every request to a table
 // while a transaction has asked for a range of keys in it.
@@ -71,8 +74,8 @@ class LockTable {
     // order of their arrival, but a transaction that others may be waiting for does not queue.
     // Hold no Work of the transaction: it would keep a deadline from ending the wait.
     // Errors: as Service::enter; invalid_argument (the range ends before it begins); aborted (the
-    // transaction is the victim of a deadlock, or ended while it waited). A victim is doomed, and
-    // keeps its locks until its owner aborts it.
+    // transaction is the victim of a deadlock, its handlers cannot run in turn, or it ended while
+    // it waited). A victim is doomed, and keeps its locks until its owner aborts it.
     Result<Work> acquire(const Tid& tid, const Lock& lock);
     // Takes a lock again in Service::recover, for a transaction that is in doubt. It never waits.
     void restore(const Tid& tid, const Lock& lock);

@@ -74,7 +74,7 @@ class LoggedState : public Service {
     Result<void> read(const Tid& tid, const KeyRange& keys, const Look& look,
                       LockMode mode = LockMode::shared);
     // The same, but `look` is given only the records whose write() named one of these keys. Its
-    // cost does not grow with the writes of other single keys.
+    // cost does not grow with the writes of other keys, nor with repeated writes of these.
     Result<void> look_up(const Tid& tid, const KeyRange& keys, const LookUp& look,
                          LockMode mode = LockMode::shared);
     // Takes an exclusive lock, and logs the record. If the record cannot be logged, the transaction

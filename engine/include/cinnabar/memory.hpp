@@ -120,9 +120,11 @@ class RecoverableMemory final : public Service {
     // It is aligned to a page. It is empty if there is no such region, or before Node::open.
     std::span<std::byte> region(size_t index = 0) const;
 
-    // Errors: as Service::enter; working (the transaction has an edit already); as truncate(),
-    // which the first edit of each run calls; full (for about 4 s, a stuck or very large
-    // transaction has kept checkpoints from freeing the log).
+    // A call's handler first waits until the transaction's other handlers that have edited this
+    // memory have returned. Errors: as Service::enter; working (the transaction has an edit
+    // already); aborted (its handlers cannot run in turn); as truncate(), which the first edit of
+    // each run calls; full (for about 4 s, a stuck or very large transaction has kept checkpoints
+    // from freeing the log).
     Result<MemoryEdit> edit(const Tid& tid, Restore restore = Restore::from_copy);
 
     // Runs `body` in a transaction without other participants, and commits it durably. An error or

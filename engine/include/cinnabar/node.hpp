@@ -276,8 +276,8 @@ class Service {
     Result<Lsn> append_hint(Bytes record, uint16_t kind = 0);
 
     // The service takes part in the transaction from here on, and works for it until the Work ends.
-    // Errors: ended (it is about to end), not_found (it has ended, or never was here), failed (the
-    // service is in no node).
+    // Errors: ended (it is about to end; the message names a deadline or another cause), not_found
+    // (it has ended, or never was here), failed (the service is in no node).
     [[nodiscard]] Result<Work> enter(const Tid& tid);
 
     // Calls `look` with each record that the service wrote for a transaction under way, newest

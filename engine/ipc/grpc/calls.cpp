@@ -116,7 +116,16 @@ class ServerCall final : public Interceptor {
             calls_.tags_.manager().leave(call_.call.tag, EarlyVote::off, Services::elsewhere);
     }
 
-    const Result<Tid>& tid() const { return tid_; }
+    // An asynchronous server interleaves its handlers in one thread. The one that this thread has
+    // left unfinished could not go on while the thread waited for its turns.
+    const Result<Tid>& attach() const {
+        thread_local std::shared_ptr<HandlerTurns::Handler> attached;
+        if (!turns_) return tid_;
+        if (attached && attached != turns_) attached->give_up_turns();
+        turns_->attach();
+        attached = turns_;
+        return tid_;
+    }
     Result<Tid> client() {
         if (!tid_) return tid_;
         const NodeLife& caller = call_.call.tag.caller;
@@ -142,6 +151,13 @@ class ServerCall final : public Interceptor {
         tid_ = try_to_admit(stated);
         is_inside_ = tid_.has_value();
         is_handled_ = true;
+        if (is_inside_) {
+            // The client of a stream may wait for another call before it lets the stream end.
+            HandlerTurns::Handler::Call handler = CallTags::handler_of(call_);
+            handler.takes_turns = info_.type() == ServerRpcInfo::Type::UNARY;
+            turns_ =
+                std::make_shared<HandlerTurns::Handler>(calls_.tags_.turns(), std::move(handler));
+        }
         std::lock_guard lock(calls_.mutex_);
         calls_.handled_[&context_] = this;
     }
@@ -157,6 +173,7 @@ class ServerCall final : public Interceptor {
     void end_handling() {
         is_handled_ = false;
         standing_.reset();
+        if (turns_) turns_->end();
         std::lock_guard lock(calls_.mutex_);
         const auto handled = calls_.handled_.find(&context_);
         if (handled != calls_.handled_.end() && handled->second == this)
@@ -195,6 +212,7 @@ class ServerCall final : public Interceptor {
     TaggedCall call_;
     Result<Tid> tid_;
     std::optional<Result<Work>> standing_;  // keeps its client's breadcrumbs while the handler runs
+    std::shared_ptr<HandlerTurns::Handler> turns_;
     bool is_handled_ = false;
     bool is_inside_ = false;  // counted in, and not out yet
 };
@@ -247,7 +265,7 @@ Result<ServerCall*> Calls::handled_in(const grpc::ServerContextBase& context) co
 }
 
 Result<Tid> Calls::current(const grpc::ServerContextBase& context) const {
-    return handled_in(context).and_then([](ServerCall* call) { return call->tid(); });
+    return handled_in(context).and_then([](ServerCall* call) { return call->attach(); });
 }
 Result<Tid> Calls::client(const grpc::ServerContextBase& context) const {
     return handled_in(context).and_then([](ServerCall* call) { return call->client(); });

@@ -52,7 +52,7 @@ bool OutgoingCall::wait_until(Clock::time_point end) {
 
 void OutgoingCall::abandon() {
     if (!client_->tags_.check_process()) return;
-    finish(fail(client_->timed_out()));
+    finish(fail(client_->timed_out(ends_with_transaction_)));
     std::unique_lock lock(mutex_);
     done_.wait(lock, [this] { return is_done_.load(); });
 }
@@ -100,8 +100,9 @@ Result<std::shared_ptr<OutgoingCall>> CallClient::start(std::string_view name,
             free_room(payload.size());
             return fail(std::move(tag.error()));
         }
-        call->deadline_ =
-            std::min(call->deadline_, deadline_after(tag->call.time_left + kRounding));
+        const auto transaction_ends = deadline_after(tag->call.time_left + kRounding);
+        call->ends_with_transaction_ = transaction_ends < call->deadline_;
+        call->deadline_ = std::min(call->deadline_, transaction_ends);
         request.set_tag(encode(call->tag_.emplace(*tag)));
     }
     {
@@ -138,7 +139,7 @@ Result<void> CallClient::await_room(const OutgoingCall& call, const Tid& tid,
                                               text_of(peer_.life.node) + ": wait for some first");
         const auto end = std::min(deadline, deadline_after(times.for_room.value_or(kCallTimeMax)));
         if (!may_be_awaited && !has_room_.wait_until(lock, end, may_go_on))
-            return end == deadline ? fail(timed_out())
+            return end == deadline ? fail(timed_out(deadline < call.deadline_))
                                    : fail(Errc::full, "there is no room for another call to node " +
                                                           text_of(peer_.life.node) + " yet");
     }
@@ -153,8 +154,10 @@ void CallClient::free_room(uint64_t request_bytes) {
     has_room_.notify_all();
 }
 
-Error CallClient::timed_out() const {
-    return fail(Errc::timed_out, "node " + text_of(peer_.life.node) + " has not replied in time")
+Error CallClient::timed_out(bool at_deadline) const {
+    return fail(Errc::timed_out,
+                "node " + text_of(peer_.life.node) + " has not replied in time" +
+                    (at_deadline ? ": the transaction has passed its deadline" : ""))
         .value();
 }
 

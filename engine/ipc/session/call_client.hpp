@@ -43,6 +43,7 @@ class OutgoingCall {
     const std::shared_ptr<CallClient> client_;
     std::optional<TaggedCall> tag_;
     Clock::time_point deadline_;
+    bool ends_with_transaction_ = false;  // The deadline is that of the transaction.
     uint64_t request_bytes_ = 0;
 
     // Only the session's reader uses these.
@@ -79,7 +80,7 @@ class CallClient : public std::enable_shared_from_this<CallClient> {
     Result<void> await_room(const OutgoingCall& call, const Tid& tid, const CallTimes& times,
                             bool is_from_handler);
     void free_room(uint64_t request_bytes);
-    Error timed_out() const;
+    Error timed_out(bool at_deadline) const;
 
     const std::shared_ptr<Session> session_;
     const Peer peer_;

@@ -21,7 +21,8 @@ Result<void> CallTags::check_process() const {
 Result<TaggedCall> CallTags::begin(const Tid& tid, const Peer& callee) const {
     return manager_->make_call(tid, callee.life, callee.can_coordinate)
         .map([&](const node::Call& call) {
-            return TaggedCall{call, callee.session};
+            return TaggedCall{call, callee.session,
+                              turns_.lineage_of_call(tid, call.is_owned_here)};
         });
 }
 
@@ -50,6 +51,18 @@ Result<void> CallTags::admit(const TaggedCall& call) const {
     if (!peers_.during(caller, call.session, [&] { admitted = manager_->admit(call.call); }))
         return session_has_ended(caller);
     return admitted;
+}
+
+// The two nodes and the number name a call within its transaction.
+HandlerTurns::Handler::Call CallTags::handler_of(const TaggedCall& call) {
+    const commit::CallTag& tag = call.call.tag;
+    uint64_t id = 0;
+    for (const uint64_t word :
+         {tag.caller.node.value, tag.callee.node.value, uint64_t{tag.number}}) {
+        id = (id ^ word) * 0x9E3779B97F4A7C15;
+        id ^= id >> 32;
+    }
+    return {tag.tid, id & ~Lineage::kHoldsTurn, call.call.began_us, call.lineage};
 }
 
 Result<Work> CallTags::enter_standing(const NodeLife& caller, uint64_t session) const {

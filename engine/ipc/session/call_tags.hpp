@@ -23,7 +23,7 @@ inline CallName name_of(const commit::CallTag& tag) {
     return {tag.tid, tag.caller, tag.number};
 }
 
-class CallTags {
+class CallTags final : private HandlerTurns::Transactions {
   public:
     using EarlyVotes = std::function<EarlyVote(std::string_view method)>;
 
@@ -49,15 +49,22 @@ class CallTags {
     Result<TaggedCall> read(std::string_view tag) const;
     // After a success, call Manager::leave. Errors: as Manager::admit; ended (the session).
     Result<void> admit(const TaggedCall& call) const;
+    HandlerTurns& turns() const { return turns_; }
+    static HandlerTurns::Handler::Call handler_of(const TaggedCall& call);
     // Errors: ended (the session).
     Result<Work> enter_standing(const NodeLife& caller, uint64_t session) const;
     EarlyVote early_vote(const commit::CallTag& call, std::string_view method) const;
     std::optional<std::string> encode_reply(const commit::ReplyTag& reply) const;
 
   private:
+    bool is_undecided(const Tid& tid) const override { return manager_->is_undecided(tid); }
+    bool has_open_calls(const Tid& tid) const override { return manager_->has_open_calls(tid); }
+    void doom(const Tid& tid) const override { manager_->doom(tid); }
+
     Peers& peers_;
     node::Manager* manager_ = nullptr;
     EarlyVotes early_votes_;
+    mutable HandlerTurns turns_{*this};
 };
 
 }  // namespace cinnabar::ipc

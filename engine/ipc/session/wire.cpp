@@ -308,6 +308,8 @@ std::string encode(const TaggedCall& tagged) {
     out.set_session(tagged.session);
     out.set_key(tagged.call.key);
     out.set_began_us(tagged.call.began_us);
+    for (const uint64_t ancestor : tagged.lineage.ancestors) out.add_ancestors(ancestor);
+    out.set_names_all_ancestors(tagged.lineage.is_complete);
     return out.SerializeAsString();
 }
 
@@ -316,16 +318,20 @@ std::optional<TaggedCall> decode_call(std::string_view bytes) {
     auto& stated = arena.make<v1::Call>();
     if (!stated.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) return {};
     WireReader in;
-    TaggedCall tagged{{{.tid = in.tid(stated.tid()),
-                        .caller = in.some_life(stated.caller()),
-                        .callee = in.some_life(stated.callee()),
-                        .number = stated.number(),
-                        .coordinator = in.coordinator(stated.coordinator())},
-                       in.time_left(stated.time_left_ms()),
-                       stated.key(),
-                       stated.began_us()},
-                      stated.session()};
-    if (!in.is_right() || stated.number() == 0) return {};
+    TaggedCall tagged{
+        {{.tid = in.tid(stated.tid()),
+          .caller = in.some_life(stated.caller()),
+          .callee = in.some_life(stated.callee()),
+          .number = stated.number(),
+          .coordinator = in.coordinator(stated.coordinator())},
+         in.time_left(stated.time_left_ms()),
+         stated.key(),
+         stated.began_us()},
+        stated.session(),
+        {{stated.ancestors().begin(), stated.ancestors().end()}, stated.names_all_ancestors()}};
+    if (!in.is_right() || stated.number() == 0 ||
+        tagged.lineage.ancestors.size() > Lineage::kAncestorsMax)
+        return {};
     return tagged;
 }
 

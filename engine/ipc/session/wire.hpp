@@ -10,6 +10,7 @@
 #include <string>
 #include <string_view>
 
+#include "base/handler_turns.hpp"
 #include "commit/protocol.hpp"
 #include "ipc/peer.pb.h"
 #include "node/manager.hpp"
@@ -20,6 +21,7 @@ namespace cinnabar::ipc {
 struct TaggedCall {
     node::Call call;
     uint64_t session = 0;
+    Lineage lineage = {};
 };
 
 struct Whereabouts {

@@ -12,8 +12,10 @@
 #include <stdexcept>
 
 #include "base/check.hpp"
+#include "base/handler_turns.hpp"
 #include "services/file_lock.hpp"
 #include "services/files/file_view.hpp"
+#include "services/locks/lock_manager.hpp"
 #include "services/log_space.hpp"
 #include "services/state/state_format.hpp"
 
@@ -56,11 +58,19 @@ class TransactionalFiles::Transactions {
         auto result = caught([&] {
             value_of(finish_commits());
             const std::shared_ptr<State> state = enlist(tid);
-            std::lock_guard guard(state->mutex);
-            if (state->is_closed)
-                services::throw_error(Errc::ended, "transaction " + text_of(tid) +
-                                                       " has begun to commit, or has aborted");
-            return use(*state);
+            for (;;) {
+                try {
+                    std::lock_guard guard(state->mutex);
+                    if (state->is_closed)
+                        services::throw_error(
+                            Errc::ended,
+                            "transaction " + text_of(tid) + " has begun to commit, or has aborted");
+                    return use(*state);
+                } catch (const NeedsTurn& needs) {
+                    value_of(needs.handler->take_turn(
+                        &locks_, LockView::of(needs.lock.keys, needs.lock.mode)));
+                }
+            }
         });
         if (!result && !leaves_transaction_usable(result.error().code))
             if (auto work = owner_.enter(tid)) work->doom();
@@ -76,9 +86,7 @@ class TransactionalFiles::Transactions {
     struct State {
         State(Transactions& all, const Tid& tid)
             : staging(*all.folder_, *all.area_, all.staging_name(tid)),
-              view(*all.folder_, staging, [&all, tid](const Lock& lock) {
-                  (void)value_of(all.locks_.acquire(tid, lock));
-              }) {}
+              view(*all.folder_, staging, [&all, tid](const Lock& lock) { all.lock(tid, lock); }) {}
 
         std::mutex
             mutex;  // It guards the members below, and is held while a call waits for a lock.
@@ -90,6 +98,14 @@ class TransactionalFiles::Transactions {
     };
 
   private:
+    // A handler must not wait for its turn with the state's mutex, which the other handler needs.
+    // The view takes all of a call's locks before it changes anything, so the call begins again.
+    struct NeedsTurn {
+        HandlerTurns::Handler* handler;
+        Lock lock;
+    };
+
+    void lock(const Tid& tid, const Lock& lock);
     std::string staging_name(const Tid& tid) const { return id_ + '-' + text_of(tid); }
     void open_folder();
     void recover_id(Replay& replay);
@@ -106,11 +122,19 @@ class TransactionalFiles::Transactions {
     // the checkpoint, before the first plan is written.
     std::string id_;
     std::atomic<bool> is_id_logged_ = false;
-    LockTable locks_;
+    services::LockManager locks_;
     std::mutex mutex_;  // It guards the two maps.
     std::map<Tid, std::shared_ptr<State>> open_;
     std::map<Tid, std::shared_ptr<State>> unfinished_;  // They have committed.
 };
+
+void TransactionalFiles::Transactions::lock(const Tid& tid, const Lock& lock) {
+    const LockView view = LockView::of(lock.keys, lock.mode);
+    auto* const handler = HandlerTurns::Handler::current(tid);
+    if (handler != nullptr && !handler->try_take_turn(&locks_, view))
+        throw NeedsTurn{handler, lock};
+    (void)value_of(locks_.acquire(tid, view));
+}
 
 auto TransactionalFiles::Transactions::enlist(const Tid& tid) -> std::shared_ptr<State> {
     const Work work = value_of(owner_.enter(tid));
@@ -271,7 +295,8 @@ void TransactionalFiles::Transactions::recover(Replay& replay) {
         const auto state = open_[tid] = std::make_shared<State>(*this, tid);
         state->is_closed = true;
         state->vote = Vote::recoverable;
-        for (const Lock& lock : state->staging.locks()) locks_.restore(tid, lock);
+        for (const Lock& lock : state->staging.locks())
+            locks_.restore(tid, LockView::of(lock.keys, lock.mode));
     }
     for (const std::string& name : names) {
         const std::optional<Tid> tid = parse_tid(name.substr(name.find('-') + 1));

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "base/check.hpp"
+#include "base/handler_turns.hpp"
 
 namespace cinnabar::services {
 
@@ -39,6 +40,7 @@ void LockOwner::clear() {
     locks.clear();
     clear_for_reuse(is_in_queue);
     clear_for_reuse(cells);
+    clear_for_reuse(shared_claims);
     has_used_queue = is_wide = false;
 }
 
@@ -72,10 +74,15 @@ void LockManager::split(uint64_t begin, uint64_t end, LockMode mode, const Visit
 // --- Acquiring ----------------------------------------------------------------------------------
 
 Result<Work> LockManager::acquire(const Tid& tid, const LockView& lock) {
-    const bool is_reversed = lock.extent == LockView::Extent::bounded && lock.end < lock.begin;
-    Result<Work> work =
-        is_reversed ? fail(Errc::invalid_argument, "the range of a lock ends before it begins")
-                    : enter_(tid);
+    const auto enter = [&]() -> Result<Work> {
+        if (lock.extent == LockView::Extent::bounded && lock.end < lock.begin)
+            return fail(Errc::invalid_argument, "the range of a lock ends before it begins");
+        if (auto* const handler = HandlerTurns::Handler::current(tid); handler && !lock.is_empty())
+            if (auto taken = handler->take_turn(this, lock); !taken)
+                return fail(std::move(taken.error()));
+        return enter_(tid);
+    };
+    Result<Work> work = enter();
     if (work && !lock.is_empty()) acquire(work, request_for(lock));
     return work;
 }
@@ -114,8 +121,8 @@ bool LockManager::try_claim(const Work& work, const Request& request) {
     bool is_covered = false;
     const auto objects = [&](const Claim& other) {
         if (!other.overlaps(claim)) return false;
+        if (other.is_shared() && owner.has_used_queue) return true;  // It may be the owner's.
         if (other.owner != &owner) return conflict(other.mode, claim.mode);
-        if (other.index == Claim::kQueued) return true;  // Only the queue knows if it is granted.
         is_covered = is_covered || owner.locks[other.index].covers(request.lock);
         return is_covered;
     };
@@ -136,8 +143,7 @@ void LockManager::acquire_in_queue(Result<Work>& work, const Request& request) {
     const LockQueue::Age age{seniority.began, tid};
     const Lock lock = request.lock.to_lock();
     std::unique_lock guard = queue_.lock();
-    announce(age, request);
-    if (queue_.covers(tid, lock)) return;
+    if (!is_needed(age, request, lock)) return;
 
     bool has_waited = false;
     Result<void> verdict = queue_.acquire(age, seniority.is_distributed, lock, guard, [&] {
@@ -158,6 +164,13 @@ void LockManager::acquire_in_queue(Result<Work>& work, const Request& request) {
         std::construct_at(&work, fail(std::move(verdict.error())));
 }
 
+// Returns false if the transaction has the lock. A repeated request leaves no further claim.
+bool LockManager::is_needed(const LockQueue::Age& age, const Request& request, const Lock& lock) {
+    if (queue_.covers(age.tid, lock)) return false;
+    announce(age, request);
+    return !queue_.covers(age.tid, lock);
+}
+
 // Keeps conflicting requests from bypassing the queue, and moves conflicting locks into it.
 void LockManager::announce(const LockQueue::Age& age, const Request& request) {
     std::vector<std::pair<Tid, size_t>> rivals;
@@ -169,18 +182,16 @@ void LockManager::announce(const LockQueue::Age& age, const Request& request) {
         if (!owner.age.tid) owner.age = age;
         owner.has_used_queue = true;
         if (request.range) {
-            const Claim claim{&owner, *request.range, Claim::kQueued, request.lock.mode};
-            owner.cells.push_back(claim.range.cell);
-            const bool is_new = claims_.add(claim, [&](const Claim& other) {
-                const bool is_own = other.owner == &owner,
-                           is_queued = other.index == Claim::kQueued;
-                if (!is_queued && other.overlaps(claim) &&
-                    (is_own || conflict(other.mode, claim.mode)))
+            const Claim claim{nullptr, *request.range, 0, request.lock.mode};
+            // The list grows first, so that it cannot run out of memory after the claim is added.
+            owner.shared_claims.push_back(claim);
+            owner.shared_claims.pop_back();
+            claims_.join(claim, [&](const Claim& other) {
+                if (!other.is_shared() && other.overlaps(claim) &&
+                    (other.owner == &owner || conflict(other.mode, claim.mode)))
                     rivals.emplace_back(other.owner->age.tid, other.index);
-                return is_own && is_queued && other.mode >= claim.mode &&
-                       other.range.begin <= claim.range.begin && claim.range.end <= other.range.end;
             });
-            if (!is_new) owner.cells.pop_back();
+            owner.shared_claims.push_back(claim);
         } else if (!std::exchange(owner.is_wide, true)) {
             is_first_wide = wide_owners_++ == 0;
         }
@@ -233,8 +244,7 @@ void LockManager::restore(const Tid& tid, uint64_t begin, uint64_t end, LockMode
 void LockManager::restore(const Tid& tid, const Request& request) {
     const Lock lock = request.lock.to_lock();
     const std::unique_lock guard = queue_.lock();
-    announce({{}, tid}, request);
-    if (queue_.covers(tid, lock)) return;
+    if (!is_needed({{}, tid}, request, lock)) return;
     queue_.grant({{}, tid}, lock);
     note_grant(tid, request.lock);
 }
@@ -245,6 +255,7 @@ void LockManager::release(const Tid& tid) {
     const LockOwner* const owner = shard.states.find(tid);
     if (owner == nullptr) return;
     for (const uint64_t cell : owner->cells) claims_.remove(cell, *owner);
+    for (const Claim& claim : owner->shared_claims) claims_.leave(claim);
     const bool has_used_queue = owner->has_used_queue, is_wide = owner->is_wide;
     shard.states.erase(tid);
     owner_guard.unlock();
@@ -255,6 +266,12 @@ void LockManager::release(const Tid& tid) {
     if (!is_wide) return;
     CNB_CHECK(wide_owners_ > 0, {"transaction", tid.sequence});
     --wide_owners_;
+}
+
+std::vector<Lock> LockManager::held(const Tid& tid, size_t skip) {
+    std::vector<Lock> locks;
+    for_each_held(tid, skip, [&](const LockView& lock) { locks.push_back(lock.to_lock()); });
+    return locks;
 }
 
 size_t LockManager::waiting() const {

@@ -15,8 +15,8 @@
 #include <optional>
 #include <vector>
 
+#include "base/lock_list.hpp"
 #include "services/locks/claims.hpp"
-#include "services/locks/lock_list.hpp"
 #include "services/locks/lock_queue.hpp"
 #include "services/transaction_states.hpp"
 
@@ -27,7 +27,8 @@ struct LockOwner {
     LockQueue::Age age;  // It does not change while the owner has claims.
     LockList locks;
     std::vector<uint8_t> is_in_queue;  // For each lock.
-    std::vector<uint64_t> cells;       // Those in which it has claims.
+    std::vector<uint64_t> cells;       // Those in which it has claims of its own.
+    std::vector<Claim> shared_claims;
     size_t first_unmoved = 0;          // All locks before this one are in the queue.
     bool has_used_queue = false;
     bool is_wide = false;
@@ -44,9 +45,10 @@ class LockManager {
                          std::chrono::milliseconds patience = LockTable::kPatience)
         : enter_(std::move(enter)), queue_(patience) {}
 
+    // In a handler, it first takes the handler's turn on the keys (base/handler_turns.hpp).
     Result<Work> acquire(const Tid& tid, const LockView& lock);
     void restore(const Tid& tid, const LockView& lock);
-    // The same for the addresses from `begin` up to, but without, `end`.
+    // The same for the addresses from `begin` up to, but without, `end`. They take no turns.
     Result<Work> acquire(const Tid& tid, uint64_t begin, uint64_t end, LockMode mode);
     // Returns false if it needs acquire(). It may have locked a first part of the range then.
     bool try_acquire(const Work& work, uint64_t begin, uint64_t end, LockMode mode);
@@ -63,6 +65,7 @@ class LockManager {
         for (; owner != nullptr && index < owner->locks.size(); ++index) visit(owner->locks[index]);
         return index - skip;
     }
+    std::vector<Lock> held(const Tid& tid, size_t skip = 0);
     size_t waiting() const;
 
   private:
@@ -81,6 +84,7 @@ class LockManager {
     void acquire_in_queue(Result<Work>& work, const Request& request);
     void restore(const Tid& tid, const Request& request);
     // The caller of these holds the queue's mutex.
+    bool is_needed(const LockQueue::Age& age, const Request& request, const Lock& lock);
     void announce(const LockQueue::Age& age, const Request& request);
     void move_to_queue(LockOwner& owner, size_t index);
     void note_grant(const Tid& tid, const LockView& lock);

@@ -5,6 +5,7 @@
 
 #include "base/blocking.hpp"
 #include "base/check.hpp"
+#include "base/lock_list.hpp"
 
 namespace cinnabar::services {
 
@@ -18,6 +19,56 @@ LockQueue::Graph& LockQueue::Graph::of_this_process() {
     return current.compare_exchange_strong(graph, fresh.get()) ? *fresh.release() : *graph;
 }
 
+// --- Lines --------------------------------------------------------------------------------------
+
+LockQueue::Lines& LockQueue::lines_for(const KeyRange& keys) {
+    const bool is_single = LockView::of(keys, {}).extent == LockView::Extent::single_key;
+    return is_single ? key_lines_ : range_lines_;
+}
+
+// Calls `visit` with the lines that overlap the keys, until it returns true.
+template <class Visit>
+bool LockQueue::any_line(const KeyRange& keys, const Visit& visit) const {
+    const LockView wanted = LockView::of(keys, {});
+    for (auto line = key_lines_.lower_bound(keys.begin);
+         line != key_lines_.end() && wanted.contains(line->first.begin); ++line)
+        if (visit(line->second)) return true;
+    return std::ranges::any_of(range_lines_, [&](const auto& line) {
+        return wanted.overlaps(LockView::of(line.first, {})) && visit(line.second);
+    });
+}
+
+void LockQueue::enqueue(Waiter& waiter) {
+    // A cycle needs a request that waits for this transaction. A later one searches for itself.
+    const Tid& tid = waiter.age.tid;
+    waiter.may_be_in_cycle = graph_.waiters.contains(tid) ||
+                             std::ranges::any_of(graph_.tables, [&](const LockQueue* table) {
+                                 return table->is_awaited(tid);
+                             });
+    Line& line = lines_for(waiter.lock.keys)[waiter.lock.keys];
+    waiter.line = &line;
+    waiter.place = line.waiters.insert(line.waiters.end(), &waiter);
+    line.exclusive += waiter.lock.mode == LockMode::exclusive ? 1 : 0;
+    line.skipping += waiter.skips_queue ? 1 : 0;
+    graph_.waiters.emplace(tid, &waiter);
+    if (waiting_++ == 0) graph_.tables.insert(this);
+}
+
+void LockQueue::dismiss(Waiter& waiter, Result<void> verdict) {
+    CNB_CHECK(!waiter.verdict, {"transaction", waiter.age.tid.sequence});
+    Line& line = *std::exchange(waiter.line, nullptr);
+    line.waiters.erase(waiter.place);
+    line.exclusive -= waiter.lock.mode == LockMode::exclusive ? 1 : 0;
+    line.skipping -= waiter.skips_queue ? 1 : 0;
+    if (line.waiters.empty()) lines_for(waiter.lock.keys).erase(waiter.lock.keys);
+    auto entry = graph_.waiters.equal_range(waiter.age.tid).first;
+    while (entry->second != &waiter) ++entry;
+    graph_.waiters.erase(entry);
+    if (--waiting_ == 0) graph_.tables.erase(this);
+    waiter.verdict = std::move(verdict);
+    waiter.woken.notify_one();
+}
+
 // --- The waits-for graph ------------------------------------------------------------------------
 
 // A request waits for conflicting holders and for conflicting requests before it in the queue.
@@ -29,17 +80,22 @@ bool LockQueue::any_blocker(const Waiter& waiter, const Visit& visit) const {
         }))
         return true;
     if (waiter.skips_queue) return false;
-    for (auto place = std::make_reverse_iterator(waiter.place); place != queue_.rend(); ++place) {
-        const Waiter& earlier = **place;
-        if (earlier.age.tid == tid || !conflict(earlier.lock, waiter.lock)) continue;
-        if (visit(earlier.age)) return true;
-        // That request leads to all earlier ones, so a queue for one key has a linear number of
-        // edges.
-        if (!earlier.skips_queue && earlier.lock.mode == LockMode::exclusive &&
-            earlier.lock.keys == waiter.lock.keys)
-            break;
-    }
-    return false;
+    return any_line(waiter.lock.keys, [&](const Line& line) {
+        if (waiter.lock.mode == LockMode::shared && line.exclusive == 0) return false;
+        if (line.waiters.front()->arrival >= waiter.arrival) return false;
+        const std::list<Waiter*>::const_iterator after =
+            &line == waiter.line ? waiter.place : line.waiters.cend();
+        for (auto place = std::reverse_iterator(after); place != line.waiters.rend(); ++place) {
+            const Waiter& earlier = **place;
+            if (earlier.arrival > waiter.arrival || earlier.age.tid == tid ||
+                !conflict(earlier.lock.mode, waiter.lock.mode))
+                continue;
+            if (visit(earlier.age)) return true;
+            // That request leads to all earlier ones, so a line has a linear number of edges.
+            if (!earlier.skips_queue && earlier.lock.mode == LockMode::exclusive) break;
+        }
+        return false;
+    });
 }
 
 // Returns whether `from` waits, directly or not, for a transaction that passes the test.
@@ -63,18 +119,22 @@ bool LockQueue::is_blocked(const Waiter& waiter) const {
 
 // Queueing such a transaction after the requests that wait for it would be a needless deadlock.
 bool LockQueue::is_awaited(const Tid& tid) const {
-    return !queue_.empty() && owners_.contains(tid) &&
-           std::ranges::any_of(queue_, [&](const Waiter* waiter) {
-               return granted_.any_conflict(waiter->lock,
-                                            [&](const Tid& holder) { return holder == tid; });
-           });
+    if (waiting_ == 0 || !owners_.contains(tid)) return false;
+    const auto waits_for_it = [&](const Lines::value_type& line) {
+        const LockMode mode = line.second.exclusive > 0 ? LockMode::exclusive : LockMode::shared;
+        return granted_.any_conflict({line.first, mode},
+                                     [&](const Tid& holder) { return holder == tid; });
+    };
+    return std::ranges::any_of(key_lines_, waits_for_it) ||
+           std::ranges::any_of(range_lines_, waits_for_it);
 }
 
 void LockQueue::break_deadlocks(Waiter& waiter) {
-    while (!waiter.verdict) {
+    while (!waiter.verdict && waiter.may_be_in_cycle) {
         Search cycle;
-        if (!reaches(waiter, cycle, [&](const Age& age) { return age.tid == waiter.age.tid; }))
-            return;
+        waiter.may_be_in_cycle =
+            reaches(waiter, cycle, [&](const Age& age) { return age.tid == waiter.age.tid; });
+        if (!waiter.may_be_in_cycle) return;
         Waiter* victim = &waiter;
         std::string members;
         for (Waiter* member : cycle.path) {
@@ -116,32 +176,47 @@ void LockQueue::grant(const Age& age, const Lock& lock) {
     granted_.add(age.tid, lock);
     // If the transaction waits in another thread, its new lock may have closed a cycle.
     const auto [first, last] = graph_.waiters.equal_range(age.tid);
-    for (auto other = first; other != last; ++other) other->second->woken.notify_one();
-}
-
-void LockQueue::grant_waiters() {
-    for (auto place = queue_.begin(); place != queue_.end();) {
-        Waiter& waiter = **place++;
-        if (is_blocked(waiter)) continue;
-        dismiss(waiter, {});
-        grant(waiter.age, waiter.lock);
+    for (auto other = first; other != last; ++other) {
+        other->second->may_be_in_cycle = true;
+        other->second->woken.notify_one();
     }
 }
 
-void LockQueue::dismiss(Waiter& waiter, Result<void> verdict) {
-    CNB_CHECK(!waiter.verdict, {"transaction", waiter.age.tid.sequence});
-    queue_.erase(waiter.place);
-    auto entry = graph_.waiters.equal_range(waiter.age.tid).first;
-    while (entry->second != &waiter) ++entry;
-    graph_.waiters.erase(entry);
-    waiter.verdict = std::move(verdict);
-    waiter.woken.notify_one();
+// Only lines that overlap the freed keys can advance. The line with the oldest request goes first.
+void LockQueue::grant_waiters(std::span<const Lock> freed) {
+    if (waiting_ == 0) return;
+    std::map<uint64_t, const Line*> lines;
+    for (const Lock& lock : freed)
+        any_line(lock.keys, [&](const Line& line) {
+            lines.emplace(line.waiters.front()->arrival, &line);
+            return false;
+        });
+    for (const auto& [arrival, line] : lines) grant_in(*line);
+}
+
+// An exclusive request that waits blocks all later ones, except those that skip the queue. The line
+// is destroyed when its last request is granted.
+void LockQueue::grant_in(const Line& line) {
+    size_t skipping = line.skipping;
+    bool is_closed = false;
+    auto place = line.waiters.begin();
+    for (size_t left = line.waiters.size(); left > 0 && (!is_closed || skipping > 0); --left) {
+        Waiter& waiter = **place++;
+        skipping -= waiter.skips_queue ? 1 : 0;
+        if (is_closed && !waiter.skips_queue) continue;
+        if (is_blocked(waiter)) {
+            is_closed |= waiter.lock.mode == LockMode::exclusive;
+        } else {
+            dismiss(waiter, {});
+            grant(waiter.age, waiter.lock);
+        }
+    }
 }
 
 void LockQueue::abort(Waiter& victim, const std::string& why) {
     dismiss(victim, fail(Errc::aborted, "transaction " + text_of(victim.age.tid) +
                                             " must abort, and can be retried: " + why));
-    grant_waiters();
+    grant_waiters({&victim.lock, 1});
 }
 
 // --- The interface ------------------------------------------------------------------------------
@@ -150,13 +225,12 @@ Result<void> LockQueue::acquire(const Age& age, bool is_distributed, const Lock&
                                 std::unique_lock<std::mutex>& guard,
                                 const std::function<void()>& before_wait) {
     CNB_CHECK(guard.mutex() == &graph_.mutex && guard.owns_lock());
-    Waiter waiter{*this, age, lock, is_distributed, is_awaited(age.tid), queue_.end()};
+    Waiter waiter{*this, age, lock, is_distributed, is_awaited(age.tid), ++arrivals_};
     if (!is_blocked(waiter)) {
         grant(age, lock);
         return {};
     }
-    waiter.place = queue_.insert(queue_.end(), &waiter);
-    graph_.waiters.emplace(age.tid, &waiter);
+    enqueue(waiter);
     guard.unlock();
     before_wait();
     guard.lock();
@@ -165,14 +239,18 @@ Result<void> LockQueue::acquire(const Age& age, bool is_distributed, const Lock&
 }
 
 void LockQueue::release(const Tid& tid) {
-    for (auto place = queue_.begin(); place != queue_.end();)
-        if (Waiter& waiter = **place++; waiter.age.tid == tid)
-            dismiss(waiter, fail(Errc::aborted, "transaction " + text_of(tid) +
-                                                    " ended while it waited for a lock, by its "
-                                                    "deadline or an abort"));
-    if (const auto owner = owners_.extract(tid))
-        for (const Lock& lock : owner.mapped().locks) granted_.remove(tid, lock.keys);
-    grant_waiters();
+    auto owner = owners_.extract(tid);
+    std::vector<Lock> freed = owner ? std::move(owner.mapped().locks) : std::vector<Lock>();
+    for (const Lock& lock : freed) granted_.remove(tid, lock.keys);
+    for (auto [entry, last] = graph_.waiters.equal_range(tid); entry != last;) {
+        Waiter& waiter = *entry++->second;
+        if (&waiter.table != this) continue;
+        freed.push_back(waiter.lock);
+        dismiss(waiter, fail(Errc::aborted, "transaction " + text_of(tid) +
+                                                " ended while it waited for a lock, by its "
+                                                "deadline or an abort"));
+    }
+    grant_waiters(freed);
 }
 
 }  // namespace cinnabar::services

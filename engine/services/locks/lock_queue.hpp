@@ -1,6 +1,9 @@
 // The locks of one table that may conflict with a waiting request, the queue of those requests, and
 // the detection of deadlocks. All queues of a process share one waits-for graph and its mutex. The
 // caller of any other method than lock() holds that mutex.
+//
+// The requests for the same keys form a *line*. Requests are granted in the order of their arrival,
+// across lines too. The cost of an arrival or a release does not grow with the length of a line.
 #pragma once
 
 #include <unistd.h>
@@ -9,11 +12,13 @@
 #include <condition_variable>
 #include <functional>
 #include <list>
+#include <map>
 #include <mutex>
+#include <span>
 #include <unordered_map>
 #include <unordered_set>
 
-#include "services/locks/granted_locks.hpp"
+#include "base/granted_locks.hpp"
 
 namespace cinnabar::services {
 
@@ -49,13 +54,29 @@ class LockQueue {
     void release(const Tid& tid);
 
     bool covers(const Tid& tid, const Lock& lock) const { return granted_.covers(tid, lock); }
-    size_t waiting() const { return queue_.size(); }
+    size_t waiting() const { return waiting_; }
 
   private:
     struct Owner {
         Began began;
         std::vector<Lock> locks;
     };
+    struct Waiter;
+    struct Line {
+        std::list<Waiter*> waiters;  // The oldest is first. A line is never empty.
+        size_t exclusive = 0;        // So many of them want an exclusive lock,
+        size_t skipping = 0;         // and so many skip the queue.
+    };
+    struct ByKeys {
+        using is_transparent = void;
+        bool operator()(const KeyRange& one, const KeyRange& other) const {
+            return std::tie(one.begin, one.end) < std::tie(other.begin, other.end);
+        }
+        bool operator()(const KeyRange& one, const std::string& key) const {
+            return one.begin < key;
+        }
+    };
+    using Lines = std::map<KeyRange, Line, ByKeys>;
     // It is on the stack of the waiting thread.
     struct Waiter {
         LockQueue& table;
@@ -63,7 +84,10 @@ class LockQueue {
         const Lock& lock;
         bool is_distributed;
         bool skips_queue;
+        uint64_t arrival;
+        Line* line = nullptr;  // Null until it is in the queue.
         std::list<Waiter*>::iterator place = {};
+        bool may_be_in_cycle = false;              // Otherwise the graph need not be searched.
         std::optional<Result<void>> verdict = {};  // Set when it leaves the queue.
         std::condition_variable woken = {};
     };
@@ -73,6 +97,7 @@ class LockQueue {
         const pid_t process = ::getpid();
         std::mutex mutex;
         std::unordered_multimap<Tid, Waiter*> waiters;
+        std::unordered_set<const LockQueue*> tables;  // Those that have waiters.
     };
     // A search of the graph. `path` leads from its start to the last visited transaction.
     struct Search {
@@ -80,13 +105,18 @@ class LockQueue {
         std::unordered_set<Tid> seen = {};
     };
 
+    Lines& lines_for(const KeyRange& keys);
+    template <class Visit>
+    bool any_line(const KeyRange& keys, const Visit& visit) const;
     template <class Visit>
     bool any_blocker(const Waiter& waiter, const Visit& visit) const;
     template <class Test>
     bool reaches(Waiter& from, Search& search, const Test& test) const;
     bool is_blocked(const Waiter& waiter) const;
     bool is_awaited(const Tid& tid) const;
-    void grant_waiters();
+    void grant_waiters(std::span<const Lock> freed);
+    void grant_in(const Line& line);
+    void enqueue(Waiter& waiter);
     void dismiss(Waiter& waiter, Result<void> verdict);
     void abort(Waiter& victim, const std::string& why);
     void break_deadlocks(Waiter& waiter);
@@ -94,9 +124,11 @@ class LockQueue {
 
     const std::chrono::milliseconds patience_;
     Graph& graph_;
-    GrantedLocks granted_;
+    GrantedLocks<Tid> granted_;
     std::unordered_map<Tid, Owner> owners_;
-    std::list<Waiter*> queue_;
+    Lines key_lines_, range_lines_;  // The first are for single keys.
+    size_t waiting_ = 0;
+    uint64_t arrivals_ = 0;
 };
 
 }  // namespace cinnabar::services

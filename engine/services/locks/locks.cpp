@@ -20,19 +20,16 @@ LockTable::LockTable(Enter enter, std::chrono::milliseconds patience)
 LockTable::~LockTable() = default;
 
 Result<Work> LockTable::acquire(const Tid& tid, const Lock& lock) {
-    return manager_->acquire(tid, services::LockView::of(lock.keys, lock.mode));
+    return manager_->acquire(tid, LockView::of(lock.keys, lock.mode));
 }
 void LockTable::restore(const Tid& tid, const Lock& lock) {
-    manager_->restore(tid, services::LockView::of(lock.keys, lock.mode));
+    manager_->restore(tid, LockView::of(lock.keys, lock.mode));
 }
 void LockTable::release(const Tid& tid) {
     manager_->release(tid);
 }
 std::vector<Lock> LockTable::held(const Tid& tid, size_t skip) const {
-    std::vector<Lock> locks;
-    manager_->for_each_held(
-        tid, skip, [&](const services::LockView& lock) { locks.push_back(lock.to_lock()); });
-    return locks;
+    return manager_->held(tid, skip);
 }
 size_t LockTable::waiting() const {
     return manager_->waiting();

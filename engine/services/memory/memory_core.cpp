@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "base/check.hpp"
+#include "base/handler_turns.hpp"
 #include "services/log_space.hpp"
 #include "services/state/state_format.hpp"
 
@@ -114,6 +115,9 @@ void Memory::prepare_edit() {
 }
 
 MemoryEdit Memory::edit(const Tid& tid, Restore restore, bool is_lazy) {
+    // A transaction has one edit at a time, so its handlers take turns on the whole memory.
+    if (auto* const handler = HandlerTurns::Handler::current(tid))
+        value_of(handler->take_turn(this, kAllKeys));
     prepare_edit();
     Work work = value_of(owner_.enter(tid));
     auto& shard = open_.of(tid);

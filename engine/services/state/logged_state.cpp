@@ -12,7 +12,6 @@
 
 namespace cinnabar {
 
-using services::LockView;
 using services::PendingWrites;
 
 namespace {
@@ -106,7 +105,7 @@ Result<void> LoggedState::read(const Tid& tid, const KeyRange& keys, const Look&
 Result<void> LoggedState::look_up(const Tid& tid, const KeyRange& keys, const LookUp& look,
                                   LockMode mode) {
     return read_with(tid, keys, mode, [&](PendingWrites* own) {
-        look(own == nullptr ? std::vector<const Fields*>()
+        look(own == nullptr ? std::span<const Fields* const>()
                             : own->records_for(LockView::of(keys, mode)));
     });
 }

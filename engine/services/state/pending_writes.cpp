@@ -1,6 +1,5 @@
 #include "services/state/pending_writes.hpp"
 
-#include <algorithm>
 #include <utility>
 
 #include "base/check.hpp"
@@ -11,6 +10,7 @@ namespace cinnabar::services {
 namespace {
 
 constexpr size_t kDeferredBytesMax = 2048;
+constexpr size_t kScannedRecordsMax = 32;
 
 }  // namespace
 
@@ -30,15 +30,19 @@ Result<void> PendingWrites::add(Work& work, LockManager& locks, const LockView& 
             return done;
         }
     logged_locks_ += new_locks;
-    keys_.push_back(keys);
-    records_.push_back(std::move(record));
+    push_back(keys, std::move(record));
     return {};
 }
 
 void PendingWrites::restore(Fields record, size_t locks) {
     CNB_CHECK(ends_.empty());
     logged_locks_ += locks;
-    keys_.push_back({.begin = {}, .end = {}, .extent = LockView::Extent::unbounded});
+    push_back(kAllKeys, std::move(record));
+}
+
+void PendingWrites::push_back(const LockView& keys, Fields&& record) {
+    if (records_.size() == records_.capacity()) index_.reset();
+    keys_.push_back(keys);
     records_.push_back(std::move(record));
 }
 
@@ -80,23 +84,17 @@ void PendingWrites::clear() {
     forget_unlogged();
 }
 
-std::vector<const Fields*> PendingWrites::records_for(const LockView& keys) {
-    if (records_.empty()) return {};
-    if (!index_) index_ = std::make_unique<Index>();
-    for (size_t& next = index_->records; next < records_.size(); ++next) {
-        if (keys_[next].extent == LockView::Extent::single_key)
-            index_->by_key.emplace(keys_[next].begin, next);
-        else
-            index_->with_ranges.push_back(next);
+std::span<const Fields* const> PendingWrites::records_for(const LockView& keys) {
+    // A short transaction does not pay for an index.
+    if (records_.size() <= kScannedRecordsMax) {
+        scanned_.clear();
+        for (size_t i = 0; i < records_.size(); ++i)
+            if (keys_[i].overlaps(keys)) scanned_.push_back(&records_[i]);
+        return scanned_;
     }
-    std::vector<const Fields*> found;
-    for (auto entry = index_->by_key.lower_bound(keys.begin);
-         entry != index_->by_key.end() && keys.contains(entry->first); ++entry)
-        found.push_back(&records_[entry->second]);
-    for (const size_t index : index_->with_ranges)
-        if (keys_[index].overlaps(keys)) found.push_back(&records_[index]);
-    std::ranges::sort(found);
-    return found;
+    if (!index_) index_ = std::make_unique<WrittenRanges>();
+    for (size_t i = index_->size(); i < records_.size(); ++i) index_->add(keys_[i], records_[i]);
+    return index_->find(keys);
 }
 
 }  // namespace cinnabar::services

@@ -2,7 +2,6 @@
 // The mutex of the transaction's shard guards it.
 #pragma once
 
-#include <map>
 #include <memory>
 #include <span>
 #include <string>
@@ -10,6 +9,7 @@
 
 #include "cinnabar/logged_state.hpp"
 #include "services/locks/lock_manager.hpp"
+#include "services/state/written_ranges.hpp"
 
 namespace cinnabar::services {
 
@@ -27,28 +27,24 @@ class PendingWrites {
     void clear();
 
     std::span<const Fields> records() const { return records_; }
-    // Returns those that were written under one of these keys, oldest first.
-    std::vector<const Fields*> records_for(const LockView& keys);
+    // Returns those that were written under one of these keys, oldest first. The result is valid
+    // until the next call.
+    std::span<const Fields* const> records_for(const LockView& keys);
     size_t logged_locks() const { return logged_locks_; }
 
     // The participant's mutex guards this, so that it changes together with the state.
     bool is_applied = false;
 
   private:
-    // It is built by the first call that needs it.
-    struct Index {
-        std::multimap<std::string, size_t, std::less<>> by_key;
-        std::vector<size_t> with_ranges;
-        size_t records = 0;
-    };
-
+    void push_back(const LockView& keys, Fields&& record);
     Bytes unlogged_record(size_t index) const;
     Result<void> append_unlogged(Work& work);
     void forget_unlogged();
 
     std::vector<Fields> records_;
     LockList keys_;  // For each record.
-    std::unique_ptr<Index> index_;
+    // A look-up builds it or brings it up to date. It is dropped when the records move.
+    std::unique_ptr<WrittenRanges> index_;
     size_t logged_locks_ = 0;  // The encoded records name so many of the transaction's locks.
 
     // Encoded records, their ends, and the first of them that the log does not have.
@@ -58,6 +54,7 @@ class PendingWrites {
     // These only keep their memory between calls.
     ByteBuffer encoded_locks_;
     std::vector<Bytes> attached_;
+    std::vector<const Fields*> scanned_;
 };
 
 }  // namespace cinnabar::services

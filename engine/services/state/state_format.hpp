@@ -17,8 +17,8 @@
 #include <vector>
 
 #include "base/byte_buffer.hpp"
+#include "base/lock_list.hpp"
 #include "cinnabar/logged_state.hpp"
-#include "services/locks/lock_list.hpp"
 
 namespace cinnabar::services {
 

@@ -114,6 +114,8 @@ class GrpcNode {
     // The transaction of a call that is handled in this context. Errors: not_found (it belongs to
     // none); ended, aborted (it has come too late), invalid_argument, permission (it is not what it
     // says); over_limit, unavailable (this node drains). Then it must leave no effect.
+    // After a success, the calling thread works for this call: if the call is unary, it takes turns
+    // with the transaction's other calls that lock the same keys.
     Result<Tid> current(const grpc::ServerContextBase& context) const;
     // For Breadcrumbs that outlast that transaction: one that stands as long as the session with
     // the calling process does, and then aborts. One thread of a call at a time. Errors: as

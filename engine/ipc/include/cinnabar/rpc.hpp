@@ -2,7 +2,8 @@
 // handlers by name, and other nodes call them with bytes. engine/doc/RPC.md has an example.
 //
 // Threads. Any thread may call any method of RpcNode. Handlers run concurrently, in threads of the
-// node, and may block and call other nodes.
+// node, and may block and call other nodes. Those of one transaction that lock the same keys run in
+// turn.
 // Ownership. Transactions and RpcCalls end before their node. What a handler uses outlives the
 // node. In a forked child, calls fail with `forked`, and destructors leave the parent's sessions
 // alone.

@@ -12,18 +12,14 @@
 
 #include "cinnabar/locks.hpp"
 
-namespace cinnabar::services {
+namespace cinnabar {
 
 inline bool conflict(LockMode one, LockMode other) {
     return one == LockMode::exclusive || other == LockMode::exclusive;
 }
 
-inline bool conflict(const Lock& one, const Lock& other) {
-    return conflict(one.mode, other.mode) && (!one.keys.end || other.keys.begin < *one.keys.end) &&
-           (!other.keys.end || one.keys.begin < *other.keys.end);
-}
-
-// No range that is passed to it is empty.
+// An Id names a holder. No range that is passed to it is empty.
+template <class Id>
 class GrantedLocks {
   public:
     // Calls `visit` with the holders of conflicting locks, some of them repeatedly, until it
@@ -32,41 +28,42 @@ class GrantedLocks {
     bool any_conflict(const Lock& lock, const Visit& visit) const {
         return any_interval(lock.keys, [&](const Holders& holders) {
             return std::ranges::any_of(holders, [&](const Holder& holder) {
-                return conflict(holder.mode, lock.mode) && visit(holder.tid);
+                return conflict(holder.mode, lock.mode) && visit(holder.id);
             });
         });
     }
 
-    bool covers(const Tid& tid, const Lock& lock) const {
+    bool covers(const Id& id, const Lock& lock) const {
         return !any_interval(lock.keys, [&](const Holders& holders) {
-            const auto own = std::ranges::find(holders, tid, &Holder::tid);
+            const auto own = std::ranges::find(holders, id, &Holder::id);
             return own == holders.end() || own->mode < lock.mode;
         });
     }
 
-    void add(const Tid& tid, const Lock& lock) {
+    void add(const Id& id, const Lock& lock) {
         const auto first = split_at(lock.keys.begin);
         const auto last = lock.keys.end ? split_at(*lock.keys.end) : intervals_.end();
         for (auto interval = first; interval != last; ++interval) {
             Holders& holders = interval->second;
-            const auto own = std::ranges::find(holders, tid, &Holder::tid);
+            const auto own = std::ranges::find(holders, id, &Holder::id);
             if (own == holders.end())
-                holders.push_back({tid, lock.mode});
+                holders.push_back({id, lock.mode});
             else
                 own->mode = std::max(own->mode, lock.mode);
         }
+        // A range that grows with each request would otherwise leave an interval for each.
+        for (auto interval = first; interval != last;) interval = merge_with_previous(interval);
+        if (last != intervals_.end()) merge_with_previous(last);
     }
 
-    // The transaction also loses adjacent keys, so remove all of its ranges together.
-    void remove(const Tid& tid, const KeyRange& keys) {
+    // The holder also loses adjacent keys, so remove all of its ranges together.
+    void remove(const Id& id, const KeyRange& keys) {
         auto interval = std::prev(intervals_.upper_bound(keys.begin));
         for (bool is_inside = true; is_inside && interval != intervals_.end();) {
             is_inside = !keys.end || interval->first < *keys.end;
             if (is_inside)
-                std::erase_if(interval->second, [&](const Holder& one) { return one.tid == tid; });
-            const bool is_redundant =
-                interval != intervals_.begin() && std::prev(interval)->second == interval->second;
-            interval = is_redundant ? intervals_.erase(interval) : std::next(interval);
+                std::erase_if(interval->second, [&](const Holder& one) { return one.id == id; });
+            interval = merge_with_previous(interval);
         }
     }
 
@@ -74,13 +71,14 @@ class GrantedLocks {
 
   private:
     struct Holder {
-        Tid tid;
+        Id id;
         LockMode mode;
         friend bool operator==(const Holder&, const Holder&) = default;
     };
     using Holders = std::vector<Holder>;
     // An interval reaches from its key to the next one. The first key is always the empty string.
     using Intervals = std::map<std::string, Holders>;
+    using Position = typename Intervals::iterator;
 
     template <class Test>
     bool any_interval(const KeyRange& keys, const Test& test) const {
@@ -90,7 +88,14 @@ class GrantedLocks {
         return false;
     }
 
-    Intervals::iterator split_at(const std::string& key) {
+    // Removes the interval's start if the previous one has the same holders. Returns the next one.
+    Position merge_with_previous(Position interval) {
+        const bool is_redundant =
+            interval != intervals_.begin() && std::prev(interval)->second == interval->second;
+        return is_redundant ? intervals_.erase(interval) : std::next(interval);
+    }
+
+    Position split_at(const std::string& key) {
         const auto next = intervals_.upper_bound(key);
         const auto containing = std::prev(next);
         if (containing->first == key) return containing;
@@ -100,4 +105,4 @@ class GrantedLocks {
     Intervals intervals_ = {{"", {}}};
 };
 
-}  // namespace cinnabar::services
+}  // namespace cinnabar

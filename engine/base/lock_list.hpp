@@ -9,7 +9,7 @@
 #include "base/tid_map.hpp"
 #include "cinnabar/locks.hpp"
 
-namespace cinnabar::services {
+namespace cinnabar {
 
 struct LockView {
     enum class Extent : uint8_t { single_key, bounded, unbounded };
@@ -47,6 +47,8 @@ struct LockView {
                 (extent == Extent::bounded && other.extent == extent && other.end <= end));
     }
 };
+
+inline constexpr LockView kAllKeys{{}, {}, LockView::Extent::unbounded, LockMode::exclusive};
 
 // A view from it is valid until the list changes.
 class LockList {
@@ -87,4 +89,4 @@ class LockList {
     std::vector<Entry> entries_;
 };
 
-}  // namespace cinnabar::services
+}  // namespace cinnabar
