@@ -21,6 +21,10 @@ void take_node_options(NodeOptions& options, const cnb_node_options& stated) {
             const InCallback inside(InCallback::a_node);
             stated.on_alarm(stated.context, what.c_str());
         };
+    if (stated.on_notice != nullptr && !options.on_notice)
+        options.on_notice = [stated](const std::string& what) {
+            stated.on_notice(stated.context, what.c_str());
+        };
 }
 
 std::optional<std::chrono::milliseconds> deadline_from(uint32_t deadline_ms) {
@@ -34,8 +38,9 @@ std::optional<std::chrono::milliseconds> deadline_from(uint32_t deadline_ms) {
 constinit const Kind kParticipant{"participant"};
 constinit const Kind HeldNode::kKind{.name = "node", .has_threads = true};
 
-void open_node(const cnb_node_options& stated, NodeOptions options, cnb_node*& place,
+void open_node(const cnb_node_options* given, NodeOptions options, cnb_node*& place,
                const std::function<void(const NodeOptions&, HeldNode&)>& open) {
+    const cnb_node_options stated = grown_options_of(given, offsetof(cnb_node_options, on_notice));
     take_node_options(options, stated);
     auto held = std::make_unique<HeldNode>();
     try {
@@ -64,7 +69,7 @@ extern "C" {
 int32_t cnb_node_open(const char* path, const cnb_node_options* options, cnb_node** node) {
     return guarded([&] {
         cnb_node*& place = place_for(node);
-        open_node(options_of(options), {}, place, [&](const NodeOptions& all, HeldNode& held) {
+        open_node(options, {}, place, [&](const NodeOptions& all, HeldNode& held) {
             held.value =
                 must(path != nullptr ? Node::open(path, all) : Node::open_without_log(all));
         });

@@ -74,7 +74,7 @@ struct HeldNode final : Object {
 };
 
 // Completes the options from `stated`, and has `open` set the value of a new handle.
-void open_node(const cnb_node_options& stated, NodeOptions options, cnb_node*& place,
+void open_node(const cnb_node_options* given, NodeOptions options, cnb_node*& place,
                const std::function<void(const NodeOptions&, HeldNode&)>& open);
 
 cnb_node* node_of(Member& member);

@@ -138,7 +138,7 @@ int32_t cnb_rpc_open(const char* path, const cnb_node_options* options, const cn
                 stated.on_notice(stated.context, what.c_str());
             };
         const RpcOptions calls = rpc_options_of(stated);
-        open_node(options_of(options), own, place, [&](const NodeOptions& all, HeldNode& held) {
+        open_node(options, own, place, [&](const NodeOptions& all, HeldNode& held) {
             const std::shared_ptr<RpcNode> opened =
                 must(path != nullptr ? RpcNode::open(path, all, calls)
                                      : RpcNode::open_without_log(all, calls));

@@ -5,6 +5,7 @@ cinnabar_room(node
             records.cpp recovery.cpp relocation.cpp status.cpp threads.cpp trail.cpp
             checkpoints.cpp commit_queue.cpp last_checkpoint.cpp state_stream.cpp
             sharded_machine.cpp tid_allocator.cpp local_path.cpp space_reclaimer.cpp
+            reporter.cpp restore_check.cpp
     USES commit log
     LIBRARIES Threads::Threads)
 

@@ -82,6 +82,7 @@ Manager::Manager(const NodeOptions& options, Setup setup)
       outcomes_(setup.life.node),
       table_(protocol_options(setup)),
       log_(std::move(setup.pool), mutex_, executor_, reporter_),
+      restore_check_(setup.life, table_.options().has_register(), log_, reporter_),
       timers_(executor_, [this](Time scheduled) { on_timer(scheduled); }),
       acks_(executor_, transport_, log_),
       commits_(executor_, log_),

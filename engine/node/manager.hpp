@@ -42,6 +42,7 @@
 #include "node/peer_table.hpp"
 #include "node/records.hpp"
 #include "node/reporter.hpp"
+#include "node/restore_check.hpp"
 #include "node/space_reclaimer.hpp"
 #include "node/stepper.hpp"
 #include "node/tid_allocator.hpp"
@@ -217,6 +218,7 @@ class Manager {
     Participants& participants() { return participants_; }
     ParticipantLog& participant_log() { return participant_log_; }
     Checkpoints& checkpoints() { return checkpoints_; }
+    RestoreCheck& restore_check() { return restore_check_; }
     SpaceReclaimer& space() { return *space_; }
 
   private:
@@ -238,6 +240,8 @@ class Manager {
     // Promotes the event's transaction if it is local, and steps the machine. The caller holds the
     // mutex that the event needs.
     Stepper::Answer step(const commit::Event& event, Actions& actions);
+    // The caller holds the mutex of the transaction's shard.
+    std::optional<commit::Ended> recall_outcome(const commit::Inquiry& inquiry);
     // The caller may hold the mutex.
     void run_elsewhere(Actions&& actions);
 
@@ -262,6 +266,7 @@ class Manager {
     Sharded<OutcomeCache> outcomes_;
     TransactionTable table_;
     NodeLog log_;
+    RestoreCheck restore_check_;
     TimerQueue timers_;
     AckQueue acks_;
     CommitQueue commits_;

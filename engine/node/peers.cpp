@@ -148,6 +148,12 @@ Actions Manager::accept(const NodeLife& from, const commit::Message& message, ui
     std::unique_lock lock(mutex_.of(tid));
     local_.promote(tid);
     if (Branch* branch = table_.find_branch(tid)) branch->count(message);
+    if (const auto* inquiry = std::get_if<commit::Inquiry>(&message))
+        if (const auto ended = recall_outcome(*inquiry)) {
+            stats_.of(tid).count_sent(*ended);
+            actions.sends.push_back({from.node, *ended, 0});
+            return actions;
+        }
     // The key authorises a sender only until a coordinator is named. After that, node ids do.
     const bool knows_key =
         table_.is_undecided(tid) && !table_.find(tid)->coordinator() &&
@@ -167,6 +173,21 @@ Actions Manager::accept(const NodeLife& from, const commit::Message& message, ui
             adopt_deadline(*branch, executor_.now(), handed->time_left, timers_);
         }
     return actions;
+}
+
+// The protocol forgets an outcome that all nodes have acknowledged, and then presumes abort. A node
+// that was restored may have lost what it acknowledged, and cannot accept a presumption.
+std::optional<commit::Ended> Manager::recall_outcome(const commit::Inquiry& inquiry) {
+    const Tid& tid = inquiry.tid;
+    if (!inquiry.is_prepared || inquiry.coordinator.node != life().node ||
+        table_.find(tid) != nullptr || !restore_check_.is_before_restore(inquiry.voter))
+        return {};
+    const Result<Outcome> outcome = outcomes_.of(tid).lookup(tid, {});
+    if (outcome == Outcome::committed || restore_check_.has_committed_with(inquiry.voter.node, tid))
+        return commit::Ended{tid, Outcome::committed, {}, inquiry.voter};
+    if (outcome == Outcome::aborted && inquiry.coordinator == life())
+        return commit::Ended{tid, Outcome::aborted, {Reason::refused, life().node}, inquiry.voter};
+    return {};
 }
 
 void Manager::undelivered(NodeId to, const commit::Message& message) {

@@ -1,4 +1,4 @@
-// Passes alarms and notices to the program's callbacks.
+// Passes alarms and notices to the program's callbacks. Without one, alarms go to standard error.
 //
 // Owns the number of alarms, which is atomic. Call it without the node's mutex: the callbacks are
 // the program's code.
@@ -16,10 +16,7 @@ class Reporter {
   public:
     explicit Reporter(const NodeOptions& options) : options_(options) {}
 
-    void alarm(const std::string& text) {
-        ++alarms_;
-        if (options_.on_alarm) options_.on_alarm(text);
-    }
+    void alarm(const std::string& text);
     void notice(const std::string& text) const {
         if (options_.on_notice) options_.on_notice(text);
     }

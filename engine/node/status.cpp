@@ -56,7 +56,9 @@ class StatusView {
             .is_orphan = is_open && (transaction.is_orphaned() || !branch.since),
             .since = branch.since,
             .operator_reason = branch.operator_reason};
-        for (const commit::Report& report : transaction.known()) {
+        const std::vector<commit::Report> reports = transaction.known();  // Its own is the first.
+        status.is_restored = table_.options().may_miss(reports.front().node);
+        for (const commit::Report& report : reports) {
             TransactionStatus::Member member{report.node.node, report.vote};
             for (const commit::Edge& edge : report.heard) member.callers.push_back(edge.node.node);
             for (const commit::Edge& edge : report.made) member.callees.push_back(edge.node.node);

@@ -16,7 +16,7 @@ target_include_directories(cinnabar_branches INTERFACE
 cinnabar_test(ipc SOURCES calls_test.cpp clients_test.cpp fuzz_test.cpp handshake_test.cpp
                           peers_test.cpp relay_test.cpp settings_test.cpp trust_test.cpp
                           ways_test.cpp duplicate_id_test.cpp hand_over_test.cpp deadlock_test.cpp
-                          rpc_test.cpp
+                          rpc_test.cpp parallel_calls_test.cpp restore_test.cpp
               LIBRARIES ipc services cinnabar_branches cinnabar_ipc_proto UNOPTIMISED)
 target_compile_definitions(test_ipc PRIVATE CINNABAR_WITH_UCX=$<BOOL:${CINNABAR_WITH_UCX}>)
 

@@ -48,6 +48,40 @@ TEST_P(State, OnlyCommittedRecordsAreVisibleAndRecovered) {
     EXPECT_EQ(reader.end().cost.forces(), 0U);
 }
 
+TEST_P(State, TwoNodesWithOneIdDoNotTakeEachOthersTransactions) {
+    const auto first = open_node({&store_}, make_pool(1)),
+               other = open_node({&second_}, make_pool(2));
+    ASSERT_EQ(first->life(), other->life());
+    Transaction mine = first->begin(), unrelated = other->begin();
+    EXPECT_NE(mine.tid(), unrelated.tid());
+    EXPECT_EQ(code_of(second_.put(mine.tid(), "a", "1")), Errc::not_found);
+    must(store_.put(mine.tid(), "a", "1"));
+    must(unrelated.commit());
+    EXPECT_EQ(second_.data, Data{});
+    EXPECT_EQ(code_of(first->outcome(unrelated.tid())), Errc::not_found);
+}
+
+TEST_P(State, AWriteAfterTheDeadlineNamesIt) {
+    const auto node = open_node({&store_}, path_);
+    const Transaction slow = node->begin(milliseconds(1));
+    for (int attempt = 0; attempt < 2; ++attempt) {
+        Result<void> done;
+        ASSERT_TRUE(soon([&] { return !(done = store_.put(slow.tid(), "a", "1")); }));
+        EXPECT_EQ(done.error().code, Errc::ended);
+        EXPECT_TRUE(contains(done.error().message, "deadline")) << done.error().message;
+        ASSERT_TRUE(soon([&] { return node->transactions().empty(); }));
+    }
+}
+
+TEST_P(State, AnAlarmWithoutAHandlerGoesToStandardErrorAsText) {
+    const auto node = must(Node::open(path_, {.log = options(), .services = {&store_}}));
+    store_.before_apply = [] { throw std::runtime_error("two\n\x1b[lines"); };
+    testing::internal::CaptureStderr();
+    put_and_commit(*node, store_, "a", "1");
+    EXPECT_TRUE(contains(testing::internal::GetCapturedStderr(),
+                         "cinnabar: alarm: service 'store' threw (two??[lines)"));
+}
+
 // An idle participant and a long transaction would each hold the log back.
 TEST_P(State, NoTransactionFailsWhileThePoolIsFilledManyTimesOver) {
     const auto node = open_node({&store_, &second_}, path_);

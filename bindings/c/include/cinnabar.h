@@ -597,8 +597,10 @@ typedef struct cnb_node_options {
     const cnb_open_options* log;
     cnb_participant* const* participants;
     size_t participant_count;
-    void (*on_alarm)(void* context, const char* what);
+    void (*on_alarm)(void* context, const char* what);  // standard error
     void* context;
+    // NodeOptions::on_notice: it must neither block nor call the library.
+    void (*on_notice)(void* context, const char* what);
 } cnb_node_options;
 
 // Node::open; without a path, Node::open_without_log.

@@ -48,7 +48,7 @@ typedef struct cnb_rpc_options {
     cnb_certificates etcd_certificates;
     uint64_t payload_bytes_max;  // 64 MiB
     const char* ucx_transports;
-    // NodeOptions::on_notice: it must neither block nor call the library.
+    // It takes the place of cnb_node_options::on_notice.
     void (*on_notice)(void* context, const char* what);
     void* context;
 } cnb_rpc_options;

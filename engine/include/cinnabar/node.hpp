@@ -420,7 +420,8 @@ struct NodeOptions {
     OpenOptions log = {};
     std::chrono::milliseconds deadline{60'000};  // of a transaction that states none
     std::vector<Service*> services = {};
-    // What must never be, in words: for the log file of the program. Any thread.
+    // Receives what needs an operator, in words, in any thread. Without a handler, each alarm is a
+    // line on standard error.
     std::function<void(const std::string&)> on_alarm = {};
     // The same for what may well be: nodes that come and go, refusals (ten of a kind a second at
     // most), acts of operators. It must not block, nor call the node.

@@ -55,6 +55,9 @@ struct TransactionStatus {
     std::vector<Awaited> awaited = {};            // for votes, the outcome, or acknowledgements
     std::vector<std::string> busy_services = {};  // they work, vote or are being told
     std::vector<Breadcrumb> breadcrumbs = {};
+    // It voted before the pool was restored from a copy. The original may have received the
+    // outcome, so a coordinator that has no record of the transaction may have committed it.
+    bool is_restored = false;
 };
 
 // Totals are of this life. Each set of keys is fixed and small, so they can be labels of metrics.

@@ -57,6 +57,7 @@ std::string json_transaction(const TransactionStatus& status) {
         .raw("orphan", json_flag(status.is_orphan))
         .raw("age_ms", json_age(status.since))
         .add("operator_reason", status.operator_reason)
+        .raw("restored", json_flag(status.is_restored))
         .raw("members", json_array(status.members, member))
         .raw("awaited", json_array(status.awaited, awaited))
         .raw("busy_services", json_array(status.busy_services, json_string))

@@ -104,6 +104,7 @@ v1::Packet Peers::hello(uint64_t session) const {
     hello.set_knows_hand_over(true);
     hello.set_takes_over(takes_over_);
     hello.set_takes_calls(true);
+    hello.set_restored(manager_->restore_check().restored());
     return packet;
 }
 
@@ -189,14 +190,16 @@ Result<Peer> Peers::check_hello(const Session& session, const v1::Packet& packet
             node::Refused::identity, Errc::invalid_argument,
             "nodes " + text_of(manager_->life().node) + " and " + text_of(life->node) +
                 " use different decision registers: give both the same etcd cluster and prefix");
-    const Peer peer{.life = *life,
-                    .can_coordinate = hello.can_coordinate() && life->node.has_log(),
-                    .session = hello.session(),
-                    .salt = hello.salt(),
-                    .register_id = hello.register_id(),
-                    .knows_hand_over = hello.knows_hand_over(),
-                    .takes_over = hello.takes_over(),
-                    .takes_calls = hello.takes_calls()};
+    const Peer peer{
+        .life = *life,
+        .can_coordinate = hello.can_coordinate() && life->node.has_log(),
+        .session = hello.session(),
+        .salt = hello.salt(),
+        .register_id = hello.register_id(),
+        .knows_hand_over = hello.knows_hand_over(),
+        .takes_over = hello.takes_over(),
+        .takes_calls = hello.takes_calls(),
+        .restored = hello.has_restored() ? std::optional(hello.restored()) : std::nullopt};
     return check_unique(peer).map([&] { return peer; });
 }
 
@@ -271,10 +274,12 @@ void Peers::meet(Line& line, Lock& lock) {
     const auto session = line.session;
     const Peer peer = line.peer;
     auto met = ways_->note(std::string(line.address), peer.life.node, lock);
+    std::optional<node::RestoreCheck::Evidence> evidence;
     if (met) {
         lock.unlock();
         met = manager_->peer_found(peer.life);
         if (met) check_register(peer);
+        if (met) evidence = manager_->restore_check().on_session(peer.life, peer.restored);
         lock.lock();
     }
     if (!met) {
@@ -292,6 +297,11 @@ void Peers::meet(Line& line, Lock& lock) {
     ready.mutable_ready();
     ready.set_drains(is_draining_);
     session->send(ready);
+    if (evidence) {
+        v1::Packet packet;
+        encode(*evidence, *packet.mutable_evidence());
+        session->send(packet);
+    }
     post_all(std::exchange(line.held, {}));
     changed_.notify_all();
 }
@@ -328,6 +338,8 @@ void Peers::hear(const std::shared_ptr<Session>& session, const v1::Packet& pack
         lock.unlock();
         return listener_.on_call_part(*session, packet);
     }
+    if (packet.has_evidence() || packet.has_finding())
+        return check_restore(session, node->second, packet);
     line->drains |= packet.drains();
     if (packet.has_ready()) {
         line->is_ready = true;
@@ -339,6 +351,24 @@ void Peers::hear(const std::shared_ptr<Session>& session, const v1::Packet& pack
     hear_of(decode(packet.addresses()), peer.life.node);
     for (const v1::Message& stated : packet.messages())
         if (!hear_message(*session, peer, stated)) return;
+}
+
+// A task does the work, because it reads the log and calls the program's handler for alarms.
+void Peers::check_restore(const std::shared_ptr<Session>& session, NodeId peer,
+                          const v1::Packet& packet) {
+    const auto evidence = packet.has_evidence() ? decode(packet.evidence()) : std::nullopt;
+    const auto finding = packet.has_finding() ? decode(packet.finding()) : std::nullopt;
+    if (!peer.has_log() || (!evidence && !finding))
+        return session->end("malformed message about a restore");
+    manager_->executor().run_soon([=, self = shared_from_this(), weak = std::weak_ptr(session)] {
+        node::RestoreCheck& check = self->manager_->restore_check();
+        if (finding) return check.on_finding(peer, *finding);
+        v1::Packet answer;
+        encode(check.on_evidence(peer, *evidence), *answer.mutable_finding());
+        const std::lock_guard lock(self->mutex_);
+        const Line* const line = self->line_to(peer);
+        if (line != nullptr && line->session == weak.lock()) line->session->send(answer);
+    });
 }
 
 // Returns false if the message ends the session. Participants are called after during(), because

@@ -45,6 +45,7 @@ struct Peer {
     bool knows_hand_over = false;
     bool takes_over = false;
     bool takes_calls = false;
+    std::optional<uint32_t> restored = {};  // As in its Hello.
     friend bool operator==(const Peer&, const Peer&) = default;
 };
 
@@ -149,6 +150,8 @@ class Peers final : public Session::Hearer,
     void take(const std::shared_ptr<Session>& session, const Peer& peer,
               const std::string& address);
     void hear_piece(const Line& carrier, const v1::Piece& piece, Lock& lock);
+    void check_restore(const std::shared_ptr<Session>& session, NodeId peer,
+                       const v1::Packet& packet);
     bool hear_message(Session& session, const Peer& peer, const v1::Message& stated);
     Line* line_to(NodeId node);
     void post(Line& line, Letter letter);

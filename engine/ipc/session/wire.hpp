@@ -44,6 +44,12 @@ void encode(const commit::Message& message, v1::Message& out);
 // Nothing: no node says so.
 std::optional<commit::Message> decode(const v1::Message& stated);
 
+void encode(const node::RestoreCheck::Evidence& evidence, v1::Evidence& out);
+void encode(const node::RestoreCheck::Finding& finding, v1::Finding& out);
+// These return nothing if the message is malformed.
+std::optional<node::RestoreCheck::Evidence> decode(const v1::Evidence& stated);
+std::optional<node::RestoreCheck::Finding> decode(const v1::Finding& stated);
+
 v1::Life encode(const NodeLife& life);
 std::optional<NodeLife> decode(const v1::Life& life);
 

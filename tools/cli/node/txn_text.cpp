@@ -205,6 +205,13 @@ std::string explanation_of(const Json& transaction, bool is_running) {
                ". No action is needed: the transaction ends by itself. To end it sooner, 'resolve' "
                "it with 'abort': at its coordinator that frees all nodes, and elsewhere only that "
                "node.";
+    if (transaction.value("restored", false))
+        return "This node was restored from a copy in which it is prepared. The coordinator, " +
+               coordinator +
+               ", sends the outcome by itself if it is reachable and still knows it. It forgets a "
+               "commit that the original pool has acknowledged, so 'unknown' there does not mean "
+               "aborted. In that case, look in the other nodes' data or ask the owner whether the "
+               "transaction took effect, and 'resolve' it the same way.";
     if (transaction.at("awaited").empty())
         return "This node is prepared, but the coordinator, " + coordinator +
                ", can no longer know the outcome. Query the other nodes with 'outcome', then "
@@ -214,7 +221,8 @@ std::string explanation_of(const Json& transaction, bool is_running) {
            (is_running ? "bring that node back" : "run both nodes") +
            " (if one has moved, add its new address to the peers of the other)" +
            ", or to run 'outcome' on the coordinator's pool and 'resolve' the transaction "
-           "accordingly, unless the coordinator decides in etcd. A guess may commit here what has "
+           "accordingly, unless the coordinator decides in etcd or either pool is a restored copy. "
+           "A guess may commit here what has "
            "aborted elsewhere, or the reverse.";
 }
 

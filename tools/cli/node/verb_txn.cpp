@@ -149,7 +149,8 @@ struct Txn {
                 say("node " + out.at("node").get<std::string>() + ": " +
                     out.at("why").get<std::string>() +
                     ". For an in-doubt node this means aborted only if this node is the "
-                    "coordinator, it does not use etcd, its pool was not restored from a backup, "
+                    "coordinator, it does not use etcd, neither node's pool was restored from a "
+                    "backup, "
                     "and no operator has made it forget that node or transaction");
             if (out.at("heuristic"))
                 say("this is an operator's heuristic decision, not the coordinator's");

@@ -1,0 +1,18 @@
+#include "node/reporter.hpp"
+
+#include <cstdio>
+
+namespace cinnabar::node {
+
+void Reporter::alarm(const std::string& text) {
+    ++alarms_;
+    if (options_.on_alarm) return options_.on_alarm(text);
+    // The text may quote a participant or another node, and must not control a terminal.
+    std::string line = "cinnabar: alarm: " + text;
+    for (char& letter : line)
+        if (static_cast<unsigned char>(letter) < ' ' || letter == '\x7f') letter = '?';
+    line += '\n';
+    (void)std::fputs(line.c_str(), stderr);
+}
+
+}  // namespace cinnabar::node

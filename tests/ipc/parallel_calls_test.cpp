@@ -1,0 +1,313 @@
+// Calls that one transaction has in flight together.
+#include <latch>
+
+#include "cinnabar/files.hpp"
+#include "cinnabar/memory.hpp"
+#include "cinnabar/retry.hpp"
+#include "members.hpp"
+
+namespace cinnabar::ipc_test {
+namespace {
+
+class ParallelCalls : public StoreNodes {
+  protected:
+    void SetUp() override {
+        StoreNodes::SetUp();
+        owner_ = start(1, {2, 3, 4});
+        bank_ = start(2, {1, 3});
+        audit_ = start(3, {1, 2});
+    }
+    void TearDown() override {
+        owner_.reset();
+        bank_.reset();
+        audit_.reset();
+        StoreNodes::TearDown();
+    }
+
+    // Has so many calls in flight together, and returns the first error.
+    Done in_flight(StoreNode& from, StoreNode& at, int count,
+                   const std::function<Done(int)>& body) {
+        std::deque<RpcCall> calls;
+        for (int i = 0; i < count; ++i)
+            calls.push_back(start_call(from, at, [&body, i] { return body(i); }));
+        Done done;
+        for (RpcCall& one : calls)
+            if (auto reply = one.wait(); !reply && done) done = fail(reply.error());
+        return done;
+    }
+    Done commit(const std::function<Done()>& body, milliseconds deadline = milliseconds(120'000)) {
+        Transaction transaction = owner_->node().begin(deadline);
+        const Attachment attached(transaction.tid());
+        return body().and_then([&] { return transaction.commit(); });
+    }
+    Done commit_calls(int count, const std::function<Done(int)>& body) {
+        return commit([&] { return in_flight(*owner_, *bank_, count, body); });
+    }
+    static Done meet(std::latch& all) {
+        all.arrive_and_wait();
+        return {};
+    }
+
+    std::unique_ptr<StoreNode> owner_, bank_, audit_;
+};
+INSTANTIATE_TEST_SUITE_P(Ipc, ParallelCalls, testing::Values(log_test::kCacheLine),
+                         log_test::medium_name);
+
+TEST_P(ParallelCalls, RunInTurnOnTheSameKeyOrRange) {
+    must(commit_calls(40, [&](int i) {
+        return bank_->increment(i % 2 == 0 ? KeyRange("sum") : KeyRange::with_prefix("sum"));
+    }));
+    EXPECT_EQ(bank_->value("sum"), "40");
+}
+
+TEST_P(ParallelCalls, RunTogetherOnOtherKeysAndAsReaders) {
+    std::latch all(8);
+    must(commit_calls(8, [&](int i) {
+        return bank_->store.get(current_tid(), "rate").and_then([&](const std::string&) {
+            return bank_->increment(std::to_string(i), [&] { return meet(all); });
+        });
+    }));
+    EXPECT_EQ(bank_->value("7"), "1");
+}
+
+TEST_P(ParallelCalls, RunInTurnWhenTheyComeFromDifferentNodes) {
+    const auto deposit = [&] { return bank_->increment("sum"); };
+    must(commit([&] {
+        RpcCall indirect = start_call(*owner_, *audit_, [&] {
+            return in_flight(*audit_, *bank_, 10, [&](int) { return deposit(); });
+        });
+        must(in_flight(*owner_, *bank_, 10, [&](int) { return deposit(); }));
+        return indirect.wait().map([](const std::string&) {});
+    }));
+    EXPECT_EQ(bank_->value("sum"), "20");
+}
+
+TEST_P(ParallelCalls, ACallThatComesBackIsPartOfItsCaller) {
+    const auto from_afar = [&](const std::function<Done()>& body) {
+        return call(*bank_, *audit_, [&] {
+            return call(*audit_, *owner_, [&] { return call(*owner_, *bank_, body); });
+        });
+    };
+    // It does not wait for its caller's keys.
+    must(commit_calls(6, [&](int) {
+        return bank_->increment("a").and_then(
+            [&] { return from_afar([&] { return bank_->increment("a"); }); });
+    }));
+    EXPECT_EQ(bank_->value("a"), "12");
+    // Its keys stay with its caller.
+    must(commit_calls(6, [&](int) {
+        const Tid tid = current_tid();
+        std::string old;
+        must(from_afar([&] {
+            must(bank_->store.lock(tid, "b", LockMode::exclusive));
+            old = must(bank_->store.get(tid, "b"));
+            return Done();
+        }));
+        return bank_->store.put(tid, "b", old + "x");
+    }));
+    EXPECT_EQ(bank_->value("b"), "xxxxxx");
+}
+
+TEST_P(ParallelCalls, CallsThatComeBackTogetherRunInTurn) {
+    must(commit_calls(
+        20, [&](int) { return call(*bank_, *owner_, [&] { return owner_->increment("sum"); }); }));
+    EXPECT_EQ(owner_->value("sum"), "20");
+    must(commit_calls(1, [&](int) {
+        must(bank_->increment("sum"));
+        return in_flight(*bank_, *audit_, 20, [&](int) {
+            return call(*audit_, *bank_, [&] { return bank_->increment("sum"); });
+        });
+    }));
+    EXPECT_EQ(bank_->value("sum"), "21");
+}
+
+TEST_P(ParallelCalls, AHandlersOwnThreadDoesNotWaitForIt) {
+    must(commit_calls(4, [&](int) {
+        must(bank_->increment("sum"));
+        const auto in_thread = [&, tid = current_tid()] {
+            const Attachment attached(tid);
+            must(bank_->increment("sum"));
+            return call(*bank_, *audit_, [&] {
+                return call(*audit_, *bank_, [&] { return bank_->increment("sum"); });
+            });
+        };
+        return std::async(std::launch::async, in_thread).get();
+    }));
+    EXPECT_EQ(bank_->value("sum"), "12");
+}
+
+TEST_P(ParallelCalls, ThatCannotBeOrderedAbortEvenIfTheHandlersIgnoreIt) {
+    std::latch both(2);
+    std::array<Done, 2> results;
+    const Done done = commit_calls(2, [&](int i) {
+        must(bank_->increment(i == 0 ? "a" : "b", [&] { return meet(both); }));
+        results.at(static_cast<size_t>(i)) = bank_->increment(i == 0 ? "b" : "a");
+        return Done();
+    });
+    EXPECT_EQ(code_of(done), Errc::aborted);
+    for (const Done& result : results) {
+        ASSERT_EQ(code_of(result), Errc::aborted);
+        EXPECT_TRUE(log_test::contains(result.error().message, "cannot run in turn"));
+    }
+    EXPECT_EQ(bank_->value("a"), "");
+}
+
+TEST_P(ParallelCalls, TheRetryAfterADeadlockRunsThemOneAtATime) {
+    std::latch all(10);
+    int attempts = 0;
+    must(run_transaction(owner_->node(), [&](const Tid& tid) {
+        return in_flight(*owner_, *bank_, 10, [&, is_first = ++attempts == 1](int) {
+            return bank_->store.get(tid, "sum").and_then([&](const std::string& old) {
+                is_first ? all.arrive_and_wait() : std::this_thread::sleep_for(milliseconds(2));
+                return bank_->store.put(tid, "sum", old + "x");
+            });
+        });
+    }));
+    EXPECT_EQ(attempts, 2);
+    EXPECT_EQ(bank_->value("sum"), std::string(10, 'x'));
+}
+
+TEST_P(ParallelCalls, ADeadlockAcrossNodesAbortsBeforeTheDeadline) {
+    std::latch both(2);
+    const auto cross = [&](StoreNode& here, StoreNode& there) {
+        return [&] {
+            must(here.increment("a", [&] { return meet(both); }));
+            return call(here, there, [&] { return there.increment("a"); });
+        };
+    };
+    std::string errors;
+    const Done done = commit([&] {
+        std::array calls{start_call(*owner_, *bank_, cross(*bank_, *audit_)),
+                         start_call(*owner_, *audit_, cross(*audit_, *bank_))};
+        for (RpcCall& one : calls)
+            if (const auto reply = one.wait(); !reply) errors += reply.error().message;
+        return Done();
+    });
+    EXPECT_EQ(code_of(done), Errc::aborted);
+    EXPECT_TRUE(log_test::contains(errors, "deadlock across nodes")) << errors;
+}
+
+TEST_P(ParallelCalls, WaitForAHandlerWhoseOwnCallIsSlow) {
+    std::atomic<int> audits = 0;
+    must(commit_calls(3, [&](int) {
+        return bank_->increment("sum", [&] {
+            return call(*bank_, *audit_, [&] {
+                if (audits++ == 0) std::this_thread::sleep_for(milliseconds(1400));
+                return Done();
+            });
+        });
+    }));
+    EXPECT_EQ(bank_->value("sum"), "3");
+}
+
+TEST_P(ParallelCalls, TheDeadlineEndsAWaitAndIsNamed) {
+    must(commit_calls(1, [](int) { return Done(); }));  // The nodes have met.
+    std::promise<Done> refused;
+    const std::shared_future<Done> refusal = refused.get_future();
+    std::promise<Done> late;
+    const auto body = [&](int) {
+        bool is_first = false;
+        const Done done = bank_->increment("sum", [&] {
+            is_first = true;
+            refusal.wait();
+            return Done();
+        });
+        (is_first ? late : refused).set_value(done);
+        return done;
+    };
+    const std::function<Done(int)> kept = body;
+    const Done done =
+        commit([&] { return in_flight(*owner_, *bank_, 2, kept); }, milliseconds(1500));
+    for (const Done& result : {done, refusal.get(), late.get_future().get()}) {
+        ASSERT_FALSE(result);
+        EXPECT_TRUE(log_test::contains(result.error().message, "deadline"))
+            << result.error().message;
+    }
+    bank_.reset();  // It waits for the handlers.
+}
+
+TEST_P(ParallelCalls, RunInTurnOnFilesAndOnMemory) {
+    std::filesystem::create_directory(file_at("folder"));
+    TransactionalFiles files("files", file_at("folder"));
+    RecoverableMemory memory("memory", {.regions = {{file_at("region"), 4096}}});
+    const auto server = start(4, {}, {.services = {&files, &memory}});
+    auto& count = *reinterpret_cast<int*>(memory.region().data());
+    const auto add_to_file = [&](int) {
+        const Tid tid = current_tid();
+        const std::string old = must(files.read_for_update(tid, "count"));
+        std::this_thread::sleep_for(milliseconds(2));
+        return files.write(tid, "count", old + "x");
+    };
+    const auto add_to_memory = [&](int) {
+        return memory.edit(current_tid()).and_then([&](MemoryEdit edit) {
+            must(edit.declare(count));
+            std::this_thread::sleep_for(milliseconds(2));
+            ++count;
+            return edit.finish();
+        });
+    };
+    must(commit([&] {
+        must(call(*owner_, *server, [&] { return files.create(current_tid(), "count", ""); }));
+        must(in_flight(*owner_, *server, 10, add_to_file));
+        must(in_flight(*owner_, *server, 10, add_to_memory));
+        return call(*owner_, *server, [&] {
+            EXPECT_EQ(must(files.read(current_tid(), "count")), std::string(10, 'x'));
+            EXPECT_EQ(count, 10);
+            return Done();
+        });
+    }));
+}
+
+// Add increments a number. AddAll does the same for each message.
+struct CountingBank final : test::Bank::Service {
+    grpc::Status Add(grpc::ServerContext* context, const test::Change*, test::Done*) override {
+        const Attachment attached(must(node->current(*context)));
+        const Done done = counter.increment("sum");
+        return done ? grpc::Status::OK : status_of(done.error());
+    }
+    grpc::Status AddAll(grpc::ServerContext* context,
+                        grpc::ServerReaderWriter<test::Done, test::Change>* stream) override {
+        for (test::Change change; stream->Read(&change); stream->Write({}))
+            EXPECT_TRUE(Add(context, &change, nullptr).ok());
+        return grpc::Status::OK;
+    }
+
+    StoreNode counter;
+    std::unique_ptr<GrpcNode> node;
+};
+
+TEST_P(ParallelCalls, OfGrpcRunInTurnButDoNotWaitForAStream) {
+    const std::string address = "unix:" + file_at("grpc");
+    must(Log::create(pool_of(5), {.pool_bytes = 8 << 20, .segment_bytes = 64 << 10}));
+    CountingBank bank;
+    bank.node = must(GrpcNode::open(pool_of(5), {.id = {5}, .services = {&bank.counter.store}},
+                                    {.plain_text = true}));
+    grpc::ServerBuilder builder;
+    builder.RegisterService(&bank);
+    must(bank.node->serve(builder, address));
+    const auto client =
+        must(GrpcNode::open_without_log({}, {.peers = {address}, .plain_text = true}));
+    must(client->wait_for(address, milliseconds(60'000)));
+
+    Transaction transaction = client->node().begin();
+    const Attachment attached(transaction.tid());
+    grpc::ClientContext context;
+    const auto stub = test::Bank::NewStub(client->channel(address));
+    const auto stream = stub->AddAll(&context);
+    test::Done reply;
+    ASSERT_TRUE(stream->Write({}) && stream->Read(&reply));
+    std::vector<std::future<bool>> calls(10);
+    for (auto& one : calls)
+        one = std::async(std::launch::async, [&] {
+            const Attachment also(transaction.tid());
+            return add(client->channel(address), 1).ok();
+        });
+    for (auto& one : calls) EXPECT_TRUE(one.get());
+    ASSERT_TRUE(stream->WritesDone() && stream->Finish().ok());
+    must(transaction.commit());
+    const Transaction reading = bank.node->node().begin();
+    EXPECT_EQ(must(bank.counter.store.get(reading.tid(), "sum")), "11");
+}
+
+}  // namespace
+}  // namespace cinnabar::ipc_test
