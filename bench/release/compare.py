@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Times opens, closes and forced appends of two installations, in interleaved pairs of runs.
+"""Times opens, closes, appends and commits of two installations, in interleaved pairs of runs.
 
 Each PREFIX is where `cmake --install` has put a build. Both builds need the same compiler flags.
 """
@@ -23,6 +23,7 @@ class Case:
     call: str
     medium: str
     create_options: tuple[str, ...] = ()
+    program: str = "timed_calls"
 
 
 CASES = (Case("forced append, emulated", "append", "emulated"),
@@ -32,20 +33,32 @@ CASES = (Case("forced append, emulated", "append", "emulated"),
          Case("open, disk, 1 GiB", "open", "disk", ("--size", "1G", "--segment-size", "16M")),
          Case("open, disk, with an archive", "open", "disk", ("--archive", "archive")),
          Case("open, disk, with a mirror", "open", "disk", ("--mirror", "mirror")),
-         Case("close, disk", "close", "disk"))
+         Case("close, disk", "close", "disk"),
+         Case("local commit, emulated", "local", "emulated", program="timed_commits"),
+         Case("distributed commit, emulated", "distributed", "emulated", program="timed_commits"))
+PACKAGES = {"timed_calls": ["cinnabar"], "timed_commits": ["cinnabar-ipc", "cinnabar"]}
 
 
 class Installation:
-    def __init__(self, prefix: Path, program: Path) -> None:
+    def __init__(self, prefix: Path, programs: Path) -> None:
         self._cinnabar = prefix.resolve() / "bin/cinnabar"
-        self._program = program
+        self._programs = programs
+        programs.mkdir()
         descriptions = list(prefix.resolve().glob("lib*/**/pkgconfig/cinnabar.pc"))
         if not descriptions:
             raise SystemExit(f"compare.py: {prefix} has no cinnabar.pc; install a build there")
-        flags = subprocess.check_output(["pkg-config", "--cflags", "--libs", descriptions[0]],
-                                        text=True)
-        subprocess.run([os.environ.get("CXX", "c++"), "-std=c++20", "-O2", "-o", program,
-                        Path(__file__).with_name("timed_calls.cpp"), *flags.split()], check=True)
+        self._descriptions = descriptions[0].parent
+
+    def program(self, name: str) -> Path:
+        """Builds the program when it is first needed."""
+        program = self._programs / name
+        if not program.exists():
+            flags = subprocess.check_output(
+                ["pkg-config", "--cflags", "--libs", *PACKAGES[name]], text=True,
+                env={**os.environ, "PKG_CONFIG_PATH": str(self._descriptions)})
+            subprocess.run([os.environ.get("CXX", "c++"), "-std=c++20", "-O2", "-o", program,
+                            Path(__file__).with_name(name + ".cpp"), *flags.split()], check=True)
+        return program
 
     def create_pool(self, case: Case, folder: Path) -> None:
         def run(*words: str, data: bytes = b"") -> None:
@@ -59,8 +72,8 @@ class Installation:
         run("append", "pool", "--stream", "records", "--force", "end", data=RECORDS)
 
     def microseconds(self, case: Case, folder: Path) -> float:
-        return float(subprocess.check_output([self._program, folder / "pool", case.call,
-                                              case.medium]))
+        return float(subprocess.check_output([self.program(case.program), folder / "pool",
+                                              case.call, case.medium]))
 
 
 def measure(case: Case, sides: list[Installation], place: Path) -> list[list[float]]:
