@@ -40,6 +40,11 @@ auto with_parameters(const Options& options, const std::string& name, const char
     return call(keys.data(), values.data(), 1);
 }
 
+// Such a message has the form "FATAL:  text" in every language.
+bool has_server_message(const PGconn* connection) {
+    return std::string_view(PQerrorMessage(connection)).find(":  ") != std::string_view::npos;
+}
+
 // A standby is left for a primary among the other hosts of the connection string. A refused login
 // is repeated once, because libpq cannot be made verbose before a blocking connect.
 Result<PGconn*> log_in(const Options& options, const std::string& name) {
@@ -49,10 +54,11 @@ Result<PGconn*> log_in(const Options& options, const std::string& name) {
     if (is_standby != nullptr && is_standby == std::string_view("on")) {
         decltype(connection) primary(with_parameters(options, name, "primary", PQconnectdbParams),
                                      PQfinish);
-        if (PQstatus(primary.get()) == CONNECTION_OK) return primary.release();
+        if (PQstatus(primary.get()) == CONNECTION_OK || has_server_message(primary.get()))
+            connection = std::move(primary);
     }
     const std::string message = PQerrorMessage(connection.get());
-    if (PQstatus(connection.get()) != CONNECTION_OK && message.find(":  ") != std::string::npos) {
+    if (PQstatus(connection.get()) != CONNECTION_OK && has_server_message(connection.get())) {
         PQsetErrorVerbosity(connection.get(), PQERRORS_VERBOSE);
         PQreset(connection.get());
     }
@@ -106,6 +112,14 @@ bool Session::is_server_up(const Options& options) {
     return with_parameters(options, "", nullptr, PQpingParams) == PQPING_OK;
 }
 
+bool Session::is_server_read_only(const Options& options) {
+    Session probe(with_parameters(options, "cinnabar", "any", PQconnectdbParams), "cinnabar",
+                  options.timeout);
+    if (PQstatus(probe.connection_.get()) != CONNECTION_OK) return false;
+    const auto answer = probe.query("SHOW transaction_read_only");
+    return answer && answer->values.at(0).at(0) == "on";
+}
+
 Session::Session(pg_conn* connection, std::string name, std::chrono::milliseconds timeout)
     : connection_(connection, PQfinish), name_(std::move(name)), timeout_(timeout) {}
 
@@ -153,7 +167,7 @@ Result<void> Session::check_server() {
                     "SYSTEM SET max_prepared_transactions = 100 (as many as max_connections) and "
                     "restart the server");
     if (row[1] == "t")
-        return fail(Errc::invalid_argument, "the server is a standby: connect to the primary");
+        return fail(Errc::unavailable, "the server is a standby: promote it, or add the primary to the connection string");
     server_ = row[2].value_or("");
     role_ = row[4];
     if (row[5] == "t") unlock_ = "pg_catalog.pg_advisory_unlock_all()";

@@ -35,6 +35,8 @@ class Session {
     static Result<void> check(const Options& options);
     // Returns whether the server accepts connections at all.
     static bool is_server_up(const Options& options);
+    // Returns whether the first host that accepts the login is read-only, as a standby is.
+    static bool is_server_read_only(const Options& options);
 
     const std::string& name() const { return name_; }
     // Identifies the cluster and the database. A physical replica has the same value.

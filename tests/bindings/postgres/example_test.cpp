@@ -11,12 +11,6 @@
 namespace cinnabar::postgres_test {
 namespace {
 
-bool has_ended(pid_t child) {
-    siginfo_t ended = {};
-    ::waitid(P_PID, static_cast<id_t>(child), &ended, WEXITED | WNOHANG | WNOWAIT);
-    return ended.si_pid != 0;
-}
-
 std::mt19937 seeded_random() {
     const char* const given = std::getenv("CINNABAR_SEED");
     const auto seed = static_cast<uint32_t>(given != nullptr ? std::stoul(given) : 1);
@@ -132,8 +126,6 @@ class PostgresExample : public testing::Test {
         servers_[0]->start();
         servers_[0]->promote();
         standby_->follow(*servers_[0]);
-        // A start that has found only a standby has been refused.
-        if (has_ended(example)) kill(), example = start("1000000000");
         await_a_transfer();
         kill();
     }

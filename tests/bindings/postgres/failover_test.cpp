@@ -1,5 +1,6 @@
 // A standby is promoted, or the server is restarted or upgraded.
 #include <future>
+#include <list>
 
 #include "bindings/postgres/fixture.hpp"
 
@@ -55,6 +56,39 @@ TEST_F(Postgres, ACommitIsKeptUntilTheSynchronousStandbyHasIt) {
     fail_over(*server, standby);
     EXPECT_EQ(Program(settings).alarms.text(), "");
     EXPECT_EQ(standby.sql("SELECT name FROM items"), "kept");
+}
+
+TEST_F(Postgres, AProgramThatStartsDuringAFailoverWaitsForThePromotion) {
+    Server standby(server.get());
+    const std::string both = server->connection_with(standby);
+    // A primary that refuses the login is not mistaken for a failover.
+    server->sql("CREATE ROLE gone LOGIN", "admin");
+    stop_when_caught_up(*server, standby);
+    standby.start({"primary_conninfo="});
+    server->sql("ALTER ROLE gone NOLOGIN", "admin");
+    {
+        Program refused({standby.connection_with(*server) + " user=gone", settings.pool}, false);
+        EXPECT_EQ(error_of(postgres::Database::open(*refused.node, refused.participant)).code,
+                  Errc::permission);
+    }
+    server->crash();
+
+    std::list<Program> programs;
+    for (const std::string& connection : {both, both + " target_session_attrs=read-write",
+                                          both + " target_session_attrs=primary", standby.connection()}) {
+        Program& program = programs.emplace_back(
+            Settings{connection, folder.path() / std::to_string(programs.size())});
+        EXPECT_TRUE(contains(program.alarms.text(), "keeps trying"));
+        const Error early = error_of(program.database().execute(program.node->begin().tid(), ""));
+        EXPECT_EQ(early.code, Errc::unavailable);
+        EXPECT_TRUE(can_retry_help(early));
+    }
+    standby.promote();
+    for (int name = 0; Program& program : programs) {
+        must(program.commit(std::to_string(name++)));
+        must(program.database().wait_until_settled(kPatience));
+    }
+    EXPECT_EQ(standby.sql("SELECT name FROM items ORDER BY name"), "0,1,2,3");
 }
 
 // The server then reports success, with a warning that this role does not get by default.

@@ -91,11 +91,12 @@ class Participant {
 class Database {
   public:
     // Connects, and commits or rolls back the branches that earlier runs left. A server that is
-    // down is not an error: it raises an alarm, and recovery goes on when the server is back.
-    // Errors: invalid_argument (the options; max_prepared_transactions is 0; the server is a
-    // standby or older than 13; the participant was opened before), permission (the server is up
-    // and refuses the connection), failed (the participant is in no node), no_resource, and those
-    // of Service::checkpoint.
+    // down, or a standby that is not promoted yet, is not an error: it raises an alarm, and
+    // recovery goes on when there is a primary again.
+    // Errors: invalid_argument (the options; max_prepared_transactions is 0; the server is older
+    // than 13; the participant was opened before), permission (the server is up and refuses the
+    // connection), failed (the participant is in no node), no_resource, and those of
+    // Service::checkpoint.
     static Result<Database> open(Node& node, Participant& participant);
     Database(Database&& other) noexcept;
     Database& operator=(Database&&) = delete;
