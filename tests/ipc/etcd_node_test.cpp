@@ -6,6 +6,7 @@
 #include "certified.hpp"
 #include "cinnabar/copy.hpp"
 #include "etcd_server.hpp"
+#include "ipc/etcd/etcd_client.hpp"
 
 namespace cinnabar::ipc_test {
 namespace {
@@ -323,11 +324,14 @@ TEST_P(WithEtcd, AnEndpointOfAnotherClusterIsSkipped) {
     EXPECT_EQ(other.count_keys("cinnabar"), 0u);
 }
 
-TEST_P(WithEtcd, AnEtcdOverItsQuotaRaisesAnAlarm) {
+// The participants have no etcd, so none of them can abort the transaction there.
+TEST_P(WithEtcd, AnEtcdOverItsQuotaRaisesAnAlarmAndTheCommitFollowsTheRepair) {
     etcd_.emplace();
     etcd_->add_flag("--quota-backend-bytes=300000");
     etcd_->start_all();
-    start_nodes();
+    two_ = branch(2, {}, {});
+    three_ = branch(3, {}, {});
+    start_coordinator(etcd_->options());
     while (!log_test::contains(etcd_->control({"alarm", "list"}), "NOSPACE"))
         (void)etcd_->try_control({"put", "other", std::string(100'000, 'x')});
     const Tid tid = transfer_undecided();
@@ -336,7 +340,56 @@ TEST_P(WithEtcd, AnEtcdOverItsQuotaRaisesAnAlarm) {
     etcd_->add_flag("--quota-backend-bytes=100000000");
     etcd_->start_all();
     etcd_->control({"alarm", "disarm"});
-    expect_settled(moved_by(tid));
+    EXPECT_EQ(moved_by(tid), 1);
+    expect_settled(1);
+}
+
+std::unique_ptr<ipc::EtcdClient> connected_client(const EtcdOptions& options) {
+    auto client = must(ipc::EtcdClient::make(options));
+    EXPECT_TRUE(soon([&] { return client->run({}).has_value(); }));
+    return client;
+}
+
+ipc::EtcdClient::Space space_of(ipc::EtcdClient& client) {
+    std::optional<ipc::EtcdClient::Space> space;
+    EXPECT_TRUE(soon([&] { return (space = client.read_space()).has_value(); }));
+    return space.value_or(ipc::EtcdClient::Space());
+}
+
+// Without its key, a client keeps its connection but cannot read the metrics.
+TEST_P(WithEtcd, AFailedReadOfTheQuotaIsRepeatedAndForgetsNothing) {
+    const Certificates user = sign("user", "node/1");
+    etcd_.emplace();
+    etcd_->add_flag("--quota-backend-bytes=2000000");
+    etcd_->require_tls(sign("etcd", "etcd,IP:" + etcd_->host()), user);
+    etcd_->start_all();
+    const auto client = connected_client(etcd_->options());
+    std::filesystem::rename(user.key, folder_ / "hidden");
+    EXPECT_EQ(space_of(*client).quota_bytes, int64_t{2} << 30);
+    std::filesystem::rename(folder_ / "hidden", user.key);
+    EXPECT_TRUE(soon([&] { return space_of(*client).quota_bytes == 2'000'000; }));
+    std::filesystem::remove(user.key);
+    client->recheck_quota();
+    EXPECT_EQ(space_of(*client).quota_bytes, 2'000'000);
+}
+
+TEST_P(WithEtcd, AnAlarmComesWhenFreePagesFillTheQuota) {
+    start_etcd();
+    for (int i = 0; i < 10; ++i) etcd_->control({"put", "other", std::string(100'000, 'x')});
+    const auto client = connected_client(etcd_->options());
+    const int64_t revision = must(client->run({})).header().revision();
+    (void)etcd_->try_control({"compact", "--physical", std::to_string(revision)});
+    ASSERT_TRUE(soon([&] {
+        etcd_->control({"put", "small", ""});  // A later write frees the compacted pages.
+        const auto space = space_of(*client);
+        return space.used_bytes < space.file_bytes / 2;
+    }));
+    const int64_t quota = space_of(*client).file_bytes * 100 / 85;
+    etcd_->kill_all();
+    etcd_->add_flag("--quota-backend-bytes=" + std::to_string(quota));
+    etcd_->start_all();
+    const auto node = branch(1, {}, etcd_->options());
+    EXPECT_TRUE(has_alarm("1", "etcdctl defrag"));
 }
 
 TEST_P(WithEtcd, AnAlarmComesBeforeTheQuotaIsReached) {
@@ -347,8 +400,7 @@ TEST_P(WithEtcd, AnAlarmComesBeforeTheQuotaIsReached) {
             etcd_->require_tls(sign("etcd", "etcd,IP:" + etcd_->host()), sign("user", "node/1"));
         etcd_->start_all();
         const auto node = branch(has_tls ? 2 : 1, {}, etcd_->options());
-        // etcd may refuse the last ones, well above the alarm's 60 %. Larger values leave so many
-        // free pages that the file can reach the quota before the alarm.
+        // etcd may refuse the last ones.
         for (int i = 0; i < 44; ++i)
             (void)etcd_->try_control({"put", "other", std::string(30'000, 'x')});
         EXPECT_TRUE(has_alarm(has_tls ? "2" : "1", "of its 2000000 bytes"));

@@ -3,6 +3,7 @@
 #include <openssl/crypto.h>
 
 #include <algorithm>
+#include <bit>
 #include <charconv>
 #include <sstream>
 #include <string_view>
@@ -179,13 +180,16 @@ void EtcdClient::learn_members() {
 }
 
 std::optional<EtcdClient::Space> EtcdClient::read_space() {
-    constexpr int64_t kDefaultQuotaBytes = int64_t{2} << 30;
     etcd::StatusResponse status;
     if (!channel_ || !call("/etcdserverpb.Maintenance/Status", etcd::EmptyRequest(), status).ok())
         return {};
-    if (!quota_bytes_)
-        quota_bytes_ = read_etcd_quota(endpoint(), certificates_).value_or(kDefaultQuotaBytes);
-    return Space{status.db_size_in_use(), *quota_bytes_};
+    // A page that does not answer delays commits, so only calls 1, 2, 4, 8 and so on try it.
+    if (quota_attempts_ && std::has_single_bit(++*quota_attempts_))
+        if (const auto quota = read_etcd_quota(endpoint(), certificates_)) {
+            quota_bytes_ = *quota;
+            quota_attempts_.reset();
+        }
+    return Space{status.db_size(), status.db_size_in_use(), quota_bytes_};
 }
 
 grpc::Status EtcdClient::call(const char* method, const google::protobuf::MessageLite& request,
@@ -214,7 +218,7 @@ grpc::Status EtcdClient::call(const char* method, const google::protobuf::Messag
 
 void EtcdClient::next_endpoint() {
     channel_.reset();
-    forget_quota();
+    recheck_quota();
     current_ = (current_ + 1) % endpoints_.size();
 }
 

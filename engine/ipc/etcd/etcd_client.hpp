@@ -33,11 +33,13 @@ class EtcdClient {
     // These two ask the member that has just run a transaction. A failure changes nothing.
     void learn_members();
     struct Space {
-        int64_t used_bytes, quota_bytes;
+        int64_t file_bytes = 0;  // The quota limits this size, which includes free pages.
+        int64_t used_bytes = 0;
+        int64_t quota_bytes = 0;  // It is the last one that could be read, or else etcd's default.
     };
     std::optional<Space> read_space();
     // A member gets another quota only by a restart, which the connection may hide.
-    void forget_quota() { quota_bytes_.reset(); }
+    void recheck_quota() { quota_attempts_ = 0; }
     // Drops the connection. The next attempt goes to the next endpoint.
     void next_endpoint();
     // Makes the attempt in progress and all later ones fail. Any thread.
@@ -56,7 +58,8 @@ class EtcdClient {
     std::vector<std::string> endpoints_;
     const size_t configured_;
     uint64_t cluster_id_ = 0;  // That of the learnt endpoints.
-    std::optional<int64_t> quota_bytes_;
+    int64_t quota_bytes_ = int64_t{2} << 30;
+    std::optional<uint64_t> quota_attempts_ = 0;  // It is empty once the quota has been read.
     const Certificates certificates_;
     const std::chrono::milliseconds timeout_;
     size_t current_ = 0;

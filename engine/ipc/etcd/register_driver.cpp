@@ -222,7 +222,6 @@ void RegisterDriver::deliver(NodeId asker, const commit::Message& message) {
 
 // --- Failures -----------------------------------------------------------------------------------
 
-// The alarm comes when 60 % of the quota are in use, and again only after a fall below half.
 void RegisterDriver::watch_cluster() {
     client_->learn_members();
     const std::string& endpoint = client_->endpoint();
@@ -230,21 +229,43 @@ void RegisterDriver::watch_cluster() {
         manager_->reporter().notice("using the etcd member at " + endpoint +
                                     ", which is not configured: add it to the endpoints before "
                                     "the next start");
-    const auto is_above = [](const std::optional<EtcdClient::Space>& space, int percent) {
-        return space && space->used_bytes > space->quota_bytes / 100 * percent;
-    };
+    watch_space();
+}
+
+// etcd stops when its file reaches the quota, and free pages can be more than a third of the file.
+// So there is an alarm for the bytes in use, and one for the file. Each comes again only after a
+// fall by a tenth of the quota.
+void RegisterDriver::watch_space() {
+    constexpr int kUsedPercent = 60, kFilePercent = 75, kFallPercent = 10;
     auto space = client_->read_space();
-    if (space && !is_above(space, 50)) is_space_low_ = false;
-    if (is_space_low_ || !is_above(space, 60)) return;
-    client_->forget_quota();
+    if (!space) return;
+    const auto is_due = [&](int64_t bytes, int percent, bool& is_raised) {
+        if (bytes <= space->quota_bytes / 100 * (percent - kFallPercent)) is_raised = false;
+        return !is_raised && bytes > space->quota_bytes / 100 * percent;
+    };
+    const auto is_use_due = [&] { return is_due(space->used_bytes, kUsedPercent, is_use_high_); };
+    const auto is_file_due = [&] { return is_due(space->file_bytes, kFilePercent, is_file_large_); };
+    const bool was_use_due = is_use_due();
+    if (!is_file_due() && !was_use_due) return;
+    client_->recheck_quota();
     space = client_->read_space();
-    is_space_low_ = is_above(space, 60);
-    if (is_space_low_)
+    if (!space) return;
+    const auto raise = [&](const std::string& size, const std::string& first_remedy) {
         manager_->reporter().alarm(
-            "etcd at " + endpoint + " uses " + std::to_string(space->used_bytes) + " of its " +
-            std::to_string(space->quota_bytes) +
-            " bytes, and commits will stop at that quota: run 'etcdctl compact', and start etcd "
-            "with --auto-compaction-mode=periodic --auto-compaction-retention=1m");
+            "etcd at " + client_->endpoint() + size + " of its " +
+            std::to_string(space->quota_bytes) + " bytes, and commits will stop at that quota: run " +
+            first_remedy +
+            ", and start etcd with --auto-compaction-mode=periodic --auto-compaction-retention=1m");
+    };
+    if (is_use_due()) {
+        is_use_high_ = true;
+        raise(" uses " + std::to_string(space->used_bytes), "'etcdctl compact'");
+    }
+    if (is_file_due()) {
+        is_file_large_ = true;
+        raise(" has a file that takes " + std::to_string(space->file_bytes),
+              "'etcdctl compact' and 'etcdctl defrag'");
+    }
 }
 
 void RegisterDriver::on_success() {

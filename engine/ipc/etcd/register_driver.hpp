@@ -65,6 +65,7 @@ class RegisterDriver {
     Result<void> serve_decisions(Requests& requests);
     void deliver(NodeId asker, const commit::Message& message);
     void watch_cluster();
+    void watch_space();
     void on_success();
     void on_failure(const Error& error, bool is_certain);
     Result<void> save(const node::Registration& registration);
@@ -86,7 +87,8 @@ class RegisterDriver {
     bool replaces_pool_ = false;
     bool is_met_ = false;
     bool is_reachable_ = false;
-    bool is_space_low_ = false;
+    bool is_use_high_ = false;
+    bool is_file_large_ = false;
     std::string last_endpoint_;
     uint32_t failures_ = 0;  // Since the last success.
     Clock::time_point failing_since_;
