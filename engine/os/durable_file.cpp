@@ -1,6 +1,7 @@
 #include "os/durable_file.hpp"
 
 #include <cinttypes>
+#include <csignal>
 #include <cstdio>
 #include <tuple>
 
@@ -37,6 +38,47 @@ Result<void> check_place(const path& file) {
     return fail(Errc::cannot_map, quoted(file) + " would be on " + file_system.name +
                                       ", which does not support memory-mapped files; choose a "
                                       "file system on a disk, on persistent memory, or tmpfs");
+}
+
+constexpr std::string_view kDraftPrefix = "cinnabar-creating.";
+
+// The creator of a draft locks one byte of the directory, which the draft's random number selects.
+// That shows it to be alive also from another PID namespace.
+struct flock draft_lock(short type, uint64_t random) {
+    struct flock lock = {};
+    lock.l_type = type;
+    lock.l_whence = SEEK_SET;
+    lock.l_start = static_cast<off_t>(random >> 2);
+    lock.l_len = 1;
+    return lock;
+}
+
+std::string draft_name(pid_t process, uint64_t random) {
+    char suffix[32];
+    std::snprintf(suffix, sizeof suffix, "%d.%016" PRIx64, process, random);
+    return std::string(kDraftPrefix) + suffix;
+}
+
+// Release 0.3.0 takes no lock, so the process must be gone too.
+bool is_abandoned_draft(const std::string& name, const Descriptor& directory) {
+    if (!name.starts_with(kDraftPrefix)) return false;
+    char* rest = nullptr;
+    const auto process = static_cast<pid_t>(std::strtol(&name[kDraftPrefix.size()], &rest, 10));
+    const uint64_t random = *rest == '.' ? std::strtoull(rest + 1, nullptr, 16) : 0;
+    struct flock lock = draft_lock(F_WRLCK, random);
+    return process > 0 && name == draft_name(process, random) &&
+           (process == ::getpid() || (::kill(process, 0) != 0 && errno == ESRCH)) &&
+           ::fcntl(directory.get(), F_OFD_GETLK, &lock) == 0 && lock.l_type == F_UNLCK;
+}
+
+// Other machines do not see the locks of a directory, so shared file systems are left alone.
+void remove_abandoned_drafts(const path& name, const Descriptor& directory) {
+    const FileSystem kind = file_system_of(directory.get());
+    if (kind.flock != Flock::separate || kind.name == "fuse" || kind.name == FileSystem().name) return;
+    std::error_code error;
+    for (std::filesystem::directory_iterator entry(name, error), end; !error && entry != end;
+         entry.increment(error))
+        if (is_abandoned_draft(entry->path().filename(), directory)) ::unlink(entry->path().c_str());
 }
 
 // Some file systems lack RENAME_NOREPLACE, but a link also fails if the name is taken.
@@ -103,9 +145,11 @@ Result<void> create_file(const std::filesystem::path& path,
     if (auto done = check_place(path); !done) return done;
     if (auto done = fill_randomly(std::as_writable_bytes(std::span(&random, 1))); !done)
         return done;
-    char name[64];
-    std::snprintf(name, sizeof name, "cinnabar-creating.%d.%016" PRIx64, ::getpid(), random);
-    const TemporaryFile unfinished{path.parent_path() / name};
+    const Descriptor directory = Descriptor::open(directory_of(path), O_RDONLY | O_DIRECTORY);
+    if (struct flock lock = draft_lock(F_RDLCK, random);
+        ::fcntl(directory.get(), F_OFD_SETLK, &lock) == 0)
+        remove_abandoned_drafts(directory_of(path), directory);
+    const TemporaryFile unfinished{path.parent_path() / draft_name(::getpid(), random)};
     if (auto done = write(unfinished.name); !done) return done;
     const auto file = File::open(unfinished.name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK);
     if (!file) return fail(file.error());

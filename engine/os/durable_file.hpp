@@ -25,7 +25,7 @@ Result<void> replace_file(const std::filesystem::path& path, const std::filesyst
 
 // Creates a file that will be mapped. `write` makes it under the name that it is given,
 // "cinnabar-creating.PID.RANDOM" in the same directory. An existing file is never replaced, and
-// after an error nothing is left.
+// after an error nothing is left. It first removes such files of creators that were killed.
 // Errors: already_exists, invalid_argument, cannot_map, those of the system and of `write`.
 Result<void> create_file(const std::filesystem::path& path,
                          const std::function<Result<void>(const std::filesystem::path&)>& write,

@@ -328,6 +328,15 @@ class Usage(ProgramTest):
             self.assertIn(said, self.expect(code, "atomic", *words).stderr)
         self.assertEqual(os.listdir(self.folder), [])
 
+    def test_the_draft_pool_of_a_killed_run_is_removed(self) -> None:
+        staging = pathlib.Path(self.folder, ".cinnabar-files")
+        for words in ["--recover", self.folder], [self.folder, "--", "true"]:
+            staging.mkdir()
+            # After a restart of the machine, another process may have the PID.
+            (staging / f"cinnabar-creating.{os.getpid()}.0123456789abcdef").write_bytes(b"half")
+            self.ok("atomic", *words)
+            self.assertEqual(os.listdir(self.folder), [])
+
     def test_the_folder_of_a_running_participant_is_left_alone(self):
         staging = pathlib.Path(self.folder, ".cinnabar-files")
         staging.mkdir()

@@ -31,6 +31,25 @@ class Os : public testing::Test {
     fs::path folder_;
 };
 
+TEST_F(Os, ACreationRemovesTheDraftsOfKilledCreatorsOnly) {
+    const auto write_one = [](const fs::path& path) { return write_number(path, 1); };
+    const pid_t child = ::fork();
+    if (child == 0)
+        (void)create_file(folder_ / "killed", [&](const fs::path& draft) -> Result<void> {
+            ::_exit(write_one(draft) ? 0 : 1);
+        });
+    ASSERT_EQ(::waitpid(child, nullptr, 0), child);
+    const fs::path abandoned = fs::directory_iterator(folder_)->path();
+    const std::array<fs::path, 2> kept = {folder_ / "cinnabar-creating.1.0123456789abcdef",
+                                          abandoned.string() + ".saved"};
+    for (const fs::path& path : kept) ASSERT_TRUE(write_one(path));
+    EXPECT_TRUE(create_file(folder_ / "outer", [&](const fs::path& draft) {
+        return write_one(draft).and_then([&] { return create_file(folder_ / "inner", write_one); });
+    }));
+    EXPECT_FALSE(fs::exists(abandoned));
+    EXPECT_EQ(files(), 2 + std::ssize(kept));
+}
+
 TEST_F(Os, AnErrorHasItsCodeThePathAndARemedy) {
     const auto missing = File::open(folder_ / "none");
     EXPECT_EQ(missing.error().code, Errc::not_found);

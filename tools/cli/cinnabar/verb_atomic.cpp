@@ -60,6 +60,11 @@ class AtomicFolder {
                         "'" + area_.string() +
                             "' is not accessible; if the run of "
                             "another user was interrupted, use --recover as that user or as root");
+        // A run that was killed while it created the pool has left a draft. The library would keep
+        // it if another process has got that run's PID, but here the lock proves that it is unused.
+        for (const auto& entry : std::filesystem::directory_iterator(area_))
+            if (entry.path().filename().string().starts_with("cinnabar-creating."))
+                ::unlink(entry.path().c_str());
         had_pool_ = std::filesystem::exists(pool());
         if (!had_pool_)
             if (auto made = Log::create(pool(), {.pool_bytes = 8 << 20, .segment_bytes = 64 << 10});
