@@ -1,6 +1,8 @@
 // A LoggedState whose subclass is a set of callbacks.
 #include <algorithm>
+#include <map>
 #include <memory>
+#include <mutex>
 #include <stdexcept>
 
 #include "arguments.hpp"
@@ -54,12 +56,26 @@ LockMode lock_mode_from(uint32_t mode) {
 
 using Look = void (*)(void* context, const cnb_fields* own, size_t count);
 
-// The records of a transaction, as C sees them. It points into the records that were added.
+const Fields& record_of(const Fields& record) {
+    return record;
+}
+const Fields& record_of(const Fields* record) {
+    return *record;
+}
+
+// Records of a transaction, as C sees them. It points into their fields, which keep their addresses
+// until the transaction ends.
 class OwnRecords {
   public:
-    void add(const Fields& record) {
-        records_.push_back({fields_.emplace_back(fields_for_c(record)).data(), record.size()});
+    // `records` begins with those that it already has.
+    template <class Record>
+    void complete(std::span<Record> records) {
+        for (const auto& one : records.subspan(records_.size())) {
+            const Fields& record = record_of(one);
+            records_.push_back({fields_.emplace_back(fields_for_c(record)).data(), record.size()});
+        }
     }
+    size_t size() const { return records_.size(); }
     void show_to(Look look, void* context) const {
         const InCallback inside(InCallback::a_node);
         look(context, records_.data(), records_.size());
@@ -68,6 +84,71 @@ class OwnRecords {
   private:
     std::vector<std::vector<cnb_bytes>> fields_;
     std::vector<cnb_fields> records_;
+};
+
+// Converting all its records for each read would make a transaction quadratic. So a large one keeps
+// the converted lists, and a read adds only the new records.
+class OwnRecordCache {
+  public:
+    // `keys` is null for a read that gets all records. Returns whether the transaction is large and
+    // has not been added. The state's mutex serialises the calls.
+    template <class Record>
+    bool show(const Tid& tid, const KeyRange* keys, std::span<Record> records, Look look,
+              void* context) {
+        const bool is_large = records.size() >= kReusedFrom;
+        const std::shared_ptr<Lists> lists = is_large ? find(tid) : nullptr;
+        OwnRecords unkept;
+        OwnRecords& own = lists ? lists->with_room_for(keys, records.size()) : unkept;
+        own.complete(records);
+        own.show_to(look, context);
+        return is_large && !lists;
+    }
+
+    // Keeps the transaction's lists until it ends.
+    void add(Node& node, const Tid& tid) {
+        if (const std::lock_guard lock(mutex_);
+            !transactions_.try_emplace(tid, std::make_shared<Lists>()).second)
+            return;
+        const auto erase = [this, tid](Ending) {
+            const std::lock_guard lock(mutex_);
+            transactions_.erase(tid);
+        };
+        if (!node.on_end(tid, ServiceClass::standard, "cached records", erase)) erase({});
+    }
+
+  private:
+    // Converting fewer records again is cheaper than a handler for the end of the transaction.
+    static constexpr size_t kReusedFrom = 64;
+    // Lists for overlapping keys repeat records, so together they could be quadratic in size. They
+    // may have this many records beyond a few times the largest one.
+    static constexpr size_t kSpareRecords = 1 << 20;
+
+    struct Lists {
+        OwnRecords& with_room_for(const KeyRange* keys, size_t count) {
+            if (keys == nullptr) return all;
+            largest = std::max(largest, count);
+            if (records > kSpareRecords + 8 * largest) {
+                by_keys.clear();
+                records = 0;
+            }
+            OwnRecords& list = by_keys[{keys->begin, keys->end}];
+            records += count - list.size();
+            return list;
+        }
+
+        OwnRecords all;
+        std::map<std::pair<std::string, std::optional<std::string>>, OwnRecords> by_keys;
+        size_t records = 0, largest = 0;  // These describe `by_keys`.
+    };
+
+    std::shared_ptr<Lists> find(const Tid& tid) {
+        const std::lock_guard lock(mutex_);
+        const auto found = transactions_.find(tid);
+        return found == transactions_.end() ? nullptr : found->second;
+    }
+
+    std::mutex mutex_;
+    std::map<Tid, std::shared_ptr<Lists>> transactions_;
 };
 
 struct SnapshotCallbacks {
@@ -95,6 +176,8 @@ class State final : public LoggedState, public ServiceMember {
                        "' is in a node: set its snapshot callbacks before cnb_node_open");
         snapshots_ = callbacks;
     }
+
+    OwnRecordCache own_records;
 
   private:
     void apply(const Fields& record) override { deliver(callbacks_.apply, record); }
@@ -188,13 +271,19 @@ int32_t cnb_state_read_after(cnb_participant* state, cnb_tid tid, const cnb_keys
     return guarded([&] {
         const InNode<State> held(state);
         given(look, "look");
+        const Tid id = tid_from(tid);
+        bool needs_cache = false;
         const auto show = [&](std::span<const Fields> records) {
+            if (skipped == 0) {
+                needs_cache = held->own_records.show(id, nullptr, records, look, context);
+                return;
+            }
             OwnRecords own;
-            for (const Fields& record : records.subspan(std::min(skipped, records.size())))
-                own.add(record);
+            own.complete(records.subspan(std::min(skipped, records.size())));
             own.show_to(look, context);
         };
-        must(held->read(tid_from(tid), keys_from(keys), show, lock_mode_from(mode)));
+        must(held->read(id, keys_from(keys), show, lock_mode_from(mode)));
+        if (needs_cache) held->own_records.add(held.node(), id);
     });
 }
 
@@ -203,12 +292,14 @@ int32_t cnb_state_look_up(cnb_participant* state, cnb_tid tid, const cnb_keys* k
     return guarded([&] {
         const InNode<State> held(state);
         given(look, "look");
+        const Tid id = tid_from(tid);
+        const KeyRange range = keys_from(keys);
+        bool needs_cache = false;
         const auto show = [&](std::span<const Fields* const> records) {
-            OwnRecords own;
-            for (const Fields* record : records) own.add(*record);
-            own.show_to(look, context);
+            needs_cache = held->own_records.show(id, &range, records, look, context);
         };
-        must(held->look_up(tid_from(tid), keys_from(keys), show, lock_mode_from(mode)));
+        must(held->look_up(id, range, show, lock_mode_from(mode)));
+        if (needs_cache) held->own_records.add(held.node(), id);
     });
 }
 

@@ -103,6 +103,34 @@ static int32_t read_own_records(void* context, cnb_tid tid) {
     return CNB_OK;
 }
 
+// It marks the first record's converted fields, so a second conversion of them shows.
+struct Reads {
+    char expected[1024];
+    int conversions;
+};
+static void count_conversions(void* context, const cnb_fields* own, size_t count) {
+    struct Reads* const reads = context;
+    expect_records(reads->expected, own, count);
+    reads->conversions += own->fields->length == 2;
+    memcpy((void*)(uintptr_t)&own->fields->length, &(size_t){1}, sizeof(size_t));
+}
+static int32_t update_often(void* context, cnb_tid tid) {
+    (void)context;
+    struct Reads of_key[2] = {0}, all = {0};
+    for (size_t i = 0; i < 400; ++i) {
+        const char record[] = {(char)('x' + i % 2), (char)('0' + i % 7)};
+        const cnb_keys keys = key(record);
+        OK(put(tid, record));
+        memcpy(all.expected + 2 * i, record, 2);
+        memcpy(of_key[i % 2].expected + i / 2 * 2, record, 2);
+        OK(cnb_state_look_up(store.self, tid, &keys, CNB_LOCK_SHARED, count_conversions,
+                             &of_key[i % 2]));
+        OK(cnb_state_read(store.self, tid, &keys, count_conversions, &all));
+    }
+    EXPECT(of_key[0].conversions < 70 && of_key[1].conversions < 70 && all.conversions < 70);
+    return CNB_OK;
+}
+
 // Can another transaction read the key before its deadline?
 static int is_readable(const cnb_keys* keys, uint32_t deadline_ms) {
     cnb_transaction* reader = NULL;
@@ -235,6 +263,7 @@ int main(void) {
     OK(cnb_run_transaction(store.node, 0, read_own_records, NULL));
     EXPECT(store.values['a'] == '3' && store.values['b'] == '2');
     OK(cnb_run_transaction(store.node, 0, announce_writes, NULL));
+    OK(cnb_run_transaction(store.node, 0, update_often, NULL));
     a_snapshot_is_saved_while_transactions_commit();
     a_retry_keeps_its_age();
     other_errors_abort_and_are_returned();
