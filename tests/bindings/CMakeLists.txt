@@ -47,7 +47,7 @@ endif()
 
 set(files c/symbols python/backup python/crash python/log python/memory python/mirror python/node)
 if(CINNABAR_BUILD_EXAMPLES)
-    list(APPEND files python/await python/retry python/signals python/state)
+    list(APPEND files python/await python/callbacks python/retry python/signals python/state)
 endif()
 if(TARGET cinnabar_python_plugin AND CINNABAR_BUILD_EXAMPLES)
     list(APPEND files python/rpc)

@@ -4,6 +4,7 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from . import _native
+from ._callbacks import checked
 from ._common import Path
 from .node import Node
 from .participant import Tid
@@ -27,7 +28,8 @@ class Breadcrumbs:
         """Calls the handler once, in any thread. What it raises goes to sys.unraisablehook."""
         if not callable(handler):
             raise TypeError(f"the handler of a breadcrumb must be callable, not {handler!r}")
-        number = _native.breadcrumb_user(self._node._handle, self._tid, what, handler)
+        number = _native.breadcrumb_user(self._node._handle, self._tid, what,
+                                         checked(handler, "the handler of a breadcrumb"))
         return Breadcrumb(number, what)
 
     def temporary_file(self, folder: Path) -> Breadcrumb:

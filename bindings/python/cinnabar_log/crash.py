@@ -15,7 +15,7 @@ import os
 import pathlib
 import sys
 import traceback
-from collections.abc import Callable, Coroutine, Generator, Iterable, Iterator
+from collections.abc import AsyncGenerator, Callable, Coroutine, Generator, Iterable, Iterator
 from typing import Any, Literal, NamedTuple, get_args
 
 from . import _native
@@ -148,7 +148,7 @@ def _guarded(function: Callable[..., str | bytes],
 
 
 def _work(workload: Workload, history: History) -> str:
-    if isinstance(workload(history), (Generator, Coroutine)):
+    if isinstance(workload(history), (Generator, Coroutine, AsyncGenerator)):
         raise TypeError("a workload must be a plain function: this one did not run")
     return ""
 

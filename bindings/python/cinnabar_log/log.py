@@ -6,6 +6,7 @@ from collections.abc import Callable
 from typing import Any, Literal
 
 from . import _native
+from ._callbacks import checked
 from ._common import Closing, Path, choice, milliseconds
 from .errors import AlreadyExists, InvalidArgument
 from .stream import Stream, close_with_readers
@@ -80,9 +81,11 @@ class Options:
     def _for_c(self) -> tuple[object, ...]:
         if self.spare_segments == 0:
             raise InvalidArgument("spare_segments must be at least 1")
+        on_low_space = (None if self.on_low_space is None
+                        else checked(self.on_low_space, "on_low_space"))
         return (self.read_only, choice("emulate", self.emulate, (None, "cache_line", "byte")),
                 self.modelled_fence_ns, self.modelled_line_ns, milliseconds(self.lock_timeout),
-                self.spare_segments, self.forced_cached, self.low_space_segments, self.on_low_space,
+                self.spare_segments, self.forced_cached, self.low_space_segments, on_low_space,
                 0 if self.force_lazy_within is None else milliseconds(self.force_lazy_within))
 
 

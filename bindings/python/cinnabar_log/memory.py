@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterable
 from typing import Literal, Self
 
 from . import _native
+from ._callbacks import check_result
 from ._common import Buffer, Path, choice, uninterrupted
 from .errors import Error, InvalidArgument
 from .participant import Tid
@@ -67,6 +68,11 @@ class Edit:
             self.finish()
 
 
+def _run_lazy_body(body: Callable[[Edit], object], edit: _native.Handle) -> None:
+    if (result := body(Edit(edit))) is not None:
+        check_result(result, "the body of a lazy commit")
+
+
 class RecoverableMemory:
     """A participant for one Node, once. Each region is a path and a size, and its file is created
     at first use. A larger size than before adds zeros, and a smaller one is refused. The options
@@ -88,9 +94,10 @@ class RecoverableMemory:
 
     def commit_lazily(self, body: Callable[[Edit], object], *, no_restore: bool = False) -> None:
         """Runs body(edit) in a transaction of its own. The commit is durable only after flush() or
-        the next ordinary edit or the node's close. A crash before that loses it."""
-        _native.memory_commit_lazily(self.__handle(), _NO_RESTORE if no_restore else 0,
-                                     lambda edit: body(Edit(edit)))
+        the next ordinary edit or the node's close. A crash before that loses it. Signal handlers
+        wait for the body."""
+        _native.memory_commit_lazily(self._cinnabar_handle or self.__handle(),
+                                     _NO_RESTORE if no_restore else 0, _run_lazy_body, body)
 
     def flush(self) -> None:
         """Makes the lazy commits durable."""

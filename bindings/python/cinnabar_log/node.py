@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, Literal, Self, TypeVar, get_args
 
 from . import _native
 from ._awaiting import completion
+from ._callbacks import RUNS_LATER, check_callback, check_result, would_use
 from ._common import (Closing, Path, choice, milliseconds, uninterrupted, unless_forked,
                       wait_in_slices)
 from .errors import Aborted, Closed, Error, InvalidArgument
@@ -27,6 +28,8 @@ if TYPE_CHECKING:
 
 _logger = logging.getLogger("cinnabar_log")
 _FAILED = -1
+_ON_END = "the handler of on_end()"
+_BODY = "the body of a transaction"
 _FIRST_BACKOFF, _LAST_BACKOFF = 0.0002, 0.2
 _Result = TypeVar("_Result")
 AnyParticipant = Participant | LoggedState | RecoverableMemory | Postgres
@@ -34,7 +37,9 @@ AnyParticipant = Participant | LoggedState | RecoverableMemory | Postgres
 
 class Transaction:
     """As `with` or `async with` it commits at the end, and aborts for an exception. One thread at a
-    time. Dropped, it aborts wherever the collector runs, perhaps under a participant's lock."""
+    time. A dropped transaction aborts. If the garbage collector or a callback of a LoggedState
+    drops or aborts it, another thread calls its participants, since this one may hold their locks.
+    """
 
     def __init__(self, node: "Node", handle: _native.Handle, tid: Tid) -> None:
         self._handle, self._node, self.tid = handle, node, tid
@@ -45,8 +50,9 @@ class Transaction:
 
     @uninterrupted
     def commit(self) -> None:
-        """Durable at return, and all participants have been told. Raises Aborted or Undecided; and
-        Error, "working", while a Work is open."""
+        """The commit is durable at return, and the participants of this node have applied it.
+        Other nodes may apply it later, and keep its locks until then. Raises Aborted or Undecided;
+        and Error, "working", while a Work is open."""
         self._node._owned[self.tid] = self
         try:
             _native.transaction_commit(self._handle)
@@ -82,8 +88,10 @@ class Transaction:
     @uninterrupted
     def abort(self) -> None:
         """Unless it has ended."""
-        _native.transaction_abort(self._handle)
-        self._note_end()
+        if _native.transaction_abort(self._handle):
+            self._note_end()
+        else:  # Another thread completes the abort.
+            self.outcome, self.reason = Outcome.ABORTED, "requested"
 
     def _note_end(self) -> None:
         try:
@@ -133,8 +141,15 @@ class _Callbacks:
 
     def open(self) -> _native.Handle:
         one = self.participant
+        check_callback(one.recover_in_pieces, self._name_of("recover_in_pieces"))
+        check_callback(one.end, self._name_of("end"))
+        if one.role == "two_phase":
+            check_callback(one.vote, self._name_of("vote"))
         return _native.participant_open(one.name, choice("role", one.role, get_args(Role)),
                                         one.keeps_records, self)
+
+    def _name_of(self, method: str) -> str:
+        return f"{method}() of '{self.participant.name}'"
 
     def recover(self, replay: _native.Handle) -> int:
         self.has_recovered = True
@@ -142,7 +157,8 @@ class _Callbacks:
         try:
             size = _native.replay_checkpoint_bytes(replay)
             checkpoint = None if size is None else CheckpointReader(replay, size)
-            self.participant.recover_in_pieces(checkpoint, records)
+            recover: Callable[..., object] = self.participant.recover_in_pieces
+            check_result(recover(checkpoint, records), self._name_of("recover_in_pieces"))
         except BaseException as raised:
             self.raised = raised
             return _FAILED
@@ -152,6 +168,7 @@ class _Callbacks:
         try:
             vote = self.participant.vote(Question(question, Tid(*tid)))
             if not isinstance(vote, Vote):
+                check_result(vote, self._name_of("vote"))
                 raise TypeError(f"vote() of '{self.participant.name}' gave {vote!r}, not a Vote")
             return vote.value
         except Exception as raised:
@@ -160,7 +177,9 @@ class _Callbacks:
             return _FAILED
 
     def end(self, tid: Any, outcome: int) -> None:
-        self.participant.end(Tid(*tid), Outcome(outcome))
+        end: Callable[..., object] = self.participant.end
+        if (result := end(Tid(*tid), Outcome(outcome))) is not None:
+            check_result(result, self._name_of("end"))
 
 
 _Opener = _Callbacks | StateCallbacks | MemoryOpener | PostgresOpener
@@ -171,6 +190,21 @@ def _close(node: _native.Handle, participants: Iterable[_native.Handle]) -> None
     if node.close():
         for participant in participants:
             participant.close()
+
+
+def _close_dropped(close: Callable[[], None]) -> None:
+    try:
+        unless_forked(close)
+    except Error as error:
+        if error.code != "busy":
+            raise
+        _native.run_in_helper(close)  # The node was dropped within a callback.
+
+
+def _check_body(result: object, tid: Tid) -> None:
+    """A body may return a generator over what it has read, but none that needs the transaction."""
+    if would_use(result, tid):
+        check_result(result, _BODY)
 
 
 class Node(Closing):
@@ -215,7 +249,7 @@ class Node(Closing):
                 callbacks.is_recovering = False
                 callbacks.participant._cinnabar_own_records = OwnRecordCache(self._handle)
         self._finalizer = weakref.finalize(
-            self, unless_forked, functools.partial(_close, self._handle, self._participants))
+            self, _close_dropped, functools.partial(_close, self._handle, self._participants))
 
     def _open_native(self, path: bytes | None, arguments: tuple[Any, ...]) -> _native.Handle:
         return _native.node_open(path, arguments)
@@ -255,7 +289,7 @@ class Node(Closing):
         should have no effect outside its transaction. Any other exception aborts the transaction
         and is passed on. After Undecided, the transaction may yet commit. A signal handler waits
         for a commit that has begun, so after its exception ask outcome() with the body's last tid.
-        It raises TypeError for a body that is a coroutine."""
+        It raises TypeError for a body that is an async function or a generator function."""
         # The loop of cnb_run_transaction would keep the node from closing while the body runs, and
         # signal handlers from running during a pause.
         milliseconds(patience)  # It refuses what is no duration.
@@ -269,6 +303,9 @@ class Node(Closing):
                         result.close()
                         raise TypeError("the body of a transaction cannot be an async function: "
                                         "await run_transaction_async() instead")
+                    if isinstance(result, RUNS_LATER):
+                        check_callback(body, _BODY)
+                        _check_body(result, transaction.tid)
                     return result
             except Aborted as aborted:
                 if not aborted.can_retry_help or time.monotonic() >= give_up_at:
@@ -288,7 +325,10 @@ class Node(Closing):
         while True:
             try:
                 async with transaction:
-                    return await body(transaction.tid)
+                    result = await body(transaction.tid)
+                    if isinstance(result, RUNS_LATER):
+                        _check_body(result, transaction.tid)
+                    return result
             except Aborted as aborted:
                 if not aborted.can_retry_help or time.monotonic() >= give_up_at:
                     raise
@@ -299,8 +339,9 @@ class Node(Closing):
     def on_end(self, tid: Tid, handler: Callable[[Outcome], object],
                when: Literal["immediate", "standard", "delayed"] = "standard") -> None:
         """Has something given back when the transaction ends, however it does; newest first."""
+        check_callback(handler, _ON_END)
         _native.node_on_end(self._handle, tid, choice("when", when, get_args(Role)),
-                            lambda outcome: handler(Outcome(outcome)))
+                            lambda outcome: check_result(handler(Outcome(outcome)), _ON_END))
 
     def outcome(self, tid: Tid) -> Outcome:
         """Of the last few thousand; after a restart, of those that have committed."""

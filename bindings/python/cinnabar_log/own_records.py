@@ -1,48 +1,64 @@
-"""The list of a transaction's records that LoggedState.read() passes to its callback.
+"""The lists of a transaction's records that LoggedState.read() and look_up() pass to a callback.
 
-The callback may keep or change that list, and a new list for each read would make a transaction
-quadratic. So a large transaction reuses its list, and each read appends only the new records. A
+The callback may keep or change its list, and a new list for each read would make a transaction
+quadratic. So a large transaction reuses its lists, and each read appends only the new records. A
 list that the program still refers to, or has changed, is left to the program and built again.
 """
 import functools
 import sys
-from collections import deque
-from collections.abc import Callable
-from typing import Any, Self, get_args
+from collections.abc import Callable, Hashable
+from typing import Any, Self, TypeVar, get_args
 
 from . import _native
+from ._callbacks import finish_read
 from ._common import uninterrupted
 from .errors import Error
-from .participant import Role, Tid
+from .participant import Role
 
 Fields = tuple[bytes, ...]
-_Look = Callable[[list[Fields]], None]
-_ReadAfter = Callable[[int, _Look], None]  # The last two arguments of _native.state_read_after.
-# Converting fewer records again is cheaper than a handler for the end of the transaction.
-_REUSED_FROM = 64
+_Result = TypeVar("_Result")
+# The last two arguments of _native.state_read_after and _native.state_look_up.
+_ReadAfter = Callable[[int, Callable[[list[Fields]], _Result]], _Result]
+_RECORD_OVERHEAD_BYTES = 128
+# Lists for overlapping keys repeat records, so together they could be quadratic in size. They may
+# take this much memory beyond a few times the largest one.
+_SPARE_BYTES = 128 << 20
+_SAMPLES = 32
 
 
 class _WatchedList(list[Fields]):
     """A list that knows whether it was changed. Its copies are plain lists."""
 
-    __slots__ = ("intact_length",)
+    __slots__ = "_added_from", "_original", "bytes"
 
     def __init__(self) -> None:
-        self.intact_length: int | None = 0  # None: one of its methods has changed it.
+        self._original: list[Fields] | None = []  # None: one of its methods has changed it.
+        self._added_from = self.bytes = 0
 
     def __reduce__(self) -> tuple[Any, ...]:
         return list, (self[:],)
 
     def add(self, records: list[Fields]) -> Self:
+        assert self._original is not None
+        self._added_from = max(len(self) - 1, 0)
         super().extend(records)
-        self.intact_length = len(self)
+        self._original += records
+        for record in records:
+            self.bytes += _RECORD_OVERHEAD_BYTES + sum(map(len, record))
         return self
+
+    def is_intact(self) -> bool:
+        """The functions of heapq bypass the methods. A full comparison would be quadratic, so it
+        covers the records that the last callback was the first to see, and a sample of the rest."""
+        original, step = self._original, len(self) // _SAMPLES + 1
+        return (original is not None and self[self._added_from:] == original[self._added_from:]
+                and len(self) == len(original) and self[::step] == original[::step])
 
 
 def _watched(method: Callable[..., object]) -> Callable[..., object]:
     @functools.wraps(method)
     def change(self: _WatchedList, /, *arguments: object, **keywords: object) -> object:
-        self.intact_length = None
+        self._original = None
         return method(self, *arguments, **keywords)
     return change
 
@@ -52,51 +68,61 @@ for _name in ("__delitem__", "__iadd__", "__imul__", "__setitem__", "append", "c
     setattr(_WatchedList, _name, _watched(getattr(list, _name)))
 
 
-# A read takes the list out of its slot, so two threads never have the same one.
-_Slot = deque[_WatchedList]
+class TransactionLists:
+    """The lists of one transaction. A read takes its list out, so two threads never share one."""
 
+    def __init__(self) -> None:
+        self._lists: dict[Hashable, _WatchedList] = {}
+        self._bytes = self._largest_bytes = 0
 
-def _take_reusable(slot: _Slot) -> _WatchedList:
-    new = _WatchedList()
-    try:
-        used = slot.pop()
-    except IndexError:
-        return new
-    is_reusable = used.intact_length == len(used) and sys.getrefcount(used) == sys.getrefcount(new)
-    return used if is_reusable else new
+    def read(self, keys: Hashable, read_after: _ReadAfter[_Result],
+             look: Callable[[list[Fields]], _Result]) -> _Result:
+        """Returns look(own). `keys` identifies the records that `read_after` passes on."""
+        own = self._take(keys)
 
-
-class OwnRecordCache:
-    """The lists of one participant's large transactions. Any thread may call it."""
-
-    def __init__(self, node: _native.Handle) -> None:
-        self._node = node
-        self._slots: dict[Tid, _Slot] = {}
-
-    def read(self, tid: Tid, read_after: _ReadAfter, look: _Look) -> None:
-        """Calls `look` with all records of the transaction."""
-        slot = self._slots.get(tid)
-        own = None if slot is None else _take_reusable(slot)
-        is_large = False
-
-        def complete(records: list[Fields]) -> None:
-            nonlocal is_large
-            is_large = len(records) >= _REUSED_FROM
-            look(records if own is None else own.add(records))
+        def complete(records: list[Fields]) -> _Result:
+            return look(own.add(records) if own or len(records) >= _native.REUSED_FROM else records)
 
         try:
-            read_after(len(own or ()), complete)
+            return read_after(len(own), complete)
         finally:
-            if slot is not None and own is not None:
-                slot.append(own)
-            elif is_large:
-                self._add_slot(tid)
+            if own:
+                self._keep(keys, own)
+
+    def _take(self, keys: Hashable) -> _WatchedList:
+        new, used = _WatchedList(), self._lists.pop(keys, None)
+        if used is None:
+            return new
+        self._bytes -= used.bytes
+        return used if sys.getrefcount(used) == sys.getrefcount(new) and used.is_intact() else new
+
+    def _keep(self, keys: Hashable, own: _WatchedList) -> None:
+        self._largest_bytes = max(self._largest_bytes, own.bytes)
+        if self._bytes > _SPARE_BYTES + 8 * self._largest_bytes:
+            self._lists, self._bytes = {}, 0
+        self._lists[keys] = own
+        self._bytes += own.bytes
+
+
+class OwnRecordCache(dict[tuple[int, int, int], TransactionLists]):
+    """The lists of one participant's large transactions. Any thread may use it. It is also the
+    `hooks` of the native reads, which call finish() within the read and add() after a large one."""
+
+    finish = staticmethod(finish_read)
+
+    def __init__(self, node: _native.Handle | None = None) -> None:
+        self._node = node
+
+    def add(self, tid: tuple[int, int, int]) -> None:
+        """Keeps the transaction's lists until it ends."""
+        if self._node is not None and tid not in self:
+            self._add(self._node, tid)
 
     @uninterrupted
-    def _add_slot(self, tid: Tid) -> None:
-        self._slots[tid] = deque(maxlen=1)
+    def _add(self, node: _native.Handle, tid: tuple[int, int, int]) -> None:
+        self[tid] = TransactionLists()
         try:
-            _native.node_on_end(self._node, tid, get_args(Role).index("standard"),
-                                lambda _: self._slots.pop(tid, None))
+            _native.node_on_end(node, tid, get_args(Role).index("standard"),
+                                lambda _: self.pop(tid, None))
         except Error:  # The transaction has ended meanwhile.
-            self._slots.pop(tid, None)
+            self.pop(tid, None)

@@ -2,10 +2,11 @@
 import abc
 import enum
 import io
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from typing import Any, Literal, NamedTuple
 
 from . import _native
+from ._callbacks import check_result
 from ._common import Buffer, Closing, Writer, uninterrupted, unless_forked
 from .errors import Error
 
@@ -158,7 +159,9 @@ class Participant(abc.ABC):
                           records: Iterator[Written]) -> None:
         """Override this instead of recover() to read the checkpoint in constant memory. By default
         it loads the whole state and calls recover()."""
-        self.recover(None if checkpoint is None else checkpoint.read(), records)
+        recover: Callable[..., object] = self.recover
+        check_result(recover(None if checkpoint is None else checkpoint.read(), records),
+                     f"recover() of '{self.name}'")
 
     def vote(self, question: Question) -> Vote:
         """What it raises aborts the transaction, and is the cause of the owner's Aborted."""

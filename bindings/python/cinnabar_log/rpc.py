@@ -7,6 +7,7 @@ from typing import Any, NamedTuple
 
 from . import _native
 from ._awaiting import in_thread
+from ._callbacks import check_callback
 from ._common import Buffer, Closing, Path, milliseconds, wait_in_slices
 from .errors import Error, InvalidArgument
 from .node import AnyParticipant, Node
@@ -151,6 +152,7 @@ class RpcNode(Node):
         can only abort. One that is no Error is logged, and has the code "failed" at the caller."""
         if not callable(handler):
             raise TypeError(f"a handler must be callable, not {handler!r}")
+        check_callback(handler, f"the handler {name!r}")
         run = functools.partial(_run, name, handler)
         self._handlers.append(run)
         _native.rpc_handle(self._handle, name, run)

@@ -2,10 +2,11 @@
 import abc
 import functools
 from collections.abc import Callable, Iterable
-from typing import Literal, NamedTuple, TypeVar, get_args
+from typing import Any, Literal, NamedTuple, TypeVar, get_args
 
 from . import _native
 from ._awaiting import in_thread
+from ._callbacks import check_callback, check_result
 from ._common import Buffer, choice
 from .errors import Error
 from .own_records import Fields as Fields, OwnRecordCache
@@ -37,24 +38,24 @@ Keys = bytes | str | KeyRange | KeyPrefix
 
 
 def _keys(keys: Keys) -> tuple[bytes | str, bytes | str, int]:
+    if isinstance(keys, (bytes, str)):
+        return keys, b"", _ONE
     if isinstance(keys, KeyPrefix):
         return keys.prefix, b"", _PREFIX
     if isinstance(keys, KeyRange):
         return (keys.begin, b"", _FROM) if keys.end is None else (keys.begin, keys.end, _BETWEEN)
-    if not isinstance(keys, (bytes, str)):
-        raise TypeError(f"keys are bytes, a str, a KeyRange or a KeyPrefix, not {keys!r}")
-    return keys, b"", _ONE
+    raise TypeError(f"keys are bytes, a str, a KeyRange or a KeyPrefix, not {keys!r}")
 
 
 def _mode(mode: LockMode) -> int:
-    return choice("mode", mode, _MODES)
+    return 0 if mode == "shared" else choice("mode", mode, _MODES)
 
 
-def _only(results: list[_Result]) -> _Result:
-    """The library skips a callback if there is no memory for its arguments."""
-    if not results:
-        raise MemoryError
-    return results[0]
+def _hashable(keys: tuple[Any, Any, int]) -> tuple[object, ...]:
+    """The bounds of a range may be bytearrays."""
+    if keys[2] == _ONE:
+        return keys
+    return tuple(bytes(one) if isinstance(one, bytearray) else one for one in keys)
 
 
 def _fields(record: Iterable[Buffer]) -> list[bytes]:
@@ -70,14 +71,15 @@ class LoggedState(abc.ABC):
     commit, writes checkpoints and recovers. Pass it to one Node, once.
 
     apply(), save(), snapshot(), load() and the functions passed to read() and look_up() run one at
-    a time, in any thread. They must not call the node or a participant. If apply() raises, the
-    exception goes to sys.unraisablehook, and every later call raises Error until the node is opened
-    again. A call that loses a deadlock raises Aborted, and Node.run_transaction() tries again."""
+    a time, in any thread, and signal handlers wait for them. They must not call the node or a
+    participant, and cannot be async functions. If apply() raises, the exception goes to
+    sys.unraisablehook, and every later call raises Error until the node is opened again. A call
+    that loses a deadlock raises Aborted, and Node.run_transaction() tries again."""
 
     #: Set it to have snapshot() called. Without it, a subclass may use that name for anything.
     uses_snapshot = False
     _cinnabar_handle: _native.Handle | None = None
-    _cinnabar_own_records: OwnRecordCache | None = None
+    _cinnabar_own_records = OwnRecordCache()  # A node gives each participant its own.
 
     def __init__(self, name: str) -> None:
         self.name = name  #: It identifies the participant's records in the log.
@@ -98,7 +100,9 @@ class LoggedState(abc.ABC):
 
     def load(self, record: Fields) -> None:
         """Receives the records of the last checkpoint, in order. By default it calls apply()."""
-        self.apply(record)
+        apply: Callable[[Fields], object] = self.apply
+        if (result := apply(record)) is not None:
+            check_result(result, f"apply() of '{self.name}'")
 
     def lock(self, tid: Tid, keys: Keys, mode: LockMode = "exclusive") -> None:
         """Locks the keys until the transaction ends."""
@@ -115,26 +119,23 @@ class LoggedState(abc.ABC):
         are the records that this transaction has written for any of these keys, oldest first.
 
         Pass mode="exclusive" if the transaction will write the keys. Two such transactions then
-        queue instead of deadlocking."""
-        results: list[_Result] = []
-        _native.state_look_up(self.__handle(), tid, _keys(keys), _mode(mode),
-                              lambda own: results.append(look(own)))
-        return _only(results)
+        queue instead of deadlocking.
+
+        If `look` is a generator function, it runs to its end within this call. The time does not
+        grow with `own` unless `look` iterates over that list, keeps it or changes it."""
+        if cache := self._cinnabar_own_records:
+            return self.__read_large(_native.state_look_up, tid, keys, mode, look)
+        return _native.state_look_up(self._cinnabar_handle or self.__handle(), cache, tid,
+                                     (keys, b"", _ONE) if type(keys) is bytes else _keys(keys),
+                                     _mode(mode), 0, look)
 
     def read(self, tid: Tid, keys: Keys, look: Callable[[list[Fields]], _Result], *,
              mode: LockMode = "shared") -> _Result:
-        """As look_up(), but `own` has all records that this transaction has written. The time does
-        not grow with the transaction unless `look` iterates over that list, keeps it or changes it.
-        Change it only by its methods and operators: the next read would not notice heapify()."""
-        results: list[_Result] = []
-        read_after = functools.partial(_native.state_read_after, self.__handle(), tid, _keys(keys),
-                                       _mode(mode))
-        if self._cinnabar_own_records is None:  # Node() has not returned yet.
-            read_after(0, lambda own: results.append(look(own)))
-        else:
-            self._cinnabar_own_records.read(Tid(*tid), read_after,
-                                            lambda own: results.append(look(own)))
-        return _only(results)
+        """As look_up(), but `own` has all records that this transaction has written."""
+        if cache := self._cinnabar_own_records:
+            return self.__read_large(_native.state_read_after, tid, keys, mode, look)
+        return _native.state_read_after(self.__handle(), cache, tid, _keys(keys), _mode(mode), 0,
+                                        look)
 
     def write(self, tid: Tid, keys: Keys, record: Iterable[Buffer]) -> None:
         """Takes an exclusive lock, and logs the record. The commit makes it durable, and applies
@@ -149,6 +150,16 @@ class LoggedState(abc.ABC):
     def write_checkpoint(self) -> None:
         """Saves the state now, so that the next recovery is short. It is durable on return."""
         _native.state_checkpoint(self.__handle())
+
+    def __read_large(self, read: Callable[..., _Result], tid: Tid, keys: Keys, mode: LockMode,
+                     look: Callable[[list[Fields]], _Result]) -> _Result:
+        """Some transaction is large, and it may be this one."""
+        cache, stated = self._cinnabar_own_records, _keys(keys)
+        read_after = functools.partial(read, self.__handle(), cache, tid, stated, _mode(mode))
+        if (lists := cache.get(Tid(*tid))) is None:
+            return read_after(0, look)
+        return lists.read(_hashable(stated) if read is _native.state_look_up else None, read_after,
+                          look)
 
     def __handle(self) -> _native.Handle:
         if self._cinnabar_handle is None:
@@ -166,15 +177,23 @@ class StateCallbacks:
         self.raised: BaseException | None = None  # during recovery; Node() raises it
 
     def open(self) -> _native.Handle:
+        one = self.participant
+        for method in ("apply", "load", "snapshot") if one.uses_snapshot else ("apply", "load"):
+            check_callback(getattr(one, method), self._name_of(method))
+        check_callback(one.save, self._name_of("save"), may_yield=True)
         state = _native.state_open(self.participant.name, self)
         if self.participant.uses_snapshot:
             _native.state_use_snapshots(state)
         return state
 
+    def _name_of(self, method: str) -> str:
+        return f"{method}() of '{self.participant.name}'"
+
     def deliver(self, method: str, record: Fields) -> int:
         self.has_recovered = True
         try:
-            getattr(self.participant, method)(record)
+            if (result := getattr(self.participant, method)(record)) is not None:
+                check_result(result, self._name_of(method))
         except BaseException as raised:
             if not self.is_recovering:
                 raise
@@ -184,11 +203,15 @@ class StateCallbacks:
 
     def snapshot(self) -> Snapshot | None:
         records = self.participant.snapshot()
+        check_result(records, self._name_of("snapshot"), may_yield=True)
         if records is not None and not callable(records):
             raise TypeError(f"snapshot() of '{self.participant.name}' must return a function that "
                             f"gives the records, not a {type(records).__name__}")
         return records
 
     def save(self, snapshot: _native.Handle, records: Snapshot | None = None) -> None:
-        for record in self.participant.save() if records is None else records():
+        saved = self.participant.save() if records is None else records()
+        check_result(saved, self._name_of("save" if records is None else "the result of snapshot"),
+                     may_yield=True)
+        for record in saved:
             _native.snapshot_add(snapshot, _fields(record))

@@ -11,15 +11,16 @@ namespace {
 
 thread_local PyObject* interruption = nullptr;
 
-[[noreturn]] void raise_object(const py::object& error) {
+}  // namespace
+
+void raise_object(const py::object& error) {
     PyErr_SetObject(py::type::handle_of(error).ptr(), error.ptr());
     throw py::error_already_set();
 }
 
-}  // namespace
-
 void keep_or_report(py::error_already_set& raised, Keep keep) {
-    if ((keep == Keep::exits && raised.matches(PyExc_Exception)) || interruption != nullptr)
+    if (keep == Keep::none || (keep == Keep::exits && raised.matches(PyExc_Exception)) ||
+        interruption != nullptr)
         return raised.discard_as_unraisable("a callback of cinnabar_log");
     if (raised.trace()) PyException_SetTraceback(raised.value().ptr(), raised.trace().ptr());
     interruption = raised.value().inc_ref().ptr();
@@ -60,14 +61,37 @@ py::object Handle::make(void* handle, py::object needs) {
     return py::cast(std::make_unique<Handle>(handle, std::move(needs)));
 }
 
+py::object Handle::make_in_transaction(void* handle) {
+    auto made = std::make_unique<Handle>(handle, py::object());
+    made->calls_participants = true;
+    return py::cast(std::move(made));
+}
+
+py::object Handle::make_lent(void* handle) {
+    auto made = std::make_unique<Handle>(handle, py::object());
+    made->is_lent_ = true;
+    return py::cast(std::move(made));
+}
+
+// The library refuses with CNB_E_BUSY what a callback cannot close.
 Handle::~Handle() {
-    if (is_closed_) return;
-    const int32_t result = without_gil([&] { return cnb_close(handle_); });
-    if (result != CNB_OK && result != CNB_E_CLOSED) needs_.release();  // it may be open still
+    if (is_closed_ || is_lent_) return;
+    const int32_t result =
+        could_deadlock() ? CNB_E_BUSY : without_gil([&] { return cnb_close(handle_); });
+    if (result == CNB_OK || result == CNB_E_CLOSED) return;
+    const py::handle needs = needs_.release();  // It may be open still.
+    if (result != CNB_E_BUSY || Py_IsInitialized() == 0) return;
+    run_in_helper([handle = handle_, needs] {
+        const Handle dropped(handle, py::reinterpret_steal<py::object>(needs));
+    });
 }
 
 bool Handle::close() {
     if (is_closed_) return false;
+    if (could_deadlock()) {
+        run_in_helper([handle = self()] { handle.cast<Handle&>().close(); });
+        return true;
+    }
     const int32_t result = without_gil([&] { return cnb_close(handle_); });
     if (result == CNB_E_CLOSED) return false;
     check(result);
@@ -113,7 +137,7 @@ PYBIND11_MODULE(_native, module) {
     py::class_<Handle>(module, "Handle").def("close", &Handle::close);
     module.def("version", cnb_version);
     for (const auto add :
-         {add_signals, add_log, add_storage, add_backup, add_stream, add_record_writer, add_reader,
+         {add_signals, add_reentry, add_log, add_storage, add_backup, add_stream, add_record_writer, add_reader,
           add_participant, add_checkpoint, add_state, add_memory, add_node, add_breadcrumbs,
           add_rpc, add_postgres, add_completions, add_crash})
         add(module);

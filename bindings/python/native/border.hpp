@@ -10,6 +10,7 @@
 #include <tuple>
 
 #include "cinnabar.h"
+#include "reentry.hpp"
 #include "signals.hpp"
 
 namespace cinnabar::python {
@@ -17,6 +18,7 @@ namespace cinnabar::python {
 namespace py = pybind11;
 
 void add_signals(py::module_& module);
+void add_reentry(py::module_& module);
 void add_log(py::module_& module);
 void add_storage(py::module_& module);
 void add_backup(py::module_& module);
@@ -38,6 +40,7 @@ void add_crash_directory(py::module_& module);
 // A call that copies more than this releases the GIL.
 inline constexpr size_t kBytesWithGil = size_t{1} << 20;
 
+[[noreturn]] void raise_object(const py::object& error);
 // Raises what is an error; and first what a callback of this thread has left.
 int32_t check(int32_t result);
 
@@ -67,6 +70,18 @@ int32_t blocking(int32_t (*function)(Parameters...), const Arguments&... argumen
     return check(without_gil([&] { return function(arguments...); }));
 }
 
+// The same for a call whose callbacks no signal handler may interrupt.
+template <class... Parameters, class... Arguments>
+int32_t blocking_whole(Proxies afterwards, int32_t (*function)(Parameters...),
+                       const Arguments&... arguments) {
+    int32_t result = CNB_OK;
+    {
+        const DeferredSignals deferred(afterwards);
+        result = without_gil([&] { return function(arguments...); });
+    }
+    return check(result);
+}
+
 // For callbacks: no object is dropped without the GIL if the interpreter ends meanwhile.
 py::object call_with(py::handle function, const py::tuple& arguments);
 template <class... Arguments>
@@ -75,7 +90,7 @@ py::object call_python(const py::object& function, const Arguments&... arguments
 }
 
 // Which exceptions of a callback are kept for check(). The rest go to sys.unraisablehook.
-enum class Keep : uint8_t { exits, all };
+enum class Keep : uint8_t { none, exits, all };
 void keep_or_report(py::error_already_set& raised, Keep keep);
 
 // The body of a callback, in any thread.
@@ -113,6 +128,10 @@ class Handle {
   public:
     // `needs`: what lives as long as it is open: its parent, its callbacks, its memory.
     static py::object make(void* handle, py::object needs = {});
+    // For a transaction, a work or an edit, whose close may call the transaction's participants.
+    static py::object make_in_transaction(void* handle);
+    // For one that the library closes after the callback.
+    static py::object make_lent(void* handle);
     Handle(void* handle, py::object needs) : handle_(handle), needs_(std::move(needs)) {}
     Handle(const Handle&) = delete;
     ~Handle();
@@ -125,11 +144,26 @@ class Handle {
     }
     py::object self() const { return py::cast(this, py::return_value_policy::reference); }
 
+    // Tells whether closing it here may need a mutex that this thread holds (reentry.hpp).
+    bool could_deadlock() const {
+        if (!calls_participants) return false;
+        const uint64_t period = current_period().number;
+        return period != 0 && period != made_in_period_;
+    }
+
+    bool calls_participants = false;
+    bool is_abandoned = false;  // It is a transaction that the helper thread aborts.
+
   private:
     void* const handle_;
+    const uint64_t made_in_period_ = current_period().number;
     py::object needs_;
+    bool is_lent_ = false;
     bool is_closed_ = false;  // A second cnb_close would cost an exception in the library.
 };
+
+// Returns commit(), which it calls without the GIL. It raises where that could deadlock.
+int32_t commit_with(Handle& transaction, const std::function<int32_t()>& commit);
 
 // The bytes of an object, where they are. It cannot be resized meanwhile.
 class Buffer {

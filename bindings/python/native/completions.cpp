@@ -6,6 +6,7 @@
 #include <memory>
 #include <mutex>
 #include <string>
+#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -33,9 +34,9 @@ class Completions : public std::enable_shared_from_this<Completions> {
     // `begin` gets a callback and its context. If it succeeds, take() will list the token once.
     template <class Begin>
     void start(uint64_t token, const Begin& begin) {
-        auto* const operation = new Operation{shared_from_this(), token};
-        const int32_t result = without_gil([&] { return begin(&Completions::report, operation); });
-        if (result < 0) delete operation;
+        std::unique_ptr<Operation> operation(new Operation{shared_from_this(), token});
+        const int32_t result = begin(&Completions::report, operation.get());
+        if (result >= 0) std::ignore = operation.release();  // report() owns it.
         check(result);
     }
 
@@ -89,12 +90,14 @@ void add_completions(py::module_& module) {
         .def("force",
              [](Completions& self, uint64_t token, const Handle& stream, uint64_t lsn) {
                  self.start(token, [&](cnb_completion done, void* context) {
-                     return cnb_stream_force_async(stream, lsn, done, context);
+                     return without_gil([&] { return cnb_stream_force_async(stream, lsn, done, context); });
                  });
              })
-        .def("commit", [](Completions& self, uint64_t token, const Handle& transaction) {
+        .def("commit", [](Completions& self, uint64_t token, Handle& transaction) {
             self.start(token, [&](cnb_completion done, void* context) {
-                return cnb_transaction_commit_async(transaction, done, context);
+                const int32_t result = commit_with(transaction, [&] { return cnb_transaction_commit_async(transaction, done, context); });
+stop_keeping_proxies();
+return result;
             });
         });
     module.def("stream_request_force", [](const Handle& stream, uint64_t lsn) {

@@ -18,9 +18,13 @@ py::object open_memory(const std::string& name,
     return Handle::make(memory);
 }
 
+struct LazyBody {
+    const py::object &run, &body;
+};
+
 int32_t run_lazy_body(void* context, cnb_edit* edit) {
-    return called_back([&] { return call_python(object_at(context), Handle::make(edit)), CNB_OK; },
-                       Keep::all);
+    const LazyBody& lazy = *static_cast<LazyBody*>(context);
+    return called_back([&] { return call_python(lazy.run, lazy.body, Handle::make_lent(edit)), CNB_OK; }, Keep::all);
 }
 
 template <auto kFind>
@@ -37,13 +41,14 @@ void add_memory(py::module_& module) {
     module.def("memory_edit", [](const Handle& memory, const Tid& tid, uint32_t flags) {
         cnb_edit* edit = nullptr;
         blocking(cnb_memory_edit, memory, c_tid(tid), flags, &edit);
-        return Handle::make(edit);
+        return Handle::make_in_transaction(edit);
     });
     module.def("memory_commit_lazily",
-               [](const Handle& memory, uint32_t flags, const py::object& body) {
-                   blocking(cnb_memory_commit_lazily, memory, flags, &run_lazy_body, body.ptr());
+               [](const Handle& memory, uint32_t flags, const py::object& run, const py::object& body) {
+LazyBody lazy{run, body};
+                   blocking_whole(Proxies::kept, cnb_memory_commit_lazily, memory, flags, &run_lazy_body, &lazy);
                });
-    module.def("memory_flush", [](const Handle& memory) { blocking(cnb_memory_flush, memory); });
+    module.def("memory_flush", [](const Handle& memory) { stop_keeping_proxies(); blocking(cnb_memory_flush, memory); });
     module.def("memory_truncate",
                [](const Handle& memory) { blocking(cnb_memory_truncate, memory); });
     module.def("edit_write",

@@ -55,7 +55,42 @@ py::object open_node(const std::optional<std::string>& path, const py::tuple& st
     return Handle::make(node, stated);
 }
 
+// Returns false if the abort is left to the helper thread.
+bool abort_transaction(Handle& transaction) {
+    if (transaction.could_deadlock()) {
+        transaction.is_abandoned = true;
+        run_in_helper([kept = transaction.self()] {
+            const Handle& handle = kept.cast<const Handle&>();
+            without_gil([&] { return cnb_transaction_abort(handle); });
+        });
+        return false;
+    }
+    if (transaction.is_abandoned) wait_for_helper();
+    blocking(cnb_transaction_abort, transaction);
+    transaction.calls_participants = false;
+    return true;
+}
+
+void finish_abandoned(const Handle& transaction) {
+    if (!transaction.is_abandoned) return;
+    wait_for_helper();
+    blocking(cnb_transaction_abort, transaction);
+}
+
 }  // namespace
+
+int32_t commit_with(Handle& transaction, const std::function<int32_t()>& commit) {
+    if (transaction.could_deadlock() && current_period().holds_state_mutex)
+        raise_object(py::module_::import("cinnabar_log.errors").attr("InvalidArgument")(
+            "a transaction cannot commit within apply, save, load or the function passed to a read: "
+            "commit it after that function has returned"));
+    finish_abandoned(transaction);
+    const bool was_open = std::exchange(transaction.calls_participants, false);
+    const int32_t result = without_gil(commit);
+    if (result < 0 && result != CNB_E_ABORTED && result != CNB_E_UNDECIDED)
+        transaction.calls_participants = was_open;
+    return result;
+}
 
 NodeArguments::NodeArguments(const py::tuple& stated) try : log_(open_options_of(stated[3])) {
     for (const py::handle one : stated[4])
@@ -95,7 +130,7 @@ void add_participant(py::module_& module) {
     module.def("participant_enter", [](const Handle& participant, const Tid& tid) {
         cnb_work* work = nullptr;
         blocking(cnb_participant_enter, participant, c_tid(tid), &work);
-        return Handle::make(work);
+        return Handle::make_in_transaction(work);
     });
     module.def("participant_checkpoint",
                [](const Handle& participant, py::handle state, const std::vector<Tid>& open) {
@@ -183,7 +218,7 @@ void add_breadcrumbs(py::module_& module) {
         return number;
     });
     module.def("breadcrumb_reclaim", [](const Handle& node, const Tid& tid, uint64_t number) {
-        blocking(cnb_breadcrumb_reclaim, node, c_tid(tid), number);
+        blocking_whole(Proxies::removed, cnb_breadcrumb_reclaim, node, c_tid(tid), number);
     });
 }
 
@@ -216,22 +251,23 @@ void add_node(py::module_& module) {
         cnb_transaction* transaction = nullptr;
         cnb_tid tid = {};
         blocking(cnb_transaction_begin, node, deadline_ms, &transaction, &tid);
-        return py::make_tuple(Handle::make(transaction), tid_of(tid));
+        return py::make_tuple(Handle::make_in_transaction(transaction), tid_of(tid));
     });
     module.def("transaction_retry",
                [](const Handle& node, const Handle& failed, uint32_t deadline_ms) {
                    cnb_transaction* transaction = nullptr;
                    cnb_tid tid = {};
+                   finish_abandoned(failed);
                    blocking(cnb_transaction_retry, node, failed, deadline_ms, &transaction, &tid);
-                   return py::make_tuple(Handle::make(transaction), tid_of(tid));
+                   return py::make_tuple(Handle::make_in_transaction(transaction), tid_of(tid));
                });
     module.def("can_retry_help", [](const std::string& message) {
         return cnb_can_retry_help(CNB_E_ABORTED, message.c_str()) != 0;
     });
     module.def("transaction_commit",
-               [](const Handle& transaction) { blocking(cnb_transaction_commit, transaction); });
+               [](Handle& transaction) { check(commit_with(transaction, [&] { return cnb_transaction_commit(transaction); })); });
     module.def("transaction_abort",
-               [](const Handle& transaction) { blocking(cnb_transaction_abort, transaction); });
+               abort_transaction);
     module.def("transaction_end", [](const Handle& transaction) {
         uint32_t outcome = 0, forces = 0;
         const char* reason = nullptr;

@@ -2,6 +2,8 @@
 
 #include <unistd.h>
 
+#include <array>
+#include <bitset>
 #include <chrono>
 #include <csignal>
 #include <map>
@@ -19,25 +21,36 @@ constexpr std::chrono::seconds kSecondInterruptAfter{2};
 struct Signals {
     py::object get_handler = py::module_::import("_signal").attr("getsignal");
     py::object set_handler = py::module_::import("_signal").attr("signal");
-    py::object recorder;
-    std::map<int, py::object> replaced;
+    PyCFunction call_get_handler = PyObject_CallOneArg;
+    PyObject* get_handler_self = get_handler.ptr();
+    std::array<py::int_, NSIG> numbers;
+    std::bitset<NSIG> with_proxy;
+    Proxies afterwards = Proxies::removed;
+    std::optional<struct sigaction> python_action;  // What signal.signal gives to the kernel.
     std::map<int, std::chrono::steady_clock::time_point> noted;
     std::optional<py::error_already_set> raised;  // By a handler that ran during a replacement.
 };
 Signals* signals = nullptr;  // It is never destroyed.
 thread_local int deferring_objects = 0;
 thread_local bool is_deferring = false;
+thread_local std::optional<bool> known_as_main_thread;
 
+bool is_main_thread() {
+    if (!known_as_main_thread) known_as_main_thread = ::gettid() == ::getpid();
+    return *known_as_main_thread;
+}
+
+// Each read asks for all 64 handlers, so this bypasses the interpreter's calling convention.
 py::object handler_of(int number) {
-    PyObject* const handler =
-        PyObject_CallOneArg(signals->get_handler.ptr(), py::int_(number).ptr());
+    PyObject* const argument = signals->numbers[static_cast<size_t>(number)].ptr();
+    PyObject* const handler = signals->call_get_handler(signals->get_handler_self, argument);
     if (handler == nullptr) throw py::error_already_set();
     return py::reinterpret_steal<py::object>(handler);
 }
 
 // signal.signal first runs the handlers that are due, and it also resets the kernel's flags. It
 // raises ValueError without a traceback if an embedded interpreter has another main thread.
-void replace_handler(int number, const py::object& handler) {
+void replace_handler(int number, const py::handle& handler) {
     struct sigaction action = {};
     ::sigaction(number, nullptr, &action);
     for (;;) {
@@ -49,17 +62,51 @@ void replace_handler(int number, const py::object& handler) {
             if (!signals->raised) signals->raised.emplace(raised);
         }
     }
-    ::sigaction(number, &action, nullptr);
+    auto& usual = signals->python_action;
+    if (!usual) ::sigaction(number, nullptr, &usual.emplace());
+    if (action.sa_handler != usual->sa_handler || action.sa_flags != usual->sa_flags)
+        ::sigaction(number, &action, nullptr);
 }
 
-void note_signal(int number, const py::object& frame) {
+// Returns whether the signal must wait.
+bool note_signal(int number) {
     const auto now = std::chrono::steady_clock::now();
     const auto first = signals->noted.try_emplace(number, now).first->second;
-    if (is_deferring &&
-        ((number != SIGINT && number != SIGTERM) || now - first < kSecondInterruptAfter))
-        return;
+    if ((number != SIGINT && number != SIGTERM) || now - first < kSecondInterruptAfter) return true;
     signals->noted.erase(number);
-    if (signals->replaced.contains(number)) py::object(signals->replaced[number])(number, frame);
+    return false;
+}
+
+// A proxy is this function, bound to the real handler. So it stays valid if the program gets it
+// from signal.signal(), and later calls it or installs it again.
+PyObject* call_proxy(PyObject* handler, PyObject* arguments) {
+    int number = 0;
+    PyObject* frame = nullptr;
+    if (is_deferring) {
+        if (PyArg_ParseTuple(arguments, "iO", &number, &frame) == 0) return nullptr;
+        if (number > 0 && number < NSIG && note_signal(number)) Py_RETURN_NONE;
+    }
+    return PyObject_Call(handler, arguments, nullptr);
+}
+PyMethodDef proxy_definition = {"cinnabar_log_signal_proxy", call_proxy, METH_VARARGS, nullptr};
+
+bool is_proxy(const py::object& handler) {
+    return PyCFunction_CheckExact(handler.ptr()) &&
+           PyCFunction_GET_FUNCTION(handler.ptr()) == call_proxy;
+}
+
+[[gnu::noinline]] void install_proxy(int number, const py::object& handler) {
+    signals->with_proxy.set(static_cast<size_t>(number));
+    if (is_proxy(handler)) return;
+    PyObject* const proxy = PyCFunction_New(&proxy_definition, handler.ptr());
+    if (proxy == nullptr) throw py::error_already_set();
+    replace_handler(number, py::reinterpret_steal<py::object>(proxy));
+}
+
+[[gnu::flatten]] void install_proxies() {
+    for (int number = 1; number < NSIG; ++number)
+        if (const py::object handler = handler_of(number); Py_TYPE(handler.ptr())->tp_call != nullptr) [[unlikely]]
+            install_proxy(number, handler);
 }
 
 // The interpreter calls this where it would run a handler.
@@ -81,13 +128,21 @@ int run_noted_handlers(void*) {
     }
 }
 
-// A callback may have set a handler of its own.
-void restore_handlers() {
-    while (!signals->replaced.empty()) {
-        const auto [number, handler] = *signals->replaced.begin();
-        if (handler_of(number).is(signals->recorder)) replace_handler(number, handler);
-        signals->replaced.erase(number);
+// The program may have set another handler meanwhile.
+void remove_proxies() {
+    for (int number = 1; signals->with_proxy.any(); ++number) {
+        if (!signals->with_proxy[static_cast<size_t>(number)]) continue;
+        if (const py::object handler = handler_of(number); is_proxy(handler))
+            replace_handler(number, PyCFunction_GET_SELF(handler.ptr()));
+        signals->with_proxy.reset(static_cast<size_t>(number));
     }
+}
+
+void reset_in_child() {
+    known_as_main_thread.reset();
+    signals->noted.clear();
+    signals->raised.reset();
+    remove_proxies();
     is_deferring = false;
 }
 
@@ -113,17 +168,13 @@ struct Uninterrupted {
 
 }  // namespace
 
-DeferredSignals::DeferredSignals() {
+DeferredSignals::DeferredSignals(Proxies afterwards) {
     ++deferring_objects;
-    if (is_deferring || Py_IsInitialized() == 0 || ::gettid() != ::getpid()) return;
+    if (is_deferring || Py_IsInitialized() == 0 || !is_main_thread()) return;
     const py::error_scope in_flight;
     is_deferring = true;
-    for (int number = 1; number < NSIG; ++number) {
-        const py::object handler = handler_of(number);
-        if (PyCallable_Check(handler.ptr()) == 0 || handler.is(signals->recorder)) continue;
-        signals->replaced[number] = handler;
-        replace_handler(number, signals->recorder);
-    }
+    signals->afterwards = afterwards;
+    install_proxies();
 }
 
 DeferredSignals::~DeferredSignals() {
@@ -134,22 +185,30 @@ void resume_signals() noexcept {
     if (!is_deferring || deferring_objects != 0) return;
     const py::error_scope in_flight;
     try {
-        restore_handlers();
+        if (signals->afterwards == Proxies::removed) remove_proxies();
     } catch (...) {
         return;  // There is no memory. The next call tries again.
     }
+    is_deferring = false;
     if (signals->raised || !signals->noted.empty()) Py_AddPendingCall(run_noted_handlers, nullptr);
+}
+
+void stop_keeping_proxies() noexcept {
+    if (is_deferring || signals->with_proxy.none() || !is_main_thread()) return;
+    is_deferring = true;
+    signals->afterwards = Proxies::removed;
 }
 
 void add_signals(py::module_& module) {
     signals = new Signals;
-    signals->recorder = py::cpp_function(note_signal);
+    if (PyObject* const get = signals->get_handler.ptr();
+        PyCFunction_CheckExact(get) && PyCFunction_GET_FLAGS(get) == METH_O) {
+        signals->call_get_handler = PyCFunction_GET_FUNCTION(get);
+        signals->get_handler_self = PyCFunction_GET_SELF(get);
+    }
+    for (size_t number = 1; number < NSIG; ++number) signals->numbers[number] = number;
     py::module_::import("os").attr("register_at_fork")(py::arg("after_in_child") =
-                                                           py::cpp_function([] {
-                                                               signals->noted.clear();
-                                                               signals->raised.reset();
-                                                               restore_handlers();
-                                                           }));
+                                                           py::cpp_function(reset_in_child));
     py::class_<Uninterrupted>(module, "Uninterrupted", py::dynamic_attr())
         .def(py::init<py::object>())
         .def("__call__", &Uninterrupted::call)

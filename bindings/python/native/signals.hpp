@@ -1,22 +1,34 @@
 // Python runs a signal handler between any two instructions of its main thread. An exception from
-// it would leave a commit half applied. So while such code runs, each handler is replaced by one
-// that only notes the signal, and the real handlers run afterwards. Blocking the signals would not
-// do, because the kernel would deliver them to another thread.
+// it would leave a commit half applied, and within a callback it could not use the node. So while
+// such code runs, each handler is replaced by a proxy that only notes the signal, and the real
+// handlers run afterwards. Blocking the signals would not do, because the kernel would deliver them
+// to another thread.
 //
 // Every function needs the GIL, and does nothing outside the main thread.
 #pragma once
 
+#include <cstdint>
+
 namespace cinnabar::python {
+
+// Replacing and restoring a handler takes as long as a read. So a read leaves the proxies in place,
+// where they forward signals at once, and the end of its transaction removes them.
+enum class Proxies : uint8_t { removed, kept };
 
 // Signals are deferred from the construction until the first resume_signals() outside all such
 // objects. So one call into the library replaces the handlers once, for all its callbacks.
+//
+// The constructor runs the handlers that are due. A call that may wait before its first callback
+// therefore has an object of its own.
 class DeferredSignals {
   public:
-    DeferredSignals();
+    explicit DeferredSignals(Proxies afterwards = Proxies::removed);
     DeferredSignals(const DeferredSignals&) = delete;
     ~DeferredSignals();
 };
 
 void resume_signals() noexcept;
+// Makes the next resume_signals() remove the proxies that were kept.
+void stop_keeping_proxies() noexcept;
 
 }  // namespace cinnabar::python

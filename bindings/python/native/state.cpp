@@ -29,6 +29,7 @@ py::tuple record_of(const cnb_bytes* fields, size_t count) {
 }
 
 int32_t deliver(void* context, const char* method, const cnb_bytes* fields, size_t count) {
+    const InStateCallback inside;
     return called_back([&] {
         // A recovery may be long, and can be repeated.
         std::optional<DeferredSignals> deferred;
@@ -44,6 +45,7 @@ int32_t load_record(void* context, const cnb_bytes* fields, size_t count) {
     return deliver(context, "load", fields, count);
 }
 int32_t save_state(void* context, cnb_snapshot* snapshot) {
+    const InStateCallback inside;
     return called_back_whole([&] {
         return call_python(object_at(context).attr("save"), Handle::make(snapshot)), CNB_OK;
     });
@@ -51,6 +53,7 @@ int32_t save_state(void* context, cnb_snapshot* snapshot) {
 
 // The copy is a reference to the function that snapshot() has returned.
 int32_t take_copy(void* context, void** copy) {
+    const InStateCallback inside;
     return called_back_whole([&] {
         py::object records = call_python(object_at(context).attr("snapshot"));
         if (!records.is_none()) *copy = records.release().ptr();
@@ -68,15 +71,51 @@ void release_copy(void*, void* copy) {
     called_back_whole([&] { return py::handle(static_cast<PyObject*>(copy)).dec_ref(), CNB_OK; });
 }
 
+// Converting fewer records again is cheaper than keeping their list (own_records.py).
+constexpr size_t kReusedFrom = 64;
+
+bool runs_later(const py::object& result) {
+    return PyGen_CheckExact(result.ptr()) || PyCoro_CheckExact(result.ptr()) ||
+           PyAsyncGen_CheckExact(result.ptr());
+}
+
+struct Read {
+    const py::object &look, &hooks;
+    size_t skipped = 0;
+    size_t count = 0;
+    py::object result = {};
+};
+
 void look_at_state(void* context, const cnb_fields* own, size_t count) {
+    Read& read = *static_cast<Read*>(context);
+    const InStateCallback inside;
     called_back(
         [&] {
             py::list records;
-            for (size_t i = 0; i < count; ++i)
+            for (size_t i = read.skipped; i < count; ++i)
                 records.append(record_of(own[i].fields, own[i].count));
-            return call_python(object_at(context), records), CNB_OK;
+            read.count = count;
+            read.result = call_python(read.look, records);
+            if (runs_later(read.result))
+                read.result = call_python(read.hooks.attr("finish"), read.result);
+            return CNB_OK;
         },
         Keep::all);
+}
+
+// Most reads need neither of the two methods of `hooks`, so they call no Python but `look`.
+template <bool kIsLookUp>
+py::object read_state(const Handle& state, const py::object& hooks, const Tid& tid,
+                      const StatedKeys& keys, uint32_t mode, size_t skipped, const py::object& look) {
+    const cnb_keys range = c_keys(keys);
+    Read read{look, hooks, kIsLookUp ? skipped : 0};
+    if constexpr (kIsLookUp)
+        blocking_whole(Proxies::kept, cnb_state_look_up, state, c_tid(tid), &range, mode, &look_at_state, &read);
+    else
+        blocking_whole(Proxies::kept, cnb_state_read_after, state, c_tid(tid), &range, mode, skipped, &look_at_state, &read);
+    if (!read.result) throw std::bad_alloc();  // There was no memory for the callback's arguments.
+    if (skipped == 0 && read.count >= kReusedFrom) hooks.attr("add")(tid);
+    return read.result;
 }
 
 }  // namespace
@@ -101,17 +140,9 @@ void add_state(py::module_& module) {
     module.def("state_use_snapshots", [](const Handle& state) {
         check(cnb_state_use_snapshots(state, take_copy, save_copy, release_copy));
     });
-    module.def("state_read_after", [](const Handle& state, const Tid& tid, const StatedKeys& keys,
-                                      uint32_t mode, size_t skipped, const py::object& look) {
-        const cnb_keys range = c_keys(keys);
-        blocking(cnb_state_read_after, state, c_tid(tid), &range, mode, skipped, &look_at_state,
-                 look.ptr());
-    });
-    module.def("state_look_up", [](const Handle& state, const Tid& tid, const StatedKeys& keys,
-                                   uint32_t mode, const py::object& look) {
-        const cnb_keys range = c_keys(keys);
-        blocking(cnb_state_look_up, state, c_tid(tid), &range, mode, &look_at_state, look.ptr());
-    });
+    module.attr("REUSED_FROM") = kReusedFrom;
+    module.def("state_read_after", read_state<false>);
+    module.def("state_look_up", read_state<true>);
     module.def("state_write", [](const Handle& state, const Tid& tid, const StatedKeys& keys,
                                  const std::vector<std::string>& record) {
         const cnb_keys range = c_keys(keys);
@@ -119,7 +150,7 @@ void add_state(py::module_& module) {
         blocking(cnb_state_write, state, c_tid(tid), &range, fields.data(), fields.size());
     });
     module.def("state_checkpoint",
-               [](const Handle& state) { blocking(cnb_state_checkpoint, state); });
+               [](const Handle& state) { blocking_whole(Proxies::removed, cnb_state_checkpoint, state); });
     module.def("snapshot_add", [](const Handle& snapshot, const std::vector<std::string>& record) {
         const std::vector<cnb_bytes> fields = c_fields(record);
         check(cnb_snapshot_add(snapshot, fields.data(), fields.size()));

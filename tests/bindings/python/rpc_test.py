@@ -104,6 +104,13 @@ async def coroutine():
     pass
 
 
+def test_a_handler_that_would_not_run_is_refused(start):
+    server = start(1)
+    for handler in coroutine, lambda request: (yield):
+        with pytest.raises(TypeError, match="the handler 'late' is .* would never run"):
+            server.handle("late", handler)
+
+
 @pytest.mark.parametrize("then, code, text, commits", [
     (lambda: cnb.NotFound("returned"), "not_found", "returned", True),
     (lambda: raise_(cnb.NotFound("raised")), "not_found", "raised", False),

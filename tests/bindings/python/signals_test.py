@@ -9,6 +9,7 @@ import runpy
 import signal
 import subprocess
 import sys
+import threading
 import time
 
 import pytest
@@ -107,6 +108,65 @@ def test_a_handler_runs_once_after_the_commit_and_may_commit_itself(pool, store)
     with cnb.Node(pool, [store]) as node:
         put(b"first")
     assert applied == [b"first", b"handler"]
+
+
+@pytest.mark.parametrize("place", ["look_up", "read", "commit_lazily"])
+def test_a_handler_waits_for_a_read_or_a_lazy_body_and_may_close_the_node(pool, store, place):
+    def callback(_):
+        signal.raise_signal(signal.SIGUSR1)
+        events.append("callback")
+
+    def stop(*_):
+        store.write_checkpoint()
+        node.close()
+        events.append("closed")
+
+    events, memory = [], cnb.RecoverableMemory("memory", [("region", 4096)])
+    with cnb.Node(pool, [store, memory]) as node:
+        transaction = node.begin()
+        store.get(transaction.tid, b"key")  # The handler is newer than the first read.
+        signal.signal(signal.SIGUSR1, stop)
+        if place == "commit_lazily":
+            memory.commit_lazily(callback)
+        else:
+            getattr(store, place)(transaction.tid, b"key", callback)
+        assert list(events) == ["callback", "closed"]
+    assert signal.getsignal(signal.SIGUSR1) is stop
+
+
+def test_a_signal_during_the_wait_for_a_lock_is_handled_after_the_read(pool, store):
+    def signal_and_release():
+        time.sleep(0.05)  # If the read is not waiting yet, the test only proves less.
+        signal.pthread_kill(threading.get_ident(), signal.SIGUSR1)
+        holder.commit()
+
+    handled = []
+    signal.signal(signal.SIGUSR1, lambda *_: handled.append(store.write_checkpoint()))
+    with cnb.Node(pool, [store]) as node, node.begin() as reader:
+        store.put((holder := node.begin()).tid, b"key", b"value")
+        (thread := threading.Thread(target=signal_and_release)).start()
+        assert store.get(reader.tid, b"key") == b"value"
+        thread.join()
+    assert handled == [None]
+
+
+def test_handlers_work_as_usual_between_the_reads_of_a_transaction(pool, store):
+    def handler(*_):
+        handled.append(None)
+
+    handled = []
+    signal.signal(signal.SIGUSR1, handler)
+    with cnb.Node(pool, [store]) as node:
+        with node.begin() as transaction:
+            store.get(transaction.tid, b"key")
+            signal.raise_signal(signal.SIGUSR1)
+            assert len(handled) == 1
+            saved = signal.signal(signal.SIGUSR1, signal.SIG_IGN)
+        assert signal.getsignal(signal.SIGUSR1) is signal.SIG_IGN
+        assert signal.getsignal(signal.SIGINT) is signal.default_int_handler
+        signal.signal(signal.SIGUSR1, saved)
+        signal.raise_signal(signal.SIGUSR1)
+    assert len(handled) == 2 and signal.getsignal(signal.SIGUSR1) is handler
 
 
 def test_a_later_second_ctrl_c_ends_a_callback_that_hangs():

@@ -4,6 +4,7 @@ import copy
 import heapq
 import operator
 import pickle
+import random
 import runpy
 import subprocess
 import sys
@@ -161,9 +162,10 @@ def test_reads_that_will_write_queue(pool, make_store, method):
 
 
 class Writes:
-    """A transaction, and the records that read() must pass to it."""
+    """A transaction, and the records that read() or look_up() must pass to it."""
 
-    def __init__(self, node, store, count, key=b"key"):
+    def __init__(self, node, store, method, count, key=b"key"):
+        self.method = getattr(store, method)
         self.store, self.transaction, self.key, self.records = store, node.begin(), key, []
         for _ in range(count):
             self.add()
@@ -174,17 +176,21 @@ class Writes:
         self.store.write(self.transaction.tid, self.key, self.records[-1])
 
     def read(self, look):
-        return self.store.read(self.transaction.tid, self.key, look)
+        return self.method(self.transaction.tid, self.key, look)
 
 
-def test_a_large_transaction_converts_each_record_once(pool, make_store, monkeypatch):
+@pytest.mark.parametrize("method, native", [("read", "state_read_after"),
+                                            ("look_up", "state_look_up")])
+def test_a_large_transaction_converts_each_record_once(pool, make_store, monkeypatch, method,
+                                                       native):
     def read_after(*arguments):
-        original(*arguments[:-1], lambda new: (converted.append(len(new)), arguments[-1](new)))
+        return original(*arguments[:-1],
+                        lambda new: converted.append(len(new)) or arguments[-1](new))
 
-    converted, original = [], cnb._native.state_read_after
+    converted, original = [], getattr(cnb._native, native)
     with cnb.Node(pool, [store := make_store("store")]) as node:
-        both = Writes(node, store, 100, b"a"), Writes(node, store, 100, b"b")
-        monkeypatch.setattr(cnb._native, "state_read_after", read_after)
+        both = [Writes(node, store, method, 100, key) for key in (b"a", b"b")]
+        monkeypatch.setattr(cnb._native, native, read_after)
         for writes in both * 10:
             writes.add()
             assert writes.read(lambda own: own[-1]) == writes.records[-1]
@@ -192,11 +198,29 @@ def test_a_large_transaction_converts_each_record_once(pool, make_store, monkeyp
         assert converted == [1, 0] * 20
         both[0].transaction.commit()
         both[1].transaction.abort()
-        assert not store._cinnabar_own_records._slots
+        assert not store._cinnabar_own_records
+
+
+@pytest.mark.parametrize("spare_bytes", [0, 1 << 30])
+def test_look_ups_of_overlapping_keys_agree_with_a_model(pool, make_store, monkeypatch,
+                                                         spare_bytes):
+    monkeypatch.setattr(cnb.own_records, "_SPARE_BYTES", spare_bytes)
+    dice, written = random.Random(1), []
+    with cnb.Node(pool, [store := make_store("store")]) as node, node.begin() as transaction:
+        for number in range(1000):
+            written.append((bytes([dice.randrange(8)]), b"%d" % number))
+            store.put(transaction.tid, *written[-1])
+            first, end = sorted(dice.sample(range(9), 2))
+            keys = cnb.KeyRange(bytearray([first]), bytes([end]))
+            own = store.look_up(transaction.tid, keys if end > first + 1 else bytes([first]), list)
+            assert own == [record for record in written if first <= record[0][0] < end]
+        lists = store._cinnabar_own_records[transaction.tid]._lists.values()
+        assert (sum(map(len, lists)) <= 9 * len(written)) == (spare_bytes == 0)
 
 
 @pytest.mark.parametrize("count", [3, 100])
-def test_a_callback_may_use_keep_and_change_its_list(pool, make_store, count):
+@pytest.mark.parametrize("method", ["read", "look_up"])
+def test_a_callback_may_use_keep_and_change_its_list(pool, make_store, method, count):
     def use(own):
         assert isinstance(own, list) and writes.records == own == operator.concat([], own)
         assert repr(own) == repr(writes.records)
@@ -204,11 +228,12 @@ def test_a_callback_may_use_keep_and_change_its_list(pool, make_store, count):
             assert type(other) is list and other == writes.records
 
     changes = [
+        heapq.heapify, lambda own: heapq.heapreplace(own, ()),
         heapq.heappop, lambda own: own.clear(), lambda own: own.reverse(),
         lambda own: own.sort(reverse=True), lambda own: operator.setitem(own, 1, ()),
         lambda own: (own.pop(0), own.append(())), lambda own: operator.iadd(own, [()])]
     with cnb.Node(pool, [store := make_store("store")]) as node:
-        writes = Writes(node, store, count)
+        writes = Writes(node, store, method, count)
         for change in changes:
             writes.read(change)
             writes.add()
