@@ -84,7 +84,8 @@ Result<std::unique_ptr<Session>> ResourceManager::first_session(SessionPool& poo
     auto session = pool.connect();
     for (int attempt = 1; !session && session.error().code == Errc::unavailable; ++attempt) {
         if (!Session::is_server_up(options_)) return nullptr;
-        const bool may_pass = sqlstate_of(session.error()).empty() || can_retry_help(session.error());
+        const bool may_pass =
+            sqlstate_of(session.error()).empty() || can_retry_help(session.error());
         if (may_pass && Session::is_server_read_only(options_)) return nullptr;
         if (attempt == 2) return fail(Errc::permission, session.error().message);
         session = pool.connect();

@@ -167,7 +167,9 @@ Result<void> Session::check_server() {
                     "SYSTEM SET max_prepared_transactions = 100 (as many as max_connections) and "
                     "restart the server");
     if (row[1] == "t")
-        return fail(Errc::unavailable, "the server is a standby: promote it, or add the primary to the connection string");
+        return fail(
+            Errc::unavailable,
+            "the server is a standby: promote it, or add the primary to the connection string");
     server_ = row[2].value_or("");
     role_ = row[4];
     if (row[5] == "t") unlock_ = "pg_catalog.pg_advisory_unlock_all()";

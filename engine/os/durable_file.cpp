@@ -74,11 +74,13 @@ bool is_abandoned_draft(const std::string& name, const Descriptor& directory) {
 // Other machines do not see the locks of a directory, so shared file systems are left alone.
 void remove_abandoned_drafts(const path& name, const Descriptor& directory) {
     const FileSystem kind = file_system_of(directory.get());
-    if (kind.flock != Flock::separate || kind.name == "fuse" || kind.name == FileSystem().name) return;
+    if (kind.flock != Flock::separate || kind.name == "fuse" || kind.name == FileSystem().name)
+        return;
     std::error_code error;
     for (std::filesystem::directory_iterator entry(name, error), end; !error && entry != end;
          entry.increment(error))
-        if (is_abandoned_draft(entry->path().filename(), directory)) ::unlink(entry->path().c_str());
+        if (is_abandoned_draft(entry->path().filename(), directory))
+            ::unlink(entry->path().c_str());
 }
 
 // Some file systems lack RENAME_NOREPLACE, but a link also fails if the name is taken.

@@ -155,11 +155,13 @@ class LoggedState(abc.ABC):
                      look: Callable[[list[Fields]], _Result]) -> _Result:
         """Some transaction is large, and it may be this one."""
         cache, stated = self._cinnabar_own_records, _keys(keys)
-        read_after = functools.partial(read, self.__handle(), cache, tid, stated, _mode(mode))
+        read_after: Callable[..., _Result] = functools.partial(read, self.__handle(), cache, tid,
+                                                               stated, _mode(mode))
         if (lists := cache.get(Tid(*tid))) is None:
             return read_after(0, look)
-        return lists.read(_hashable(stated) if read is _native.state_look_up else None, read_after,
-                          look)
+        which = _hashable(stated) if read is _native.state_look_up else None
+        result: _Result = lists.read(which, read_after, look)
+        return result
 
     def __handle(self) -> _native.Handle:
         if self._cinnabar_handle is None:

@@ -90,14 +90,17 @@ void add_completions(py::module_& module) {
         .def("force",
              [](Completions& self, uint64_t token, const Handle& stream, uint64_t lsn) {
                  self.start(token, [&](cnb_completion done, void* context) {
-                     return without_gil([&] { return cnb_stream_force_async(stream, lsn, done, context); });
+                     return without_gil(
+                         [&] { return cnb_stream_force_async(stream, lsn, done, context); });
                  });
              })
         .def("commit", [](Completions& self, uint64_t token, Handle& transaction) {
             self.start(token, [&](cnb_completion done, void* context) {
-                const int32_t result = commit_with(transaction, [&] { return cnb_transaction_commit_async(transaction, done, context); });
-stop_keeping_proxies();
-return result;
+                const int32_t result = commit_with(transaction, [&] {
+                    return cnb_transaction_commit_async(transaction, done, context);
+                });
+                stop_keeping_proxies();
+                return result;
             });
         });
     module.def("stream_request_force", [](const Handle& stream, uint64_t lsn) {

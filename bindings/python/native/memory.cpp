@@ -24,7 +24,9 @@ struct LazyBody {
 
 int32_t run_lazy_body(void* context, cnb_edit* edit) {
     const LazyBody& lazy = *static_cast<LazyBody*>(context);
-    return called_back([&] { return call_python(lazy.run, lazy.body, Handle::make_lent(edit)), CNB_OK; }, Keep::all);
+    return called_back(
+        [&] { return call_python(lazy.run, lazy.body, Handle::make_lent(edit)), CNB_OK; },
+        Keep::all);
 }
 
 template <auto kFind>
@@ -43,12 +45,16 @@ void add_memory(py::module_& module) {
         blocking(cnb_memory_edit, memory, c_tid(tid), flags, &edit);
         return Handle::make_in_transaction(edit);
     });
-    module.def("memory_commit_lazily",
-               [](const Handle& memory, uint32_t flags, const py::object& run, const py::object& body) {
-LazyBody lazy{run, body};
-                   blocking_whole(Proxies::kept, cnb_memory_commit_lazily, memory, flags, &run_lazy_body, &lazy);
-               });
-    module.def("memory_flush", [](const Handle& memory) { stop_keeping_proxies(); blocking(cnb_memory_flush, memory); });
+    module.def("memory_commit_lazily", [](const Handle& memory, uint32_t flags,
+                                          const py::object& run, const py::object& body) {
+        LazyBody lazy{run, body};
+        blocking_whole(Proxies::kept, cnb_memory_commit_lazily, memory, flags, &run_lazy_body,
+                       &lazy);
+    });
+    module.def("memory_flush", [](const Handle& memory) {
+        stop_keeping_proxies();
+        blocking(cnb_memory_flush, memory);
+    });
     module.def("memory_truncate",
                [](const Handle& memory) { blocking(cnb_memory_truncate, memory); });
     module.def("edit_write",

@@ -81,9 +81,10 @@ void finish_abandoned(const Handle& transaction) {
 
 int32_t commit_with(Handle& transaction, const std::function<int32_t()>& commit) {
     if (transaction.could_deadlock() && current_period().holds_state_mutex)
-        raise_object(py::module_::import("cinnabar_log.errors").attr("InvalidArgument")(
-            "a transaction cannot commit within apply, save, load or the function passed to a read: "
-            "commit it after that function has returned"));
+        raise_object(py::module_::import("cinnabar_log.errors")
+                         .attr("InvalidArgument")("a transaction cannot commit within apply, save, "
+                                                  "load or the function passed to a read: "
+                                                  "commit it after that function has returned"));
     finish_abandoned(transaction);
     const bool was_open = std::exchange(transaction.calls_participants, false);
     const int32_t result = without_gil(commit);
@@ -264,10 +265,10 @@ void add_node(py::module_& module) {
     module.def("can_retry_help", [](const std::string& message) {
         return cnb_can_retry_help(CNB_E_ABORTED, message.c_str()) != 0;
     });
-    module.def("transaction_commit",
-               [](Handle& transaction) { check(commit_with(transaction, [&] { return cnb_transaction_commit(transaction); })); });
-    module.def("transaction_abort",
-               abort_transaction);
+    module.def("transaction_commit", [](Handle& transaction) {
+        check(commit_with(transaction, [&] { return cnb_transaction_commit(transaction); }));
+    });
+    module.def("transaction_abort", abort_transaction);
     module.def("transaction_end", [](const Handle& transaction) {
         uint32_t outcome = 0, forces = 0;
         const char* reason = nullptr;

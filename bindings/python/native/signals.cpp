@@ -105,7 +105,8 @@ bool is_proxy(const py::object& handler) {
 
 [[gnu::flatten]] void install_proxies() {
     for (int number = 1; number < NSIG; ++number)
-        if (const py::object handler = handler_of(number); Py_TYPE(handler.ptr())->tp_call != nullptr) [[unlikely]]
+        if (const py::object handler = handler_of(number);
+            Py_TYPE(handler.ptr())->tp_call != nullptr) [[unlikely]]
             install_proxy(number, handler);
 }
 

@@ -106,13 +106,16 @@ void look_at_state(void* context, const cnb_fields* own, size_t count) {
 // Most reads need neither of the two methods of `hooks`, so they call no Python but `look`.
 template <bool kIsLookUp>
 py::object read_state(const Handle& state, const py::object& hooks, const Tid& tid,
-                      const StatedKeys& keys, uint32_t mode, size_t skipped, const py::object& look) {
+                      const StatedKeys& keys, uint32_t mode, size_t skipped,
+                      const py::object& look) {
     const cnb_keys range = c_keys(keys);
     Read read{look, hooks, kIsLookUp ? skipped : 0};
     if constexpr (kIsLookUp)
-        blocking_whole(Proxies::kept, cnb_state_look_up, state, c_tid(tid), &range, mode, &look_at_state, &read);
+        blocking_whole(Proxies::kept, cnb_state_look_up, state, c_tid(tid), &range, mode,
+                       &look_at_state, &read);
     else
-        blocking_whole(Proxies::kept, cnb_state_read_after, state, c_tid(tid), &range, mode, skipped, &look_at_state, &read);
+        blocking_whole(Proxies::kept, cnb_state_read_after, state, c_tid(tid), &range, mode,
+                       skipped, &look_at_state, &read);
     if (!read.result) throw std::bad_alloc();  // There was no memory for the callback's arguments.
     if (skipped == 0 && read.count >= kReusedFrom) hooks.attr("add")(tid);
     return read.result;
@@ -149,8 +152,9 @@ void add_state(py::module_& module) {
         const std::vector<cnb_bytes> fields = c_fields(record);
         blocking(cnb_state_write, state, c_tid(tid), &range, fields.data(), fields.size());
     });
-    module.def("state_checkpoint",
-               [](const Handle& state) { blocking_whole(Proxies::removed, cnb_state_checkpoint, state); });
+    module.def("state_checkpoint", [](const Handle& state) {
+        blocking_whole(Proxies::removed, cnb_state_checkpoint, state);
+    });
     module.def("snapshot_add", [](const Handle& snapshot, const std::vector<std::string>& record) {
         const std::vector<cnb_bytes> fields = c_fields(record);
         check(cnb_snapshot_add(snapshot, fields.data(), fields.size()));

@@ -244,7 +244,9 @@ void RegisterDriver::watch_space() {
         return !is_raised && bytes > space->quota_bytes / 100 * percent;
     };
     const auto is_use_due = [&] { return is_due(space->used_bytes, kUsedPercent, is_use_high_); };
-    const auto is_file_due = [&] { return is_due(space->file_bytes, kFilePercent, is_file_large_); };
+    const auto is_file_due = [&] {
+        return is_due(space->file_bytes, kFilePercent, is_file_large_);
+    };
     const bool was_use_due = is_use_due();
     if (!is_file_due() && !was_use_due) return;
     client_->recheck_quota();
@@ -253,8 +255,8 @@ void RegisterDriver::watch_space() {
     const auto raise = [&](const std::string& size, const std::string& first_remedy) {
         manager_->reporter().alarm(
             "etcd at " + client_->endpoint() + size + " of its " +
-            std::to_string(space->quota_bytes) + " bytes, and commits will stop at that quota: run " +
-            first_remedy +
+            std::to_string(space->quota_bytes) +
+            " bytes, and commits will stop at that quota: run " + first_remedy +
             ", and start etcd with --auto-compaction-mode=periodic --auto-compaction-retention=1m");
     };
     if (is_use_due()) {

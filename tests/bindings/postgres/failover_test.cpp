@@ -74,8 +74,9 @@ TEST_F(Postgres, AProgramThatStartsDuringAFailoverWaitsForThePromotion) {
     server->crash();
 
     std::list<Program> programs;
-    for (const std::string& connection : {both, both + " target_session_attrs=read-write",
-                                          both + " target_session_attrs=primary", standby.connection()}) {
+    for (const std::string& connection :
+         {both, both + " target_session_attrs=read-write", both + " target_session_attrs=primary",
+          standby.connection()}) {
         Program& program = programs.emplace_back(
             Settings{connection, folder.path() / std::to_string(programs.size())});
         EXPECT_TRUE(contains(program.alarms.text(), "keeps trying"));
@@ -84,7 +85,7 @@ TEST_F(Postgres, AProgramThatStartsDuringAFailoverWaitsForThePromotion) {
         EXPECT_TRUE(can_retry_help(early));
     }
     standby.promote();
-    for (int name = 0; Program& program : programs) {
+    for (int name = 0; Program & program : programs) {
         must(program.commit(std::to_string(name++)));
         must(program.database().wait_until_settled(kPatience));
     }
