@@ -12,7 +12,7 @@ set_target_properties(cinnabar_postgres PROPERTIES EXPORT_NAME postgres
 target_include_directories(cinnabar_postgres
     PUBLIC $<BUILD_INTERFACE:${CMAKE_CURRENT_SOURCE_DIR}/include> PRIVATE ..)
 target_link_libraries(cinnabar_postgres
-    PUBLIC cinnabar::node
+    PUBLIC cinnabar::services
     PRIVATE $<BUILD_INTERFACE:cinnabar_flags> PkgConfig::LIBPQ Threads::Threads)
 
 if(CINNABAR_INSTALL)

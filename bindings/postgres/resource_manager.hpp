@@ -11,6 +11,7 @@
 #include <unordered_map>
 #include <vector>
 
+#include "cinnabar/locks.hpp"
 #include "cinnabar/postgres.hpp"
 #include "postgres/branch.hpp"
 
@@ -57,6 +58,7 @@ class ResourceManager final : public Service {
     const pid_t process_;
     Reporter reporter_;
     Ledger ledger_;
+    LockTable turns_{[this](const Tid& tid) { return enter(tid); }};
     // The node may report low space while it still recovers.
     std::atomic<bool> may_checkpoint_ = false;
 

@@ -56,6 +56,26 @@ def test_values_and_errors(connection, pool, as_uri):
         database.execute(transaction.tid, "SELECT 1")
 
 
+def test_calls_in_flight_take_turns_on_the_database(connection, pool):
+    def increment(request):
+        (old,), = database.execute(request.tid, "SELECT n FROM counter FOR UPDATE").values
+        time.sleep(0.005)
+        database.execute(request.tid, "UPDATE counter SET n = $1", int(old) + 1)
+        return old.encode()
+
+    database, address = cnb.Postgres("turns", connection), "ipc://turns"
+    with (cnb.RpcNode(pool, [database], plain_text=True) as server,
+          cnb.RpcNode(None, peers=address, plain_text=True) as client):
+        server.run_transaction(
+            lambda tid: database.execute(tid, "CREATE TABLE counter AS SELECT 0 AS n"))
+        server.handle("increment", increment)
+        server.serve(address)
+        client.wait_for(address, 60)
+        with client.begin() as batch:
+            calls = [client.start_call(batch.tid, address, "increment") for _ in range(10)]
+            assert sorted(int(call.wait()) for call in calls) == list(range(10))
+
+
 def test_a_refused_connection_leaves_the_pool_free(connection, pool):
     with pytest.raises(cnb.Error, match="stranger"):
         cnb.Node(pool, [cnb.Postgres("refused", connection + " user=stranger")])

@@ -25,7 +25,7 @@
 // destructors leave the parent's connections alone.
 //
 // Threads. A Database may be used by any number of threads. Statements of one transaction run one
-// at a time.
+// at a time. So do its calls' handlers, from their first statement until they return.
 #pragma once
 
 #include <chrono>
