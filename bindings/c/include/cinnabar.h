@@ -39,7 +39,7 @@ extern "C" {
 
 // --- versions, errors, handles ------------------------------------------------------------------
 
-#define CNB_ABI_VERSION 10
+#define CNB_ABI_VERSION 11
 // Of the library that runs: it has all that a header of this version or an earlier one names.
 uint32_t cnb_abi_version(void);
 const char* cnb_version(void);  // such as "0.3.0"
@@ -599,7 +599,7 @@ typedef struct cnb_node_options {
     size_t participant_count;
     void (*on_alarm)(void* context, const char* what);  // standard error
     void* context;
-    // NodeOptions::on_notice: it must neither block nor call the library.
+    // NodeOptions::on_notice: it must neither block nor call the library. Since ABI version 11.
     void (*on_notice)(void* context, const char* what);
 } cnb_node_options;
 

@@ -209,9 +209,9 @@ def _check_body(result: object, tid: Tid) -> None:
 
 class Node(Closing):
     """Opens a pool, and lets each participant recover. Without a path it has no log, and they keep
-    no records. `restored`: the pool is a copy. Alarms go to the logger "cinnabar_log". Closing it
-    waits for commits that run, until their deadline at most, and aborts the rest. The interpreter's
-    exit closes it."""
+    no records. `restored`: the pool is a copy. Alarms go to the logger "cinnabar_log" as errors,
+    and notices at the level INFO. Closing it waits for commits that run, until their deadline at
+    most, and aborts the rest. The interpreter's exit closes it."""
 
     def __init__(self, path: Path | None, participants: Iterable[AnyParticipant] = (), *,
                  id: int = 1, deadline: float = 60, restored: bool = False,
@@ -267,6 +267,7 @@ class Node(Closing):
     def close(self) -> None:
         _close(self._handle, self._participants)
         self._finalizer.detach()  # Python drops a KeyboardInterrupt that arrives in a finalizer.
+        _native.await_notices()
 
     def begin(self, deadline: float | None = None) -> Transaction:
         """After so many seconds it aborts; by default the node's."""

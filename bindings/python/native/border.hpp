@@ -19,6 +19,7 @@ namespace py = pybind11;
 
 void add_signals(py::module_& module);
 void add_reentry(py::module_& module);
+void add_notices(py::module_& module);
 void add_log(py::module_& module);
 void add_storage(py::module_& module);
 void add_backup(py::module_& module);
@@ -196,6 +197,9 @@ inline cnb_tid c_tid(const Tid& tid) {
 inline Tid tid_of(const cnb_tid& tid) {
     return {tid.node, tid.incarnation, tid.sequence};
 }
+
+// For cnb_node_options::on_notice. It does not block.
+void log_notice(void* context, const char* what);
 
 // The options of a node, from the tuple that the package makes, which outlives the node.
 class NodeArguments {

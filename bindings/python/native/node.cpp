@@ -107,7 +107,8 @@ NodeArguments::NodeArguments(const py::tuple& stated) try : log_(open_options_of
                 .participants = participants_.data(),
                 .participant_count = participants_.size(),
                 .on_alarm = alarm,
-                .context = stated[5].ptr()};
+                .context = stated[5].ptr(),
+                .on_notice = log_notice};
 } catch (const py::cast_error&) {
     throw py::type_error("a node's id must be a positive integer, and `restored` a bool");
 }

@@ -74,7 +74,7 @@ py::object open_rpc_node(const Text& path, const py::tuple& node,
                               .etcd_certificates = c_certificates(etcd_files),
                               .payload_bytes_max = payload_bytes_max,
                               .ucx_transports = text_or_null(ucx_transports),
-                              .on_notice = nullptr,  // It must not wait for the GIL.
+                              .on_notice = nullptr,  // The node's options have it.
                               .context = nullptr};
     const NodeArguments arguments(node);
     cnb_node* opened = nullptr;

@@ -140,6 +140,30 @@ static void a_checkpoint_comes_back_in_pieces_or_whole(void) {
     }
 }
 
+static void count_notice(void* count, const char* what) {
+    EXPECT(strstr(what, "the pool is a copy"));
+    ++*(int*)count;
+}
+
+static void a_notice_arrives_unless_the_options_have_their_earlier_size(void) {
+    cnb_node* node = NULL;
+    make_pool("original");
+    OK(cnb_node_open("original", NULL, &node));
+    OK(cnb_backup_node(node, "backup", NULL));
+    OK(cnb_close(node));
+    for (int is_current = 0; is_current < 2; ++is_current) {
+        int notices = 0;
+        const cnb_node_options options = {
+            .size = is_current ? sizeof options : offsetof(cnb_node_options, on_notice),
+            .context = &notices,
+            .on_notice = count_notice};
+        OK(cnb_backup_restore("backup", is_current ? "new" : "old", NULL, NULL));
+        OK(cnb_node_open(is_current ? "new" : "old", &options, &node));
+        OK(cnb_close(node));
+        EXPECT(notices == is_current);
+    }
+}
+
 int main(void) {
     uint32_t outcome, forces, heard = 0;
     const char* reason;
@@ -176,4 +200,5 @@ int main(void) {
     OK(cnb_close(till.node));
     FAILS(CLOSED, cnb_participant_enter(till.self, tid, &work));
     a_checkpoint_comes_back_in_pieces_or_whole();
+    a_notice_arrives_unless_the_options_have_their_earlier_size();
 }

@@ -96,6 +96,15 @@ def test_a_transaction_passes_through_a_handler_to_a_third_node(start, scheme):
     assert value_at(leaf, store) == b"kept"
 
 
+def test_notices_are_logged(start, caplog):
+    caplog.set_level("INFO", "cinnabar_log")
+    server = start(1)
+    server.serve(SERVER)
+    start(2, peers=SERVER).close()
+    assert ("cinnabar_log", 20, "connected to node 1.1") in caplog.record_tuples
+    soon(lambda: "lost node 2.1" in caplog.messages)
+
+
 def raise_(error):
     raise error
 
