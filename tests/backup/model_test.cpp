@@ -125,8 +125,10 @@ class Model : public BackupTest {
     void become_clone() {
         if (!clone_) return;
         model_ = *clone_;
-        // It may continue a history that began, or was pruned, above the clone's marks.
-        for (auto& [name, model] : model_) model.kept_from = UINT64_MAX;
+        // Unless its next point is a base, the clone inherits what the newest point's history has.
+        const PoolModel newest = history_.empty() ? PoolModel() : history_.rbegin()->second;
+        for (auto& [name, model] : model_)
+            model.kept_from = newest.contains(name) ? newest.at(name).kept_from : 0;
         replace_pool(top_ / "clone");
     }
     void forget_released() {
