@@ -53,6 +53,17 @@ TEST(Times, ThatMeanNoOrSeveralMomentsAreRefused) {
             << text << ": " << read_in_berlin(text);
 }
 
+TEST(Times, WithAZoneNameThatTzGivesToAnotherOffsetAreRefused) {
+    for (const auto& [zone, text] : {std::pair("UTC-8", "Sat Mar 14 21:26:53 UTC 2026"),
+                                     {"GMT+5", "Sat Mar 14 08:26:53 GMT 2026"},
+                                     {"<+03>-5", "Sat Mar 14 18:26:53 +03 2026"}}) {
+        ::setenv("TZ", zone, 1);
+        EXPECT_FALSE(parse_time(text)) << zone;
+        for (const char* exact : {"2026-03-14T21:26:53+08:00", "2026-03-14T13:26:53Z"})
+            EXPECT_EQ(time_text(parse_time(exact).value()), "2026-03-14T13:26:53.000000Z") << zone;
+    }
+}
+
 TEST(Durations, NeedAUnit) {
     for (const char* text : {"7d", "7D", " 7 days ", "1w", "168h", "10080 min", "604800s"})
         EXPECT_EQ(parse_duration(text).value(), std::chrono::days(7)) << text;

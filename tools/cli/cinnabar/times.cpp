@@ -123,10 +123,12 @@ class TimeReader {
     // "+01:00", "+0100" or "+01". After UTC its sign has two meanings.
     bool read_offset() {
         if (offset_ || !zone_.empty() || !clock_) return false;
+        const size_t begin = at_;
         const int sign = text_[at_++] == '-' ? -1 : 1;
         const int hours = digits(2);
         const int minutes = accept(':') || is_digit() ? digits(2) : 0;
         offset_ = seconds(sign * 60 * (60 * hours + minutes));
+        zone_ = text_.substr(begin, at_ - begin);
         return hours >= 0 && hours < 24 && minutes >= 0 && minutes < 60 && !is_digit();
     }
 
@@ -154,16 +156,31 @@ class TimeReader {
         return true;
     }
 
+    static std::tm local_at(PointTime time) {
+        const std::time_t whole = std::chrono::floor<seconds>(time).time_since_epoch().count();
+        std::tm parts = {};
+        ::localtime_r(&whole, &parts);
+        return parts;
+    }
+
     // `shown` is what the clock shows, counted as if that were UTC.
     Result<PointTime> in_zone(PointTime shown) const {
-        if (offset_) return shown - *offset_;
+        if (zone_ == "Z") return shown;
         ::tzset();
-        const auto local_at = [](PointTime time) {
-            const std::time_t whole = std::chrono::floor<seconds>(time).time_since_epoch().count();
-            std::tm parts = {};
-            ::localtime_r(&whole, &parts);
-            return parts;
-        };
+        const std::string by_seconds = "; write it as @SECONDS, which date +@%s prints";
+        // With a zone of the directory "right", date prints other seconds than with date -u.
+        const PointTime minute = std::chrono::floor<std::chrono::minutes>(shown);
+        if (const std::tm local = local_at(minute); (local.tm_sec - local.tm_gmtoff) % 60 != 0)
+            return refuse("is ambiguous, because the local zone counts leap seconds" + by_seconds);
+        if (offset_) {
+            // TZ=UTC-8 names a zone "UTC" that is eight hours ahead.
+            const std::tm local = local_at(shown - *offset_);
+            if (::strcasecmp(zone_.c_str(), local.tm_zone) == 0 &&
+                local.tm_gmtoff != offset_->count())
+                return refuse("is ambiguous, because TZ gives the name " + zone_ +
+                              " to a zone with another offset" + by_seconds);
+            return shown - *offset_;
+        }
         std::set<PointTime> meanings;
         for (const int days : {-1, 0, 1}) {
             const long offset = local_at(shown + std::chrono::days(days)).tm_gmtoff;
@@ -227,6 +244,14 @@ Result<milliseconds> parse_duration(const std::string& text) {
                 "'" + text +
                     "' is not a duration of up to 200 years; write a whole number and w, d, h, m "
                     "(minutes), s or ms, for example 7d");
+}
+
+std::string duration_text(milliseconds length) {
+    for (const TimeUnit& unit : kTimeUnits)
+        if (length % unit.length == milliseconds(0) && unit.name != "week" &&
+            (length.count() != 0 || unit.length == seconds(1)))
+            return count_text(static_cast<uint64_t>(length / unit.length), std::string(unit.name));
+    return {};
 }
 
 std::string age_text(PointTime time) {

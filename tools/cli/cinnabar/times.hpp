@@ -18,6 +18,9 @@ Result<PointTime> parse_time(const std::string& text);
 // A whole number and a unit, as in "7d" or "90 minutes". Errors: invalid_argument.
 Result<std::chrono::milliseconds> parse_duration(const std::string& text);
 
+// "6 minutes", in the largest unit up to days that is exact.
+std::string duration_text(std::chrono::milliseconds length);
+
 // "3 hours ago".
 std::string age_text(PointTime time);
 
