@@ -43,9 +43,11 @@ int32_t cnb_backup_verify(const char* folder, char** json) {
 
 int32_t cnb_backup_prune(const char* folder, int64_t keep_s, uint32_t flags, char** json) {
     return guarded([&] {
-        check_flags(flags, CNB_PRUNE_DRY_RUN);
+        check_flags(flags, CNB_PRUNE_DRY_RUN | CNB_PRUNE_ACROSS_GAPS);
+        const PruneOptions options{.dry_run = (flags & CNB_PRUNE_DRY_RUN) != 0,
+                                   .across_gaps = (flags & CNB_PRUNE_ACROSS_GAPS) != 0};
         give_copy(json, json_of(must(prune_backup(given(folder, "folder"),
-                                                  std::chrono::seconds(keep_s), {flags != 0}))));
+                                                  std::chrono::seconds(keep_s), options))));
     });
 }
 

@@ -96,6 +96,8 @@ std::string c::json_of(const BackupReport& report) {
 std::string c::json_of(const RestorePointReport& report) {
     return dumped({{"time", time_text(report.time)},
                    {"points_skipped", report.points_skipped},
+                   {"segments_added", report.segments_added},
+                   {"segments_left_out", report.segments_left_out},
                    {"pool", report.pool},
                    {"regions", report.regions},
                    {"left_out", report.left_out}});
@@ -107,7 +109,10 @@ std::string c::json_of(const PruneReport& report) {
     return dumped({{"first_kept", time_text(report.first_kept)},
                    {"points_kept", report.points_kept},
                    {"deleted", report.deleted},
-                   {"bytes_deleted", report.bytes_deleted}});
+                   {"bytes_deleted", report.bytes_deleted},
+                   {"counted_from", time_text(report.counted_from)},
+                   {"is_stopped_by_gap", report.is_stopped_by_gap},
+                   {"notes", report.notes}});
 }
 
 }  // namespace cinnabar

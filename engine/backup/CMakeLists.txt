@@ -3,9 +3,9 @@ if(NOT CINNABAR_BACKUP_FOUND)
     return()
 endif()
 cinnabar_room(backup
-    SOURCES archive_age.cpp claim.cpp continuation.cpp folder.cpp live_pool.cpp manifest.cpp
-            node_regions.cpp outside_data.cpp piece_writer.cpp point.cpp prune.cpp restore.cpp
-            update.cpp verify.cpp
+    SOURCES archive_age.cpp claim.cpp continuation.cpp folder.cpp lag.cpp live_pool.cpp
+            manifest.cpp newer_segments.cpp node_regions.cpp outside_data.cpp piece_writer.cpp
+            point.cpp prune.cpp restore.cpp timeline.cpp update.cpp verify.cpp
     USES services
     LIBRARIES PkgConfig::CINNABAR_BACKUP)
 target_include_directories(cinnabar_backup

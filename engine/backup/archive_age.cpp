@@ -1,7 +1,7 @@
 // Implements examine_archive.
 #include <algorithm>
 
-#include "backup/folder.hpp"
+#include "backup/point.hpp"
 #include "log/backup/archive.hpp"
 #include "pool/file/pool_view.hpp"
 
@@ -20,11 +20,18 @@ ArchiveAge examine(const std::filesystem::path& path, std::chrono::milliseconds 
     for (const auto& [stream, lsns] : value_of(archive->list()))
         if (const auto time = time_of_change(archive->path_of(stream, lsns.back())))
             age.newest_segment = std::max(age.newest_segment, std::optional(point_time(*time)));
+    const Folder folder(archive->folder());
+    const Listing listing = folder.list();
     const auto is_own = [&](const Manifest& manifest) {
         return manifest.pool.id == archive->pool();
     };
-    if (const auto time = Folder(archive->folder()).find_newest(is_own))
-        age.newest_point = point_time(*time);
+    const std::optional<Manifest> own = folder.find_newest(listing.points, is_own);
+    if (!own) return age;
+    const auto complete = last_complete_point(
+        folder, {listing.points.begin(), std::ranges::upper_bound(listing.points, own->time)});
+    if (!complete || !is_own(folder.read_manifest(*complete))) return age;
+    age.newest_point = point_time(*complete);
+    age.point_made_at = point_time(listing.clock_of(*complete));
     return age;
 }
 

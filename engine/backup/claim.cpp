@@ -8,7 +8,7 @@ namespace {
 
 // A restore or a copy gives a pool a new id, and the pool remembers the old one. The points decide,
 // because a copy of the folder may have nothing else.
-void require_related(const Folder& folder, const format::Superblock& pool) {
+void require_related(const Folder& folder, const Listing& listing, const format::Superblock& pool) {
     const auto is_related = [&](const format::PoolId& id) {
         return id == pool.pool_id || id == pool.copied_from;
     };
@@ -17,7 +17,7 @@ void require_related(const Folder& folder, const format::Superblock& pool) {
         is_foreign = !is_related(manifest.pool.id);
         return !is_foreign;
     };
-    if (folder.find_newest(is_wanted)) return;
+    if (folder.find_newest(listing.points, is_wanted)) return;
     const auto archive = log::Archive::in_folder(folder.root());
     if (!archive && archive.error().code != Errc::not_found) throw archive.error();
     if (is_foreign || (archive && !is_related(archive->pool())))
@@ -54,6 +54,12 @@ void make_directory(const Folder& folder, const LivePool& pool) {
     log::Archive own(
         first && first->pool() != id ? log::Archive::place_in(folder.root(), id) : folder.root(),
         id);
+    const std::filesystem::path parent =
+        (folder.root().has_filename() ? folder.root() : folder.root().parent_path()).parent_path();
+    if (std::error_code error; !std::filesystem::exists(parent, error) && !error)
+        throw_error(Errc::not_found, "cannot begin a backup in " + quoted(folder.root()) +
+                                         ": there is no directory " + quoted(parent) +
+                                         "; check that its file system is mounted, or create it");
     own.create_for(os::File::open_quietly(pool.path()));
     if (auto claimed = own.check_owner() ? own.sync_names() : own.claim(); !claimed) {
         claimed.error().message = "cannot begin a backup: " + claimed.error().message;
@@ -70,18 +76,24 @@ void make_directory(const Folder& folder, const LivePool& pool) {
 
 }  // namespace
 
-Claim::Claim(const Folder& folder, const LivePool& pool) {
-    require_related(folder, pool.superblock());
+// A folder that has been used before is locked first, so that one listing is enough.
+Claim::Claim(const Folder& folder, const LivePool& pool, Listing& listing) {
+    const std::filesystem::path path = folder.directory() / "lock";
+    const auto lock = [&] {
+        lock_ = value_of(folder.open_or_create(path));
+        if (::flock(lock_.descriptor(), LOCK_EX | LOCK_NB) == 0) return;
+        if (errno != EWOULDBLOCK) throw os::failed_to("lock", path).value();
+        throw_error(Errc::locked, "another backup is writing to " + quoted(folder.root()) +
+                                      "; stop that one, or choose another folder");
+    };
+    const bool is_locked = os::status_of(path) && caught(lock);
+    listing = folder.list();
+    require_related(folder, listing, pool.superblock());
     require_own_archive(folder, pool);
     make_directory(folder, pool);
-    const std::filesystem::path path = folder.directory() / "lock";
-    const bool is_new = !os::status_of(path);
-    lock_ = value_of(os::File::open(path, O_RDWR | O_CREAT | O_NOFOLLOW | O_NONBLOCK));
-    if (is_new) os::give_to(os::other_owner_of(os::status_of(folder.directory())), lock_);
-    if (::flock(lock_.descriptor(), LOCK_EX | LOCK_NB) == 0) return;
-    if (errno != EWOULDBLOCK) throw os::failed_to("lock", path).value();
-    throw_error(Errc::locked, "another backup is writing to " + quoted(folder.root()) +
-                                  "; stop that one, or choose another folder");
+    if (is_locked) return;
+    lock();
+    listing = folder.list();
 }
 
 // A child of fork() shares the lock, and would keep it after the descriptor is closed here.

@@ -7,9 +7,10 @@ namespace cinnabar::backup {
 
 class Claim {
   public:
-    // Creates the folder if it is missing, and locks it. Errors: locked; invalid_argument (it is of
-    // another pool than this one or its original); not_found (it is the pool's archive, and gone).
-    Claim(const Folder& folder, const LivePool& pool);
+    // Creates the folder if it is missing, locks it, and lists it. Errors: locked; invalid_argument
+    // (it is of another pool than this one or its original); not_found (its parent is missing, or
+    // it is the pool's archive and is gone).
+    Claim(const Folder& folder, const LivePool& pool, Listing& listing);
     Claim(const Claim&) = delete;
     Claim& operator=(const Claim&) = delete;
     ~Claim();

@@ -18,11 +18,20 @@ struct Continuation {
     };
     Kind kind = Kind::same_history;
     uint64_t from = 0;  // The stored pieces below this LSN stay, and the rest is to be copied.
+    // The first LSN at which the pool is corrupt although the backup has the record.
+    std::optional<uint64_t> corrupt_at = {};
 };
 
 // `stored` are the stream's pieces in the last point, and may be empty.
-Continuation find_continuation(const LivePool& pool, const PoolState& now,
+Continuation find_continuation(const Folder& folder, const LivePool& pool, const PoolState& now,
                                const StreamEntry& stream, const Pieces& stored, bool must_compare,
                                const BulkRunner& runner);
+
+// Returns an LSN at or before `from`. The pieces between the two are small, and are to be copied
+// again together with the new frames. That bounds the size of a manifest, and the files that a slow
+// writer's segment keeps from being pruned. `is_always_full` says that each manifest lists all
+// pieces, so that it pays to copy more.
+uint64_t merge_from(const LivePool& pool, const StreamEntry& stream, const Pieces& stored,
+                    uint64_t from, uint64_t span, bool is_always_full);
 
 }  // namespace cinnabar::backup

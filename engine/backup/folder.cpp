@@ -1,5 +1,6 @@
 #include "backup/folder.hpp"
 
+#include <dirent.h>
 #include <zstd.h>
 #include <zstd_errors.h>
 
@@ -8,20 +9,26 @@
 #include <charconv>
 #include <cstdio>
 #include <ctime>
+#include <tuple>
 
 #include "log/backup/archive.hpp"
 
 namespace cinnabar {
 
+// gmtime and timegm would depend on TZ, because some zones count leap seconds.
 std::string time_text(PointTime time) {
-    const auto seconds = std::chrono::floor<std::chrono::seconds>(time);
-    const std::time_t since_1970 = seconds.time_since_epoch().count();
-    std::tm parts = {};
-    ::gmtime_r(&since_1970, &parts);
+    time = std::clamp<PointTime>(time, std::chrono::sys_days(std::chrono::year(0) / 1 / 1),
+                                 backup::point_time(backup::kTimeMax));
+    const auto day = std::chrono::floor<std::chrono::days>(time);
+    const std::chrono::year_month_day date(day);
+    const std::chrono::hh_mm_ss clock(time - day);
     std::array<char, 96> text = {};
-    std::snprintf(text.data(), text.size(), "%04d-%02d-%02dT%02d:%02d:%02d.%06dZ",
-                  parts.tm_year + 1900, parts.tm_mon + 1, parts.tm_mday, parts.tm_hour,
-                  parts.tm_min, parts.tm_sec, static_cast<int>((time - seconds).count()));
+    std::snprintf(text.data(), text.size(), "%04d-%02u-%02uT%02d:%02d:%02d.%06dZ",
+                  static_cast<int>(date.year()), static_cast<unsigned>(date.month()),
+                  static_cast<unsigned>(date.day()), static_cast<int>(clock.hours().count()),
+                  static_cast<int>(clock.minutes().count()),
+                  static_cast<int>(clock.seconds().count()),
+                  static_cast<int>(clock.subseconds().count()));
     return text.data();
 }
 
@@ -30,7 +37,9 @@ namespace backup {
 namespace {
 
 constexpr uint64_t kManifestBytesMax = uint64_t{1} << 32;
-constexpr size_t kStampBytes = 23;
+constexpr std::string_view kStampShape = "00000000T000000.000000Z";
+constexpr size_t kStampBytes = kStampShape.size();
+constexpr const char* kUpToDateFile = "up-to-date";
 
 // As in "20260314T092653.589793Z". Some file systems and object stores dislike a colon.
 std::string stamp_of(Time time) {
@@ -39,22 +48,49 @@ std::string stamp_of(Time time) {
     return text;
 }
 
-// The result for other names than ours is arbitrary, so the caller compares the name with it.
-Time time_in(std::string_view name) {
+// Removes a stamp from the start of the text. Returns nothing if there is none.
+std::optional<Time> take_stamp(std::string_view& text) {
+    const auto fits = [](char letter, char shape) {
+        return shape == '0' ? letter >= '0' && letter <= '9' : letter == shape;
+    };
+    if (!std::ranges::equal(text.substr(0, kStampBytes), kStampShape, fits)) return {};
     const auto number = [&](size_t at, size_t digits) {
         int value = 0;
-        std::from_chars(name.data() + at, name.data() + at + digits, value);
+        for (const char digit : text.substr(at, digits)) value = 10 * value + (digit - '0');
         return value;
     };
-    std::tm parts = {};
-    parts.tm_year = number(0, 4) - 1900;
-    parts.tm_mon = number(4, 2) - 1;
-    parts.tm_mday = number(6, 2);
-    parts.tm_hour = number(9, 2);
-    parts.tm_min = number(11, 2);
-    parts.tm_sec = number(13, 2);
-    return std::min(
-        static_cast<Time>(::timegm(&parts)) * kSecond + static_cast<Time>(number(16, 6)), kTimeMax);
+    const std::chrono::year_month_day date =
+        std::chrono::year(number(0, 4)) / number(4, 2) / number(6, 2);
+    const int hour = number(9, 2), minute = number(11, 2), second = number(13, 2);
+    const PointTime time = std::chrono::sys_days(date) +
+                           std::chrono::seconds((hour * 60 + minute) * 60 + second) +
+                           std::chrono::microseconds(number(16, 6));
+    if (!date.ok() || hour > 23 || minute > 59 || second > 59 || time < PointTime()) return {};
+    text.remove_prefix(kStampBytes);
+    return time.time_since_epoch().count();
+}
+
+void add_name(std::string_view name, Listing& to) {
+    const std::optional<Time> time = take_stamp(name);
+    if (!time) return;
+    if (name == ".point") to.points.push_back(*time);
+    if (name == ".pruned") to.prune_marks.push_back(*time);
+    if (!name.starts_with('-')) return;
+    name.remove_prefix(1);
+    uint64_t number = 0;
+    std::from_chars(name.data(), name.data() + name.size(), number);
+    if (name == std::to_string(number) + ".zst") to.data.push_back({*time, number});
+    if (const auto clock = take_stamp(name); clock && name == ".clock") to.clocks[*time] = *clock;
+}
+
+// Under a zone that counts leap seconds, release 0.3.0 gave its files names that are 27 s before
+// the times within them. The names count.
+void drop_leap_seconds(Manifest& manifest, Time named) {
+    constexpr Time kLeapSeconds = 27 * kSecond;
+    if (manifest.time != named + kLeapSeconds) return;
+    for (Time* time : {&manifest.time, &manifest.previous, &manifest.history})
+        *time -= std::min(*time, kLeapSeconds);
+    for (Piece& piece : manifest.pieces) piece.file.time -= std::min(piece.file.time, kLeapSeconds);
 }
 
 os::File open_in_backup(const std::filesystem::path& path) {
@@ -66,10 +102,13 @@ os::File open_in_backup(const std::filesystem::path& path) {
 
 }  // namespace
 
+// The nanoseconds of std::chrono::system_clock overflow in the year 2262.
 Time clock_now() {
-    const auto now =
-        std::chrono::floor<std::chrono::microseconds>(std::chrono::system_clock::now());
-    return static_cast<Time>(now.time_since_epoch().count());
+    constexpr std::time_t kSecondsMax = kTimeMax / kSecond - 86'400;
+    std::timespec now = {};
+    ::clock_gettime(CLOCK_REALTIME, &now);
+    return static_cast<Time>(std::clamp<std::time_t>(now.tv_sec, 1, kSecondsMax)) * kSecond +
+           static_cast<Time>(now.tv_nsec) / 1000;
 }
 
 std::optional<Time> time_of_change(const std::filesystem::path& path) {
@@ -108,24 +147,23 @@ std::filesystem::path Folder::prune_mark_path(Time time) const {
     return directory_ / (stamp_of(time) + ".pruned");
 }
 
+std::filesystem::path Folder::clock_path(Time point, Time clock) const {
+    return directory_ / (stamp_of(point) + "-" + stamp_of(clock) + ".clock");
+}
+
+// Each start of a backup lists the folder, and a directory_iterator takes several times as long.
 Listing Folder::list() const {
     Listing all;
-    std::error_code error;
-    for (std::filesystem::directory_iterator entry(directory_, error), end; !error && entry != end;
-         entry.increment(error)) {
-        const std::string name = entry->path().filename();
-        if (name.size() <= kStampBytes) continue;
-        DataFile file{time_in(name), 0};
-        std::from_chars(name.data() + kStampBytes + 1, name.data() + name.size(), file.number);
-        if (name.ends_with(".zst") && entry->path() == data_path(file))
-            all.data.push_back(file);
-        else if (entry->path() == manifest_path(file.time))
-            all.points.push_back(file.time);
-        else if (entry->path() == prune_mark_path(file.time))
-            all.prune_marks.push_back(file.time);
+    const auto close = [](DIR* open) { ::closedir(open); };
+    const std::unique_ptr<DIR, decltype(close)> entries(::opendir(directory_.c_str()), close);
+    while (entries) {
+        errno = 0;
+        const dirent* const entry = ::readdir(entries.get());
+        if (entry == nullptr) break;
+        add_name(entry->d_name, all);
     }
-    if (error && os::code_of(error.value()) != Errc::not_found)
-        throw os::system_error(error.value(), "list the backup " + quoted(directory_));
+    if (const int number = errno; number != 0 && os::code_of(number) != Errc::not_found)
+        throw os::system_error(number, "list the backup " + quoted(directory_));
     std::ranges::sort(all.points);
     std::sort(all.data.begin(), all.data.end());
     std::ranges::sort(all.prune_marks);
@@ -154,18 +192,19 @@ Manifest Folder::read_manifest(Time time) const {
     auto manifest = decode_manifest(bytes);
     if (!manifest)
         throw_error(manifest.error().code, quoted(file.path()) + " " + manifest.error().message);
+    drop_leap_seconds(*manifest, time);
     if (manifest->time != time)
         throw_error(Errc::corrupt,
                     quoted(file.path()) + " is the manifest of " + text_of(manifest->time));
     return std::move(*manifest);
 }
 
-std::optional<Time> Folder::find_newest(
-    const std::function<bool(const Manifest&)>& is_wanted) const {
-    for (std::vector<Time> points = list().points; !points.empty(); points.pop_back()) {
-        const auto manifest = caught([&] { return read_manifest(points.back()); });
+std::optional<Manifest> Folder::find_newest(
+    std::span<const Time> points, const std::function<bool(const Manifest&)>& is_wanted) const {
+    for (; !points.empty(); points = points.first(points.size() - 1)) {
+        auto manifest = caught([&] { return read_manifest(points.back()); });
         if (!manifest && !is_fault_of_file(manifest.error())) throw manifest.error();
-        if (manifest && is_wanted(*manifest)) return points.back();
+        if (manifest && is_wanted(*manifest)) return std::move(*manifest);
     }
     return {};
 }
@@ -201,6 +240,28 @@ void Folder::write(const std::filesystem::path& path, Bytes bytes) const {
     if (done.error().code == Errc::disk_full)
         done.error().message = cause + "; free some space, or prune the backup";
     throw Error(std::move(done.error()));
+}
+
+Result<os::File> Folder::open_or_create(const std::filesystem::path& path) const {
+    const bool is_new = !os::status_of(path);
+    auto file = os::File::open(path, O_RDWR | O_CREAT | O_NOFOLLOW | O_NONBLOCK);
+    if (file && is_new) os::give_to(os::other_owner_of(os::status_of(directory_)), *file);
+    return file;
+}
+
+// The file is written in place, so that a reader never finds it empty.
+void Folder::note_up_to_date(Time point, Time clock) const {
+    const std::string text = stamp_of(point) + stamp_of(clock) + '\n';
+    if (const auto file = open_or_create(root_ / kUpToDateFile))
+        std::ignore = file->write(0, std::as_bytes(std::span(text)));
+}
+
+std::optional<Time> Folder::up_to_date_at(Time point) const {
+    const auto stamps = os::File::open_quietly(root_ / kUpToDateFile)
+                            .read_value<std::array<char, 2 * kStampBytes>>(0);
+    if (!stamps) return {};
+    std::string_view text(stamps->data(), stamps->size());
+    return take_stamp(text) == point ? take_stamp(text) : std::nullopt;
 }
 
 bool MissingPieces::operator()(const Piece& piece) {

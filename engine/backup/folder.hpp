@@ -15,6 +15,7 @@ namespace cinnabar::backup {
 inline PointTime point_time(Time time) {
     return PointTime(std::chrono::microseconds(time));
 }
+// Whatever the clock is set to, the result can be the time of a point.
 Time clock_now();
 // When the file was last written. Returns nothing if that is unknown.
 std::optional<Time> time_of_change(const std::filesystem::path& path);
@@ -28,14 +29,17 @@ inline bool is_fault_of_file(const Error& error) {
            error.code == Errc::corrupt || error.code == Errc::io;
 }
 
-// All three lists are in order.
+// All lists are in order.
 struct Listing {
     std::vector<Time> points;
     std::vector<DataFile> data;
     std::vector<Time> prune_marks;
+    // What the clock showed, for each point that was made while it was behind an earlier point.
+    std::map<Time, Time> clocks;
 
-    // Points before this time were given up, and may lack files.
+    // Pruning has given up the points before this time. A copy of the folder may still have them.
     Time pruned_before() const { return prune_marks.empty() ? 0 : prune_marks.back(); }
+    Time clock_of(Time point) const { return clocks.contains(point) ? clocks.at(point) : point; }
 };
 
 class Folder {
@@ -48,21 +52,33 @@ class Folder {
     std::filesystem::path manifest_path(Time time) const;
     std::filesystem::path data_path(const DataFile& file) const;
     std::filesystem::path prune_mark_path(Time time) const;
+    std::filesystem::path clock_path(Time point, Time clock) const;
+    // This file exists while a prune deletes files. A copy of the directory of points lacks it.
+    std::filesystem::path pruning_path() const { return root_ / "pruning"; }
 
     // It is empty if the directory is missing.
     Listing list() const;
     // The same, but it throws not_found if there is no point.
     Listing list_backup() const;
 
+    // The newest manifest of the points that is sound and wanted.
+    std::optional<Manifest> find_newest(
+        std::span<const Time> points, const std::function<bool(const Manifest&)>& is_wanted) const;
     // These two throw not_found, truncated or corrupt, and name the file.
     Manifest read_manifest(Time time) const;
-    // The time of the newest point whose manifest is sound and wanted.
-    std::optional<Time> find_newest(const std::function<bool(const Manifest&)>& is_wanted) const;
     // Decompresses and checks the piece. `to` has exactly its size.
     void read_piece(const Piece& piece, std::span<std::byte> to) const;
 
     // A file is durable at return. What root writes belongs to the directory's owner.
     void write(const std::filesystem::path& path, Bytes bytes) const;
+    // For the files that need not be durable. It opens for writing, because some network file
+    // systems cannot create a file otherwise.
+    Result<os::File> open_or_create(const std::filesystem::path& path) const;
+
+    // Records that the point still had all of the pool when the clock showed `clock`. A failure
+    // only makes the lag of the backup seem larger.
+    void note_up_to_date(Time point, Time clock) const;
+    std::optional<Time> up_to_date_at(Time point) const;
 
   private:
     std::filesystem::path root_;

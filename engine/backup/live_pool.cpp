@@ -65,6 +65,26 @@ bool SegmentView::holds(const Piece& piece) const {
            life.readable(bytes, piece.bytes) && hash_of({bytes, piece.bytes}) == piece.hash;
 }
 
+std::optional<uint64_t> SegmentView::corruption_in(const Piece& piece, Bytes stored) const {
+    const format::SegmentLife& life = segment.life;
+    if (life.generation != piece.generation ||
+        (piece.end > life.discarded.begin && piece.begin < life.discarded.end))
+        return {};
+    std::optional<uint64_t> first;
+    for (format::FrameCursor frame(life, {piece.begin, piece.begin + piece.bytes}); frame;
+         frame.next()) {
+        if (!frame->is_valid()) {
+            first = first.value_or(frame->lsn);
+            continue;
+        }
+        const Bytes own(frame->bytes,
+                        frame->type() == FrameType::pad ? kLineBytes : frame->end() - frame->lsn);
+        const Bytes rest = stored.subspan(frame->lsn - piece.begin);
+        if (!std::ranges::equal(own, rest.first(std::min(own.size(), rest.size())))) return {};
+    }
+    return first;
+}
+
 void SegmentView::require_unchanged() const {
     if (segment.was_reused() || segment.was_truncated())
         throw_error(Errc::below_low_water,
@@ -81,9 +101,9 @@ LivePool::LivePool(const std::filesystem::path& path, std::chrono::milliseconds 
       source_(value_of(log::PoolSource::open(path, lock_timeout))) {}
 
 // After an error the next snapshot tries again.
-void LivePool::reopen() {
+void LivePool::reopen(const log::StreamEnds& known_durable) {
     run_ = UINT64_MAX;
-    auto opened = value_of(log::PoolSource::open(path_, lock_timeout_));
+    auto opened = value_of(log::PoolSource::open(path_, lock_timeout_, known_durable));
     if (opened->view().space()->id != source_->view().space()->id)
         throw_error(Errc::replaced, quoted(path_) + " was replaced by another pool");
     source_ = std::move(opened);
@@ -114,12 +134,22 @@ bool LivePool::has_gone_back() {
     return has;
 }
 
-Snapshot LivePool::take_snapshot() {
+Snapshot LivePool::take_snapshot(const PoolState* saved) {
     if (!source_->view().check_not_replaced(true))
         throw_error(Errc::replaced, "the pool " + quoted(path_) +
                                         " was removed or replaced; restore it, or start the backup "
                                         "again for the new file");
     if (run_ == UINT64_MAX || has_gone_back()) reopen();
+    auto snapshot = caught([this] { return read_snapshot(); });
+    if (snapshot || snapshot.error().code != Errc::corrupt || saved == nullptr)
+        return value_of(std::move(snapshot));
+    log::StreamEnds ends;
+    for (const StreamEntry& stream : saved->streams) ends[stream.number()] = stream.end;
+    reopen(ends);
+    return read_snapshot();
+}
+
+Snapshot LivePool::read_snapshot() {
     Snapshot snapshot;
     snapshot.epoch = {reopenings_, source_->view().run_id(), {}};
     const log::PoolSurvey survey = value_of(source_->survey_ends());

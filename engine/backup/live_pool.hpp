@@ -29,6 +29,9 @@ struct SegmentView {
 
     // Whether the pool has these frames.
     bool holds(const Piece& piece) const;
+    // The LSN of the first corrupt frame in the piece's range, if there is one and all other frames
+    // are the piece's. `stored` is the content of the piece.
+    std::optional<uint64_t> corruption_in(const Piece& piece, Bytes stored) const;
     // Throws if the writer has changed the segment since it was opened.
     void require_unchanged() const;
     // Pages that this process has mapped would make the writer's forces longer.
@@ -43,7 +46,9 @@ class LivePool {
     format::Superblock superblock() const;
     std::optional<log::Archive> archive() const;
 
-    Snapshot take_snapshot();
+    // `saved` is the state of the folder's newest point, or null. A pool without a writer may be
+    // corrupt below its ends.
+    Snapshot take_snapshot(const PoolState* saved);
     // Throws if a stream was truncated since the snapshot.
     void require_not_truncated(const Snapshot& snapshot) const;
 
@@ -54,7 +59,8 @@ class LivePool {
     CompressedPiece copy(const StreamEntry& stream, format::LsnRange range) const;
 
   private:
-    void reopen();
+    Snapshot read_snapshot();
+    void reopen(const log::StreamEnds& known_durable = {});
     bool has_gone_back();
 
     const std::filesystem::path path_;

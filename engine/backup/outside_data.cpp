@@ -70,6 +70,11 @@ void OutsideData::find_in(const LivePool& pool, PoolState& state) {
     }
 }
 
+bool lacks_regions(const PoolState& state, const ServiceEntry& service) {
+    return service.outside == Outside::regions &&
+           std::ranges::count(state.regions, service.row, &RegionEntry::service_row) == 0;
+}
+
 std::vector<std::string> left_out_of(const PoolState& state) {
     std::vector<std::string> sentences;
     for (const ServiceEntry& service : state.services) {
@@ -77,7 +82,7 @@ std::vector<std::string> left_out_of(const PoolState& state) {
         switch (service.outside) {
             case Outside::nowhere: break;
             case Outside::regions:
-                if (std::ranges::count(state.regions, service.row, &RegionEntry::service_row) == 0)
+                if (lacks_regions(state, service))
                     sentences.push_back("the regions" + whose +
                                         " are not in the backup, and the node cannot open without "
                                         "them; let the running node back itself up instead");

@@ -23,6 +23,9 @@ class OutsideData {
     std::map<std::pair<uint32_t, std::string>, Known> known_;  // By row and name.
 };
 
+// Whether the service has regions, which the point lacks.
+bool lacks_regions(const PoolState& state, const ServiceEntry& service);
+
 // A sentence for each service whose data is not in the point.
 std::vector<std::string> left_out_of(const PoolState& state);
 

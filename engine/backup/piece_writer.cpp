@@ -49,8 +49,10 @@ Piece PieceWriter::add(const CompressedPiece& compressed) {
     return piece;
 }
 
-void PieceWriter::commit(const Manifest& manifest) {
+void PieceWriter::commit(const Manifest& manifest, Time clock) {
     finish_file();
+    if (clock < manifest.time)
+        write(uncommitted_.emplace_back(folder_.clock_path(manifest.time, clock)), {});
     write(manifest_ = folder_.manifest_path(manifest.time), encode(manifest));
     manifest_.clear();
     uncommitted_.clear();

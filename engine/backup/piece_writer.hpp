@@ -23,8 +23,8 @@ class PieceWriter {
 
     // Returns the piece with its place.
     Piece add(const CompressedPiece& compressed);
-    // Makes the pieces durable, and then the manifest.
-    void commit(const Manifest& manifest);
+    // Makes the pieces durable, and then the manifest. `clock` is when the point was made.
+    void commit(const Manifest& manifest, Time clock);
 
     uint64_t bytes_copied() const { return bytes_copied_; }
     uint64_t bytes_written() const { return bytes_written_; }
@@ -36,7 +36,7 @@ class PieceWriter {
     const Folder& folder_;
     DataFile next_;
     std::vector<std::byte> pending_;                  // The content of that file so far.
-    std::vector<std::filesystem::path> uncommitted_;  // the data files
+    std::vector<std::filesystem::path> uncommitted_;  // All files but the manifest.
     std::filesystem::path manifest_;                  // It is set if its write has failed.
     uint64_t bytes_copied_ = 0;
     uint64_t bytes_written_ = 0;

@@ -114,14 +114,17 @@ Point load_point(const Folder& folder, Time time) {
 }
 
 // A copy of the folder may have kept what the original has pruned.
-Point load_with_released(const Folder& folder, Time time) {
+Point load_with_released(const Folder& folder, Time time, std::vector<std::string>& notes) {
     const Listing listing = folder.list_backup();
     const Time pruned_before = listing.pruned_before();
     auto point = caught([&] {
         return load_back_to(folder, time, std::min(pruned_before, listing.points.front()), true);
     });
-    if (!point && is_incomplete(point.error()))
+    if (!point && is_incomplete(point.error())) {
+        notes.push_back(point.error().message + ", so the records that were released before " +
+                        text_of(std::min(time, pruned_before)) + " are not restored");
         point = caught([&] { return load_back_to(folder, time, pruned_before, true); });
+    }
     if (!point) point.error().message += ", and the released records need it; restore without them";
     return value_of(std::move(point));
 }
@@ -143,6 +146,8 @@ void for_each_complete_point(const Folder& folder, std::span<const Time> points,
 }
 
 std::optional<Time> last_complete_point(const Folder& folder, std::span<const Time> points) {
+    if (points.empty()) return {};
+    if (caught([&] { return load_point(folder, points.back()); })) return points.back();
     std::optional<Time> last;
     for_each_complete_point(folder, points, MissingPieces(folder),
                             [&](const Point& point) { last = point.manifest().time; });

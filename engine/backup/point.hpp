@@ -66,8 +66,9 @@ class Point {
 // Reads the manifests that the point needs, and checks that its data files exist.
 // Errors: not_found and truncated (it is incomplete); corrupt.
 Point load_point(const Folder& folder, Time time);
-// The same, but it goes back to the base, or as far as pruning has left the history.
-Point load_with_released(const Folder& folder, Time time);
+// The same, but it goes back to the base, or as far as pruning has left the history. It adds a note
+// if it cannot use older points that a copy of the folder has kept.
+Point load_with_released(const Folder& folder, Time time, std::vector<std::string>& notes);
 
 // Calls `visit`, in order, for each of the points whose manifests are sound and whose pieces are
 // not lost. `report` gets the errors of the other manifests.

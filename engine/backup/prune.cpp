@@ -4,7 +4,9 @@
 // ones. That also holds for the point that a running backup is making, so pruning takes no lock.
 #include <algorithm>
 
+#include "backup/outside_data.hpp"
 #include "backup/point.hpp"
+#include "backup/timeline.hpp"
 #include "log/backup/archive.hpp"
 
 namespace cinnabar {
@@ -16,7 +18,7 @@ namespace {
 using Paths = std::vector<std::filesystem::path>;
 
 // The oldest segments go first, so that an archive never has a hole.
-void add_archived_segments(const Folder& folder, const PoolState& oldest, Time cutoff, Paths& to) {
+void add_archived_segments(const Folder& folder, const PoolState& oldest, Paths& to) {
     for (const auto& place : {folder.root(), log::Archive::place_in(folder.root(), oldest.id)}) {
         const auto archive = log::Archive::in_folder(place);
         if (!archive || archive->pool() != oldest.id) continue;
@@ -25,11 +27,8 @@ void add_archived_segments(const Folder& folder, const PoolState& oldest, Time c
             const uint64_t needed_from = stream != nullptr             ? oldest.begin_of(*stream)
                                          : number > oldest.last_stream ? 0
                                                                        : UINT64_MAX;
-            for (const uint64_t lsn : lsns) {
-                std::filesystem::path path = archive->path_of(number, lsn);
-                if (lsn >= needed_from || time_of_change(path).value_or(0) > cutoff) break;
-                to.push_back(std::move(path));
-            }
+            for (const uint64_t lsn : lsns)
+                if (lsn < needed_from) to.push_back(archive->path_of(number, lsn));
         }
     }
 }
@@ -43,6 +42,8 @@ Paths files_before(const Folder& folder, const Listing& listing, const Manifest&
     for (const DataFile& file : listing.data)
         if (file.time < first.time && !needed.contains(file))
             paths.push_back(folder.data_path(file));
+    for (const auto& [time, clock] : listing.clocks)
+        if (time < first.time) paths.push_back(folder.clock_path(time, clock));
     for (const Time time : listing.prune_marks)
         if (time < first.time) paths.push_back(folder.prune_mark_path(time));
     return paths;
@@ -56,47 +57,98 @@ void require_restorable(const Folder& folder, const Point& point, const BulkRunn
     });
 }
 
-// The mark tells a verification that the earlier points may lack files.
+// The mark tells a verification that earlier points were deleted on purpose. A crash may undo any
+// of the deletions, so a second file says that those points may lack files meanwhile.
 void delete_files(const Folder& folder, Time first_kept, const Paths& paths) {
-    const auto mark = os::File::open(folder.prune_mark_path(first_kept),
-                                     O_RDONLY | O_CREAT | O_NOFOLLOW | O_NONBLOCK);
+    const auto mark = folder.open_or_create(folder.prune_mark_path(first_kept)).map([](auto&&) {});
     // Pruning is the remedy for a full disk, so then the mark is made afterwards.
     if (!mark && mark.error().code != Errc::disk_full) throw mark.error();
     // This also covers the points that are kept, whose backup may not have synced their names.
     value_of(os::sync_directory(folder.directory()));
-    std::set<std::filesystem::path> directories;
+    if (folder.open_or_create(folder.pruning_path())) value_of(os::sync_directory(folder.root()));
+    std::set<std::filesystem::path> directories = {folder.directory()};
     for (const std::filesystem::path& path : paths) {
         if (::unlink(path.c_str()) != 0 && errno != ENOENT)
             throw os::failed_to("delete", path).value();
         directories.insert(path.parent_path());
     }
-    os::give_to(os::other_owner_of(os::status_of(folder.directory())),
-                value_of(os::File::open(folder.prune_mark_path(first_kept),
-                                        O_RDONLY | O_CREAT | O_NOFOLLOW | O_NONBLOCK)));
-    directories.insert(folder.directory());
+    if (!mark) value_of(folder.open_or_create(folder.prune_mark_path(first_kept)));
     for (const std::filesystem::path& directory : directories)
         value_of(os::sync_directory(directory));
+    if (::unlink(folder.pruning_path().c_str()) == 0) value_of(os::sync_directory(folder.root()));
+}
+
+bool lacks_any_regions(const PoolState& pool) {
+    return std::ranges::any_of(
+        pool.services, [&](const ServiceEntry& service) { return lacks_regions(pool, service); });
+}
+
+// A node cannot open from a point without its regions, so the last one that has them stays.
+Time keeping_regions(const Folder& folder, std::span<const Time> points, Time oldest_wanted,
+                     PruneReport& report) {
+    if (!lacks_any_regions(folder.read_manifest(points.back()).pool)) return oldest_wanted;
+    Time last = oldest_wanted;
+    for_each_complete_point(folder, points, MissingPieces(folder), [&](const Point& point) {
+        if (!point.pool().regions.empty() && !lacks_any_regions(point.pool()))
+            last = point.manifest().time;
+    });
+    if (last < oldest_wanted)
+        report.notes.push_back("the point of " + text_of(last) +
+                               " is kept, because no later one has the node's regions; let the "
+                               "node back itself up");
+    return std::min(last, oldest_wanted);
+}
+
+// A gap that is longer than the kept span may be a jump of the clock. Then the points before it are
+// younger than they seem. Returns the sentence that says so.
+std::optional<std::string> find_gap(const Listing& listing, std::span<const Time> points,
+                                    std::span<const Time> times, Time oldest_wanted, Time span) {
+    for (size_t index = 1; index < points.size() && span != 0; ++index)
+        if (points[index] > oldest_wanted && times[index] - times[index - 1] > span)
+            return "nothing is deleted, because no point was made between " +
+                   text_of(listing.clock_of(points[index - 1])) + " and " +
+                   text_of(listing.clock_of(points[index])) +
+                   ", which is longer than the time to keep. If the clock was right, prune across "
+                   "the gap (--across-gaps)";
+    return {};
 }
 
 PruneReport prune(const Folder& folder, std::chrono::seconds keep, const PruneOptions& options) {
     if (keep.count() < 0) throw_error(Errc::invalid_argument, "the time to keep is negative");
     const Listing listing = folder.list_backup();
-    const Time now = clock_now();
-    const Time cutoff = now - std::min(static_cast<Time>(keep.count()), now / kSecond) * kSecond;
-    const std::span<const Time> points = listing.points;
-    PruneReport report{point_time(points.front()), points.size()};
+    std::span<const Time> points = listing.points;
+    PruneReport report{.first_kept = point_time(points.front()),
+                       .points_kept = points.size(),
+                       .counted_from = point_time(points.back())};
+    const std::optional<Time> newest = last_complete_point(folder, points);
+    if (!newest) return report;
+    points = {points.begin(), std::ranges::upper_bound(points, *newest)};
+    const std::vector<Time> times = ordered_times(listing, points);
+    // If the newest point is in the future, either its time or the clock is wrong.
+    const Time end = keep.count() == 0 ? times.back() : std::min(times.back(), clock_now());
+    const Time span = std::min(static_cast<Time>(keep.count()), kTimeMax / kSecond) * kSecond;
+    report.counted_from = point_time(end);
+    const auto after_cutoff = std::ranges::upper_bound(times, end - std::min(span, end));
     // This one shows the state at the cutoff.
-    const std::optional<Time> oldest_wanted =
-        last_complete_point(folder, {points.begin(), std::ranges::upper_bound(points, cutoff)});
+    const std::optional<Time> oldest_wanted = last_complete_point(
+        folder, points.first(static_cast<size_t>(after_cutoff - times.begin())));
     if (!oldest_wanted) return report;
-    const Point point = load_point(folder, *oldest_wanted);
+
+    const Point point = load_point(folder, keeping_regions(folder, points, *oldest_wanted, report));
     const Manifest first = folder.read_manifest(point.full_time());
+    Paths paths = files_before(folder, listing, first);
+    add_archived_segments(folder, first.pool, paths);
+    if (auto gap = find_gap(listing, points, times, *oldest_wanted, span);
+        gap && !options.across_gaps && !paths.empty()) {
+        report.is_stopped_by_gap = true;
+        report.notes.push_back(std::move(*gap));
+        return report;
+    }
     report.first_kept = point_time(first.time);
-    report.points_kept =
-        static_cast<uint64_t>(points.end() - std::ranges::lower_bound(points, first.time));
-    report.deleted = files_before(folder, listing, first);
-    add_archived_segments(folder, first.pool, cutoff, report.deleted);
-    if (report.deleted.empty()) return report;
+    report.points_kept = static_cast<uint64_t>(
+        listing.points.end() - std::ranges::lower_bound(listing.points, first.time));
+    report.deleted = std::move(paths);
+    if (report.deleted.empty() && !os::status_of(folder.pruning_path())) return report;
     require_restorable(folder, point, options.runner);
     for (const std::filesystem::path& path : report.deleted)
         if (const auto status = os::status_of(path))

@@ -1,8 +1,9 @@
 // Implements restore_point: describes a point as a pool's survey, which is copied as any other.
 #include <algorithm>
 
+#include "backup/newer_segments.hpp"
 #include "backup/outside_data.hpp"
-#include "backup/point.hpp"
+#include "backup/timeline.hpp"
 #include "log/backup/copy_pool.hpp"
 
 namespace cinnabar {
@@ -20,19 +21,14 @@ void note_missing_before(const Folder& folder, Time next, Time listed, RestorePo
                                 "point that is closer to the time");
 }
 
-Point choose_point(const Folder& folder, const RestorePointOptions& options,
+Point choose_point(const Folder& folder, const Listing& listing, const RestorePointOptions& options,
                    RestorePointReport& report) {
-    const Listing listing = folder.list_backup();
     std::span<const Time> points = listing.points;
     if (options.until) {
-        const auto after = std::ranges::upper_bound(points, *options.until, {}, point_time);
-        if (after == points.begin())
-            throw_error(Errc::below_low_water,
-                        time_text(*options.until) + " is before the first point of " +
-                            quoted(folder.root()) + ", which is " + text_of(points.front()) +
-                            "; choose a later time");
+        const auto after = std::ranges::upper_bound(
+            points, point_at(folder, listing, *options.until, report.pool.notes));
         if (after != points.end()) note_missing_before(folder, *after, after[-1], report);
-        if (*options.until > point_time(clock_now()))
+        if (*options.until > point_time(clock_now()) && *options.until != point_time(after[-1]))
             report.pool.notes.push_back(time_text(*options.until) + " is in the future");
         points = {points.begin(), after};
     } else if (!listing.data.empty() && listing.data.back().time > points.back()) {
@@ -40,7 +36,7 @@ Point choose_point(const Folder& folder, const RestorePointOptions& options,
     }
     auto newest = caught([&] { return load_point(folder, points.back()); });
     if (newest && !options.with_released) return std::move(*newest);
-    if (newest) return load_with_released(folder, points.back());
+    if (newest) return load_with_released(folder, points.back(), report.pool.notes);
     if (!is_incomplete(newest.error())) throw newest.error();
     const std::optional<Time> complete = last_complete_point(folder, points);
     if (!complete)
@@ -52,7 +48,7 @@ Point choose_point(const Folder& folder, const RestorePointOptions& options,
     report.pool.notes.push_back(newest.error().message + ", so the point of " +
                                 text_of(points.back()) +
                                 " is incomplete; the last complete one is " + text_of(*complete));
-    return options.with_released ? load_with_released(folder, *complete)
+    return options.with_released ? load_with_released(folder, *complete, report.pool.notes)
                                  : load_point(folder, *complete);
 }
 
@@ -84,8 +80,7 @@ log::PoolSurvey survey_of(const Folder& folder, const Point& point, bool with_re
             {static_cast<uint32_t>(entry.row), entry.entry, entry.mark, entry.end},
             begin / pool.span()};
         if (with_released) stream.mark = stream.entry.kept_from = begin;
-        stream.segments.assign((entry.end - begin + pool.span() - 1) / pool.span(),
-                               log::kInArchive);
+        stream.segments.assign((entry.end - begin + pool.span() - 1) / pool.span(), log::kInBackup);
         stream.end = entry.end;
         survey.streams.push_back(std::move(stream));
     }
@@ -100,8 +95,9 @@ log::PoolSurvey survey_of(const Folder& folder, const Point& point, bool with_re
     return survey;
 }
 
-CopyReport make_pool(const Folder& folder, const Point& point, const std::filesystem::path& to,
-                     const RestorePointOptions& options) {
+void make_pool(const Folder& folder, const Listing& listing, const Point& point,
+               const std::filesystem::path& to, const RestorePointOptions& options,
+               RestorePointReport& report) {
     const PoolState& pool = point.pool();
     // A copy takes these from the old pool itself.
     const auto catalogue = std::make_unique<format::Catalogue>();
@@ -113,11 +109,15 @@ CopyReport make_pool(const Folder& folder, const Point& point, const std::filesy
     old.catalogue = catalogue.get();
     old.id = pool.id;
     old.segment_bytes = pool.segment_bytes;
-    return value_of(log::make_restored_pool(old, survey_of(folder, point, options.with_released),
-                                            pool.pool_bytes, folder.directory(), to,
-                                            {.pool_bytes = options.pool_bytes,
-                                             .runner = options.runner,
-                                             .overwrite_device = options.overwrite_device}));
+    log::PoolSurvey survey = survey_of(folder, point, options.with_released);
+    survey.notes = std::move(report.pool.notes);
+    if (!options.until || point.manifest().time == listing.points.back())
+        add_newer_segments(folder, listing, pool, old, options, survey, report);
+    report.pool =
+        value_of(log::make_restored_pool(old, survey, pool.pool_bytes, folder.directory(), to,
+                                         {.pool_bytes = options.pool_bytes,
+                                          .runner = options.runner,
+                                          .overwrite_device = options.overwrite_device}));
 }
 
 // Regions of one name get their place in the list as a suffix.
@@ -151,8 +151,9 @@ void write_region(const Folder& folder, const Pieces& pieces, const os::File& fi
 }
 
 // The pool comes last, so that a pool that exists has its regions.
-void make_files(const Folder& folder, const Point& point, const std::filesystem::path& to,
-                const RestorePointOptions& options, RestorePointReport& report) {
+void make_files(const Folder& folder, const Listing& listing, const Point& point,
+                const std::filesystem::path& to, const RestorePointOptions& options,
+                RestorePointReport& report) {
     size_t made = 0;
     const auto done = caught([&] {
         if (!report.regions.empty() && os::status_of(to))
@@ -174,9 +175,7 @@ void make_files(const Folder& folder, const Point& point, const std::filesystem:
                                      os::other_owner_of(os::status_of(folder.directory()))));
             ++made;
         }
-        const std::vector<std::string> notes = std::move(report.pool.notes);
-        report.pool = make_pool(folder, point, to, options);
-        report.pool.notes.insert(report.pool.notes.begin(), notes.begin(), notes.end());
+        make_pool(folder, listing, point, to, options, report);
     });
     if (done) return;
     for (const RestoredRegion& region : std::span(report.regions).first(made))
@@ -187,11 +186,12 @@ void make_files(const Folder& folder, const Point& point, const std::filesystem:
 RestorePointReport restore(const Folder& folder, const std::filesystem::path& to,
                            const RestorePointOptions& options) {
     RestorePointReport report;
-    const Point point = choose_point(folder, options, report);
+    const Listing listing = folder.list_backup();
+    const Point point = choose_point(folder, listing, options, report);
     report.time = point_time(point.manifest().time);
     report.left_out = left_out_of(point.pool());
     report.regions = name_regions(point.pool(), to);
-    make_files(folder, point, to, options, report);
+    make_files(folder, listing, point, to, options, report);
     if (point.manifest().is_skewed) report.pool.notes.emplace_back(kSkewedNote);
     if (point.pool().has_archive)
         report.pool.notes.emplace_back(

@@ -29,20 +29,29 @@ class Updater {
           runner_(options.runner),
           folder_(anchored(folder)),
           pool_(anchored(pool), options.lock_timeout),
-          claim_(folder_, pool_) {
+          claim_(folder_, pool_, listing_) {
         // An earlier backup may have ended between its last rename and the sync.
         value_of(os::sync_directory(folder_.directory()));
-        const Listing listing = folder_.list();
-        if (!listing.points.empty()) newest_ = listing.points.back();
+        if (!listing_.points.empty()) newest_ = listing_.points.back();
+        if (!listing_.data.empty()) last_name_ = listing_.data.back().time;
+        if (!listing_.clocks.empty())
+            last_name_ = std::max(last_name_, listing_.clocks.rbegin()->first);
+        const auto any = [](const Manifest&) { return true; };
+        if (auto sound = folder_.find_newest(listing_.points, any)) known_ = std::move(sound->pool);
+        listing_ = {};
         load_newest();
     }
 
     BackupReport update() {
         claim_.require_intact();
+        const Time began = clock_now();
         const NodeRegions regions(node_);
-        if (last_ && epoch_ && clock_now() - checked_at_ > kFilesCheckedEvery) load_newest();
-        return value_of(log::beside_writer([&] { return caught([&] { return attempt(regions); }); },
-                                           "make the folder its archive (cinnabar archive)"));
+        if (last_ && epoch_ && began - checked_at_ > kFilesCheckedEvery) load_newest();
+        auto report = log::beside_writer([&] { return caught([&] { return attempt(regions); }); },
+                                         "make the folder its archive (cinnabar archive)");
+        if (!report) throw with_remedy(std::move(report.error()));
+        folder_.note_up_to_date(newest_, began);
+        return std::move(*report);
     }
 
   private:
@@ -57,7 +66,6 @@ class Updater {
         if (!loaded && !is_incomplete(loaded.error()) && loaded.error().code != Errc::corrupt)
             throw loaded.error();
         last_.reset();
-        if (loaded) has_regions_ = !loaded->pool().regions.empty();
         if (!loaded)
             why_base_ = loaded.error().message + ", so all is copied again, as a new base";
         else if (loaded->pool().id != pool_.superblock().pool_id)
@@ -68,46 +76,70 @@ class Updater {
             last_ = std::move(*loaded);
     }
 
-    // Time servers step a clock back by a little, which is waited for.
+    // Time servers step a clock back by a little, which is waited for. After a larger step the
+    // points keep their order, and a file of their own says what the clock showed.
     Time now_after(Time earlier) const {
         constexpr Time kWaitMax = 2 * kSecond;
-        for (Time now = clock_now();; now = clock_now()) {
-            if (now > earlier) return now;
-            if (earlier - now > kWaitMax)
-                throw_error(Errc::already_exists,
-                            "the clock says " + text_of(now) + ", but " + quoted(folder_.root()) +
-                                " has a point of " + text_of(earlier) +
-                                "; correct the clock, wait until then, or choose another folder");
+        if (earlier >= kTimeMax)
+            throw_error(Errc::already_exists, quoted(folder_.directory()) + " has a file of " +
+                                                  text_of(earlier) + "; remove that file");
+        if (const Time now = clock_now(); now <= earlier && earlier - now <= kWaitMax)
             std::this_thread::sleep_for(std::chrono::microseconds(earlier - now + 1));
-        }
+        return std::max(clock_now(), earlier + 1);
+    }
+
+    // A clock that is behind would give a name again, which a killed backup may have used.
+    Time next_name() {
+        const Time now = now_after(newest_);
+        return last_name_ = now == newest_ + 1 ? now_after(std::max(newest_, last_name_)) : now;
+    }
+
+    // A salvage would lose a corrupt record that the backup has.
+    Error with_remedy(Error error) const {
+        if (error.code != Errc::corrupt || !error.lsn || !last_) return error;
+        for (const StreamEntry& stream : last_->pool().streams)
+            if (error.lsn->value < stream.end &&
+                error.message.find("stream '" + pool::name_in(stream.entry) + "'") !=
+                    std::string::npos)
+                error.message += ". The backup has that stream up to LSN " +
+                                 std::to_string(stream.end) + ", so also restore its point of " +
+                                 text_of(newest_) +
+                                 ", and take only later records from the salvage";
+        return error;
     }
 
     // The regions come first, because the log must be at least as new as they are.
     BackupReport attempt(const NodeRegions& regions) {
-        const Time began = now_after(newest_);
+        const Time began = next_name();
         PieceWriter writer(folder_, began);
         std::vector<Piece> pieces = regions.copy(last_ ? &*last_ : nullptr, writer, runner_);
-        Snapshot snapshot = pool_.take_snapshot();
+        Snapshot snapshot = pool_.take_snapshot(last_ ? &last_->pool() : nullptr);
         Manifest manifest{now_after(began - 1), newest_,      0, false,
                           snapshot.is_skewed,   snapshot.pool};
+        const Time clock = clock_now();
         outside_.find_in(pool_, manifest.pool);
         manifest.pool.regions = regions.entries();
         manifest.pieces = std::move(pieces);
         require_no_worse(manifest.pool);
 
         BackupReport report{.left_out = left_out_of(manifest.pool)};
-        const std::vector<uint64_t> from = plan(manifest.pool, snapshot.epoch != epoch_, report);
+        std::vector<uint64_t> from = plan(manifest.pool, snapshot.epoch != epoch_, report);
         manifest.history = report.is_base ? manifest.time : last_.value().manifest().history;
         // The first point of each process is full, so that pruning can cut before it.
-        manifest.is_full = report.is_base || !epoch_ || !manifest.pool.regions.empty() ||
-                           is_full_due(manifest.time);
-        for (size_t index = 0; index < from.size(); ++index)
-            copy_stream(manifest.pool.streams[index], from[index], manifest, writer);
+        const bool is_always_full = !epoch_ || !manifest.pool.regions.empty();
+        manifest.is_full = report.is_base || is_always_full || is_full_due(manifest.time);
+        for (size_t index = 0; index < from.size(); ++index) {
+            const StreamEntry& stream = manifest.pool.streams[index];
+            if (last_)
+                from[index] = merge_from(pool_, stream, last_->of_stream(stream.number()),
+                                         from[index], manifest.pool.span(), is_always_full);
+            copy_stream(stream, from[index], manifest, writer);
+        }
         pool_.require_not_truncated(snapshot);
 
         report.is_new =
             report.is_base || writer.bytes_copied() != 0 || manifest.pool != last_.value().pool();
-        if (report.is_new) commit(std::move(manifest), writer, report);
+        if (report.is_new) commit(std::move(manifest), clock, writer, report);
         epoch_ = std::move(snapshot.epoch);
         report.time = point_time(newest_);
         return report;
@@ -115,12 +147,19 @@ class Updater {
 
     // A restore would prefer the new point, and pruning would delete those that can be opened.
     void require_no_worse(const PoolState& now) const {
-        if (has_regions_ && now.regions.empty() &&
-            std::ranges::count(now.services, Outside::regions, &ServiceEntry::outside) != 0)
-            throw_error(Errc::invalid_argument,
-                        quoted(folder_.root()) +
-                            " has a node's own backup, with its regions, and this point would lack "
-                            "them; let the node back itself up, or choose another folder");
+        for (const RegionEntry& region : known_.regions) {
+            const auto& name =
+                std::ranges::find(known_.services, region.service_row, &ServiceEntry::row)
+                    ->entry.name;
+            for (const ServiceEntry& service : now.services)
+                if (service.entry.name == name && lacks_regions(now, service))
+                    throw_error(Errc::invalid_argument,
+                                quoted(folder_.root()) +
+                                    " has a node's own backup, with the regions of participant '" +
+                                    pool::name_in(service.entry) +
+                                    "', and this point would lack them; let the node back itself "
+                                    "up, or choose another folder");
+        }
     }
 
     // Returns for each stream the LSN from which it is to be copied.
@@ -135,9 +174,16 @@ class Updater {
         }
         bool is_other_history = now.last_stream < last_->pool().last_stream;
         for (const StreamEntry& stream : now.streams) {
-            const Continuation next = find_continuation(
-                pool_, now, stream, last_->of_stream(stream.number()), must_compare, runner_);
+            const Continuation next =
+                find_continuation(folder_, pool_, now, stream, last_->of_stream(stream.number()),
+                                  must_compare, runner_);
             from.push_back(next.from);
+            if (next.corrupt_at)
+                report.notes.push_back(
+                    "stream '" + pool::name_in(stream.entry) + "' is corrupt at LSN " +
+                    std::to_string(*next.corrupt_at) +
+                    " in the pool or its archive, but the backup has that record; to get a sound "
+                    "pool, stop the writer, back up once more, and restore");
             is_other_history |= next.kind == Continuation::Kind::other_history;
             if (next.kind != Continuation::Kind::overtaken) continue;
             report.is_base = report.was_overtaken = true;
@@ -188,11 +234,18 @@ class Updater {
                 });
     }
 
-    void commit(Manifest manifest, PieceWriter& writer, BackupReport& report) {
+    void commit(Manifest manifest, Time clock, PieceWriter& writer, BackupReport& report) {
         claim_.require_intact();
-        writer.commit(manifest);
+        writer.commit(manifest, clock);
+        const bool was_clock_behind = std::exchange(is_clock_behind_, clock < manifest.time);
+        if (is_clock_behind_ && !was_clock_behind)
+            report.notes.push_back(
+                "the clock says " + text_of(clock) + ", but " + quoted(folder_.root()) +
+                " has a point of " + text_of(newest_) +
+                "; check the clock. Until it passes that time, new points are named just after it, "
+                "and restoring and pruning go by what the clock showed");
         newest_ = manifest.time;
-        has_regions_ = !manifest.pool.regions.empty();
+        known_ = manifest.pool;
         report.bytes_copied = writer.bytes_copied();
         report.bytes_written = writer.bytes_written();
         if (manifest.is_skewed) report.notes.emplace_back(kSkewedNote);
@@ -205,15 +258,18 @@ class Updater {
     const BulkRunner runner_;
     const Folder folder_;
     LivePool pool_;
+    Listing listing_;  // Only the constructor uses it.
     const Claim claim_;
     OutsideData outside_;
     Time newest_ = 0;            // Of the folder, or 0.
     std::optional<Point> last_;  // That point, if it is complete and of this pool.
     // Why it is not.
     std::string why_base_ = quoted(folder_.root()) + " had no restore point, so this is its first";
-    bool has_regions_ = false;  // That point has some.
+    PoolState known_;     // Of the newest sound manifest, even if its point has lost a file.
+    Time last_name_ = 0;  // The latest time in the name of a file that is no manifest.
+    bool is_clock_behind_ = false;
     Time checked_at_ = 0;
-    std::optional<Epoch> epoch_;  // In which the pool last had the pieces of that point.
+    std::optional<Epoch> epoch_;  // In which the pool last had the pieces of the newest point.
 };
 
 }  // namespace backup

@@ -34,13 +34,13 @@ class Verifier {
         check_pieces(runner);
         find_ranges();
         check_archives(runner);
-        // A prune may have begun meanwhile.
-        const Time pruned_before = folder_.list().pruned_before();
-        for (const auto& [path, fault] : faults_)
-            if (fault.needed_by >= pruned_before || fault.error.code != Errc::not_found)
-                report_.faults.push_back({path, fault.error});
+        report_faults();
         if (!listing_.data.empty() && listing_.data.back().time > listing_.points.back())
             report_.notes.emplace_back(kNewerDataNote);
+        if (const Time newest = listing_.points.back(); listing_.clocks.contains(newest))
+            report_.notes.push_back("the newest point was made at " +
+                                    text_of(listing_.clock_of(newest)) +
+                                    " by the clock, which was behind an earlier point");
         return std::move(report_);
     }
 
@@ -48,6 +48,12 @@ class Verifier {
     struct Fault {
         Error error;
         Time needed_by = 0;  // The newest point that names the file.
+    };
+    // A point whose previous one cannot be read.
+    struct Break {
+        Time previous = 0;
+        Time point = 0;
+        Error error;
     };
     struct ByContent {
         bool operator()(const Piece& one, const Piece& other) const {
@@ -62,18 +68,58 @@ class Verifier {
         fault.needed_by = std::max(fault.needed_by, needed_by);
     }
 
+    // A prune leaves no manifest without its files, and marks the first point that it keeps. So a
+    // file may be missing only while a prune is under way, which may have begun after the listing.
+    void report_faults() {
+        const bool is_pruning = os::status_of(folder_.pruning_path()).has_value();
+        const Listing now = folder_.list();
+        for (const Break& one : breaks_)
+            if (one.error.code != Errc::not_found || !was_pruned(one, now, is_pruning))
+                add_fault(folder_.manifest_path(one.previous), one.error, one.point);
+        for (const auto& [path, fault] : faults_) {
+            const bool is_given_up =
+                fault.needed_by < now.pruned_before() &&
+                (is_pruning || !std::ranges::binary_search(now.points, fault.needed_by));
+            if (fault.error.code != Errc::not_found || !is_given_up)
+                report_.faults.push_back({path, fault.error});
+        }
+        if (is_pruning)
+            report_.notes.push_back("a prune is running or was interrupted, so the points before " +
+                                    text_of(now.pruned_before()) + " may lack files");
+    }
+
+    // A copy lacks the points that were pruned before it could get them. If it has data of such a
+    // point that no manifest names, then it has lost that manifest.
+    bool was_pruned(const Break& one, const Listing& now, bool is_pruning) {
+        if (!std::ranges::binary_search(now.prune_marks, one.point)) return false;
+        if (is_pruning) return true;
+        const auto after = std::ranges::lower_bound(now.points, one.previous);
+        const Time before = after == now.points.begin() ? 0 : after[-1];
+        if (before != 0)
+            report_.notes.push_back("the points between " + text_of(before) + " and " +
+                                    text_of(one.point) +
+                                    " are not here; they were pruned before they were copied, or "
+                                    "their manifests are lost");
+        return std::ranges::none_of(now.data, [&](const DataFile& file) {
+            return file.time > before && file.time <= one.previous && !named_.contains(file);
+        });
+    }
+
     void check_pieces(const BulkRunner& runner) {
         std::map<Piece, Time, ByContent> listed;  // With the newest point that lists each.
         for (const Time time : listing_.points) {
             const auto manifest = caught([&] { return folder_.read_manifest(time); });
             if (!manifest) continue;  // find_ranges() reports it.
             pools_.insert(manifest->pool.id);
-            for (const Piece& piece : manifest->pieces) listed[piece] = time;
+            for (const Piece& piece : manifest->pieces) {
+                listed[piece] = time;
+                named_.insert(piece.file);
+            }
             const Time previous = manifest->previous;
             if (previous == 0 || std::ranges::binary_search(listing_.points, previous)) continue;
             // A listing may miss a file that is created meanwhile, and yet have a later one.
             if (const auto found = caught([&] { return folder_.read_manifest(previous); }); !found)
-                add_fault(folder_.manifest_path(previous), found.error(), previous);
+                breaks_.push_back({previous, time, found.error()});
         }
         std::vector<Piece> pieces;
         for (const auto& [piece, time] : listed) {
@@ -137,6 +183,8 @@ class Verifier {
     const Folder& folder_;
     std::set<format::PoolId> pools_;
     const Listing listing_;
+    std::set<DataFile> named_;  // By any sound manifest.
+    std::vector<Break> breaks_;
     std::set<Piece, ByContent> lost_;
     std::map<std::filesystem::path, Fault> faults_;
     VerifyReport report_;

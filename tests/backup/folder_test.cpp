@@ -116,8 +116,54 @@ TEST_F(Folders, ACopyThatKeepsPrunedFilesStillUsesAndChecksThem) {
     log_test::flip_byte(oldest, 500);
     EXPECT_EQ(faulty_files(), std::set{oldest});
     fs::remove(oldest);
+    EXPECT_EQ(faulty_files(), std::set{oldest});
+    const CopyReport less = must(restore({.with_released = true})).pool;
+    EXPECT_TRUE(less.streams.at(0).records < records && mentions(less.notes, "not restored"));
+}
+
+TEST_F(Folders, ACopyThatKeepsPrunedFilesNoticesTheLossOfEach) {
+    const fs::path copy = top_ / "copy";
+    fs::create_directory(copy);
+    // The copy misses the third round, whose first point is pruned at once.
+    for (int round = 0; round < 4; ++round) {
+        for (int point = 0; point < 2; ++point) {
+            append(50);
+            release_all();
+            add_point();
+        }
+        for (const bool is_pruned : {false, true}) {
+            if (is_pruned) must(prune_backup(folder_, seconds(0)));
+            if (round != 2)
+                fs::copy(folder_ / "points", copy / "points",
+                         fs::copy_options::skip_existing | fs::copy_options::recursive);
+        }
+    }
+    folder_ = copy;
     EXPECT_TRUE(faulty_files().empty());
-    EXPECT_LT(must(restore({.with_released = true})).pool.streams.at(0).records, records);
+    EXPECT_TRUE(mentions(must(verify_backup(folder_)).notes, "are not here"));
+    for (const fs::path& file : files()) {
+        if (file.extension() == ".pruned" || file == files(".point").back()) continue;
+        fs::rename(file, top_ / "kept");
+        EXPECT_EQ(faulty_files().size(), 1U) << file;
+        fs::rename(top_ / "kept", file);
+    }
+}
+
+TEST_F(Folders, AnInterruptedPruneIsNoFault) {
+    make_points(2, true);
+    make_points(1, true);
+    // A directory cannot be unlinked, so the prune fails after it has deleted some files.
+    const std::vector<fs::path> doomed =
+        must(prune_backup(folder_, seconds(0), {.dry_run = true})).deleted;
+    fs::rename(doomed.at(1), top_ / "kept");
+    fs::create_directory(doomed.at(1));
+    EXPECT_FALSE(prune_backup(folder_, seconds(0)));
+    fs::remove(doomed.at(1));
+    fs::rename(top_ / "kept", doomed.at(1));
+    const VerifyReport report = must(verify_backup(folder_));
+    EXPECT_TRUE(report.faults.empty() && mentions(report.notes, "interrupted"));
+    must(prune_backup(folder_, seconds(0)));
+    EXPECT_TRUE(must(verify_backup(folder_)).notes.empty() && faulty_files().empty());
 }
 
 TEST_F(Folders, APieceThatExpandsBeyondItsSizeIsRefused) {
@@ -174,16 +220,14 @@ TEST_F(Folders, PruningKeepsEveryMomentOfItsTime) {
     std::this_thread::sleep_for(std::chrono::milliseconds(1100));
     make_points(2, true);
     const std::vector<fs::path> before = files();
-    const PruneReport dry = must(prune_backup(folder_, seconds(1), {.dry_run = true}));
+    const PruneReport dry =
+        must(prune_backup(folder_, seconds(1), {.dry_run = true, .across_gaps = true}));
     EXPECT_EQ(files(), before);
-    const PruneReport done = must(prune_backup(folder_, seconds(1)));
-    EXPECT_GE(done.first_kept, dry.first_kept);
-    EXPECT_GE(done.first_kept, state_at_cutoff);
-    // A slow machine may have let the cutoff pass further points.
-    if (std::chrono::system_clock::now() - seconds(1) <
-        points_.upper_bound(state_at_cutoff)->first) {
-        EXPECT_TRUE(done.first_kept == state_at_cutoff && done.deleted == dry.deleted);
-    }
+    const PruneReport done = must(prune_backup(folder_, seconds(1), {.across_gaps = true}));
+    EXPECT_EQ(done.deleted, dry.deleted);
+    EXPECT_EQ(done.counted_from, points_.rbegin()->first);
+    EXPECT_TRUE(done.first_kept >= state_at_cutoff &&
+                done.first_kept <= done.counted_from - seconds(1));
     EXPECT_NE(std::ranges::count(done.deleted, ".segment", &fs::path::extension), 0);
     for (const fs::path& file : done.deleted) EXPECT_FALSE(fs::exists(file));
     points_.erase(points_.begin(), points_.find(done.first_kept));
@@ -207,6 +251,106 @@ TEST_F(Folders, PruningNeverLeavesOnlyBrokenPoints) {
     expect_all_points_restore();
     EXPECT_EQ(must(prune_backup(folder_, seconds(0))).first_kept, points_.rbegin()->first);
     EXPECT_EQ(must(restore()).time, points_.rbegin()->first);
+}
+
+// The backup stops after one point, and the writer archives on.
+class NewerSegments : public BackupTest {
+  protected:
+    void SetUp() override {
+        BackupTest::SetUp();
+        must(log().set_archive(folder_));
+        append(20);
+    }
+    void archive_more() {
+        append(50);
+        append(1, 3 * kSegmentBytes);
+        append(50);
+        all_ = records_in(stream());
+        release_all();
+    }
+    std::vector<fs::path> segments() const {
+        std::vector<fs::path> found;
+        for (const auto& entry : fs::directory_iterator(folder_))
+            if (entry.path().extension() == ".segment") found.push_back(entry.path());
+        std::ranges::sort(found);
+        return found;
+    }
+    // Returns the number of restored records.
+    size_t expect_prefix() {
+        const Records found = restored_records();
+        EXPECT_TRUE(found.size() <= all_.size() &&
+                    std::equal(found.begin(), found.end(), all_.begin()));
+        return found.size();
+    }
+    void expect_point_alone(const std::string& why, const RestorePointOptions& options = {}) {
+        const RestorePointReport report = must(restore(options));
+        EXPECT_TRUE(report.segments_added == 0 && report.segments_left_out != 0);
+        EXPECT_TRUE(mentions(report.pool.notes, why)) << why;
+        EXPECT_TRUE(restored_records() == points_.rbegin()->second) << why;
+    }
+
+    Records all_;
+};
+
+TEST_F(NewerSegments, AreRestoredWithThePoint) {
+    const PointTime time = add_point().time;
+    archive_more();
+    for (const bool with_released : {false, true}) {
+        const RestorePointReport report = must(restore({.with_released = with_released}));
+        EXPECT_TRUE(report.segments_added > 5 && report.segments_left_out == 0);
+        EXPECT_EQ(report.pool.streams.at(0).end.value, stream().low_water().value /
+                                                           format::frame_space(kSegmentBytes) *
+                                                           format::frame_space(kSegmentBytes));
+        EXPECT_GT(expect_prefix(), 100U);
+    }
+    expect_point_alone("their times are unknown", {.until = time});
+    add_point();
+    EXPECT_FALSE(mentions(must(restore()).pool.notes, "after the point"));
+}
+
+TEST_F(NewerSegments, AreRestoredUpToOneThatIsCorruptOrMissing) {
+    add_point();
+    archive_more();
+    const std::vector<fs::path> all = segments();
+    log_test::flip_byte(all.back(), kSegmentBytes / 2);
+    RestorePointReport report = must(restore());
+    EXPECT_TRUE(report.segments_left_out == 1 && mentions(report.pool.notes, all.back()));
+    EXPECT_GT(expect_prefix(), 80U);
+    fs::remove(all.at(3));
+    report = must(restore());
+    EXPECT_TRUE(report.segments_added == 2 && mentions(report.pool.notes, all.at(3)));
+    EXPECT_GT(expect_prefix(), 20U);
+    fs::remove(folder_ / "pool-id");
+    expect_point_alone("pool-id");
+}
+
+TEST_F(NewerSegments, OfSeveralStreamsAreOnlyMentioned) {
+    add_point();
+    must(log().add_stream("later", Writers::one));
+    archive_more();
+    expect_point_alone("one moment");
+    add_point();
+    archive_more();
+    expect_point_alone("one moment");
+    // The note advises this.
+    const CopyReport added = must(restore_pool(restored_, folder_, top_ / "newer"));
+    EXPECT_GT(added.streams.at(0).records, 80U);
+}
+
+TEST_F(NewerSegments, OfAnAbandonedHistoryAreNotRestored) {
+    log_.reset();
+    overwrite(pool_, top_ / "snapshot");
+    archive_more();
+    add_point();
+    log_.reset();
+    overwrite(top_ / "snapshot", pool_);
+    add_point();
+    expect_point_alone("rolled back");
+    append(3);
+    add_point();
+    for (const fs::path& file : files(".point"))
+        if (file != files(".point").back()) fs::remove(file);
+    expect_point_alone("two histories");
 }
 
 }  // namespace

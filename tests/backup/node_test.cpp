@@ -19,17 +19,17 @@ namespace {
 
 using std::chrono::milliseconds;
 
-// Its checkpoint takes several segments, and so a stream of its own.
+// By default its checkpoint takes several segments, and so a stream of its own.
 class Bank final : public LoggedState {
   public:
     static constexpr uint64_t kAccounts = 2000;
 
-    Bank() : LoggedState("bank") {}
+    explicit Bank(uint64_t accounts = kAccounts) : LoggedState("bank"), balances_(accounts + 1) {}
     Result<void> transfer(Node& node, uint64_t from, uint64_t to) {
         Transaction transaction = node.begin();
         return add(transaction.tid(), from, -1)
             .and_then([&] { return add(transaction.tid(), to, 1); })
-            .and_then([&] { return add(transaction.tid(), kAccounts, 1); })
+            .and_then([&] { return add(transaction.tid(), balances_.size() - 1, 1); })
             .and_then([&] { return transaction.commit(); });
     }
     int64_t sum() const { return std::reduce(balances_.begin(), balances_.end() - 1); }
@@ -44,11 +44,11 @@ class Bank final : public LoggedState {
         balances_.at(std::stoull(record[0])) += std::stoll(record[1]);
     }
     void save(const Emit& emit) const override {
-        for (uint64_t account = 0; account <= kAccounts; ++account)
+        for (uint64_t account = 0; account < balances_.size(); ++account)
             emit({std::to_string(account), std::to_string(balances_[account])});
     }
 
-    std::vector<int64_t> balances_ = std::vector<int64_t>(kAccounts + 1);
+    std::vector<int64_t> balances_;
 };
 
 class Nodes : public BackupTest {
@@ -214,7 +214,75 @@ TEST_P(Regions, OnlyChangedPartsAreStoredAndNoRegionIsReplaced) {
     EXPECT_FALSE(fs::exists(top_ / "left") || fs::exists(restored_));
 }
 
+TEST_P(Regions, APointWithoutThemDoesNotReplaceOneWithThem) {
+    RecoverableMemory memory("memory", options_in(top_));
+    const auto node = must(Node::open(pool_, {.services = {&memory}}));
+    PointTime whole;
+    for (int point = 0; point < 3; ++point) {
+        must(move_one(*node, memory, 1));
+        whole = must(back_up(*node, folder_)).time;
+    }
+    fs::rename(files(".zst").back(), top_ / "data");
+    EXPECT_EQ(code_of(back_up(pool_, folder_)), Errc::invalid_argument);
+    fs::resize_file(files(".point").back(), 10);
+    EXPECT_EQ(code_of(back_up(pool_, folder_)), Errc::invalid_argument);
+    // Release 0.3.0 has added such points.
+    whole = must(back_up(*node, folder_)).time;
+    must(back_up(pool_, top_ / "outside"));
+    fs::copy(top_ / "outside" / "points", folder_ / "points",
+             fs::copy_options::skip_existing | fs::copy_options::recursive);
+    const PruneReport report = must(prune_backup(folder_, std::chrono::seconds(0)));
+    EXPECT_TRUE(report.first_kept == whole && mentions(report.notes, "regions"));
+}
+
 INSTANTIATE_TEST_SUITE_P(InPlaceOrNot, Regions, testing::Bool());
+
+TEST_F(Nodes, TheCostOfAPointDoesNotGrowWithTheirNumber) {
+    RecoverableMemory memory("memory", {.regions = {{top_ / "region", 4096}}});
+    const auto node = must(Node::open(pool_, {.services = {&memory}}));
+    std::vector<uint64_t> written;
+    for (int point = 0; point < 300; ++point) {
+        must(memory.commit_alone(*node, [&](MemoryEdit& edit) {
+            std::byte& first = memory.region(0).front();
+            return edit.declare(first).map([&] { first = static_cast<std::byte>(point); });
+        }));
+        written.push_back(must(back_up(*node, folder_)).bytes_written);
+    }
+    EXPECT_LT(std::reduce(written.end() - 60, written.end()),
+              3 * std::reduce(written.begin(), written.begin() + 60) / 2);
+    EXPECT_TRUE(must(verify_backup(folder_)).faults.empty());
+}
+
+TEST_F(Nodes, ArchivedSegmentsAreRestoredUnlessThereAreRegions) {
+    for (const bool has_regions : {false, true}) {
+        TearDown();
+        SetUp();
+        must(log().set_archive(folder_));
+        log_.reset();
+        RecoverableMemory memory("memory", {.regions = {{top_ / "region", 4096}}});
+        Bank bank(20);
+        NodeOptions options{.services = {&bank}, .on_notice = [](const std::string&) {}};
+        if (has_regions) options.services.push_back(&memory);
+        const auto node = must(Node::open(pool_, options));
+        must(back_up(*node, folder_));
+        for (uint64_t count = 1; count <= 400; ++count) {
+            must(bank.transfer(*node, count % 10, 10 + count % 7));
+            if (count % 50 != 0) continue;
+            must(bank.write_checkpoint());
+            if (has_regions) must(memory.truncate());
+        }
+        fs::create_directory(top_ / "new");
+        const RestorePointReport report = must(restore_point(folder_, top_ / "new" / "pool"));
+        EXPECT_EQ(report.segments_left_out != 0, has_regions);
+        EXPECT_EQ(mentions(report.pool.notes, "regions would not match"), has_regions);
+        if (has_regions) continue;
+        Bank again(20);
+        options.services = {&again};
+        const auto restored = must(Node::open(top_ / "new" / "pool", options));
+        EXPECT_EQ(again.sum(), 0);
+        EXPECT_GT(again.transfers(), 100);
+    }
+}
 
 TEST_F(Nodes, DataOutsideOfTheBackupIsNamed) {
     fs::create_directory(top_ / "files");

@@ -1,5 +1,6 @@
 // Adding points: what is copied, and when a new history begins.
 #include <atomic>
+#include <numeric>
 #include <thread>
 
 #include "backup/folder.hpp"
@@ -149,8 +150,9 @@ TEST_F(Update, SegmentsThatAreReusedDuringTheCopyComeFromTheArchive) {
             append(1000);
         }
     };
-    must(back_up(pool_, folder_, {.runner = runner_with("copying", overtake)}));
-    EXPECT_EQ(must(restore()).pool.streams.at(0).records, 200U);
+    const PointTime time =
+        must(back_up(pool_, folder_, {.runner = runner_with("copying", overtake)})).time;
+    EXPECT_EQ(must(restore({.until = time})).pool.streams.at(0).records, 200U);
 }
 
 // The stored end of the stream is the same either way, because it was truncated before.
@@ -223,18 +225,25 @@ TEST_F(Update, RefusesAnotherPoolAndASecondBackup) {
     expect_all_points_restore();
 }
 
-TEST_F(Update, RefusesAClockThatWasSetBack) {
+TEST_F(Update, GoesOnAfterAPointOfTheFuture) {
     append(1);
     add_point();
-    const backup::Folder files(folder_);
-    backup::Manifest future = files.read_manifest(files.list().points.back());
+    const backup::Folder folder(folder_);
+    backup::Manifest future = folder.read_manifest(folder.list().points.back());
     future.previous = future.time;
     future.time += 3600 * backup::kSecond;
-    files.write(files.manifest_path(future.time), backup::encode(future));
-    append(1);
-    const auto refused = back_up(pool_, folder_);
-    ASSERT_EQ(code_of(refused), Errc::already_exists);
-    EXPECT_TRUE(contains(refused.error().message, "the clock says"));
+    folder.write(folder.manifest_path(future.time), backup::encode(future));
+    // A killed backup has left this file, whose name must not get other content.
+    const fs::path left = folder.data_path({future.time + 1, 0});
+    std::ofstream(left) << "left";
+    Backup follower = must(Backup::open(pool_, folder_));
+    for (const bool is_first : {true, false}) {
+        append(1);
+        const BackupReport report = add_point(&follower);
+        EXPECT_TRUE(report.time > backup::point_time(future.time) && !report.is_base);
+        EXPECT_EQ(mentions(report.notes, "the clock says"), is_first);
+    }
+    EXPECT_EQ(fs::file_size(left), 4U);
     expect_all_points_restore();
 }
 
@@ -259,6 +268,75 @@ TEST_F(Update, StoresNoCorruptRecord) {
     EXPECT_EQ(code_of(back_up(pool_, folder_)), Errc::corrupt);
     EXPECT_EQ(files().size(), before);
     expect_all_points_restore();
+}
+
+TEST_F(Update, GoesOnIfARecordThatItHasIsCorruptInThePool) {
+    append(100);
+    add_point();
+    for (int piece = 0; piece < 20; ++piece) {
+        append(1, 100);
+        add_point();
+    }
+    append(100);
+    const Records all = records_in(stream());
+    // The second record is in a segment of many pieces, which would be copied again.
+    for (const auto& record : {pattern(3, 1000), pattern(119, 100)})
+        log_test::flip_byte(pool_, log_test::offset_in_file(pool_, record) + 20);
+    const BackupReport report = must(back_up(pool_, folder_));
+    EXPECT_TRUE(!report.is_base && mentions(report.notes, "but the backup has that record"));
+    must(restore());
+    EXPECT_TRUE(restored_records() == all);
+}
+
+TEST_F(Update, ARollbackIsNotTakenForCorruption) {
+    append(3);
+    log_.reset();
+    overwrite(pool_, top_ / "snapshot");
+    append(50);
+    add_point();
+    log_.reset();
+    overwrite(top_ / "snapshot", pool_);
+    append(50);
+    log_test::flip_byte(pool_, log_test::offset_in_file(pool_, pattern(1, 1000)) + 20);
+    const auto refused = back_up(pool_, folder_);
+    ASSERT_EQ(code_of(refused), Errc::corrupt);
+    EXPECT_TRUE(contains(refused.error().message, "The backup has that stream"));
+    expect_all_points_restore();
+}
+
+TEST_F(Update, SingleBackupsOfASlowWriterDoNotGrow) {
+    std::vector<uint64_t> written;
+    for (int round = 0; round < 200; ++round) {
+        append(1, 8);
+        written.push_back(add_point().bytes_written);
+    }
+    EXPECT_LT(std::reduce(written.end() - 50, written.end()),
+              2 * std::reduce(written.begin(), written.begin() + 50));
+    points_.erase(points_.begin(), std::prev(points_.end(), 20));
+    expect_all_points_restore();
+}
+
+TEST_F(Update, TheLagIsZeroUntilThePoolChanges) {
+    const std::vector<Lsn> lsns = append(50);
+    EXPECT_EQ(code_of(examine_backup(pool_, folder_)), Errc::not_found);
+    const std::vector<std::function<void()>> changes = {
+        [&] { append(1); }, [&] { must(stream().truncate_after(lsns[40])); },
+        [&] { must(stream().truncate_after(lsns[5])); }, [&] { release_all(); },
+        [&] { must(log().add_stream("other", Writers::one)); }};
+    for (const auto& change : changes) {
+        const PointTime time = add_point().time;
+        const BackupLag idle = must(examine_backup(pool_, folder_));
+        EXPECT_TRUE(idle.newest_point == time && !idle.is_behind &&
+                    idle.lag == std::chrono::seconds(0));
+        change();
+        EXPECT_TRUE(must(examine_backup(pool_, folder_)).is_behind);
+    }
+    append(1);
+    add_point();
+    fs::remove(files(".zst").back());
+    EXPECT_TRUE(must(examine_backup(pool_, folder_)).is_behind);
+    must(restore());
+    EXPECT_EQ(code_of(examine_backup(restored_, folder_)), Errc::not_found);
 }
 
 // The writer goes round the streams, so at any moment their lengths fall by one at most.

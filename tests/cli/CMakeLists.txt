@@ -61,14 +61,17 @@ if(TARGET cinnabar_program)
     target_link_libraries(blind_to_holes PRIVATE cinnabar_flags)
     add_library(signal_at_fork MODULE signal_at_fork.cpp)
     target_link_libraries(signal_at_fork PRIVATE cinnabar_flags)
-    foreach(name archive atomic backup bad_input bench bench_page byte_class crash damage gaps
-                 large_records live_pool mirror round_trip salvage sentences simulate system
-                 user_text verbs atomic_oracle jobs)
+    add_library(shifted_clock MODULE shifted_clock.cpp)
+    target_link_libraries(shifted_clock PRIVATE cinnabar_flags)
+    foreach(name archive atomic backup bad_input bench bench_page byte_class crash
+                 damage gaps large_records live_pool mirror round_trip salvage sentences simulate
+                 system user_text verbs atomic_oracle jobs)
         add_test(NAME integration.${name}
                  COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/${name}_test.py)
         set(programs "CINNABAR_PROGRAM=$<TARGET_FILE:cinnabar_program>"
                      "BLIND_TO_HOLES=$<TARGET_FILE:blind_to_holes>"
                      "SIGNAL_AT_FORK=$<TARGET_FILE:signal_at_fork>"
+                     "SHIFTED_CLOCK=$<TARGET_FILE:shifted_clock>"
                      "FAILING_MSYNC=$<TARGET_FILE:failing_msync>")
         list(APPEND programs "CINNABAR_LINKS=tcp$<$<BOOL:${CINNABAR_WITH_UCX}>:,ucx>")
         if(TARGET without_call)

@@ -10,9 +10,11 @@ import time
 import unittest
 from pathlib import Path
 
-from program import CORRUPT, IO, LOCKED, OK, PROGRAM, REFUSED, TIMEOUT_S, USAGE, ProgramTest
+from program import CORRUPT, IO, LOCKED, OK, PROGRAM, TIMEOUT_S, USAGE, ProgramTest
 
 GOLDEN = Path(__file__).parent.parent / "golden"
+LATE = 8
+DAY_S = 86400
 
 
 class BackupTest(ProgramTest):
@@ -85,6 +87,8 @@ class Commands(BackupTest):
                 (["backup", "--prune", "f"], "--keep is missing"),
                 (["backup", "--prune", "f", "--keep", "7"], "not a duration"),
                 (["backup", "p", "f", "--dry-run"], "--prune"),
+                (["backup", "p", "f", "--across-gaps"], "--prune"),
+                (["backup", "p", "f", "--follow", "--check-lag", "1s"], "cannot be used together"),
                 (["backup", "p", "--verify", "f"], "cannot be used together"),
                 (["backup", "p", "f", "--follow", "--interval", "0s"], "at least"),
                 (["restore", "--from", "f"], "NEW is missing"),
@@ -97,11 +101,16 @@ class Commands(BackupTest):
         self.expect(IO, "backup", "--verify", self.backup)
         self.assertEqual(os.listdir(self.folder), ["pool"])
 
-    def test_a_clock_that_was_set_back(self):
+    def test_a_record_that_is_corrupt_in_a_closed_pool_but_in_the_backup(self):
+        self.append(b"old 0\n" + b"".join(b"%0999d\n" % n for n in range(200)),
+                    "--force", "end")
         self.ok("backup", self.pool, self.backup)
-        (self.backup / "points/29990101T000000.000000Z.point").touch()
-        self.assertIn(b"clock", self.expect(REFUSED, "backup", self.pool, self.backup).stderr)
-        self.assertEqual(self.restored(), b"one\n")
+        self.append(b"new\n", "--force", "end")
+        records = self.dump()
+        self.patch(self.file_bytes().index(b"old 0"), b"X")
+        self.assertIn("backup has that record",
+                      self.ok_json("backup", self.pool, self.backup)["notes"][0])
+        self.assertEqual(self.restored(), records)
 
     def test_a_full_target(self):
         place = self.small_tmpfs("1M")
@@ -139,6 +148,113 @@ class Commands(BackupTest):
         self.restored()
         for path in self.new, self.backup, *self.backup.rglob("*"):
             self.assertEqual(path.stat().st_uid, 4711, path)
+
+
+class Clocks(BackupTest):
+    """Each record names the day on which it was backed up. Day 0 is now."""
+
+    def setUp(self):
+        super().setUp()
+        self.create()
+
+    @staticmethod
+    def on(day):
+        return {"env": {**os.environ, "LD_PRELOAD": os.environ["SHIFTED_CLOCK"],
+                        "CLOCK_SHIFT_S": str(int(day * DAY_S)),
+                        "ASAN_OPTIONS": "verify_asan_link_order=0"}}
+
+    def back_up(self, *days):
+        for day in days:
+            self.append(f"{day}\n".encode())
+            point = self.ok_json("backup", self.pool, self.backup, **self.on(day))["time"]
+        return point
+
+    def prune(self, today, *words):
+        return self.ok_json("backup", "--prune", self.backup, "--keep", "7d", *words,
+                            **self.on(today))
+
+    def last_record_on(self, day):
+        return self.restored("--until-time", f"@{int(time.time() + day * DAY_S)}").split()[-1]
+
+    def test_retention_counts_from_the_newest_point(self):
+        self.back_up(-12, -9, -6, -3, 0)
+        self.assertEqual(self.prune(-365)["points_kept"], 5)
+        self.assertEqual(self.prune(365)["points_kept"], 4)
+        said = self.expect(OK, "backup", "--prune", self.backup, "--keep", "6m", "--dry-run")
+        self.assertIn(b"the 6 minutes before", said.stderr)
+
+    def test_a_gap_stops_pruning_until_a_whole_span_follows_it(self):
+        self.back_up(-4, -2, 0, 365)
+        report = self.prune(365)
+        self.assertTrue(report["is_stopped_by_gap"] and not report["deleted"])
+        self.assertEqual(self.prune(365, "--across-gaps", "--dry-run")["points_kept"], 2)
+        self.back_up(369, 373)
+        self.assertEqual(self.prune(373)["points_kept"], 3)
+
+    def test_a_point_of_the_future_blocks_nothing(self):
+        self.back_up(-20, -18, 365)
+        self.assertEqual(self.prune(-17)["points_kept"], 3)
+        self.back_up(-16, -12, -8, -4, -1)
+        self.assertEqual(self.restored(), self.dump())
+        for day, record in (-19, b"-20"), (-17, b"-18"), (-10, b"-12"), (0, b"-1"):
+            self.assertEqual(self.last_record_on(day), record)
+        self.assertEqual(self.prune(0)["points_kept"], 3)
+        self.assertEqual(len(list(self.backup.glob("points/*.clock"))), 3)
+        self.ok("backup", "--verify", self.backup)
+
+    def test_a_clock_before_1970_or_after_2262_loses_nothing(self):
+        self.back_up(-4, -3, -30000, -2)
+        self.assertEqual(self.prune(0)["points_kept"], 4)
+        self.assertEqual(self.last_record_on(-3.5), b"-4")
+        self.back_up(100000, -1)
+        self.assertEqual(self.restored(), self.dump())
+        self.assertEqual(self.ok_json("backup", "--verify", self.backup)["ranges"][0]["points"], 6)
+
+    def test_a_time_that_the_clock_showed_twice_is_refused(self):
+        first, second = self.back_up(-9, -6), self.back_up(-4, -7)
+        self.back_up(-3)
+        said = self.expect(USAGE, "restore", "--from", self.backup, self.new, "--until-time",
+                           f"@{int(time.time() - 5 * DAY_S)}").stderr.decode()
+        self.assertIn(f"{first} or {second}", said)
+        self.assertEqual(self.restored("--until-time", second).split()[-1], b"-7")
+
+    @unittest.skipUnless(os.path.exists("/usr/share/zoneinfo/right/UTC"), "needs that zone")
+    def test_a_zone_with_leap_seconds(self):
+        leaping = {"env": {**os.environ, "TZ": "right/UTC"}}
+        self.append(b"one\n")
+        point = self.ok_json("backup", self.pool, self.backup, **leaping)["time"]
+        self.assertEqual(self.restored("--until-time", point), b"one\n")
+        words = ("restore", "--from", self.backup, f"{self.new}2", "--until-time")
+        self.expect(USAGE, *words, subprocess.check_output(["date", "-Is"], text=True, **leaping),
+                    **leaping)
+        self.ok(*words, point, **leaping)
+
+    def test_the_lag_counts_from_the_last_backup_that_had_everything(self):
+        check = ("backup", self.pool, self.backup, "--check-lag", "1d")
+        self.expect(IO, *check)
+        self.back_up(-9)
+        self.assertEqual(self.ok_json(*check)["lag_s"], 0)
+        self.assertFalse(self.ok_json("backup", self.pool, self.backup, **self.on(-0.5))["is_new"])
+        self.append(b"new\n")
+        self.assertTrue(self.ok_json(*check)["is_behind"])
+        self.assertIn(b"the limit is 1 day", self.expect(LATE, *check, **self.on(0.6)).stderr)
+        self.expect(LATE, *check, **self.on(-2))
+        self.back_up(365, 0)
+        self.append(b"newer\n")
+        self.ok(*check)
+        self.expect(LATE, *check, **self.on(2))
+
+    def test_info_and_check_name_the_point_of_a_backup_that_has_stopped(self):
+        self.ok("archive", self.pool, self.backup)
+        self.ok("service", "add", self.pool, "v", "--stream", "s")
+        point = self.back_up(-2)
+        last = self.append(b"%0999d\n" % 0 * 200, "--ack").split()[-1].decode()
+        self.ok("release", self.pool, "--service", "v", "--to", last)
+        for verb in "info", "check":
+            found = self.ok_json(verb, self.pool)
+            self.assertEqual(found["archive_newest_point"], point)
+            self.assertTrue(found["archive_age_s"] < DAY_S < found["archive_point_age_s"])
+        self.assertIn(f"{point}, made 2 days ago".encode(), self.ok("info", self.pool))
 
 
 class Following(BackupTest):
@@ -206,6 +322,18 @@ class Golden(BackupTest):
             self.assertEqual(self.restored("--until-time", point).decode(), expected["s"])
             self.assertEqual([Path(region["path"]).read_bytes()[65536:65540].decode()
                               for region in self.report["regions"]], expected["regions"])
+
+    def test_points_that_were_made_while_the_clock_was_behind(self):
+        self.unpack("backup-1-clock.tar.xz")
+        self.assertEqual(self.ok_json("backup", "--verify", self.backup)["ranges"][0]["points"], 4)
+        for day, records in ("02", b"1\n"), ("04", b"1\n2\n3\n"), ("06", b"1\n2\n3\n4\n"):
+            self.assertEqual(self.restored("--until-time", f"2020-01-{day}T00:00Z"), records)
+
+    def test_points_that_were_named_in_a_zone_with_leap_seconds(self):
+        self.unpack("backup-1-leap.tar.xz")
+        self.assertEqual(self.ok_json("backup", "--verify", self.backup)["ranges"][0]["points"], 2)
+        self.ok("backup", "--prune", self.backup, "--keep", "0s")
+        self.assertEqual(self.restored(), b"1\n2\n")
 
     def test_pools_of_every_feature_are_backed_up_as_they_are_copied(self):
         for packed in sorted(GOLDEN.glob("v1*/*.pool.xz")):

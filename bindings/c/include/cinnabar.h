@@ -194,7 +194,7 @@ int32_t cnb_backup_restore(const char* folder, const char* to,
                            const cnb_restore_point_options* options, char** json);
 // verify_backup. Faulty files are no error, but are listed under "faults". `json` must not be NULL.
 int32_t cnb_backup_verify(const char* folder, char** json);
-enum { CNB_PRUNE_DRY_RUN = 1 };
+enum { CNB_PRUNE_DRY_RUN = 1, CNB_PRUNE_ACROSS_GAPS = 2 };
 // prune_backup
 int32_t cnb_backup_prune(const char* folder, int64_t keep_s, uint32_t flags, char** json);
 

@@ -37,7 +37,8 @@ def restore_point(folder: Path, new: Path, *, until: datetime | str | None = Non
                   with_released: bool = False, pool_bytes: int = 0) -> dict[str, Any]:
     """Makes a pool of the newest complete point, or of the last one at or before `until`. Regions
     are put into the directory of `new`. `with_released` begins with the oldest records of that
-    point's history, instead of its low-water marks."""
+    point's history, instead of its low-water marks. Without `until`, newer archived segments are
+    added where that is consistent; "segments_left_out" counts the others."""
     return dict(json.loads(_native.backup_restore(
         os.fsencode(folder), os.fsencode(new), 0 if until is None else _microseconds(until),
         pool_bytes, with_released)))
@@ -49,10 +50,13 @@ def verify_backup(folder: Path) -> dict[str, Any]:
     return dict(json.loads(_native.backup_verify(os.fsencode(folder))))
 
 
-def prune_backup(folder: Path, keep: float | timedelta, *, dry_run: bool = False) -> dict[str, Any]:
-    """Deletes the files that are not needed to restore any moment of the last `keep` seconds."""
+def prune_backup(folder: Path, keep: float | timedelta, *, dry_run: bool = False,
+                 across_gaps: bool = False) -> dict[str, Any]:
+    """Deletes the files that are not needed to restore any moment of the `keep` seconds before the
+    newest point. If that span reaches into a longer gap between two points, the clock may have
+    jumped. Then it deletes nothing and sets "is_stopped_by_gap", unless `across_gaps` is true."""
     seconds = keep.total_seconds() if isinstance(keep, timedelta) else keep
     if not 0 <= seconds:
         raise InvalidArgument(f"the time to keep must be 0 or more, not {keep}")
     return dict(json.loads(_native.backup_prune(
-        os.fsencode(folder), math.ceil(min(seconds, 1 << 62)), dry_run)))
+        os.fsencode(folder), math.ceil(min(seconds, 1 << 62)), dry_run, across_gaps)))

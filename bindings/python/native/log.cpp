@@ -309,10 +309,12 @@ void add_backup(py::module_& module) {
         blocking(cnb_backup_verify, c_text(folder), &json);
         return take_text(json);
     });
-    module.def("backup_prune", [](Name folder, int64_t keep_s, bool dry_run) {
+    module.def("backup_prune", [](Name folder, int64_t keep_s, bool dry_run, bool across_gaps) {
         char* json = nullptr;
         blocking(cnb_backup_prune, c_text(folder), keep_s,
-                 dry_run ? uint32_t{CNB_PRUNE_DRY_RUN} : 0U, &json);
+                 (dry_run ? uint32_t{CNB_PRUNE_DRY_RUN} : 0U) |
+                     (across_gaps ? uint32_t{CNB_PRUNE_ACROSS_GAPS} : 0U),
+                 &json);
         return take_text(json);
     });
 }

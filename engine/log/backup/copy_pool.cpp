@@ -380,7 +380,7 @@ Result<void> copy_pool_into(const pool::Space& old, const PoolSurvey& survey,
 
 Result<Segment> open_segment(const pool::Space& old, const PoolSurvey& survey,
                              const ResolvedStream& stream, SegmentId id, uint64_t base_lsn) {
-    if (survey.open_in_backup) return survey.open_in_backup(stream.number(), base_lsn);
+    if (id == kInBackup) return survey.open_in_backup(stream.number(), base_lsn);
     if (id == kInArchive) {
         const Archive& archive = survey.archive.value();
         auto segment = SegmentSource(old, &archive).in_archive(stream.number(), base_lsn);

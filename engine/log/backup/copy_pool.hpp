@@ -6,6 +6,9 @@
 
 namespace cinnabar::log {
 
+// A segment that PoolSurvey::open_in_backup opens.
+inline constexpr SegmentId kInBackup{format::kNoSegment, 2};
+
 // Stores the tables, and the streams into the first segments of `fresh`, which holds a catalogue
 // without rows, and zeros in at least survey.segments_needed() segments. It verifies each frame
 // that it copies, and makes nothing durable. Fills the report's streams and segments_used.

@@ -6,17 +6,18 @@
 namespace cinnabar::log {
 
 Result<std::shared_ptr<PoolSource>> PoolSource::open(const std::filesystem::path& path,
-                                                     std::chrono::milliseconds lock_timeout) {
+                                                     std::chrono::milliseconds lock_timeout,
+                                                     const StreamEnds& known_durable) {
     auto view = pool::PoolView::open(
         path, {.lock_timeout = lock_timeout, .mirror_scope = pool::Scope::all});
     if (!view) return fail(std::move(view.error()));
-    return std::make_shared<PoolSource>(std::move(*view));
+    return std::make_shared<PoolSource>(std::move(*view), known_durable);
 }
 
-PoolSource::PoolSource(std::shared_ptr<pool::PoolView> view)
+PoolSource::PoolSource(std::shared_ptr<pool::PoolView> view, const StreamEnds& known_durable)
     : view_(std::move(view)),
       engine_([this] { return view_->space(); }, [this] { return view_->has_writer(); },
-              view_->medium().domain, parallel_for, scanned_) {}
+              view_->medium().domain, parallel_for, scanned_, {}, known_durable) {}
 
 Result<PoolSurvey> PoolSource::survey() const {
     return unless_corrupt(engine_.survey(quoted(view_->path())));

@@ -10,10 +10,11 @@ namespace cinnabar::log {
 
 class PoolSource {
   public:
-    // Errors: as PoolView::open.
+    // `known_durable` is as in scan_pool. Errors: as PoolView::open.
     static Result<std::shared_ptr<PoolSource>> open(const std::filesystem::path& path,
-                                                    std::chrono::milliseconds lock_timeout);
-    explicit PoolSource(std::shared_ptr<pool::PoolView> view);
+                                                    std::chrono::milliseconds lock_timeout,
+                                                    const StreamEnds& known_durable = {});
+    PoolSource(std::shared_ptr<pool::PoolView> view, const StreamEnds& known_durable);
 
     pool::PoolView& view() const { return *view_; }
     // Returns null if there is no such stream. Any thread may call it.

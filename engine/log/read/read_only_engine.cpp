@@ -34,10 +34,12 @@ std::unique_ptr<format::Catalogue> snapshot_of(const format::Catalogue& catalogu
 ReadOnlyEngine::ReadOnlyEngine(std::function<std::shared_ptr<const pool::Space>()> space,
                                std::function<bool()> has_writer, Domain domain,
                                const ParallelFor& parallel_for, OpenReport& report,
-                               std::function<Result<void>(bool)> check_not_replaced)
+                               std::function<Result<void>(bool)> check_not_replaced,
+                               const StreamEnds& known_durable)
     : pool_{std::move(space), std::move(has_writer), domain, std::move(check_not_replaced)} {
     const auto first = pool_.space();
-    const PoolScan scan = pool_.has_writer() ? PoolScan() : scan_pool(*first, parallel_for);
+    const PoolScan scan =
+        pool_.has_writer() ? PoolScan() : scan_pool(*first, parallel_for, false, known_durable);
     report.has_writer = pool_.has_writer();
     if (!report.has_writer) {
         report_scan(scan, *first, report);

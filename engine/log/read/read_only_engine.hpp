@@ -11,10 +11,11 @@ namespace cinnabar::log {
 class ReadOnlyEngine final : public ReadableEngine {
   public:
     // Scans the pool as recovery would, unless it has a writer. The functions and the domain are as
-    // in ReadOnlyPool.
+    // in ReadOnlyPool, and `known_durable` is as in scan_pool.
     ReadOnlyEngine(std::function<std::shared_ptr<const pool::Space>()> space,
                    std::function<bool()> has_writer, Domain domain, const ParallelFor& parallel_for,
-                   OpenReport& report, std::function<Result<void>(bool)> check_not_replaced = {});
+                   OpenReport& report, std::function<Result<void>(bool)> check_not_replaced = {},
+                   const StreamEnds& known_durable = {});
 
     std::shared_ptr<ReadableStream> stream(const std::string& name) override;
     Lsn mark(ServiceId service) const override {

@@ -58,8 +58,8 @@ uint64_t mark_of(const pool::Space& space, const format::StreamRow& entry, const
 
 }  // namespace
 
-PoolScan scan_pool(const pool::Space& space, const ParallelFor& parallel_for,
-                   bool keeps_torn_runs) {
+PoolScan scan_pool(const pool::Space& space, const ParallelFor& parallel_for, bool keeps_torn_runs,
+                   const std::map<uint32_t, uint64_t>& known_durable) {
     PoolScan scan;
     read_heads(space, parallel_for, scan);
     scan.ceiling = pool::ceiling_of(space).value_or(0);
@@ -74,6 +74,9 @@ PoolScan scan_pool(const pool::Space& space, const ParallelFor& parallel_for,
         const Chain& chain = chains[entry.stream];
         streams.push_back({stored_stream(space, row, entry, mark_of(space, entry, chain)), chain,
                            space.span(), space.segments.size(), keeps_torn_runs});
+        uint64_t& durable = streams.back().stored.durable_lsn;
+        if (const auto known = known_durable.find(entry.stream); known != known_durable.end())
+            durable = std::max(durable, known->second);
     }
     scan.streams =
         *resolve_streams(space, std::move(streams), Policy::recover, runner_on(parallel_for));

@@ -15,9 +15,11 @@ struct PoolScan {
     uint64_t ceiling = 0;  // Of the generations.
 };
 
-// Only a mutant keeps a torn run.
+// Only a mutant keeps a torn run. `known_durable` has LSNs, by stream number, below which the
+// caller has the frames itself, so that they need not verify.
 PoolScan scan_pool(const pool::Space& space, const ParallelFor& parallel_for,
-                   bool keeps_torn_runs = false);
+                   bool keeps_torn_runs = false,
+                   const std::map<uint32_t, uint64_t>& known_durable = {});
 
 StreamReport report_of(const ResolvedStream& stream, uint64_t span);
 void report_scan(const PoolScan& scan, const pool::Space& space, OpenReport& report);

@@ -24,7 +24,7 @@ static void a_pool_is_restored_to_a_time(void) {
     OK(cnb_backup_restore("folder", "earlier", &earlier, &text));
     EXPECT(says(text, "\"records\":1"));
     FAILS(INVALID_ARGUMENT, cnb_backup_verify("folder", NULL));
-    OK(cnb_backup_prune("folder", 0, CNB_PRUNE_DRY_RUN, NULL));
+    OK(cnb_backup_prune("folder", 0, CNB_PRUNE_DRY_RUN | CNB_PRUNE_ACROSS_GAPS, NULL));
     OK(cnb_backup_verify("folder", &text));
     EXPECT(says(text, "\"points\":2"));
     FAILS(INVALID_ARGUMENT, cnb_backup_prune("folder", -1, 0, NULL));

@@ -30,6 +30,7 @@ def test_a_pool_is_restored_to_a_time(folder, pool):
         cnb.restore_point("backup", "refused", until="1970-01-01T00:00:00Z")
 
     assert cnb.prune_backup("backup", timedelta(days=7))["deleted"] == []
+    assert not cnb.prune_backup("backup", 1, dry_run=True, across_gaps=True)["is_stopped_by_gap"]
     assert cnb.prune_backup("backup", 0, dry_run=True) == cnb.prune_backup("backup", 0)
     cnb.restore_point("backup", "newest")
     assert payloads("newest") == [b"one", b"two"]

@@ -12,7 +12,8 @@ class ArchiveState {
     ArchiveState(const PoolOptions& options, const Log& log);
 
     bool is_gone() const { return !age_; }
-    // Adds "archive_error", "archive_newest_time" and "archive_age_s". Each may be null.
+    // Adds "archive_error", and the time and age of the newest records and of the newest point.
+    // Each may be null.
     void put_into(Json& json) const;
     // The folder, and its age or what is wrong with it. It is empty if the pool has no archive.
     std::string text() const;

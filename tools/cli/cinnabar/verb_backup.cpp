@@ -1,5 +1,5 @@
-// cinnabar backup POOL FOLDER [--follow], backup --verify FOLDER, backup --prune FOLDER --keep
-// TIME.
+// cinnabar backup POOL FOLDER [--follow | --check-lag TIME], backup --verify FOLDER, and
+// backup --prune FOLDER --keep TIME.
 #include <sys/resource.h>
 
 #include <atomic>
@@ -49,14 +49,15 @@ void pause_until(std::chrono::steady_clock::time_point time) {
 
 struct BackupVerb {
     std::string pool, folder, verify_folder, prune_folder;
-    std::optional<milliseconds> interval, keep;
-    bool follow = false, dry_run = false, json = false;
+    std::optional<milliseconds> interval, keep, lag_max;
+    bool follow = false, dry_run = false, across_gaps = false, json = false;
     uint32_t lock_timeout_ms = 0;
     uint32_t jobs = 0;
 
     ExitCode run() const {
         if (!verify_folder.empty()) return verify();
         if (!prune_folder.empty()) return prune();
+        if (lag_max) return check_lag(*lag_max);
         return follow ? keep_following() : back_up_once();
     }
 
@@ -120,6 +121,36 @@ struct BackupVerb {
         }
     }
 
+    ExitCode check_lag(milliseconds limit) const {
+        const auto report = examine_backup(pool, folder, milliseconds(lock_timeout_ms));
+        if (!report) return end_with(report.error(), json);
+        const std::optional<std::chrono::microseconds> lag = report->lag;
+        const bool is_late = !lag || *lag > limit;
+        Json out = document();
+        out.update({{"pool", pool},
+                    {"folder", folder},
+                    {"time", time_text(report->newest_point)},
+                    {"is_behind", report->is_behind},
+                    {"lag_s", lag ? Json(std::chrono::duration<double>(*lag).count()) : Json()},
+                    {"is_late", is_late},
+                    {"left_out", report->left_out}});
+        if (json) put_json(out);
+        for (const std::string& sentence : report->left_out) say(sentence);
+        std::string verdict =
+            "the newest point of '" + folder + "', " + time_text(report->newest_point) + ", ";
+        if (!report->is_behind)
+            verdict += "has all of the pool";
+        else if (!lag)
+            verdict += "is behind the pool, and the clock was set back since the last backup";
+        else
+            verdict += "is behind the pool, and was last up to date " +
+                       duration_text(std::chrono::floor<std::chrono::seconds>(*lag)) + " ago";
+        say(verdict + (is_late ? "; the limit is " + duration_text(limit) +
+                                     ", so check that the backup is running"
+                               : ""));
+        return end_with(is_late ? ExitCode::violation : ExitCode::ok, json);
+    }
+
     ExitCode verify() const {
         const auto report = verify_backup(verify_folder, Pipelines(jobs).runner());
         if (!report) return end_with(report.error(), json);
@@ -162,10 +193,9 @@ struct BackupVerb {
     }
 
     ExitCode prune() const {
-        const auto report = prune_backup(
-            prune_folder,
-            std::chrono::ceil<std::chrono::seconds>(keep.value_or(milliseconds::max())),
-            {dry_run, Pipelines(jobs).runner()});
+        const auto span = std::chrono::ceil<std::chrono::seconds>(keep.value_or(milliseconds(0)));
+        const auto report =
+            prune_backup(prune_folder, span, {dry_run, Pipelines(jobs).runner(), across_gaps});
         if (!report) return end_with(report.error(), json);
         const std::vector<std::string> files(report->deleted.begin(), report->deleted.end());
         Json out = document();
@@ -174,14 +204,20 @@ struct BackupVerb {
                     {"first_kept", time_text(report->first_kept)},
                     {"points_kept", report->points_kept},
                     {"deleted", files},
-                    {"bytes_deleted", report->bytes_deleted}});
+                    {"bytes_deleted", report->bytes_deleted},
+                    {"keep_s", span.count()},
+                    {"counted_from", time_text(report->counted_from)},
+                    {"is_stopped_by_gap", report->is_stopped_by_gap},
+                    {"notes", report->notes}});
         if (json) put_json(out);
         if (dry_run && !json)
             for (const std::string& file : files) put_line(file);
+        for (const std::string& note : report->notes) say(note);
         say((dry_run ? "would delete " : "deleted ") + count_text(files.size(), "file") + " with " +
             size_text(report->bytes_deleted) + "; '" + prune_folder + "' keeps " +
             count_text(report->points_kept, "point") + " from " + time_text(report->first_kept) +
-            " on");
+            " on, to restore the " + duration_text(span) + " before " +
+            time_text(report->counted_from));
         return end_with(ExitCode::ok, json);
     }
 };
@@ -192,7 +228,7 @@ void add_backup(CLI::App& program, Chosen& chosen) {
     auto* app = program.add_subcommand(
         "backup",
         "Add a restore point to a folder, which alone can restore the pool; works beside a writer. "
-        "Or verify or prune such a folder");
+        "Or monitor, verify or prune such a folder");
     auto verb = std::make_shared<BackupVerb>();
     CLI::Option* pool =
         app->add_option("pool", verb->pool, "The pool file; it is not modified")->type_name("POOL");
@@ -219,11 +255,20 @@ void add_backup(CLI::App& program, Chosen& chosen) {
                              ->type_name("FOLDER")
                              ->excludes(pool, follow, verify);
     add_parsed_option(*app, "--keep", verb->keep, parse_duration,
-                      "How far back --prune keeps the pool restorable, such as 7d or 12h")
+                      "How far before the newest point --prune keeps the pool restorable, such as "
+                      "7d, 12h or 30m (minutes)")
         ->type_name("DURATION")
         ->needs(prune);
     app->add_flag("--dry-run", verb->dry_run, "List what --prune would delete, and change nothing")
         ->needs(prune);
+    app->add_flag("--across-gaps", verb->across_gaps,
+                  "Prune even if two points are further apart than --keep, as after a clock jump")
+        ->needs(prune);
+    add_parsed_option(*app, "--check-lag", verb->lag_max, parse_duration,
+                      "Make no point, but exit with 8 if the newest one has been behind the pool "
+                      "for longer than this")
+        ->type_name("DURATION")
+        ->excludes(follow, verify, prune);
     add_lock_timeout_option(*app, verb->lock_timeout_ms);
     add_jobs_option(*app, verb->jobs);
     add_json_option(*app, verb->json);

@@ -134,6 +134,8 @@ struct RestoreVerb {
         if (!report) return end_with(report.error(), copy.json);
         Json further{{"time", time_text(report->time)},
                      {"points_skipped", report->points_skipped},
+                     {"segments_added", report->segments_added},
+                     {"segments_left_out", report->segments_left_out},
                      {"regions", Json::array()},
                      {"left_out", report->left_out}};
         for (const RestoredRegion& region : report->regions) {
@@ -144,7 +146,9 @@ struct RestoreVerb {
                 region.participant + "' is now '" + region.path.native() + "'");
         }
         for (const std::string& sentence : report->left_out) say(sentence);
-        const std::string done = "restored the point of " + time_text(report->time) + " from";
+        const std::string done =
+            "restored the point of " + time_text(report->time) +
+            (report->segments_added == 0 ? "" : ", and newer archived records,") + " from";
         CopyVerb told = copy;
         told.from = folder;
         told.done = done.c_str();

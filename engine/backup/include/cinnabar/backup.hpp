@@ -28,7 +28,8 @@ namespace backup {
 class Updater;
 }
 
-// A point is named by its time, which is later than that of all it holds.
+// A point is named by its time, which is later than that of all it holds. While the clock is behind
+// the newest point, the next one is named just after it.
 using PointTime = std::chrono::sys_time<std::chrono::microseconds>;
 // As in "2026-03-14T09:26:53.589793Z".
 std::string time_text(PointTime time);
@@ -53,10 +54,10 @@ struct BackupReport {
 // Holds the folder's lock, and remembers what the folder has. It does not hold the writer up.
 class Backup {
   public:
-    // The folder is created if it is missing. It may be the pool's archive, and it may hold the
-    // backup from which the pool was restored. Errors: as a read-only Log::open; locked (another
-    // backup uses the folder); invalid_argument (it belongs to another pool); not_found (it is the
-    // pool's archive, and is gone).
+    // The folder is created if it is missing, but its parent is not. It may be the pool's archive,
+    // and it may hold the backup from which the pool was restored. Errors: as a read-only
+    // Log::open; locked (another backup uses the folder); invalid_argument (it belongs to another
+    // pool); not_found (its parent is missing, or it is the pool's archive and is gone).
     static Result<Backup> open(const std::filesystem::path& pool,
                                const std::filesystem::path& folder,
                                const BackupOptions& options = {});
@@ -72,9 +73,9 @@ class Backup {
     ~Backup();
 
     // Adds a point with all that was durable when the call began, unless the newest has that. It is
-    // durable at return. After an error, a later call may succeed. Errors: corrupt (the pool);
-    // below_low_water (the writer overtook 20 attempts); not_found (the folder is gone);
-    // already_exists (the clock is behind the newest point); replaced (the pool's file);
+    // durable at return. After an error, a later call may succeed. Corruption of a record that the
+    // folder already has is a note. Errors: corrupt (the pool); below_low_water (the writer
+    // overtook 20 attempts); not_found (the folder is gone); replaced (the pool's file);
     // invalid_argument (the newest point has a node's regions, and this one would not); for a
     // node, as RecoverableMemory::flush.
     Result<BackupReport> update();
@@ -111,12 +112,18 @@ struct RestorePointReport {
     CopyReport pool = {};
     std::vector<RestoredRegion> regions = {};
     std::vector<std::string> left_out = {};  // As in BackupReport.
+    // The folder's archived segments that are newer than the point. The pool's notes say why any
+    // were left out. They are not counted if `until` selects an earlier point than the newest.
+    uint64_t segments_added = 0;
+    uint64_t segments_left_out = 0;
 };
 
-// Makes the pool `to` of the newest complete point, as copy_pool would. Regions get their old file
-// names, in the directory of `to`. All is durable at return, and no file is replaced. The folder is
-// only read. Errors: as Log::create; not_found (the folder has no complete point); below_low_water
-// (`until` is before the first point); corrupt (a file of the point).
+// Makes the pool `to` of the newest complete point, as copy_pool would. Without `until`, a pool of
+// one stream and no regions also gets the newer segments that were archived in the folder. Regions
+// get their old file names, in the directory of `to`. All is durable at return, and no file is
+// replaced. The folder is only read. Errors: as Log::create; not_found (the folder has no complete
+// point); below_low_water (`until` is before the first point); invalid_argument (the clock was set
+// back, and showed `until` twice); corrupt (a file of the point).
 Result<RestorePointReport> restore_point(const std::filesystem::path& folder,
                                          const std::filesystem::path& to,
                                          const RestorePointOptions& options = {});
@@ -150,6 +157,7 @@ Result<VerifyReport> verify_backup(const std::filesystem::path& folder,
 struct PruneOptions {
     bool dry_run = false;    // Report the files, and change nothing.
     BulkRunner runner = {};  // Verifies the oldest point that is kept.
+    bool across_gaps = false;
 };
 
 struct PruneReport {
@@ -157,19 +165,41 @@ struct PruneReport {
     uint64_t points_kept = 0;
     std::vector<std::filesystem::path> deleted = {};
     uint64_t bytes_deleted = 0;
+    PointTime counted_from = {};  // The end of the kept span.
+    bool is_stopped_by_gap = false;
+    std::vector<std::string> notes = {};
 };
 
-// Deletes the files that are not needed to restore any moment of the last `keep`, which always
-// includes the newest complete point. If the folder is the pool's archive, it also deletes the
-// archived segments that are older than that. Durable at return, and safe to interrupt.
+// Deletes the files that are not needed to restore any moment of the `keep` before the newest
+// complete point. If the folder is the pool's archive, it also deletes the archived segments that
+// are older than that. Durable at return, and safe to interrupt.
+// If that span reaches into a gap between two points that is longer than `keep`, the clock may have
+// jumped. Then nothing is deleted, unless `across_gaps` is set or `keep` is 0.
 // Errors: not_found (the folder has no point); invalid_argument (`keep` is negative); corrupt (the
 // oldest point that would be kept; nothing was deleted).
 Result<PruneReport> prune_backup(const std::filesystem::path& folder, std::chrono::seconds keep,
                                  const PruneOptions& options = {});
 
+struct BackupLag {
+    PointTime newest_point = {};  // The newest complete one.
+    bool is_behind = false;       // The pool has changed since that point.
+    // The pool has no timestamps, so this is the time since a backup last found that the point had
+    // all of it. It is 0 if the point is not behind, and unknown if the clock was set back since.
+    std::optional<std::chrono::microseconds> lag = {};
+    std::vector<std::string> left_out = {};  // As in BackupReport.
+};
+
+// Compares the pool with the newest complete point, for monitoring. It reads little of the pool,
+// and changes nothing. Errors: as a read-only Log::open; not_found (the folder has no complete
+// point, or the newest is of another pool); corrupt (the pool).
+Result<BackupLag> examine_backup(const std::filesystem::path& pool,
+                                 const std::filesystem::path& folder,
+                                 std::chrono::milliseconds lock_timeout = {});
+
 struct ArchiveAge {
     std::optional<PointTime> newest_segment = {};  // When it was archived.
-    std::optional<PointTime> newest_point = {};    // Of this pool, in the same folder.
+    std::optional<PointTime> newest_point = {};    // A complete one of this pool, in that folder.
+    std::optional<PointTime> point_made_at = {};   // It differs if the clock was set back.
 };
 
 // Looks at the archive of a pool, and reads none of its records. Errors: as a read-only Log::open;
