@@ -238,6 +238,8 @@ TEST_P(Regions, APointWithoutThemDoesNotReplaceOneWithThem) {
 INSTANTIATE_TEST_SUITE_P(InPlaceOrNot, Regions, testing::Bool());
 
 TEST_F(Nodes, TheCostOfAPointDoesNotGrowWithTheirNumber) {
+    fs::remove(pool_);
+    must(Log::create(pool_, {.pool_bytes = 16 << 20, .segment_bytes = 256 << 10}));
     RecoverableMemory memory("memory", {.regions = {{top_ / "region", 4096}}});
     const auto node = must(Node::open(pool_, {.services = {&memory}}));
     std::vector<uint64_t> written;
