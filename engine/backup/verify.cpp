@@ -197,7 +197,13 @@ class Verifier {
 Result<VerifyReport> verify_backup(const std::filesystem::path& folder, const BulkRunner& runner) {
     return backup::public_call("verify the backup", [&] {
         const backup::Folder files(folder);
-        return backup::Verifier(files).run(runner);
+        // A backup and a prune may replace all listed points meanwhile.
+        constexpr int kAttempts = 20;
+        for (int attempt = 1;; ++attempt) {
+            VerifyReport report = backup::Verifier(files).run(runner);
+            if (!report.ranges.empty() || !report.faults.empty() || attempt == kAttempts)
+                return report;
+        }
     });
 }
 

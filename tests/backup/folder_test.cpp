@@ -149,6 +149,19 @@ TEST_F(Folders, ACopyThatKeepsPrunedFilesNoticesTheLossOfEach) {
     }
 }
 
+TEST_F(Folders, APruneOfAllPointsDuringAVerificationIsNoFault) {
+    make_points(2, true);
+    const auto replace_all = [&] {
+        append(100);
+        release_all();
+        add_point();
+        must(prune_backup(folder_, seconds(0)));
+    };
+    const VerifyReport report = must(verify_backup(folder_, runner_with("verifying", replace_all)));
+    EXPECT_TRUE(report.faults.empty());
+    EXPECT_EQ(report.ranges.size(), 1U);
+}
+
 TEST_F(Folders, AnInterruptedPruneIsNoFault) {
     make_points(2, true);
     make_points(1, true);

@@ -35,9 +35,9 @@ std::string ArchiveState::text() const {
     std::string text =
         folder_ + " got its newest records at " + time_text(*time) + ", " + age_text(*time);
     if (const ArchiveAge& age = *age_; age.newest_point && age.point_made_at)
-        return text + "; its newest restore point is " + time_text(*age.newest_point) + ", made " +
-               age_text(*age.point_made_at);
-    return text + "; it has no complete restore point of this pool";
+        return text + " (its newest restore point is " + time_text(*age.newest_point) + ", made " +
+               age_text(*age.point_made_at) + ")";
+    return text + " (it has no complete restore point of this pool)";
 }
 
 }  // namespace cinnabar::tool
