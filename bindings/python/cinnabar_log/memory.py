@@ -35,7 +35,8 @@ class Edit:
 
     def write(self, offset: int, data: Buffer, region: int = 0) -> None:
         """Declares the range, which locks it exclusively, and stores to it."""
-        _native.edit_write(self._handle, region, _position(offset), data)
+        _native.edit_write(self._handle, region,
+                           offset if 0 <= offset < 2**63 else _position(offset), data)
 
     def root(self, length: int, region: int = 0) -> int:
         """The root object of the region's heap. The first call allocates it."""

@@ -26,10 +26,10 @@ void keep_or_report(py::error_already_set& raised, Keep keep) {
     interruption = raised.value().inc_ref().ptr();
 }
 
-py::object call_with(py::handle function, const py::tuple& arguments) {
+py::object call_with(py::handle function, std::span<PyObject* const> arguments) {
     PyObject* result = nullptr;
     try {
-        result = PyObject_Call(function.ptr(), arguments.ptr(), nullptr);
+        result = PyObject_Vectorcall(function.ptr(), arguments.data(), arguments.size(), nullptr);
     } catch (...) {
         sleep_for_ever();
     }

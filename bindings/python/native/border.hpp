@@ -5,7 +5,9 @@
 #include <pybind11/pybind11.h>
 #include <pybind11/stl.h>
 
+#include <array>
 #include <memory>
+#include <span>
 #include <string>
 #include <tuple>
 
@@ -82,11 +84,21 @@ int32_t blocking_whole(Proxies afterwards, int32_t (*function)(Parameters...),
     return check(result);
 }
 
+template <class Value>
+decltype(auto) object_of(const Value& value) {
+    if constexpr (std::is_base_of_v<py::handle, Value>)
+        return (value);
+    else
+        return py::cast(value);
+}
+
 // For callbacks: no object is dropped without the GIL if the interpreter ends meanwhile.
-py::object call_with(py::handle function, const py::tuple& arguments);
+py::object call_with(py::handle function, std::span<PyObject* const> arguments);
 template <class... Arguments>
-py::object call_python(const py::object& function, const Arguments&... arguments) {
-    return call_with(function, py::make_tuple(arguments...));
+py::object call_python(py::handle function, const Arguments&... arguments) {
+    return [&](const auto&... objects) {
+        return call_with(function, std::array<PyObject*, sizeof...(objects)>{objects.ptr()...});
+    }(object_of(arguments)...);
 }
 
 // Which exceptions of a callback are kept for check(). The rest go to sys.unraisablehook.

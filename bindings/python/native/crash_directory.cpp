@@ -21,7 +21,7 @@ class ForkedCaller {
     // Each function returns a status and a text. A negative status means that it raised.
     template <class... Arguments>
     std::string call(py::handle function, const Arguments&... arguments) {
-        const py::tuple said = call_with(function, py::make_tuple(arguments...));
+        const py::tuple said = call_python(function, arguments...);
         auto text = said[1].cast<std::string>();
         if (said[0].cast<int>() < 0) throw std::runtime_error(text);
         return text;
