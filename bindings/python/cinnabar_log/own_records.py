@@ -6,6 +6,7 @@ list that the program still refers to, or has changed, is left to the program an
 """
 import functools
 import sys
+import time
 from collections.abc import Callable, Hashable
 from typing import Any, Self, TypeVar, get_args
 
@@ -23,36 +24,39 @@ _RECORD_OVERHEAD_BYTES = 128
 # Lists for overlapping keys repeat records, so together they could be quadratic in size. They may
 # take this much memory beyond a few times the largest one.
 _SPARE_BYTES = 128 << 20
-_SAMPLES = 32
+# heapq.heapify compares at least half of the records, so it takes longer than this for each.
+_HEAPIFY_NS_MIN = 2
 
 
 class _WatchedList(list[Fields]):
     """A list that knows whether it was changed. Its copies are plain lists."""
 
-    __slots__ = "_added_from", "_original", "bytes"
+    __slots__ = "_given_ns", "_original", "bytes"
 
     def __init__(self) -> None:
         self._original: list[Fields] | None = []  # None: one of its methods has changed it.
-        self._added_from = self.bytes = 0
+        self._given_ns = self.bytes = 0
 
     def __reduce__(self) -> tuple[Any, ...]:
         return list, (self[:],)
 
     def add(self, records: list[Fields]) -> Self:
         assert self._original is not None
-        self._added_from = max(len(self) - 1, 0)
         super().extend(records)
         self._original += records
         for record in records:
             self.bytes += _RECORD_OVERHEAD_BYTES + sum(map(len, record))
+        self._given_ns = time.monotonic_ns()
         return self
 
     def is_intact(self) -> bool:
-        """The functions of heapq bypass the methods. A full comparison would be quadratic, so it
-        covers the records that the last callback was the first to see, and a sample of the rest."""
-        original, step = self._original, len(self) // _SAMPLES + 1
-        return (original is not None and self[self._added_from:] == original[self._added_from:]
-                and len(self) == len(original) and self[::step] == original[::step])
+        """The functions of heapq bypass the methods. heapify takes linear time, so a comparison of
+        all records is needed only after that long. The others change the length or the first one."""
+        original = self._original
+        if original is None or len(self) != len(original) or self[0] is not original[0]:
+            return False
+        is_too_soon = time.monotonic_ns() - self._given_ns < len(self) * _HEAPIFY_NS_MIN
+        return is_too_soon or self == original
 
 
 def _watched(method: Callable[..., object]) -> Callable[..., object]:
