@@ -57,7 +57,7 @@ class StatusView {
             .since = branch.since,
             .operator_reason = branch.operator_reason};
         const std::vector<commit::Report> reports = transaction.known();  // Its own is the first.
-        status.is_restored = table_.options().may_miss(reports.front().node);
+        status.is_restored = !reports.empty() && table_.options().may_miss(reports.front().node);
         for (const commit::Report& report : reports) {
             TransactionStatus::Member member{report.node.node, report.vote};
             for (const commit::Edge& edge : report.heard) member.callers.push_back(edge.node.node);
