@@ -98,7 +98,7 @@ OpenOptions with_reclaimer(OpenOptions options, const std::shared_ptr<SpaceRecla
 OpenedManager open_manager(const std::filesystem::path& path, const NodeOptions& options,
                            const Surroundings& surroundings) {
     Manager::Setup setup = setup_for(surroundings);
-    setup.shares_tids = true;
+    setup.shares_tids = surroundings.executor == nullptr;
     Executor& executor = *setup.surroundings.executor;
     const OpenOptions log_options =
         with_reclaimer(with_deferred_low_space(options.log, executor), setup.space, executor);
