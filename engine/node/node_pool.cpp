@@ -135,7 +135,18 @@ std::optional<ServiceId> NodePool::find_participant(const std::string& name) con
 
 Result<ServiceId> NodePool::ensure_participant(const std::string& name) {
     if (const auto found = find_participant(name)) return *found;
-    return log_.add_service(kStream, name, HoldFrom::durable);
+    auto added = log_.add_service(kStream, name, HoldFrom::durable);
+    const std::vector<ServiceInfo> rows = log_.services();
+    const auto states = std::ranges::count_if(rows, [](const ServiceInfo& row) {
+        return row.stream.starts_with(format::kCheckpointStreamPrefix);
+    });
+    if (!added && rows.size() == format::kServiceRows)
+        added.error().message = "participant '" + name + "' cannot be added: the pool's " +
+                                std::to_string(rows.size()) + " services are in use, " +
+                                std::to_string(states) +
+                                " of them for large checkpoints; remove a participant "
+                                "(Node::remove_service), or give this one another pool";
+    return added;
 }
 
 }  // namespace cinnabar::node
