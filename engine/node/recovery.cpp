@@ -167,7 +167,11 @@ Result<void> analyse_manager_record(const Record& record, Lsn low_water, Recover
     if (record.kind == kReason) {
         const auto reason = decode_reason(record.payload);
         if (!reason) return fail(not_of_a_node(record.lsn, "is not an operator's reason"));
-        state.operator_reasons[reason->tid] = reason->text;
+        if (reason->tid.sequence < commit::kOfNoTransaction)
+            state.operator_reasons[reason->tid] = reason->text;
+        else  // It is the record of a check (restore_check.hpp).
+            state.metadata[record.origin] = {kReason,
+                                             {record.payload.begin(), record.payload.end()}};
     } else if (record.kind == kBreadcrumb || record.kind == kAddress ||
                record.kind == kRegistration) {
         state.metadata[record.origin] = {record.kind,

@@ -15,7 +15,8 @@ namespace {
 
 // A witness keeps so many shared commits, to answer the inquiries of the restored node.
 constexpr size_t kSharedCommitsMax = size_t{1} << 16;
-constexpr size_t kTidsInAlarmMax = 20;
+// A restore skips to the seconds since 1970. No node restarts this often between two sessions.
+constexpr uint32_t kIncarnationsOfRestoreMin = 100'000;
 
 // Returns true if these were all the records that the protocol has ever logged.
 bool read_protocol_records(NodeLog& log, const std::function<void(const commit::Record&)>& visit) {
@@ -48,7 +49,6 @@ class SharedCommits {
     }
 
     std::deque<Tid> before_restore;
-    bool has_any_since = false;
     bool has_unlisted = false;  // The two have worked for a third coordinator, or the list was cut.
 
   private:
@@ -66,7 +66,6 @@ class SharedCommits {
         for (const commit::Debt& debt : decision.owed)
             if (debt.node.node == peer_ && debt.recoverable) incarnation = debt.node.incarnation;
         if (!incarnation || decision.outcome != Outcome::committed) return;
-        has_any_since |= *incarnation > restored_;
         if (*incarnation <= restored_) before_restore.push_back(decision.tid);
         if (before_restore.size() <= kSharedCommitsMax) return;
         before_restore.pop_front();
@@ -78,13 +77,16 @@ class SharedCommits {
     std::unordered_map<Tid, uint32_t> prepared_;  // The values are the coordinator's incarnations.
 };
 
+// Three or more consecutive ones are written as a range.
 std::string list_of_tids(const std::vector<Tid>& tids) {
     std::string text;
-    for (size_t i = 0; i < tids.size(); ++i) {
-        if (i + 1 < kTidsInAlarmMax || i + 1 == tids.size())
-            text += (i == 0 ? "" : ", ") + text_of(tids[i]);
-        else if (i + 1 == kTidsInAlarmMax)
-            text += ", ...";
+    for (size_t first = 0, end = 0; first < tids.size(); first = end) {
+        const Tid& tid = tids[first];
+        end = first + 1;
+        while (end < tids.size() && tids[end] == Tid{tid.birth, tid.sequence + end - first}) ++end;
+        if (end - first < 3) end = first + 1;
+        text += (first == 0 ? "" : ", ") + text_of(tid);
+        if (end - first > 1) text += " to " + text_of(tids[end - 1]);
     }
     return text;
 }
@@ -105,17 +107,20 @@ std::optional<RestoreCheck::Evidence> RestoreCheck::on_session(const NodeLife& p
                                                                std::optional<uint32_t> restored) {
     const NodeId node = peer.node;
     if (!log_.has_pool() || !node.has_log()) return {};
-    if (!restored) {
-        if (is_first_meeting(node))
-            report("this node", "node " + text_of(node), {.may_lack_others = true});
-        return {};
-    }
-
     std::unique_lock lock(mutex_);
     Known& known = peers_[node];
     const uint32_t previous = std::exchange(known.incarnation, peer.incarnation);
-    if (known.restored == *restored) return known.unanswered;
+    if (known.restored == restored) return known.unanswered;
     lock.unlock();
+    if (!restored) {
+        meet_older_release(peer, previous);
+        return {};
+    }
+    if (is_checked({node, *restored})) {
+        lock.lock();
+        known.restored = *restored;
+        return known.unanswered = std::nullopt;
+    }
 
     SharedCommits shared(node, *restored);
     const bool is_whole =
@@ -124,22 +129,44 @@ std::optional<RestoreCheck::Evidence> RestoreCheck::on_session(const NodeLife& p
     const size_t sent = std::min(commits.size(), kTidsMax);
     Evidence evidence{{commits.end() - static_cast<std::ptrdiff_t>(sent), commits.end()},
                       is_whole && restored_ == 0 && !has_register_ && !shared.has_unlisted &&
-                          sent == commits.size(),
-                      previous != 0 && previous <= *restored};
+                          sent == commits.size()};
     lock.lock();
     known.restored = *restored;
     known.commits.assign(commits.begin(), commits.end());
-    known.unanswered = shared.has_any_since ? std::nullopt : std::optional(std::move(evidence));
-    return known.unanswered;
+    return known.unanswered = std::move(evidence);
+}
+
+// Such a node compares no logs, and does not say whether it was restored.
+void RestoreCheck::meet_older_release(const NodeLife& peer, uint32_t previous) {
+    const std::string name = "node " + text_of(peer.node);
+    if (previous == 0 && restored_ != 0 && self_.incarnation == restored_ + 1)
+        report("this node", name, {.may_lack_others = true});
+    if (previous != 0 && peer.incarnation - previous >= kIncarnationsOfRestoreMin)
+        report(name, "this node", {.may_lack_others = true});
 }
 
 void RestoreCheck::on_finding(NodeId peer, const Finding& finding) {
-    {
-        const std::lock_guard lock(mutex_);
-        const auto known = peers_.find(peer);
-        if (known == peers_.end() || !std::exchange(known->second.unanswered, {})) return;
-    }
+    std::unique_lock lock(mutex_);
+    const auto known = peers_.find(peer);
+    if (known == peers_.end() || !std::exchange(known->second.unanswered, {})) return;
+    const NodeLife restored{peer, known->second.restored};
+    lock.unlock();
     report("node " + text_of(peer), "this node", finding);
+    log_check(restored);
+}
+
+bool RestoreCheck::is_checked(const NodeLife& restored) const {
+    return std::ranges::any_of(log_.metadata(kReason), [&](const auto& record) {
+        return decode_tid(record.second).birth == restored;
+    });
+}
+
+// If the log refuses the record, the next run repeats the check.
+void RestoreCheck::log_check(const NodeLife& restored) {
+    for (const auto& [origin, payload] : log_.metadata(kReason))
+        if (decode_tid(payload).birth.node == restored.node) log_.drop_metadata(origin);
+    (void)log_.add_metadata(
+        kReason, encode(GivenReason{{restored, commit::kOfNoTransaction}, "restore checked"}));
 }
 
 bool RestoreCheck::is_before_restore(const NodeLife& peer) const {
@@ -156,12 +183,6 @@ bool RestoreCheck::has_committed_with(NodeId peer, const Tid& tid) const {
 }
 
 // --- The restored node --------------------------------------------------------------------------
-
-// True once for each peer, in the first incarnation after a restore.
-bool RestoreCheck::is_first_meeting(NodeId peer) {
-    const std::lock_guard lock(mutex_);
-    return restored_ != 0 && self_.incarnation == restored_ + 1 && witnesses_.insert(peer).second;
-}
 
 RestoreCheck::Finding RestoreCheck::on_evidence(NodeId witness, const Evidence& evidence) {
     if (restored_ == 0) return {};
@@ -180,9 +201,8 @@ RestoreCheck::Finding RestoreCheck::on_evidence(NodeId witness, const Evidence& 
     Finding finding;
     std::remove_copy_if(has_common && !is_whole ? first : commits.begin(), commits.end(),
                         std::back_inserter(finding.missing), is_in_log);
-    const bool is_news = is_first_meeting(witness) || evidence.has_met_original;
-    finding.may_lack_others =
-        !has_common && !evidence.is_complete && (is_news || !finding.missing.empty());
+    finding.may_lack_others = !has_common && !evidence.is_complete;
+    finding.is_uncertain = !has_common && !is_whole;
     report("this node", "node " + text_of(witness), finding);
     return finding;
 }
@@ -200,8 +220,11 @@ void RestoreCheck::report(const std::string& restored, const std::string& witnes
         lacks = std::to_string(count) + (count == 1 ? " transaction" : " transactions") + " that " +
                 witness + " has committed (" + list_of_tids(finding.missing) + ")" +
                 (finding.may_lack_others ? ", and of earlier ones" : "");
+    if (finding.is_uncertain)
+        lacks +=
+            "; the copy has released its older records, so it may contain some or all of these";
     reporter_.alarm(subject + ", and may lack its part of " + lacks +
-                    ": compare the data of the two nodes, and repair it");
+                    ": compare the data of the two nodes, and repair what differs");
 }
 
 }  // namespace cinnabar::node

@@ -2,18 +2,18 @@
 //
 // The other node, the *witness*, reads from its log the commits that it shares with the restored
 // node's earlier incarnations, and sends them. The restored node looks for them in its own log, and
-// answers with those that are missing. Both then report the result. Nothing is stored: a commit
-// with a later incarnation shows the witness that the two have met since the restore.
+// answers with those that are missing. Both then report the result, and the witness logs that this
+// restore has been checked.
 //
-// Owns what this run has learnt of each peer. Any thread may call it, without the node's mutex
-// unless a method says otherwise. The calls that read the log block for as long as a recovery.
+// Owns what this run has learnt of each peer, and the records of checks. Any thread may call it,
+// without the node's mutex unless a method says otherwise. The calls that read the log block for as
+// long as a recovery.
 #pragma once
 
 #include <cstdint>
 #include <map>
 #include <mutex>
 #include <optional>
-#include <set>
 #include <string>
 #include <vector>
 
@@ -31,11 +31,12 @@ class RestoreCheck {
     struct Evidence {
         std::vector<Tid> commits = {};  // The newest of the shared ones, in the order of its log.
         bool is_complete = false;       // There has never been another.
-        bool has_met_original = false;  // In this run, it has met an earlier incarnation.
     };
     struct Finding {
         std::vector<Tid> missing = {};
         bool may_lack_others = false;  // Neither log names them any more.
+        // The copy has released its records, so it may in fact contain some of the missing ones.
+        bool is_uncertain = false;
     };
 
     RestoreCheck(const NodeLife& self, bool has_register, NodeLog& log, Reporter& reporter);
@@ -63,7 +64,9 @@ class RestoreCheck {
         std::optional<Evidence> unanswered = {};
     };
 
-    bool is_first_meeting(NodeId peer);
+    void meet_older_release(const NodeLife& peer, uint32_t previous);
+    bool is_checked(const NodeLife& restored) const;
+    void log_check(const NodeLife& restored);
     void report(const std::string& restored, const std::string& witness, const Finding& finding);
 
     const NodeLife self_;
@@ -74,7 +77,6 @@ class RestoreCheck {
 
     mutable std::mutex mutex_;  // It is never held during a call of another object.
     std::map<NodeId, Known> peers_;
-    std::set<NodeId> witnesses_;  // Those for which this run has reported its own restore.
 };
 
 }  // namespace cinnabar::node

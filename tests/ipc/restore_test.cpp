@@ -86,8 +86,9 @@ TEST_P(AfterARestore, TheAlarmComesThoughBothHaveRestartedButNotAgainLater) {
     reopen(kTill);
     reopen(kBank);
     expect_alarms("(" + text_of(lost) + ")");
-    pay();
     till_.reset();
+    reopen(kBank);
+    release_log(kBank);
     reopen(kBank);
     reopen(kTill);
     pay();
@@ -107,8 +108,20 @@ TEST_P(AfterARestore, TheAlarmSaysIfNoLogNamesTheCommits) {
     back_up(kTill);
     pay();
     release_log(kBank);
+    bank_.reset();
     restore(kTill);
+    reopen(kTill);
+    reopen(kBank);
     expect_alarms("which neither log names");
+}
+
+TEST_P(AfterARestore, TheAlarmSaysIfTheCopyMayContainWhatItNames) {
+    release_log(kBank);
+    back_up(kBank);
+    pay();
+    const Tid last = pay();
+    restore(kBank);
+    expect_alarms(" to " + text_of(last) + "); the copy has released its older records");
 }
 
 TEST_P(AfterARestore, APreparedParticipantLearnsACommitThatTheCoordinatorRemembers) {

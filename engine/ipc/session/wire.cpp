@@ -297,24 +297,24 @@ std::optional<NodeLife> decode(const v1::Life& stated) {
 void encode(const node::RestoreCheck::Evidence& evidence, v1::Evidence& out) {
     for (const Tid& tid : evidence.commits) write(*out.add_commits(), tid);
     out.set_is_complete(evidence.is_complete);
-    out.set_has_met_original(evidence.has_met_original);
 }
 
 void encode(const node::RestoreCheck::Finding& finding, v1::Finding& out) {
     for (const Tid& tid : finding.missing) write(*out.add_missing(), tid);
     out.set_may_lack_others(finding.may_lack_others);
+    out.set_is_uncertain(finding.is_uncertain);
 }
 
 std::optional<node::RestoreCheck::Evidence> decode(const v1::Evidence& stated) {
     WireReader in;
-    node::RestoreCheck::Evidence evidence{{}, stated.is_complete(), stated.has_met_original()};
+    node::RestoreCheck::Evidence evidence{{}, stated.is_complete()};
     for (const v1::Tid& tid : stated.commits()) evidence.commits.push_back(in.tid(tid));
     return in.is_right() ? std::optional(std::move(evidence)) : std::nullopt;
 }
 
 std::optional<node::RestoreCheck::Finding> decode(const v1::Finding& stated) {
     WireReader in;
-    node::RestoreCheck::Finding finding{{}, stated.may_lack_others()};
+    node::RestoreCheck::Finding finding{{}, stated.may_lack_others(), stated.is_uncertain()};
     for (const v1::Tid& tid : stated.missing()) finding.missing.push_back(in.tid(tid));
     return in.is_right() ? std::optional(std::move(finding)) : std::nullopt;
 }
