@@ -69,9 +69,16 @@ def finish_read(result: object) -> object:
     return (one for one in list(result)) if _is_unstarted_generator(result) else result
 
 
+def _holds(variable: object, value: object) -> bool:
+    if isinstance(variable, dict):
+        return any(one is value for one in variable.values())
+    return variable is value or (type(variable) is tuple and any(one is value for one in variable))
+
+
 def would_use(result: object, value: object) -> bool:
-    """Tells whether `result` is a generator or coroutine that has `value` in a variable."""
+    """Tells whether `result` is a generator or coroutine that has `value` in a variable, or in its
+    *args or **kwargs."""
     for name in "gi_frame", "ag_frame", "cr_frame":
         if frame := getattr(result, name, None):
-            return any(one is value for one in frame.f_locals.values())
+            return any(_holds(one, value) for one in frame.f_locals.values())
     return False

@@ -51,7 +51,7 @@ class _WatchedList(list[Fields]):
 
     def is_intact(self) -> bool:
         """The functions of heapq bypass the methods. heapify takes linear time, so a comparison of
-        all records is needed only after that long. The others change the length or the first one."""
+        all records is needed only after that long. The rest change the length or first record."""
         original = self._original
         if original is None or len(self) != len(original) or self[0] is not original[0]:
             return False

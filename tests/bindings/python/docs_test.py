@@ -31,7 +31,8 @@ def test_three_languages_write_one_log(source, build):
 def test_types(source):
     package = source / "bindings/python/cinnabar_log"
     subprocess.run([sys.executable, "-m", "mypy", "--strict", package], check=True)
-    stated = re.findall(r"^(?:def|class) (\w+)", (package / "_native.pyi").read_text(), re.M)
+    stated = re.findall(r"^(?:def |class |(?=[A-Z_]+: int))(\w+)",
+                        (package / "_native.pyi").read_text(), re.M)
     assert set(stated) == {name for name in dir(cinnabar_log._native) if name[0] != "_"}
 
 
