@@ -15,6 +15,24 @@ constexpr std::chrono::milliseconds kTurnCheckInterval{100};
 // Without the index, a handler's list also grows with each repeated request.
 constexpr size_t kUnindexedTurnsMax = size_t{1} << 16;
 constexpr size_t kDeadlockedMax = 64;
+// A cycle through other nodes is suspected after these times, which grow fourfold with each retry.
+constexpr std::chrono::milliseconds kPatienceIfLikely{1000}, kPatienceIfPossible{4000};
+constexpr unsigned kPatienceStepsMax = 5;
+
+constexpr const char* kCycleAtOneNode =
+    "two of its calls each wait for keys that the other has used, so they cannot run in turn; use "
+    "keys in one order, and read with an exclusive lock before a write, or retry it with "
+    "run_transaction, which then runs its handlers one at a time";
+constexpr const char* kCycleAcrossNodes =
+    "one of its calls waits for keys of another, which waits for a further node, and this may be a "
+    "deadlock across nodes; wait for the first call before starting the second, or retry it with "
+    "run_transaction, which then waits longer";
+constexpr const char* kStalled =
+    "one of its calls has waited for keys of another for half of the time to its deadline, perhaps "
+    "while holding a mutex that the other needs; remove that mutex, or retry it with "
+    "run_transaction, which then runs its handlers one at a time";
+constexpr const char* kEndedWhileWaiting =
+    "its deadline passed or it was aborted while one of its calls waited for another";
 
 }  // namespace
 
@@ -23,8 +41,7 @@ constinit thread_local HandlerTurns::Handler* HandlerTurns::Handler::of_this_thr
 // --- Lineages -----------------------------------------------------------------------------------
 
 bool Lineage::contains(uint64_t handler) const {
-    return std::ranges::any_of(
-        ancestors, [&](uint64_t ancestor) { return (ancestor ^ handler) <= kHoldsTurn; });
+    return std::ranges::find(ancestors, handler) != ancestors.end();
 }
 
 void Lineage::add(uint64_t handler) {
@@ -35,28 +52,44 @@ void Lineage::add(uint64_t handler) {
         is_complete = false;
 }
 
-Lineage HandlerTurns::lineage_of_call(const Tid& tid, bool is_owned_here) {
-    Lineage lineage;
+Lineage HandlerTurns::lineage_of_call(const Tid& tid, NodeId callee, bool is_owned_here) {
     if (Handler* const handler = Handler::current(tid)) {
         const std::lock_guard guard(handler->shard_.mutex);
-        handler->describe_in(lineage);
-    } else if (!is_owned_here) {
-        Shard& shard = shards_.of(tid);
-        const std::lock_guard guard(shard.mutex);
-        if (const Group* const group = shard.groups.find(tid))
-            for (Handler* const running : group->running) running->describe_in(lineage);
+        return handler->lineage_of_call(callee);
     }
+    if (is_owned_here) return {};
+    Shard& shard = shards_.of(tid);
+    const std::lock_guard guard(shard.mutex);
+    Group* const group = shard.groups.find(tid);
+    return group == nullptr ? Lineage() : group->lineage_of_unknown_handler(callee);
+}
+
+Lineage HandlerTurns::Handler::lineage_of_call(NodeId callee) {
+    if (!has_called(callee)) callees_.push_back(callee);
+    Lineage lineage = call_.lineage;
+    lineage.add(call_.id);
     return lineage;
 }
 
-void HandlerTurns::Handler::describe_in(Lineage& lineage) {
-    has_called_ = true;
-    lineage.is_complete &= call_.lineage.is_complete;
-    if (lineage.ancestors.empty())
-        lineage.ancestors = call_.lineage.ancestors;
-    else
-        for (const uint64_t ancestor : call_.lineage.ancestors) lineage.add(ancestor);
-    lineage.add(call_.id | (tables_.empty() ? 0 : Lineage::kHoldsTurn));
+// It names only the ancestors that are certain. A wrong one would let the call race with it.
+Lineage HandlerTurns::Group::lineage_of_unknown_handler(NodeId callee) {
+    std::optional<Lineage> common;
+    const Handler* previous = nullptr;
+    bool is_one_chain = true;
+    for (Handler* const handler : running) {
+        if (!handler->has_begun_) continue;
+        Lineage own = handler->lineage_of_call(callee);
+        is_one_chain &= previous == nullptr || handler->descends_from(*previous);
+        previous = handler;
+        if (is_one_chain) {
+            common = std::move(own);
+            continue;
+        }
+        std::erase_if(common->ancestors, [&](uint64_t id) { return !own.contains(id); });
+        common->is_complete &= own.is_complete;
+        common->add(Lineage::kUnknownHandler);
+    }
+    return common.value_or(Lineage());
 }
 
 // --- The handlers of one transaction ------------------------------------------------------------
@@ -65,7 +98,6 @@ void HandlerTurns::Group::clear() {
     CNB_CHECK(running.empty() && waiters.empty(), {"handlers", running.size()});
     granted.clear();
     ended = 0;
-    is_serial = false;
 }
 
 template <class Visit>
@@ -91,7 +123,7 @@ auto HandlerTurns::Group::awaited_by(const Waiter& waiter) const -> std::vector<
         const Handler& handler = *awaited[next];
         for (const Waiter* other : waiters)
             if (&other->handler == &handler) any_blocker(*other, add);
-        if (!handler.has_called_) continue;
+        if (handler.callees_.empty()) continue;
         for (const Handler* other : running)
             if (other->descends_from(handler)) add(*other);
     }
@@ -122,16 +154,25 @@ void HandlerTurns::Group::grant_waiters() {
 // --- The start and the end of a handler ---------------------------------------------------------
 
 HandlerTurns::Handler::Handler(HandlerTurns& turns, Call call)
-    : turns_(turns), shard_(turns.shards_.of(call.tid)), call_(std::move(call)) {
-    const bool is_retry = turns_.has_deadlocked(call_.began_us);
+    : turns_(turns),
+      shard_(turns.shards_.of(call.tid)),
+      call_(std::move(call)),
+      history_(turns.history_of(call_.began_us)) {
     const std::lock_guard guard(shard_.mutex);
     group_ = &shard_.groups[call_.tid];
-    group_->is_serial |= is_retry && group_->running.empty();
-    // It may be a call that has come back, and would then wait for its caller for ever.
+    // It may be a call that has come straight back, and must not wait for its caller.
     if (!call_.lineage.is_complete)
         for (const Handler* other : group_->running)
-            if (other->has_called_) call_.lineage.add(other->call_.id);
+            if (other->has_called(call_.caller)) call_.lineage.add(other->call_.id);
     group_->running.push_back(this);
+}
+
+// The wait comes before any code of the program, so the handler holds none of its mutexes.
+Result<void> HandlerTurns::Handler::attach() {
+    of_this_thread = this;
+    Result<void> done = history_.runs_serially ? take_turn(nullptr, kAllKeys) : Result<void>();
+    has_begun_.store(true, std::memory_order_relaxed);
+    return done;
 }
 
 HandlerTurns::Handler::~Handler() {
@@ -181,15 +222,19 @@ HandlerTurns::Handler* HandlerTurns::Handler::find_heir() const {
     return heir;
 }
 
-bool HandlerTurns::has_deadlocked(uint64_t began_us) {
-    if (!has_any_deadlocked_) return false;
+HandlerTurns::History HandlerTurns::history_of(uint64_t began_us) {
+    if (!has_any_deadlocked_) return {};
     const std::lock_guard guard(deadlocked_mutex_);
-    return began_us != 0 && std::ranges::find(deadlocked_, began_us) != deadlocked_.end();
+    const auto known = std::ranges::find(deadlocked_, began_us, &History::began_us);
+    return known == deadlocked_.end() ? History() : *known;
 }
 
-void HandlerTurns::note_deadlock(uint64_t began_us) {
+// Running serially would make a cycle through other nodes more likely.
+void HandlerTurns::note_deadlock(const History& history, uint64_t began_us, bool is_local) {
+    if (began_us == 0) return;
     const std::lock_guard guard(deadlocked_mutex_);
-    deadlocked_.push_back(began_us);
+    std::erase_if(deadlocked_, [&](const History& one) { return one.began_us == began_us; });
+    deadlocked_.push_back({began_us, history.deadlocks + 1, history.runs_serially || is_local});
     if (deadlocked_.size() > kDeadlockedMax) deadlocked_.pop_front();
     has_any_deadlocked_ = true;
 }
@@ -225,18 +270,16 @@ bool HandlerTurns::Handler::try_grant(const void* table, const LockView& lock) {
 
 bool HandlerTurns::Handler::try_take_turn(const void* table, const LockView& lock) {
     const std::lock_guard guard(shard_.mutex);
-    if (!call_.takes_turns) return true;
-    return group_->is_serial ? try_grant(nullptr, kAllKeys) : try_grant(table, lock);
+    return !call_.takes_turns || try_grant(table, lock);
 }
 
 Result<void> HandlerTurns::Handler::take_turn(const void* table, const LockView& lock) {
     if (try_take_turn(table, lock)) return {};
     announce_blocking();
     Guard guard(shard_.mutex);
-    if (!call_.takes_turns) return {};
-    const Lock wanted = (group_->is_serial ? kAllKeys : lock).to_lock();
-    Waiter waiter{*this, group_->is_serial ? nullptr : table, wanted};
-    if (try_grant(waiter.table, LockView::of(wanted.keys, wanted.mode))) return {};
+    if (!call_.takes_turns || try_grant(table, lock)) return {};
+    const Lock wanted = lock.to_lock();
+    Waiter waiter{*this, table, wanted};
     group_->waiters.push_back(&waiter);
     wait(waiter, guard);
     return std::move(waiter.verdict).value();
@@ -244,50 +287,50 @@ Result<void> HandlerTurns::Handler::take_turn(const void* table, const LockView&
 
 // --- Waiting ------------------------------------------------------------------------------------
 
-// True if the awaited handler's call could be waiting for a turn of one of this one's ancestors.
-bool HandlerTurns::Handler::may_close_remote_cycle(const Handler& awaited) const {
-    return awaited.has_called_ && std::ranges::any_of(call_.lineage.ancestors, [&](uint64_t id) {
-               return (id & Lineage::kHoldsTurn) != 0 && !awaited.call_.lineage.contains(id);
-           });
+// Returns nothing unless the awaited handler's calls could be waiting for this one's ancestors.
+std::optional<std::chrono::milliseconds> HandlerTurns::Handler::patience_with(
+    const Handler& awaited) const {
+    const Lineage& own = call_.lineage;
+    const bool has_other_ancestors =
+        !own.is_complete || std::ranges::any_of(own.ancestors, [&](uint64_t id) {
+            return id == Lineage::kUnknownHandler || !awaited.call_.lineage.contains(id);
+        });
+    if (awaited.callees_.empty() || !has_other_ancestors) return {};
+    const unsigned factor = 1U << 2 * std::min(history_.deadlocks, kPatienceStepsMax);
+    return factor * (awaited.has_called(call_.caller) ? kPatienceIfLikely : kPatienceIfPossible);
 }
 
 // The group exists as long as the waiter has no verdict.
 void HandlerTurns::Handler::wait(Waiter& waiter, Guard& guard) {
     const Transactions& transactions = turns_.transactions_;
-    const auto has_verdict = [&] { return waiter.verdict.has_value(); };
+    const auto give_up = [&](bool is_local, const char* why) {
+        turns_.note_deadlock(history_, call_.began_us, is_local);
+        abort(why, guard);
+    };
     uint64_t ended = group_->ended;
     for (std::chrono::milliseconds stalled{0};;) {
-        const std::vector<const Handler*> awaited = group_->awaited_by(waiter);
-        if (std::ranges::find(awaited, this) != awaited.end()) {
-            turns_.note_deadlock(call_.began_us);
-            return abort(
-                "two of its calls each wait for keys that the other has used, so they cannot run "
-                "in turn; use keys in one order, and read with an exclusive lock before a write, "
-                "or retry it with run_transaction, which then runs its handlers one at a time",
-                guard);
+        auto patience = std::chrono::milliseconds::max();
+        for (const Handler* awaited : group_->awaited_by(waiter)) {
+            if (awaited == this) return give_up(true, kCycleAtOneNode);
+            patience = std::min(patience, patience_with(*awaited).value_or(patience));
         }
-        const bool is_suspect = std::ranges::any_of(
-            awaited, [this](const Handler* other) { return may_close_remote_cycle(*other); });
-        if (waiter.woken.wait_for(guard, kTurnCheckInterval, has_verdict)) return;
+        if (waiter.woken.wait_for(guard, kTurnCheckInterval,
+                                  [&] { return waiter.verdict.has_value(); }))
+            return;
 
         guard.unlock();
         const bool is_undecided = transactions.is_undecided(call_.tid);
-        const bool may_be_cycle = is_suspect && transactions.has_open_calls(call_.tid);
+        const bool is_calling = transactions.has_open_calls(call_.tid);
+        const std::chrono::milliseconds time_left = transactions.time_left(call_.tid);
         guard.lock();
-        if (has_verdict()) return;
-        if (!is_undecided)
-            return abort(
-                "its deadline passed or it was aborted while one of its calls waited for "
-                "another",
-                guard);
+        if (waiter.verdict) return;
+        if (!is_undecided) return abort(kEndedWhileWaiting, guard);
         const bool has_advanced = std::exchange(ended, group_->ended) != group_->ended;
-        stalled = may_be_cycle && !has_advanced ? stalled + kTurnCheckInterval : stalled.zero();
-        if (stalled >= kPatience)
-            return abort(
-                "one of its calls waits for keys of another, which waits for a further node, and "
-                "this may be a deadlock across nodes; wait for the first call before starting the "
-                "second",
-                guard);
+        stalled = has_advanced ? std::chrono::milliseconds() : stalled + kTurnCheckInterval;
+        // If the handlers run serially, a thread of the program can only be working for one.
+        if (is_calling && stalled >= patience)
+            return give_up(call_.lineage.contains(Lineage::kUnknownHandler), kCycleAcrossNodes);
+        if (stalled >= time_left && !history_.runs_serially) return give_up(true, kStalled);
     }
 }
 

@@ -5,12 +5,14 @@
 // nested transactions (Moss, 1981): a handler does not wait for its ancestors, which are the
 // handlers whose calls led to it, and its turns pass to its nearest ancestor at this node.
 //
-// A cycle of waits at one node is found at once. A cycle through several nodes is suspected after
-// kPatience, if a lock may be held at its far end. Either dooms the transaction.
+// A cycle of waits at one node is found at once. One through other nodes, or through a mutex of the
+// program, is suspected when no handler has returned for some time. Either dooms the transaction,
+// and the node remembers that for its retry.
 //
 // Any thread may call any method. A shard's mutex is never held during a call of the node.
 #pragma once
 
+#include <algorithm>
 #include <atomic>
 #include <chrono>
 #include <condition_variable>
@@ -33,8 +35,8 @@ namespace cinnabar {
 
 // The handlers that led to a call. It travels with the call.
 struct Lineage {
-    // This bit of a handler's id is set if the handler held a turn when it made its call.
-    static constexpr uint64_t kHoldsTurn = 1;
+    // It stands for one of several handlers, when a thread of the program has called for it.
+    static constexpr uint64_t kUnknownHandler = 0;
     static constexpr size_t kAncestorsMax = 1024;
 
     std::vector<uint64_t> ancestors = {};
@@ -52,19 +54,19 @@ class HandlerTurns {
     class Transactions {
       public:
         virtual bool is_undecided(const Tid& tid) const = 0;
+        virtual std::chrono::milliseconds time_left(const Tid& tid) const = 0;
         virtual bool has_open_calls(const Tid& tid) const = 0;
         virtual void doom(const Tid& tid) const = 0;
 
       protected:
         ~Transactions() = default;
     };
-    static constexpr std::chrono::seconds kPatience{1};
 
     explicit HandlerTurns(const Transactions& transactions) : transactions_(transactions) {}
 
     // Returns the lineage of a call that this thread makes. A thread that runs no handler is the
-    // owner's, or else may be working for any of the transaction's handlers.
-    Lineage lineage_of_call(const Tid& tid, bool is_owned_here);
+    // owner's, or else works for one of the transaction's handlers.
+    Lineage lineage_of_call(const Tid& tid, NodeId callee, bool is_owned_here);
 
   private:
     // It is on the stack of the waiting thread.
@@ -81,13 +83,13 @@ class HandlerTurns {
         std::list<Waiter*> waiters;
         // The turns by table. Those of a handler that runs alone are only in its own list.
         std::map<const void*, GrantedLocks<Handler*>> granted;
-        uint64_t ended = 0;      // The number of handlers that have returned.
-        bool is_serial = false;  // It is a retry after a deadlock, and any turn covers all keys.
+        uint64_t ended = 0;  // The number of handlers that have returned.
 
         void clear();
         template <class Visit>
         bool any_blocker(const Waiter& waiter, const Visit& visit) const;
         std::vector<const Handler*> awaited_by(const Waiter& waiter) const;
+        Lineage lineage_of_unknown_handler(NodeId callee);
         void grant_waiters();
         template <class Test>
         void dismiss(const Test& test, const Result<void>& verdict);
@@ -97,14 +99,20 @@ class HandlerTurns {
         TidMap<Group> groups;
     };
 
-    bool has_deadlocked(uint64_t began_us);
-    void note_deadlock(uint64_t began_us);
+    // What has happened to the earlier attempts at a transaction.
+    struct History {
+        uint64_t began_us = 0;  // A retry keeps this time.
+        unsigned deadlocks = 0;
+        bool runs_serially = false;
+    };
+
+    History history_of(uint64_t began_us);
+    void note_deadlock(const History& history, uint64_t began_us, bool is_local);
 
     const Transactions& transactions_;
     Sharded<Shard> shards_;
-    // When the last transactions began whose handlers have deadlocked. A retry keeps that time.
     std::mutex deadlocked_mutex_;
-    std::deque<uint64_t> deadlocked_;
+    std::deque<History> deadlocked_;  // The last few transactions whose handlers had a deadlock.
     std::atomic<bool> has_any_deadlocked_ = false;
 };
 
@@ -113,7 +121,8 @@ class HandlerTurns::Handler {
   public:
     struct Call {
         Tid tid;
-        uint64_t id = 0;  // It is unique within the transaction, and lacks Lineage::kHoldsTurn.
+        uint64_t id = 0;  // It is unique within the transaction.
+        NodeId caller = {};
         uint64_t began_us = 0;
         Lineage lineage = {};
         bool takes_turns = true;
@@ -126,8 +135,9 @@ class HandlerTurns::Handler {
     void end();
 
     // Makes the calling thread work for this handler, until it attaches another one or destroys
-    // this one. No other thread may destroy it meanwhile.
-    void attach() { of_this_thread = this; }
+    // this one. No other thread may destroy it meanwhile. In a retry after a deadlock, it waits
+    // until the other handlers have returned. Errors: as take_turn().
+    Result<void> attach();
     // Returns null unless the calling thread works for a handler of this transaction.
     static Handler* current(const Tid& tid) {
         Handler* const handler = of_this_thread;
@@ -151,8 +161,9 @@ class HandlerTurns::Handler {
     bool descends_from(const Handler& other) const {
         return call_.lineage.contains(other.call_.id);
     }
-    bool may_close_remote_cycle(const Handler& awaited) const;
+    bool has_called(NodeId node) const { return std::ranges::count(callees_, node) != 0; }
     // The caller of these holds the shard's mutex.
+    std::optional<std::chrono::milliseconds> patience_with(const Handler& awaited) const;
     void wait(Waiter& waiter, Guard& guard);
     void abort(const std::string& why, Guard& guard);
     bool try_grant(const void* table, const LockView& lock);
@@ -160,20 +171,21 @@ class HandlerTurns::Handler {
     void index_turns();
     void release_turns();
     Handler* find_heir() const;
-    void describe_in(Lineage& lineage);
+    Lineage lineage_of_call(NodeId callee);
 
     static constinit thread_local Handler* of_this_thread;
 
     HandlerTurns& turns_;
     Shard& shard_;
     Call call_;
-    std::atomic<bool> has_ended_ = false;
+    const History history_;
+    std::atomic<bool> has_begun_ = false, has_ended_ = false;
     // The shard's mutex guards the rest.
     Group* group_ = nullptr;
     LockList locks_;
     std::vector<const void*> tables_;  // For each lock.
     size_t indexed_ = 0;               // So many of the locks are in Group::granted.
-    bool has_called_ = false;
+    std::vector<NodeId> callees_;
 };
 
 }  // namespace cinnabar

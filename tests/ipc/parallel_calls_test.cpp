@@ -121,19 +121,57 @@ TEST_P(ParallelCalls, CallsThatComeBackTogetherRunInTurn) {
     EXPECT_EQ(bank_->value("sum"), "21");
 }
 
-TEST_P(ParallelCalls, AHandlersOwnThreadDoesNotWaitForIt) {
-    must(commit_calls(4, [&](int) {
-        must(bank_->increment("sum"));
+// With several handlers it is unknown whose thread has called, and the first attempt may abort.
+TEST_P(ParallelCalls, AHandlersOwnThreadAndItsCallsWorkForIt) {
+    const auto handler = [&](int) {
         const auto in_thread = [&, tid = current_tid()] {
             const Attachment attached(tid);
-            must(bank_->increment("sum"));
-            return call(*bank_, *audit_, [&] {
-                return call(*audit_, *bank_, [&] { return bank_->increment("sum"); });
+            return bank_->increment("sum").and_then([&] {
+                return call(*bank_, *audit_, [&] {
+                    return call(*audit_, *bank_, [&] { return bank_->increment("sum"); });
+                });
             });
         };
-        return std::async(std::launch::async, in_thread).get();
-    }));
-    EXPECT_EQ(bank_->value("sum"), "12");
+        return bank_->increment("sum").and_then(
+            [&] { return std::async(std::launch::async, in_thread).get(); });
+    };
+    must(commit_calls(1, handler));
+    must(run_transaction(owner_->node(),
+                         [&](const Tid&) { return in_flight(*owner_, *bank_, 4, handler); }));
+    EXPECT_EQ(bank_->value("sum"), "15");
+}
+
+TEST_P(ParallelCalls, AWaitUnderAMutexOfTheProgramAbortsAndItsRetryCommits) {
+    std::mutex mutex;
+    std::promise<void> has_turn, has_mutex;
+    const auto guarded = [&] {
+        const std::lock_guard lock(mutex);
+        return bank_->increment("sum");
+    };
+    Transaction attempt = owner_->node().begin(milliseconds(4000));
+    {
+        const Attachment attached(attempt.tid());
+        const Done done = in_flight(*owner_, *bank_, 2, [&](int i) {
+            if (i == 0) {
+                must(guarded());
+                has_turn.set_value();
+                has_mutex.get_future().wait();
+                return guarded();
+            }
+            has_turn.get_future().wait();
+            const std::lock_guard lock(mutex);
+            has_mutex.set_value();
+            return bank_->increment("sum");
+        });
+        ASSERT_EQ(code_of(done), Errc::aborted);
+        EXPECT_TRUE(log_test::contains(done.error().message, "holding a mutex"));
+    }
+    attempt.abort();
+    attempt = owner_->node().retry(attempt);
+    const Attachment attached(attempt.tid());
+    must(in_flight(*owner_, *bank_, 10, [&](int) { return guarded().and_then(guarded); }));
+    must(attempt.commit());
+    EXPECT_EQ(bank_->value("sum"), "20");
 }
 
 TEST_P(ParallelCalls, ThatCannotBeOrderedAbortEvenIfTheHandlersIgnoreIt) {
@@ -171,8 +209,13 @@ TEST_P(ParallelCalls, ADeadlockAcrossNodesAbortsBeforeTheDeadline) {
     std::latch both(2);
     const auto cross = [&](StoreNode& here, StoreNode& there) {
         return [&] {
+            // The handler takes its turn only after it has started its call.
+            RpcCall started = start_call(here, there, [&] {
+                both.wait();
+                return there.increment("a");
+            });
             must(here.increment("a", [&] { return meet(both); }));
-            return call(here, there, [&] { return there.increment("a"); });
+            return started.wait().map([](const std::string&) {});
         };
     };
     std::string errors;
@@ -188,42 +231,40 @@ TEST_P(ParallelCalls, ADeadlockAcrossNodesAbortsBeforeTheDeadline) {
 }
 
 TEST_P(ParallelCalls, WaitForAHandlerWhoseOwnCallIsSlow) {
+    const auto shop = start(4, {2});
     std::atomic<int> audits = 0;
-    must(commit_calls(3, [&](int) {
-        return bank_->increment("sum", [&] {
-            return call(*bank_, *audit_, [&] {
-                if (audits++ == 0) std::this_thread::sleep_for(milliseconds(1400));
-                return Done();
-            });
+    const auto audit = [&] {
+        if (audits++ == 0) std::this_thread::sleep_for(milliseconds(1400));
+        return Done();
+    };
+    const auto pay = [&] {
+        return bank_->increment("sum", [&] { return call(*bank_, *audit_, audit); });
+    };
+    must(commit([&] {
+        return in_flight(*owner_, *shop, 3, [&](int i) {
+            return shop->increment(std::to_string(i), [&] { return call(*shop, *bank_, pay); });
         });
     }));
     EXPECT_EQ(bank_->value("sum"), "3");
 }
 
-TEST_P(ParallelCalls, TheDeadlineEndsAWaitAndIsNamed) {
+TEST_P(ParallelCalls, TheDeadlineIsNamedToTheCallerAndToTheHandler) {
     must(commit_calls(1, [](int) { return Done(); }));  // The nodes have met.
-    std::promise<Done> refused;
-    const std::shared_future<Done> refusal = refused.get_future();
     std::promise<Done> late;
-    const auto body = [&](int) {
-        bool is_first = false;
-        const Done done = bank_->increment("sum", [&] {
-            is_first = true;
-            refusal.wait();
-            return Done();
-        });
-        (is_first ? late : refused).set_value(done);
+    const std::function<Done(int)> body = [&](int) {
+        Done done;
+        soon([&] { return !(done = bank_->increment("sum")); });
+        late.set_value(done);
         return done;
     };
-    const std::function<Done(int)> kept = body;
     const Done done =
-        commit([&] { return in_flight(*owner_, *bank_, 2, kept); }, milliseconds(1500));
-    for (const Done& result : {done, refusal.get(), late.get_future().get()}) {
+        commit([&] { return in_flight(*owner_, *bank_, 1, body); }, milliseconds(1000));
+    for (const Done& result : {done, late.get_future().get()}) {
         ASSERT_FALSE(result);
         EXPECT_TRUE(log_test::contains(result.error().message, "deadline"))
             << result.error().message;
     }
-    bank_.reset();  // It waits for the handlers.
+    bank_.reset();  // It waits for the handler.
 }
 
 TEST_P(ParallelCalls, RunInTurnOnFilesAndOnMemory) {

@@ -175,15 +175,15 @@ class Handlers final : private HandlerTurns::Transactions {
   private:
     std::future<Result<void>> call(const Tid& tid, const std::function<Result<void>()>& handler,
                                    bool is_owner) {
-        const HandlerTurns::Handler::Call call{tid, calls_ += 2, 0,
-                                               turns_.lineage_of_call(tid, is_owner), take_turns_};
+        const HandlerTurns::Handler::Call call{
+            tid, ++calls_, {}, 0, turns_.lineage_of_call(tid, {2}, is_owner), take_turns_};
         return std::async(std::launch::async, [this, call, handler] {
             HandlerTurns::Handler own(turns_, call);
-            own.attach();
-            return handler();
+            return own.attach().and_then(handler);
         });
     }
     bool is_undecided(const Tid&) const override { return true; }
+    milliseconds time_left(const Tid&) const override { return milliseconds::max(); }
     bool has_open_calls(const Tid&) const override { return false; }
     void doom(const Tid&) const override {}
 

@@ -1,4 +1,5 @@
 """Calls between nodes that carry a transaction: cinnabar/rpc.hpp."""
+import contextvars
 import functools
 import logging
 import os
@@ -13,6 +14,7 @@ from .errors import Error, InvalidArgument
 from .node import AnyParticipant, Node
 from .participant import Tid
 
+_in_handler = contextvars.ContextVar("in_handler", default=False)
 _logger = logging.getLogger("cinnabar_log")
 _PLAIN_TEXT, _CANNOT_COORDINATE, _PEERS_ONLY = 1, 2, 4
 _NO_TID = Tid(0, 0, 0)
@@ -76,6 +78,7 @@ class Call(Closing):
 
 def _run(name: str, handler: Handler, request: int, tid: Any,
          payload: bytes) -> tuple[str | None, Buffer, bool]:
+    in_handler = _in_handler.set(True)
     try:
         reply: object = handler(Request(request, Tid(*tid), payload))
         if isinstance(reply, Error):
@@ -90,6 +93,15 @@ def _run(name: str, handler: Handler, request: int, tid: Any,
     except BaseException as raised:
         _logger.exception("the handler %r raised", name)
         return "failed", f"the handler {name!r} raised {raised!r}".encode(errors="replace"), True
+    finally:
+        _in_handler.reset(in_handler)
+
+
+def _finish(call: "Call") -> bytes:
+    try:
+        return call.wait()
+    finally:
+        call.close()
 
 
 def _as_bytes(reply: Any) -> bytes:
@@ -176,14 +188,13 @@ class RpcNode(Node):
     def call(self, tid: Tid | None, peer: str, name: str, payload: Buffer = b"", *,
              timeout: float | None = None) -> bytes:
         """It is start_call() and Call.wait(). A call makes nothing durable before the commit."""
-        call = self.start_call(tid, peer, name, payload, timeout=timeout)
-        try:
-            return call.wait()
-        finally:
-            call.close()
+        return _finish(self.start_call(tid, peer, name, payload, timeout=timeout))
 
     async def call_async(self, tid: Tid | None, peer: str, name: str, payload: Buffer = b"", *,
                          timeout: float | None = None) -> bytes:
         """As call(), while the event loop goes on. If it is cancelled, the handler may yet run."""
+        if _in_handler.get():  # The call must leave from its handler's thread, to be part of it.
+            call = self.start_call(tid, peer, name, payload, timeout=timeout)
+            return await in_thread(functools.partial(_finish, call))
         return await in_thread(functools.partial(self.call, tid, peer, name,
                                                  bytes(memoryview(payload)), timeout=timeout))

@@ -33,6 +33,15 @@ std::optional<std::string_view> value_at(
     return std::string_view(found->second.data(), found->second.size());
 }
 
+// An asynchronous server interleaves its handlers in one thread. The one that this thread has left
+// unfinished could not go on while the thread waited for its turns.
+Result<void> attach_thread(const std::shared_ptr<HandlerTurns::Handler>& handler) {
+    thread_local std::shared_ptr<HandlerTurns::Handler> attached;
+    if (attached && attached != handler) attached->give_up_turns();
+    attached = handler;
+    return handler->attach();
+}
+
 }  // namespace
 
 // --- where calls leave --------------------------------------------------------------------------
@@ -116,16 +125,8 @@ class ServerCall final : public Interceptor {
             calls_.tags_.manager().leave(call_.call.tag, EarlyVote::off, Services::elsewhere);
     }
 
-    // An asynchronous server interleaves its handlers in one thread. The one that this thread has
-    // left unfinished could not go on while the thread waited for its turns.
-    const Result<Tid>& attach() const {
-        thread_local std::shared_ptr<HandlerTurns::Handler> attached;
-        if (!turns_) return tid_;
-        if (attached && attached != turns_) attached->give_up_turns();
-        turns_->attach();
-        attached = turns_;
-        return tid_;
-    }
+    const Result<Tid>& tid() const { return tid_; }
+    const std::shared_ptr<HandlerTurns::Handler>& turns() const { return turns_; }
     Result<Tid> client() {
         if (!tid_) return tid_;
         const NodeLife& caller = call_.call.tag.caller;
@@ -265,7 +266,10 @@ Result<ServerCall*> Calls::handled_in(const grpc::ServerContextBase& context) co
 }
 
 Result<Tid> Calls::current(const grpc::ServerContextBase& context) const {
-    return handled_in(context).and_then([](ServerCall* call) { return call->attach(); });
+    return handled_in(context).and_then([](ServerCall* call) {
+        return call->tid().and_then(
+            [&](const Tid& tid) { return attach_thread(call->turns()).map([&] { return tid; }); });
+    });
 }
 Result<Tid> Calls::client(const grpc::ServerContextBase& context) const {
     return handled_in(context).and_then([](ServerCall* call) { return call->client(); });

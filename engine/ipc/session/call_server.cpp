@@ -167,7 +167,9 @@ Result<std::string> CallServer::run_handler(const Incoming& call) {
     try {
         const Attachment attached(tid);
         std::optional<HandlerTurns::Handler> turns;
-        if (tid) turns.emplace(tags_.turns(), CallTags::handler_of(*call.tag)).attach();
+        if (tid) turns.emplace(tags_.turns(), CallTags::handler_of(*call.tag));
+        if (auto begun = tid ? turns->attach() : Result<void>(); !begun)
+            return fail(std::move(begun.error()));
         Result<std::string> result =
             (*handler)({call.request.data(), tid, call.caller->peer.life, client});
         if (!result || result->size() <= payload_bytes_max_) return result;

@@ -22,7 +22,7 @@ Result<TaggedCall> CallTags::begin(const Tid& tid, const Peer& callee) const {
     return manager_->make_call(tid, callee.life, callee.can_coordinate)
         .map([&](const node::Call& call) {
             return TaggedCall{call, callee.session,
-                              turns_.lineage_of_call(tid, call.is_owned_here)};
+                              turns_.lineage_of_call(tid, callee.life.node, call.is_owned_here)};
         });
 }
 
@@ -53,7 +53,7 @@ Result<void> CallTags::admit(const TaggedCall& call) const {
     return admitted;
 }
 
-// The two nodes and the number name a call within its transaction.
+// The two nodes and the number name a call within its transaction. No id is kUnknownHandler.
 HandlerTurns::Handler::Call CallTags::handler_of(const TaggedCall& call) {
     const commit::CallTag& tag = call.call.tag;
     uint64_t id = 0;
@@ -62,7 +62,7 @@ HandlerTurns::Handler::Call CallTags::handler_of(const TaggedCall& call) {
         id = (id ^ word) * 0x9E3779B97F4A7C15;
         id ^= id >> 32;
     }
-    return {tag.tid, id & ~Lineage::kHoldsTurn, call.call.began_us, call.lineage};
+    return {tag.tid, id | 1, tag.caller.node, call.call.began_us, call.lineage};
 }
 
 Result<Work> CallTags::enter_standing(const NodeLife& caller, uint64_t session) const {

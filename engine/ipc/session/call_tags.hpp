@@ -58,6 +58,9 @@ class CallTags final : private HandlerTurns::Transactions {
 
   private:
     bool is_undecided(const Tid& tid) const override { return manager_->is_undecided(tid); }
+    std::chrono::milliseconds time_left(const Tid& tid) const override {
+        return manager_->time_left(tid);
+    }
     bool has_open_calls(const Tid& tid) const override { return manager_->has_open_calls(tid); }
     void doom(const Tid& tid) const override { manager_->doom(tid); }
 

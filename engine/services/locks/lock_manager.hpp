@@ -29,7 +29,7 @@ struct LockOwner {
     std::vector<uint8_t> is_in_queue;  // For each lock.
     std::vector<uint64_t> cells;       // Those in which it has claims of its own.
     std::vector<Claim> shared_claims;
-    size_t first_unmoved = 0;          // All locks before this one are in the queue.
+    size_t first_unmoved = 0;  // All locks before this one are in the queue.
     bool has_used_queue = false;
     bool is_wide = false;
 

@@ -96,6 +96,31 @@ def test_a_transaction_passes_through_a_handler_to_a_third_node(start, scheme):
     assert value_at(leaf, store) == b"kept"
 
 
+def test_a_handlers_awaited_call_that_comes_back_is_part_of_it(start, closing):
+    def increment(request):
+        old = store.look_up(request.tid, "key", lambda own: own[-1][0] if own else store.value,
+                            mode="exclusive")
+        time.sleep(0.002)
+        store.write(request.tid, "key", [old + b"x"])
+
+    def twice(request):
+        increment(request)
+        asyncio.run(server.call_async(request.tid, "ipc://client", "back"))
+
+    client = closing.enter_context(cnb.RpcNode(None, peers=SERVER, plain_text=True))
+    client.handle("back", lambda request: client.call(request.tid, SERVER, "increment"))
+    client.serve("ipc://client")
+    server = start(1, store := Store(), peers="ipc://client")
+    server.handle("increment", increment)
+    server.handle("twice", twice)
+    server.serve(SERVER)
+    client.wait_for(SERVER, 60)
+    with client.begin() as batch:
+        for call in [client.start_call(batch.tid, SERVER, "twice") for _ in range(10)]:
+            call.wait()
+    assert value_at(server, store) == b"x" * 20
+
+
 def test_notices_are_logged(start, caplog):
     caplog.set_level("INFO", "cinnabar_log")
     server = start(1)
