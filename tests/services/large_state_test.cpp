@@ -123,7 +123,7 @@ TEST_P(LargeState, AsManyStatesAsANodeAcceptsRunForEver) {
                 one = &stores.emplace_back(std::to_string(stores.size()));
             const auto node = open_node(services, path);
             for (size_t i = 0; i < kStates; ++i) ASSERT_TRUE(stores[i].data == committed[i]);
-            for (size_t i = 0; stores[0].saves < 4; ++i) {
+            for (size_t i = 0; i * state_bytes / 4 < node->log()->pool_bytes() * 3 / 2; ++i) {
                 const size_t store = i % kStates, part = i / kStates % 4;
                 const std::string key = std::to_string(part);
                 const std::string value(state_bytes / 4, static_cast<char>(i));
