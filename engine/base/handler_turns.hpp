@@ -57,9 +57,7 @@ class HandlerTurns {
         virtual std::chrono::milliseconds time_left(const Tid& tid) const = 0;
         virtual bool has_open_calls(const Tid& tid) const = 0;
         virtual void doom(const Tid& tid) const = 0;
-
-      protected:
-        ~Transactions() = default;
+        virtual ~Transactions() = default;
     };
 
     explicit HandlerTurns(const Transactions& transactions) : transactions_(transactions) {}

@@ -68,7 +68,7 @@ class LockQueue {
         size_t skipping = 0;         // and so many skip the queue.
     };
     struct ByKeys {
-        using is_transparent = void;
+        using is_transparent = void;  // NOLINT(readability-identifier-naming)
         bool operator()(const KeyRange& one, const KeyRange& other) const {
             return std::tie(one.begin, one.end) < std::tie(other.begin, other.end);
         }
