@@ -12,7 +12,8 @@
 //
 // Threads. Any thread may call any method. A lock on one key that meets no conflict takes no shared
 // mutex. Conflicts take one that the tables of a process share. So does every request to a table
-// while a transaction has asked for a range of keys in it.
+// while a transaction has asked for a range of keys in it. A request in a handler also takes one of
+// its node's mutexes for turns.
 // Durability. Locks are in memory. The participant logs them, and calls restore() in its recovery.
 #pragma once
 
