@@ -1,117 +1,91 @@
-// Orders the handlers that one transaction runs at once at a node.
+// Orders the handlers that one transaction runs at once.
 //
 // Locks belong to the transaction, so they do not keep its handlers apart. A handler therefore also
 // takes a *turn* on the keys that it locks, and keeps it until it returns. These are the rules of
 // nested transactions (Moss, 1981): a handler does not wait for its ancestors, which are the
-// handlers whose calls led to it, and its turns pass to its nearest ancestor at this node.
+// handlers whose calls led to it, and its turns pass to its parent. A proxy keeps them for a parent
+// at another node, until a message says that the parent has returned. The owner's calls have no
+// parent, so they cause no message.
 //
-// A cycle of waits at one node is found at once. One through other nodes, or through a mutex of the
-// program, is suspected when no handler has returned for some time. Either dooms the transaction,
-// and the node remembers that for its retry.
+// A cycle of waits at one node is found at once, and one through other nodes by a probe. One
+// through a mutex or a thread of the program is suspected when no handler has returned for some
+// time. Each dooms the transaction, and the node remembers that for its retry.
 //
-// Any thread may call any method. A shard's mutex is never held during a call of the node.
+// Any thread may call any method. A shard's mutex is held during Host::send, to keep the messages
+// in order, and during no other call of the node.
 #pragma once
 
-#include <algorithm>
 #include <atomic>
 #include <chrono>
-#include <condition_variable>
 #include <cstdint>
 #include <deque>
-#include <list>
-#include <map>
 #include <mutex>
-#include <optional>
 #include <string>
-#include <utility>
+#include <string_view>
 #include <vector>
 
-#include "base/granted_locks.hpp"
-#include "base/lock_list.hpp"
 #include "base/shards.hpp"
 #include "base/tid_map.hpp"
+#include "base/turn_group.hpp"
 
 namespace cinnabar {
-
-// The handlers that led to a call. It travels with the call.
-struct Lineage {
-    // It stands for one of several handlers, when a thread of the program has called for it.
-    static constexpr uint64_t kUnknownHandler = 0;
-    static constexpr size_t kAncestorsMax = 1024;
-
-    std::vector<uint64_t> ancestors = {};
-    // False if some are unknown, because the call came by way of a node of release 0.3.0 or older.
-    bool is_complete = true;
-
-    bool contains(uint64_t handler) const;
-    void add(uint64_t handler);
-};
 
 class HandlerTurns {
   public:
     class Handler;
-    // What the node knows of a transaction.
-    class Transactions {
+    // The node in which the handlers run.
+    class Host {
       public:
+        virtual NodeId id() const = 0;
         virtual bool is_undecided(const Tid& tid) const = 0;
         virtual std::chrono::milliseconds time_left(const Tid& tid) const = 0;
-        virtual bool has_open_calls(const Tid& tid) const = 0;
         virtual void doom(const Tid& tid) const = 0;
-        virtual ~Transactions() = default;
+        // It does not block. The message may be lost.
+        virtual void send(NodeId to, const Tid& tid, const TurnMessage& message) const = 0;
+        virtual ~Host() = default;
     };
 
-    explicit HandlerTurns(const Transactions& transactions) : transactions_(transactions) {}
+    explicit HandlerTurns(const Host& host) : host_(host) {}
 
     // Returns the lineage of a call that this thread makes. A thread that runs no handler is the
     // owner's, or else works for one of the transaction's handlers.
     Lineage lineage_of_call(const Tid& tid, NodeId callee, bool is_owned_here);
+    // The reply to a call says this, and the caller then calls add_keeper().
+    bool keeps_turns(const Tid& tid);
+    void add_keeper(const Tid& tid, const Lineage& lineage_of_call, NodeId callee);
+
+    // Call these in the order of arrival. They do not block.
+    void on_returned(NodeId from, const Tid& tid, const HandlerReturned& returned);
+    void on_probe(NodeId from, const Tid& tid, DeadlockProbe probe);
 
   private:
-    // It is on the stack of the waiting thread.
-    struct Waiter {
-        Handler& handler;
-        const void* table;
-        const Lock& lock;
-        std::optional<Result<void>> verdict = {};  // It is set when the waiter leaves the list.
-        std::condition_variable woken = {};
-    };
-    // The running handlers of one transaction.
-    struct Group {
-        std::vector<Handler*> running;  // The oldest is first.
-        std::list<Waiter*> waiters;
-        // The turns by table. Those of a handler that runs alone are only in its own list.
-        std::map<const void*, GrantedLocks<Handler*>> granted;
-        uint64_t ended = 0;  // The number of handlers that have returned.
-
-        void clear();
-        template <class Visit>
-        bool any_blocker(const Waiter& waiter, const Visit& visit) const;
-        std::vector<const Handler*> awaited_by(const Waiter& waiter) const;
-        Lineage lineage_of_unknown_handler(NodeId callee);
-        void grant_waiters();
-        template <class Test>
-        void dismiss(const Test& test, const Result<void>& verdict);
-    };
+    using Guard = std::unique_lock<std::mutex>;
     struct Shard {
         std::mutex mutex;
-        TidMap<Group> groups;
+        TidMap<TurnGroup> groups;
+        std::atomic<bool> has_had_proxies = false;
+        size_t calls_until_sweep = 0;
+    };
+    // The handlers that wait for each other before they begin. Siblings have one caller and depth.
+    enum class Serial : uint8_t { none, siblings, all };
+    struct Retry {
+        uint64_t began_us = 0;
+        Serial serial = Serial::none;
     };
 
-    // What has happened to the earlier attempts at a transaction.
-    struct History {
-        uint64_t began_us = 0;  // A retry keeps this time.
-        unsigned deadlocks = 0;
-        bool runs_serially = false;
-    };
+    void send(const Tid& tid, const TurnGroup::Sends& sends) const;
+    void abort(const Tid& tid, const std::string& why, Guard& guard);
+    void sweep(Shard& shard, Guard& guard);
+    Serial serial_of(const TurnHolder& handler);
+    void note_deadlock(uint64_t began_us, Serial serial);
+    void note_stall(uint64_t name);
 
-    History history_of(uint64_t began_us);
-    void note_deadlock(const History& history, uint64_t began_us, bool is_local);
-
-    const Transactions& transactions_;
+    const Host& host_;
     Sharded<Shard> shards_;
-    std::mutex deadlocked_mutex_;
-    std::deque<History> deadlocked_;  // The last few transactions whose handlers had a deadlock.
-    std::atomic<bool> has_any_deadlocked_ = false;
+    std::atomic<bool> has_history_ = false;
+    std::mutex history_mutex_;
+    std::deque<Retry> deadlocked_;        // The last few transactions with a deadlock.
+    std::deque<uint64_t> stalled_names_;  // Handlers that seem to wait under a mutex.
 };
 
 // A handler, from the start of its call until end() or the destructor.
@@ -124,6 +98,7 @@ class HandlerTurns::Handler {
         uint64_t began_us = 0;
         Lineage lineage = {};
         bool takes_turns = true;
+        std::string_view name = {};
     };
 
     Handler(HandlerTurns& turns, Call call);
@@ -133,14 +108,14 @@ class HandlerTurns::Handler {
     void end();
 
     // Makes the calling thread work for this handler, until it attaches another one or destroys
-    // this one. No other thread may destroy it meanwhile. In a retry after a deadlock, it waits
-    // until the other handlers have returned. Errors: as take_turn().
+    // this one. No other thread may destroy it meanwhile. After a deadlock, it waits until the
+    // other handlers have returned. Errors: as take_turn().
     Result<void> attach();
     // Returns null unless the calling thread works for a handler of this transaction.
     static Handler* current(const Tid& tid) {
         Handler* const handler = of_this_thread;
-        return handler != nullptr && handler->call_.tid == tid && !handler->has_ended_ ? handler
-                                                                                       : nullptr;
+        return handler != nullptr && handler->tid_ == tid && !handler->has_ended_ ? handler
+                                                                                  : nullptr;
     }
 
     // Waits until no other handler has a conflicting turn on the keys of this table. The range is
@@ -154,36 +129,24 @@ class HandlerTurns::Handler {
 
   private:
     friend class HandlerTurns;
-    using Guard = std::unique_lock<std::mutex>;
 
-    bool descends_from(const Handler& other) const {
-        return call_.lineage.contains(other.call_.id);
-    }
-    bool has_called(NodeId node) const { return std::ranges::count(callees_, node) != 0; }
     // The caller of these holds the shard's mutex.
-    std::optional<std::chrono::milliseconds> patience_with(const Handler& awaited) const;
-    void wait(Waiter& waiter, Guard& guard);
-    void abort(const std::string& why, Guard& guard);
-    bool try_grant(const void* table, const LockView& lock);
-    void add_turn(const void* table, const LockView& lock);
-    void index_turns();
     void release_turns();
-    Handler* find_heir() const;
-    Lineage lineage_of_call(NodeId callee);
+    void wait(TurnWaiter& waiter, Guard& guard);
+    void probe(const std::vector<TurnHolder*>& blockers);
 
     static constinit thread_local Handler* of_this_thread;
 
     HandlerTurns& turns_;
     Shard& shard_;
-    Call call_;
-    const History history_;
-    std::atomic<bool> has_begun_ = false, has_ended_ = false;
+    const Tid tid_;
+    const NodeId caller_;
+    const size_t depth_;
+    Serial serial_ = Serial::none;
+    std::atomic<bool> has_ended_ = false;
     // The shard's mutex guards the rest.
-    Group* group_ = nullptr;
-    LockList locks_;
-    std::vector<const void*> tables_;  // For each lock.
-    size_t indexed_ = 0;               // So many of the locks are in Group::granted.
-    std::vector<NodeId> callees_;
+    TurnGroup* group_ = nullptr;
+    TurnHolder holder_;
 };
 
 }  // namespace cinnabar

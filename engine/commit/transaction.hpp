@@ -134,7 +134,6 @@ class Transaction {
     // Returns whether a call has begun this transaction under the Tid of one that `named`
     // coordinated and has forgotten.
     bool is_namesake(const NodeLife& named, const Options& node) const;
-    bool has_open_calls() const { return calls_.has_open_calls(); }
     bool has_expired() const { return expired_; }
     // Returns whether this node has logged that the transaction aborted.
     bool has_logged_abort() const;

@@ -64,6 +64,9 @@ class Connected final : private node::Transport, private Peers::Listener {
     void on_call_part(const Session& session, const v1::Packet& packet) override {
         calls_.on_call_part(session, packet);
     }
+    bool on_turns(NodeId from, const v1::Turns& turns) override {
+        return tags_.on_turns(from, turns);
+    }
     void on_order(const std::shared_ptr<Session>& session, const std::string& order) override;
     void on_session_end(const Session& session, const std::string& why) override {
         calls_.on_session_end(session, why);

@@ -149,7 +149,6 @@ class Manager {
     // Registers an outgoing call. Errors: ended, not_found, aborted (a node has restarted).
     Result<Call> make_call(const Tid& tid, const NodeLife& callee, bool can_coordinate);
     bool has_called(const Tid& tid, NodeId node);
-    bool has_open_calls(const Tid& tid);
     bool is_undecided(const Tid& tid);
     // Returns the time until the transaction's deadline, or 0 if it has ended here.
     std::chrono::milliseconds time_left(const Tid& tid);

@@ -58,12 +58,6 @@ bool Manager::has_called(const Tid& tid, NodeId node) {
     return transaction != nullptr && transaction->has_called(node);
 }
 
-bool Manager::has_open_calls(const Tid& tid) {
-    std::lock_guard lock(mutex_.of(tid));
-    const commit::Transaction* transaction = table_.find(tid);
-    return transaction != nullptr && transaction->has_open_calls();
-}
-
 bool Manager::is_undecided(const Tid& tid) {
     std::lock_guard lock(mutex_.of(tid));
     return table_.is_undecided(tid);

@@ -15,7 +15,7 @@ class ParallelCalls : public StoreNodes {
         StoreNodes::SetUp();
         owner_ = start(1, {2, 3, 4});
         bank_ = start(2, {1, 3});
-        audit_ = start(3, {1, 2});
+        audit_ = start(3, {1, 2, 4});
     }
     void TearDown() override {
         owner_.reset();
@@ -42,6 +42,20 @@ class ParallelCalls : public StoreNodes {
     }
     Done commit_calls(int count, const std::function<Done(int)>& body) {
         return commit([&] { return in_flight(*owner_, *bank_, count, body); });
+    }
+    // Appends a letter to a value at the bank, with one call that reads and one that writes.
+    Done append_in_two_calls(StoreNode& from, LockMode mode = LockMode::exclusive) {
+        std::string old;
+        const auto read = [&] {
+            return bank_->store.lock(current_tid(), "text", mode)
+                .and_then([&] { return bank_->store.get(current_tid(), "text"); })
+                .map([&](const std::string& value) { old = value; });
+        };
+        return call(from, *bank_, read).and_then([&] {
+            std::this_thread::sleep_for(milliseconds(2));
+            return call(from, *bank_,
+                        [&] { return bank_->store.put(current_tid(), "text", old + "x"); });
+        });
     }
     static Done meet(std::latch& all) {
         all.arrive_and_wait();
@@ -121,6 +135,120 @@ TEST_P(ParallelCalls, CallsThatComeBackTogetherRunInTurn) {
     EXPECT_EQ(bank_->value("sum"), "21");
 }
 
+TEST_P(ParallelCalls, KeepTheKeysThatTheirCallsHaveUsedAtOtherNodes) {
+    const auto shop = start(4, {2, 3});
+    must(commit([&] {
+        RpcCall other = start_call(*owner_, *shop, [&] { return append_in_two_calls(*shop); });
+        must(in_flight(*owner_, *audit_, 20, [&](int) { return append_in_two_calls(*audit_); }));
+        return other.wait().map([](const std::string&) {});
+    }));
+    EXPECT_EQ(bank_->value("text"), std::string(21, 'x'));
+    // The read and the write are two levels below the handler that they belong to.
+    must(commit([&] {
+        return in_flight(*owner_, *shop, 10, [&](int) {
+            const Tid tid = current_tid();
+            std::string old;
+            const auto far_away = [&](const std::function<Done()>& body) {
+                return call(*shop, *audit_, [&] { return call(*audit_, *bank_, body); });
+            };
+            must(far_away([&] {
+                must(bank_->store.lock(tid, "far", LockMode::exclusive));
+                old = must(bank_->store.get(tid, "far"));
+                return Done();
+            }));
+            return far_away([&] { return bank_->store.put(tid, "far", old + "x"); });
+        });
+    }));
+    EXPECT_EQ(bank_->value("far"), std::string(10, 'x'));
+}
+
+TEST_P(ParallelCalls, ThatReadAtAnotherNodeBeforeTheyWriteCommitInARetry) {
+    must(run_transaction(owner_->node(), [&](const Tid&) {
+        return in_flight(*owner_, *audit_, 20,
+                         [&](int) { return append_in_two_calls(*audit_, LockMode::shared); });
+    }));
+    EXPECT_EQ(bank_->value("text"), std::string(20, 'x'));
+}
+
+TEST_P(ParallelCalls, ThatUseTwoNodesInOppositeOrdersAbortAndTheirRetryCommits) {
+    const auto shop = start(4, {});
+    std::latch both(2);
+    std::vector<Done> attempts;
+    must(run_transaction(owner_->node(), [&](const Tid&) {
+        return attempts.emplace_back(in_flight(*owner_, *audit_, 2, [&](int i) {
+            const auto add = [&](StoreNode& at) {
+                return call(*audit_, at, [&] { return at.increment("sum"); });
+            };
+            return add(i == 0 ? *bank_ : *shop).and_then([&] {
+                if (attempts.empty()) both.arrive_and_wait();
+                return add(i == 0 ? *shop : *bank_);
+            });
+        }));
+    }));
+    ASSERT_EQ(attempts.size(), 2);
+    EXPECT_EQ(code_of(attempts[0]), Errc::aborted);
+    EXPECT_EQ(bank_->value("sum") + shop->value("sum"), "22");
+}
+
+TEST_P(ParallelCalls, WaitForASlowHandlerAtAnotherNode) {
+    std::atomic<int> finished = 0;
+    must(commit([&] {
+        return in_flight(*owner_, *audit_, 3, [&](int) {
+            must(append_in_two_calls(*audit_));
+            if (finished++ == 0) std::this_thread::sleep_for(milliseconds(1200));
+            return append_in_two_calls(*audit_);
+        });
+    }));
+    EXPECT_EQ(bank_->value("text"), "xxxxxx");
+}
+
+TEST_P(ParallelCalls, DoNotWaitForAHandlerThatHasAbandonedItsCall) {
+    std::latch has_begun(1), has_returned(1), has_written(1);
+    const Done done = commit([&] {
+        must(call(*owner_, *audit_, [&] {
+            const RpcCall abandoned = start_call(*audit_, *bank_, [&] {
+                must(bank_->increment("sum"));
+                has_begun.count_down();
+                has_returned.wait();
+                has_written.count_down();
+                return Done();
+            });
+            has_begun.wait();
+            return Done();
+        }));
+        has_returned.count_down();
+        has_written.wait();
+        return call(*owner_, *bank_, [&] { return bank_->increment("sum"); });
+    });
+    must(done);
+    EXPECT_EQ(bank_->value("sum"), "2");
+}
+
+TEST_P(ParallelCalls, StopWaitingWhenTheTransactionEnds) {
+    std::latch has_turn(1), is_about_to_wait(1), has_failed(1);
+    std::promise<Done> waited;
+    Transaction transaction = owner_->node().begin(milliseconds(120'000));
+    const Attachment attached(transaction.tid());
+    const RpcCall holder = start_call(*owner_, *bank_, [&] {
+        return bank_->increment("sum", [&] {
+            has_turn.count_down();
+            has_failed.wait();
+            return Done();
+        });
+    });
+    has_turn.wait();
+    const RpcCall waiter = start_call(*owner_, *bank_, [&] {
+        is_about_to_wait.count_down();
+        waited.set_value(bank_->increment("sum"));
+        has_failed.count_down();
+        return Done();
+    });
+    is_about_to_wait.wait();
+    transaction.abort();
+    EXPECT_FALSE(waited.get_future().get());
+    bank_.reset();  // It waits for the handlers.
+}
+
 // With several handlers it is unknown whose thread has called, and the first attempt may abort.
 TEST_P(ParallelCalls, AHandlersOwnThreadAndItsCallsWorkForIt) {
     const auto handler = [&](int) {
@@ -141,7 +269,7 @@ TEST_P(ParallelCalls, AHandlersOwnThreadAndItsCallsWorkForIt) {
     EXPECT_EQ(bank_->value("sum"), "15");
 }
 
-TEST_P(ParallelCalls, AWaitUnderAMutexOfTheProgramAbortsAndItsRetryCommits) {
+TEST_P(ParallelCalls, AWaitUnderAMutexOfTheProgramAbortsOnlyOnce) {
     std::mutex mutex;
     std::promise<void> has_turn, has_mutex;
     const auto guarded = [&] {
@@ -167,10 +295,7 @@ TEST_P(ParallelCalls, AWaitUnderAMutexOfTheProgramAbortsAndItsRetryCommits) {
         EXPECT_TRUE(log_test::contains(done.error().message, "holding a mutex"));
     }
     attempt.abort();
-    attempt = owner_->node().retry(attempt);
-    const Attachment attached(attempt.tid());
-    must(in_flight(*owner_, *bank_, 10, [&](int) { return guarded().and_then(guarded); }));
-    must(attempt.commit());
+    must(commit_calls(10, [&](int) { return guarded().and_then(guarded); }));
     EXPECT_EQ(bank_->value("sum"), "20");
 }
 

@@ -1,8 +1,10 @@
 // Two nodes on the direct link. Each has a durable counter, and a transaction increments both. This
 // file is also compiled against release 0.3.0.
 //
-//   direct_node serve ADDRESS    serves until its input ends
-//   direct_node call ADDRESS     commits one transaction, and prints both counters
+//   direct_node serve ADDRESS      serves until its input ends
+//   direct_node restored ADDRESS   the same, from a pool that is an old copy
+//   direct_node call ADDRESS       commits one transaction, and prints both counters
+//   direct_node burst ADDRESS      the same, after 20 further calls that are in flight together
 #include <cinnabar/logged_state.hpp>
 #include <cinnabar/rpc.hpp>
 #include <iostream>
@@ -16,7 +18,9 @@ class Counter final : public LoggedState {
 
     Result<std::string> increment(const Tid& tid) {
         std::string next;
-        const auto look = [&](auto) { next = std::to_string(std::stol(count_) + 1); };
+        const auto look = [&](std::span<const Fields> own) {
+            next = std::to_string(std::stol(own.empty() ? count_ : own.back().at(0)) + 1);
+        };
         return read(tid, "count", look, LockMode::exclusive)
             .and_then([&] { return write(tid, "count", {next}); })
             .map([&] { return next; });
@@ -29,17 +33,20 @@ class Counter final : public LoggedState {
     std::string count_ = "0";
 };
 
-std::unique_ptr<RpcNode> open_node(uint64_t id, Counter& counter, std::vector<std::string> peers) {
+std::unique_ptr<RpcNode> open_node(uint64_t id, Counter& counter, std::vector<std::string> peers,
+                                   bool is_restored = false) {
     const std::string pool = std::to_string(id) + ".pool";
     if (!std::filesystem::exists(pool)) value_or_exit(Log::create(pool, {.pool_bytes = 16 << 20}));
     RpcOptions options{.plain_text = true};
     options.peers = std::move(peers);
-    return value_or_exit(RpcNode::open(pool, {.id = {id}, .services = {&counter}}, options));
+    NodeOptions node{.id = {id}, .services = {&counter}};
+    node.restored = is_restored;
+    return value_or_exit(RpcNode::open(pool, node, options));
 }
 
-void serve(const std::string& address) {
+void serve(const std::string& address, bool is_restored) {
     Counter counter;
-    const auto rpc = open_node(1, counter, {});
+    const auto rpc = open_node(1, counter, {}, is_restored);
     value_or_exit(rpc->handle(
         "increment", [&](const RpcRequest& request) { return counter.increment(request.tid); }));
     const int port = value_or_exit(rpc->serve(address));
@@ -47,7 +54,7 @@ void serve(const std::string& address) {
     std::cin.get();
 }
 
-void call(const std::string& address) {
+void call(const std::string& address, size_t in_flight) {
     constexpr std::chrono::seconds kPatience(20);
     Counter counter;
     const auto rpc = open_node(2, counter, {address});
@@ -55,6 +62,10 @@ void call(const std::string& address) {
     Transaction transaction = rpc->node().begin();
     const Attachment attached(transaction.tid());
     const std::string here = value_or_exit(counter.increment(transaction.tid()));
+    std::vector<RpcCall> calls;
+    while (calls.size() < in_flight)
+        calls.push_back(value_or_exit(rpc->start_call(address, "increment", "")));
+    for (RpcCall& one : calls) value_or_exit(one.wait());
     const std::string there = value_or_exit(rpc->call(address, "increment", ""));
     value_or_exit(transaction.commit());
     std::cout << here << " here, " << there << " there" << std::endl;
@@ -66,5 +77,9 @@ void call(const std::string& address) {
 
 int main(int argc, char** argv) {  // NOLINT(bugprone-exception-escape)
     if (argc != 3) return 1;
-    (std::string_view(argv[1]) == "serve" ? cinnabar::serve : cinnabar::call)(argv[2]);
+    const std::string_view verb = argv[1];
+    if (verb == "serve" || verb == "restored")
+        cinnabar::serve(argv[2], verb == "restored");
+    else
+        cinnabar::call(argv[2], verb == "burst" ? 20 : 0);
 }

@@ -4,6 +4,7 @@ The environment names the release's build folder in RELEASED_BUILD, and this bui
 in DIRECT_NODE."""
 import contextlib
 import os
+import shutil
 import signal
 import subprocess
 import sys
@@ -80,15 +81,15 @@ class MixedWithEtcd(EtcdNodesTest):
 class MixedOverTheDirectLink(NodesTest):
     """Release 0.2.0 lacks this link."""
 
-    def bank(self, age, port=0):
-        process = self.start("bank", DIRECT_NODES[age], "serve", f"tcp://127.0.0.1:{port}")
+    def bank(self, age, port=0, verb="serve"):
+        process = self.start("bank", DIRECT_NODES[age], verb, f"tcp://127.0.0.1:{port}")
         self.hears("bank", " is served\n")
-        self.port = int(self.said("bank").split()[1])
+        self.port = int(self.said("bank").split("port ")[-1].split()[0])
         self.address = f"tcp://127.0.0.1:{self.port}"
         return process
 
-    def transfer(self, age, crash_at=""):
-        client = self.start("client", DIRECT_NODES[age], "call", self.address, crash_at=crash_at)
+    def transfer(self, age, crash_at="", verb="call"):
+        client = self.start("client", DIRECT_NODES[age], verb, self.address, crash_at=crash_at)
         return client.wait(60), self.said("client")
 
     def test_each_release_calls_the_other(self):
@@ -97,6 +98,21 @@ class MixedOverTheDirectLink(NodesTest):
         self.kill(bank)
         self.bank("new", self.port)
         self.assertEqual(self.transfer("old"), (0, "2 here, 2 there\n"))
+
+    def test_the_calls_of_an_old_node_run_in_turn(self):
+        self.bank("new")
+        self.assertEqual(self.transfer("old", verb="burst"), (0, "1 here, 21 there\n"))
+
+    def test_a_restored_node_raises_an_alarm_when_it_meets_an_old_one(self):
+        self.kill(self.bank("new"))
+        shutil.copy("1.pool", "copy")
+        bank = self.bank("new")
+        self.assertEqual(self.transfer("old"), (0, "1 here, 1 there\n"))
+        self.kill(bank)
+        shutil.copy("copy", "1.pool")
+        self.bank("new", verb="restored")
+        self.assertEqual(self.transfer("old"), (0, "2 here, 1 there\n"))
+        self.hears("bank", "node 2")
 
     def replace_both_while_in_doubt(self, bank_age, client_age):
         bank = self.bank(bank_age)

@@ -144,7 +144,7 @@ class AddressedVersions final : public Service {
 };
 
 // Runs functions as the handlers of calls, each in a thread, without a link between nodes.
-class Handlers final : private HandlerTurns::Transactions {
+class Handlers final : private HandlerTurns::Host {
   public:
     using Body = std::function<Result<void>(std::mt19937_64&, std::vector<Access>&)>;
 
@@ -184,7 +184,8 @@ class Handlers final : private HandlerTurns::Transactions {
     }
     bool is_undecided(const Tid&) const override { return true; }
     milliseconds time_left(const Tid&) const override { return milliseconds::max(); }
-    bool has_open_calls(const Tid&) const override { return false; }
+    NodeId id() const override { return {1}; }
+    void send(NodeId, const Tid&, const TurnMessage&) const override {}
     void doom(const Tid&) const override {}
 
     const bool take_turns_;

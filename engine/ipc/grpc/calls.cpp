@@ -154,7 +154,8 @@ class ServerCall final : public Interceptor {
         is_handled_ = true;
         if (is_inside_) {
             // The client of a stream may wait for another call before it lets the stream end.
-            HandlerTurns::Handler::Call handler = CallTags::handler_of(call_);
+            HandlerTurns::Handler::Call handler =
+                CallTags::handler_of(call_, info_.method() == nullptr ? "" : info_.method());
             handler.takes_turns = info_.type() == ServerRpcInfo::Type::UNARY;
             turns_ =
                 std::make_shared<HandlerTurns::Handler>(calls_.tags_.turns(), std::move(handler));
@@ -226,7 +227,7 @@ void Calls::reply(const commit::CallTag& call, const commit::ReplyTag& tag) {
         if (!leaving) return;  // its handler was given up
         methods = leaving.mapped();
     }
-    if (auto bytes = tags_.encode_reply(tag))
+    if (auto bytes = tags_.encode_reply(call.tid, tag))
         methods->GetSendTrailingMetadata()->emplace(kReplyKey, std::move(*bytes));
     crash_place("reply");
     methods->Proceed();

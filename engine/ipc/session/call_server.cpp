@@ -167,7 +167,7 @@ Result<std::string> CallServer::run_handler(const Incoming& call) {
     try {
         const Attachment attached(tid);
         std::optional<HandlerTurns::Handler> turns;
-        if (tid) turns.emplace(tags_.turns(), CallTags::handler_of(*call.tag));
+        if (tid) turns.emplace(tags_.turns(), CallTags::handler_of(*call.tag, name));
         if (auto begun = tid ? turns->attach() : Result<void>(); !begun)
             return fail(std::move(begun.error()));
         Result<std::string> result =
@@ -199,7 +199,7 @@ bool CallServer::reply(const commit::CallTag& call, const commit::ReplyTag& tag)
     lock.unlock();
     if (!awaiting) return false;
     crash_place("reply");
-    respond(awaiting.mapped(), tags_.encode_reply(tag));
+    respond(awaiting.mapped(), tags_.encode_reply(call.tid, tag));
     crash_place("replied");
     return true;
 }

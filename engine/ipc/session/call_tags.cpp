@@ -32,6 +32,7 @@ void CallTags::end(const TaggedCall& call, std::optional<std::string_view> reply
     if (auto read = reply ? decode_reply(*reply) : std::nullopt) {
         peers_.hear_of(std::move(read->addresses), tag.callee.node);
         decoded = std::move(read->tag);
+        if (read->keeps_turns) turns_.add_keeper(tag.tid, call.lineage, tag.callee.node);
     }
     const auto report = [&](const std::optional<commit::ReplyTag>& received) {
         manager_->call_returned(tag, received, node::Manager::Services::elsewhere);
@@ -54,7 +55,7 @@ Result<void> CallTags::admit(const TaggedCall& call) const {
 }
 
 // The two nodes and the number name a call within its transaction. No id is kUnknownHandler.
-HandlerTurns::Handler::Call CallTags::handler_of(const TaggedCall& call) {
+HandlerTurns::Handler::Call CallTags::handler_of(const TaggedCall& call, std::string_view name) {
     const commit::CallTag& tag = call.call.tag;
     uint64_t id = 0;
     for (const uint64_t word :
@@ -62,7 +63,23 @@ HandlerTurns::Handler::Call CallTags::handler_of(const TaggedCall& call) {
         id = (id ^ word) * 0x9E3779B97F4A7C15;
         id ^= id >> 32;
     }
-    return {tag.tid, id | 1, tag.caller.node, call.call.began_us, call.lineage};
+    return {tag.tid, id | 1, tag.caller.node, call.call.began_us, call.lineage, true, name};
+}
+
+void CallTags::send(NodeId to, const Tid& tid, const TurnMessage& message) const {
+    v1::Packet packet;
+    encode(tid, message, *packet.mutable_turns());
+    peers_.send(to, packet);
+}
+
+bool CallTags::on_turns(NodeId from, const v1::Turns& stated) const {
+    const auto read = decode(stated);
+    if (!read) return false;
+    if (const auto* returned = std::get_if<HandlerReturned>(&read->second))
+        turns_.on_returned(from, read->first, *returned);
+    else
+        turns_.on_probe(from, read->first, std::get<DeadlockProbe>(read->second));
+    return true;
 }
 
 Result<Work> CallTags::enter_standing(const NodeLife& caller, uint64_t session) const {
@@ -79,10 +96,11 @@ EarlyVote CallTags::early_vote(const commit::CallTag& call, std::string_view met
     return is_linked ? early_votes_(method) : EarlyVote::off;
 }
 
-std::optional<std::string> CallTags::encode_reply(const commit::ReplyTag& reply) const {
+std::optional<std::string> CallTags::encode_reply(const Tid& tid,
+                                                  const commit::ReplyTag& reply) const {
     Addresses addresses;
     peers_.introduce(reply.reports, addresses);
-    std::string bytes = encode(reply, addresses);
+    std::string bytes = encode(reply, addresses, turns_.keeps_turns(tid));
     if (bytes.size() > kTagBytesMax) return {};
     return bytes;
 }

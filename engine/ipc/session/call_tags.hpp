@@ -23,7 +23,7 @@ inline CallName name_of(const commit::CallTag& tag) {
     return {tag.tid, tag.caller, tag.number};
 }
 
-class CallTags final : private HandlerTurns::Transactions {
+class CallTags final : private HandlerTurns::Host {
   public:
     using EarlyVotes = std::function<EarlyVote(std::string_view method)>;
 
@@ -50,19 +50,22 @@ class CallTags final : private HandlerTurns::Transactions {
     // After a success, call Manager::leave. Errors: as Manager::admit; ended (the session).
     Result<void> admit(const TaggedCall& call) const;
     HandlerTurns& turns() const { return turns_; }
-    static HandlerTurns::Handler::Call handler_of(const TaggedCall& call);
+    static HandlerTurns::Handler::Call handler_of(const TaggedCall& call, std::string_view name);
+    // The session's reader calls it. Returns false if the message is malformed.
+    bool on_turns(NodeId from, const v1::Turns& stated) const;
     // Errors: ended (the session).
     Result<Work> enter_standing(const NodeLife& caller, uint64_t session) const;
     EarlyVote early_vote(const commit::CallTag& call, std::string_view method) const;
-    std::optional<std::string> encode_reply(const commit::ReplyTag& reply) const;
+    std::optional<std::string> encode_reply(const Tid& tid, const commit::ReplyTag& reply) const;
 
   private:
+    NodeId id() const override { return manager_->life().node; }
     bool is_undecided(const Tid& tid) const override { return manager_->is_undecided(tid); }
     std::chrono::milliseconds time_left(const Tid& tid) const override {
         return manager_->time_left(tid);
     }
-    bool has_open_calls(const Tid& tid) const override { return manager_->has_open_calls(tid); }
     void doom(const Tid& tid) const override { manager_->doom(tid); }
+    void send(NodeId to, const Tid& tid, const TurnMessage& message) const override;
 
     Peers& peers_;
     node::Manager* manager_ = nullptr;

@@ -338,6 +338,13 @@ void Peers::hear(const std::shared_ptr<Session>& session, const v1::Packet& pack
         lock.unlock();
         return listener_.on_call_part(*session, packet);
     }
+    if (packet.has_turns()) {
+        const NodeId from = node->second;
+        lock.unlock();
+        if (!listener_.on_turns(from, packet.turns()))
+            session->end("malformed message about turns");
+        return;
+    }
     if (packet.has_evidence() || packet.has_finding())
         return check_restore(session, node->second, packet);
     line->drains |= packet.drains();
@@ -437,6 +444,12 @@ void Peers::send(Letter letter) {
     if (ways_->take_for_later(letter)) return;
     lock.unlock();
     manager_->undelivered(letter.to, letter.message);
+}
+
+void Peers::send(NodeId to, const v1::Packet& packet) {
+    const std::lock_guard lock(mutex_);
+    const Line* const line = line_to(to);
+    if (line != nullptr && line->is_ready && line->known == line->peer) line->session->send(packet);
 }
 
 void Peers::post(Line& line, Letter letter) {

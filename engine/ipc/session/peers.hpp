@@ -64,6 +64,8 @@ class Peers final : public Session::Hearer,
         virtual void on_message(NodeId from, const commit::Message& message) = 0;
         // The packet has a part of a request or of a response.
         virtual void on_call_part(const Session& session, const v1::Packet& packet) = 0;
+        // Returns false if the message is malformed.
+        virtual bool on_turns(NodeId from, const v1::Turns& turns) = 0;
         // An operator has opened the session. It must not call Peers.
         virtual void on_order(const std::shared_ptr<Session>& session,
                               const std::string& order) = 0;
@@ -88,6 +90,8 @@ class Peers final : public Session::Hearer,
     // the direct link the calling thread writes it. On others a thread puts together what goes to
     // one node: so who ends a transaction does not wait until all others are told.
     void send(Letter letter);
+    // The packet is lost unless there is a session.
+    void send(NodeId to, const v1::Packet& packet);
     // Adds where the nodes are that these reports name; and takes what another one says so.
     void introduce(const std::vector<commit::Report>& reports, Addresses& addresses) const;
     void hear_of(Addresses addresses, NodeId from);

@@ -319,6 +319,31 @@ std::optional<node::RestoreCheck::Finding> decode(const v1::Finding& stated) {
     return in.is_right() ? std::optional(std::move(finding)) : std::nullopt;
 }
 
+void encode(const Tid& tid, const TurnMessage& message, v1::Turns& out) {
+    write(*out.mutable_tid(), tid);
+    if (const auto* returned = std::get_if<HandlerReturned>(&message)) {
+        out.set_returned(returned->handler);
+        out.set_heir(returned->heir);
+        return;
+    }
+    const auto& probe = std::get<DeadlockProbe>(message);
+    for (const uint64_t handler : probe.awaited) out.add_awaited(handler);
+    for (const NodeId node : probe.informed) out.add_informed(node.value);
+    out.set_has_found_cycle(probe.has_found_cycle);
+}
+
+std::optional<std::pair<Tid, TurnMessage>> decode(const v1::Turns& stated) {
+    WireReader in;
+    const Tid tid = in.tid(stated.tid());
+    DeadlockProbe probe{
+        {stated.awaited().begin(), stated.awaited().end()}, {}, stated.has_found_cycle()};
+    for (const uint64_t node : stated.informed())
+        probe.informed.push_back({in.below(node, kNodesEnd)});
+    if (!in.is_right()) return {};
+    if (probe.awaited.empty()) return {{tid, HandlerReturned{stated.returned(), stated.heir()}}};
+    return {{tid, std::move(probe)}};
+}
+
 std::string encode(const TaggedCall& tagged) {
     MessageArena arena;
     auto& out = arena.make<v1::Call>();
@@ -360,11 +385,12 @@ std::optional<TaggedCall> decode_call(std::string_view bytes) {
     return tagged;
 }
 
-std::string encode(const commit::ReplyTag& reply, const Addresses& addresses) {
+std::string encode(const commit::ReplyTag& reply, const Addresses& addresses, bool keeps_turns) {
     MessageArena arena;
     auto& out = arena.make<v1::Reply>();
     out.set_settled(reply.settled);
     out.set_needs_relay(reply.needs_relay);
+    out.set_keeps_turns(keeps_turns);
     if (reply.doom) write(*out.mutable_doom(), reply.doom);
     write_all(*out.mutable_reports(), reply.reports);
     encode(addresses, *out.mutable_addresses());
@@ -379,7 +405,7 @@ std::optional<TaggedReply> decode_reply(std::string_view bytes) {
     commit::ReplyTag reply{stated.settled(), in.cause(stated.doom()),
                            in.all<commit::Report>(stated.reports()), stated.needs_relay()};
     if (!in.is_right()) return {};
-    return TaggedReply{std::move(reply), decode(stated.addresses())};
+    return TaggedReply{std::move(reply), decode(stated.addresses()), stated.keeps_turns()};
 }
 
 }  // namespace cinnabar::ipc

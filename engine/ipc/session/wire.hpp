@@ -38,6 +38,7 @@ Addresses decode(const StatedAddresses& stated);
 struct TaggedReply {
     commit::ReplyTag tag;
     Addresses addresses;
+    bool keeps_turns = false;
 };
 
 void encode(const commit::Message& message, v1::Message& out);
@@ -50,13 +51,17 @@ void encode(const node::RestoreCheck::Finding& finding, v1::Finding& out);
 std::optional<node::RestoreCheck::Evidence> decode(const v1::Evidence& stated);
 std::optional<node::RestoreCheck::Finding> decode(const v1::Finding& stated);
 
+void encode(const Tid& tid, const TurnMessage& message, v1::Turns& out);
+std::optional<std::pair<Tid, TurnMessage>> decode(const v1::Turns& stated);
+
 v1::Life encode(const NodeLife& life);
 std::optional<NodeLife> decode(const v1::Life& life);
 
 // As metadata of a call and of its reply.
 std::string encode(const TaggedCall& tagged);
 std::optional<TaggedCall> decode_call(std::string_view bytes);
-std::string encode(const commit::ReplyTag& reply, const Addresses& addresses);
+std::string encode(const commit::ReplyTag& reply, const Addresses& addresses,
+                   bool keeps_turns = false);
 std::optional<TaggedReply> decode_reply(std::string_view bytes);
 
 }  // namespace cinnabar::ipc
