@@ -1,10 +1,10 @@
 #include "waits.hpp"
 
-#include <csignal>
 #include <optional>
 #include <system_error>
 
 #include "arguments.hpp"
+#include "os/thread.hpp"
 
 namespace cinnabar::c {
 
@@ -59,29 +59,12 @@ class Wait {
     std::optional<Pin<Held<bool, kWait>>> pin_;
 };
 
-// A thread that is started while this exists does not receive the program's signals.
-class SignalsBlocked {
-  public:
-    SignalsBlocked() {
-        sigset_t blocked;
-        sigfillset(&blocked);
-        for (const int fault : {SIGBUS, SIGSEGV, SIGILL, SIGFPE}) sigdelset(&blocked, fault);
-        ::pthread_sigmask(SIG_BLOCK, &blocked, &before_);
-    }
-    SignalsBlocked(const SignalsBlocked&) = delete;
-    SignalsBlocked& operator=(const SignalsBlocked&) = delete;
-    ~SignalsBlocked() { ::pthread_sigmask(SIG_SETMASK, &before_, nullptr); }
-
-  private:
-    sigset_t before_ = {};
-};
-
 }  // namespace
 
 void wait_in_thread(const void* owner, std::function<int32_t()> wait, cnb_completion done,
                     void* context) {
     given(done, "done");
-    const SignalsBlocked meanwhile;
+    const os::NoSignals inherited;
     try {
         std::thread([=, state = std::make_unique<Wait>(owner), wait = std::move(wait)] {
             state->complete(wait(), done, context);

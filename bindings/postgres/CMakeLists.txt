@@ -10,7 +10,8 @@ add_library(cinnabar::postgres ALIAS cinnabar_postgres)
 set_target_properties(cinnabar_postgres PROPERTIES EXPORT_NAME postgres
                       POSITION_INDEPENDENT_CODE ON UNITY_BUILD_BATCH_SIZE 0)
 target_include_directories(cinnabar_postgres
-    PUBLIC $<BUILD_INTERFACE:${CMAKE_CURRENT_SOURCE_DIR}/include> PRIVATE ..)
+    PUBLIC $<BUILD_INTERFACE:${CMAKE_CURRENT_SOURCE_DIR}/include>
+    PRIVATE .. ${cinnabar_SOURCE_DIR}/engine)
 target_link_libraries(cinnabar_postgres
     PUBLIC cinnabar::services
     PRIVATE $<BUILD_INTERFACE:cinnabar_flags> PkgConfig::LIBPQ Threads::Threads)

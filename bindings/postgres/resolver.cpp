@@ -4,6 +4,8 @@
 #include <system_error>
 #include <utility>
 
+#include "os/thread.hpp"
+
 namespace cinnabar::postgres {
 
 namespace {
@@ -47,6 +49,7 @@ Resolver::Resolver(Node& node, const Names& names, Ledger& ledger, SessionPool& 
 Result<void> Resolver::start(std::unique_ptr<Session> session) {
     session_ = std::move(session);
     try {
+        const os::NoSignals inherited;
         thread_ = std::thread([this] { run(); });
     } catch (const std::system_error& error) {
         return fail(Errc::no_resource, std::string("cannot start a thread: ") + error.what());

@@ -12,6 +12,7 @@ Python_add_library(cinnabar_python MODULE WITH_SOABI
 set_target_properties(cinnabar_python PROPERTIES OUTPUT_NAME _native UNITY_BUILD ON
     CXX_VISIBILITY_PRESET hidden LIBRARY_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR}/cinnabar_log)
 target_link_libraries(cinnabar_python PRIVATE cinnabar_c_static pybind11::headers cinnabar_flags)
+target_include_directories(cinnabar_python PRIVATE ${cinnabar_SOURCE_DIR}/engine)
 if(TARGET cinnabar_crash_directory)
     target_sources(cinnabar_python PRIVATE native/crash_directory.cpp)
     set_source_files_properties(native/crash_directory.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)

@@ -8,6 +8,8 @@
 #include <thread>
 #include <vector>
 
+#include "os/thread.hpp"
+
 namespace cinnabar::log {
 
 namespace {
@@ -37,7 +39,10 @@ void parallel_for(size_t count, const std::function<void(size_t)>& piece) {
     const size_t threads = std::min({count, usable_cores(), kRecoveryThreadsMax});
     std::vector<std::thread> helpers;
     try {
-        while (helpers.size() + 1 < threads) helpers.emplace_back(work);
+        while (helpers.size() + 1 < threads) {
+            const os::NoSignals inherited;
+            helpers.emplace_back(work);
+        }
     } catch (const std::exception&) {
         // The system has no further thread, so the others do its share.
     }

@@ -4,6 +4,8 @@
 #include <exception>
 #include <utility>
 
+#include "os/thread.hpp"
+
 namespace cinnabar::node {
 
 namespace {
@@ -15,6 +17,7 @@ constexpr size_t kMore = 10;
 }  // namespace
 
 Threads::Threads() {
+    const os::NoSignals inherited;
     threads_.emplace_back([this] { work(); });
     try {
         clock_ = std::thread([this] { watch_clock(); });
@@ -63,6 +66,7 @@ void Threads::add_due() {
 void Threads::add_thread() {
     if (threads_.size() >= threads_max_) return earlier_.notify_one();
     try {
+        const os::NoSignals inherited;
         threads_.emplace_back([this] { work(); });
     } catch (const std::exception&) {  // the system has none
         earlier_.notify_one();

@@ -1,22 +1,22 @@
 #include "os/thread.hpp"
 
-#include <csignal>
 #include <utility>
 
 #include "base/refused_resource.hpp"
 
 namespace cinnabar::os {
 
-Result<std::thread> start_thread(std::function<void()> body) {
+NoSignals::NoSignals() {
     sigset_t all;
-    sigset_t before;
     sigfillset(&all);
     for (const int own : {SIGBUS, SIGSEGV, SIGILL, SIGFPE}) sigdelset(&all, own);
-    ::pthread_sigmask(SIG_BLOCK, &all, &before);
-    auto started = catch_refusal(
-        "start a thread", [&]() -> Result<std::thread> { return std::thread(std::move(body)); });
-    ::pthread_sigmask(SIG_SETMASK, &before, nullptr);
-    return started;
+    ::pthread_sigmask(SIG_BLOCK, &all, &before_);
+}
+
+Result<std::thread> start_thread(std::function<void()> body) {
+    const NoSignals inherited;
+    return catch_refusal("start a thread",
+                         [&]() -> Result<std::thread> { return std::thread(std::move(body)); });
 }
 
 void SideThread::run_both(const std::function<void()>& here, const std::function<void()>& beside) {

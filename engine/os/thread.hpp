@@ -4,6 +4,7 @@
 #include <pthread.h>
 
 #include <condition_variable>
+#include <csignal>
 #include <functional>
 #include <mutex>
 #include <thread>
@@ -11,6 +12,18 @@
 #include "cinnabar/result.hpp"
 
 namespace cinnabar::os {
+
+// While it exists, the thread blocks the program's signals. Threads that it starts keep that mask.
+class NoSignals {
+  public:
+    NoSignals();
+    NoSignals(const NoSignals&) = delete;
+    NoSignals& operator=(const NoSignals&) = delete;
+    ~NoSignals() { ::pthread_sigmask(SIG_SETMASK, &before_, nullptr); }
+
+  private:
+    sigset_t before_ = {};
+};
 
 // The program's signals are not delivered to the new thread. Errors: no_resource, no_memory.
 Result<std::thread> start_thread(std::function<void()> body);

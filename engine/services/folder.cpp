@@ -13,6 +13,7 @@
 #include <system_error>
 
 #include "os/error.hpp"
+#include "os/thread.hpp"
 
 namespace cinnabar::services {
 
@@ -148,8 +149,10 @@ void sync_all(const std::vector<OpenFile>& files) {
     };
     // With the default policy, a task is deferred if no thread can be started.
     std::vector<std::future<void>> helpers;
-    while (helpers.size() + 1 < std::min(kThreadsMax, files.size() / kFilesPerThreadMin))
+    while (helpers.size() + 1 < std::min(kThreadsMax, files.size() / kFilesPerThreadMin)) {
+        const os::NoSignals inherited;
         helpers.push_back(std::async(work));
+    }
     work();
     for (std::future<void>& helper : helpers) helper.get();
 }
