@@ -34,12 +34,12 @@ if(CINNABAR_INSTALL)
 endif()
 
 # libcinnabar_rpc.so.0 is all of that, with calls between nodes and PostgreSQL.
-if(NOT TARGET cinnabar_ipc)
+if(NOT TARGET cinnabar_rpc)
     return()
 endif()
 add_library(cinnabar_c_rpc_objects OBJECT rpc.cpp)
 set_target_properties(cinnabar_c_rpc_objects PROPERTIES POSITION_INDEPENDENT_CODE ON)
-target_link_libraries(cinnabar_c_rpc_objects PUBLIC cinnabar_handles cinnabar::ipc
+target_link_libraries(cinnabar_c_rpc_objects PUBLIC cinnabar_handles cinnabar::rpc
                       PRIVATE cinnabar_flags)
 if(TARGET cinnabar_postgres)
     target_sources(cinnabar_c_rpc_objects PRIVATE postgres.cpp)
@@ -57,6 +57,12 @@ target_link_libraries(cinnabar_c_rpc
 target_link_options(cinnabar_c_rpc PRIVATE LINKER:--as-needed)
 cinnabar_shows(cinnabar_c_rpc cinnabar.map)
 cinnabar_shows(cinnabar_c_rpc cinnabar_rpc.map)
+cinnabar_grpc_plugin(cinnabar_c_grpc cinnabar_c_rpc ${CMAKE_CURRENT_BINARY_DIR}
+                     cinnabar/grpc-${PROJECT_VERSION}.so)
+if(CINNABAR_INSTALL AND TARGET cinnabar_c_grpc)
+    install(TARGETS cinnabar_c_grpc LIBRARY DESTINATION ${CMAKE_INSTALL_LIBDIR}/cinnabar
+            COMPONENT rpc)
+endif()
 
 if(CINNABAR_INSTALL)
     install(FILES include/cinnabar_rpc.h DESTINATION ${CMAKE_INSTALL_INCLUDEDIR})

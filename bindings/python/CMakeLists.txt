@@ -38,14 +38,19 @@ if(TARGET cinnabar_c_rpc_objects)
         add_dependencies(cinnabar_python_plugin cinnabar_postgres)
     endif()
     target_link_libraries(cinnabar_python_plugin
-        PRIVATE $<TARGET_FILE:cinnabar_ipc> PkgConfig::GRPC)
-    add_dependencies(cinnabar_python_plugin cinnabar_ipc cinnabar_python)
+        PRIVATE $<TARGET_FILE:cinnabar_rpc> PkgConfig::CINNABAR_RPC)
+    add_dependencies(cinnabar_python_plugin cinnabar_rpc cinnabar_python)
     # As a library, CMake would look for the module by a name that begins with "lib".
     target_link_options(cinnabar_python_plugin PRIVATE LINKER:--no-as-needed
         $<TARGET_FILE:cinnabar_python> LINKER:--as-needed,--allow-shlib-undefined)
     set_property(TARGET cinnabar_python_plugin PROPERTY LINK_DEPENDS $<TARGET_FILE:cinnabar_python>)
     cinnabar_shows(cinnabar_python_plugin native/plugin.map)
     set(plugin cinnabar_python_plugin)
+    cinnabar_grpc_plugin(cinnabar_python_grpc ${plugin} ${CMAKE_CURRENT_BINARY_DIR}/cinnabar_log
+                         _grpc_plugin.so)
+    if(TARGET cinnabar_python_grpc)
+        list(APPEND plugin cinnabar_python_grpc)
+    endif()
 endif()
 add_custom_target(cinnabar_python_package)
 add_dependencies(cinnabar_python_package cinnabar_python ${plugin})

@@ -27,7 +27,7 @@ class BuildWithCMake(build_ext):
         module = pathlib.Path(self.get_ext_fullpath(extension.name))
         module.parent.mkdir(parents=True, exist_ok=True)
         built = pathlib.Path(self.build_temp, "bindings/python/cinnabar_log")
-        for file in built / module.name, *built.glob("_rpc_plugin.so"):
+        for file in built / module.name, *built.glob("_*_plugin.so"):
             shutil.copy(file, module.parent)
 
 

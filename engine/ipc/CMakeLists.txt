@@ -1,36 +1,74 @@
-# Calls between nodes, over gRPC, the direct link and UCX.
+# Calls between nodes. cinnabar::rpc has the direct and UCX links, and cinnabar::ipc adds
+# gRPC, which etcd needs too. Each of the two archives is complete.
+if(NOT CINNABAR_WITH_RPC)
+    return()
+endif()
+
+function(ipc_objects NAME)
+    add_library(${NAME} OBJECT ${ARGN})
+    set_target_properties(${NAME} PROPERTIES POSITION_INDEPENDENT_CODE ON UNITY_BUILD_BATCH_SIZE 20)
+    target_include_directories(${NAME} PRIVATE ${cinnabar_SOURCE_DIR}/engine include)
+    target_link_libraries(${NAME} PRIVATE cinnabar::node cinnabar_flags cinnabar_rpc_proto)
+endfunction()
+
+cinnabar_proto(cinnabar_rpc_proto ${cinnabar_SOURCE_DIR}/engine
+    MESSAGES ipc/peer.proto ipc/operator.proto)
+cinnabar_proto(cinnabar_etcd_proto ${cinnabar_SOURCE_DIR}/engine MESSAGES ipc/etcd.proto)
+# The plug-in with gRPC has a copy of these.
+ipc_objects(cinnabar_rpc_basics
+    headroom.cpp direct/socket_file.cpp session/address.cpp
+    tls/certificate_watcher.cpp tls/pem_files.cpp tls/trust.cpp)
+ipc_objects(cinnabar_rpc_objects
+    connected.cpp grpc_host.cpp rpc_node.cpp
+    session/address_book.cpp session/call_client.cpp session/call_parts.cpp
+    session/call_server.cpp session/call_tags.cpp session/hand_overs.cpp session/orders.cpp
+    session/outbox.cpp session/packet_stream.cpp session/peers.cpp
+    session/session_calls.cpp session/ways.cpp session/wire.cpp
+    direct/carrier.cpp direct/connection.cpp direct/dispatcher.cpp
+    direct/connector.cpp direct/direct_link.cpp direct/direct_orders.cpp
+    etcd/etcd_client.cpp etcd/etcd_quota.cpp etcd/etcd_register.cpp etcd/register_driver.cpp
+    etcd/registration.cpp
+    relay/relay.cpp relay/route.cpp relay/tunnel.cpp tls/seal.cpp ucx/ucx_control.cpp)
+add_dependencies(cinnabar_rpc_objects cinnabar_etcd_proto_sources)
+target_include_directories(cinnabar_rpc_objects SYSTEM PRIVATE ${CINNABAR_ASIO_DIR})
+if(CINNABAR_WITH_UCX)
+    target_sources(cinnabar_rpc_objects PRIVATE ucx/ucx_context.cpp ucx/ucx_library.cpp)
+    target_include_directories(cinnabar_rpc_objects SYSTEM PRIVATE ${CINNABAR_UCX_DIR})
+else()
+    target_sources(cinnabar_rpc_objects PRIVATE ucx/ucx_absent.cpp)
+endif()
+set(objects $<TARGET_OBJECTS:cinnabar_rpc_objects> $<TARGET_OBJECTS:cinnabar_rpc_basics>
+            $<TARGET_OBJECTS:cinnabar_rpc_proto> $<TARGET_OBJECTS:cinnabar_etcd_proto>)
+
+# -lcinnabar_rpc is the library for C.
+add_library(cinnabar_rpc STATIC grpc_absent.cpp ${objects})
+add_library(cinnabar::rpc ALIAS cinnabar_rpc)
+set_target_properties(cinnabar_rpc PROPERTIES EXPORT_NAME rpc OUTPUT_NAME cinnabar_rpcxx
+                      POSITION_INDEPENDENT_CODE ON)
+target_include_directories(cinnabar_rpc PRIVATE ${cinnabar_SOURCE_DIR}/engine
+    PUBLIC $<BUILD_INTERFACE:${CMAKE_CURRENT_SOURCE_DIR}/include>)
+target_include_directories(cinnabar_rpc SYSTEM PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/generated)
+target_link_libraries(cinnabar_rpc PUBLIC cinnabar::node
+                      PRIVATE $<BUILD_INTERFACE:cinnabar_flags> PkgConfig::CINNABAR_RPC)
 if(NOT CINNABAR_WITH_GRPC)
     return()
 endif()
+
 cinnabar_proto(cinnabar_ipc_proto ${cinnabar_SOURCE_DIR}/engine
-    ipc/peer.proto ipc/operator.proto ipc/etcd.proto)
+    SERVICES ipc/peer.proto ipc/operator.proto)
+add_dependencies(cinnabar_ipc_proto cinnabar_rpc_proto_sources cinnabar_etcd_proto_sources)
+ipc_objects(cinnabar_grpc_objects
+    grpc/calls.cpp grpc/credentials.cpp grpc/etcd_channel.cpp grpc/grpc_link.cpp
+    grpc/grpc_session.cpp grpc/module.cpp grpc/status.cpp)
+target_link_libraries(cinnabar_grpc_objects PRIVATE cinnabar_ipc_proto)
 cinnabar_room(ipc
-    SOURCES connected.cpp headroom.cpp rpc_node.cpp
-            direct/carrier.cpp direct/connection.cpp direct/direct_link.cpp
-            direct/direct_orders.cpp direct/dispatcher.cpp
-            etcd/etcd_client.cpp etcd/etcd_quota.cpp etcd/etcd_register.cpp
-            etcd/register_driver.cpp etcd/registration.cpp
-            grpc/calls.cpp grpc/grpc.cpp grpc/grpc_link.cpp grpc/grpc_session.cpp grpc/operator.cpp
-            relay/relay.cpp relay/route.cpp relay/tunnel.cpp
-            session/address.cpp session/address_book.cpp session/call_client.cpp
-            session/call_parts.cpp session/call_server.cpp session/call_tags.cpp
-            session/hand_overs.cpp session/orders.cpp session/outbox.cpp session/packet_stream.cpp
-            session/peers.cpp session/session_calls.cpp session/ways.cpp session/wire.cpp
-            tls/certificate_watcher.cpp tls/pem_files.cpp tls/seal.cpp tls/trust.cpp
-            ucx/ucx_control.cpp
-            $<TARGET_OBJECTS:cinnabar_ipc_proto>
+    SOURCES grpc/grpc.cpp grpc/linked.cpp grpc/operator.cpp ${objects}
+            $<TARGET_OBJECTS:cinnabar_grpc_objects> $<TARGET_OBJECTS:cinnabar_ipc_proto>
     USES node
     LIBRARIES PkgConfig::GRPC)
-if(CINNABAR_WITH_UCX)
-    target_sources(cinnabar_ipc PRIVATE ucx/ucx_context.cpp ucx/ucx_library.cpp)
-    target_include_directories(cinnabar_ipc SYSTEM PRIVATE ${CINNABAR_UCX_DIR})
-else()
-    target_sources(cinnabar_ipc PRIVATE ucx/ucx_absent.cpp)
-endif()
-# Its public header names gRPC, whose headers take longer to compile than all of the room.
-target_link_libraries(cinnabar_ipc INTERFACE PkgConfig::GRPC)
-set_target_properties(cinnabar_ipc PROPERTIES UNITY_BUILD_BATCH_SIZE 0)
+# A program that also links cinnabar::rpc may take load_grpc() from there.
+set_source_files_properties(grpc/linked.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+target_link_libraries(cinnabar_ipc INTERFACE PkgConfig::GRPC)  # Its public header names gRPC.
 target_include_directories(cinnabar_ipc
     PUBLIC $<BUILD_INTERFACE:${CMAKE_CURRENT_SOURCE_DIR}/include>)
-target_include_directories(cinnabar_ipc SYSTEM PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/generated
-                                                       ${CINNABAR_ASIO_DIR})
+target_include_directories(cinnabar_ipc SYSTEM PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/generated)

@@ -6,7 +6,6 @@
 #include "base/refused_resource.hpp"
 #include "ipc/direct/direct_orders.hpp"
 #include "ipc/etcd/registration.hpp"
-#include "ipc/headroom.hpp"
 #include "ipc/session/address.hpp"
 
 namespace cinnabar::ipc {
@@ -21,25 +20,20 @@ constexpr const char* kJoinMethod = "cinnabar.join";
 // --- Opening and closing ------------------------------------------------------------------------
 
 Connected::Connected(const RpcOptions& options, Trust trust, std::unique_ptr<RegisterDriver> driver)
-    : register_(std::move(driver)),
+    : options_(options),
+      register_(std::move(driver)),
       trust_(std::move(trust)),
-      peers_(std::make_shared<Peers>(
-          options,
-          [this](const std::string& address) {
-              return is_direct(address) ? direct_->dialer(address) : grpc_.dialer(address);
-          },
-          trust_, static_cast<Peers::Listener&>(*this))),
+      peers_(std::make_shared<Peers>(options, std::bind_front(&Connected::dialer, this), trust_,
+                                     static_cast<Peers::Listener&>(*this))),
       tags_(*peers_),
       calls_(*peers_, tags_, options.payload_bytes_max,
-             [this](auto handler) { direct_->run_handler(std::move(handler)); }),
-      grpc_(options, *peers_, tags_, trust_) {
+             [this](auto handler) { direct_->run_handler(std::move(handler)); }) {
     (void)calls_.server().add_handler(kJoinMethod, [](const RpcRequest&) { return std::string(); });
 }
 
 Result<std::unique_ptr<Connected>> Connected::open(const RpcOptions& calls, NodeId self,
                                                    const NodeOptions& options,
                                                    const OpenManager& open_manager) {
-    if (auto enough = check_headroom(); !enough) return fail(std::move(enough.error()));
     return catch_refusal("open the node", [&]() -> Result<std::unique_ptr<Connected>> {
         auto trust = Trust::make(calls, options.on_notice);
         if (!trust) return fail(std::move(trust.error()));
@@ -55,12 +49,51 @@ Result<std::unique_ptr<Connected>> Connected::open(const RpcOptions& calls, Node
         parts->direct_ = std::move(*direct);
         if (std::ranges::any_of(calls.peers, is_ucx))
             if (auto usable = parts->direct_->check_ucx(); !usable) return fail(usable.error());
+        if (!std::ranges::all_of(calls.peers, is_direct))
+            if (auto usable = parts->grpc(); !usable) return fail(usable.error());
         auto manager = open_manager(parts->surroundings(calls), parts->trust_);
         if (!manager) return fail(std::move(manager.error()));
         if (auto begun = parts->begin(std::move(*manager), calls, options.restored); !begun)
             return fail(std::move(begun.error()));
         return parts;
     });
+}
+
+Result<GrpcLink*> Connected::grpc() {
+    if (GrpcLink* const link = grpc_) return link;
+    const std::lock_guard lock(grpc_mutex_);
+    if (grpc_owner_) return grpc_owner_.get();
+    return load_grpc()
+        .and_then([&](const GrpcModule* module) {
+            return module->make_link(options_, grpc_host_, trust_);
+        })
+        .map([&](std::unique_ptr<GrpcLink> link) {
+            grpc_owner_ = std::move(link);
+            return grpc_ = grpc_owner_.get();
+        });
+}
+
+// A node may learn a gRPC address from others. If it cannot start gRPC, a relay takes the session.
+std::unique_ptr<Dialer> Connected::dialer(const std::string& address) {
+    class GrpcDialer final : public Dialer {
+      public:
+        GrpcDialer(Connected& node, std::string address)
+            : node_(node), address_(std::move(address)) {}
+        std::shared_ptr<Session> open(Session::Hearer& hearer) override {
+            const auto link = node_.grpc();
+            if (!link) return node_.direct_->failed_session(hearer, link.error().message);
+            if (!dialer_) dialer_ = (*link)->dialer(address_);
+            return dialer_->open(hearer);
+        }
+        bool is_in_use() const override { return dialer_ && dialer_->is_in_use(); }
+
+      private:
+        Connected& node_;
+        const std::string address_;
+        std::unique_ptr<Dialer> dialer_;
+    };
+    if (is_direct(address)) return direct_->dialer(address);
+    return std::make_unique<GrpcDialer>(*this, address);
 }
 
 node::Surroundings Connected::surroundings(const RpcOptions& options) {
@@ -105,11 +138,11 @@ CallTags::EarlyVotes Connected::early_votes(const RpcOptions& options) const {
 Connected::~Connected() {
     if (!node_) return;
     hand_overs_.close();
-    grpc_.calls().close();
+    if (GrpcLink* const link = grpc_) link->stop_voting();
     calls_.server().close();
     manager_->acks().flush();
     peers_->close();
-    grpc_.stop_serving();
+    if (GrpcLink* const link = grpc_) link->stop_serving();
     calls_.server().await_handlers();
     direct_.reset();
     if (register_) register_->close();
@@ -120,11 +153,9 @@ Connected::~Connected() {
 
 Result<int> Connected::serve(const std::string& address) {
     if (auto own = check_process(); !own) return fail(std::move(own.error()));
-    if (!is_direct(address)) {
-        grpc::ServerBuilder builder;
-        return grpc_.serve(builder, address, *node_);
-    }
     if (auto right = trust_.check_address(address); !right) return fail(right.error());
+    if (!is_direct(address))
+        return grpc().and_then([&](GrpcLink* link) { return link->serve(address); });
     peers_->serves();
     return direct_->listen(address, *peers_, [this](const Error& error) {
         manager_->admission().refuse(error.code == Errc::permission   ? node::Refused::identity
@@ -156,7 +187,7 @@ Result<Transaction> Connected::begin_at(const std::string& coordinator, RpcNode:
             ? calls_.start(coordinator, kJoinMethod, {}, {}).and_then([](const auto& call) {
                   return call->wait().map([](const std::string&) {});
               })
-            : grpc_.join(coordinator);
+            : grpc_.load()->join(coordinator);
     if (joined) return transaction;
     return fail(joined.error().code == Errc::over_limit ? Errc::over_limit : Errc::unavailable,
                 joined.error().message);
@@ -180,7 +211,8 @@ void Connected::send(NodeId to, const commit::Message& message, uint64_t key) {
 }
 
 void Connected::reply(const commit::CallTag& call, const commit::ReplyTag& tag) {
-    if (!calls_.server().reply(call, tag)) grpc_.calls().reply(call, tag);
+    if (calls_.server().reply(call, tag)) return;
+    if (GrpcLink* const link = grpc_) link->reply(call, tag);
 }
 
 void Connected::on_order(const std::shared_ptr<Session>& session, const std::string& order) {

@@ -2,13 +2,15 @@
 // other, and closes them in order. RpcNode and GrpcNode are its public interfaces.
 #pragma once
 
+#include <atomic>
 #include <functional>
 #include <memory>
+#include <mutex>
 #include <string>
 
 #include "ipc/direct/direct_link.hpp"
 #include "ipc/etcd/register_driver.hpp"
-#include "ipc/grpc/grpc_link.hpp"
+#include "ipc/grpc_host.hpp"
 #include "ipc/session/hand_overs.hpp"
 #include "ipc/session/session_calls.hpp"
 
@@ -29,7 +31,8 @@ class Connected final : private node::Transport, private Peers::Listener {
     Result<void> check_process() const { return tags_.check_process(); }
     const Peers& peers() const { return *peers_; }
     SessionCalls& calls() { return calls_; }
-    GrpcLink& grpc() { return grpc_; }
+    // Starts the link at the first call. Errors: as load_grpc and GrpcModule.
+    Result<GrpcLink*> grpc();
 
     // As RpcNode.
     Result<int> serve(const std::string& address);
@@ -41,6 +44,7 @@ class Connected final : private node::Transport, private Peers::Listener {
     node::Surroundings surroundings(const RpcOptions& options);
     Result<void> begin(std::unique_ptr<node::Manager> manager, const RpcOptions& options,
                        bool is_restored);
+    std::unique_ptr<Dialer> dialer(const std::string& address);
     CallTags::EarlyVotes early_votes(const RpcOptions& options) const;
     Result<void> check_configured(const std::string& address) const;
 
@@ -72,6 +76,7 @@ class Connected final : private node::Transport, private Peers::Listener {
         calls_.on_session_end(session, why);
     }
 
+    const RpcOptions options_;
     const std::unique_ptr<RegisterDriver> register_;  // It is null without etcd.
     const Trust trust_;
     Secrets keys_;
@@ -79,7 +84,10 @@ class Connected final : private node::Transport, private Peers::Listener {
     const std::shared_ptr<Peers> peers_;
     CallTags tags_;
     SessionCalls calls_;
-    GrpcLink grpc_;
+    NodeForGrpc grpc_host_{*peers_, tags_, trust_, node_};
+    std::mutex grpc_mutex_;  // It is held while the link starts.
+    std::unique_ptr<GrpcLink> grpc_owner_;
+    std::atomic<GrpcLink*> grpc_ = nullptr;
     std::unique_ptr<DirectLink> direct_;
     std::unique_ptr<Node> node_;
     node::Manager* manager_ = nullptr;

@@ -9,6 +9,7 @@
 
 #include "base/refused_resource.hpp"
 #include "os/file.hpp"
+#include "os/thread.hpp"
 
 namespace cinnabar::ipc {
 
@@ -22,6 +23,7 @@ constexpr size_t kDescriptorsAtStart = 24;
 void try_threads() {
     const unsigned wanted =
         kFixedThreads + std::min(2 * std::thread::hardware_concurrency(), kThreadsForCoresMax);
+    const os::NoSignals inherited;
     std::mutex gate;
     std::vector<std::jthread> started;
     const std::lock_guard closed(gate);  // It opens before the threads are joined.

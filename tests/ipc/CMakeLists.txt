@@ -1,9 +1,32 @@
 # Nodes that call each other, in one process.
+if(NOT TARGET cinnabar_rpc)
+    return()
+endif()
+# These cases include the gRPC link if the build has it.
+set(library rpc)
+if(TARGET cinnabar_ipc)
+    set(library ipc)
+endif()
+cinnabar_test(rpc SOURCES links_test.cpp parallel_calls_test.cpp restore_test.cpp rpc_test.cpp
+              LIBRARIES ${library} services cinnabar_rpc_proto UNOPTIMISED)
+target_include_directories(test_rpc SYSTEM PRIVATE ${CINNABAR_ASIO_DIR})
+target_compile_definitions(test_rpc PRIVATE CINNABAR_WITH_UCX=$<BOOL:${CINNABAR_WITH_UCX}>
+                           CINNABAR_WITH_GRPC=$<TARGET_EXISTS:cinnabar_ipc>)
+
 if(NOT TARGET cinnabar_ipc)
     return()
 endif()
 cinnabar_proto(cinnabar_bank_proto ${CMAKE_CURRENT_SOURCE_DIR} bank.proto)
 target_link_libraries(cinnabar_bank_proto PUBLIC cinnabar_unoptimised)
+
+# The fuzz test needs reflection, which the engine's generated code lacks.
+file(READ ${cinnabar_SOURCE_DIR}/engine/ipc/peer.proto text)
+string(REGEX REPLACE "package [^;]*;\noption [^;]*;" "package cinnabar.reflected;" text "${text}")
+file(CONFIGURE OUTPUT reflected.proto CONTENT "${text}" @ONLY)
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS
+             ${cinnabar_SOURCE_DIR}/engine/ipc/peer.proto)
+cinnabar_proto(cinnabar_reflected_proto ${CMAKE_CURRENT_BINARY_DIR} MESSAGES reflected.proto)
+target_link_libraries(cinnabar_reflected_proto PUBLIC cinnabar_unoptimised)
 
 # branches.hpp, and what it needs.
 add_library(cinnabar_branches INTERFACE)
@@ -16,9 +39,9 @@ target_include_directories(cinnabar_branches INTERFACE
 cinnabar_test(ipc SOURCES calls_test.cpp clients_test.cpp fuzz_test.cpp handshake_test.cpp
                           peers_test.cpp relay_test.cpp settings_test.cpp trust_test.cpp
                           ways_test.cpp duplicate_id_test.cpp hand_over_test.cpp deadlock_test.cpp
-                          rpc_test.cpp parallel_calls_test.cpp restore_test.cpp
-              LIBRARIES ipc services cinnabar_branches cinnabar_ipc_proto UNOPTIMISED)
-target_compile_definitions(test_ipc PRIVATE CINNABAR_WITH_UCX=$<BOOL:${CINNABAR_WITH_UCX}>)
+                          grpc_turns_test.cpp
+              LIBRARIES ipc services cinnabar_branches cinnabar_ipc_proto cinnabar_reflected_proto
+              UNOPTIMISED)
 
 # The other cases use gRPC's own calls, or speak to its port.
 set(on_any_link

@@ -14,17 +14,10 @@
 #include <vector>
 
 #include "bank.grpc.pb.h"
+#include "basics.hpp"
 #include "cinnabar/grpc.hpp"
-#include "fixture.hpp"
 
 namespace cinnabar::ipc_test {
-
-using node_test::Accounts;
-using node_test::code_of;
-using node_test::must;
-using node_test::number_from;
-using node_test::soon;
-using std::chrono::milliseconds;
 
 // The account in which an owner counts its transactions; money is in account 1.
 inline constexpr uint32_t kTransfers = 2;
@@ -35,10 +28,6 @@ inline bool is_link(std::string_view name) {
 }
 inline bool is_direct() {
     return is_link("direct") || is_link("ucx");
-}
-
-inline bool is_soon_idle(Node& node) {
-    return soon([&] { return node.transactions().empty(); });
 }
 
 // Adds to an account there, and lets that node call the next one, and so on. The call belongs to

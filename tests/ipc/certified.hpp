@@ -6,20 +6,21 @@
 #include <string>
 #include <thread>
 
-#include "branches.hpp"
+#include "basics.hpp"
 
 namespace cinnabar::ipc_test {
 
-class CertifiedTest : public IpcTest {
+template <class Base>
+class Certified : public Base {
   protected:
     void SetUp() override {
-        IpcTest::SetUp();
+        Base::SetUp();
         make_authority("authority");
     }
 
     void run(const std::string& command) const {
         const std::string quiet =
-            "cd '" + folder_.string() + "' && openssl " + command + " 2>>said";
+            "cd '" + this->folder_.string() + "' && openssl " + command + " 2>>said";
         ASSERT_EQ(std::system(quiet.c_str()), 0) << quiet;
     }
     void make_authority(const std::string& name) const {
@@ -31,7 +32,7 @@ class CertifiedTest : public IpcTest {
                       const std::string& authority = "authority", int days = 2) const {
         run("req -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -subj /CN=" + file +
             " -keyout " + file + ".key -out " + file + ".csr");
-        std::ofstream(folder_ / (file + ".ext"))
+        std::ofstream(this->folder_ / (file + ".ext"))
             << "subjectAltName=URI:cinnabar://" << name << ",DNS:localhost\n";
         // OpenSSL 3.5 refuses a negative number of days. With none, the certificate is valid only
         // in the present second.
@@ -41,7 +42,7 @@ class CertifiedTest : public IpcTest {
         if (days == 0) std::this_thread::sleep_for(std::chrono::milliseconds(1100));
         return {file_at("authority.pem"), file_at(file + ".pem"), file_at(file + ".key")};
     }
-    std::string file_at(const std::string& name) const { return (folder_ / name).string(); }
+    std::string file_at(const std::string& name) const { return (this->folder_ / name).string(); }
 };
 
 }  // namespace cinnabar::ipc_test

@@ -3,6 +3,7 @@
 #include <atomic>
 #include <thread>
 
+#include "branches.hpp"
 #include "certified.hpp"
 #include "cinnabar/copy.hpp"
 #include "etcd_server.hpp"
@@ -11,7 +12,7 @@
 namespace cinnabar::ipc_test {
 namespace {
 
-class WithEtcd : public CertifiedTest {
+class WithEtcd : public Certified<IpcTest> {
   protected:
     void start_etcd(size_t members = 1) {
         etcd_.emplace(members);
@@ -142,7 +143,7 @@ class WithEtcd : public CertifiedTest {
     void TearDown() override {
         abandoned_.reset(), idle_owner_.reset();
         one_.reset(), two_.reset(), three_.reset();
-        CertifiedTest::TearDown();
+        Certified::TearDown();
     }
 
     std::optional<EtcdCluster> etcd_;

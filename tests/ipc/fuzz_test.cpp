@@ -7,6 +7,7 @@
 #include "commit/describe.hpp"
 #include "ipc/session/wire.hpp"
 #include "node/opening.hpp"
+#include "reflected.pb.h"
 
 namespace cinnabar::ipc_test {
 namespace {
@@ -69,22 +70,23 @@ class Babbler {
 class Fuzz : public node_test::NodeTest {
   protected:
     void hear_call(node::Manager& manager, Accounts& accounts, Babbler& babbler) {
-        const auto call = ipc::decode_call(babbler.say<v1::Call>());
+        const auto call = ipc::decode_call(babbler.say<reflected::Call>());
         // No session speaks for this node itself.
         if (!call || call->call.tag.caller.node == NodeId{1} || !manager.admit(call->call)) return;
         ++calls_;
         const Tid& tid = call->call.tag.tid;
         (void)accounts.add(tid, 1, 1);
         if (const auto made = manager.make_call(tid, {{2}, 1}, true)) {
-            const auto reply = ipc::decode_reply(babbler.say<v1::Reply>());
+            const auto reply = ipc::decode_reply(babbler.say<reflected::Reply>());
             manager.call_returned(made->tag, reply ? reply->tag : commit::ReplyTag{});
         }
         manager.leave(call->call.tag, static_cast<EarlyVote>(babbler.below(3)));
     }
     void hear_message(node::Manager& manager, Babbler& babbler) {
         v1::Message stated, again;
-        const auto message =
-            stated.ParseFromString(babbler.say<v1::Message>()) ? ipc::decode(stated) : std::nullopt;
+        const auto message = stated.ParseFromString(babbler.say<reflected::Message>())
+                                 ? ipc::decode(stated)
+                                 : std::nullopt;
         ++(message ? messages_ : refused_);
         if (!message) return;
         ipc::encode(*message, again);

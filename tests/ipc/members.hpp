@@ -4,7 +4,7 @@
 #include <deque>
 #include <future>
 
-#include "branches.hpp"
+#include "basics.hpp"
 #include "services/fixture.hpp"
 
 namespace cinnabar::ipc_test {
@@ -50,7 +50,7 @@ struct StoreNode {
     std::unique_ptr<RpcNode> rpc;
 };
 
-class StoreNodes : public IpcTest {
+class StoreNodes : public node_test::NodeTest {
   protected:
     std::string file_at(const std::string& name) const { return folder_ / name; }
     std::string address_of(uint64_t id) { return "ipc://" + file_at(std::to_string(id)); }

@@ -5,9 +5,9 @@
 #include <optional>
 #include <string>
 
+#include "ipc/grpc/credentials.hpp"
 #include "ipc/peer.grpc.pb.h"
 #include "ipc/session/wire.hpp"
-#include "ipc/tls/trust.hpp"
 
 namespace cinnabar::ipc_test {
 
@@ -32,8 +32,8 @@ inline Packet ready() {
 class Opening {
   public:
     explicit Opening(const std::string& address, const GrpcOptions& as = {.plain_text = true})
-        : stub_(v1::Peer::NewStub(
-              grpc::CreateChannel(address, ipc::Trust::make(as).value().for_channels()))),
+        : stub_(v1::Peer::NewStub(grpc::CreateChannel(
+              address, ipc::Credentials(ipc::Trust::make(as).value()).for_channels()))),
           stream_(stub_->Session(&context_)) {}
 
     // Nothing: the other side has ended it.

@@ -1,6 +1,7 @@
 // Where only its caller can reach a node, the coordinator's words go down the tree of calls.
 #include <optional>
 
+#include "branches.hpp"
 #include "certified.hpp"
 #include "ipc/relay/tunnel.hpp"
 #include "opening.hpp"
@@ -9,7 +10,7 @@ namespace cinnabar::ipc_test {
 namespace {
 
 // 1 knows 2, which knows 3, which knows 4; all have certificates.
-class Relayed : public CertifiedTest {
+class Relayed : public Certified<IpcTest> {
   protected:
     void start_all(bool peers_only = true) {
         peers_only_ = peers_only;
@@ -198,7 +199,9 @@ TEST_P(Relayed, WhoIsBetweenCannotSpeakForTheCoordinator) {
         return std::string("believed");
     };
     EXPECT_EQ(pose_with(*as_node(5).certificates), "the certificate does not belong to node 1");
-    EXPECT_EQ(pose_with(sign("forged", "node/1", "own")), "TLS failed: certificate verify failed");
+    EXPECT_EQ(pose_with(sign("forged", "node/1", "own")),
+              "TLS failed: certificate verify failed (the other side's chain: unable to get local "
+              "issuer certificate)");
     between.tell(opening_of(99));
     EXPECT_TRUE(between.say(piece_of(99, framed(hello(1, 1)))).value().piece().has_end());
     EXPECT_EQ(pose_with(*as_node(1).certificates), "believed");

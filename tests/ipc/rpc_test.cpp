@@ -9,109 +9,21 @@
 #include <latch>
 #include <random>
 
-#include "certified.hpp"
 #include "ipc/direct/backoff.hpp"
 #include "ipc/direct/dispatcher.hpp"
 #include "ipc/session/packet_stream.hpp"
-#include "os/file.hpp"
-#include "services/fixture.hpp"
+#include "linked.hpp"
 
 namespace cinnabar::ipc_test {
 namespace {
 
-using Reply = Result<std::string>;
-
-// A node with a key-value store. Its handler "put" stores the payload under the key "key".
-struct Member {
-    std::string notices() {
-        const std::lock_guard lock(mutex);
-        return notice_text;
-    }
-    bool has_noticed(const std::string& text) {
-        return soon([&] { return log_test::contains(notices(), text); });
-    }
-    std::string value() {
-        const Transaction reading = rpc->node().begin();
-        return must(store.get(reading.tid(), "key"));
-    }
-
-    std::mutex mutex;
-    std::string notice_text;
-    services_test::Store store{"store"};
-    std::string address;
-    std::unique_ptr<RpcNode> rpc;
-};
-
-enum class Link : uint8_t { tcp, tls, unix_socket, grpc, ucx, ucx_tls, ucx_over_tcp };
-constexpr bool kHasUcx = CINNABAR_WITH_UCX;
-
-class Rpc : public CertifiedTest {
-  protected:
-    // Runs the body on each link, with new pools.
-    void on_every_link(const std::function<void()>& body) {
-        for (const Link link : {Link::tcp, Link::tls, Link::unix_socket, Link::grpc, Link::ucx,
-                                Link::ucx_tls, Link::ucx_over_tcp}) {
-            if (link >= Link::ucx && !kHasUcx) continue;
-            SCOPED_TRACE("link " + std::to_string(static_cast<int>(link)));
-            link_ = link;
-            body();
-        }
-    }
-    std::unique_ptr<Member> start(const std::vector<const Member*>& peers,
-                                  RpcOptions options = {}) {
-        auto member = std::make_unique<Member>();
-        const std::string id = std::to_string(++last_id_), name = "member" + id;
-        for (const Member* peer : peers) options.peers.push_back(peer->address);
-        if (link_ == Link::ucx_over_tcp) options.ucx_transports = "tcp";
-        if ((link_ == Link::tls || link_ == Link::ucx_tls) && !options.certificates)
-            options.certificates = sign(name, "node/" + id);
-        options.plain_text = !options.certificates;
-        NodeOptions own{.id = {last_id_}, .services = {&member->store}};
-        own.log.emulate = Emulate::cache_line;
-        own.on_notice = [&self = *member](const std::string& what) {
-            const std::lock_guard lock(self.mutex);
-            self.notice_text += what + "\n";
-        };
-        must(Log::create(file_at(name), {.pool_bytes = 8 << 20, .segment_bytes = 64 << 10}));
-        member->rpc = must(RpcNode::open(file_at(name), own, options));
-        must(member->rpc->handle("echo",
-                                 [](const RpcRequest& in) { return std::string(in.payload); }));
-        must(member->rpc->handle("put", [&store = member->store](const RpcRequest& in) {
-            return store.put(in.tid, "key", std::string(in.payload)).map([] {
-                return std::string();
-            });
-        }));
-        const std::string host = link_ == Link::grpc  ? "127.0.0.1:"
-                                 : link_ >= Link::ucx ? "ucx://localhost:"
-                                                      : "tcp://localhost:";
-        const std::string socket = "ipc://" + file_at(name + ".socket");
-        const int port = must(member->rpc->serve(link_ == Link::unix_socket ? socket : host + "0"));
-        member->address = port == 0 ? socket : host + std::to_string(port);
-        for (const Member* peer : peers) must(member->rpc->wait_for(peer->address, kLong));
-        return member;
-    }
-    // Returns why a node with these options finds no node at the address.
-    std::string refusal_at(const std::string& address, RpcOptions options, const std::string& why) {
-        options.peers = {address};
-        const auto client = start({}, options);
-        std::string message;
-        soon([&] {
-            message = client->rpc->call(address, "echo", "").error().message;
-            return log_test::contains(message, why);
-        });
-        return message;
-    }
-
-    static constexpr milliseconds kLong{60'000};
-    Link link_ = Link::tcp;
-    uint64_t last_id_ = 0;
-};
 INSTANTIATE_TEST_SUITE_P(Ipc, Rpc, testing::Values(log_test::kCacheLine), log_test::medium_name);
 
 TEST_P(Rpc, ATransactionCrossesLinksOfEveryKindToAnyDepth) {
     std::vector<std::unique_ptr<Member>> chain;
     chain.push_back(start({}));
-    for (const Link link : {Link::grpc, Link::unix_socket, kHasUcx ? Link::ucx : Link::tcp}) {
+    for (const Link link :
+         {kHasGrpc ? Link::grpc : Link::tcp, Link::unix_socket, kHasUcx ? Link::ucx : Link::tcp}) {
         link_ = link;
         const Member& next = *chain.back();
         Member& member = *chain.emplace_back(start({&next}));
@@ -350,6 +262,7 @@ TEST_P(Rpc, TheEndOfASessionFailsItsCallsAndReclaimsItsBreadcrumbs) {
 }
 
 TEST_P(Rpc, AWrongLinkOrCertificateIsNamed) {
+    if (!kHasGrpc) GTEST_SKIP() << "this program has no gRPC";
     const auto direct = start({});
     link_ = Link::grpc;
     const auto grpc = start({});
@@ -580,15 +493,6 @@ TEST_P(Rpc, AFaultyPeerLosesOnlyItsOwnSession) {
     const auto deaf = connect(5);
     for (uint64_t id = 1; deaf->send(RawPeer::request(id, "long", 0));) ++id;
     EXPECT_TRUE(is_lost(5));
-}
-
-TEST(GrpcStatus, HasAnInverse) {
-    EXPECT_TRUE(result_of_status(grpc::Status::OK));
-    for (const Errc code : {Errc::over_limit, Errc::unavailable, Errc::permission, Errc::aborted}) {
-        const Result<void> back = result_of_status(status_of(fail(code, "why").value()));
-        EXPECT_EQ(code_of(back), code);
-        EXPECT_EQ(back.error().message, "why");
-    }
 }
 
 }  // namespace

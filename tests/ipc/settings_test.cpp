@@ -1,11 +1,6 @@
 // The program's own gRPC settings beside those of its node.
-#include <arpa/inet.h>
-#include <net/if.h>
-#include <sched.h>
-#include <sys/ioctl.h>
 
 #include <atomic>
-#include <cstring>
 
 #include "branches.hpp"
 #include "ipc/operator.grpc.pb.h"
@@ -64,21 +59,6 @@ TEST_P(Settings, TheProgramsInterceptorsStay) {
     EXPECT_EQ(calls, 1);
 }
 
-// Moves this thread into an empty network namespace, whose only interface has this address.
-bool enter_private_network(const char* address) {
-    if (::unshare(CLONE_NEWNET) != 0) return false;
-    const os::Descriptor control(::socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0));
-    sockaddr_in own = {};
-    own.sin_family = AF_INET;
-    ::inet_pton(AF_INET, address, &own.sin_addr);
-    ifreq request = {};
-    std::string_view("lo").copy(request.ifr_name, 2);
-    std::memcpy(&request.ifr_addr, &own, sizeof own);
-    if (::ioctl(control.get(), SIOCSIFADDR, &request) != 0) return false;
-    request.ifr_flags = IFF_UP;
-    return ::ioctl(control.get(), SIOCSIFFLAGS, &request) == 0;
-}
-
 TEST_P(Settings, AFurtherPortDoesNotExposeThePlainTextServices) {
     std::thread([&] {
         if (!enter_private_network("192.0.2.1")) GTEST_SKIP() << "no network namespace";
@@ -103,6 +83,15 @@ TEST_P(Settings, PlainTextIsForLocalCallers) {
         EXPECT_TRUE(trust.check_caller(local)) << local;
     for (const char* remote : {"ipv4:192.0.2.1:5", "ipv6:%5B::10%5D:5", ""})
         EXPECT_EQ(code_of(trust.check_caller(remote)), Errc::permission) << remote;
+}
+
+TEST(GrpcStatus, HasAnInverse) {
+    EXPECT_TRUE(result_of_status(grpc::Status::OK));
+    for (const Errc code : {Errc::over_limit, Errc::unavailable, Errc::permission, Errc::aborted}) {
+        const Result<void> back = result_of_status(status_of(fail(code, "why").value()));
+        EXPECT_EQ(code_of(back), code);
+        EXPECT_EQ(back.error().message, "why");
+    }
 }
 
 }  // namespace

@@ -5,13 +5,14 @@
 #include <sstream>
 #include <string>
 
+#include "branches.hpp"
 #include "certified.hpp"
 #include "opening.hpp"
 
 namespace cinnabar::ipc_test {
 namespace {
 
-class Trust : public CertifiedTest {
+class Trust : public Certified<IpcTest> {
   protected:
     std::unique_ptr<GrpcNode> client_with(const Certificates& certificates) const {
         return must(
@@ -207,7 +208,7 @@ TEST_P(Trust, WhatCannotBeIsSaid) {
                                    "'db.example:7000'"));
     EXPECT_TRUE(log_test::contains(
         said({.certificates = Certificates{"no authority.pem", "a.pem", "a.key"}}),
-        "cannot read 'no authority.pem'"));
+        "/no authority.pem', the CA certificate"));
     for (const char* address : {"127.invalid:1", "ipv4:127.0.0.1:1,[::2]:1"})
         EXPECT_NE(said({.peers = {address}, .plain_text = true}), "");
     const Certificates old = sign("old", "client", "authority", 0), right = sign("new", "client");

@@ -16,6 +16,7 @@ LIBRARY_OF = (
     (re.compile(r"prometheus/"), "PkgConfig::PROMETHEUS"),
     (re.compile(r"(zstd|xxhash)"), "PkgConfig::CINNABAR_BACKUP"),
 )
+WITH_GRPC = re.compile(r"grpc(pp)?/|ipc/grpc/|(ipc/include/)?cinnabar/grpc\.hpp|.*\.grpc\.pb")
 INCLUDE = re.compile(r'^\s*#\s*include\s*([<"])([^>"]+)[>"]', re.MULTILINE)
 HIDDEN = re.compile(r"\w*(libpmem|pmemobj|pmem_|pmem::|grpc)\w*", re.IGNORECASE)
 COMMENT_OR_STRING = re.compile(r'//[^\n]*|/\*.*?\*/|"(?:\\.|[^"\\\n])*"', re.DOTALL)
@@ -46,6 +47,8 @@ def check_room(engine, room, below, external):
                 folder = folder.partition("/")[0]
             if quoted and (not folder or folder not in (room, *below, "cinnabar")):
                 problem = f'"{name}" is not of this room, a room below, or public'
+            if WITH_GRPC.match(name) and not WITH_GRPC.match(str(path.relative_to(engine))):
+                problem = f"only ipc/grpc may include {name}"
             for pattern, target in LIBRARY_OF:
                 if pattern.match(name) and target not in external:
                     problem = f"<{name}> needs {target}, which the table does not give to {room}"

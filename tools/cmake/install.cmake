@@ -62,9 +62,17 @@ cinnabar_pc(cinnabar-crash DESCRIPTION "Crash tests of structures on storage-cla
 cinnabar_pc(cinnabar-crash-interposer
             DESCRIPTION "Crash tests of structures of others, in files"
             REQUIRES cinnabar-crash = ${PROJECT_VERSION} LIBS -lcinnabar_crash_interposer)
+if(TARGET cinnabar_rpc)
+    set(headers ${cinnabar_SOURCE_DIR}/engine/ipc/include/cinnabar)
+    install(FILES ${headers}/rpc.hpp ${headers}/rpc_options.hpp
+            DESTINATION ${CMAKE_INSTALL_INCLUDEDIR}/cinnabar)
+    install(TARGETS cinnabar_rpc EXPORT cinnabar-rpc ARCHIVE DESTINATION ${CMAKE_INSTALL_LIBDIR})
+    install(EXPORT cinnabar-rpc NAMESPACE cinnabar:: DESTINATION ${folder})
+    cinnabar_pc(cinnabar-rpc DESCRIPTION "Calls that carry transactions, without gRPC"
+                REQUIRES cinnabar = ${PROJECT_VERSION} protobuf openssl LIBS -lcinnabar_rpcxx)
+endif()
 if(TARGET cinnabar_ipc)
-    install(DIRECTORY ${cinnabar_SOURCE_DIR}/engine/ipc/include/cinnabar
-            DESTINATION ${CMAKE_INSTALL_INCLUDEDIR})
+    install(FILES ${headers}/grpc.hpp DESTINATION ${CMAKE_INSTALL_INCLUDEDIR}/cinnabar)
     install(TARGETS cinnabar_ipc EXPORT cinnabar-ipc ARCHIVE DESTINATION ${CMAKE_INSTALL_LIBDIR})
     install(EXPORT cinnabar-ipc NAMESPACE cinnabar:: DESTINATION ${folder})
     cinnabar_pc(cinnabar-ipc DESCRIPTION "Calls that carry transactions"

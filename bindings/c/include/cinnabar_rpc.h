@@ -2,7 +2,8 @@
 // cinnabar.h hold here, and each call is the one of the C++ headers that its comment names.
 //
 // Link -lcinnabar_rpc *in place of* -lcinnabar (CMake: cinnabar::c_rpc; pkg-config:
-// cinnabar-c-rpc). It has all of cinnabar.h too, and it loads gRPC, OpenSSL and libpq.
+// cinnabar-c-rpc). It has all of cinnabar.h too, and it loads OpenSSL, libpq and, for a gRPC
+// address or etcd, gRPC.
 #ifndef CINNABAR_RPC_H
 #define CINNABAR_RPC_H
 

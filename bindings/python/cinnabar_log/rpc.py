@@ -122,7 +122,7 @@ def _texts(texts: str | Iterable[str]) -> list[str]:
 
 class RpcNode(Node):
     """A Node that serves calls and makes them. It takes Node's arguments too. Closing it waits for
-    the handlers that are running. It raises ImportError if the package was built without gRPC.
+    the handlers that are running. It raises ImportError if the package was built without RPC.
 
     `peers` are the addresses that it calls, and each selects a link: "tcp://host:port",
     "ipc:///path", "ucx://host:port", or "host:port" for gRPC. It needs `certificates`, or else

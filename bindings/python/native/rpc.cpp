@@ -1,6 +1,6 @@
 // The functions of cinnabar_rpc.h. They are in a plug-in beside this module, which is loaded at
-// their first use, so that other programs load neither gRPC nor libpq. The plug-in uses the engine
-// and the handles of this module.
+// their first use, so that other programs load neither OpenSSL nor libpq. The plug-in uses the
+// engine and the handles of this module.
 #include <dlfcn.h>
 
 #include <filesystem>
@@ -29,7 +29,7 @@ void* plugin_function(const char* name) {
     }
     if (void* const function = plugin != nullptr ? ::dlsym(plugin, name) : nullptr) return function;
     throw py::import_error(std::string(::dlerror()) +  // NOLINT(concurrency-mt-unsafe)
-                           "; RpcNode needs a build with libgrpc++-dev and libasio-dev, and "
+                           "; RpcNode needs a build with libprotobuf-dev and libasio-dev, and "
                            "Postgres also with libpq-dev (tools/setup --build)");
 }
 

@@ -115,9 +115,9 @@ bool Connection::enqueue(const v1::Packet& packet) {
 }
 
 void Connection::write(Lock& lock) {
-    if (is_writing_ || !carrier_) return;
+    if (is_writing_ || is_over_ || !carrier_) return;
     is_writing_ = true;
-    while (!is_over_ && !is_full_ && backlog() != 0) {
+    while (!is_full_ && backlog() != 0) {
         if (written_ == writing_.size()) {
             clear_for_reuse(writing_);
             writing_.swap(queued_);
@@ -133,6 +133,7 @@ void Connection::write(Lock& lock) {
         if (is_full_ && !is_over_) update_interest();
     }
     is_writing_ = false;
+    if (is_over_) hang_up();
 }
 
 void Connection::resume_writing(Lock& lock) {
@@ -357,14 +358,18 @@ void Connection::say_farewell(const std::string& why, Lock& lock) {
 void Connection::stop(const std::string& why) {
     if (std::exchange(is_over_, true)) return;
     why_ = why;
-    queued_ = {};
     paused_since_.reset();
-    if (carrier_) carrier_->shut_down(why);
+    if (!is_writing_) hang_up();  // Otherwise the writer first sends the reason.
     if (std::exchange(has_reader_, true)) return;
     dispatcher_.post([self = shared_from_this()] {
         Lock lock(self->mutex_);
         self->stop_reading(false, lock);
     });
+}
+
+void Connection::hang_up() {
+    queued_ = {};
+    if (carrier_) carrier_->shut_down(why_);
 }
 
 // Seconds are counted and not read from a clock, so a pause of this process ends no session.

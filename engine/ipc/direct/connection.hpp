@@ -87,6 +87,7 @@ class Connection final : public Session,
     void update_interest() const;
     void say_farewell(const std::string& why, Lock& lock);
     void stop(const std::string& why);
+    void hang_up();
     size_t backlog() const { return queued_.size() + writing_.size() - written_; }
 
     Dispatcher& dispatcher_;

@@ -2,17 +2,14 @@
 
 #include <fcntl.h>
 #include <netinet/tcp.h>
-#include <sys/un.h>
 
 #include <asio/basic_socket_acceptor.hpp>
-#include <asio/connect.hpp>
-#include <asio/generic/stream_protocol.hpp>
 #include <asio/io_context.hpp>
 #include <asio/ip/tcp.hpp>
+#include <asio/ip/v6_only.hpp>
 #include <asio/local/stream_protocol.hpp>
 #include <asio/post.hpp>
 #include <asio/steady_timer.hpp>
-#include <filesystem>
 #include <list>
 #include <map>
 #include <set>
@@ -20,15 +17,15 @@
 
 #include "base/refused_resource.hpp"
 #include "ipc/direct/connection.hpp"
+#include "ipc/direct/connector.hpp"
+#include "ipc/direct/socket_file.hpp"
 #include "ipc/session/address.hpp"
 #include "ipc/ucx/ucx_control.hpp"
+#include "os/thread.hpp"
 
 namespace cinnabar::ipc {
 
 namespace {
-
-using Protocol = asio::generic::stream_protocol;
-using Endpoints = std::vector<Protocol::endpoint>;
 
 // An operator's order, which comes first, has a reason of any usual length.
 constexpr uint32_t kFirstPacketBytesMax = 64 << 10;
@@ -78,16 +75,15 @@ struct Acceptor {
     Acceptor(asio::io_context& context, Reception its_reception)
         : socket(context), pause(context), reception(std::move(its_reception)) {}
     Acceptor(const Acceptor&) = delete;
-    ~Acceptor() {
-        if (!path.empty()) ::unlink(path.c_str());
-    }
 
     // Throws std::system_error.
-    void bind(const Protocol::endpoint& endpoint) {
+    void bind(const Protocol::endpoint& endpoint, bool is_one_of_several = false) {
         socket.open(endpoint.protocol());
         ::fcntl(socket.native_handle(), F_SETFD, FD_CLOEXEC);
         in_child.emplace([descriptor = socket.native_handle()] { ::close(descriptor); });
         socket.set_option(asio::socket_base::reuse_address(true));
+        if (is_one_of_several && endpoint.protocol().family() == AF_INET6)
+            socket.set_option(asio::ip::v6_only(true));
         socket.bind(endpoint);
         socket.listen();
     }
@@ -101,18 +97,9 @@ struct Acceptor {
     std::optional<os::ForkCleanup> in_child;  // A child must not keep the address in use.
     asio::steady_timer pause;
     const Reception reception;
-    std::filesystem::path path;  // The file of a Unix socket.
+    std::optional<SocketFile> file;
 };
 using Acceptors = std::list<Acceptor>;
-
-bool is_served_socket(const std::string& path) {
-    sockaddr_un name = {.sun_family = AF_UNIX, .sun_path = {}};
-    path.copy(name.sun_path, sizeof name.sun_path - 1);
-    const os::Descriptor probe(::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
-    if (::connect(probe.get(), reinterpret_cast<sockaddr*>(&name), sizeof name) == 0) return true;
-    std::error_code ignored;
-    return errno != ECONNREFUSED && std::filesystem::is_socket(path, ignored);
-}
 
 // Only Asio's thread uses the objects of Asio, once they are in use.
 class DirectLink::Parts {
@@ -133,6 +120,7 @@ class DirectLink::Parts {
     Dispatcher& dispatcher() { return dispatcher_; }
 
     Result<void> start() {
+        const os::NoSignals inherited;
         check_connections();
         return dispatcher_.start().map(
             [this] { thread_ = std::thread([this] { context_.run(); }); });
@@ -140,6 +128,7 @@ class DirectLink::Parts {
 
     Result<std::shared_ptr<UcxContext>> ucx() {
         const std::lock_guard lock(ucx_mutex_);
+        const os::NoSignals inherited_by_its_threads;
         if (!ucx_) ucx_ = UcxContext::open(ucx_transports_, trust_.is_plain());
         return *ucx_;
     }
@@ -152,7 +141,7 @@ class DirectLink::Parts {
         const PacketStream::Options options{Side::opens, seals_, 0, verify};
         auto session = make_connection(hearer, options, nullptr);
         asio::post(context_, [this, session, options, address] {
-            const DirectAddress parsed = parse_direct(address).value();
+            const DirectAddress parsed = parse_direct(with_absolute_path(address, folder_)).value();
             if (!is_ucx(address)) return resolve(session, parsed);
             const auto context = ucx();
             if (!context) return session->end(context.error().message);
@@ -172,10 +161,9 @@ class DirectLink::Parts {
         if (address.path.empty()) {
             port = bind_all(address, add, *bound);
         } else {
-            if (std::filesystem::is_socket(address.path) && !is_served_socket(address.path))
-                ::unlink(address.path.c_str());  // A process that was killed has left it.
+            clear_socket_path(address.path);
             add().bind(literal_endpoints(address).front());
-            bound->back().path = std::filesystem::absolute(address.path);
+            bound->back().file.emplace(address.path);
         }
         asio::post(context_, [this, bound] {
             for (Acceptor& acceptor : *bound) accept(acceptor);
@@ -196,12 +184,15 @@ class DirectLink::Parts {
     int bind_all(const DirectAddress& address, const Add& add, Acceptors& bound) {
         uint16_t port = address.port;
         std::set<asio::ip::address> hosts;
-        for (const auto& entry : asio::ip::tcp::resolver(context_).resolve(address.host, "0"))
-            hosts.insert(entry.endpoint().address());
+        if (address.host == "*")  // The resolver would answer with the loopback addresses.
+            hosts = {asio::ip::address_v4::any(), asio::ip::address_v6::any()};
+        else
+            for (const auto& entry : asio::ip::tcp::resolver(context_).resolve(address.host, "0"))
+                hosts.insert(entry.endpoint().address());
         for (size_t left = hosts.size(); const asio::ip::address& host : hosts) {
             --left;
             try {
-                add().bind(asio::ip::tcp::endpoint(host, port));
+                add().bind(asio::ip::tcp::endpoint(host, port), hosts.size() > 1);
                 port = bound.back().port();
             } catch (const std::system_error& error) {
                 bound.pop_back();
@@ -283,22 +274,10 @@ class DirectLink::Parts {
                 found ? connect(connection, *found) : connection->end(found.error().message);
     }
 
-    // The timer closes a socket that still connects when its session has ended.
     void connect(const std::shared_ptr<Connection>& connection, const Endpoints& endpoints) {
-        const auto socket = std::make_shared<Protocol::socket>(context_);
-        const auto limit = std::make_shared<asio::steady_timer>(context_, std::chrono::seconds(6));
-        limit->async_wait([socket](const asio::error_code& cancelled) {
-            if (!cancelled && socket->is_open()) socket->close();
+        connect_to_any(context_, endpoints, [connection](Result<Protocol::socket> socket) {
+            socket ? hand_to(*connection, *socket) : connection->end(socket.error().message);
         });
-        asio::async_connect(
-            *socket, endpoints,
-            [connection, socket, limit](const asio::error_code& error, const auto&) {
-                if (error == asio::error::operation_aborted)
-                    return connection->end(
-                        "cannot connect: no answer, or no file descriptor is left (ulimit -n)");
-                if (error) return connection->end("cannot connect: " + error.message());
-                hand_to(*connection, *socket);
-            });
     }
 
     void check_connections() {
@@ -314,6 +293,7 @@ class DirectLink::Parts {
     const Trust& trust_;
     const std::shared_ptr<Seals> seals_;
     const std::string ucx_transports_;
+    const std::string folder_ = working_folder();
     std::mutex ucx_mutex_;
     std::optional<Result<std::shared_ptr<UcxContext>>> ucx_;
     const std::shared_ptr<Lifetime> lifetime_ = std::make_shared<Lifetime>();
@@ -363,6 +343,14 @@ std::unique_ptr<Dialer> DirectLink::dialer(const std::string& address, const std
         const std::string address_, name_;
     };
     return std::make_unique<DirectDialer>(*parts_, address, name);
+}
+
+std::shared_ptr<Session> DirectLink::failed_session(Session::Hearer& hearer,
+                                                    const std::string& why) {
+    auto session = std::make_shared<Connection>(parts_->dispatcher(), hearer,
+                                                PacketStream::Options(), nullptr);
+    session->end(why);
+    return session;
 }
 
 Result<int> DirectLink::listen(const std::string& address, Session::Hearer& hearer,

@@ -27,6 +27,8 @@ class DirectLink {
     Result<void> check_ucx();
     // The address has passed Trust::check_address. `name` is as for Trust::check_peer.
     std::unique_ptr<Dialer> dialer(const std::string& address, const std::string& name = {});
+    // Returns a session that ends at once, for this reason.
+    std::shared_ptr<Session> failed_session(Session::Hearer& hearer, const std::string& why);
     // Returns the port, or 0 for a Unix socket. `on_refusal` is told of each connection that sends
     // something unacceptable, or that cannot be accepted. Errors: io, no_resource, and those of
     // check_ucx().
@@ -39,8 +41,5 @@ class DirectLink {
 
     const std::unique_ptr<Parts> parts_;
 };
-
-// Returns whether a process may be accepting connections at this Unix socket.
-bool is_served_socket(const std::string& path);
 
 }  // namespace cinnabar::ipc

@@ -9,6 +9,7 @@
 #include "base/blocking.hpp"
 #include "base/check.hpp"
 #include "base/refused_resource.hpp"
+#include "os/thread.hpp"
 
 namespace cinnabar::ipc {
 
@@ -42,6 +43,7 @@ Result<void> Dispatcher::start() {
         return fail(os::system_error(errno, "start the direct link"));
     return catch_refusal("start the direct link", [this] {
         const Lock lock(mutex_);
+        const os::NoSignals inherited;
         for (; idle_ < 3; ++idle_) threads_.emplace_back([this] { work(); });
         return Result<void>();
     });
@@ -204,6 +206,7 @@ void Dispatcher::flush_all(Lock& lock) {
 bool Dispatcher::keep_idle(size_t threads) {
     if (idle_ < threads && threads_.size() < kDispatcherThreadsMax)
         (void)catch_refusal("start a thread", [this] {
+            const os::NoSignals inherited;
             threads_.emplace_back([this] { work(); });
             ++idle_;
             return Result<void>();

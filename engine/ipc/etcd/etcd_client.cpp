@@ -9,9 +9,6 @@
 #include <string_view>
 #include <utility>
 
-#include <grpcpp/generic/generic_stub.h>
-#include <grpcpp/impl/codegen/proto_utils.h>
-
 #include "ipc/etcd/etcd_quota.hpp"
 #include "ipc/tls/pem_files.hpp"
 #include "ipc/tls/trust.hpp"
@@ -73,9 +70,8 @@ Result<std::vector<std::string>> parse_endpoints(const EtcdOptions& options) {
     return endpoints;
 }
 
-Error error_from_etcd(const std::string& endpoint, const grpc::Status& status) {
+Error error_from_etcd(const std::string& endpoint, const std::string& said) {
     const std::string etcd = "etcd at " + endpoint;
-    const std::string& said = status.error_message();
     if (said.find("database space exceeded") != std::string::npos)
         return fail(Errc::full, etcd +
                                     " is over its quota: compact and defragment it, and then run "
@@ -111,52 +107,36 @@ Result<std::unique_ptr<EtcdClient>> EtcdClient::make(const EtcdOptions& options)
     OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, nullptr);
     std::unique_ptr<EtcdClient> client(new EtcdClient(options, std::move(*endpoints)));
     if (auto read = client->read_credentials(); !read) return fail(std::move(read.error()));
+    auto channel = load_grpc().and_then([](auto* module) { return module->make_etcd_channel(); });
+    if (!channel) return fail(std::move(channel.error()));
+    client->channel_ = std::move(*channel);
     return client;
 }
 
 EtcdClient::EtcdClient(const EtcdOptions& options, std::vector<std::string> endpoints)
     : endpoints_(std::move(endpoints)),
       configured_(endpoints_.size()),
-      certificates_(options.certificates),
+      certificates_(with_absolute_paths(options.certificates)),
       timeout_(options.timeout) {}
 
-EtcdClient::~EtcdClient() {
-    completions_.Shutdown();
-    void* tag = nullptr;
-    for (bool ok = false; completions_.Next(&tag, &ok);) continue;
-}
-
 Result<void> EtcdClient::read_credentials() {
-    if (certificates_.authority.empty()) {
-        credentials_ = grpc::InsecureChannelCredentials();
-        return {};
-    }
+    if (certificates_.authority.empty()) return {};
     if (certificates_.certificate.empty())
         return read_authority(certificates_.authority).map([&](const std::string& authority) {
-            credentials_ = grpc::SslCredentials({authority, "", ""});
+            pem_.authority = authority;
         });
-    return read_pem_files(certificates_, "").map([&](const PemFiles& pem) {
-        credentials_ = grpc::SslCredentials({pem.authority, pem.chain_and_key, pem.chain_and_key});
-    });
+    return read_pem_files(certificates_, "").map([&](const PemFiles& pem) { pem_ = pem; });
 }
 
 Result<etcd::TxnResponse> EtcdClient::run(const etcd::TxnRequest& request) {
-    if (!channel_) {
-        grpc::ChannelArguments arguments;
-        // A shared connection would survive next_endpoint(), although it may be dead.
-        arguments.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);
-        arguments.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, 0);
-        arguments.SetInt(GRPC_ARG_ENABLE_RETRIES, 0);
-        arguments.SetMaxReceiveMessageSize(-1);
-        channel_ = grpc::CreateCustomChannel("dns:///" + endpoint(), credentials_, arguments);
-    }
+    if (!channel_->is_connected()) channel_->connect(endpoint(), pem_);
     etcd::TxnResponse response;
-    grpc::Status status = call("/etcdserverpb.KV/Txn", request, response);
+    Result<void> done = channel_->call("/etcdserverpb.KV/Txn", request, response, timeout_);
     // A member may advertise an address, such as localhost, that leads elsewhere from here.
-    if (status.ok() && !is_endpoint_configured() && response.header().cluster_id() != cluster_id_)
-        status = {grpc::StatusCode::UNAVAILABLE, "another cluster answers there"};
-    if (status.ok()) return response;
-    Error error = error_from_etcd(endpoint(), status);
+    if (done && !is_endpoint_configured() && response.header().cluster_id() != cluster_id_)
+        done = fail(Errc::unavailable, "another cluster answers there");
+    if (done) return response;
+    Error error = error_from_etcd(endpoint(), done.error().message);
     next_endpoint();
     // The certificates may have been renewed. If they are invalid now, the last ones stay in use.
     if (const auto read = read_credentials(); !read) error.message += "; " + read.error().message;
@@ -165,8 +145,7 @@ Result<etcd::TxnResponse> EtcdClient::run(const etcd::TxnRequest& request) {
 
 void EtcdClient::learn_members() {
     etcd::MemberListResponse list;
-    if (!channel_ || !call("/etcdserverpb.Cluster/MemberList", etcd::EmptyRequest(), list).ok())
-        return;
+    if (!ask("/etcdserverpb.Cluster/MemberList", list)) return;
     cluster_id_ = list.header().cluster_id();
     if (!is_endpoint_configured())
         std::swap(endpoints_[configured_], endpoints_[std::exchange(current_, configured_)]);
@@ -181,8 +160,7 @@ void EtcdClient::learn_members() {
 
 std::optional<EtcdClient::Space> EtcdClient::read_space() {
     etcd::StatusResponse status;
-    if (!channel_ || !call("/etcdserverpb.Maintenance/Status", etcd::EmptyRequest(), status).ok())
-        return {};
+    if (!ask("/etcdserverpb.Maintenance/Status", status)) return {};
     // A page that does not answer delays commits, so only calls 1, 2, 4, 8 and so on try it.
     if (quota_attempts_ && std::has_single_bit(++*quota_attempts_))
         if (const auto quota = read_etcd_quota(endpoint(), certificates_)) {
@@ -192,40 +170,15 @@ std::optional<EtcdClient::Space> EtcdClient::read_space() {
     return Space{status.db_size(), status.db_size_in_use(), quota_bytes_};
 }
 
-grpc::Status EtcdClient::call(const char* method, const google::protobuf::MessageLite& request,
-                              google::protobuf::MessageLite& response) {
-    grpc::ClientContext context;
-    context.set_deadline(std::chrono::system_clock::now() + timeout_);
-    context.AddMetadata("hasleader", "true");  // A member without a leader then refuses at once.
-    {
-        const std::lock_guard lock(mutex_);
-        if (is_cancelled_) return {grpc::StatusCode::CANCELLED, "the node is closing"};
-        in_progress_ = &context;
-    }
-    grpc::TemplatedGenericStub<google::protobuf::MessageLite, google::protobuf::MessageLite> stub(
-        channel_);
-    const auto pending = stub.PrepareUnaryCall(&context, method, request, &completions_);
-    pending->StartCall();
-    grpc::Status status;
-    pending->Finish(&response, &status, this);
-    void* tag = nullptr;
-    bool ok = false;
-    completions_.Next(&tag, &ok);
-    const std::lock_guard lock(mutex_);
-    in_progress_ = nullptr;
-    return status;
+bool EtcdClient::ask(const char* method, google::protobuf::MessageLite& response) {
+    return channel_->is_connected() &&
+           channel_->call(method, etcd::EmptyRequest(), response, timeout_);
 }
 
 void EtcdClient::next_endpoint() {
-    channel_.reset();
+    channel_->disconnect();
     recheck_quota();
     current_ = (current_ + 1) % endpoints_.size();
-}
-
-void EtcdClient::cancel() {
-    const std::lock_guard lock(mutex_);
-    is_cancelled_ = true;
-    if (in_progress_ != nullptr) in_progress_->TryCancel();
 }
 
 }  // namespace cinnabar::ipc

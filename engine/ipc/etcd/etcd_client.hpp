@@ -7,24 +7,20 @@
 
 #include <chrono>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <vector>
 
-#include <grpcpp/grpcpp.h>
-
-#include "cinnabar/grpc.hpp"
 #include "ipc/etcd.pb.h"
+#include "ipc/grpc_module.hpp"
 
 namespace cinnabar::ipc {
 
 class EtcdClient {
   public:
     // Validates the options and reads the certificates, but does not connect yet.
-    // Errors: invalid_argument; as read_pem_files.
+    // Errors: invalid_argument; as read_pem_files, load_grpc and GrpcModule.
     static Result<std::unique_ptr<EtcdClient>> make(const EtcdOptions& options);
-    ~EtcdClient();
 
     // Makes one attempt. After an error, the transaction may or may not have been applied, and may
     // still be applied later. Errors: full (etcd is over its quota), over_limit (the request is
@@ -43,7 +39,7 @@ class EtcdClient {
     // Drops the connection. The next attempt goes to the next endpoint.
     void next_endpoint();
     // Makes the attempt in progress and all later ones fail. Any thread.
-    void cancel();
+    void cancel() { channel_->cancel(); }
 
     const std::string& endpoint() const { return endpoints_[current_]; }
     size_t endpoint_count() const { return endpoints_.size(); }
@@ -52,8 +48,7 @@ class EtcdClient {
   private:
     EtcdClient(const EtcdOptions& options, std::vector<std::string> endpoints);
     Result<void> read_credentials();
-    grpc::Status call(const char* method, const google::protobuf::MessageLite& request,
-                      google::protobuf::MessageLite& response);
+    bool ask(const char* method, google::protobuf::MessageLite& response);
 
     std::vector<std::string> endpoints_;
     const size_t configured_;
@@ -63,13 +58,8 @@ class EtcdClient {
     const Certificates certificates_;
     const std::chrono::milliseconds timeout_;
     size_t current_ = 0;
-    std::shared_ptr<grpc::ChannelCredentials> credentials_;
-    std::shared_ptr<grpc::Channel> channel_;
-    grpc::CompletionQueue completions_;
-
-    std::mutex mutex_;  // It protects the next two.
-    grpc::ClientContext* in_progress_ = nullptr;
-    bool is_cancelled_ = false;
+    PemFiles pem_;
+    std::unique_ptr<EtcdChannel> channel_;
 };
 
 }  // namespace cinnabar::ipc

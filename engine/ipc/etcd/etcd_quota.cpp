@@ -6,7 +6,6 @@
 
 #include <charconv>
 #include <chrono>
-#include <csignal>
 #include <memory>
 #include <string_view>
 
@@ -59,10 +58,6 @@ std::string read_metrics_page(BIO* chain, const std::string& endpoint) {
 
 std::optional<int64_t> read_etcd_quota(const std::string& endpoint, const Certificates& files) {
     constexpr std::string_view kMetric = "\netcd_server_quota_backend_bytes ";
-    sigset_t broken_pipe;
-    ::sigemptyset(&broken_pipe);
-    ::sigaddset(&broken_pipe, SIGPIPE);
-    ::pthread_sigmask(SIG_BLOCK, &broken_pipe, nullptr);
     std::string page;
     if (const BioChain chain = unconnected_chain(files))
         page = read_metrics_page(chain.get(), endpoint);

@@ -5,12 +5,12 @@
 #include <optional>
 #include <string>
 
-#include "cinnabar/grpc.hpp"
+#include "cinnabar/rpc_options.hpp"
 
 namespace cinnabar::ipc {
 
 // `endpoint` is "host:port". Returns nothing if there is no answer within about two seconds. The
-// calling thread keeps SIGPIPE blocked afterwards.
+// calling thread must block SIGPIPE.
 std::optional<int64_t> read_etcd_quota(const std::string& endpoint, const Certificates& files);
 
 }  // namespace cinnabar::ipc

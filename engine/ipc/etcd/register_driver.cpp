@@ -5,6 +5,7 @@
 #include "base/crash_place.hpp"
 #include "ipc/etcd/registration.hpp"
 #include "ipc/tls/trust.hpp"
+#include "os/thread.hpp"
 
 namespace cinnabar::ipc {
 
@@ -32,6 +33,7 @@ RegisterDriver::RegisterDriver(const EtcdOptions& options, std::unique_ptr<EtcdC
     : prefix_(options.prefix), timeout_(options.timeout), client_(std::move(client)) {}
 
 Result<void> RegisterDriver::open(node::Manager& manager, bool is_restored, Forward forward) {
+    const os::NoSignals inherited_by_all_threads;
     manager_ = &manager;
     forward_ = std::move(forward);
     replaces_pool_ = is_restored;

@@ -7,9 +7,7 @@
 
 #include "base/crash_place.hpp"
 #include "cinnabar/grpc.hpp"
-#include "ipc/session/peers.hpp"
-#include "ipc/session/wire.hpp"
-#include "ipc/tls/trust.hpp"
+#include "ipc/grpc/credentials.hpp"
 
 namespace cinnabar::ipc {
 
@@ -59,7 +57,7 @@ class ClientCall final : public Interceptor {
         if (methods->QueryInterceptionHookPoint(
                 InterceptionHookPoints::PRE_SEND_INITIAL_METADATA) &&
             call_)
-            methods->GetSendInitialMetadata()->emplace(kCallKey, encode(*call_));
+            methods->GetSendInitialMetadata()->emplace(kCallKey, call_->tag);
         if (methods->QueryInterceptionHookPoint(InterceptionHookPoints::POST_RECV_STATUS)) {
             if (refusal_)
                 *methods->GetRecvStatus() = *refusal_;
@@ -76,16 +74,9 @@ class ClientCall final : public Interceptor {
   private:
     // Why the call cannot be.
     std::optional<grpc::Status> count(const std::string& address) {
-        const Tid tid = current_tid();
-        if (!tid) return {};
-        const auto peer = calls_.peers_.find(address);
-        if (!peer)
-            return grpc::Status(
-                grpc::StatusCode::UNAVAILABLE,
-                "no node answers at " + address + calls_.peers_.last_failure(address));
-        const auto made = calls_.tags_.begin(tid, *peer);
+        auto made = calls_.host_.begin_call(address);
         if (!made) return status_of(made.error());
-        call_ = *made;
+        call_ = std::move(*made);
         return {};
     }
 
@@ -102,11 +93,12 @@ class ClientCall final : public Interceptor {
     }
 
     void has_returned(std::optional<std::string_view> stated) {
-        if (const auto call = std::exchange(call_, std::nullopt)) calls_.tags_.end(*call, stated);
+        if (const auto call = std::exchange(call_, std::nullopt))
+            calls_.host_.end_call(call->call, stated);
     }
 
     Calls& calls_;
-    std::optional<TaggedCall> call_;
+    std::optional<GrpcHost::Outgoing> call_;
     std::optional<grpc::Status> refusal_;
     bool is_hijacked_ = false;
 };
@@ -121,17 +113,15 @@ class ServerCall final : public Interceptor {
         : calls_(calls), info_(info), context_(*info.server_context()) {}
     ~ServerCall() override {
         if (is_handled_) end_handling();
-        if (is_inside_)
-            calls_.tags_.manager().leave(call_.call.tag, EarlyVote::off, Services::elsewhere);
+        if (is_inside_) calls_.host_.leave(call_.call.tag, {}, Services::elsewhere);
     }
 
     const Result<Tid>& tid() const { return tid_; }
     const std::shared_ptr<HandlerTurns::Handler>& turns() const { return turns_; }
     Result<Tid> client() {
         if (!tid_) return tid_;
-        const NodeLife& caller = call_.call.tag.caller;
-        if (!standing_) standing_.emplace(calls_.tags_.enter_standing(caller, call_.session));
-        return standing_->map(&Work::tid);
+        if (!standing_) standing_.emplace(calls_.host_.enter_standing(call_));
+        return standing_->map([](const auto& work) { return work->tid(); });
     }
 
     void Intercept(InterceptorBatchMethods* methods) override {
@@ -152,24 +142,22 @@ class ServerCall final : public Interceptor {
         tid_ = try_to_admit(stated);
         is_inside_ = tid_.has_value();
         is_handled_ = true;
-        if (is_inside_) {
-            // The client of a stream may wait for another call before it lets the stream end.
-            HandlerTurns::Handler::Call handler =
-                CallTags::handler_of(call_, info_.method() == nullptr ? "" : info_.method());
-            handler.takes_turns = info_.type() == ServerRpcInfo::Type::UNARY;
-            turns_ =
-                std::make_shared<HandlerTurns::Handler>(calls_.tags_.turns(), std::move(handler));
-        }
         std::lock_guard lock(calls_.mutex_);
         calls_.handled_[&context_] = this;
     }
     Result<Tid> try_to_admit(std::string_view stated) {
         const auto other = calls_.trust_.is_plain() ? nullptr : context_.auth_context();
-        const auto call = calls_.read_tag(stated, other.get());
+        const auto call = calls_.host_.read_tag(stated, identity_of(other.get()));
         if (!call) return fail(call.error());
         call_ = *call;
-        return calls_.tags_.admit(call_).map([&] { return call_.call.tag.tid; });
+        // The client of a stream may wait for another call before it lets the stream end.
+        const bool takes_turns = info_.type() == ServerRpcInfo::Type::UNARY;
+        return calls_.host_.admit(call_, method(), takes_turns).map([&](auto handler) {
+            turns_ = std::move(handler);
+            return call_.call.tag.tid;
+        });
     }
+    const char* method() const { return info_.method() == nullptr ? "" : info_.method(); }
 
     // gRPC may keep this longer than the context, in whose place there is another one then.
     void end_handling() {
@@ -187,18 +175,16 @@ class ServerCall final : public Interceptor {
         is_inside_ = false;
         // Once it is among those that leave, another thread may let it go, and this object with it.
         const commit::CallTag tag = call_.call.tag;
-        const EarlyVote early = info_.method() == nullptr
-                                    ? EarlyVote::off
-                                    : calls_.tags_.early_vote(tag, info_.method());
+        const std::string name = method();
         const Services called = services_called();
-        node::Manager& manager = calls_.tags_.manager();
+        GrpcHost& host = calls_.host_;
         bool is_closed = false;
         {
             std::lock_guard lock(calls_.mutex_);
             is_closed = calls_.is_closed_;
             if (!is_closed) calls_.leaving_[name_of(tag)] = methods;
         }
-        manager.leave(tag, early, called);
+        host.leave(tag, name, called);
         if (is_closed) methods->Proceed();
     }
 
@@ -213,7 +199,8 @@ class ServerCall final : public Interceptor {
     const grpc::ServerContextBase& context_;
     TaggedCall call_;
     Result<Tid> tid_;
-    std::optional<Result<Work>> standing_;  // keeps its client's breadcrumbs while the handler runs
+    // It keeps the client's breadcrumbs while the handler runs.
+    std::optional<Result<std::shared_ptr<Work>>> standing_;
     std::shared_ptr<HandlerTurns::Handler> turns_;
     bool is_handled_ = false;
     bool is_inside_ = false;  // counted in, and not out yet
@@ -227,7 +214,7 @@ void Calls::reply(const commit::CallTag& call, const commit::ReplyTag& tag) {
         if (!leaving) return;  // its handler was given up
         methods = leaving.mapped();
     }
-    if (auto bytes = tags_.encode_reply(call.tid, tag))
+    if (auto bytes = host_.encode_reply(call.tid, tag))
         methods->GetSendTrailingMetadata()->emplace(kReplyKey, std::move(*bytes));
     crash_place("reply");
     methods->Proceed();
@@ -242,18 +229,6 @@ void Calls::close() {
         leaving.swap(leaving_);
     }
     for (const auto& [name, methods] : leaving) methods->Proceed();
-}
-
-// `other`: null in plain text.
-Result<TaggedCall> Calls::read_tag(std::string_view stated, const grpc::AuthContext* other) const {
-    auto call = tags_.read(stated);
-    if (!call) return call;
-    const NodeId caller = call->call.tag.caller.node;
-    if (!trust_.may_be(identity_of(other), caller))
-        return tags_.manager().admission().refuse(
-            node::Refused::identity, Errc::permission,
-            "the certificate does not belong to node " + text_of(caller) + ", the caller");
-    return call;
 }
 
 Result<ServerCall*> Calls::handled_in(const grpc::ServerContextBase& context) const {
@@ -310,7 +285,7 @@ std::shared_ptr<grpc::AuthMetadataProcessor> Calls::doorkeeper() {
                              OutputMetadata*, OutputMetadata*) override {
             const auto stated = value_at(metadata, kCallKey);
             if (!stated) return grpc::Status::OK;
-            const auto call = calls.read_tag(*stated, other);
+            const auto call = calls.host_.read_tag(*stated, identity_of(other));
             return call ? grpc::Status::OK : status_of(call.error());
         }
         Calls& calls;

@@ -14,7 +14,7 @@
 #include <grpcpp/support/client_interceptor.h>
 #include <grpcpp/support/server_interceptor.h>
 
-#include "ipc/session/call_tags.hpp"
+#include "ipc/grpc_module.hpp"
 
 namespace cinnabar::ipc {
 
@@ -22,8 +22,7 @@ class ServerCall;
 
 class Calls {
   public:
-    Calls(Peers& peers, const CallTags& tags, const Trust& trust)
-        : peers_(peers), tags_(tags), trust_(trust) {}
+    Calls(GrpcHost& host, const Trust& trust) : host_(host), trust_(trust) {}
 
     // Replies that wait for a vote leave without one.
     void close();
@@ -47,11 +46,9 @@ class Calls {
     friend class ClientCall;
     friend class ServerCall;
 
-    Result<TaggedCall> read_tag(std::string_view stated, const grpc::AuthContext* other) const;
     Result<ServerCall*> handled_in(const grpc::ServerContextBase& context) const;
 
-    Peers& peers_;
-    const CallTags& tags_;
+    GrpcHost& host_;
     const Trust& trust_;
 
     mutable std::mutex mutex_;

@@ -1,10 +1,13 @@
 #include "ipc/grpc/grpc_link.hpp"
 
+#include <unistd.h>
+
 #include <utility>
 
-#include "ipc/direct/direct_link.hpp"
-#include "ipc/grpc/operator.hpp"
+#include "cinnabar/grpc.hpp"
+#include "ipc/operator.grpc.pb.h"
 #include "ipc/session/address.hpp"
+#include "os/thread.hpp"
 
 namespace cinnabar::ipc {
 
@@ -27,6 +30,31 @@ constexpr std::pair<const char*, int> kArguments[] = {
     {GRPC_ARG_MAX_METADATA_SIZE, static_cast<int>(2 * kTagBytesMax)},
 };
 
+// It is synchronous, because an order may call participants.
+class OperatorService final : public v1::Operator::Service {
+  public:
+    explicit OperatorService(GrpcHost& host) : host_(host) {}
+
+  private:
+    grpc::Status Obey(grpc::ServerContext* context, const v1::Order* order,
+                      v1::Obeyed* out) override {
+        const auto answer =
+            host_.obey(context->peer(), identity_of(context->auth_context().get()), *order);
+        if (!answer) out->set_error(static_cast<int32_t>(answer.error().code));
+        out->set_text(answer ? *answer : answer.error().message);
+        return grpc::Status::OK;
+    }
+
+    GrpcHost& host_;
+};
+
+// gRPC removes its socket's name when it stops, even if a successor has taken that name. So it is
+// given a draft name, where there is room for one.
+std::string draft_of(const std::string& path) {
+    const std::string draft = path + "." + std::to_string(draw_secret() % 1'000'000);
+    return draft.size() <= kSocketPathBytesMax && draft.find('%') == std::string::npos ? draft : "";
+}
+
 }  // namespace
 
 // ServerBuilder can replace its list of interceptors, but has no call that reads or extends it. An
@@ -42,24 +70,25 @@ struct InterceptorAccess {
 };
 template struct InterceptorAccess<&grpc::ServerBuilder::interceptor_creators_>;
 
-GrpcLink::GrpcLink(const RpcOptions& options, Peers& peers, const CallTags& tags,
-                   const Trust& trust)
-    : peers_(peers),
-      tags_(tags),
+GrpcEndpoint::GrpcEndpoint(const RpcOptions& options, GrpcHost& host, const Trust& trust)
+    : host_(host),
       trust_(trust),
       add_arguments_(options.channel_arguments),
-      sessions_(peers, trust),
-      calls_(peers, tags, trust) {
+      sessions_(host.hearer(), trust),
+      calls_(host, trust) {
     for (const std::string& address : options.peers) {
         if (is_direct(address)) continue;
+        if (const std::string name = trust.expected_at(address); !name.empty())
+            for_named_peers_[address] = credentials_.for_channels(name);
         std::vector<std::unique_ptr<grpc::experimental::ClientInterceptorFactoryInterface>> tagging;
         tagging.push_back(calls_.client_side(address));
         channels_[address] = grpc::experimental::CreateCustomChannelWithInterceptors(
-            address, trust_.for_channels_at(address), arguments(), std::move(tagging));
+            with_absolute_path(address, folder_), credentials_at(address), arguments(),
+            std::move(tagging));
     }
 }
 
-grpc::ChannelArguments GrpcLink::arguments() const {
+grpc::ChannelArguments GrpcEndpoint::arguments() const {
     grpc::ChannelArguments arguments;
     for (const auto& [name, value] : kArguments) arguments.SetInt(name, value);
     // Its calls and sessions share connections, and those of other nodes of the process do not.
@@ -68,63 +97,75 @@ grpc::ChannelArguments GrpcLink::arguments() const {
     return arguments;
 }
 
-std::unique_ptr<Dialer> GrpcLink::dialer(const std::string& address) const {
-    return make_dialer(
-        grpc::CreateCustomChannel(address, trust_.for_channels_at(address), arguments()));
+std::shared_ptr<grpc::ChannelCredentials> GrpcEndpoint::credentials_at(
+    const std::string& address) const {
+    const auto named = for_named_peers_.find(address);
+    return named == for_named_peers_.end() ? for_any_peer_ : named->second;
 }
 
-std::shared_ptr<grpc::Channel> GrpcLink::channel(const std::string& address) const {
+std::unique_ptr<Dialer> GrpcEndpoint::dialer(const std::string& address) const {
+    return make_dialer(grpc::CreateCustomChannel(with_absolute_path(address, folder_),
+                                                 credentials_at(address), arguments()));
+}
+
+std::shared_ptr<grpc::Channel> GrpcEndpoint::channel(const std::string& address) const {
     const auto found = channels_.find(address);
     return found == channels_.end() ? nullptr : found->second;
 }
 
-// A transaction stays with the server that it has called, which holds its work so far.
-std::shared_ptr<grpc::Channel> GrpcLink::channel_to_one_of(
-    const std::vector<std::string>& servers) {
-    const Tid tid = current_tid();
-    std::vector<std::string> here;
-    for (const std::string& server : servers) {
-        const auto peer = peers_.find(server);
-        if (!peer || is_direct(server)) continue;
-        if (tid && tags_.manager().has_called(tid, peer->life.node)) return channel(server);
-        if (!peers_.is_draining(peer->life.node)) here.push_back(server);
-    }
-    return here.empty() ? nullptr : channel(here[next_server_++ % here.size()]);
-}
-
-Result<void> GrpcLink::join(const std::string& address) const {
+Result<void> GrpcEndpoint::join(const std::string& address) const {
     grpc::ClientContext context;
     v1::Nothing nothing;
     const grpc::Status status = v1::Peer::NewStub(channel(address))->Join(&context, {}, &nothing);
     return result_of_status(status);
 }
 
-Result<int> GrpcLink::serve(grpc::ServerBuilder& builder, const std::string& address, Node& node) {
+Result<int> GrpcEndpoint::serve(const std::string& address) {
+    const os::NoSignals inherited_by_its_threads;
+    grpc::ServerBuilder builder;
+    return serve(builder, address);
+}
+
+Result<int> GrpcEndpoint::serve(grpc::ServerBuilder& builder, const std::string& address) {
     if (auto right = trust_.check_address(address); !right) return fail(right.error());
     if (is_direct(address))
         return fail(Errc::invalid_argument,
                     "gRPC cannot serve at '" + address + "': pass it to RpcNode::serve");
     if (server_) return fail(Errc::invalid_argument, "this node is already serving");
-    // gRPC would take the socket's name from the process that serves there.
-    if (address.starts_with("unix:") && is_served_socket(address.substr(5)))
+    const auto in_use = [&] {
         return fail(Errc::io, "cannot serve at " + address + ": the address is in use");
-    if (!trust_.is_plain()) trust_.for_server()->SetAuthMetadataProcessor(calls_.doorkeeper());
+    };
+    const std::string path = address.starts_with("unix:") ? address.substr(5) : "";
+    if (!path.empty() && !clear_socket_path(path)) return in_use();
+    const std::string draft = path.empty() ? "" : draft_of(path);
+    const auto credentials = credentials_.for_server();
+    if (!trust_.is_plain()) credentials->SetAuthMetadataProcessor(calls_.doorkeeper());
     ServerInterceptors& interceptors = interceptors_of(builder);
     interceptors.insert(interceptors.begin(), calls_.server_side());
-    if (!operator_) operator_ = make_operator_service(node, tags_.manager(), trust_);
+    if (!operator_) operator_ = std::make_unique<OperatorService>(host_);
     builder.RegisterService(&sessions_);
     builder.RegisterService(operator_.get());
     for (const auto& [name, value] : kArguments) builder.AddChannelArgument(name, value);
     int port = 0;
-    builder.AddListeningPort(address, trust_.for_server(), &port);
-    peers_.serves();
+    builder.AddListeningPort(!draft.empty()              ? "unix:" + draft
+                             : address.starts_with("*:") ? "[::]" + address.substr(1)
+                                                         : address,
+                             credentials, &port);
+    host_.on_serving();
     server_ = builder.BuildAndStart();
+    if (server_ && !draft.empty()) {
+        const bool is_named = ::link(draft.c_str(), path.c_str()) == 0;
+        ::unlink(draft.c_str());
+        if (!is_named) return stop_serving(), in_use();
+        socket_file_.emplace(path);
+    }
     if (server_) return port;
     return fail(Errc::io, "cannot serve at " + address +
                               ": the address is in use, or is not an address of this machine");
 }
 
-void GrpcLink::stop_serving() {
+void GrpcEndpoint::stop_serving() {
+    socket_file_.reset();
     if (server_) server_->Shutdown(std::chrono::system_clock::now());
     server_.reset();
 }

@@ -4,6 +4,9 @@
 #include <mutex>
 #include <utility>
 
+#include "cinnabar/grpc.hpp"
+#include "ipc/grpc/credentials.hpp"
+
 namespace cinnabar::ipc {
 
 namespace {

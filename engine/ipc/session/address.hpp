@@ -13,6 +13,8 @@ namespace cinnabar::ipc {
 inline constexpr std::string_view kTcpScheme = "tcp://", kUnixScheme = "ipc://",
                                   kUcxScheme = "ucx://";
 
+inline constexpr size_t kSocketPathBytesMax = 107;
+
 inline bool is_ucx(std::string_view address) {
     return address.starts_with(kUcxScheme);
 }
@@ -30,5 +32,9 @@ struct DirectAddress {
 Result<DirectAddress> parse_direct(const std::string& address);
 // Returns a direct address with tcp:// or ipc:// in place of ucx://, and any other as it is.
 std::string without_ucx(std::string_view address);
+// It is empty if the folder has been removed.
+std::string working_folder();
+// Makes the relative path of a Unix socket begin at the folder, unless it would become too long.
+std::string with_absolute_path(const std::string& address, const std::string& folder);
 
 }  // namespace cinnabar::ipc

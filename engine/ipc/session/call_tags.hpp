@@ -7,21 +7,10 @@
 #include <optional>
 #include <string>
 #include <string_view>
-#include <tuple>
 
 #include "ipc/session/peers.hpp"
 
 namespace cinnabar::ipc {
-
-// A reply's tag that would be longer is left out. The node is then asked for its vote, as if the
-// reply had been lost.
-inline constexpr size_t kTagBytesMax = size_t{32} << 10;
-
-// It is unique among the calls that a node has admitted.
-using CallName = std::tuple<Tid, NodeLife, uint32_t>;
-inline CallName name_of(const commit::CallTag& tag) {
-    return {tag.tid, tag.caller, tag.number};
-}
 
 class CallTags final : private HandlerTurns::Host {
   public:

@@ -6,6 +6,7 @@
 #include "base/crash_place.hpp"
 #include "ipc/session/message_arena.hpp"
 #include "ipc/tls/trust.hpp"
+#include "os/thread.hpp"
 
 namespace cinnabar::ipc {
 
@@ -16,8 +17,10 @@ constexpr size_t kMessagesInPacket = 1000;
 
 }  // namespace
 
-Outbox::Outbox(NodeId self, Introduce introduce)
-    : self_(self), introduce_(std::move(introduce)), writer_([this] { write_posted(); }) {}
+Outbox::Outbox(NodeId self, Introduce introduce) : self_(self), introduce_(std::move(introduce)) {
+    const os::NoSignals inherited;
+    writer_ = std::thread([this] { write_posted(); });
+}
 
 void Outbox::write(Session& session, std::span<const Letter> letters) const {
     while (!letters.empty()) {

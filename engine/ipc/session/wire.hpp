@@ -9,6 +9,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <tuple>
 
 #include "base/handler_turns.hpp"
 #include "commit/protocol.hpp"
@@ -23,6 +24,16 @@ struct TaggedCall {
     uint64_t session = 0;
     Lineage lineage = {};
 };
+
+// A reply's tag that would be longer is left out. The node is then asked for its vote, as if the
+// reply had been lost.
+inline constexpr size_t kTagBytesMax = size_t{32} << 10;
+
+// It is unique among the calls that a node has admitted.
+using CallName = std::tuple<Tid, NodeLife, uint32_t>;
+inline CallName name_of(const commit::CallTag& tag) {
+    return {tag.tid, tag.caller, tag.number};
+}
 
 struct Whereabouts {
     std::string address;

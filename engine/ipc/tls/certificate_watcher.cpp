@@ -12,6 +12,7 @@
 #include <utility>
 
 #include "base/refused_resource.hpp"
+#include "os/thread.hpp"
 
 namespace cinnabar::ipc {
 
@@ -62,6 +63,7 @@ Result<std::unique_ptr<CertificateWatcher>> CertificateWatcher::start(Certificat
     if (auto loaded = watcher->reload(); !loaded) return fail(std::move(loaded.error()));
     std::promise<std::string> promised_task;
     std::future<std::string> named_task = promised_task.get_future();
+    const os::NoSignals inherited;
     watcher->thread_ =
         std::thread([self = watcher.get(), task = std::move(promised_task)]() mutable {
             std::error_code ignored;

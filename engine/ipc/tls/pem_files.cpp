@@ -7,6 +7,7 @@
 #include <openssl/x509v3.h>
 
 #include <array>
+#include <filesystem>
 #include <system_error>
 
 #include "os/file.hpp"
@@ -138,6 +139,18 @@ Identity identity_of(const X509& certificate) {
 
 CertificateList parse_certificates(const std::string& pem) {
     return parse_pem(pem, PEM_read_bio_X509, X509_free);
+}
+
+std::string absolute_or_empty(const std::string& path) {
+    std::error_code failed;
+    const std::string absolute =
+        path.empty() ? "" : std::filesystem::absolute(path, failed).string();
+    return failed ? path : absolute;
+}
+
+Certificates with_absolute_paths(const Certificates& files) {
+    return {absolute_or_empty(files.authority), absolute_or_empty(files.certificate),
+            absolute_or_empty(files.key)};
 }
 
 Result<std::string> read_authority(const std::string& path) {

@@ -30,6 +30,10 @@ struct PemFiles {
     bool is_signed_by_authority = false;
 };
 
+// They then name the same files after the program has changed its working folder.
+std::string absolute_or_empty(const std::string& path);
+Certificates with_absolute_paths(const Certificates& files);
+
 // `revocation_list` may be empty. Every error names the file. Errors: not_found (it cannot be
 // read); invalid_argument (it is not wholly PEM of its kind, or is over 16 MiB); permission (the
 // certificate is not valid now, is too weak for TLS, or does not match the key).

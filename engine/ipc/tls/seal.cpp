@@ -21,6 +21,8 @@ Result<std::shared_ptr<SSL_CTX>> read_rules(const Certificates& files) {
     SSL_CTX_set_verify(rules, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, nullptr);
     SSL_CTX_set_min_proto_version(rules, TLS1_3_VERSION);
     SSL_CTX_set_num_tickets(rules, 0);
+    // As in gRPC, the authority need not be a root.
+    X509_STORE_set_flags(SSL_CTX_get_cert_store(rules), X509_V_FLAG_PARTIAL_CHAIN);
     if (SSL_CTX_load_verify_locations(rules, files.authority.c_str(), nullptr) != 1 ||
         SSL_CTX_use_certificate_chain_file(rules, files.certificate.c_str()) != 1 ||
         SSL_CTX_use_PrivateKey_file(rules, files.key.c_str(), SSL_FILETYPE_PEM) != 1)
@@ -59,7 +61,13 @@ Result<Seal::Turn> Seal::turn(std::string_view said, std::string_view carried) {
     if (!carried.empty() || !is_established()) {
         // Reading also shakes hands.
         while (SSL_read_ex(tls, buffer, sizeof buffer, &size) == 1) turn.heard.append(buffer, size);
-        if (SSL_get_error(tls, 0) != SSL_ERROR_WANT_READ) return tls_failure("TLS failed");
+        if (SSL_get_error(tls, 0) != SSL_ERROR_WANT_READ) {
+            auto failure = tls_failure("TLS failed");
+            if (const long verdict = SSL_get_verify_result(tls); verdict != X509_V_OK)
+                failure.value().message += std::string(" (the other side's chain: ") +
+                                           X509_verify_cert_error_string(verdict) + ")";
+            return failure;
+        }
     }
     unsaid_ += said;
     if (SSL_is_init_finished(tls) == 1 && !unsaid_.empty()) {

@@ -10,20 +10,12 @@
 #include <sstream>
 #include <string_view>
 
-#include <grpcpp/security/tls_certificate_provider.h>
-#include <grpcpp/security/tls_certificate_verifier.h>
-#include <grpcpp/security/tls_credentials_options.h>
-
 #include "base/check.hpp"
 #include "ipc/session/address.hpp"
 
 namespace cinnabar::ipc {
 
 namespace {
-
-namespace tls = grpc::experimental;
-
-constexpr unsigned kReadAgainSeconds = 1;
 
 constexpr std::string_view kScheme = "cinnabar://";
 
@@ -91,33 +83,6 @@ Result<void> check_peer_options(const GrpcOptions& options) {
     return {};
 }
 
-// Checks a certificate that the authority has signed. An empty name accepts any.
-class PeerVerifier final : public tls::ExternalCertificateVerifier {
-  public:
-    PeerVerifier(std::string name, std::shared_ptr<const Revocations> revocations)
-        : name_(std::move(name)), revocations_(std::move(revocations)) {}
-
-    bool Verify(tls::TlsCustomVerificationCheckRequest* request, std::function<void(grpc::Status)>,
-                grpc::Status* verdict) override {
-        Identity other;
-        for (const grpc::string_ref& uri : request->uri_names())
-            other.emplace_back(uri.data(), uri.size());
-        if (!name_.empty() && find_uri(other, name_).empty())
-            *verdict = {grpc::StatusCode::UNAUTHENTICATED,
-                        "its certificate " + is_not(other, name_)};
-        for (const grpc::string_ref& pem : {request->peer_cert(), request->peer_cert_full_chain()})
-            for (const auto& certificate : parse_certificates({pem.begin(), pem.end()}))
-                if (revocations_->contains(*certificate))
-                    *verdict = {grpc::StatusCode::UNAUTHENTICATED, "its certificate is revoked"};
-        return true;  // at once
-    }
-    void Cancel(tls::TlsCustomVerificationCheckRequest*) override {}
-
-  private:
-    const std::string name_;
-    const std::shared_ptr<const Revocations> revocations_;
-};
-
 }  // namespace
 
 // The whole host: "127.example.org" is none of these, nor is a list.
@@ -135,12 +100,9 @@ bool is_of_this_machine(std::string_view address) {
            (host.starts_with("127.") && ::inet_pton(AF_INET, host.c_str(), &number) == 1);
 }
 
-Identity identity_of(const grpc::AuthContext* other) {
-    Identity identity;
-    if (other == nullptr) return identity;
-    for (const grpc::string_ref& name : other->FindPropertyValues("peer_uri"))
-        identity.emplace_back(name.data(), name.size());
-    return identity;
+std::string mismatch_of(const Identity& identity, const std::string& name) {
+    if (name.empty() || !find_uri(identity, name).empty()) return {};
+    return "its certificate " + is_not(identity, name);
 }
 
 Result<Trust> Trust::make(const GrpcOptions& options, CertificateWatcher::Notify notify) {
@@ -154,26 +116,13 @@ Result<Trust> Trust::make(const GrpcOptions& options, CertificateWatcher::Notify
     Trust trust;
     trust.certificates_ = options.certificates;
     trust.peer_identities_ = options.peer_identities;
-    if (options.plain_text) {
-        trust.channels_ = grpc::InsecureChannelCredentials();
-        trust.server_ = grpc::InsecureServerCredentials();
-        return trust;
-    }
-    auto watcher = CertificateWatcher::start(*options.certificates, options.revocation_list,
-                                             std::move(notify));
+    if (options.plain_text) return trust;
+    auto watcher =
+        CertificateWatcher::start(with_absolute_paths(*options.certificates),
+                                  absolute_or_empty(options.revocation_list), std::move(notify));
     if (!watcher) return fail(std::move(watcher.error()));
     trust.watcher_ = std::move(*watcher);
     trust.own_ = trust.watcher_->identity();
-    const Certificates& files = trust.watcher_->validated();
-    trust.provider_ = std::make_shared<tls::FileWatcherCertificateProvider>(
-        files.key, files.certificate, files.authority, kReadAgainSeconds);
-    trust.channels_ = trust.for_channels_to("");
-    tls::TlsServerCredentialsOptions serving(trust.provider_);
-    serving.set_cert_request_type(GRPC_SSL_REQUEST_AND_REQUIRE_CLIENT_CERTIFICATE_AND_VERIFY);
-    trust.demand_certificate(serving, "");
-    for (const auto& [address, name] : options.peer_identities)
-        trust.peer_channels_[address] = trust.for_channels_to(name);
-    trust.server_ = tls::TlsServerCredentials(serving);
     return trust;
 }
 
@@ -200,27 +149,9 @@ Result<void> Trust::check_caller(std::string caller) const {
                     caller + "'");
 }
 
-std::shared_ptr<grpc::ChannelCredentials> Trust::for_channels_to(const std::string& name) const {
-    if (is_plain()) return channels_;
-    tls::TlsChannelCredentialsOptions calling;
-    calling.set_certificate_provider(provider_);
-    calling.set_verify_server_certs(true);
-    calling.set_check_call_host(false);
-    demand_certificate(calling, name);
-    return tls::TlsCredentials(calling);
-}
-
-std::shared_ptr<grpc::ChannelCredentials> Trust::for_channels_at(const std::string& address) const {
-    const auto named = peer_channels_.find(address);
-    return named == peer_channels_.end() ? channels_ : named->second;
-}
-
-// The identity is in the certificate, not in the address.
-void Trust::demand_certificate(tls::TlsCredentialsOptions& options, const std::string& name) const {
-    options.watch_root_certs();
-    options.watch_identity_key_cert_pairs();
-    options.set_certificate_verifier(
-        tls::ExternalCertificateVerifier::Create<PeerVerifier>(name, watcher_->revocations()));
+std::string Trust::expected_at(const std::string& address) const {
+    const auto configured = peer_identities_.find(address);
+    return configured == peer_identities_.end() ? "" : configured->second;
 }
 
 Result<void> Trust::check_own(NodeId self) const {
@@ -247,10 +178,10 @@ bool Trust::may_be(const Identity& other, NodeId node) const {
 Result<void> Trust::check_peer(const Identity& other, const std::string& address,
                                const std::string& name) const {
     if (other.empty()) return fail(Errc::permission, "its certificate is revoked, or has no URI");
-    const auto configured = peer_identities_.find(address);
-    const std::string& expected = configured == peer_identities_.end() ? name : configured->second;
-    if (expected.empty() || !find_uri(other, expected).empty()) return {};
-    return fail(Errc::permission, "its certificate " + is_not(other, expected));
+    const std::string configured = expected_at(address);
+    const std::string wrong = mismatch_of(other, configured.empty() ? name : configured);
+    if (wrong.empty()) return {};
+    return fail(Errc::permission, wrong);
 }
 
 bool Trust::is_operator(const Identity& other) const {

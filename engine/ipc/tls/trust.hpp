@@ -13,9 +13,6 @@
 #include <string_view>
 #include <vector>
 
-#include <grpcpp/grpcpp.h>
-
-#include "cinnabar/grpc.hpp"
 #include "cinnabar/result.hpp"
 #include "cinnabar/tid.hpp"
 #include "ipc/tls/certificate_watcher.hpp"
@@ -41,8 +38,9 @@ uint64_t proof_of_key(uint64_t key, NodeId sender);
 // Returns whether the address is a unix socket or on the loopback interface.
 bool is_of_this_machine(std::string_view address);
 
-// The identity of the other end of a connection; null: it has shown none.
-Identity identity_of(const grpc::AuthContext* other);
+// Returns why the identity is not the URI "cinnabar://" + `name`, nor one below that ("node" takes
+// "node/3"), or else an empty text. An empty name accepts any.
+std::string mismatch_of(const Identity& identity, const std::string& name);
 
 class Trust {
   public:
@@ -50,9 +48,6 @@ class Trust {
     // no PEM of its kind), not_found (a file cannot be read), permission (the certificate is not
     // valid now, or not of this key).
     static Result<Trust> make(const GrpcOptions& options, CertificateWatcher::Notify notify = {});
-    // For who opens no session, in which he would learn who answers: channels take a server only
-    // with the URI "cinnabar://" + `name`, or one below that ("node" takes "node/3").
-    std::shared_ptr<grpc::ChannelCredentials> for_channels_to(const std::string& name) const;
 
     // Errors: permission (this process's certificate is another's).
     Result<void> check_own(NodeId self) const;
@@ -63,10 +58,8 @@ class Trust {
 
     // Errors: invalid_argument (plain text, and the address is not this machine's).
     Result<void> check_address(const std::string& address) const;
-    std::shared_ptr<grpc::ChannelCredentials> for_channels() const { return channels_; }
-    // The same, but they accept only the identity that the options expect at this address.
-    std::shared_ptr<grpc::ChannelCredentials> for_channels_at(const std::string& address) const;
-    std::shared_ptr<grpc::ServerCredentials> for_server() const { return server_; }
+    // Returns the name that the options expect at this address, or an empty one.
+    std::string expected_at(const std::string& address) const;
 
     // May the other end of a session speak for this life?
     bool is(const Identity& other, const NodeLife& life, uint64_t salt) const;
@@ -85,18 +78,11 @@ class Trust {
     const CertificateWatcher& watcher() const { return *watcher_; }
 
   private:
-    void demand_certificate(grpc::experimental::TlsCredentialsOptions& options,
-                            const std::string& name) const;
-
     std::shared_ptr<CertificateWatcher> watcher_;
-    std::map<std::string, std::shared_ptr<grpc::ChannelCredentials>> peer_channels_;
     std::map<std::string, std::string> peer_identities_;
     std::optional<Certificates> certificates_;
     Identity own_;
     uint64_t salt_ = draw_secret();
-    std::shared_ptr<grpc::experimental::CertificateProviderInterface> provider_;
-    std::shared_ptr<grpc::ChannelCredentials> channels_;
-    std::shared_ptr<grpc::ServerCredentials> server_;
 };
 
 }  // namespace cinnabar::ipc

@@ -93,6 +93,7 @@ def test_the_library_for_nodes_adds_its_own_header(source, build, library):
     assert shown(nodes) == shown(library._name) | added
     assert not re.search("grpc|libpq|libssl", subprocess.check_output(["ldd", library._name],
                                                                       text=True))
+    assert "grpc" not in subprocess.check_output(["ldd", nodes], text=True)
     both = f"""if True:
         import ctypes
         ctypes.CDLL({str(library._name)!r}, ctypes.RTLD_GLOBAL)

@@ -314,8 +314,13 @@ def test_a_program_of_the_log_alone_loads_no_library_of_the_nodes():
         cinnabar_log.Node(None).begin().commit()
         before = loaded()
         cinnabar_log.RpcNode(None, plain_text=True)
-        print(before, "libgrpc" in loaded(), "libucp" in loaded())"""
-    assert subprocess.check_output([sys.executable, "-c", program]) == b"[] True False\n"
+        node = cinnabar_log.RpcNode(None, plain_text=True)
+        node.serve("tcp://127.0.0.1:0")
+        direct = "libgrpc" in loaded()
+        node.serve("127.0.0.1:0")
+        print(before, direct, "libgrpc" in loaded(), "libucp" in loaded())"""
+    said = subprocess.check_output([sys.executable, "-c", program])
+    assert said == b"[] False True False\n"
 
 
 def test_the_plugin_has_no_second_copy_of_a_variable_of_the_engine():

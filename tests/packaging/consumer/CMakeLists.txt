@@ -4,13 +4,18 @@ project(consumer LANGUAGES CXX)
 set(WANTED "" CACHE STRING "Version of cinnabar to ask for")
 
 find_package(cinnabar ${WANTED} REQUIRED
-             OPTIONAL_COMPONENTS backup ipc metrics postgres crash_directory)
+             OPTIONAL_COMPONENTS backup rpc ipc metrics postgres crash_directory)
 add_executable(consumer main.cpp)
 target_link_libraries(consumer PRIVATE cinnabar::cinnabar)
 
 if(TARGET cinnabar::backup)
     add_executable(backup_consumer backup.cpp)
     target_link_libraries(backup_consumer PRIVATE cinnabar::backup)
+endif()
+
+if(TARGET cinnabar::rpc)
+    add_executable(rpc_consumer rpc.cpp)
+    target_link_libraries(rpc_consumer PRIVATE cinnabar::rpc)
 endif()
 
 if(TARGET cinnabar::ipc)

@@ -73,7 +73,9 @@ class RpcNode {
   public:
     using Timeout = std::optional<std::chrono::milliseconds>;
 
-    // Errors: as GrpcNode::open in grpc.hpp, which also describes begin_at() and hand_over().
+    // Errors: as GrpcNode::open in grpc.hpp, which also describes begin_at() and hand_over();
+    // unsupported_version (a gRPC address or etcd, and the program lacks gRPC); forked (the same,
+    // and the parent process was using gRPC).
     static Result<std::unique_ptr<RpcNode>> open(const std::filesystem::path& path,
                                                  const NodeOptions& options,
                                                  const RpcOptions& calls);
@@ -92,7 +94,7 @@ class RpcNode {
     // RpcOptions::peers. Returns the port, which the system chooses if it is given as 0. A node may
     // serve at several direct addresses, and at one of gRPC. Errors: io (the address is in use, or
     // is not of this machine); invalid_argument (it is malformed; plain text, and others could
-    // reach it; the node serves gRPC already).
+    // reach it; the node serves gRPC already); for gRPC, as open().
     Result<int> serve(const std::string& address);
 
     // Waits until a node answers at this address of RpcOptions::peers. Calls fail before that.

@@ -1,0 +1,44 @@
+// Gives the gRPC link the parts of its node.
+#pragma once
+
+#include "ipc/grpc_module.hpp"
+#include "ipc/session/call_tags.hpp"
+
+namespace cinnabar::ipc {
+
+// NOLINTNEXTLINE(cppcoreguidelines-virtual-class-destructor): the class is final.
+class NodeForGrpc final : public GrpcHost {
+  public:
+    // The node is set before the link serves.
+    NodeForGrpc(Peers& peers, const CallTags& tags, const Trust& trust,
+                const std::unique_ptr<Node>& node)
+        : peers_(peers), tags_(tags), trust_(trust), node_(node) {}
+
+  private:
+    Session::Hearer& hearer() override { return peers_; }
+    void on_serving() override { peers_.serves(); }
+    Result<std::optional<Outgoing>> begin_call(const std::string& address) override;
+    void end_call(const TaggedCall& call, std::optional<std::string_view> reply) override {
+        tags_.end(call, reply);
+    }
+    Result<TaggedCall> read_tag(std::string_view tag, const Identity& other) override;
+    Result<std::shared_ptr<HandlerTurns::Handler>> admit(const TaggedCall& call,
+                                                         std::string_view method,
+                                                         bool takes_turns) override;
+    Result<std::shared_ptr<Work>> enter_standing(const TaggedCall& call) override;
+    void leave(const commit::CallTag& call, const std::string& method,
+               node::Manager::Services called) override;
+    std::optional<std::string> encode_reply(const Tid& tid,
+                                            const commit::ReplyTag& reply) override {
+        return tags_.encode_reply(tid, reply);
+    }
+    Result<std::string> obey(const std::string& caller, const Identity& other,
+                             const v1::Order& order) override;
+
+    Peers& peers_;
+    const CallTags& tags_;
+    const Trust& trust_;
+    const std::unique_ptr<Node>& node_;
+};
+
+}  // namespace cinnabar::ipc
