@@ -59,6 +59,15 @@ if(CINNABAR_BUILD_BENCH)
     target_include_directories(cinnabar_service_bench PRIVATE ${CMAKE_CURRENT_SOURCE_DIR})
     target_link_libraries(cinnabar_service_bench PRIVATE cinnabar_flags cinnabar::services
                           Threads::Threads)
+    if(TARGET cinnabar_rpc)
+        add_executable(cinnabar_transfer_bench transfer/counts.cpp transfer/floor.cpp
+                       transfer/main.cpp transfer/nodes.cpp force/statistics.cpp)
+        target_include_directories(cinnabar_transfer_bench PRIVATE ${CMAKE_CURRENT_SOURCE_DIR})
+        target_link_libraries(cinnabar_transfer_bench PRIVATE cinnabar_flags cinnabar::rpc
+                              cinnabar::services PkgConfig::CINNABAR_RPC)
+        target_link_options(cinnabar_transfer_bench PRIVATE LINKER:--wrap=pthread_mutex_lock)
+        set_source_files_properties(transfer/counts.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+    endif()
     add_executable(cinnabar_timed_calls release/timed_calls.cpp)
     target_link_libraries(cinnabar_timed_calls PRIVATE cinnabar_flags cinnabar::log)
     if(TARGET cinnabar_ipc)  # compare.py links it, so here it is only compiled.

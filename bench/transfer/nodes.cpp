@@ -1,0 +1,132 @@
+// A transfer between two nodes with the default options: a write to a LoggedState, a call whose
+// handler does the same, and the commit.
+#include <unistd.h>
+
+#include <cstring>
+#include <thread>
+#include <unordered_map>
+#include <vector>
+
+#include "cinnabar/logged_state.hpp"
+#include "cinnabar/rpc.hpp"
+#include "nodes/certificate.hpp"
+#include "transfer/contender.hpp"
+
+namespace cinnabar::transfer_bench {
+
+namespace {
+
+constexpr size_t kKeyBytes = 8;
+
+class Values final : public LoggedState {
+  public:
+    Values() : LoggedState("values") {}
+    // The key is the start of the value.
+    Result<void> put(const Tid& tid, std::string_view value) {
+        Fields record;
+        record.emplace_back(value);
+        return write(tid, value.substr(0, kKeyBytes), std::move(record));
+    }
+
+  private:
+    void apply(const Fields& record) override {
+        values_[record[0].substr(0, kKeyBytes)] = record[0];
+    }
+    void save(const Emit& emit) const override {
+        for (const auto& [key, value] : values_) emit({value});
+    }
+
+    std::unordered_map<std::string, std::string> values_;
+};
+
+class Nodes final : public Contender {
+  public:
+    Nodes(const Shape& shape, std::filesystem::path folder)
+        : shape_(shape), folder_(std::move(folder)) {
+        if (shape.link == Link::tls) value_or_exit(bench::write_certificate(folder_ / "pem", 2));
+        std::array<int, 2> pipe = {};
+        std::ignore = ::pipe(pipe.data());
+        const std::string host =
+            shape.link == Link::shared_memory ? "ucx://127.0.0.1:" : "tcp://127.0.0.1:";
+        int port = 0;
+        server_.emplace([&] {
+            open(1, {});
+            value_or_exit(rpc_->handle("put", [this](const RpcRequest& request) {
+                return values_.put(request.tid, request.payload).map([] { return std::string(); });
+            }));
+            value_or_exit(rpc_->handle("counts", [](const RpcRequest&) {
+                const Counts counts = count_so_far();
+                return std::string(reinterpret_cast<const char*>(&counts), sizeof counts);
+            }));
+            port = value_or_exit(rpc_->serve(host + "0"));
+            std::ignore = ::write(pipe[1], &port, sizeof port);
+            for (;;) ::pause();
+        });
+        ::close(pipe[1]);
+        if (::read(pipe[0], &port, sizeof port) != sizeof port) ::_exit(1);
+        ::close(pipe[0]);
+        address_ = host + std::to_string(port);
+    }
+
+    void connect() override {
+        open(2, {address_});
+        value_or_exit(rpc_->wait_for(address_, std::chrono::seconds(10)));
+    }
+
+    void run(uint32_t transfers) override {
+        std::vector<std::jthread> clients;
+        for (uint32_t client = 0; client < shape_.clients; ++client)
+            clients.emplace_back([this, client, transfers] {
+                std::string value(kValueBytes, 'v');
+                for (uint32_t done = 0; done < transfers; ++done) {
+                    const uint32_t key =
+                        client * kKeysPerClient + (first_key_ + done) % kKeysPerClient;
+                    std::memcpy(value.data(), &key, sizeof key);
+                    Transaction transfer = rpc_->node().begin();
+                    const Attachment attached(transfer.tid());
+                    value_or_exit(values_.put(transfer.tid(), value));
+                    value_or_exit(rpc_->call(address_, "put", value));
+                    value_or_exit(transfer.commit());
+                }
+            });
+        clients.clear();
+        first_key_ += transfers;
+    }
+
+    Counts counts() override {
+        Counts there;
+        value_or_exit(rpc_->call(address_, "counts", ""))
+            .copy(reinterpret_cast<char*>(&there), sizeof there);
+        const Counts here = count_so_far();
+        return {here.allocations + there.allocations, here.mutexes + there.mutexes,
+                here.context_switches + there.context_switches};
+    }
+
+  private:
+    void open(uint64_t id, std::vector<std::string> peers) {
+        const std::filesystem::path pool = folder_ / std::to_string(id);
+        const std::string pem = folder_ / "pem";
+        RpcOptions calls{.peers = std::move(peers), .plain_text = shape_.link != Link::tls};
+        if (!calls.plain_text) calls.certificates = {pem, pem, pem};
+        NodeOptions options{.id = {id}, .services = {&values_}};
+        options.log = log_options(shape_);
+        value_or_exit(Log::create(pool));
+        rpc_ = value_or_exit(RpcNode::open(pool, options, calls));
+    }
+
+    const Shape shape_;
+    const std::filesystem::path folder_;
+    std::optional<Child> server_;
+    std::string address_;
+    Values values_;
+    std::unique_ptr<RpcNode> rpc_;
+    uint32_t first_key_ = 0;
+};
+
+}  // namespace
+
+std::unique_ptr<Contender> make_nodes(const Shape& shape, const std::filesystem::path& folder) {
+    return std::make_unique<Nodes>(shape, folder);
+}
+
+}  // namespace cinnabar::transfer_bench
