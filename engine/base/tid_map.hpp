@@ -1,5 +1,5 @@
 // A map from transactions to their state, for a thread that usually runs one transaction at a time.
-// The newest entry is kept outside of the hash table, and its memory serves the next one.
+// The newest entry is kept outside of the hash table, and the memory of entries is reused.
 //
 // T has a default constructor, and a method clear() that restores that state. References stay valid
 // until their entry is erased. The caller provides the locking.
@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "base/check.hpp"
+#include "base/spare_nodes.hpp"
 #include "cinnabar/tid.hpp"
 
 namespace cinnabar {
@@ -56,23 +57,24 @@ class TidMap {
         const auto found = older_.find(tid);
         return found == older_.end() ? nullptr : found->second.get();
     }
+    // A spare node has a cleared value, and a new one has null.
     [[gnu::noinline]] void replace_newest() {
-        std::unique_ptr<T> next = spare_ ? std::move(spare_) : std::make_unique<T>();
-        if (has_newest_) older_[newest_tid_] = std::move(newest_);
-        newest_ = std::move(next);
+        if (has_newest_) spare_.find_or_add(older_, newest_tid_).swap(newest_);
+        has_newest_ = false;
+        if (!newest_) newest_ = std::make_unique<T>();
     }
     [[gnu::noinline]] void erase_older(const Tid& tid) {
-        auto entry = older_.extract(tid);
-        CNB_CHECK(!entry.empty(), {"transaction", tid.sequence});
-        spare_ = std::move(entry.mapped());
-        spare_->clear();
+        const auto entry = older_.find(tid);
+        CNB_CHECK(entry != older_.end(), {"transaction", tid.sequence});
+        entry->second->clear();
+        spare_.erase(older_, entry);
     }
 
     bool has_newest_ = false;  // Otherwise `newest_` is null or cleared.
     Tid newest_tid_;
     std::unique_ptr<T> newest_;
     std::unordered_map<Tid, std::unique_ptr<T>> older_;
-    std::unique_ptr<T> spare_;
+    SpareNodes<decltype(older_)> spare_;
 };
 
 // Empties a buffer for its next use. A large one gives its memory back.

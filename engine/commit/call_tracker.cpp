@@ -46,12 +46,6 @@ void CallTracker::merge_reports(std::span<const Report> reports) {
     for (const Report& report : reports) reports_.merge(report);
 }
 
-std::vector<Report> CallTracker::take_reports() {
-    std::vector<Report> reports(reports_.begin(), reports_.end());
-    reports_ = {};
-    return reports;
-}
-
 Report CallTracker::counts() const {
     Report report{.node = incarnation_, .heard = callers_};
     for (const Callee& callee : callees_)

@@ -9,7 +9,6 @@
 #include <cstdint>
 #include <optional>
 #include <span>
-#include <vector>
 
 #include "base/json.hpp"
 #include "commit/protocol.hpp"
@@ -36,7 +35,7 @@ class CallTracker {
     // A node holds the reports of others until it passes them on. The coordinator keeps them all.
     const Reports& reports() const { return reports_; }
     void merge_reports(std::span<const Report> reports);
-    std::vector<Report> take_reports();
+    ReportList take_reports() { return reports_.take(); }
 
     // After a restart this is the earlier incarnation that voted. It is empty if the log holds only
     // the outcome.
@@ -87,9 +86,10 @@ class CallTracker {
     };
 
     NodeLife incarnation_;
-    std::vector<Edge> callers_;    // In the order of their first calls.
-    std::vector<Callee> callees_;  // One for each node, with the incarnation that was called last.
-    uint32_t open_calls_ = 0;      // The sum over callees_.
+    Edges callers_;  // In the order of their first calls.
+    SmallVector<Callee, 1>
+        callees_;              // One for each node, with the incarnation that was called last.
+    uint32_t open_calls_ = 0;  // The sum over callees_.
     Reports reports_;
 };
 

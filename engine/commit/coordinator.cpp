@@ -82,9 +82,9 @@ bool Coordinator::must_be_durable(const Reports& reports, const NodeLife& self) 
     });
 }
 
-std::vector<Debt> Coordinator::required_acks(const Reports& reports, const NodeLife& owner,
-                                             const NodeLife& self) {
-    std::vector<Debt> acks;
+Debts Coordinator::required_acks(const Reports& reports, const NodeLife& owner,
+                                 const NodeLife& self) {
+    Debts acks;
     for (const Report& report : reports) {
         if (report.node == self) continue;
         const bool is_recoverable = report.vote == Vote::recoverable;
@@ -94,8 +94,7 @@ std::vector<Debt> Coordinator::required_acks(const Reports& reports, const NodeL
     return acks;
 }
 
-std::optional<Lsn> Coordinator::log_decision(Outcome outcome, const std::vector<Debt>& acks,
-                                             const Step& step) {
+std::optional<Lsn> Coordinator::log_decision(Outcome outcome, const Debts& acks, const Step& step) {
     CNB_CHECK(outcome == Outcome::committed || acks.empty());
     const std::optional<Lsn> lsn = step.out.append(Decided{step.tid, outcome, acks});
     if (!lsn) return {};
@@ -182,7 +181,8 @@ void Coordinator::announce_abort(const Roles& roles, const CallTracker& calls,
 }
 
 bool Coordinator::on_ack(const NodeLife& from, Lsn own_record, const Step& step) {
-    if (mutant(Mutant::debts_forgotten)) pending_acks_.resize(1, {from});
+    if (mutant(Mutant::debts_forgotten))
+        pending_acks_ = {pending_acks_.empty() ? Debt{from} : pending_acks_.front()};
     if (!remove_pending_ack(from.node) || !pending_acks_.empty()) return false;
     forget(own_record, step);
     return true;
@@ -199,8 +199,8 @@ void Coordinator::resend_to(NodeId node, const Decision& decision, const Step& s
 }
 
 // A node without a log restarts under a new id, so its acknowledgement may never come.
-std::vector<Debt> Coordinator::count_retry(const Options& node) {
-    std::vector<Debt> without_log;
+Debts Coordinator::count_retry(const Options& node) {
+    Debts without_log;
     for (const Debt& ack : pending_acks_)
         if (!ack.node.node.has_log()) without_log.push_back(ack);
     if (!without_log.empty() && ++retries_ <= node.tells_max) without_log.clear();
@@ -239,7 +239,7 @@ bool Coordinator::awaits_ack(const NodeLife& node) const {
 }
 
 bool Coordinator::remove_pending_ack(NodeId node) {
-    return std::erase_if(pending_acks_, [&](const Debt& ack) { return ack.node.node == node; }) > 0;
+    return pending_acks_.erase_if([&](const Debt& ack) { return ack.node.node == node; }) > 0;
 }
 
 // After this an inquiry is answered with a presumed abort, so no node may still need the outcome.

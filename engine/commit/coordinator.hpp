@@ -47,7 +47,7 @@ class Coordinator {
 
     Coordinator() = default;
     // Resumes phase two of a commit that an earlier incarnation decided.
-    Coordinator(std::vector<Debt> pending_acks, Store store)
+    Coordinator(Debts pending_acks, Store store)
         : pending_acks_(std::move(pending_acks)), store_(store) {}
 
     // Phase one. Sends Prepare to each node whose vote is missing or does not cover its calls.
@@ -63,12 +63,10 @@ class Coordinator {
     // The decision. Returns whether a node could ask for the outcome after a crash of this one.
     static bool must_be_durable(const Reports& reports, const NodeLife& self);
     // Returns the nodes that must acknowledge a commit: the prepared ones, and the owner's.
-    static std::vector<Debt> required_acks(const Reports& reports, const NodeLife& owner,
-                                           const NodeLife& self);
+    static Debts required_acks(const Reports& reports, const NodeLife& owner, const NodeLife& self);
     // Appends and forces the decision, and returns the LSN that the outcome must wait for. Returns
     // nothing if the log is full.
-    std::optional<Lsn> log_decision(Outcome outcome, const std::vector<Debt>& acks,
-                                    const Step& step);
+    std::optional<Lsn> log_decision(Outcome outcome, const Debts& acks, const Step& step);
     // While it waits for the register, the coordinator is in doubt like any prepared participant.
     bool awaits_register() const { return awaits_register_; }
     void begin_register_wait();
@@ -78,8 +76,8 @@ class Coordinator {
 
     // Phase two. `own_record` is the participant's outcome record at this node: the register may
     // forget the commit only after that is durable.
-    const std::vector<Debt>& pending_acks() const { return pending_acks_; }
-    void expect_acks(std::vector<Debt> acks) { pending_acks_ = std::move(acks); }
+    const Debts& pending_acks() const { return pending_acks_; }
+    void expect_acks(Debts acks) { pending_acks_ = std::move(acks); }
     // Call it before announce_commit(). Does nothing if the commit is stored, or if the owner is
     // local or is the only one to be notified.
     void withhold_if_unlogged(const Reports& reports, const NodeLife& owner, const Step& step);
@@ -99,7 +97,7 @@ class Coordinator {
     void resend(const Decision& decision, const Step& step) const;
     void resend_to(NodeId node, const Decision& decision, const Step& step) const;
     // Counts a retry, and returns the nodes without a log that have used up theirs.
-    std::vector<Debt> count_retry(const Options& node);
+    Debts count_retry(const Options& node);
     // Returns whether `peer` has restarted since it voted, and lost all that needed the outcome.
     bool has_lost_volatile_state(const NodeLife& peer) const;
     // An operator gives up on one node's acknowledgement. Returns false if that was not pending.
@@ -125,7 +123,7 @@ class Coordinator {
         requests_;  // One for each node that was asked to vote.
     // These nodes were told `in_progress`. They must hear of an abort even if no report names them.
     std::vector<NodeLife> inquirers_;
-    std::vector<Debt> pending_acks_;
+    Debts pending_acks_;
     uint32_t retries_ = 0;  // Counted only while a node without a log has not acknowledged.
     Store store_ = Store::none;
     bool awaits_register_ = false;

@@ -34,7 +34,7 @@ class DecisionRegister {
     struct Entry {
         NodeLife coordinator;
         Outcome outcome = Outcome::undecided;
-        std::vector<Debt> owed = {};
+        Debts owed = {};
     };
     std::optional<Message> decide(const NodeLife& from, const Decide& message);
     Message answer(const Inquiry& message);

@@ -4,7 +4,7 @@ namespace cinnabar::commit {
 
 namespace {
 
-std::string edges_text(const char* title, const std::vector<Edge>& edges) {
+std::string edges_text(const char* title, const Edges& edges) {
     std::string out;
     for (const Edge& edge : edges)
         out += (out.empty() ? std::string(", ") + title + " " : " ") + text_of(edge.node) + ":" +
@@ -12,7 +12,7 @@ std::string edges_text(const char* title, const std::vector<Edge>& edges) {
     return out;
 }
 
-std::string list_of(const std::vector<Report>& reports) {
+std::string list_of(const ReportList& reports) {
     std::string out;
     for (const Report& report : reports) out += (out.empty() ? "" : "; ") + describe(report);
     return "[" + out + "]";
@@ -48,7 +48,7 @@ std::string text(const Unanswered& m) {
     return std::string(name_of(m.answer));
 }
 
-std::string owed_to(const std::vector<Debt>& owed) {
+std::string owed_to(const Debts& owed) {
     std::string out;
     for (const Debt& debt : owed) out += (out.empty() ? ", owed to " : " ") + text_of(debt.node);
     return out;

@@ -7,7 +7,7 @@
 
 namespace cinnabar::commit {
 
-Enlistments::Enlistments(const std::vector<ServiceId>& prepared) {
+Enlistments::Enlistments(const ServiceIds& prepared) {
     for (const ServiceId id : prepared)
         entries_.push_back({id, ServiceClass::two_phase, Vote::recoverable});
 }
@@ -134,8 +134,8 @@ bool Enlistments::is_stale(ServiceId id) const {
     return entry != nullptr && entry->stale;
 }
 
-std::vector<ServiceId> Enlistments::recoverable() const {
-    std::vector<ServiceId> ids;
+ServiceIds Enlistments::recoverable() const {
+    ServiceIds ids;
     for (const Entry& entry : entries_)
         if (entry.vote == Vote::recoverable) ids.push_back(entry.id);
     return ids;

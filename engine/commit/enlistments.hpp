@@ -20,7 +20,7 @@ class Enlistments {
   public:
     Enlistments() = default;
     // Restores the services that a prepare record lists.
-    explicit Enlistments(const std::vector<ServiceId>& prepared);
+    explicit Enlistments(const ServiceIds& prepared);
 
     // A handler of the service starts or ends. The first handler enlists the service.
     void enter(ServiceId id, ServiceClass role);
@@ -52,7 +52,7 @@ class Enlistments {
     bool is_asked(ServiceId id, uint32_t request) const;
     bool is_stale(ServiceId id) const;
     // Returns the services that have voted `recoverable`.
-    std::vector<ServiceId> recoverable() const;
+    ServiceIds recoverable() const;
     // Returns the services that are working, voting, or handling a notification.
     std::vector<ServiceId> busy() const;
     // Returns the first service that is working or voting, or 0.

@@ -14,11 +14,14 @@ class LastTids {
     explicit LastTids(size_t max) : max_(max) {}
 
     void add(const Tid& tid) {
-        if (!names_.insert(tid).second) return;
+        if (names_.contains(tid)) return;
         order_.push_back(tid);
-        if (order_.size() <= max_) return;
-        names_.erase(order_.front());
+        if (order_.size() <= max_) return (void)names_.insert(tid);
+        auto oldest = names_.extract(order_.front());
         order_.pop_front();
+        if (oldest.empty()) return;  // It keeps none.
+        oldest.value() = tid;
+        names_.insert(std::move(oldest));
     }
     bool contains(const Tid& tid) const { return names_.contains(tid); }
     auto begin() const { return order_.begin(); }

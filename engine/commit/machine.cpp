@@ -38,7 +38,7 @@ bool Machine::with(Tid tid, Effects& out, const A& act) {
     if (found->second.has_logged_abort()) undone_.add(tid);
     noted_ = std::max(noted_, found->second.outcome_record());
     out.forgotten(tid);
-    transactions_.erase(found);
+    spare_.erase(transactions_, found);
     return true;
 }
 
@@ -55,7 +55,7 @@ bool Machine::has_lost(const NodeLife& life) const {
 
 void Machine::on(const Begin& event, Effects& out) {
     const Tid tid = event.tid ? event.tid : Tid{options_.self, ++begun_};
-    transactions_.try_emplace(tid, tid, options_);
+    spare_.try_emplace(transactions_, tid, tid, options_);
     out.begun(tid);
     out.watch_deadline(tid);
 }
@@ -117,7 +117,7 @@ void Machine::on(const CallArrived& event, Effects& out) {
             return out.refused(tag.tid, Refusal::ending);
         if (tag.tid.birth == options_.self) return out.refused(tag.tid, Refusal::unknown);
         if (has_lost(tag.tid.birth)) return out.refused(tag.tid, Refusal::restarted);
-        transactions_.try_emplace(tag.tid, tag.tid, tag.coordinator, options_.self);
+        spare_.try_emplace(transactions_, tag.tid, tag.tid, tag.coordinator, options_.self);
         out.watch_deadline(tag.tid);
     }
     with(tag.tid, out, [&](Transaction& t, const Step& step) {
@@ -305,7 +305,7 @@ void Machine::on(const PeerFound& event, Effects& out) {
 
 void Machine::on(const RetryDue& event, Effects& out) {
     with(event.tid, out, [&](Transaction& t, const Step& step) {
-        const std::vector<Debt> overdue = t.count_retry(options_);
+        const Debts overdue = t.count_retry(options_);
         if (write_offs_.add(overdue, options_.self, out))
             for (const Debt& ack : overdue) t.on_ack(ack.node, step);
         t.retry(step);
@@ -321,7 +321,7 @@ void Machine::on(const Forget& event, Effects& out) {
 }
 
 void Machine::on(const WriteOff& event, Effects& out) {
-    std::vector<Debt> debts;
+    Debts debts;
     for (const auto& [tid, transaction] : transactions_)
         for (const Debt& debt : transaction.owed())
             if (debt.node.node == event.node) debts.push_back(debt);

@@ -12,6 +12,7 @@
 #include <utility>
 #include <variant>
 
+#include "base/spare_nodes.hpp"
 #include "commit/effects.hpp"
 #include "commit/last_tids.hpp"
 #include "commit/protocol.hpp"
@@ -186,6 +187,7 @@ class Machine {
     uint64_t begun_ = 0;   // transactions of this life
     uint32_t serial_ = 0;  // of the last report
     std::map<Tid, Transaction> transactions_;
+    SpareNodes<decltype(transactions_)> spare_;
     // Lately: a late call must not begin them anew, and nobody may hear otherwise.
     LastTids aborted_{options_.ended_max}, committed_{options_.ended_max};
     // Of the committed ones, those that this node has decided: for no other does it answer.

@@ -11,7 +11,6 @@
 
 #include <cstdint>
 #include <utility>
-#include <vector>
 
 #include "base/json.hpp"
 #include "commit/enlistments.hpp"
@@ -61,7 +60,7 @@ class Participant {
     NodeLife take_requester() { return std::exchange(requester_, {}); }
     // Starts a vote that rides on the reply to `call`, and holds that reply back.
     void begin_early_vote(const CallTag& call, Enlistments& services, const Step& step);
-    std::vector<CallTag> take_held_replies() { return std::exchange(held_replies_, {}); }
+    SmallVector<CallTag, 1> take_held_replies() { return std::move(held_replies_); }
     // Starts a requested vote, and asks the services whose votes are missing. Returns true when
     // the vote can be cast. No handler may be running.
     bool collect_votes(Enlistments& services, const Step& step);
@@ -101,7 +100,7 @@ class Participant {
     Lsn lsn_;
     bool has_logged_prepare_ = false;  // Stays true after a withdrawal.
     NodeLife requester_;
-    std::vector<CallTag> held_replies_;
+    SmallVector<CallTag, 1> held_replies_;
 };
 
 }  // namespace cinnabar::commit

@@ -22,6 +22,7 @@ namespace cinnabar::commit {
 
 // Lists of a transaction's participants have space for this many from the start.
 inline constexpr size_t kUsualParticipants = 4;
+using ServiceIds = SmallVector<ServiceId, kUsualParticipants>;
 
 // Calls between the reporting node and another one.
 struct Edge {
@@ -29,6 +30,7 @@ struct Edge {
     CallSet calls;
     friend bool operator==(const Edge&, const Edge&) = default;
 };
+using Edges = SmallVector<Edge, 1>;
 
 struct Report {
     NodeLife node;           // the life in which the calls were heard
@@ -38,11 +40,12 @@ struct Report {
     bool anew = false;       // after it had released it: with the calls that were covered then
     bool told = false;       // somebody there is told of the end, though it does not depend on it
     Cause cause = {};        // where the vote is abort
-    std::vector<Edge> heard = {};  // calls from there whose handlers have left
-    std::vector<Edge> made = {};   // calls to there, answered or not, that left something behind
+    Edges heard = {};        // calls from there whose handlers have left
+    Edges made = {};         // calls to there, answered or not, that left something behind
 
     friend bool operator==(const Report&, const Report&) = default;
 };
+using ReportList = SmallVector<Report, 1>;
 
 // --- what rides on calls ------------------------------------------------------------------------
 struct CallTag {
@@ -56,7 +59,7 @@ struct CallTag {
 struct ReplyTag {
     bool settled = false;  // the call left nothing behind: nobody needs to count it
     Cause doom = {};       // the transaction can only abort
-    std::vector<Report> reports = {};
+    ReportList reports = {};
     // The callee waits for the outcome but cannot ask the coordinator: the caller must pass it on.
     bool needs_relay = false;
 };
@@ -70,13 +73,13 @@ struct Prepare {
 // Its answer, with all else that it knows.
 struct Voted {
     Tid tid;
-    std::vector<Report> reports = {};
+    ReportList reports = {};
 };
 // The owner's node asks the coordinator to commit, with all it knows.
 struct Commit {
     Tid tid;
     NodeLife coordinator;  // as the owner named it: it may have restarted since
-    std::vector<Report> reports = {};
+    ReportList reports = {};
 };
 struct Ended {
     Tid tid;
@@ -119,12 +122,13 @@ struct Debt {
     bool recoverable = false;  // a later life of it still needs the outcome
     friend bool operator==(const Debt&, const Debt&) = default;
 };
+using Debts = SmallVector<Debt, 2>;
 // The coordinator asks a decision register to have it committed; the answer is Ended. Or the
 // register reminds this node: it has committed, perhaps in an earlier life, and these are owed it.
 struct Decide {
     Tid tid;
     NodeLife coordinator;
-    std::vector<Debt> owed;
+    Debts owed;
 };
 // Another process owns the transaction. The owner sends this to the coordinator, which sends it to
 // the new owner and to the nodes that the former one has called.
@@ -134,7 +138,7 @@ struct HandedOver {
     NodeLife owner;
     std::vector<NodeLife> former_owners;
     // What the last of them has called, so far. Its vote follows, or is asked for.
-    std::vector<Report> reports = {};
+    ReportList reports = {};
     std::chrono::milliseconds time_left{0};  // of the transaction, as whoever sends it knows
     uint64_t key = 0;  // The secret that the new owner needs for its calls. The node fills it in.
 };
@@ -154,7 +158,7 @@ struct Prepared {
     Tid tid;
     NodeLife coordinator;
     Report report;
-    std::vector<ServiceId> services;  // those that need the outcome after a restart
+    ServiceIds services;  // those that need the outcome after a restart
     friend bool operator==(const Prepared&, const Prepared&) = default;
 };
 // That vote is void: new work has come, whose records follow. A restart must not find in doubt what
@@ -167,7 +171,7 @@ struct Withdrawn {
 struct Decided {
     Tid tid;
     Outcome outcome = Outcome::undecided;
-    std::vector<Debt> owed;
+    Debts owed;
     friend bool operator==(const Decided&, const Decided&) = default;
 };
 // All debts are paid.

@@ -9,17 +9,17 @@ namespace cinnabar::commit {
 
 namespace {
 
-const CallSet* calls_of(const std::vector<Edge>& edges, const NodeLife& node) {
+const CallSet* calls_of(const Edges& edges, const NodeLife& node) {
     const auto found = std::ranges::find(edges, node, &Edge::node);
     return found == edges.end() ? nullptr : &found->calls;
 }
 
-void add_once(std::vector<NodeLife>& nodes, const NodeLife& node) {
+void add_once(Settlement::Nodes& nodes, const NodeLife& node) {
     if (std::ranges::find(nodes, node) == nodes.end()) nodes.push_back(node);
 }
 
 // The calls from one node to another, as both have counted them. Whoever counts fewer is asked.
-void compare(const Report& caller, const Report& callee, std::vector<NodeLife>& ask) {
+void compare(const Report& caller, const Report& callee, Settlement::Nodes& ask) {
     static const CallSet none;
     if (mutant(Mutant::calls_not_compared)) return;
     const CallSet* made = calls_of(caller.made, callee.node);
@@ -60,6 +60,12 @@ bool Reports::merge(Report report) {
     return is_later;
 }
 
+ReportList Reports::take() {
+    ReportList all(std::move_iterator(reports_.begin()), std::move_iterator(reports_.end()));
+    reports_.clear();
+    return all;
+}
+
 const Report* Reports::find(NodeId node) const {
     const auto at =
         std::ranges::lower_bound(reports_, node, {}, [](const Report& r) { return r.node.node; });
@@ -69,7 +75,7 @@ const Report* Reports::find(NodeId node) const {
 Settlement settle(const NodeLife& owner, const Reports& reports,
                   std::span<const NodeLife> former_owners) {
     Settlement result;
-    SmallVector<NodeLife, kUsualParticipants> reached;
+    Settlement::Nodes reached;
     reached.push_back(owner);
     const auto reach = [&](const NodeLife& node) {
         const auto found = std::ranges::find(reached, node.node, &NodeLife::node);

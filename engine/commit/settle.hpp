@@ -10,7 +10,6 @@
 #pragma once
 
 #include <span>
-#include <vector>
 
 #include "commit/protocol.hpp"
 
@@ -22,17 +21,21 @@ class Reports {
     // False: a later one was there.
     bool merge(Report report);
     const Report* find(NodeId node) const;
+    // Leaves it empty.
+    ReportList take();
     bool empty() const { return reports_.empty(); }
     auto begin() const { return reports_.begin(); }
     auto end() const { return reports_.end(); }
 
   private:
-    std::vector<Report> reports_;
+    SmallVector<Report, 2> reports_;
 };
 
 struct Settlement {
-    Cause abort;                // it cannot commit
-    std::vector<NodeLife> ask;  // their votes are missing, or speak of other calls than were made
+    using Nodes = SmallVector<NodeLife, kUsualParticipants>;
+
+    Cause abort;  // it cannot commit
+    Nodes ask;    // their votes are missing, or speak of other calls than were made
 
     // It can commit.
     bool settled() const { return !abort && ask.empty(); }

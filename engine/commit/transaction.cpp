@@ -219,8 +219,8 @@ Report Transaction::make_report(const Step& step) {
 }
 
 // Returns the reports to send towards the coordinator, with this node's own at the end.
-std::vector<Report> Transaction::pass_reports(const Step& step) {
-    std::vector<Report> reports = calls_.take_reports();
+ReportList Transaction::pass_reports(const Step& step) {
+    ReportList reports = calls_.take_reports();
     reports.push_back(make_report(step));
     return reports;
 }
@@ -373,14 +373,14 @@ void Transaction::decide_commit(const Step& step) {
     if (mutant(Mutant::told_undecided)) on_register_decision(Outcome::committed, step);
 }
 
-std::vector<Debt> Transaction::required_acks(const Step& step) const {
+Debts Transaction::required_acks(const Step& step) const {
     return Coordinator::required_acks(calls_.reports(), owner(), step.node.self);
 }
 
 // Returns false if the log is full.
 bool Transaction::log_decision(Outcome outcome, const Step& step) {
     const std::optional<Lsn> lsn = coordinator_.log_decision(
-        outcome, outcome == Outcome::committed ? required_acks(step) : std::vector<Debt>{}, step);
+        outcome, outcome == Outcome::committed ? required_acks(step) : Debts{}, step);
     if (lsn) decision_.lsn = *lsn;
     return lsn.has_value();
 }
@@ -527,8 +527,7 @@ void Transaction::on_ack(const NodeLife& from, const Step& step) {
     if (coordinator_.on_ack(from, participant_.lsn(), step)) finish(step);
 }
 
-void Transaction::on_reminder(const NodeLife& from, const std::vector<Debt>& acks,
-                              const Step& step) {
+void Transaction::on_reminder(const NodeLife& from, const Debts& acks, const Step& step) {
     if (coordinator_.awaits_register()) return on_register_decision(Outcome::committed, step);
     if (coordinator_.is_stored()) return;  // The reminder is a duplicate.
     coordinator_.expect_acks(acks);

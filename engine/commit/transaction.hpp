@@ -76,7 +76,7 @@ class Transaction {
     void on_inquiry(const NodeLife& from, const Step& step);
     void on_answer(const NodeLife& from, Answer answer, const Step& step);
     // The decision register reminds this node of a commit with pending acknowledgements.
-    void on_reminder(const NodeLife& from, const std::vector<Debt>& acks, const Step& step);
+    void on_reminder(const NodeLife& from, const Debts& acks, const Step& step);
 
     // Failures and timers.
     void on_peer_lost(const NodeLife& peer, const Step& step);
@@ -86,7 +86,7 @@ class Transaction {
     // Repeats the inquiry or the outcome that is still unanswered.
     void retry(const Step& step);
     // Counts a retry, and returns the nodes without a log that have used up theirs.
-    std::vector<Debt> count_retry(const Options& node) { return coordinator_.count_retry(node); }
+    Debts count_retry(const Options& node) { return coordinator_.count_retry(node); }
 
     // Requests of an operator.
     void resolve(Outcome outcome, const Step& step);
@@ -117,7 +117,7 @@ class Transaction {
     }
     bool may_wait(ServiceId id) const { return participant_.may_defer(id, services_); }
     std::vector<ServiceId> busy_services() const { return services_.busy(); }
-    const std::vector<Debt>& owed() const { return coordinator_.pending_acks(); }
+    const Debts& owed() const { return coordinator_.pending_acks(); }
     // Returns this node's report, followed by those that it holds of other nodes.
     std::vector<Report> known() const;
     // Returns the other nodes whose votes are outstanding.
@@ -152,7 +152,7 @@ class Transaction {
     void announce_hand_over(HandedOver message, const Step& step) const;
     void admit(ServiceId service, ServiceClass role, const Step& step);
     Report make_report(const Step& step);
-    std::vector<Report> pass_reports(const Step& step);
+    ReportList pass_reports(const Step& step);
     void release_replies(bool is_released, const Step& step);
 
     void advance(const Step& step);
@@ -162,7 +162,7 @@ class Transaction {
     void on_reports(const NodeLife& from, std::span<const Report> reports, const Step& step);
     void coordinate(const Step& step);
     void decide_commit(const Step& step);
-    std::vector<Debt> required_acks(const Step& step) const;
+    Debts required_acks(const Step& step) const;
     bool log_decision(Outcome outcome, const Step& step);
     void on_register_decision(Outcome outcome, const Step& step);
 

@@ -18,7 +18,7 @@ uint32_t coordinator_of(const WrittenOff& record) {
 
 }  // namespace
 
-bool WriteOffs::add(const std::vector<Debt>& acks, const NodeLife& self, Effects& out) {
+bool WriteOffs::add(const Debts& acks, const NodeLife& self, Effects& out) {
     const auto is_without_log = [](const auto& entry) { return !entry.first.has_log(); };
     for (const Debt& ack : acks) {
         if (covers(ack.node, self)) continue;

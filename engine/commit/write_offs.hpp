@@ -26,7 +26,7 @@ class WriteOffs {
 
     // Logs a record for each node that has none yet. It precedes the records that forget the
     // commits, and is forced only for a node with a log. Returns false if the log is full.
-    bool add(const std::vector<Debt>& acks, const NodeLife& self, Effects& out);
+    bool add(const Debts& acks, const NodeLife& self, Effects& out);
     // Takes a record that recovery has read. Relocation may have changed their order.
     void remember(const WrittenOff& record);
 

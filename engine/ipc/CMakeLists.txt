@@ -6,7 +6,7 @@ endif()
 
 function(ipc_objects NAME)
     add_library(${NAME} OBJECT ${ARGN})
-    set_target_properties(${NAME} PROPERTIES POSITION_INDEPENDENT_CODE ON UNITY_BUILD_BATCH_SIZE 20)
+    set_target_properties(${NAME} PROPERTIES POSITION_INDEPENDENT_CODE ON UNITY_BUILD_BATCH_SIZE 23)
     target_include_directories(${NAME} PRIVATE ${cinnabar_SOURCE_DIR}/engine include)
     target_link_libraries(${NAME} PRIVATE cinnabar::node cinnabar_flags cinnabar_rpc_proto)
 endfunction()
@@ -16,26 +16,27 @@ cinnabar_proto(cinnabar_rpc_proto ${cinnabar_SOURCE_DIR}/engine
 cinnabar_proto(cinnabar_etcd_proto ${cinnabar_SOURCE_DIR}/engine MESSAGES ipc/etcd.proto)
 # The plug-in with gRPC has a copy of these.
 ipc_objects(cinnabar_rpc_basics
-    headroom.cpp direct/socket_file.cpp session/address.cpp
+    headroom.cpp link/socket_file.cpp session/address.cpp
     tls/certificate_watcher.cpp tls/pem_files.cpp tls/trust.cpp)
 ipc_objects(cinnabar_rpc_objects
     connected.cpp grpc_host.cpp rpc_node.cpp
-    session/address_book.cpp session/call_client.cpp session/call_parts.cpp
-    session/call_server.cpp session/call_tags.cpp session/hand_overs.cpp session/orders.cpp
-    session/outbox.cpp session/packet_stream.cpp session/peers.cpp
-    session/session_calls.cpp session/ways.cpp session/wire.cpp
-    direct/carrier.cpp direct/connection.cpp direct/dispatcher.cpp
-    direct/connector.cpp direct/direct_link.cpp direct/direct_orders.cpp
+    core/call_part.cpp core/calls.cpp core/proto_bytes.cpp
+    session/action_runner.cpp session/address_book.cpp session/call_channel.cpp
+    session/call_server.cpp session/call_tags.cpp session/hand_overs.cpp session/inbox.cpp
+    session/orders.cpp session/outbox.cpp link/packet_stream.cpp session/peers.cpp
+    session/ways.cpp session/wire.cpp
+    link/carrier.cpp link/connection.cpp link/dispatcher.cpp
+    link/connector.cpp link/direct_link.cpp session/direct_orders.cpp
     etcd/etcd_client.cpp etcd/etcd_quota.cpp etcd/etcd_register.cpp etcd/register_driver.cpp
     etcd/registration.cpp
-    relay/relay.cpp relay/route.cpp relay/tunnel.cpp tls/seal.cpp ucx/ucx_control.cpp)
+    relay/relay.cpp relay/route.cpp relay/tunnel.cpp tls/seal.cpp link/ucx_control.cpp)
 add_dependencies(cinnabar_rpc_objects cinnabar_etcd_proto_sources)
 target_include_directories(cinnabar_rpc_objects SYSTEM PRIVATE ${CINNABAR_ASIO_DIR})
 if(CINNABAR_WITH_UCX)
-    target_sources(cinnabar_rpc_objects PRIVATE ucx/ucx_context.cpp ucx/ucx_library.cpp)
+    target_sources(cinnabar_rpc_objects PRIVATE link/ucx_context.cpp link/ucx_library.cpp)
     target_include_directories(cinnabar_rpc_objects SYSTEM PRIVATE ${CINNABAR_UCX_DIR})
 else()
-    target_sources(cinnabar_rpc_objects PRIVATE ucx/ucx_absent.cpp)
+    target_sources(cinnabar_rpc_objects PRIVATE link/ucx_absent.cpp)
 endif()
 set(objects $<TARGET_OBJECTS:cinnabar_rpc_objects> $<TARGET_OBJECTS:cinnabar_rpc_basics>
             $<TARGET_OBJECTS:cinnabar_rpc_proto> $<TARGET_OBJECTS:cinnabar_etcd_proto>)

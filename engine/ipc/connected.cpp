@@ -4,9 +4,9 @@
 #include <utility>
 
 #include "base/refused_resource.hpp"
-#include "ipc/direct/direct_orders.hpp"
 #include "ipc/etcd/registration.hpp"
 #include "ipc/session/address.hpp"
+#include "ipc/session/direct_orders.hpp"
 
 namespace cinnabar::ipc {
 
@@ -26,9 +26,8 @@ Connected::Connected(const RpcOptions& options, Trust trust, std::unique_ptr<Reg
       peers_(std::make_shared<Peers>(options, std::bind_front(&Connected::dialer, this), trust_,
                                      static_cast<Peers::Listener&>(*this))),
       tags_(*peers_),
-      calls_(*peers_, tags_, options.payload_bytes_max,
-             [this](auto handler) { direct_->run_handler(std::move(handler)); }) {
-    (void)calls_.server().add_handler(kJoinMethod, [](const RpcRequest&) { return std::string(); });
+      server_(tags_, options.payload_bytes_max) {
+    (void)server_.add_handler(kJoinMethod, [](const RpcRequest&) { return std::string(); });
 }
 
 Result<std::unique_ptr<Connected>> Connected::open(const RpcOptions& calls, NodeId self,
@@ -44,6 +43,7 @@ Result<std::unique_ptr<Connected>> Connected::open(const RpcOptions& calls, Node
         if (!driver) return fail(std::move(driver.error()));
         std::unique_ptr<Connected> parts(
             new Connected(calls, std::move(*trust), std::move(*driver)));
+        parts->deadline_ = options.deadline;
         auto direct = DirectLink::start(parts->trust_, calls.ucx_transports);
         if (!direct) return fail(std::move(direct.error()));
         parts->direct_ = std::move(*direct);
@@ -110,7 +110,7 @@ node::Surroundings Connected::surroundings(const RpcOptions& options) {
 Result<void> Connected::begin(std::unique_ptr<node::Manager> manager, const RpcOptions& options,
                               bool is_restored) {
     const auto forward = [this](NodeId to, const commit::Message& message) {
-        peers_->send({to, message});
+        peers_->send(to, message);
     };
     if (auto done = register_ ? register_->open(*manager, is_restored, forward)
                               : leave_register(manager->node_log(), is_restored);
@@ -119,6 +119,8 @@ Result<void> Connected::begin(std::unique_ptr<node::Manager> manager, const RpcO
     manager_ = manager.get();
     node_ = node::Manager::face(std::move(manager));
     tags_.open(*manager_, early_votes(options));
+    server_.open(direct_->dispatcher(), runner_.emplace(*manager_, direct_->dispatcher()));
+    inbox_.emplace(*peers_, tags_, server_, *runner_, hand_overs_);
     peers_->open(*manager_, register_ ? register_->register_id() : 0, options.peers);
     return {};
 }
@@ -139,17 +141,37 @@ Connected::~Connected() {
     if (!node_) return;
     hand_overs_.close();
     if (GrpcLink* const link = grpc_) link->stop_voting();
-    calls_.server().close();
+    server_.close();
+    if (has_drained_) send_last_replies();
     manager_->acks().flush();
     peers_->close();
     if (GrpcLink* const link = grpc_) link->stop_serving();
-    calls_.server().await_handlers();
+    server_.await_handlers();
     direct_.reset();
     if (register_) register_->close();
     node_.reset();
 }
 
+// These calls carry no transaction, so a drain has not waited for them.
+void Connected::send_last_replies() {
+    const auto began = std::chrono::steady_clock::now();
+    while ((server_.has_handlers() ||
+            std::ranges::any_of(peers_->channels(), &CallChannel::has_queued)) &&
+           std::chrono::floor<std::chrono::milliseconds>(std::chrono::steady_clock::now() - began) <
+               deadline_)
+        std::this_thread::sleep_for(std::chrono::milliseconds(1));
+}
+
 // --- The program's calls ------------------------------------------------------------------------
+
+Result<std::shared_ptr<OutgoingCall>> Connected::start_call(const std::string& address,
+                                                            std::string_view name,
+                                                            std::string_view payload,
+                                                            const CallTimes& times) {
+    return peers_->channel_at(address).and_then([&](const auto& channel) {
+        return channel->start(name, payload, times, CallServer::is_in_handler());
+    });
+}
 
 Result<int> Connected::serve(const std::string& address) {
     if (auto own = check_process(); !own) return fail(std::move(own.error()));
@@ -167,7 +189,7 @@ Result<int> Connected::serve(const std::string& address) {
 
 Result<void> Connected::check_configured(const std::string& address) const {
     if (auto own = check_process(); !own) return own;
-    const auto session = peers_->session_at(address);
+    const auto session = peers_->channel_at(address);
     if (session || session.error().code != Errc::invalid_argument) return {};
     return fail(session.error());
 }
@@ -184,7 +206,7 @@ Result<Transaction> Connected::begin_at(const std::string& coordinator, RpcNode:
     const Attachment attached(transaction.tid());
     const Result<void> joined =
         is_direct(coordinator)
-            ? calls_.start(coordinator, kJoinMethod, {}, {}).and_then([](const auto& call) {
+            ? start_call(coordinator, kJoinMethod, {}, {}).and_then([](const auto& call) {
                   return call->wait().map([](const std::string&) {});
               })
             : grpc_.load()->join(coordinator);
@@ -207,11 +229,11 @@ void Connected::send(NodeId to, const commit::Message& message, uint64_t key) {
     if (referral != nullptr && referral->coordinator && to.has_log())
         if (const auto peer = peers_->find(to); peer && peer->register_id == 0)
             return register_->inquire_for(to, {referral->tid, referral->coordinator, true});
-    peers_->send({to, message, key});
+    peers_->send(to, message, key);
 }
 
 void Connected::reply(const commit::CallTag& call, const commit::ReplyTag& tag) {
-    if (calls_.server().reply(call, tag)) return;
+    if (server_.reply(call, tag)) return;
     if (GrpcLink* const link = grpc_) link->reply(call, tag);
 }
 

@@ -8,11 +8,10 @@
 #include <mutex>
 #include <string>
 
-#include "ipc/direct/direct_link.hpp"
 #include "ipc/etcd/register_driver.hpp"
 #include "ipc/grpc_host.hpp"
-#include "ipc/session/hand_overs.hpp"
-#include "ipc/session/session_calls.hpp"
+#include "ipc/link/direct_link.hpp"
+#include "ipc/session/inbox.hpp"
 
 namespace cinnabar::ipc {
 
@@ -30,11 +29,15 @@ class Connected final : private node::Transport, private Peers::Listener {
     Node& node() { return *node_; }
     Result<void> check_process() const { return tags_.check_process(); }
     const Peers& peers() const { return *peers_; }
-    SessionCalls& calls() { return calls_; }
+    CallServer& server() { return server_; }
     // Starts the link at the first call. Errors: as load_grpc and GrpcModule.
     Result<GrpcLink*> grpc();
 
     // As RpcNode.
+    Result<std::shared_ptr<OutgoingCall>> start_call(const std::string& address,
+                                                     std::string_view name,
+                                                     std::string_view payload,
+                                                     const CallTimes& times);
     Result<int> serve(const std::string& address);
     Result<Transaction> begin_at(const std::string& coordinator, RpcNode::Timeout deadline);
     Result<void> hand_over(Transaction& transaction, const std::string& address);
@@ -44,6 +47,7 @@ class Connected final : private node::Transport, private Peers::Listener {
     node::Surroundings surroundings(const RpcOptions& options);
     Result<void> begin(std::unique_ptr<node::Manager> manager, const RpcOptions& options,
                        bool is_restored);
+    void send_last_replies();
     std::unique_ptr<Dialer> dialer(const std::string& address);
     CallTags::EarlyVotes early_votes(const RpcOptions& options) const;
     Result<void> check_configured(const std::string& address) const;
@@ -54,27 +58,21 @@ class Connected final : private node::Transport, private Peers::Listener {
         return proof_of_key(key, sender);
     }
     void drains() override { peers_->drains(); }
+    void has_drained() override { has_drained_ = true; }
     void give_up(NodeId node) override { peers_->give_up(node); }
     void send(NodeId to, const commit::Message& message, uint64_t key) override;
     void reply(const commit::CallTag& call, const commit::ReplyTag& tag) override;
 
     // As Peers::Listener.
-    void on_session(const std::shared_ptr<Session>& session, const Peer& peer) override {
-        calls_.on_session(session, peer);
+    std::shared_ptr<CallChannel> on_session(const std::shared_ptr<Session>& session,
+                                            const Peer& peer) override {
+        return std::make_shared<CallChannel>(session, peer, tags_, direct_->dispatcher(),
+                                             options_.payload_bytes_max);
     }
-    void on_message(NodeId from, const commit::Message& message) override {
-        hand_overs_.on_message(from, message);
-    }
-    void on_call_part(const Session& session, const v1::Packet& packet) override {
-        calls_.on_call_part(session, packet);
-    }
-    bool on_turns(NodeId from, const v1::Turns& turns) override {
-        return tags_.on_turns(from, turns);
+    Result<void> on_traffic(const Peers::Traffic& traffic, Heard& heard) override {
+        return inbox_->read(traffic, heard);
     }
     void on_order(const std::shared_ptr<Session>& session, const std::string& order) override;
-    void on_session_end(const Session& session, const std::string& why) override {
-        calls_.on_session_end(session, why);
-    }
 
     const RpcOptions options_;
     const std::unique_ptr<RegisterDriver> register_;  // It is null without etcd.
@@ -83,7 +81,11 @@ class Connected final : private node::Transport, private Peers::Listener {
     HandOvers hand_overs_;
     const std::shared_ptr<Peers> peers_;
     CallTags tags_;
-    SessionCalls calls_;
+    CallServer server_;
+    std::optional<ActionRunner> runner_;
+    std::optional<Inbox> inbox_;
+    std::chrono::milliseconds deadline_{};  // That of the node's transactions.
+    std::atomic<bool> has_drained_ = false;
     NodeForGrpc grpc_host_{*peers_, tags_, trust_, node_};
     std::mutex grpc_mutex_;  // It is held while the link starts.
     std::unique_ptr<GrpcLink> grpc_owner_;

@@ -14,7 +14,9 @@ Result<std::optional<GrpcHost::Outgoing>> NodeForGrpc::begin_call(const std::str
         return fail(Errc::unavailable,
                     "no node answers at " + address + peers_.last_failure(address));
     return tags_.begin(tid, *peer).map([](const TaggedCall& call) {
-        return std::optional(Outgoing{call, encode(call)});
+        ProtoWriter tag;
+        encode(call, tag);
+        return std::optional(Outgoing{call, std::string(tag.view())});
     });
 }
 

@@ -30,7 +30,9 @@ class NodeForGrpc final : public GrpcHost {
                node::Manager::Services called) override;
     std::optional<std::string> encode_reply(const Tid& tid,
                                             const commit::ReplyTag& reply) override {
-        return tags_.encode_reply(tid, reply);
+        ProtoWriter tag;
+        return tags_.encode_reply(tid, reply, tag) ? std::optional<std::string>(tag.view())
+                                                   : std::nullopt;
     }
     Result<std::string> obey(const std::string& caller, const Identity& other,
                              const v1::Order& order) override;

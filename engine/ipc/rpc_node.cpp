@@ -70,7 +70,7 @@ Result<void> RpcNode::handle(const std::string& name, RpcHandler handler) {
     if (!handler) return fail(Errc::invalid_argument, "the handler is empty");
     if (auto valid = check_method_name(name); !valid) return valid;
     if (auto own = parts_->check_process(); !own) return own;
-    return parts_->calls().server().add_handler(name, std::move(handler));
+    return parts_->server().add_handler(name, std::move(handler));
 }
 
 Result<int> RpcNode::serve(const std::string& address) {
@@ -87,7 +87,7 @@ Result<RpcCall> RpcNode::start_call(const std::string& peer, std::string_view na
                                     Timeout time_for_room) {
     if (auto own = parts_->check_process(); !own) return fail(std::move(own.error()));
     if (auto valid = check_method_name(name); !valid) return fail(std::move(valid.error()));
-    return parts_->calls().start(peer, name, payload, {timeout, time_for_room}).map([](auto call) {
+    return parts_->start_call(peer, name, payload, {timeout, time_for_room}).map([](auto call) {
         return RpcCall(std::move(call));
     });
 }

@@ -29,7 +29,7 @@ class AckQueue {
         : executor_(executor), transport_(transport), log_(log) {}
 
     // Queues an acknowledgement until the record at `after` is durable. LSN 0 waits for no record.
-    void add(NodeId to, commit::Message message, Lsn after);
+    void add(NodeId to, const commit::Message& message, Lsn after);
 
     // --- These send, so the caller must not hold the node's mutex. ---
 
@@ -39,10 +39,11 @@ class AckQueue {
     void flush();
 
   private:
+    static constexpr Lsn kNone{UINT64_MAX};
     struct Pending {
         Lsn after;
         NodeId to;
-        commit::Message message;
+        commit::Acknowledged message;
     };
 
     Executor& executor_;
@@ -50,9 +51,10 @@ class AckQueue {
     NodeLog& log_;
 
     std::mutex sending_;  // A flush at shutdown waits on it for what another thread is sending.
+    std::vector<Pending> ready_;  // That thread is sending these.
     std::mutex mutex_;
     std::vector<Pending> pending_;
-    std::atomic<bool> has_pending_ = false;  // Spares local commits the mutex.
+    std::atomic<Lsn> first_after_ = kNone;  // The lowest in `pending_`. It spares others the mutex.
     bool is_flush_scheduled_ = false;
 };
 

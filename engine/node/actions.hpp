@@ -48,8 +48,8 @@ struct Actions {
     // The record at this LSN must be durable before any of the next five lists is run. LSN 0 waits
     // for no record.
     Lsn after;
-    std::vector<Send> sends;
-    std::vector<Reply> replies;
+    SmallVector<Send, 1> sends;
+    SmallVector<Reply, 1> replies;
     SmallVector<Prepare, commit::kUsualParticipants> prepares;
     SmallVector<Notify, commit::kUsualParticipants> notifications;
     Finishes finishes;

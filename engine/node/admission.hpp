@@ -12,6 +12,7 @@
 #include <string>
 #include <string_view>
 
+#include "base/spare_nodes.hpp"
 #include "cinnabar/result.hpp"
 #include "cinnabar/status.hpp"
 #include "node/reporter.hpp"
@@ -66,6 +67,7 @@ class Admission {
 
     mutable std::mutex mutex_;
     std::map<NodeId, uint64_t> open_;  // A client without open transactions has no entry.
+    SpareNodes<decltype(open_)> spare_;
     bool is_draining_ = false;
     std::array<Refusals, std::size(kRefusedNames)> refusals_;
 };

@@ -1,13 +1,12 @@
 #include "node/manager.hpp"
 
 #include <algorithm>
-#include <condition_variable>
 #include <utility>
 
 #include "base/blocking.hpp"
 #include "base/check.hpp"
+#include "base/completion.hpp"
 #include "base/crash_place.hpp"
-#include "base/thread_slot.hpp"
 #include "node/errors.hpp"
 #include "node/recovery.hpp"
 
@@ -36,34 +35,26 @@ std::vector<commit::VoteGiven> cancel_queued_requests(Branch& branch) {
     return votes;
 }
 
-// Passes an outcome to the thread that created this object. It takes no lock if the transaction
-// ends in that thread itself.
+// Passes an outcome to the owner's thread.
 class OutcomeWaiter {
   public:
     void set(const End& end) {
-        if (thread_token() == owner_) {
-            from_owner_ = end;
-            return;
-        }
-        std::lock_guard lock(mutex_);
-        from_other_ = end;
-        is_set_.notify_one();
+        end_ = end;
+        // After an abort, this thread goes on to participants, which may block.
+        Wakeups* const soon = end.outcome == Outcome::committed ? Wakeups::of_this_thread : nullptr;
+        Wakeups now;
+        done_.set(soon != nullptr ? *soon : now);
+        now.wake_all();
     }
-
     End wait() {
-        if (from_owner_) return *from_owner_;
-        announce_blocking();
-        std::unique_lock lock(mutex_);
-        is_set_.wait(lock, [&] { return from_other_.has_value(); });
-        return *from_other_;
+        if (!done_.is_set()) announce_blocking();
+        done_.wait();
+        return end_;
     }
 
   private:
-    const void* const owner_ = thread_token();
-    std::optional<End> from_owner_;
-    std::mutex mutex_;
-    std::condition_variable is_set_;
-    std::optional<End> from_other_;
+    End end_;
+    Completion done_;
 };
 
 }  // namespace
@@ -211,13 +202,22 @@ void Manager::submit(const commit::Event& event, Services called) {
 void Manager::run(Actions&& actions, Services called) {
     if (called == Services::elsewhere && actions.calls_participants())
         return run_elsewhere(std::move(actions));
+    run_rounds(actions, false);
+}
+
+bool Manager::run_rounds(Actions& actions, bool stops_at_disk) {
     Actions::Finishes commits;
     Actions spare;
     for (Actions *now = &actions, *next = &spare; !now->empty(); std::swap(now, next)) {
+        if (stops_at_disk && commits.empty() && log_.would_wait_for(now->after)) {
+            if (now != &actions) actions = std::move(*now);
+            return false;
+        }
         run_round(*now, *next, commits);
         now->clear();
     }
     for (const Actions::Finish& finish : commits) report_to_owner(finish);
+    return true;
 }
 
 // This serves callers that may hold locks of participants, and callers that must not block.

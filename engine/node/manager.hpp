@@ -153,7 +153,7 @@ class Manager {
     // Returns the time until the transaction's deadline, or 0 if it has ended here.
     std::chrono::milliseconds time_left(const Tid& tid);
     // `reply` is empty if the call failed and it is unknown how far it got.
-    void call_returned(const commit::CallTag& call, const std::optional<commit::ReplyTag>& reply,
+    void call_returned(const commit::CallTag& call, std::optional<commit::ReplyTag> reply,
                        Services called = Services::in_this_thread);
     // Registers an incoming call. Its handler must not run if this fails. Errors: as make_call;
     // over_limit, unavailable (the node drains), permission (the call has the wrong key).
@@ -161,6 +161,8 @@ class Manager {
     // The handler of an admitted call has returned. Transport::reply says when the reply may leave.
     void leave(const commit::CallTag& call, EarlyVote early,
                Services called = Services::in_this_thread);
+    // The same, but the caller runs the actions.
+    Actions end_call(const commit::CallTag& call, EarlyVote early);
     // `proof` is the value of Transport::proof_of that came with the message.
     void receive(const NodeLife& from, const commit::Message& message,
                  Services called = Services::in_this_thread, uint64_t proof = 0);
@@ -168,6 +170,9 @@ class Manager {
     // in any thread that holds no mutex.
     Actions accept(const NodeLife& from, const commit::Message& message, uint64_t proof);
     void run(Actions&& actions, Services called = Services::in_this_thread);
+    // As run(). With `stops_at_disk`, it returns false where it would wait for a disk, and leaves
+    // the rest in `actions`. The caller can then force Actions::after for many at once.
+    bool run_rounds(Actions& actions, bool stops_at_disk);
     // There was no session to send the message in. Participants are called elsewhere.
     void undelivered(NodeId to, const commit::Message& message);
     // Errors: as PeerTable::connect. The transport must then end the session.
@@ -177,7 +182,7 @@ class Manager {
     void set_register_reachable(bool is_reachable);
     struct Links {
         NodeLife coordinator;
-        std::vector<commit::Edge> callees;
+        commit::Edges callees;
     };
     // Returns empty values for a transaction that has ended here.
     Links links_of(const Tid& tid);

@@ -76,13 +76,14 @@ std::optional<Lsn> NodeLog::append(const commit::Record& record) {
     const auto found = transactions.find(tid);
     Held* const held = found == transactions.end() ? nullptr : &found->second;
     const bool is_reserved = held != nullptr && !held->reserved.empty() && fits_reservation(record);
-    const std::vector<std::byte> payload = encode(record);
+    std::vector<std::byte>& payload = shards_.of(tid).encoded;
+    payload = encode(record, std::move(payload));
     const auto lsn =
         append_own(tid, kind_of(record), payload, is_reserved ? &held->reserved.back() : nullptr);
     if (!lsn) return {};
     if (is_reserved) held->reserved.pop_back();
     if (is_live(record))
-        transactions[tid].record = LiveRecord{*lsn, payload.size()};
+        (held != nullptr ? *held : held_for(tid)).record = LiveRecord{*lsn, payload.size()};
     else if (held != nullptr)
         held->record.reset();
     return *lsn;
@@ -104,10 +105,24 @@ void NodeLog::append_reason(const Tid& tid, const std::string& reason) {
     if (has_pool()) (void)append_own(tid, kReason, encode(GivenReason{tid, reason}));
 }
 
+NodeLog::Held& NodeLog::held_for(const Tid& tid) {
+    Shard& shard = shards_.of(tid);
+    return shard.spare.find_or_add(shard.transactions, tid);
+}
+
+void NodeLog::forget(const Tid& tid) {
+    Shard& shard = shards_.of(tid);
+    const auto found = shard.transactions.find(tid);
+    if (found == shard.transactions.end()) return;
+    found->second.record.reset();
+    found->second.reserved.clear();
+    shard.spare.erase(shard.transactions, found);
+}
+
 // Tops up the transaction's reserved space to `records` records.
 Result<void> NodeLog::reserve(const Tid& tid, size_t records, From from) {
     Stream& stream = pool().stream();
-    std::vector<Reservation>& reserved = shards_.of(tid).transactions[tid].reserved;
+    std::vector<Reservation>& reserved = held_for(tid).reserved;
     while (reserved.size() < records) {
         auto reservation = from == From::free_space ? stream.reserve(kOutcomeBytes)
                                                     : stream.reserve_again(kOutcomeBytes);

@@ -20,6 +20,7 @@
 
 #include "base/blocking.hpp"
 #include "base/check.hpp"
+#include "base/spare_nodes.hpp"
 #include "commit/protocol.hpp"
 #include "node/node_pool.hpp"
 #include "node/record_batch.hpp"
@@ -52,11 +53,15 @@ class NodeLog {
     // Without a pool, these return null and LSN 0.
     const Log* log() const { return pool_ ? &pool_->log() : nullptr; }
     Lsn appended() const { return pool_ ? pool_->stream().appended() : Lsn{}; }
+    // True if a force of this record would wait for a disk. LSN 0 is no record.
+    bool would_wait_for(Lsn lsn) const {
+        return is_on_disk() && lsn.value != 0 && lsn >= durable();
+    }
     Lsn durable() const { return pool_ ? pool_->stream().durable() : Lsn{}; }
 
     bool is_on_disk() const { return commit_durability_ == Durability::lazy; }
     Result<void> force(Lsn lsn) {
-        if (is_on_disk() && lsn >= durable()) announce_blocking();
+        if (would_wait_for(lsn)) announce_blocking();
         return pool().stream().force(lsn);
     }
 
@@ -81,7 +86,7 @@ class NodeLog {
     // Appends an operator's reason for a decision, if there is a log and it has space.
     void append_reason(const Tid& tid, const std::string& reason);
     // Drops the live record and the reserved space of a transaction that has been forgotten.
-    void forget(const Tid& tid) { shards_.of(tid).transactions.erase(tid); }
+    void forget(const Tid& tid);
     // True if the shard's last record is so far on that the caller should call release_if_due().
     bool is_release_due(const Tid& tid) const {
         return shards_.of(tid).last_written > next_release_.load();
@@ -115,10 +120,13 @@ class NodeLog {
         // A transaction that commits within this node never has an entry. A WrittenOff record has
         // one under its pseudo-Tid, which is never forgotten.
         std::map<Tid, Held> transactions;
-        Lsn last_written;  // The manager's last record for this shard.
+        SpareNodes<decltype(transactions)> spare;
+        std::vector<std::byte> encoded;  // The last record, for its memory.
+        Lsn last_written;                // The manager's last record for this shard.
     };
     enum class From : uint8_t { free_space, restart_reserve };
 
+    Held& held_for(const Tid& tid);
     Result<void> reserve(const Tid& tid, size_t records, From from);
     Result<Lsn> append_own(const Tid& tid, uint16_t kind, Bytes payload,
                            Reservation* reservation = nullptr);

@@ -26,6 +26,7 @@ Result<void> Manager::drain(std::chrono::milliseconds time) {
                                              std::to_string(left) + "; list them to see why");
     }
     acks_.flush();
+    transport_.has_drained();
     return {};
 }
 

@@ -16,13 +16,22 @@ bool OutcomeCache::is_foreign_outcome(const commit::Record& record) const {
 }
 
 void OutcomeCache::add_logged(const Tid& tid, Lsn lsn, Lsn low_water) {
-    CNB_CHECK(logged_.empty() || logged_.back().first <= lsn, {"lsn", lsn.value});
-    for (; !logged_.empty() && logged_.front().first < low_water; logged_.pop_front())
-        if (const auto oldest = logged_.front().second; --oldest->second == 0)
-            logged_counts_.erase(oldest);
-    const auto entry = logged_counts_.try_emplace(tid).first;
-    ++entry->second;
-    logged_.emplace_back(lsn, entry);
+    CNB_CHECK(logged_.empty() || logged_.back().lsn <= lsn, {"lsn", lsn.value});
+    for (; !logged_.empty() && logged_.front().lsn < low_water; logged_.pop_front()) {
+        const Logged& oldest = logged_.front();
+        auto& counts = oldest.entry->second;
+        if (--counts.at(oldest.index) == 0 && counts == Counts::mapped_type())
+            logged_counts_.erase(oldest.entry);
+    }
+    const auto entry = logged_counts_.try_emplace(logged_counts_.end(), first_of_entry(tid));
+    ++entry->second.at(
+        logged_.emplace_back(Logged{lsn, entry, static_cast<uint8_t>(tid.sequence % kTidsPerEntry)})
+            .index);
+}
+
+bool OutcomeCache::has_logged_outcome(const Tid& tid) const {
+    const auto entry = logged_counts_.find(first_of_entry(tid));
+    return entry != logged_counts_.end() && entry->second.at(tid.sequence % kTidsPerEntry) != 0;
 }
 
 void OutcomeCache::on_recovered(const commit::Record& record, Lsn lsn, Lsn low_water) {

@@ -4,6 +4,7 @@
 // begin again. The shard's mutex protects all of it.
 #pragma once
 
+#include <array>
 #include <cstdint>
 #include <deque>
 #include <map>
@@ -49,7 +50,7 @@ class OutcomeCache {
 
     // True if the log holds the outcome of this transaction of another node. A late call must not
     // begin it again: recovery would apply the old outcome to the new records.
-    bool has_logged_outcome(const Tid& tid) const { return logged_counts_.contains(tid); }
+    bool has_logged_outcome(const Tid& tid) const;
 
     // What the state machine knows of a transaction.
     struct InProtocol {
@@ -60,7 +61,17 @@ class OutcomeCache {
     Result<Outcome> lookup(const Tid& tid, const InProtocol& protocol) const;
 
   private:
-    using Counts = std::map<Tid, uint32_t>;
+    // Consecutive Tids share an entry, under the first of them.
+    static constexpr uint64_t kTidsPerEntry = 16;
+    using Counts = std::map<Tid, std::array<uint32_t, kTidsPerEntry>>;
+    struct Logged {
+        Lsn lsn;
+        Counts::iterator entry;
+        uint8_t index = 0;
+    };
+    static Tid first_of_entry(const Tid& tid) {
+        return {tid.birth, tid.sequence - tid.sequence % kTidsPerEntry};
+    }
 
     NodeId self_;
     // Indexed by the sequence number modulo the capacity.
@@ -72,9 +83,9 @@ class OutcomeCache {
     commit::LastTids coordinated_aborts_{kCapacity};
     commit::LastTids heuristic_{kCapacity};
     // The outcome records of other nodes' transactions: how many each Tid has, and all of them in
-    // LSN order. An entry is smaller than its record, so the size of the log bounds the memory.
+    // LSN order. The size of the log bounds the memory.
     Counts logged_counts_;
-    std::deque<std::pair<Lsn, Counts::iterator>> logged_;
+    std::deque<Logged> logged_;
 };
 
 }  // namespace cinnabar::node

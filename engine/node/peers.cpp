@@ -69,9 +69,9 @@ std::chrono::milliseconds Manager::time_left(const Tid& tid) {
     return branch == nullptr ? std::chrono::milliseconds() : timers_.time_left(branch->timers);
 }
 
-void Manager::call_returned(const commit::CallTag& call,
-                            const std::optional<commit::ReplyTag>& reply, Services called) {
-    submit(commit::CallReturned{call.tid, call.callee, call.number, reply}, called);
+void Manager::call_returned(const commit::CallTag& call, std::optional<commit::ReplyTag> reply,
+                            Services called) {
+    submit(commit::CallReturned{call.tid, call.callee, call.number, std::move(reply)}, called);
 }
 
 // The handler is not a participant itself. The participants that it uses enlist on their own.
@@ -118,15 +118,17 @@ Result<void> Manager::admit(const Call& call) {
 }
 
 void Manager::leave(const commit::CallTag& call, EarlyVote early, Services called) {
+    run(end_call(call, early), called);
+}
+
+Actions Manager::end_call(const commit::CallTag& call, EarlyVote early) {
     Actions actions;
-    {
-        std::lock_guard lock(mutex_.of(call.tid));
-        const commit::Transaction* transaction = table_.find(call.tid);
-        const bool reaches_coordinator =
-            transaction != nullptr && peers_.is_connected(transaction->coordinator().node);
-        step(commit::HandlerLeft{call, {}, early, reaches_coordinator}, actions);
-    }
-    run(std::move(actions), called);
+    const std::lock_guard lock(mutex_.of(call.tid));
+    const commit::Transaction* transaction = table_.find(call.tid);
+    const bool reaches_coordinator =
+        transaction != nullptr && peers_.is_connected(transaction->coordinator().node);
+    step(commit::HandlerLeft{call, {}, early, reaches_coordinator}, actions);
+    return actions;
 }
 
 // --- Messages -----------------------------------------------------------------------------------

@@ -11,6 +11,10 @@ namespace {
 class ByteWriter {
   public:
     explicit ByteWriter(size_t expected) { bytes_.reserve(expected); }
+    // It overwrites the buffer, and keeps its memory.
+    explicit ByteWriter(std::vector<std::byte> buffer) : bytes_(std::move(buffer)) {
+        bytes_.clear();
+    }
 
     void number(uint64_t value, size_t width) {
         static_assert(std::endian::native == std::endian::little);
@@ -29,7 +33,7 @@ class ByteWriter {
         const TidBytes encoded = encode(tid);
         bytes_.insert(bytes_.end(), encoded.begin(), encoded.end());
     }
-    void edges(const std::vector<commit::Edge>& edges) {
+    void edges(const commit::Edges& edges) {
         number(edges.size(), 4);
         for (const commit::Edge& edge : edges) {
             life(edge.node);
@@ -93,9 +97,10 @@ class ByteReader {
         if (value > 1) is_wrong_ = true;
         return value == 1;
     }
-    std::vector<commit::Edge> edges() {
-        std::vector<commit::Edge> edges(count(4, 14));
-        for (commit::Edge& edge : edges) {
+    commit::Edges edges() {
+        commit::Edges edges;
+        for (size_t left = count(4, 14); left > 0; --left) {
+            commit::Edge& edge = edges.emplace_back();
             edge.node = life();
             uint64_t free = 1;  // runs are in order, and do not touch
             for (size_t runs = count(4, 8); runs > 0; --runs) {
@@ -172,8 +177,8 @@ commit::Prepared read_prepared(ByteReader& in) {
     record.report.told = in.flag();
     record.report.heard = in.edges();
     record.report.made = in.edges();
-    record.services.resize(in.count(2, 2));
-    for (ServiceId& service : record.services) service.value = static_cast<uint16_t>(in.number(2));
+    for (size_t left = in.count(2, 2); left > 0; --left)
+        record.services.push_back({static_cast<uint16_t>(in.number(2))});
     return record;
 }
 
@@ -181,8 +186,8 @@ commit::Decided read_decided(ByteReader& in) {
     commit::Decided record;
     record.tid = in.tid();
     record.outcome = in.choice(Outcome::aborted);
-    record.owed.resize(in.count(4, 11));
-    for (commit::Debt& debt : record.owed) {
+    for (size_t left = in.count(4, 11); left > 0; --left) {
+        commit::Debt& debt = record.owed.emplace_back();
         debt.node = in.life();
         debt.recoverable = in.flag();
     }
@@ -238,8 +243,8 @@ uint16_t kind_of(const commit::Record& record) {
     return static_cast<uint16_t>(record.index() + 1);
 }
 
-std::vector<std::byte> encode(const commit::Record& record) {
-    ByteWriter out(32);
+std::vector<std::byte> encode(const commit::Record& record, std::vector<std::byte> buffer) {
+    ByteWriter out(std::move(buffer));
     std::visit([&](const auto& one) { write(out, one); }, record);
     return out.take();
 }

@@ -50,7 +50,8 @@ uint16_t kind_of(const commit::Record& record);
 const Tid& tid_of(const commit::Record& record);
 // Returns `undecided` if the record states no outcome.
 Outcome outcome_of(const commit::Record& record);
-std::vector<std::byte> encode(const commit::Record& record);
+// The result has the memory of `buffer`.
+std::vector<std::byte> encode(const commit::Record& record, std::vector<std::byte> buffer = {});
 // The same for a Decided record of a commit that needs no acknowledgement.
 std::array<std::byte, kTidBytes + 5> encode_commit(const Tid& tid);
 // Nothing: no such record was ever written.

@@ -1,5 +1,6 @@
 #include "node/stepper.hpp"
 
+#include <algorithm>
 #include <string>
 
 #include "base/check.hpp"
@@ -80,13 +81,20 @@ void EffectRouter::send(NodeId to, commit::Message message, Lsn after) {
     to_.stats.of(tid).count_sent(message);
     // An acknowledgement is not urgent, so it does not cause a force.
     if (std::holds_alternative<commit::Acknowledged>(message))
-        return to_.acks.add(to, std::move(message), after);
+        return to_.acks.add(to, message, after);
     actions_.wait_for(after);
     if (auto* handed = std::get_if<commit::HandedOver>(&message)) {
         handed->time_left = to_.timers.time_left(to_.table.branch(handed->tid).timers);
         handed->key = branch->key;
     }
-    actions_.sends.push_back({to, std::move(message), branch == nullptr ? 0 : branch->key});
+    // A prepared node knows its coordinator, and needs no proof of the key.
+    const auto* const ended = std::get_if<commit::Ended>(&message);
+    const commit::Transaction* const transaction = ended != nullptr ? to_.table.find(tid) : nullptr;
+    const bool is_known =
+        transaction != nullptr &&
+        std::ranges::count(transaction->owed(), commit::Debt{ended->voter, true}) != 0;
+    actions_.sends.push_back(
+        {to, std::move(message), branch == nullptr || is_known ? 0 : branch->key});
 }
 
 void EffectRouter::reply(const commit::CallTag& call, commit::ReplyTag reply, Lsn after) {

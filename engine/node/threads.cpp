@@ -18,7 +18,7 @@ constexpr size_t kMore = 10;
 
 Threads::Threads() {
     const os::NoSignals inherited;
-    threads_.emplace_back([this] { work(); });
+    threads_.start([this] { work(); });
     try {
         clock_ = std::thread([this] { watch_clock(); });
     } catch (...) {
@@ -27,7 +27,7 @@ Threads::Threads() {
             is_closing_ = true;
             more_.notify_all();
         }
-        threads_.front().join();
+        threads_.join();
         throw;
     }
 }
@@ -41,7 +41,7 @@ Threads::~Threads() {
         more_.notify_all();
     }
     clock_.join();
-    for (std::thread& thread : threads_) thread.join();
+    threads_.join();
 }
 
 void Threads::run_at(Clock::time_point when, std::function<void()> task) {
@@ -66,8 +66,7 @@ void Threads::add_due() {
 void Threads::add_thread() {
     if (threads_.size() >= threads_max_) return earlier_.notify_one();
     try {
-        const os::NoSignals inherited;
-        threads_.emplace_back([this] { work(); });
+        threads_.start([this] { work(); });
     } catch (const std::exception&) {  // the system has none
         earlier_.notify_one();
     }
@@ -76,7 +75,12 @@ void Threads::add_thread() {
 void Threads::work() {
     std::unique_lock lock(mutex_);
     for (;;) {
-        more_.wait(lock, [&] { return !ready_.empty() || is_over(); });
+        const auto is_needed = [&] { return !ready_.empty() || is_over(); };
+        if (threads_.size() > 1 && !more_.wait_for(lock, os::kSpareThreadTime, is_needed)) {
+            if (threads_.size() > 1 && !is_closing_) return threads_.leave(lock);
+            continue;
+        }
+        more_.wait(lock, is_needed);
         if (ready_.empty()) return;
         {
             const std::function<void()> task = std::move(ready_.front());

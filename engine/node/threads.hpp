@@ -1,6 +1,6 @@
 // The executor in production: threads that wait for tasks, and one that watches the clock. There
-// are as many as were ever busy at once, up to a hundred; and more, a few each time, while none of
-// their tasks comes to an end: they may wait for what those do that have not begun.
+// are as many as are busy at once, up to a hundred; and more, a few each time, while none of their
+// tasks comes to an end: they may wait for what those do that have not begun. Idle ones end again.
 #pragma once
 
 #include <condition_variable>
@@ -9,8 +9,8 @@
 #include <map>
 #include <mutex>
 #include <thread>
-#include <vector>
 
+#include "os/thread.hpp"
 #include "seam/executor.hpp"
 
 namespace cinnabar::node {
@@ -39,7 +39,7 @@ class Threads final : public Executor {
     std::condition_variable more_;     // to do; or all is over
     std::multimap<Clock::time_point, std::function<void()>> later_;
     std::deque<std::function<void()>> ready_;
-    std::vector<std::thread> threads_;
+    os::ThreadSet threads_;
     size_t threads_max_ = 100;
     size_t busy_ = 0;
     uint64_t ended_ = 0;  // tasks

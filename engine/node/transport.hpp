@@ -28,6 +28,8 @@ class Transport {
     virtual uint64_t proof_of(uint64_t /*key*/, NodeId /*sender*/) const { return 0; }
     // This node takes no new transactions: others may like to know.
     virtual void drains() {}
+    // Node::drain has succeeded.
+    virtual void has_drained() {}
     // An operator says that this one never comes back: nobody needs to look for it.
     virtual void give_up(NodeId) {}
 };

@@ -1,5 +1,6 @@
 #include "os/thread.hpp"
 
+#include <algorithm>
 #include <utility>
 
 #include "base/refused_resource.hpp"
@@ -17,6 +18,24 @@ Result<std::thread> start_thread(std::function<void()> body) {
     const NoSignals inherited;
     return catch_refusal("start a thread",
                          [&]() -> Result<std::thread> { return std::thread(std::move(body)); });
+}
+
+void ThreadSet::start(std::function<void()> body) {
+    const NoSignals inherited;
+    threads_.emplace_back(std::move(body));
+}
+
+void ThreadSet::leave(std::unique_lock<std::mutex>& lock) {
+    const auto own = std::ranges::find(threads_, std::this_thread::get_id(), &std::thread::get_id);
+    std::thread previous = std::exchange(last_to_leave_, std::move(*own));
+    threads_.erase(own);
+    lock.unlock();
+    if (previous.joinable()) previous.join();
+}
+
+void ThreadSet::join() {
+    for (std::thread& thread : threads_) thread.join();
+    if (last_to_leave_.joinable()) last_to_leave_.join();
 }
 
 void SideThread::run_both(const std::function<void()>& here, const std::function<void()>& beside) {

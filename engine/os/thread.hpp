@@ -3,11 +3,13 @@
 
 #include <pthread.h>
 
+#include <chrono>
 #include <condition_variable>
 #include <csignal>
 #include <functional>
 #include <mutex>
 #include <thread>
+#include <vector>
 
 #include "cinnabar/result.hpp"
 
@@ -27,6 +29,25 @@ class NoSignals {
 
 // The program's signals are not delivered to the new thread. Errors: no_resource, no_memory.
 Result<std::thread> start_thread(std::function<void()> body);
+
+// A thread that a burst of work has started ends after it has been idle for so long.
+inline constexpr std::chrono::milliseconds kSpareThreadTime{2000};
+
+// The threads of a pool that grows and shrinks. The pool's mutex guards it.
+class ThreadSet {
+  public:
+    size_t size() const { return threads_.size(); }
+    // The thread blocks the program's signals. It throws as std::thread does.
+    void start(std::function<void()> body);
+    // Removes the calling thread, and releases the mutex. The thread must then return.
+    void leave(std::unique_lock<std::mutex>& lock);
+    // Call it without the mutex, when no thread starts or leaves any more.
+    void join();
+
+  private:
+    std::vector<std::thread> threads_;
+    std::thread last_to_leave_;  // It joins the one that left before it.
+};
 
 // While it exists, pthread_cancel does not interrupt the thread's system calls.
 class NoCancellation {

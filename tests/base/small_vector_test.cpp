@@ -3,6 +3,7 @@
 
 #include <gtest/gtest.h>
 
+#include <memory>
 #include <utility>
 #include <vector>
 
@@ -35,6 +36,23 @@ TEST(SmallVector, BehavesLikeAVectorAtEverySize) {
         }
         small.clear();
     }
+}
+
+TEST(SmallVector, DestroysEachElementOnce) {
+    const auto shared = std::make_shared<int>();
+    for (long size = 0; size < 6; ++size) {
+        SmallVector<std::shared_ptr<int>, 2> small, other{shared, shared, shared};
+        for (long i = 0; i < size; ++i) small.insert(small.begin(), shared);
+        small.insert(small.begin(), nullptr);
+        other = std::move(small);
+        EXPECT_EQ(shared.use_count(), 1 + size);
+        EXPECT_EQ(other.front(), nullptr);
+        small = other;
+        EXPECT_TRUE(small == other);
+        EXPECT_EQ(small.erase_if([](const auto& one) { return one != nullptr; }), size);
+        EXPECT_EQ(shared.use_count(), 1 + size);
+    }
+    EXPECT_EQ(shared.use_count(), 1);
 }
 
 }  // namespace

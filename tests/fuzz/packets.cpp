@@ -5,7 +5,7 @@
 #include <string_view>
 
 #include "base/check.hpp"
-#include "ipc/session/packet_stream.hpp"
+#include "ipc/link/packet_stream.hpp"
 
 namespace cinnabar::fuzz {
 namespace {
@@ -17,8 +17,7 @@ std::optional<std::string> read_in_pieces(std::string_view bytes, size_t piece_b
     for (size_t at = 0; at < bytes.size(); at += piece_bytes) {
         const auto packets = reader.take(bytes.substr(at, piece_bytes), answer);
         if (!packets) return {};
-        for (const v1::Packet* packet : *packets)
-            CNB_CHECK(writer.put(*packet, written).has_value());
+        for (const std::string_view packet : *packets) writer.put(packet, {}, written);
     }
     CNB_CHECK(answer.empty());
     return written;

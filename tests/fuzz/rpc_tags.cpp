@@ -3,6 +3,7 @@
 #include <string_view>
 
 #include "commit/describe.hpp"
+#include "ipc/core/call_part.hpp"
 #include "ipc/relay/route.hpp"
 #include "ipc/session/wire.hpp"
 #include "support.hpp"
@@ -11,28 +12,36 @@ namespace cinnabar::fuzz {
 namespace {
 
 void check_tags(std::string_view bytes) {
+    ipc::ProtoWriter once, twice;
     if (const auto call = ipc::decode_call(bytes)) {
-        const std::string encoded = ipc::encode(*call);
-        CNB_CHECK(ipc::encode(ipc::decode_call(encoded).value()) == encoded);
+        ipc::encode(*call, once);
+        ipc::encode(ipc::decode_call(once.view()).value(), twice);
+        CNB_CHECK(once.view() == twice.view());
     }
     if (const auto reply = ipc::decode_reply(bytes)) {
-        const auto again = ipc::decode_reply(ipc::encode(reply->tag, reply->addresses)).value();
+        once.clear();
+        ipc::encode(reply->tag, reply->addresses, reply->keeps_turns, once);
+        const auto again = ipc::decode_reply(once.view()).value();
         CNB_CHECK(commit::describe(again.tag) == commit::describe(reply->tag));
         CNB_CHECK(again.addresses == reply->addresses);
     }
 }
 
 void check_packet(std::string_view bytes) {
-    v1::Packet packet;
-    if (!packet.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) return;
-    (void)ipc::decode(packet.hello().life());
-    (void)ipc::decode(packet.addresses());
-    for (const v1::Message& stated : packet.messages())
-        if (const auto message = ipc::decode(stated)) {
-            v1::Message encoded;
-            ipc::encode(*message, encoded);
-            CNB_CHECK(commit::describe(ipc::decode(encoded).value()) == commit::describe(*message));
+    if (const auto packet = ipc::parse_packet(bytes)) (void)ipc::decode(packet->hello().life());
+    bool is_right = true;
+    (void)ipc::decode_addresses({bytes, is_right});
+    for (ipc::ProtoReader in(bytes, is_right); in.next() != 0;) {
+        (void)ipc::decode_turns(in.bytes());
+        uint64_t proof = 0;
+        if (const auto message = ipc::decode_message(in.bytes(), proof)) {
+            ipc::ProtoWriter encoded;
+            ipc::encode(*message, proof, encoded);
+            CNB_CHECK(commit::describe(ipc::decode_message(encoded.view(), proof).value()) ==
+                      commit::describe(*message));
         }
+        (void)ipc::decode_part(ipc::CallPart::Kind::request, in.nested());
+    }
 }
 
 }  // namespace

@@ -83,14 +83,14 @@ class Fuzz : public node_test::NodeTest {
         manager.leave(call->call.tag, static_cast<EarlyVote>(babbler.below(3)));
     }
     void hear_message(node::Manager& manager, Babbler& babbler) {
-        v1::Message stated, again;
-        const auto message = stated.ParseFromString(babbler.say<reflected::Message>())
-                                 ? ipc::decode(stated)
-                                 : std::nullopt;
+        uint64_t proof = 0;
+        const auto message = ipc::decode_message(babbler.say<reflected::Message>(), proof);
         ++(message ? messages_ : refused_);
         if (!message) return;
-        ipc::encode(*message, again);
-        EXPECT_EQ(commit::describe(ipc::decode(again).value()), commit::describe(*message));
+        ipc::ProtoWriter again;
+        ipc::encode(*message, proof, again);
+        EXPECT_EQ(commit::describe(ipc::decode_message(again.view(), proof).value()),
+                  commit::describe(*message));
         manager.receive({{2 + babbler.below(2)}, 1}, *message);
     }
 

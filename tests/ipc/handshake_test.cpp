@@ -106,7 +106,9 @@ TEST_P(Handshake, WhoCannotBeUnderstoodIsTold) {
 // A call as node 5 makes it, which has this session.
 grpc::Status call_as_five(const std::string& address, const node::Call& call) {
     grpc::ClientContext context;
-    context.AddMetadata("cinnabar-call-bin", ipc::encode(ipc::TaggedCall{call, 77}));
+    ipc::ProtoWriter tag;
+    ipc::encode(ipc::TaggedCall{call, 77}, tag);
+    context.AddMetadata("cinnabar-call-bin", std::string(tag.view()));
     test::Done done;
     return test::Bank::NewStub(grpc::CreateChannel(address, grpc::InsecureChannelCredentials()))
         ->Add(&context, {}, &done);

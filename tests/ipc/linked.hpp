@@ -54,7 +54,7 @@ class Rpc : public Certified<node_test::NodeTest> {
             options.certificates = sign(name, "node/" + id);
         options.plain_text = !options.certificates;
         NodeOptions own{.id = {last_id_}, .services = {&member->store}};
-        own.log.emulate = Emulate::cache_line;
+        own.log.emulate = GetParam().emulate;
         own.on_notice = [&self = *member](const std::string& what) {
             const std::lock_guard lock(self.mutex);
             self.notice_text += what + "\n";

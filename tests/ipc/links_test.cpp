@@ -5,7 +5,7 @@
 #include <asio/ip/tcp.hpp>
 #include <csignal>
 
-#include "ipc/direct/connector.hpp"
+#include "ipc/link/connector.hpp"
 #include "linked.hpp"
 
 namespace cinnabar::ipc_test {

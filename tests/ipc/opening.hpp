@@ -48,10 +48,9 @@ class Opening {
     }
     void tell(const Packet& packet) { stream_->Write(packet); }
     void tell(const commit::Message& message, uint64_t proof = 0) {
-        Packet packet;
-        ipc::encode(message, *packet.add_messages());
-        packet.mutable_messages(0)->set_proof(proof);
-        stream_->Write(packet);
+        ipc::ProtoWriter bytes;
+        bytes.nested(Packet::kMessagesFieldNumber, [&] { ipc::encode(message, proof, bytes); });
+        tell(ipc::parse_packet(bytes.view()).value());
     }
     // As a process without a log.
     bool is_taken_for(const NodeLife& life, uint64_t salt) {

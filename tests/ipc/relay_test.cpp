@@ -229,10 +229,9 @@ TEST_P(Relayed, AUselessRouteDoesNotReplaceAGoodOne) {
     const auto trust = must(ipc::Trust::make(as_client));
     Opening other(at(1), as_client);
     ASSERT_TRUE(other.is_taken_for(trust.life_without_log(), trust.salt()) && other.say(ready()));
-    Packet hearsay;
-    ipc::encode({{NodeId{3}, {at(3), {{9}}}}, {NodeId{4}, {at(4), {}}}},
-                *hearsay.mutable_addresses());
-    other.tell(hearsay);
+    ipc::ProtoWriter hearsay;
+    ipc::encode({{NodeId{3}, {at(3), {{9}}}}, {NodeId{4}, {at(4), {}}}}, hearsay);
+    other.tell(ipc::parse_packet(hearsay.view()).value());
     ASSERT_TRUE(other.say(opening_of(1)));  // by the answer the hearsay has been heard
     must(change.commit());
     EXPECT_EQ(chain_[4]->balance_after(0), 1);

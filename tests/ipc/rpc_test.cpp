@@ -9,10 +9,12 @@
 #include <latch>
 #include <random>
 
-#include "ipc/direct/backoff.hpp"
-#include "ipc/direct/dispatcher.hpp"
-#include "ipc/session/packet_stream.hpp"
+#include "ipc/link/backoff.hpp"
+#include "ipc/link/dispatcher.hpp"
+#include "ipc/link/packet_stream.hpp"
+#include "ipc/peer.pb.h"
 #include "linked.hpp"
+#include "node/manager.hpp"
 
 namespace cinnabar::ipc_test {
 namespace {
@@ -212,6 +214,75 @@ TEST(Dispatcher, RefusesAHandlerRatherThanGiveItTheLastThreads) {
     one_was_refused.wait();
     EXPECT_LT(refused, kHandlers);
     dispatcher.post([&] { released.count_down(); });
+}
+
+size_t thread_count() {
+    return static_cast<size_t>(
+        std::ranges::distance(std::filesystem::directory_iterator("/proc/self/task")));
+}
+
+// They stand for outcomes that wait for a checkpoint. The last one releases them.
+TEST(Dispatcher, BlockedTasksTakeThreadsSlowlyAndStillLetTheLastOneRun) {
+    constexpr int kTasks = 100;
+    std::latch released(1);
+    std::atomic<int> begun = 0;
+    const auto start = std::chrono::steady_clock::now();
+    ipc::Dispatcher dispatcher;
+    must(dispatcher.start());
+    for (int count = 0; count < kTasks; ++count) dispatcher.post([&] { ++begun, released.wait(); });
+    dispatcher.post([&] { released.count_down(); });
+    ASSERT_TRUE(soon([&] { return begun == kTasks; }));
+    EXPECT_GT(std::chrono::steady_clock::now() - start, milliseconds(200));
+}
+
+TEST_P(Rpc, TheThreadsOfABurstEndAgain) {
+    constexpr int kCalls = 40;
+    std::latch all_have_begun(kCalls), tasks_have_begun(kCalls);
+    const auto server = start({}), client = start({server.get()});
+    must(server->rpc->handle(
+        "meet", [&](const RpcRequest&) { return all_have_begun.arrive_and_wait(), Reply(); }));
+    const size_t before = thread_count();
+    std::vector<RpcCall> calls;
+    while (calls.size() < kCalls) {
+        calls.push_back(must(client->rpc->start_call(server->address, "meet", "", kLong)));
+        node::Manager::behind(server->rpc->node()).executor().run_soon([&] {
+            tasks_have_begun.arrive_and_wait();
+        });
+    }
+    for (RpcCall& call : calls) must(call.wait());
+    tasks_have_begun.wait();
+    EXPECT_TRUE(soon([&] {
+        return client->rpc->call(server->address, "echo", "") && thread_count() <= before + 10;
+    }));
+}
+
+TEST_P(Rpc, ANodeThatHasDrainedSendsTheRepliesOfItsLastHandlers) {
+    on_every_link([&] {
+        std::promise<void> begun, gate;
+        const auto server = start({}), client = start({server.get()});
+        const std::string receipt(8 << 20, 'r');
+        must(server->rpc->handle("pay", [&](const RpcRequest&) {
+            begun.set_value();
+            return gate.get_future().wait(), receipt;
+        }));
+        RpcCall call = must(client->rpc->start_call(server->address, "pay", ""));
+        begun.get_future().wait();
+        must(server->rpc->node().drain(kLong));
+        const std::jthread closing([&] { server->rpc.reset(); });
+        EXPECT_TRUE(soon([&] { return !client->rpc->call(server->address, "echo", ""); }));
+        gate.set_value();
+        EXPECT_TRUE(call.wait() == receipt);
+    });
+}
+
+// So many replies are wanted at once that handlers are held back.
+TEST_P(Rpc, ACallerThatReadsGetsAllItsLargeReplies) {
+    const auto server = start({}), client = start({server.get()});
+    must(server->rpc->handle("get", [](const RpcRequest&) { return std::string(1 << 20, 'x'); }));
+    std::vector<RpcCall> calls;
+    while (calls.size() < 250)
+        calls.push_back(must(client->rpc->start_call(server->address, "get", "")));
+    for (RpcCall& call : calls) EXPECT_EQ(must(call.wait()).size(), 1U << 20);
 }
 
 TEST_P(Rpc, TheCommitIncludesACallThatTimedOut) {
@@ -427,10 +498,10 @@ class RawPeer {
         return packet;
     }
     // Several packets in one call are read together.
-    template <class... Packets>
-    bool send(const Packets&... packets) {
+    template <class... Messages>
+    bool send(const Messages&... packets) {
         std::string bytes;
-        (must(stream_.put(packets, bytes)), ...);
+        (stream_.put(packets.SerializeAsString(), {}, bytes), ...);
         return send_bytes(bytes);
     }
     bool send_bytes(std::string_view bytes) const {

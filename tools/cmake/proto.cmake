@@ -1,5 +1,5 @@
-# cinnabar_proto(TARGET FOLDER [FILE...] [MESSAGES FILE...] [SERVICES FILE...]): an object library of
-# what protoc makes of each FILE, a path from FOLDER on, by which it is included
+# cinnabar_proto(TARGET FOLDER [FILE...] [MESSAGES FILE...] [SERVICES FILE...]): an object library
+# of what protoc makes of each FILE, a path from FOLDER on, by which it is included
 # ("ipc/peer.grpc.pb.h"). A FILE before the keywords gives both its messages and its gRPC services.
 function(cinnabar_proto TARGET FOLDER)
     cmake_parse_arguments(PARSE_ARGV 2 PROTO "" "" "MESSAGES;SERVICES")

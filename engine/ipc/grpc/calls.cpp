@@ -48,7 +48,7 @@ Result<void> attach_thread(const std::shared_ptr<HandlerTurns::Handler>& handler
 // the stub makes it, and once more when its status has come, or never will.
 class ClientCall final : public Interceptor {
   public:
-    ClientCall(Calls& calls, const std::string& address) : calls_(calls) {
+    ClientCall(GrpcCalls& calls, const std::string& address) : calls_(calls) {
         refusal_ = count(address);
     }
     ~ClientCall() override { has_returned({}); }
@@ -97,7 +97,7 @@ class ClientCall final : public Interceptor {
             calls_.host_.end_call(call->call, stated);
     }
 
-    Calls& calls_;
+    GrpcCalls& calls_;
     std::optional<GrpcHost::Outgoing> call_;
     std::optional<grpc::Status> refusal_;
     bool is_hijacked_ = false;
@@ -109,7 +109,7 @@ class ClientCall final : public Interceptor {
 // transaction; whatever it answers, its caller hears the refusal.
 class ServerCall final : public Interceptor {
   public:
-    ServerCall(Calls& calls, ServerRpcInfo& info)
+    ServerCall(GrpcCalls& calls, ServerRpcInfo& info)
         : calls_(calls), info_(info), context_(*info.server_context()) {}
     ~ServerCall() override {
         if (is_handled_) end_handling();
@@ -170,7 +170,7 @@ class ServerCall final : public Interceptor {
             calls_.handled_.erase(handled);
     }
 
-    // The status waits until Calls::reply says what goes with it.
+    // The status waits until GrpcCalls::reply says what goes with it.
     void leave(InterceptorBatchMethods* methods) {
         is_inside_ = false;
         // Once it is among those that leave, another thread may let it go, and this object with it.
@@ -194,7 +194,7 @@ class ServerCall final : public Interceptor {
         return callback != nullptr ? Services::elsewhere : Services::in_this_thread;
     }
 
-    Calls& calls_;
+    GrpcCalls& calls_;
     ServerRpcInfo& info_;
     const grpc::ServerContextBase& context_;
     TaggedCall call_;
@@ -206,7 +206,7 @@ class ServerCall final : public Interceptor {
     bool is_inside_ = false;  // counted in, and not out yet
 };
 
-void Calls::reply(const commit::CallTag& call, const commit::ReplyTag& tag) {
+void GrpcCalls::reply(const commit::CallTag& call, const commit::ReplyTag& tag) {
     InterceptorBatchMethods* methods = nullptr;
     {
         std::lock_guard lock(mutex_);
@@ -221,7 +221,7 @@ void Calls::reply(const commit::CallTag& call, const commit::ReplyTag& tag) {
     crash_place("replied");
 }
 
-void Calls::close() {
+void GrpcCalls::close() {
     decltype(leaving_) leaving;
     {
         std::lock_guard lock(mutex_);
@@ -231,7 +231,7 @@ void Calls::close() {
     for (const auto& [name, methods] : leaving) methods->Proceed();
 }
 
-Result<ServerCall*> Calls::handled_in(const grpc::ServerContextBase& context) const {
+Result<ServerCall*> GrpcCalls::handled_in(const grpc::ServerContextBase& context) const {
     std::lock_guard lock(mutex_);
     const auto call = handled_.find(&context);
     if (call == handled_.end())
@@ -241,45 +241,45 @@ Result<ServerCall*> Calls::handled_in(const grpc::ServerContextBase& context) co
     return call->second;
 }
 
-Result<Tid> Calls::current(const grpc::ServerContextBase& context) const {
+Result<Tid> GrpcCalls::current(const grpc::ServerContextBase& context) const {
     return handled_in(context).and_then([](ServerCall* call) {
         return call->tid().and_then(
             [&](const Tid& tid) { return attach_thread(call->turns()).map([&] { return tid; }); });
     });
 }
-Result<Tid> Calls::client(const grpc::ServerContextBase& context) const {
+Result<Tid> GrpcCalls::client(const grpc::ServerContextBase& context) const {
     return handled_in(context).and_then([](ServerCall* call) { return call->client(); });
 }
 
 // --- factories ----------------------------------------------------------------------------------
 
-std::unique_ptr<grpc::experimental::ClientInterceptorFactoryInterface> Calls::client_side(
+std::unique_ptr<grpc::experimental::ClientInterceptorFactoryInterface> GrpcCalls::client_side(
     const std::string& address) {
     struct Factory final : grpc::experimental::ClientInterceptorFactoryInterface {
-        Factory(Calls& calls_of, std::string to) : calls(calls_of), address(std::move(to)) {}
+        Factory(GrpcCalls& calls_of, std::string to) : calls(calls_of), address(std::move(to)) {}
         Interceptor* CreateClientInterceptor(ClientRpcInfo*) override {
             return new ClientCall(calls, address);
         }
-        Calls& calls;
+        GrpcCalls& calls;
         const std::string address;
     };
     return std::make_unique<Factory>(*this, address);
 }
 
-std::unique_ptr<grpc::experimental::ServerInterceptorFactoryInterface> Calls::server_side() {
+std::unique_ptr<grpc::experimental::ServerInterceptorFactoryInterface> GrpcCalls::server_side() {
     struct Factory final : grpc::experimental::ServerInterceptorFactoryInterface {
-        explicit Factory(Calls& calls_of) : calls(calls_of) {}
+        explicit Factory(GrpcCalls& calls_of) : calls(calls_of) {}
         Interceptor* CreateServerInterceptor(ServerRpcInfo* info) override {
             return new ServerCall(calls, *info);
         }
-        Calls& calls;
+        GrpcCalls& calls;
     };
     return std::make_unique<Factory>(*this);
 }
 
-std::shared_ptr<grpc::AuthMetadataProcessor> Calls::doorkeeper() {
+std::shared_ptr<grpc::AuthMetadataProcessor> GrpcCalls::doorkeeper() {
     struct Doorkeeper final : grpc::AuthMetadataProcessor {
-        explicit Doorkeeper(Calls& calls_of) : calls(calls_of) {}
+        explicit Doorkeeper(GrpcCalls& calls_of) : calls(calls_of) {}
         bool IsBlocking() const override { return false; }
         grpc::Status Process(const InputMetadata& metadata, grpc::AuthContext* other,
                              OutputMetadata*, OutputMetadata*) override {
@@ -288,7 +288,7 @@ std::shared_ptr<grpc::AuthMetadataProcessor> Calls::doorkeeper() {
             const auto call = calls.host_.read_tag(*stated, identity_of(other));
             return call ? grpc::Status::OK : status_of(call.error());
         }
-        Calls& calls;
+        GrpcCalls& calls;
     };
     return std::make_shared<Doorkeeper>(*this);
 }

@@ -20,9 +20,9 @@ namespace cinnabar::ipc {
 
 class ServerCall;
 
-class Calls {
+class GrpcCalls {
   public:
-    Calls(GrpcHost& host, const Trust& trust) : host_(host), trust_(trust) {}
+    GrpcCalls(GrpcHost& host, const Trust& trust) : host_(host), trust_(trust) {}
 
     // Replies that wait for a vote leave without one.
     void close();

@@ -6,11 +6,11 @@
 #include <memory>
 #include <string>
 
-#include "ipc/direct/socket_file.hpp"
 #include "ipc/grpc/calls.hpp"
 #include "ipc/grpc/credentials.hpp"
 #include "ipc/grpc/grpc_session.hpp"
 #include "ipc/grpc_module.hpp"
+#include "ipc/link/socket_file.hpp"
 #include "ipc/session/address.hpp"
 
 namespace cinnabar::ipc {
@@ -19,7 +19,7 @@ class GrpcEndpoint final : public GrpcLink {
   public:
     GrpcEndpoint(const RpcOptions& options, GrpcHost& host, const Trust& trust);
 
-    Calls& calls() { return calls_; }
+    GrpcCalls& calls() { return calls_; }
     // As GrpcNode.
     Result<int> serve(grpc::ServerBuilder& builder, const std::string& address);
     std::shared_ptr<grpc::Channel> channel(const std::string& address) const;
@@ -48,7 +48,7 @@ class GrpcEndpoint final : public GrpcLink {
     const std::string name_ = std::to_string(draw_secret());
     const std::function<void(grpc::ChannelArguments&)> add_arguments_;
     SessionService sessions_;
-    Calls calls_;
+    GrpcCalls calls_;
     std::map<std::string, std::shared_ptr<grpc::Channel>> channels_;
     std::atomic<size_t> next_server_ = 0;
     std::unique_ptr<grpc::Service> operator_;

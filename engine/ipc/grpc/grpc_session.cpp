@@ -4,6 +4,7 @@
 #include <mutex>
 #include <utility>
 
+#include "base/check.hpp"
 #include "cinnabar/grpc.hpp"
 #include "ipc/grpc/credentials.hpp"
 
@@ -32,17 +33,21 @@ class Stream : public Session,
         this->StartRead(&incoming_);
     }
 
-    void send(const v1::Packet& packet) override {
+    void send_bytes(std::string_view head, std::string_view tail, Urgency) override {
+        v1::Packet packet;
+        CNB_CHECK(packet.ParseFromString(std::string(head).append(tail)));
         std::lock_guard lock(mutex_);
         if (is_over_) return;
         waiting_bytes_ += data_bytes(packet);
-        waiting_.push_back(packet);
+        waiting_.push_back(std::move(packet));
         if (waiting_.size() == 1) this->StartWrite(&waiting_.front());
         if (waiting_.size() > kWaitingMax) cancel();
     }
-    size_t waiting_bytes() const override {
+    bool has_room(const std::function<void()>& later) override {
         std::lock_guard lock(mutex_);
-        return is_over_ ? 0 : waiting_bytes_;
+        if (is_over_ || waiting_bytes_ <= kRoomBytes) return true;
+        on_room_ = later;
+        return false;
     }
     bool is_congested() const override {
         std::lock_guard lock(mutex_);
@@ -81,7 +86,9 @@ class Stream : public Session,
   private:
     void OnReadDone(bool ok) override {
         if (!ok) return stop();
-        hearer_.hear(self_, incoming_);
+        const std::string bytes = incoming_.SerializeAsString();
+        const std::string_view packet = bytes;
+        if (!packet.empty()) hearer_.hear(self_, {&packet, 1});
         this->StartRead(&incoming_);
     }
     void OnWriteDone(bool ok) override {
@@ -92,6 +99,8 @@ class Stream : public Session,
             waiting_.clear();
             waiting_bytes_ = 0;
         }
+        if (on_room_ && !is_over_ && waiting_bytes_ <= kRoomBytes / 2)
+            std::exchange(on_room_, nullptr)();
         if (!waiting_.empty())
             this->StartWrite(&waiting_.front());
         else if (is_over_)
@@ -103,6 +112,7 @@ class Stream : public Session,
     mutable std::mutex mutex_;
     std::deque<v1::Packet> waiting_;  // the first is being written
     size_t waiting_bytes_ = 0;
+    std::function<void()> on_room_;
     bool is_over_ = false;
     std::shared_ptr<Session> self_;  // until all is done
 };

@@ -1,3 +1,4 @@
+// The entry point of the module with gRPC (ipc/grpc_module.hpp).
 #include <atomic>
 
 #include "base/fork_guard.hpp"

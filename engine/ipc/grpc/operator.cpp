@@ -1,10 +1,10 @@
 #include "ipc/grpc/operator.hpp"
 
-#include "ipc/direct/direct_orders.hpp"
 #include "ipc/grpc/credentials.hpp"
 #include "ipc/headroom.hpp"
 #include "ipc/operator.grpc.pb.h"
 #include "ipc/session/address.hpp"
+#include "ipc/session/direct_orders.hpp"
 #include "ipc/session/remote_orders.hpp"
 
 namespace cinnabar::ipc {

@@ -53,14 +53,15 @@ void Tunnel::look() {
         watch();
         if (!stream_.has_begun()) return;
     }
-    send({});
+    send_bytes({}, {}, Urgency::immediate);
 }
 
-void Tunnel::send(const v1::Packet& packet) {
+void Tunnel::send_bytes(std::string_view head, std::string_view tail, Urgency /*urgency*/) {
     std::lock_guard lock(mutex_);
     if (is_over_) return;
     std::string out;
-    const auto sent = stream_.put(packet, out);
+    stream_.put(head, tail, out);
+    const auto sent = stream_.flush(out);
     sent ? carry(out) : stop(sent.error().message);
 }
 
@@ -71,10 +72,10 @@ void Tunnel::take(std::string_view piece) {
     std::string out;
     const auto packets = stream_.take(piece, out);
     packets ? carry(out) : stop(packets.error().message);
-    if (packets && !packets->empty()) silent_ = 0;
+    if (packets && stream_.has_ended_a_packet()) silent_ = 0;
     lock.unlock();
     if (packets) {
-        for (const v1::Packet* packet : *packets) around_.hearer.hear(shared_from_this(), *packet);
+        if (!packets->empty()) around_.hearer.hear(shared_from_this(), *packets);
         return;
     }
     const Error& error = packets.error();

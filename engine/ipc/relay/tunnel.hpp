@@ -8,7 +8,8 @@
 #include <string>
 #include <string_view>
 
-#include "ipc/session/packet_stream.hpp"
+#include "ipc/link/packet_stream.hpp"
+#include "ipc/peer.pb.h"
 #include "ipc/session/session.hpp"
 #include "node/manager.hpp"
 
@@ -40,7 +41,7 @@ class Tunnel final : public Session, public std::enable_shared_from_this<Tunnel>
     // What the other end has sent. The hearer hears it in this thread.
     void take(std::string_view piece);
 
-    void send(const v1::Packet& packet) override;
+    void send_bytes(std::string_view head, std::string_view tail, Urgency urgency) override;
     Identity other() const override;
     void end(const std::string& why) override;
     void close() override { end("the other end is closing"); }

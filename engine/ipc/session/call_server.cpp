@@ -3,8 +3,6 @@
 #include <utility>
 
 #include "base/crash_place.hpp"
-#include "ipc/session/call_parts.hpp"
-#include "ipc/session/message_arena.hpp"
 
 namespace cinnabar::ipc {
 
@@ -35,45 +33,14 @@ Result<void> CallServer::add_handler(const std::string& name, RpcHandler handler
 
 // --- Requests -----------------------------------------------------------------------------------
 
-bool CallServer::on_request(const std::shared_ptr<Caller>& caller, const v1::CallPart& part) {
-    const auto known = caller->partial.find(part.id());
-    std::shared_ptr<Incoming> call;
-    if (!part.has_size()) {
-        if (known == caller->partial.end()) return true;  // The request was refused.
-        call = std::move(caller->partial.extract(known).mapped());
-        *call->request.mutable_data() += part.data();
-    } else if (known != caller->partial.end() || part.name().size() > kMethodNameBytesMax) {
-        return false;
-    } else if (const auto fits = check_size(*caller, part); !fits) {
-        send_error(*caller->session, part.id(), fits.error());
-        return true;
-    } else {
-        call = std::make_shared<Incoming>(Incoming{caller, part});
-    }
-    const uint64_t received = call->request.data().size();
-    if (received < call->request.size()) caller->partial[part.id()] = call;
-    if (received == call->request.size()) dispatch(call);
-    return received <= call->request.size();
-}
-
-// After a success the request counts in the caller's window.
-Result<void> CallServer::check_size(Caller& caller, const v1::CallPart& first) {
-    if (first.size() > payload_bytes_max_)
-        return fail(Errc::record_too_large,
-                    "a request of " + std::to_string(first.size()) + " bytes; the limit of node " +
-                        text_of(tags_.manager().life().node) + " is " +
-                        std::to_string(payload_bytes_max_) + ": raise its payload_bytes_max");
-    const std::lock_guard lock(mutex_);
-    if (!caller.window.has_reserve_for(first.size()))
-        return fail(Errc::over_limit, "the caller has too many calls in flight");
-    caller.window.add(first.size());
-    return {};
-}
-
-void CallServer::dispatch(const std::shared_ptr<Incoming>& call) {
+void CallServer::dispatch(const std::shared_ptr<CallChannel>& channel, const CallPart& head,
+                          std::string payload, bool is_known) {
     node::Manager& manager = tags_.manager();
+    auto call = std::make_unique<Incoming>(Incoming{channel, head.id, std::move(payload)});
     std::unique_lock lock(mutex_);
     const bool is_closed = is_closed_, is_full = running_++ >= kRunningHandlersMax;
+    if (const auto found = handlers_.find(head.name); found != handlers_.end())
+        call->handler = &*found;
     lock.unlock();
     const auto self = [&] { return "node " + text_of(manager.life().node); };
     const Result<void> admitted =
@@ -82,25 +49,38 @@ void CallServer::dispatch(const std::shared_ptr<Incoming>& call) {
             ? manager.admission().refuse(node::Refused::limit, Errc::over_limit,
                                          self() + " runs " + std::to_string(kRunningHandlersMax) +
                                              " handlers, which is the limit: call it again later")
-            : admit(*call);
+            : admit(*call, head.tag, is_known);
     if (!admitted) {
         call->result = fail(admitted.error());
-        respond(call);
+        respond(*call);
         return end_handler();
     }
-    run_soon_([this, call](bool has_thread) { run(call, has_thread); });
+    if (call->handler == nullptr)
+        call->result = fail(Errc::not_found, self() + " has no handler named " +
+                                                 quoted_method(std::string(head.name)));
+    dispatcher_->post_handler(task_for(call.release()));
 }
 
-Result<void> CallServer::admit(Incoming& call) const {
-    if (!call.request.has_tag()) return {};
-    const auto tag = tags_.read(call.request.tag());
+// The Dispatcher runs each task once. With a plain pointer, the function needs no memory.
+std::function<void(bool)> CallServer::task_for(Incoming* call) {
+    return [this, call](bool has_thread) {
+        if (!call->channel->holds_back(task_for(call)))
+            run(std::unique_ptr<Incoming>(call), has_thread);
+    };
+}
+
+Result<void> CallServer::admit(Incoming& call, std::optional<std::string_view> stated,
+                               bool is_known) const {
+    if (!stated) return {};
+    auto tag = tags_.read(*stated);
     if (!tag) return fail(tag.error());
-    const Peer& peer = call.caller->peer;
+    const Peer& peer = call.channel->peer();
     if (tag->call.tag.caller != peer.life || tag->session != peer.session)
         return tags_.manager().admission().refuse(
             node::Refused::identity, Errc::permission,
             "node " + text_of(peer.life.node) + " makes a call in the name of another session");
-    return tags_.admit(*tag).map([&] { call.tag = *tag; });
+    if (!is_known) return CallTags::session_has_ended(peer.life);
+    return tags_.manager().admit(tag->call).map([&] { call.tag = std::move(*tag); });
 }
 
 // --- Handlers -----------------------------------------------------------------------------------
@@ -109,44 +89,39 @@ bool CallServer::is_in_handler() {
     return runs_handler;
 }
 
-void CallServer::run(const std::shared_ptr<Incoming>& call, bool has_thread) {
+void CallServer::run(std::unique_ptr<Incoming> call, bool has_thread) {
     node::Manager& manager = tags_.manager();
     runs_handler = true;
-    call->result = has_thread ? run_handler(*call)
-                              : manager.admission().refuse(
-                                    node::Refused::limit, Errc::over_limit,
-                                    "node " + text_of(manager.life().node) +
-                                        " gets no thread for another handler: call it again later, "
-                                        "or raise its limit (ulimit -u, pids.max)");
+    if (call->handler != nullptr)
+        call->result = has_thread
+                           ? run_handler(*call)
+                           : manager.admission().refuse(
+                                 node::Refused::limit, Errc::over_limit,
+                                 "node " + text_of(manager.life().node) +
+                                     " gets no thread for another handler: call it again later, "
+                                     "or raise its limit (ulimit -u, pids.max)");
     runs_handler = false;
     if (!call->tag) {
-        respond(call);
+        respond(*call);
         return end_handler();
     }
-    const commit::CallTag& tag = call->tag->call.tag;
-    std::unique_lock lock(mutex_);
-    const bool is_closed = is_closed_;
-    if (!is_closed) awaiting_votes_[name_of(tag)] = call;
-    lock.unlock();
+    const commit::CallTag tag = call->tag->call.tag;
     // After an error the caller will probably abort, so the vote is not worth a force.
-    manager.leave(
-        tag, call->result ? tags_.early_vote(tag, call->request.name()) : EarlyVote::off,
-        has_thread ? node::Manager::Services::in_this_thread : node::Manager::Services::elsewhere);
-    if (is_closed) respond(call);
+    const EarlyVote early =
+        call->result ? tags_.early_vote(tag, call->handler->first) : EarlyVote::off;
+    std::unique_lock lock(mutex_);
+    if (!is_closed_) spare_.find_or_add(awaiting_votes_, name_of(tag)).swap(call);
+    lock.unlock();
+    has_thread ? runner_->run(manager.end_call(tag, early))
+               : manager.leave(tag, early, node::Manager::Services::elsewhere);
+    if (call) respond(*call);
     end_handler();
 }
 
 // A transaction is doomed if its handler may have stopped halfway, or if the reply is withheld.
 Result<std::string> CallServer::run_handler(const Incoming& call) {
     node::Manager& manager = tags_.manager();
-    const std::string& name = call.request.name();
-    std::unique_lock lock(mutex_);
-    const auto found = handlers_.find(name);
-    const RpcHandler* const handler = found == handlers_.end() ? nullptr : &found->second;
-    lock.unlock();
-    if (handler == nullptr)
-        return fail(Errc::not_found, "node " + text_of(manager.life().node) +
-                                         " has no handler named " + quoted_method(name));
+    const std::string& name = call.handler->first;
     const Tid tid = call.tag ? call.tag->call.tag.tid : Tid{};
     const auto doom = [&](Errc code, const std::string& what) {
         if (tid) manager.doom(tid);
@@ -157,7 +132,7 @@ Result<std::string> CallServer::run_handler(const Incoming& call) {
         const CallTags& tags;
         const Peer& peer;
         std::optional<Result<Work>> work;  // It keeps the breadcrumbs while the handler runs.
-    } standing{tags_, call.caller->peer, {}};
+    } standing{tags_, call.channel->peer(), {}};
     const auto client = [&standing]() -> Result<Tid> {
         if (!standing.work)
             standing.work.emplace(
@@ -171,8 +146,13 @@ Result<std::string> CallServer::run_handler(const Incoming& call) {
         if (auto begun = tid ? turns->attach() : Result<void>(); !begun)
             return fail(std::move(begun.error()));
         Result<std::string> result =
-            (*handler)({call.request.data(), tid, call.caller->peer.life, client});
-        if (!result || result->size() <= payload_bytes_max_) return result;
+            call.handler->second({call.payload, tid, call.channel->peer().life, client});
+        if (!result) return result;
+        if (result->size() <= payload_bytes_max_) {
+            const Result<void> accepted = call.channel->accept_reply(*result);
+            if (accepted) return result;
+            return doom(accepted.error().code, "has lost its reply: " + accepted.error().message);
+        }
         return doom(Errc::record_too_large,
                     "returned " + std::to_string(result->size()) + " bytes; the limit is " +
                         std::to_string(payload_bytes_max_) + ": raise payload_bytes_max");
@@ -195,39 +175,21 @@ void CallServer::end_handler() {
 
 bool CallServer::reply(const commit::CallTag& call, const commit::ReplyTag& tag) {
     std::unique_lock lock(mutex_);
-    const auto awaiting = awaiting_votes_.extract(name_of(call));
+    const auto awaiting = awaiting_votes_.find(name_of(call));
+    if (awaiting == awaiting_votes_.end()) return false;
+    const std::unique_ptr<Incoming> incoming = std::move(awaiting->second);
+    spare_.erase(awaiting_votes_, awaiting);
     lock.unlock();
-    if (!awaiting) return false;
     crash_place("reply");
-    respond(awaiting.mapped(), tags_.encode_reply(call.tid, tag));
+    ProtoWriter bytes;
+    const bool fits = tags_.encode_reply(call.tid, tag, bytes);
+    respond(*incoming, fits ? std::optional(bytes.view()) : std::nullopt);
     crash_place("replied");
     return true;
 }
 
-// A long response waits for the session, so it gets a task of its own: the caller may be a reader.
-void CallServer::respond(const std::shared_ptr<Incoming>& call, std::optional<std::string> tag) {
-    auto send = [this, call, tag = std::move(tag)]() mutable {
-        const Result<std::string>& result = call->result;
-        MessageArena arena;
-        auto& packet = arena.make<v1::Packet>();
-        v1::CallPart& response = *packet.mutable_response();
-        response.set_id(call->request.id());
-        if (tag) response.set_tag(std::move(*tag));
-        if (!result) {
-            const Errc code = result.error().code;
-            response.set_error(static_cast<int32_t>(code == Errc{} ? Errc::failed : code));
-        }
-        const std::string_view data =
-            result ? *result : std::string_view(result.error().message).substr(0, kPartBytesMax);
-        send_in_parts(*call->caller->session, packet, data, [this, &call] {
-            const std::lock_guard lock(mutex_);
-            call->caller->window.remove(call->request.size());
-        });
-    };
-    if (call->result && call->result->size() > kPartBytesMax)
-        tags_.manager().executor().run_soon(std::move(send));
-    else
-        send();
+void CallServer::respond(Incoming& call, std::optional<std::string_view> tag) {
+    call.channel->respond(call.id, call.payload.size(), std::move(call.result), tag);
 }
 
 void CallServer::close() {
@@ -235,7 +197,12 @@ void CallServer::close() {
     is_closed_ = true;
     const auto awaiting = std::exchange(awaiting_votes_, {});
     lock.unlock();
-    for (const auto& [name, call] : awaiting) respond(call);
+    for (const auto& [name, call] : awaiting) respond(*call);
+}
+
+bool CallServer::has_handlers() {
+    const std::lock_guard lock(mutex_);
+    return running_ != 0;
 }
 
 void CallServer::await_handlers() {

@@ -1,6 +1,6 @@
 // The handlers of a node, and the calls that other nodes make to them within sessions.
 //
-// The session's reader gathers a request and admits it to its transaction. A task runs the handler.
+// The session's reader admits a request to its transaction. A task runs the handler.
 // The response of a transaction's call then waits for the manager, which may add a vote to it.
 // Any thread may call any method. The mutex is never held during a call of another object.
 #pragma once
@@ -12,29 +12,19 @@
 #include <string>
 
 #include "cinnabar/rpc.hpp"
-#include "ipc/session/call_tags.hpp"
-#include "ipc/session/call_window.hpp"
+#include "ipc/session/action_runner.hpp"
+#include "ipc/session/call_channel.hpp"
 
 namespace cinnabar::ipc {
 
 class CallServer {
-    struct Incoming;
-
   public:
-    // What the server keeps for one session.
-    struct Caller {
-        const std::shared_ptr<Session> session;
-        const Peer peer;
-        CallWindow window = {};  // The server's mutex guards it.
-        // Only the session's reader uses these requests, of which parts are missing.
-        std::map<uint64_t, std::shared_ptr<Incoming>> partial = {};
-    };
-
-    // It calls its argument soon, with true in a thread that may block, or else with false.
-    using RunHandler = std::function<void(std::function<void(bool has_thread)>)>;
-
-    CallServer(const CallTags& tags, uint64_t payload_bytes_max, RunHandler run_soon)
-        : tags_(tags), payload_bytes_max_(payload_bytes_max), run_soon_(std::move(run_soon)) {}
+    CallServer(const CallTags& tags, uint64_t payload_bytes_max)
+        : tags_(tags), payload_bytes_max_(payload_bytes_max) {}
+    void open(Dispatcher& dispatcher, ActionRunner& runner) {
+        dispatcher_ = &dispatcher;
+        runner_ = &runner;
+    }
 
     // True while the calling thread runs a handler.
     static bool is_in_handler();
@@ -42,9 +32,9 @@ class CallServer {
     // Errors: already_exists.
     Result<void> add_handler(const std::string& name, RpcHandler handler);
 
-    // The session's reader calls these. The first returns false if the part is malformed.
-    bool on_request(const std::shared_ptr<Caller>& caller, const v1::CallPart& part);
-    static void on_session_end(Caller& caller) { caller.partial.clear(); }
+    // The session's reader calls it. `is_known` says that the manager knows the session.
+    void dispatch(const std::shared_ptr<CallChannel>& channel, const CallPart& head,
+                  std::string payload, bool is_known);
     // As node::Transport. Returns false if the call is not one of this server's.
     bool reply(const commit::CallTag& call, const commit::ReplyTag& tag);
 
@@ -52,31 +42,36 @@ class CallServer {
     void close();
     // After close(), waits until no handler runs.
     void await_handlers();
+    bool has_handlers();
 
   private:
+    using Handlers = std::map<std::string, RpcHandler, std::less<>>;
     struct Incoming {
-        std::shared_ptr<Caller> caller;
-        v1::CallPart request;  // Its first part, with the data so far.
+        std::shared_ptr<CallChannel> channel;
+        uint64_t id = 0;
+        std::string payload;
+        const Handlers::value_type* handler = nullptr;  // Without one, the result is set already.
         std::optional<TaggedCall> tag = {};
         Result<std::string> result = {};
     };
 
-    Result<void> check_size(Caller& caller, const v1::CallPart& first);
-    void dispatch(const std::shared_ptr<Incoming>& call);
-    Result<void> admit(Incoming& call) const;
-    void run(const std::shared_ptr<Incoming>& call, bool has_thread);
+    Result<void> admit(Incoming& call, std::optional<std::string_view> tag, bool is_known) const;
+    std::function<void(bool)> task_for(Incoming* call);
+    void run(std::unique_ptr<Incoming> call, bool has_thread);
     Result<std::string> run_handler(const Incoming& call);
-    void respond(const std::shared_ptr<Incoming>& call, std::optional<std::string> tag = {});
+    static void respond(Incoming& call, std::optional<std::string_view> tag = {});
     void end_handler();
 
     const CallTags& tags_;
     const uint64_t payload_bytes_max_;
-    const RunHandler run_soon_;
+    Dispatcher* dispatcher_ = nullptr;
+    ActionRunner* runner_ = nullptr;
 
     std::mutex mutex_;
     std::condition_variable all_have_ended_;
-    std::map<std::string, RpcHandler, std::less<>> handlers_;  // None is ever removed.
-    std::map<CallName, std::shared_ptr<Incoming>> awaiting_votes_;
+    Handlers handlers_;  // None is ever removed.
+    std::map<CallName, std::unique_ptr<Incoming>> awaiting_votes_;
+    SpareNodes<decltype(awaiting_votes_)> spare_;
     size_t running_ = 0;
     bool is_closed_ = false;
 };

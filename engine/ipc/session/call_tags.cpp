@@ -4,14 +4,10 @@
 
 namespace cinnabar::ipc {
 
-namespace {
-
-tl::unexpected<Error> session_has_ended(const NodeLife& caller) {
+tl::unexpected<Error> CallTags::session_has_ended(const NodeLife& caller) {
     return fail(Errc::ended, "the session with node " + text_of(caller.node) +
                                  " in which the call was made has ended");
 }
-
-}  // namespace
 
 Result<void> CallTags::check_process() const {
     if (!manager_->is_forked()) return {};
@@ -27,21 +23,24 @@ Result<TaggedCall> CallTags::begin(const Tid& tid, const Peer& callee) const {
 }
 
 void CallTags::end(const TaggedCall& call, std::optional<std::string_view> reply) const {
+    if (!peers_.during(call.call.tag.callee, call.session,
+                       [&] { end_within_session(call, reply); }))
+        end_within_session(call, {});
+}
+
+void CallTags::end_within_session(const TaggedCall& call,
+                                  std::optional<std::string_view> reply) const {
+    constexpr auto kElsewhere = node::Manager::Services::elsewhere;
     const commit::CallTag& tag = call.call.tag;
-    std::optional<commit::ReplyTag> decoded;
-    if (auto read = reply ? decode_reply(*reply) : std::nullopt) {
-        peers_.hear_of(std::move(read->addresses), tag.callee.node);
-        decoded = std::move(read->tag);
-        if (read->keeps_turns) turns_.add_keeper(tag.tid, call.lineage, tag.callee.node);
-    }
-    const auto report = [&](const std::optional<commit::ReplyTag>& received) {
-        manager_->call_returned(tag, received, node::Manager::Services::elsewhere);
-    };
-    if (!peers_.during(tag.callee, call.session, [&] { report(decoded); })) report({});
+    std::optional<TaggedReply> read = reply ? decode_reply(*reply) : std::nullopt;
+    if (!read) return manager_->call_returned(tag, {}, kElsewhere);
+    peers_.hear_of(std::move(read->addresses), tag.callee.node);
+    if (read->keeps_turns) turns_.add_keeper(tag.tid, call.lineage, tag.callee.node);
+    manager_->call_returned(tag, std::move(read->tag), kElsewhere);
 }
 
 Result<TaggedCall> CallTags::read(std::string_view tag) const {
-    if (const auto call = decode_call(tag)) return *call;
+    if (auto call = decode_call(tag)) return std::move(*call);
     return manager_->admission().refuse(node::Refused::malformed, Errc::invalid_argument,
                                         "the call's transaction tag is malformed");
 }
@@ -67,13 +66,13 @@ HandlerTurns::Handler::Call CallTags::handler_of(const TaggedCall& call, std::st
 }
 
 void CallTags::send(NodeId to, const Tid& tid, const TurnMessage& message) const {
-    v1::Packet packet;
-    encode(tid, message, *packet.mutable_turns());
-    peers_.send(to, packet);
+    ProtoWriter packet;
+    packet.nested(v1::Packet::kTurnsFieldNumber, [&] { encode(tid, message, packet); });
+    peers_.send_packet(to, packet.view());
 }
 
-bool CallTags::on_turns(NodeId from, const v1::Turns& stated) const {
-    const auto read = decode(stated);
+bool CallTags::on_turns(NodeId from, std::string_view bytes) const {
+    const auto read = decode_turns(bytes);
     if (!read) return false;
     if (const auto* returned = std::get_if<HandlerReturned>(&read->second))
         turns_.on_returned(from, read->first, *returned);
@@ -96,13 +95,11 @@ EarlyVote CallTags::early_vote(const commit::CallTag& call, std::string_view met
     return is_linked ? early_votes_(method) : EarlyVote::off;
 }
 
-std::optional<std::string> CallTags::encode_reply(const Tid& tid,
-                                                  const commit::ReplyTag& reply) const {
+bool CallTags::encode_reply(const Tid& tid, const commit::ReplyTag& reply, ProtoWriter& out) const {
     Addresses addresses;
     peers_.introduce(reply.reports, addresses);
-    std::string bytes = encode(reply, addresses, turns_.keeps_turns(tid));
-    if (bytes.size() > kTagBytesMax) return {};
-    return bytes;
+    encode(reply, addresses, turns_.keeps_turns(tid), out);
+    return out.size() <= kTagBytesMax;
 }
 
 }  // namespace cinnabar::ipc

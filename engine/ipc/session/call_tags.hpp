@@ -31,6 +31,8 @@ class CallTags final : private HandlerTurns::Host {
     Result<TaggedCall> begin(const Tid& tid, const Peer& callee) const;
     // Call it once after begin(), with the reply's tag if one has arrived. It does not block.
     void end(const TaggedCall& call, std::optional<std::string_view> reply) const;
+    // The same, where a reply is given only during Peers::during or a call of the Peers::Listener.
+    void end_within_session(const TaggedCall& call, std::optional<std::string_view> reply) const;
 
     // --- At the callee ---
 
@@ -38,14 +40,16 @@ class CallTags final : private HandlerTurns::Host {
     Result<TaggedCall> read(std::string_view tag) const;
     // After a success, call Manager::leave. Errors: as Manager::admit; ended (the session).
     Result<void> admit(const TaggedCall& call) const;
+    static tl::unexpected<Error> session_has_ended(const NodeLife& caller);
     HandlerTurns& turns() const { return turns_; }
     static HandlerTurns::Handler::Call handler_of(const TaggedCall& call, std::string_view name);
     // The session's reader calls it. Returns false if the message is malformed.
-    bool on_turns(NodeId from, const v1::Turns& stated) const;
+    bool on_turns(NodeId from, std::string_view bytes) const;
     // Errors: ended (the session).
     Result<Work> enter_standing(const NodeLife& caller, uint64_t session) const;
     EarlyVote early_vote(const commit::CallTag& call, std::string_view method) const;
-    std::optional<std::string> encode_reply(const Tid& tid, const commit::ReplyTag& reply) const;
+    // Returns false if the tag is too long to be sent.
+    bool encode_reply(const Tid& tid, const commit::ReplyTag& reply, ProtoWriter& out) const;
 
   private:
     NodeId id() const override { return manager_->life().node; }

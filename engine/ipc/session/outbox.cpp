@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "base/crash_place.hpp"
-#include "ipc/session/message_arena.hpp"
 #include "ipc/tls/trust.hpp"
 #include "os/thread.hpp"
 
@@ -15,6 +14,11 @@ namespace {
 // Such a packet is still far below what gRPC takes.
 constexpr size_t kMessagesInPacket = 1000;
 
+template <class... Kinds>
+bool is_one_of(const commit::Message& message) {
+    return (std::holds_alternative<Kinds>(message) || ...);
+}
+
 }  // namespace
 
 Outbox::Outbox(NodeId self, Introduce introduce) : self_(self), introduce_(std::move(introduce)) {
@@ -22,30 +26,43 @@ Outbox::Outbox(NodeId self, Introduce introduce) : self_(self), introduce_(std::
     writer_ = std::thread([this] { write_posted(); });
 }
 
+// The key gives no right to send those messages (Transaction::may_say), so they need no proof.
+void Outbox::add(const commit::Message& message, uint64_t key, Addresses& addresses,
+                 ProtoWriter& packet) const {
+    using namespace commit;  // NOLINT(google-build-using-namespace)
+    const bool needs_proof = key != 0 && !is_one_of<Voted, Commit, Acknowledged, Inquiry>(message);
+    packet.nested(v1::Packet::kMessagesFieldNumber,
+                  [&] { encode(message, needs_proof ? proof_of_key(key, self_) : 0, packet); });
+    const auto name_nodes = [&](const auto& one) {
+        if constexpr (requires { one.reports; }) introduce_(one.reports, addresses);
+    };
+    std::visit(name_nodes, message);
+    if (const auto* handed = std::get_if<HandedOver>(&message))
+        introduce_({{.node = handed->owner}}, addresses);
+    crash_place("send", kMessageNames[message.index()]);
+}
+
+void Outbox::write(Session& session, const commit::Message& message, uint64_t key) const {
+    ProtoWriter packet;
+    Addresses addresses;
+    add(message, key, addresses, packet);
+    encode(addresses, packet);
+    session.send_bytes(packet.view(), {},
+                       is_one_of<commit::Acknowledged>(message) ? Urgency::acknowledgement
+                       : is_one_of<commit::Ended>(message)      ? Urgency::notice
+                                                                : Urgency::question);
+    crash_place("sent", commit::kMessageNames[message.index()]);
+}
+
 void Outbox::write(Session& session, std::span<const Letter> letters) const {
     while (!letters.empty()) {
         const auto now = letters.first(std::min(letters.size(), kMessagesInPacket));
         letters = letters.subspan(now.size());
-        MessageArena arena;
-        auto& packet = arena.make<v1::Packet>();
+        ProtoWriter packet;
         Addresses addresses;
-        const auto name_nodes = [&](const auto& message) {
-            if constexpr (requires { message.reports; }) introduce_(message.reports, addresses);
-        };
-        for (const auto& [to, message, key] : now) {
-            v1::Message& stated = *packet.add_messages();
-            encode(message, stated);
-            if (key != 0) stated.set_proof(proof_of_key(key, self_));
-            std::visit(name_nodes, message);
-            if (const auto* handed = std::get_if<commit::HandedOver>(&message))
-                introduce_({{.node = handed->owner}}, addresses);
-            crash_place("send", commit::kMessageNames[message.index()]);
-        }
-        encode(addresses, *packet.mutable_addresses());
-        if (now.size() == 1 && std::holds_alternative<commit::Acknowledged>(now[0].message))
-            session.send_soon(packet);
-        else
-            session.send(packet);
+        for (const auto& [to, message, key] : now) add(message, key, addresses, packet);
+        encode(addresses, packet);
+        session.send_bytes(packet.view(), {}, Urgency::question);
         for (const auto& [to, message, key] : now)
             crash_place("sent", commit::kMessageNames[message.index()]);
     }

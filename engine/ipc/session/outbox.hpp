@@ -20,20 +20,23 @@ class Outbox {
   public:
     using Letter = node::Actions::Send;
     // It adds the addresses of the nodes that the reports name. No mutex of this class is held.
-    using Introduce = std::function<void(const std::vector<commit::Report>&, Addresses&)>;
+    using Introduce = std::function<void(const commit::ReportList&, Addresses&)>;
 
     Outbox(NodeId self, Introduce introduce);
     Outbox(const Outbox&) = delete;
     ~Outbox() { close(); }
 
     // Writes in the calling thread, which must not hold what `introduce` takes.
-    void write(Session& session, std::span<const Letter> letters) const;
+    void write(Session& session, const commit::Message& message, uint64_t key) const;
     // Leaves it to the thread. After close() the message is dropped.
     void post(const std::shared_ptr<Session>& session, Letter letter);
     // Waits until all that was posted is written. Only one thread may call it.
     void close();
 
   private:
+    void add(const commit::Message& message, uint64_t key, Addresses& addresses,
+             ProtoWriter& packet) const;
+    void write(Session& session, std::span<const Letter> letters) const;
     void write_posted();
 
     const NodeId self_;

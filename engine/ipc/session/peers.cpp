@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "ipc/session/call_channel.hpp"
 #include "ipc/session/wire.hpp"
 
 namespace cinnabar::ipc {
@@ -21,6 +22,14 @@ constexpr milliseconds kFarewell{1000};
 tl::unexpected<Error> not_configured(const std::string& address) {
     return fail(Errc::invalid_argument,
                 "'" + address + "' is not a configured peer of this node: add it to `peers`");
+}
+
+// The first field tells.
+bool is_traffic(std::string_view packet) {
+    const int field = static_cast<unsigned char>(packet.front()) >> 3;
+    return field == v1::Packet::kMessagesFieldNumber ||
+           field == v1::Packet::kAddressesFieldNumber || field == v1::Packet::kRequestFieldNumber ||
+           field == v1::Packet::kResponseFieldNumber || field == v1::Packet::kTurnsFieldNumber;
 }
 
 }  // namespace
@@ -62,7 +71,7 @@ void Peers::close() {
     if (ways_) ways_->close();
     for (const auto& [node, line] : lines_)
         if (line.session) line.session->close();
-    changed_.wait_for(lock, kFarewell, [&] { return nodes_.empty(); });
+    changed_.wait_for(lock, kFarewell, [&] { return channels_.empty(); });
     for (const auto& session : sessions_) session->end("this node is shutting down");
     changed_.wait(lock, [&] {
         return sessions_.empty() && std::ranges::none_of(lines_, [](const auto& line) {
@@ -225,13 +234,12 @@ void Peers::take(const std::shared_ptr<Session>& session, const Peer& peer,
     if (line.session) line.session->end("replaced by a new session");
     line.session = nullptr;
     post_all(std::exchange(line.held, {}));  // they are lost with it
-    nodes_[session.get()] = peer.life.node;
+    line.channel = channels_[session.get()] = listener_.on_session(session, peer);
     line.session = session;
     line.peer = peer;
     line.address = address;
     line.is_ready = address.empty();
     line.drains = false;
-    listener_.on_session(session, peer);
     if (session->is_relayed())
         ways_->call_again(peer.life.node);  // it may have had an address just now
     start_to_tend(peer.life.node, line);
@@ -322,42 +330,72 @@ void Peers::hear_begin(const std::shared_ptr<Session>& session) {
     if (is_closing_) session->end("this node is shutting down");
 }
 
-void Peers::hear(const std::shared_ptr<Session>& session, const v1::Packet& packet) {
-    Lock lock(mutex_);
-    const auto node = nodes_.find(session.get());
-    if (node == nodes_.end()) {
-        const std::string why = called(session, packet);
-        if (why.empty()) return;
+Heard Peers::hear(const std::shared_ptr<Session>& session, Packets packets) {
+    Heard heard;
+    for (bool goes_on = true; goes_on && !packets.empty();) {
+        Lock lock(mutex_);
+        Line* const line = line_of(*session);
+        size_t count = 0;
+        while (line != nullptr && count < packets.size() && is_traffic(packets[count])) ++count;
+        if (count == 0) lock.unlock();
+        goes_on = count == 0 ? hear_control(session, packets.front(), heard)
+                             : hear_traffic(*line, packets.first(count), heard, lock);
+        packets = packets.subspan(std::max<size_t>(count, 1));
+    }
+    return heard;
+}
+
+// Null: the session has not been taken, or another has taken its place.
+Peers::Line* Peers::line_of(const Session& session) {
+    const auto taken = channels_.find(&session);
+    Line* const line =
+        taken == channels_.end() ? nullptr : line_to(taken->second->peer().life.node);
+    return line != nullptr && line->session.get() == &session ? line : nullptr;
+}
+
+// These two return false if the session has ended. The listener calls no participant, because that
+// may wait for something that only the end of the session releases.
+bool Peers::hear_traffic(Line& line, Packets packets, Heard& heard, Lock& lock) {
+    const std::shared_ptr<CallChannel> channel = line.channel;
+    const bool is_known = line.known == line.peer;
+    line.visitors += is_known ? 1 : 0;
+    lock.unlock();
+    const Result<void> done = listener_.on_traffic({channel, packets, is_known}, heard);
+    if (!done) channel->session().end(done.error().message);
+    lock.lock();
+    if (is_known && --line.visitors == 0) changed_.notify_all();
+    return done.has_value();
+}
+
+bool Peers::hear_control(const std::shared_ptr<Session>& session, std::string_view bytes,
+                         Heard& heard) {
+    const std::optional<v1::Packet> packet = parse_packet(bytes);
+    if (!packet) {
+        const std::string why = "a packet is malformed";
+        manager_->admission().refuse(node::Refused::malformed, Errc::invalid_argument, why);
         session->end(why);
-        return ways_->on_failure(session, why);
+        return false;
     }
-    Line* const line = line_to(node->second);
-    if (line == nullptr || line->session != session) return;  // another has taken its place
-    if (packet.has_piece()) return hear_piece(*line, packet.piece(), lock);
-    if (packet.has_request() || packet.has_response()) {
-        lock.unlock();
-        return listener_.on_call_part(*session, packet);
+    Lock lock(mutex_);
+    if (!channels_.contains(session.get())) {
+        const std::string why = called(session, *packet);
+        if (why.empty()) return true;
+        session->end(why);
+        ways_->on_failure(session, why);
+        return false;
     }
-    if (packet.has_turns()) {
-        const NodeId from = node->second;
-        lock.unlock();
-        if (!listener_.on_turns(from, packet.turns()))
-            session->end("malformed message about turns");
-        return;
-    }
-    if (packet.has_evidence() || packet.has_finding())
-        return check_restore(session, node->second, packet);
-    line->drains |= packet.drains();
-    if (packet.has_ready()) {
+    Line* const line = line_of(*session);
+    if (line == nullptr) return false;
+    if (packet->has_piece()) return hear_piece(*line, packet->piece(), lock), true;
+    if (packet->has_evidence() || packet->has_finding())
+        return check_restore(session, line->peer.life.node, *packet), true;
+    line->drains |= packet->drains();
+    if (packet->has_ready()) {
         line->is_ready = true;
         post_all(std::exchange(line->held, {}));
         changed_.notify_all();
     }
-    const Peer peer = line->peer;
-    lock.unlock();
-    hear_of(decode(packet.addresses()), peer.life.node);
-    for (const v1::Message& stated : packet.messages())
-        if (!hear_message(*session, peer, stated)) return;
+    return hear_traffic(*line, {&bytes, 1}, heard, lock);  // It may have messages as well.
 }
 
 // A task does the work, because it reads the log and calls the program's handler for alarms.
@@ -378,30 +416,6 @@ void Peers::check_restore(const std::shared_ptr<Session>& session, NodeId peer,
     });
 }
 
-// Returns false if the message ends the session. Participants are called after during(), because
-// they may wait for something that only the end of the session releases.
-bool Peers::hear_message(Session& session, const Peer& peer, const v1::Message& stated) {
-    const auto message = decode(stated);
-    if (!message) {
-        const std::string why =
-            "malformed message from node " + text_of(peer.life) + "; closing the session";
-        manager_->admission().refuse(node::Refused::malformed, Errc::invalid_argument, why);
-        session.end(why);
-        return false;
-    }
-    listener_.on_message(peer.life.node, *message);
-    during(peer.life, peer.session, [&] {
-        node::Actions actions = manager_->accept(peer.life, *message, stated.proof());
-        if (session.threads() == nullptr)
-            manager_->run(std::move(actions), node::Manager::Services::elsewhere);
-        else if (!actions.empty())
-            session.threads()->post([manager = manager_, later = std::move(actions)]() mutable {
-                manager->run(std::move(later));
-            });
-    });
-    return true;
-}
-
 void Peers::hear_piece(const Line& carrier, const v1::Piece& piece, Lock& lock) {
     if (is_closing_ && piece.has_open()) return;
     const auto tunnel =
@@ -413,43 +427,51 @@ void Peers::hear_piece(const Line& carrier, const v1::Piece& piece, Lock& lock) 
 }
 
 void Peers::hear_end(const std::shared_ptr<Session>& session, const std::string& why) {
-    listener_.on_session_end(*session, why);
-    std::lock_guard lock(mutex_);
+    Lock lock(mutex_);
+    if (const auto taken = channels_.find(session.get()); taken != channels_.end()) {
+        const std::shared_ptr<CallChannel> channel = taken->second;
+        lock.unlock();
+        channel->on_session_end(why);
+        lock.lock();
+    }
     sessions_.erase(session);
     callers_.erase(session.get());
     relay_->hear_end(session);
     changed_.notify_all();
     ways_->on_failure(session, why);
-    const auto node = nodes_.extract(session.get());
-    if (!node) return;
-    const auto line = lines_.find(node.mapped());
-    if (line == lines_.end() || line->second.session != session) return;
+    const auto taken = channels_.extract(session.get());
+    if (!taken) return;
+    const auto line = lines_.find(taken.mapped()->peer().life.node);
+    if (line == lines_.end()) return;
+    if (line->second.channel == taken.mapped()) line->second.channel = nullptr;
+    if (line->second.session != session) return;
     line->second.session = nullptr;
     ways_->on_session_end(line->second.address, why);
-    start_to_tend(node.mapped(), line->second);
+    start_to_tend(line->first, line->second);
 }
 
 // --- messages -----------------------------------------------------------------------------------
 
-void Peers::send(Letter letter) {
+void Peers::send(NodeId to, const commit::Message& message, uint64_t key) {
     Lock lock(mutex_);
     if (manager_ == nullptr) return;  // it says all again to whom it meets
-    if (Line* line = line_to(letter.to)) {
+    if (Line* line = line_to(to)) {
         const std::shared_ptr<Session> session = line->session;
         if (session->threads() == nullptr || !line->is_ready || line->known != line->peer)
-            return post(*line, std::move(letter));
+            return post(*line, {to, message, key});
         lock.unlock();
-        return outbox_->write(*session, {&letter, 1});
+        return outbox_->write(*session, message, key);
     }
-    if (ways_->take_for_later(letter)) return;
+    if (Letter letter{to, message, key}; ways_->take_for_later(letter)) return;
     lock.unlock();
-    manager_->undelivered(letter.to, letter.message);
+    manager_->undelivered(to, message);
 }
 
-void Peers::send(NodeId to, const v1::Packet& packet) {
+void Peers::send_packet(NodeId to, std::string_view packet) {
     const std::lock_guard lock(mutex_);
     const Line* const line = line_to(to);
-    if (line != nullptr && line->is_ready && line->known == line->peer) line->session->send(packet);
+    if (line != nullptr && line->is_ready && line->known == line->peer)
+        line->session->send_bytes(packet, {}, Urgency::immediate);
 }
 
 void Peers::post(Line& line, Letter letter) {
@@ -487,7 +509,7 @@ void Peers::drains() {
 
 // --- addresses ----------------------------------------------------------------------------------
 
-void Peers::introduce(const std::vector<commit::Report>& reports, Addresses& addresses) const {
+void Peers::introduce(const commit::ReportList& reports, Addresses& addresses) const {
     const auto add = [&](NodeId node) {
         if (node == manager_->life().node || addresses.contains(node)) return;
         const std::lock_guard lock(mutex_);
@@ -560,13 +582,22 @@ std::string Peers::last_failure(const std::string& address) const {
     return why.empty() ? "" : ": " + why;
 }
 
-Result<std::shared_ptr<Session>> Peers::session_at(const std::string& address) const {
+std::vector<std::shared_ptr<CallChannel>> Peers::channels() const {
+    const std::lock_guard lock(mutex_);
+    std::vector<std::shared_ptr<CallChannel>> all;
+    for (const auto& [session, channel] : channels_) all.push_back(channel);
+    return all;
+}
+
+Result<std::shared_ptr<CallChannel>> Peers::channel_at(const std::string& address) const {
     std::lock_guard lock(mutex_);
-    if (!ways_->status_of(address).is_configured) return not_configured(address);
-    if (const auto peer = at(address))
-        if (const auto& session = lines_.at(peer->life.node).session; !session->is_relayed())
-            return session;
-    const std::string why(ways_->status_of(address).why);
+    const Ways::Status status = ways_->status_of(address);
+    if (!status.is_configured) return not_configured(address);
+    if (const auto found = lines_.find(status.node); found != lines_.end())
+        if (const Line& line = found->second;
+            line.session && line.is_ready && line.known && !line.session->is_relayed())
+            return line.channel;
+    const std::string why(status.why);
     return fail(Errc::unavailable,
                 "no node answers at " + address + (why.empty() ? "" : ": ") + why);
 }

@@ -35,6 +35,8 @@
 
 namespace cinnabar::ipc {
 
+class CallChannel;
+
 // A node, as a session has made it known.
 struct Peer {
     NodeLife life;
@@ -55,21 +57,23 @@ class Peers final : public Session::Hearer,
   public:
     using Letter = node::Actions::Send;
     using Connect = Ways::Connect;
+    // Packets of transactions, which one read has brought.
+    struct Traffic {
+        const std::shared_ptr<CallChannel>& channel;
+        Packets packets;
+        bool is_known = false;  // As in during(): the manager knows the session until the return.
+    };
     // Receives what the sessions carry beside the protocol. It must not block.
     class Listener {
       public:
         // The session is with this node from now on. It must not call Peers.
-        virtual void on_session(const std::shared_ptr<Session>& session, const Peer& peer) = 0;
-        // It sees each message before the manager does.
-        virtual void on_message(NodeId from, const commit::Message& message) = 0;
-        // The packet has a part of a request or of a response.
-        virtual void on_call_part(const Session& session, const v1::Packet& packet) = 0;
-        // Returns false if the message is malformed.
-        virtual bool on_turns(NodeId from, const v1::Turns& turns) = 0;
+        virtual std::shared_ptr<CallChannel> on_session(const std::shared_ptr<Session>& session,
+                                                        const Peer& peer) = 0;
+        // An error ends the session.
+        virtual Result<void> on_traffic(const Traffic& traffic, Heard& heard) = 0;
         // An operator has opened the session. It must not call Peers.
         virtual void on_order(const std::shared_ptr<Session>& session,
                               const std::string& order) = 0;
-        virtual void on_session_end(const Session& session, const std::string& why) = 0;
 
       protected:
         ~Listener() = default;
@@ -89,11 +93,11 @@ class Peers final : public Session::Hearer,
     // In the session that stands now, or is opened for it; or never, which the manager hears. On
     // the direct link the calling thread writes it. On others a thread puts together what goes to
     // one node: so who ends a transaction does not wait until all others are told.
-    void send(Letter letter);
+    void send(NodeId to, const commit::Message& message, uint64_t key = 0);
     // The packet is lost unless there is a session.
-    void send(NodeId to, const v1::Packet& packet);
+    void send_packet(NodeId to, std::string_view packet);
     // Adds where the nodes are that these reports name; and takes what another one says so.
-    void introduce(const std::vector<commit::Report>& reports, Addresses& addresses) const;
+    void introduce(const commit::ReportList& reports, Addresses& addresses) const;
     void hear_of(Addresses addresses, NodeId from);
     // As node::Transport.
     void drains();
@@ -105,9 +109,10 @@ class Peers final : public Session::Hearer,
     // Nothing: nobody is there.
     std::optional<Peer> find(const std::string& address) const;
     std::optional<Peer> find(NodeId node) const;
-    // Returns the session with the node at a configured address, for calls.
+    std::vector<std::shared_ptr<CallChannel>> channels() const;
+    // Returns the calls with the node at a configured address.
     // Errors: invalid_argument (it is not configured), unavailable.
-    Result<std::shared_ptr<Session>> session_at(const std::string& address) const;
+    Result<std::shared_ptr<CallChannel>> channel_at(const std::string& address) const;
     // Returns why the last session at this address failed, after ": ", or an empty text.
     std::string last_failure(const std::string& address) const;
     // Waits until somebody is. Errors: timed_out, with what was heard from there last.
@@ -120,10 +125,11 @@ class Peers final : public Session::Hearer,
     // What there is with one node. `known` follows `session`: tend().
     struct Line {
         std::shared_ptr<Session> session = {};
-        Peer peer = {};                 // its other end
-        std::string address = {};       // at which this node has opened it; or empty
-        bool is_ready = false;          // the other end has met this node
-        std::vector<Letter> held = {};  // until then
+        std::shared_ptr<CallChannel> channel = {};  // of that session
+        Peer peer = {};                             // its other end
+        std::string address = {};                   // at which this node has opened it; or empty
+        bool is_ready = false;                      // the other end has met this node
+        std::vector<Letter> held = {};              // until then
         bool drains = false;
 
         std::optional<Peer> known = {};  // whom the manager has met
@@ -137,7 +143,7 @@ class Peers final : public Session::Hearer,
     using Lock = std::unique_lock<std::mutex>;
 
     void hear_begin(const std::shared_ptr<Session>& session) override;
-    void hear(const std::shared_ptr<Session>& session, const v1::Packet& packet) override;
+    Heard hear(const std::shared_ptr<Session>& session, Packets packets) override;
     void hear_end(const std::shared_ptr<Session>& session, const std::string& why) override;
 
     // As Ways::Sessions.
@@ -156,7 +162,10 @@ class Peers final : public Session::Hearer,
     void hear_piece(const Line& carrier, const v1::Piece& piece, Lock& lock);
     void check_restore(const std::shared_ptr<Session>& session, NodeId peer,
                        const v1::Packet& packet);
-    bool hear_message(Session& session, const Peer& peer, const v1::Message& stated);
+    bool hear_control(const std::shared_ptr<Session>& session, std::string_view bytes,
+                      Heard& heard);
+    bool hear_traffic(Line& line, Packets packets, Heard& heard, Lock& lock);
+    Line* line_of(const Session& session);
     Line* line_to(NodeId node);
     void post(Line& line, Letter letter);
     void start_to_tend(NodeId node, Line& line);
@@ -180,7 +189,7 @@ class Peers final : public Session::Hearer,
     std::map<NodeId, Line> lines_;
     std::optional<Relay> relay_;
     std::unordered_map<const Session*, Greeting> callers_;  // that have said no more than Hello
-    std::unordered_map<const Session*, NodeId> nodes_;      // of those that have been taken
+    std::unordered_map<const Session*, std::shared_ptr<CallChannel>> channels_;  // of taken ones
     std::unordered_set<std::shared_ptr<Session>> sessions_;
     bool is_draining_ = false;
     bool is_closing_ = false;

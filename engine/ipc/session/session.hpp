@@ -1,17 +1,35 @@
 // A stream of packets between two nodes, as either side has it. Sending never blocks: packets wait
-// until the other side takes them, and a session for which too many wait ends.
+// until the other side takes them, and a session for which too many wait ends. A link does not look
+// into a packet, so the sender and the hearer tell it what it needs to know.
 #pragma once
 
-#include <atomic>
 #include <chrono>
 #include <functional>
 #include <memory>
+#include <span>
 #include <string>
+#include <string_view>
 
-#include "ipc/peer.pb.h"
+#include "base/completion.hpp"
 #include "ipc/tls/pem_files.hpp"
 
 namespace cinnabar::ipc {
+
+using Packets = std::span<const std::string_view>;
+
+enum class Urgency : uint8_t {
+    immediate,
+    request,          // The same, and a reply will follow.
+    notice,           // It may wait until the thread has no further task.
+    question,         // The same, and an answer will follow for which no caller reads.
+    acknowledgement,  // It may also wait briefly for the next packet.
+};
+
+// What the packets of one read have contained.
+struct Heard {
+    bool has_requests = false;
+    int replies = 0;  // So many have begun.
+};
 
 // A link whose reading threads can do the work that a packet causes, so that no thread is woken.
 class SessionThreads {
@@ -20,13 +38,12 @@ class SessionThreads {
 
     // Runs a task that may block. The thread that is reading runs it when it has finished.
     virtual void post(std::function<void()> task) = 0;
-    // Reads the session in the calling thread until the flag is set, which only the hearer may do.
+    // Reads the session in the calling thread until `done` is set, which only the hearer may do.
     // Returns at once if another thread is reading, and may return early.
-    virtual void read_until(const std::atomic<bool>& is_done, Clock::time_point deadline) = 0;
-    // Callers that were woken together will send again together. So from the first of these calls
-    // until the second, which the woken thread makes as soon as it runs, writes may be held back.
-    virtual void on_caller_woken() = 0;
-    virtual void on_caller_resumed() = 0;
+    virtual void read_until(const Completion& done, Clock::time_point deadline) = 0;
+    // Callers that were woken together will send again together, so writes may be held back while
+    // this count is positive. A woken thread subtracts 1 as soon as it runs.
+    virtual void count_woken_callers(int more) = 0;
 
   protected:
     ~SessionThreads() = default;
@@ -34,13 +51,16 @@ class SessionThreads {
 
 class Session {
   public:
+    static constexpr size_t kRoomBytes = size_t{2} << 20;
+
     // In threads of the link: it must not block.
     class Hearer {
       public:
         // Another node has opened it.
         virtual void hear_begin(const std::shared_ptr<Session>& session) = 0;
-        // One packet after another.
-        virtual void hear(const std::shared_ptr<Session>& session, const v1::Packet& packet) = 0;
+        // One batch after another. No packet is empty. After it has ended the session, it ignores
+        // the rest of the batch.
+        virtual Heard hear(const std::shared_ptr<Session>& session, Packets packets) = 0;
         // The last that is heard of it; once, of each session. `why` is for people.
         virtual void hear_end(const std::shared_ptr<Session>& session, const std::string& why) = 0;
 
@@ -53,12 +73,15 @@ class Session {
     Session& operator=(const Session&) = delete;
     virtual ~Session() = default;
 
-    // Any thread. What is sent to the end, or later, is lost.
-    virtual void send(const v1::Packet& packet) = 0;
-    // The same, but the packet may wait for others until this thread has nothing else to do.
-    virtual void send_soon(const v1::Packet& packet) { send(packet); }
-    // The length of the packets that wait for the other side.
-    virtual size_t waiting_bytes() const { return 0; }
+    // Any thread. The packet consists of both pieces. What is sent to the end, or later, is lost.
+    virtual void send_bytes(std::string_view head, std::string_view tail, Urgency urgency) = 0;
+    template <class Message>
+    void send(const Message& packet) {
+        send_bytes(packet.SerializeAsString(), {}, Urgency::immediate);
+    }
+    // While much waits for the other side, it returns false. It then calls `later` once when there
+    // is room, unless the session ends first. That function must not call the session.
+    virtual bool has_room(const std::function<void()>& /*later*/) { return true; }
     // Returns null if the link has no such threads.
     virtual SessionThreads* threads() { return nullptr; }
     // Who the other side is, as far as it was proved. When something was heard.

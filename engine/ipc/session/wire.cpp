@@ -1,282 +1,335 @@
 #include "ipc/session/wire.hpp"
 
 #include <algorithm>
-#include <type_traits>
+#include <array>
 #include <utility>
 
 #include "base/check.hpp"
 #include "ipc/relay/route.hpp"
-#include "ipc/session/message_arena.hpp"
 
 namespace cinnabar::ipc {
 
+// The numbers are those of the fields in peer.proto. tests/ipc compares with the generated code.
 namespace {
 
 constexpr uint64_t kNodesEnd = uint64_t{1} << 48;
 constexpr uint64_t kSequencesEnd = commit::kOfNoTransaction;
 // Of a transaction's time: a year. More would not fit a clock.
 constexpr uint64_t kTimeLeftMax = uint64_t{366} * 24 * 3600 * 1000;
+constexpr uint8_t kAddressesField = 4, kProofField = 15;
 
 // --- to the wire --------------------------------------------------------------------------------
 
-void write(v1::Life& out, const NodeLife& life) {
-    out.set_node(life.node.value);
-    out.set_incarnation(life.incarnation);
+void write(ProtoWriter& out, uint8_t field, const NodeLife& life) {
+    out.nested(field, [&] {
+        out.number(1, life.node.value);
+        out.number(2, life.incarnation);
+    });
 }
-void write(v1::Tid& out, const Tid& tid) {
-    write(*out.mutable_birth(), tid.birth);
-    out.set_sequence(tid.sequence);
+void write(ProtoWriter& out, uint8_t field, const Tid& tid) {
+    out.nested(field, [&] {
+        write(out, 1, tid.birth);
+        out.number(2, tid.sequence);
+    });
 }
-void write(v1::Cause& out, const Cause& cause) {
-    out.set_reason(static_cast<uint32_t>(cause.reason));
-    out.set_node(cause.node.value);
-    out.set_service(cause.service.value);
+void write(ProtoWriter& out, uint8_t field, const Cause& cause) {
+    if (!cause) return;
+    out.nested(field, [&] {
+        out.number(1, static_cast<uint32_t>(cause.reason));
+        out.number(2, cause.node.value);
+        out.number(3, cause.service.value);
+    });
 }
-void write(v1::Edge& out, const commit::Edge& edge) {
-    write(*out.mutable_node(), edge.node);
-    for (const commit::CallSet::Run& run : edge.calls.runs()) {
-        out.add_runs(run.first);
-        out.add_runs(run.last);
-    }
+void write(ProtoWriter& out, uint8_t field, std::chrono::milliseconds time_left) {
+    out.number(field, static_cast<uint64_t>(std::max<int64_t>(time_left.count(), 0)));
 }
-void write(v1::Report& out, const commit::Report& report);
+void write(ProtoWriter& out, uint8_t field, const commit::Edges& edges) {
+    for (const commit::Edge& edge : edges)
+        out.nested(field, [&] {
+            write(out, 1, edge.node);
+            out.nested(2, [&] {
+                for (const commit::CallSet::Run& run : edge.calls.runs()) {
+                    out.packed_number(run.first);
+                    out.packed_number(run.last);
+                }
+            });
+        });
+}
+void write(ProtoWriter& out, uint8_t field, const commit::ReportList& reports) {
+    for (const commit::Report& report : reports)
+        out.nested(field, [&] {
+            write(out, 1, report.node);
+            out.number(2, report.serial);
+            out.number(3, static_cast<uint32_t>(report.vote));
+            out.number(4, report.released);
+            out.number(5, report.anew);
+            out.number(6, report.told);
+            write(out, 7, report.cause);
+            write(out, 8, report.heard);
+            write(out, 9, report.made);
+        });
+}
 
-template <class Wire, class Plain>
-void write_all(google::protobuf::RepeatedPtrField<Wire>& out, const std::vector<Plain>& all) {
-    out.Reserve(static_cast<int>(all.size()));
-    for (const Plain& one : all) write(*out.Add(), one);
+// The fields after the Tid.
+void write_rest(ProtoWriter& out, const commit::Prepare& message) {
+    write(out, 2, message.coordinator);
 }
-
-void write(v1::Report& out, const commit::Report& report) {
-    write(*out.mutable_node(), report.node);
-    out.set_serial(report.serial);
-    out.set_vote(static_cast<uint32_t>(report.vote));
-    out.set_released(report.released);
-    out.set_anew(report.anew);
-    out.set_told(report.told);
-    if (report.cause) write(*out.mutable_cause(), report.cause);
-    write_all(*out.mutable_heard(), report.heard);
-    write_all(*out.mutable_made(), report.made);
+void write_rest(ProtoWriter& out, const commit::Voted& message) {
+    write(out, 2, message.reports);
 }
-
-void write(v1::Message& whole, const commit::Prepare& message) {
-    v1::Prepare& out = *whole.mutable_prepare();
-    write(*out.mutable_tid(), message.tid);
-    write(*out.mutable_coordinator(), message.coordinator);
+void write_rest(ProtoWriter& out, const commit::Commit& message) {
+    write(out, 2, message.coordinator);
+    write(out, 3, message.reports);
 }
-void write(v1::Message& whole, const commit::Voted& message) {
-    v1::Voted& out = *whole.mutable_voted();
-    write(*out.mutable_tid(), message.tid);
-    write_all(*out.mutable_reports(), message.reports);
+void write_rest(ProtoWriter& out, const commit::Ended& message) {
+    out.number(2, static_cast<uint32_t>(message.outcome));
+    write(out, 3, message.cause);
+    write(out, 4, message.voter);
 }
-void write(v1::Message& whole, const commit::Commit& message) {
-    v1::Commit& out = *whole.mutable_commit();
-    write(*out.mutable_tid(), message.tid);
-    write(*out.mutable_coordinator(), message.coordinator);
-    write_all(*out.mutable_reports(), message.reports);
+void write_rest(ProtoWriter& out, const commit::Acknowledged& message) {
+    out.number(2, message.is_mismatch);
 }
-void write(v1::Message& whole, const commit::Ended& message) {
-    v1::Ended& out = *whole.mutable_ended();
-    write(*out.mutable_tid(), message.tid);
-    out.set_outcome(static_cast<uint32_t>(message.outcome));
-    write(*out.mutable_cause(), message.cause);
-    write(*out.mutable_voter(), message.voter);
+void write_rest(ProtoWriter& out, const commit::Inquiry& message) {
+    write(out, 2, message.coordinator);
+    out.number(3, message.is_prepared);
+    write(out, 4, message.voter);
+    out.number(5, message.is_owner);
 }
-void write(v1::Message& whole, const commit::Acknowledged& message) {
-    write(*whole.mutable_acknowledged()->mutable_tid(), message.tid);
-    whole.mutable_acknowledged()->set_is_mismatch(message.is_mismatch);
+void write_rest(ProtoWriter& out, const commit::Unanswered& message) {
+    out.number(2, static_cast<uint32_t>(message.answer));
 }
-void write(v1::Message& whole, const commit::Inquiry& message) {
-    v1::Inquiry& out = *whole.mutable_inquiry();
-    write(*out.mutable_tid(), message.tid);
-    write(*out.mutable_coordinator(), message.coordinator);
-    out.set_is_prepared(message.is_prepared);
-    out.set_is_owner(message.is_owner);
-    write(*out.mutable_voter(), message.voter);
-}
-void write(v1::Message& whole, const commit::Unanswered& message) {
-    v1::Unanswered& out = *whole.mutable_unanswered();
-    write(*out.mutable_tid(), message.tid);
-    out.set_answer(static_cast<uint32_t>(message.answer));
-}
-void write(v1::Message& whole, const commit::HandedOver& message) {
-    v1::HandedOver& out = *whole.mutable_handed_over();
-    write(*out.mutable_tid(), message.tid);
-    write(*out.mutable_coordinator(), message.coordinator);
-    write(*out.mutable_owner(), message.owner);
-    write_all(*out.mutable_former_owners(), message.former_owners);
-    write_all(*out.mutable_reports(), message.reports);
-    out.set_time_left_ms(static_cast<uint64_t>(std::max<int64_t>(message.time_left.count(), 0)));
-    out.set_key(message.key);
+void write_rest(ProtoWriter& out, const commit::HandedOver& message) {
+    write(out, 2, message.coordinator);
+    write(out, 3, message.owner);
+    for (const NodeLife& former : message.former_owners) write(out, 4, former);
+    write(out, 5, message.reports);
+    write(out, 6, message.time_left);
+    out.fixed(7, message.key);
 }
 // Only the decision register receives this message, and not through a session.
-void write(v1::Message&, const commit::Decide& message) {
+void write_rest(ProtoWriter&, const commit::Decide& message) {
     CNB_CHECK(false, {"transaction", message.tid.sequence});
 }
 
 // --- from the wire ------------------------------------------------------------------------------
 
-// Reads what another process says, and remembers whether any of it cannot be.
-class WireReader {
-  public:
-    bool is_right() const { return is_right_; }
+uint64_t below(ProtoReader& in, uint64_t value, uint64_t end) {
+    in.require(value < end);
+    return value < end ? value : 0;
+}
+template <class E>
+E choice(ProtoReader& in, E last) {
+    return static_cast<E>(below(in, in.number32(), static_cast<uint64_t>(last) + 1));
+}
+std::chrono::milliseconds read_time_left(const ProtoReader& in) {
+    return std::chrono::milliseconds(std::min(in.number(), kTimeLeftMax));
+}
+bool is_valid(const NodeLife& life) {
+    return life && life.node.value < kNodesEnd;
+}
+bool is_valid(const Tid& tid) {
+    return tid && is_valid(tid.birth) && tid.sequence < kSequencesEnd;
+}
 
-    uint64_t below(uint64_t value, uint64_t end) {
-        is_right_ = is_right_ && value < end;
-        return is_right_ ? value : 0;
+// Perhaps none.
+NodeLife read_life(ProtoReader in) {
+    NodeLife life;
+    while (const uint64_t field = in.next()) {
+        if (field == 1) life.node = {below(in, in.number(), kNodesEnd)};
+        if (field == 2) life.incarnation = in.number32();
     }
-    template <class E>
-    E choice(uint32_t value, E last) {
-        return static_cast<E>(below(value, static_cast<uint64_t>(last) + 1));
+    return life;
+}
+Tid read_tid(ProtoReader in) {
+    Tid tid;
+    while (const uint64_t field = in.next()) {
+        if (field == 1) tid.birth = read_life(in.nested());
+        if (field == 2) tid.sequence = in.number();
     }
-    std::chrono::milliseconds time_left(uint64_t value) {
-        return std::chrono::milliseconds(std::min(value, kTimeLeftMax));
+    return tid;
+}
+Cause read_cause(ProtoReader in) {
+    Cause cause;
+    while (const uint64_t field = in.next()) {
+        if (field == 1) cause.reason = choice(in, Reason::operated);
+        if (field == 2) cause.node = {below(in, in.number(), kNodesEnd)};
+        if (field == 3) cause.service = {static_cast<uint16_t>(below(in, in.number32(), 1 << 16))};
     }
+    return cause;
+}
+void read_edge(ProtoReader in, commit::Edge& edge) {
+    uint64_t free = 1;  // runs are in order, and do not touch
+    uint32_t first = 0;
+    bool has_first = false;
+    const auto add = [&](uint64_t stated) {
+        const auto number = static_cast<uint32_t>(stated);
+        has_first = !has_first;
+        if (has_first) return void(first = number);
+        const bool is_in_order = first >= free && number >= first;
+        in.require(is_in_order);
+        if (is_in_order) edge.calls.add({first, number});
+        free = is_in_order ? uint64_t{number} + 2 : UINT64_MAX;
+    };
+    while (const uint64_t field = in.next()) {
+        if (field == 1) edge.node = read_life(in.nested());
+        if (field == 2) in.for_each_number(WireType::varint, add);
+    }
+    in.require(edge.node && !has_first);
+}
+void read_report(ProtoReader in, commit::Report& report) {
+    while (const uint64_t field = in.next()) switch (field) {
+            case 1: report.node = read_life(in.nested()); break;
+            case 2: report.serial = in.number32(); break;
+            case 3: report.vote = choice(in, Vote::abort); break;
+            case 4: report.released = in.flag(); break;
+            case 5: report.anew = in.flag(); break;
+            case 6: report.told = in.flag(); break;
+            case 7: report.cause = read_cause(in.nested()); break;
+            case 8: read_edge(in.nested(), report.heard.emplace_back()); break;
+            case 9: read_edge(in.nested(), report.made.emplace_back()); break;
+            default: break;
+        }
+    // The coordinator aborts by the cause.
+    in.require(report.node && (report.vote != Vote::abort || report.cause));
+}
 
-    // Perhaps none.
-    NodeLife life(const v1::Life& life) {
-        return {{below(life.node(), kNodesEnd)}, life.incarnation()};
-    }
-    NodeLife some_life(const v1::Life& stated) {
-        const NodeLife read = life(stated);
-        is_right_ = is_right_ && read;
-        return read;
-    }
-    // Perhaps none. A client that could name itself would commit whatever it likes.
-    NodeLife coordinator(const v1::Life& stated) {
-        const NodeLife read = life(stated);
-        is_right_ = is_right_ && read.node.has_log();
-        return read;
-    }
-    Tid tid(const v1::Tid& stated) {
-        const Tid read{some_life(stated.birth()), below(stated.sequence(), kSequencesEnd)};
-        is_right_ = is_right_ && read;
-        return read;
-    }
-    Cause cause(const v1::Cause& cause) {
-        return {choice(cause.reason(), Reason::operated),
-                {below(cause.node(), kNodesEnd)},
-                {static_cast<uint16_t>(below(cause.service(), 1 << 16))}};
-    }
-    NodeLife read(const v1::Life& stated) { return some_life(stated); }
-    commit::Edge read(const v1::Edge& stated) {
-        commit::Edge edge{some_life(stated.node()), {}};
-        is_right_ = is_right_ && stated.runs_size() % 2 == 0;
-        uint64_t free = 1;  // runs are in order, and do not touch
-        for (int i = 0; is_right_ && i < stated.runs_size(); i += 2) {
-            const commit::CallSet::Run run{stated.runs(i), stated.runs(i + 1)};
-            is_right_ = run.first >= free && run.last >= run.first;
-            if (is_right_) edge.calls.add(run);
-            free = uint64_t{run.last} + 2;
-        }
-        return edge;
-    }
-    commit::Report read(const v1::Report& report) {
-        // The coordinator aborts by the cause.
-        if (report.vote() == static_cast<uint32_t>(Vote::abort) && report.cause().reason() == 0)
-            is_right_ = false;
-        return {.node = some_life(report.node()),
-                .serial = report.serial(),
-                .vote = choice(report.vote(), Vote::abort),
-                .released = report.released(),
-                .anew = report.anew(),
-                .told = report.told(),
-                .cause = cause(report.cause()),
-                .heard = all<commit::Edge>(report.heard()),
-                .made = all<commit::Edge>(report.made())};
-    }
-    template <class Plain, class Wire>
-    std::vector<Plain> all(const google::protobuf::RepeatedPtrField<Wire>& stated) {
-        std::vector<Plain> all;
-        all.reserve(static_cast<size_t>(stated.size()));
-        for (const Wire& one : stated) all.push_back(read(one));
-        return all;
-    }
+// Each reads one field after the Tid, and is_right() then checks the whole. A client that could
+// name itself as the coordinator would commit whatever it likes.
+void read_field(ProtoReader& in, uint64_t field, commit::Prepare& message) {
+    if (field == 2) message.coordinator = read_life(in.nested());
+}
+void read_field(ProtoReader& in, uint64_t field, commit::Voted& message) {
+    if (field == 2) read_report(in.nested(), message.reports.emplace_back());
+}
+void read_field(ProtoReader& in, uint64_t field, commit::Commit& message) {
+    if (field == 2) message.coordinator = read_life(in.nested());
+    if (field == 3) read_report(in.nested(), message.reports.emplace_back());
+}
+void read_field(ProtoReader& in, uint64_t field, commit::Ended& message) {
+    if (field == 2) message.outcome = choice(in, Outcome::aborted);
+    if (field == 3) message.cause = read_cause(in.nested());
+    if (field == 4) message.voter = read_life(in.nested());
+}
+void read_field(ProtoReader& in, uint64_t field, commit::Acknowledged& message) {
+    if (field == 2) message.is_mismatch = in.flag();
+}
+void read_field(ProtoReader& in, uint64_t field, commit::Inquiry& message) {
+    if (field == 2) message.coordinator = read_life(in.nested());
+    if (field == 3) message.is_prepared = in.flag();
+    if (field == 4) message.voter = read_life(in.nested());
+    if (field == 5) message.is_owner = in.flag();
+}
+void read_field(ProtoReader& in, uint64_t field, commit::Unanswered& message) {
+    if (field == 2) message.answer = choice(in, commit::Answer::detached);
+}
+void read_field(ProtoReader& in, uint64_t field, commit::HandedOver& message) {
+    if (field == 2) message.coordinator = read_life(in.nested());
+    if (field == 3) message.owner = read_life(in.nested());
+    if (field == 4)
+        in.require(is_valid(message.former_owners.emplace_back(read_life(in.nested()))));
+    if (field == 5) read_report(in.nested(), message.reports.emplace_back());
+    if (field == 6) message.time_left = read_time_left(in);
+    if (field == 7) message.key = in.number();
+}
 
-  private:
-    bool is_right_ = true;
-};
+template <class M>
+bool is_right(const M& message) {
+    if constexpr (std::is_same_v<M, commit::Prepare>) return message.coordinator.node.has_log();
+    if constexpr (std::is_same_v<M, commit::Ended>) return message.outcome != Outcome::undecided;
+    if constexpr (std::is_same_v<M, commit::Commit> || std::is_same_v<M, commit::Inquiry>)
+        return is_valid(message.coordinator);
+    if constexpr (std::is_same_v<M, commit::HandedOver>)
+        return message.coordinator.node.value != 0 && message.coordinator.node.has_log() &&
+               message.owner && !message.former_owners.empty();
+    return true;
+}
 
-std::optional<commit::Message> read(WireReader& in, const v1::Message& whole) {
-    switch (whole.content_case()) {
-        case v1::Message::kPrepare: {
-            const v1::Prepare& stated = whole.prepare();
-            return commit::Prepare{in.tid(stated.tid()), in.coordinator(stated.coordinator())};
-        }
-        case v1::Message::kVoted:
-            return commit::Voted{in.tid(whole.voted().tid()),
-                                 in.all<commit::Report>(whole.voted().reports())};
-        case v1::Message::kCommit: {
-            const v1::Commit& stated = whole.commit();
-            return commit::Commit{in.tid(stated.tid()), in.some_life(stated.coordinator()),
-                                  in.all<commit::Report>(stated.reports())};
-        }
-        case v1::Message::kEnded: {
-            const v1::Ended& stated = whole.ended();
-            if (stated.outcome() == static_cast<uint32_t>(Outcome::undecided)) return {};
-            return commit::Ended{in.tid(stated.tid()),
-                                 in.choice(stated.outcome(), Outcome::aborted),
-                                 in.cause(stated.cause()), in.life(stated.voter())};
-        }
-        case v1::Message::kAcknowledged:
-            return commit::Acknowledged{in.tid(whole.acknowledged().tid()),
-                                        whole.acknowledged().is_mismatch()};
-        case v1::Message::kInquiry: {
-            const v1::Inquiry& stated = whole.inquiry();
-            return commit::Inquiry{in.tid(stated.tid()), in.some_life(stated.coordinator()),
-                                   stated.is_prepared(), in.life(stated.voter()),
-                                   stated.is_owner()};
-        }
-        case v1::Message::kUnanswered:
-            return commit::Unanswered{
-                in.tid(whole.unanswered().tid()),
-                in.choice(whole.unanswered().answer(), commit::Answer::detached)};
-        case v1::Message::kHandedOver: {
-            const v1::HandedOver& stated = whole.handed_over();
-            if (stated.coordinator().node() == 0 || stated.former_owners().empty()) return {};
-            return commit::HandedOver{in.tid(stated.tid()),
-                                      in.coordinator(stated.coordinator()),
-                                      in.some_life(stated.owner()),
-                                      in.all<NodeLife>(stated.former_owners()),
-                                      in.all<commit::Report>(stated.reports()),
-                                      in.time_left(stated.time_left_ms()),
-                                      stated.key()};
-        }
-        default: return {};
-    }
+template <class M>
+void read_message(ProtoReader in, std::optional<commit::Message>& out) {
+    M& message = std::get<M>(out.emplace(std::in_place_type<M>));
+    while (const uint64_t field = in.next())
+        field == 1 ? void(message.tid = read_tid(in.nested())) : read_field(in, field, message);
+    in.require(is_valid(message.tid) && is_right(message));
+}
+
+void write(v1::Tid& out, const Tid& tid) {
+    *out.mutable_birth() = encode(tid.birth);
+    out.set_sequence(tid.sequence);
+}
+// Returns false if one is not valid.
+bool read_tids(const google::protobuf::RepeatedPtrField<v1::Tid>& stated, std::vector<Tid>& tids) {
+    for (const v1::Tid& one : stated)
+        tids.push_back({{{one.birth().node()}, one.birth().incarnation()}, one.sequence()});
+    return std::ranges::all_of(tids, [](const Tid& tid) { return is_valid(tid); });
 }
 
 }  // namespace
 
-void encode(const commit::Message& message, v1::Message& out) {
-    std::visit([&](const auto& one) { write(out, one); }, message);
+std::optional<v1::Packet> parse_packet(std::string_view bytes) {
+    v1::Packet packet;
+    if (!packet.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) return {};
+    return packet;
 }
 
-std::optional<commit::Message> decode(const v1::Message& stated) {
-    WireReader in;
-    auto message = read(in, stated);
-    if (!in.is_right()) return {};
+// The fields have the order of the variant, without Decide.
+void encode(const commit::Message& message, uint64_t proof, ProtoWriter& out) {
+    constexpr std::array<uint8_t, std::variant_size_v<commit::Message>> kFields = {1, 2, 3, 4, 5,
+                                                                                   6, 7, 0, 8};
+    out.nested(kFields.at(message.index()), [&] {
+        write(out, 1, subject_of(message));
+        std::visit([&](const auto& one) { write_rest(out, one); }, message);
+    });
+    out.fixed(kProofField, proof);
+}
+
+std::optional<commit::Message> decode_message(std::string_view bytes, uint64_t& proof) {
+    bool is_right = true;
+    std::optional<commit::Message> message;
+    ProtoReader in(bytes, is_right);
+    while (const uint64_t field = in.next()) switch (field) {
+            case 1: read_message<commit::Prepare>(in.nested(), message); break;
+            case 2: read_message<commit::Voted>(in.nested(), message); break;
+            case 3: read_message<commit::Commit>(in.nested(), message); break;
+            case 4: read_message<commit::Ended>(in.nested(), message); break;
+            case 5: read_message<commit::Acknowledged>(in.nested(), message); break;
+            case 6: read_message<commit::Inquiry>(in.nested(), message); break;
+            case 7: read_message<commit::Unanswered>(in.nested(), message); break;
+            case 8: read_message<commit::HandedOver>(in.nested(), message); break;
+            case kProofField: proof = in.number(); break;
+            default: break;
+        }
+    if (!is_right) message.reset();
     return message;
 }
 
-void encode(const Addresses& addresses, StatedAddresses& out) {
-    for (const auto& [node, where] : addresses) {
-        v1::Address& one = *out.Add();
-        one.set_node(node.value);
-        one.set_address(where.address);
-        for (const NodeId between : where.via) one.add_via(between.value);
-    }
+void encode(const Addresses& addresses, ProtoWriter& out) {
+    for (const auto& entry : addresses)
+        out.nested(kAddressesField, [&] {
+            out.number(1, entry.first.value);
+            out.bytes(2, entry.second.address);
+            for (const NodeId between : entry.second.via) out.stated_number(3, between.value);
+        });
 }
-Addresses decode(const StatedAddresses& stated) {
+
+Addresses decode_addresses(ProtoReader whole) {
     Addresses addresses;
-    for (const v1::Address& one : stated) {
-        WireReader in;
-        const NodeId node{in.below(one.node(), kNodesEnd)};
-        Whereabouts where{one.address()};
-        for (const uint64_t between : one.via())  // a longer one is no more passable
-            if (where.via.size() < kRouteMax) where.via.push_back({in.below(between, kNodesEnd)});
-        if (in.is_right() && where.address.size() <= node::kNameBytesMax &&
-            route_at(where.address).empty())
+    while (const uint64_t outer = whole.next()) {
+        if (outer != kAddressesField) continue;
+        NodeId node;
+        Whereabouts where;
+        ProtoReader in = whole.nested();
+        while (const uint64_t field = in.next()) {
+            if (field == 1) node = {in.number()};
+            if (field == 2) where.address = in.bytes();
+            if (field == 3)
+                in.for_each_number(WireType::varint, [&](uint64_t between) {
+                    // a longer one is no more passable
+                    if (where.via.size() < kRouteMax) where.via.push_back({between});
+                });
+        }
+        const auto can_be = [](NodeId one) { return one.value < kNodesEnd; };
+        if (can_be(node) && std::ranges::all_of(where.via, can_be) &&
+            where.address.size() <= node::kNameBytesMax && route_at(where.address).empty())
             addresses.emplace(node, std::move(where));
     }
     return addresses;
@@ -284,14 +337,13 @@ Addresses decode(const StatedAddresses& stated) {
 
 v1::Life encode(const NodeLife& life) {
     v1::Life out;
-    write(out, life);
+    out.set_node(life.node.value);
+    out.set_incarnation(life.incarnation);
     return out;
 }
 std::optional<NodeLife> decode(const v1::Life& stated) {
-    WireReader in;
-    const NodeLife life = in.some_life(stated);
-    if (!in.is_right()) return {};
-    return life;
+    const NodeLife life{{stated.node()}, stated.incarnation()};
+    return is_valid(life) ? std::optional(life) : std::nullopt;
 }
 
 void encode(const node::RestoreCheck::Evidence& evidence, v1::Evidence& out) {
@@ -306,106 +358,126 @@ void encode(const node::RestoreCheck::Finding& finding, v1::Finding& out) {
 }
 
 std::optional<node::RestoreCheck::Evidence> decode(const v1::Evidence& stated) {
-    WireReader in;
     node::RestoreCheck::Evidence evidence{{}, stated.is_complete()};
-    for (const v1::Tid& tid : stated.commits()) evidence.commits.push_back(in.tid(tid));
-    return in.is_right() ? std::optional(std::move(evidence)) : std::nullopt;
+    return read_tids(stated.commits(), evidence.commits) ? std::optional(std::move(evidence))
+                                                         : std::nullopt;
 }
 
 std::optional<node::RestoreCheck::Finding> decode(const v1::Finding& stated) {
-    WireReader in;
     node::RestoreCheck::Finding finding{{}, stated.may_lack_others(), stated.is_uncertain()};
-    for (const v1::Tid& tid : stated.missing()) finding.missing.push_back(in.tid(tid));
-    return in.is_right() ? std::optional(std::move(finding)) : std::nullopt;
+    return read_tids(stated.missing(), finding.missing) ? std::optional(std::move(finding))
+                                                        : std::nullopt;
 }
 
-void encode(const Tid& tid, const TurnMessage& message, v1::Turns& out) {
-    write(*out.mutable_tid(), tid);
+void encode(const Tid& tid, const TurnMessage& message, ProtoWriter& out) {
+    write(out, 1, tid);
     if (const auto* returned = std::get_if<HandlerReturned>(&message)) {
-        out.set_returned(returned->handler);
-        out.set_heir(returned->heir);
+        out.fixed(2, returned->handler);
+        out.fixed(3, returned->heir);
         return;
     }
     const auto& probe = std::get<DeadlockProbe>(message);
-    for (const uint64_t handler : probe.awaited) out.add_awaited(handler);
-    for (const NodeId node : probe.informed) out.add_informed(node.value);
-    out.set_has_found_cycle(probe.has_found_cycle);
+    for (const uint64_t handler : probe.awaited) out.fixed(4, handler);
+    for (const NodeId node : probe.informed) out.stated_number(5, node.value);
+    out.number(6, probe.has_found_cycle);
 }
 
-std::optional<std::pair<Tid, TurnMessage>> decode(const v1::Turns& stated) {
-    WireReader in;
-    const Tid tid = in.tid(stated.tid());
-    DeadlockProbe probe{
-        {stated.awaited().begin(), stated.awaited().end()}, {}, stated.has_found_cycle()};
-    for (const uint64_t node : stated.informed())
-        probe.informed.push_back({in.below(node, kNodesEnd)});
-    if (!in.is_right()) return {};
-    if (probe.awaited.empty()) return {{tid, HandlerReturned{stated.returned(), stated.heir()}}};
+std::optional<std::pair<Tid, TurnMessage>> decode_turns(std::string_view bytes) {
+    bool is_right = true;
+    Tid tid;
+    HandlerReturned returned;
+    DeadlockProbe probe;
+    ProtoReader in(bytes, is_right);
+    while (const uint64_t field = in.next()) {
+        if (field == 1) tid = read_tid(in.nested());
+        if (field == 2) returned.handler = in.number();
+        if (field == 3) returned.heir = in.number();
+        if (field == 4)
+            in.for_each_number(WireType::fixed64,
+                               [&](uint64_t id) { probe.awaited.push_back(id); });
+        if (field == 5)
+            in.for_each_number(WireType::varint,
+                               [&](uint64_t id) { probe.informed.push_back({id}); });
+        if (field == 6) probe.has_found_cycle = in.flag();
+    }
+    if (!is_right || !is_valid(tid)) return {};
+    if (probe.awaited.empty()) return {{tid, returned}};
     return {{tid, std::move(probe)}};
 }
 
-std::string encode(const TaggedCall& tagged) {
-    MessageArena arena;
-    auto& out = arena.make<v1::Call>();
+void encode(const TaggedCall& tagged, ProtoWriter& out) {
     const commit::CallTag& tag = tagged.call.tag;
-    write(*out.mutable_tid(), tag.tid);
-    write(*out.mutable_caller(), tag.caller);
-    write(*out.mutable_callee(), tag.callee);
-    out.set_number(tag.number);
-    if (tag.coordinator) write(*out.mutable_coordinator(), tag.coordinator);
-    out.set_time_left_ms(
-        static_cast<uint64_t>(std::max<int64_t>(tagged.call.time_left.count(), 0)));
-    out.set_session(tagged.session);
-    out.set_key(tagged.call.key);
-    out.set_began_us(tagged.call.began_us);
-    for (const uint64_t ancestor : tagged.lineage.ancestors) out.add_ancestors(ancestor);
-    out.set_names_all_ancestors(tagged.lineage.is_complete);
-    return out.SerializeAsString();
+    write(out, 1, tag.tid);
+    write(out, 2, tag.caller);
+    write(out, 3, tag.callee);
+    out.number(4, tag.number);
+    if (tag.coordinator) write(out, 5, tag.coordinator);
+    write(out, 6, tagged.call.time_left);
+    out.fixed(7, tagged.session);
+    out.fixed(8, tagged.call.key);
+    out.fixed(9, tagged.call.began_us);
+    if (!tagged.lineage.ancestors.empty())
+        out.nested(10, [&] {
+            for (const uint64_t ancestor : tagged.lineage.ancestors) out.packed_fixed(ancestor);
+        });
+    out.number(11, tagged.lineage.is_complete);
 }
 
 std::optional<TaggedCall> decode_call(std::string_view bytes) {
-    MessageArena arena;
-    auto& stated = arena.make<v1::Call>();
-    if (!stated.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) return {};
-    WireReader in;
-    TaggedCall tagged{
-        {{.tid = in.tid(stated.tid()),
-          .caller = in.some_life(stated.caller()),
-          .callee = in.some_life(stated.callee()),
-          .number = stated.number(),
-          .coordinator = in.coordinator(stated.coordinator())},
-         in.time_left(stated.time_left_ms()),
-         stated.key(),
-         stated.began_us()},
-        stated.session(),
-        {{stated.ancestors().begin(), stated.ancestors().end()}, stated.names_all_ancestors()}};
-    if (!in.is_right() || stated.number() == 0 ||
-        tagged.lineage.ancestors.size() > Lineage::kAncestorsMax)
-        return {};
+    bool is_right = true;
+    std::optional<TaggedCall> tagged(TaggedCall{{}, 0, {.is_complete = false}});
+    commit::CallTag& tag = tagged->call.tag;
+    std::vector<uint64_t>& ancestors = tagged->lineage.ancestors;
+    ProtoReader in(bytes, is_right);
+    while (const uint64_t field = in.next()) switch (field) {
+            case 1: tag.tid = read_tid(in.nested()); break;
+            case 2: tag.caller = read_life(in.nested()); break;
+            case 3: tag.callee = read_life(in.nested()); break;
+            case 4: tag.number = in.number32(); break;
+            case 5: tag.coordinator = read_life(in.nested()); break;
+            case 6: tagged->call.time_left = read_time_left(in); break;
+            case 7: tagged->session = in.number(); break;
+            case 8: tagged->call.key = in.number(); break;
+            case 9: tagged->call.began_us = in.number(); break;
+            case 10:
+                in.for_each_number(WireType::fixed64,
+                                   [&](uint64_t id) { ancestors.push_back(id); });
+                break;
+            case 11: tagged->lineage.is_complete = in.flag(); break;
+            default: break;
+        }
+    if (!is_right || !is_valid(tag.tid) || !tag.caller || !tag.callee || tag.number == 0 ||
+        !tag.coordinator.node.has_log() || ancestors.size() > Lineage::kAncestorsMax)
+        tagged.reset();
     return tagged;
 }
 
-std::string encode(const commit::ReplyTag& reply, const Addresses& addresses, bool keeps_turns) {
-    MessageArena arena;
-    auto& out = arena.make<v1::Reply>();
-    out.set_settled(reply.settled);
-    out.set_needs_relay(reply.needs_relay);
-    out.set_keeps_turns(keeps_turns);
-    if (reply.doom) write(*out.mutable_doom(), reply.doom);
-    write_all(*out.mutable_reports(), reply.reports);
-    encode(addresses, *out.mutable_addresses());
-    return out.SerializeAsString();
+void encode(const commit::ReplyTag& reply, const Addresses& addresses, bool keeps_turns,
+            ProtoWriter& out) {
+    out.number(1, reply.settled);
+    write(out, 2, reply.doom);
+    write(out, 3, reply.reports);
+    encode(addresses, out);
+    out.number(5, reply.needs_relay);
+    out.number(6, keeps_turns);
 }
 
 std::optional<TaggedReply> decode_reply(std::string_view bytes) {
-    MessageArena arena;
-    auto& stated = arena.make<v1::Reply>();
-    if (!stated.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) return {};
-    WireReader in;
-    commit::ReplyTag reply{stated.settled(), in.cause(stated.doom()),
-                           in.all<commit::Report>(stated.reports()), stated.needs_relay()};
-    if (!in.is_right()) return {};
-    return TaggedReply{std::move(reply), decode(stated.addresses()), stated.keeps_turns()};
+    bool is_right = true, has_addresses = false;
+    std::optional<TaggedReply> reply(std::in_place);
+    ProtoReader in(bytes, is_right);
+    while (const uint64_t field = in.next()) switch (field) {
+            case 1: reply->tag.settled = in.flag(); break;
+            case 2: reply->tag.doom = read_cause(in.nested()); break;
+            case 3: read_report(in.nested(), reply->tag.reports.emplace_back()); break;
+            case kAddressesField: has_addresses = true; break;
+            case 5: reply->tag.needs_relay = in.flag(); break;
+            case 6: reply->keeps_turns = in.flag(); break;
+            default: break;
+        }
+    if (has_addresses) reply->addresses = decode_addresses({bytes, is_right});
+    if (!is_right) reply.reset();
+    return reply;
 }
 
 }  // namespace cinnabar::ipc

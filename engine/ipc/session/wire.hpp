@@ -13,6 +13,7 @@
 
 #include "base/handler_turns.hpp"
 #include "commit/protocol.hpp"
+#include "ipc/core/proto_bytes.hpp"
 #include "ipc/peer.pb.h"
 #include "node/manager.hpp"
 
@@ -41,10 +42,11 @@ struct Whereabouts {
     friend bool operator==(const Whereabouts&, const Whereabouts&) = default;
 };
 using Addresses = std::map<NodeId, Whereabouts>;
-using StatedAddresses = google::protobuf::RepeatedPtrField<v1::Address>;
-void encode(const Addresses& addresses, StatedAddresses& out);
-// Without those that cannot be.
-Addresses decode(const StatedAddresses& stated);
+// They are field 4 of a packet, and of a reply's tag. Those that cannot be are left out.
+void encode(const Addresses& addresses, ProtoWriter& out);
+Addresses decode_addresses(ProtoReader in);
+
+std::optional<v1::Packet> parse_packet(std::string_view bytes);
 
 struct TaggedReply {
     commit::ReplyTag tag;
@@ -52,9 +54,9 @@ struct TaggedReply {
     bool keeps_turns = false;
 };
 
-void encode(const commit::Message& message, v1::Message& out);
-// Nothing: no node says so.
-std::optional<commit::Message> decode(const v1::Message& stated);
+// These concern one Message of peer.proto. Nothing: no node says so.
+void encode(const commit::Message& message, uint64_t proof, ProtoWriter& out);
+std::optional<commit::Message> decode_message(std::string_view bytes, uint64_t& proof);
 
 void encode(const node::RestoreCheck::Evidence& evidence, v1::Evidence& out);
 void encode(const node::RestoreCheck::Finding& finding, v1::Finding& out);
@@ -62,17 +64,17 @@ void encode(const node::RestoreCheck::Finding& finding, v1::Finding& out);
 std::optional<node::RestoreCheck::Evidence> decode(const v1::Evidence& stated);
 std::optional<node::RestoreCheck::Finding> decode(const v1::Finding& stated);
 
-void encode(const Tid& tid, const TurnMessage& message, v1::Turns& out);
-std::optional<std::pair<Tid, TurnMessage>> decode(const v1::Turns& stated);
+void encode(const Tid& tid, const TurnMessage& message, ProtoWriter& out);
+std::optional<std::pair<Tid, TurnMessage>> decode_turns(std::string_view bytes);
 
 v1::Life encode(const NodeLife& life);
 std::optional<NodeLife> decode(const v1::Life& life);
 
 // As metadata of a call and of its reply.
-std::string encode(const TaggedCall& tagged);
+void encode(const TaggedCall& tagged, ProtoWriter& out);
 std::optional<TaggedCall> decode_call(std::string_view bytes);
-std::string encode(const commit::ReplyTag& reply, const Addresses& addresses,
-                   bool keeps_turns = false);
+void encode(const commit::ReplyTag& reply, const Addresses& addresses, bool keeps_turns,
+            ProtoWriter& out);
 std::optional<TaggedReply> decode_reply(std::string_view bytes);
 
 }  // namespace cinnabar::ipc

@@ -306,6 +306,40 @@ def test_etcd_holds_the_decision(start, run):
     assert watch.stdout.readline() == "PUT\n"
 
 
+ZEROS = f"""if True:
+    import sys, cinnabar_log
+    node = cinnabar_log.RpcNode(None, plain_text=True)
+    node.handle("zeros", lambda request: bytes(int(request.payload[:20])))
+    node.serve("{SERVER}")
+    sys.stdin.read()"""
+
+
+def test_start_call_does_not_wait_for_a_peer_that_reads_nothing(start, run):
+    server = run(sys.executable, "-c", ZEROS)
+    client = start(1, peers=SERVER)
+    server.send_signal(signal.SIGSTOP)
+    os.waitpid(server.pid, os.WUNTRACED)
+    call = client.start_call(None, SERVER, "zeros", b"3".ljust(16 << 20))
+    server.send_signal(signal.SIGCONT)  # Had it waited, the session would have ended.
+    assert call.wait() == bytes(3)
+
+
+def test_a_reply_without_memory_fails_only_its_own_call(run):
+    run(sys.executable, "-c", ZEROS)
+    caller = f"""if True:
+        import re, resource, cinnabar_log
+        node = cinnabar_log.RpcNode(None, peers="{SERVER}", plain_text=True)
+        node.wait_for("{SERVER}", 60)
+        used = int(re.search("VmData:(.*)kB", open("/proc/self/status").read())[1]) << 10
+        resource.setrlimit(resource.RLIMIT_DATA, (used + (40 << 20), resource.RLIM_INFINITY))
+        try:
+            node.call(None, "{SERVER}", "zeros", b"%d" % (60 << 20))
+        except (cinnabar_log.Error, MemoryError) as error:
+            print("out of memory" in str(error), node.call(None, "{SERVER}", "zeros", b"1"))
+        node.close()"""
+    assert subprocess.check_output([sys.executable, "-c", caller]) == b"True b'\\x00'\n"
+
+
 def test_a_program_of_the_log_alone_loads_no_library_of_the_nodes():
     program = """if True:
         import cinnabar_log, re

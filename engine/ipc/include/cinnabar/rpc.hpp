@@ -56,7 +56,8 @@ class [[nodiscard]] RpcCall {
     // Returns the reply, once. Errors: the handler's own; not_found (no handler has that name);
     // failed (it threw); record_too_large (the request or the reply is over the payload_bytes_max
     // of either node); timed_out; unavailable (the session has ended; the node drains or closes);
-    // over_limit (the transactions of this client, or the handlers or threads there); ended and
+    // over_limit (the transactions of this client, or the handlers, threads or unread replies
+    // there); no_memory (for the payload, at either node); ended and
     // aborted (the transaction has ended there); invalid_argument (a second wait).
     Result<std::string> wait();
     // Waits at most this long, and returns true if wait() would now return at once.
@@ -82,7 +83,8 @@ class RpcNode {
     static Result<std::unique_ptr<RpcNode>> open_without_log(const NodeOptions& options,
                                                              const RpcOptions& calls);
     // Ends the sessions, and waits for the handlers that are running, whose replies are lost. Call
-    // Node::drain first, so that no participant is left in doubt.
+    // Node::drain first, so that no participant is left in doubt. Those replies are then sent
+    // first, if they come within NodeOptions::deadline.
     ~RpcNode();
 
     Node& node();
@@ -107,7 +109,7 @@ class RpcNode {
     // before, but fails with over_limit at twice those limits. After an error nothing was sent.
     // Errors: invalid_argument (the address is no peer; the name is invalid); unavailable (no node
     // answers there); unsupported_version (it runs release 0.2.0 or older); record_too_large;
-    // timed_out; ended, aborted and not_found (the transaction has ended).
+    // no_memory; timed_out; ended, aborted and not_found (the transaction has ended).
     Result<RpcCall> start_call(const std::string& peer, std::string_view name,
                                std::string_view payload, Timeout timeout = {},
                                Timeout time_for_room = {});

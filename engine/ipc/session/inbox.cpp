@@ -1,0 +1,70 @@
+#include "ipc/session/inbox.hpp"
+
+#include <utility>
+
+#include "base/refused_resource.hpp"
+
+namespace cinnabar::ipc {
+
+// Callers are woken at the end, because each could take the core away from this thread.
+Result<void> Inbox::read(const Peers::Traffic& traffic, Heard& heard) const {
+    const NodeLife& from = traffic.channel->peer().life;
+    Wakeups sleepers;
+    Result<void> done = catch_refusal("read a packet", [&]() -> Result<void> {
+        for (const std::string_view packet : traffic.packets) {
+            bool is_right = true;
+            ProtoReader in(packet, is_right);
+            const uint64_t field = in.next();
+            const bool is_part = field == v1::Packet::kRequestFieldNumber ||
+                                 field == v1::Packet::kResponseFieldNumber;
+            if (is_part) {
+                const CallPart part = decode_part(static_cast<CallPart::Kind>(field), in.nested());
+                is_right = is_right && read_part(part, traffic, sleepers, heard);
+            } else if (field == v1::Packet::kTurnsFieldNumber) {
+                is_right = is_right && tags_.on_turns(from.node, in.bytes());
+            } else {
+                is_right = is_right && read_messages(packet, traffic);
+            }
+            if (is_right) continue;
+            return tags_.manager().admission().refuse(
+                node::Refused::malformed, Errc::invalid_argument,
+                std::string("malformed ") + (is_part ? "call" : "message") + " from node " +
+                    text_of(from) + "; closing the session");
+        }
+        return {};
+    });
+    traffic.channel->wake(sleepers);
+    return done;
+}
+
+bool Inbox::read_part(const CallPart& part, const Peers::Traffic& traffic, Wakeups& sleepers,
+                      Heard& heard) const {
+    if (part.kind == CallPart::Kind::response) {
+        heard.replies += part.size ? 1 : 0;
+        return traffic.channel->on_response(part, traffic.is_known, sleepers);
+    }
+    heard.has_requests = true;
+    Calls::Arrival arrival = traffic.channel->on_request(part);
+    if (arrival.kind == Calls::Arrival::Kind::whole)
+        server_.dispatch(traffic.channel, arrival.head, std::move(*arrival.data), traffic.is_known);
+    return arrival.kind != Calls::Arrival::Kind::malformed;
+}
+
+// The addresses come last in the packet, and are needed first.
+bool Inbox::read_messages(std::string_view packet, const Peers::Traffic& traffic) const {
+    const NodeLife& from = traffic.channel->peer().life;
+    bool is_right = true;
+    peers_.hear_of(decode_addresses({packet, is_right}), from.node);
+    ProtoReader in(packet, is_right);
+    while (const uint64_t field = in.next()) {
+        if (field != v1::Packet::kMessagesFieldNumber) continue;
+        uint64_t proof = 0;
+        const std::optional<commit::Message> message = decode_message(in.bytes(), proof);
+        if (!message) return false;
+        hand_overs_.on_message(from.node, *message);
+        if (traffic.is_known) runner_.post(tags_.manager().accept(from, *message, proof));
+    }
+    return is_right;
+}
+
+}  // namespace cinnabar::ipc
