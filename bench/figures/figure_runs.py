@@ -124,6 +124,11 @@ class Runs:
         return json.loads(output_of(sys.executable, "-B", script, self._build))
 
     @cached_property
+    def transfers(self) -> dict[str, list[float]]:
+        lines = self._run("cinnabar_transfer_bench", "bench/cinnabar_transfer_bench").splitlines()
+        return {name: [float(word) for word in words] for name, *words in map(str.split, lines[1:])}
+
+    @cached_property
     def rocksdb(self) -> Json:
         return json.loads(self._run("cinnabar_rocksdb_bench",
                                     "bench/disk/cinnabar_rocksdb_bench --benchmark_format=json"))

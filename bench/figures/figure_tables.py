@@ -169,6 +169,14 @@ def links(runs: Runs) -> Table:
         cells(row) for row in runs.links["results"] if row["link"] == "tcp"]
 
 
+def transfers(runs: Runs) -> Table:
+    return [["link, medium, clients", "transfer", "floor", "ratio", "allocations", "mutexes",
+             "context switches"]] + [
+        [name.replace("-", ", "), number(us) + " µs", number(floor) + " µs", times(ratio),
+         number(allocations), number(mutexes) if name[-2:] != "-1" else "", number(switches)]
+        for name, (us, floor, ratio, allocations, mutexes, switches) in runs.transfers.items()]
+
+
 def python_nodes(runs: Runs) -> Table:
     report = runs.python_nodes
     return [["Python over TCP", "C++ over gRPC", "rate against gRPC"],
@@ -251,10 +259,14 @@ def readme(runs: Runs) -> Table:
             ["rate of transactions between two processes, over TCP", "the same over gRPC",
              times(one_transaction(runs, "tcp")["ratio_to_grpc"]["median"])],
             ["the same over shared memory", "the same over gRPC",
-             times(one_transaction(runs, "ucx")["ratio_to_grpc"]["median"])]]
+             times(one_transaction(runs, "ucx")["ratio_to_grpc"]["median"])],
+            ["time of such a transaction over TCP", "a bare two-phase commit",
+             times(runs.transfers["tcp-emulated-1"][2])],
+            ["the same with 16 clients and TLS", "plain text",
+             times(runs.transfers["tls-emulated-16"][2])]]
 
 
 TABLES: dict[str, Callable[[Runs], Table]] = {
     table.__name__: table for table in (machine, force, batch, recovery, disk, group_commit,
                                         in_flight, local, threads, processes, calls, links,
-                                        python_nodes, store, memory, readme)}
+                                        transfers, python_nodes, store, memory, readme)}

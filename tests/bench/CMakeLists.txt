@@ -15,6 +15,12 @@ if(TARGET cinnabar_rocksdb_bench)
                          PASS_REGULAR_EXPRESSION "writers:8.* ratio=[0-9]")
 endif()
 
+if(TARGET cinnabar_transfer_bench)    # A transfer makes fewer than 20 allocations.
+    add_test(NAME bench.transfer COMMAND cinnabar_transfer_bench tcp-emulated-1 . 1)
+    set_tests_properties(bench.transfer PROPERTIES TIMEOUT 300 PASS_REGULAR_EXPRESSION
+                         "tcp-emulated-1 +[0-9.]+ +[0-9.]+ +[0-9.]+ +1?[0-9][.][0-9] ")
+endif()
+
 if(TARGET cinnabar_store_bench)
     cinnabar_test(bench_store
         SOURCES store_workload_test.cpp ${cinnabar_SOURCE_DIR}/bench/store/workload.cpp
