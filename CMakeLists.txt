@@ -56,6 +56,9 @@ if(CINNABAR_SANITIZE)
                         -fno-sanitize-recover=all)
     add_link_options(-fsanitize=${CINNABAR_SANITIZE})
 endif()
+if(CINNABAR_SANITIZE MATCHES thread)    # It does not support the fences around Asio's handlers.
+    add_compile_definitions(ASIO_DISABLE_FENCED_BLOCK)
+endif()
 
 add_custom_target(cinnabar_generated_sources)    # What tools/lint needs of a build.
 add_subdirectory(engine)

@@ -18,15 +18,13 @@ constexpr size_t kMore = 10;
 
 Threads::Threads() {
     const os::NoSignals inherited;
+    std::unique_lock lock(mutex_);
     threads_.start([this] { work(); });
     try {
         clock_ = std::thread([this] { watch_clock(); });
     } catch (...) {
-        {
-            std::lock_guard lock(mutex_);
-            is_closing_ = true;
-            more_.notify_all();
-        }
+        is_closing_ = true;
+        lock.unlock();
         threads_.join();
         throw;
     }
