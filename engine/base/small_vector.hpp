@@ -19,9 +19,11 @@ namespace cinnabar {
 template <class T, size_t N>
 class SmallVector {
   public:
+    // NOLINTBEGIN(readability-identifier-naming): the standard's names
     using value_type = T;
     using iterator = T*;
     using const_iterator = const T*;
+    // NOLINTEND(readability-identifier-naming)
 
     SmallVector() {}  // NOLINT(modernize-use-equals-default): the union would delete it.
     template <std::input_iterator Iterator>

@@ -73,11 +73,11 @@ TurnHolder* TurnGroup::find(uint64_t id) const {
 
 void TurnGroup::add(TurnHolder& handler, NodeId caller) {
     handler.parent = handler.lineage.parent();
-    // It may be a call that has come straight back, and must not wait for its caller.
+    // It must not wait for an ancestor that it cannot name: a handler here whose call has come
+    // straight back, or a handler at a node before its caller.
     if (!handler.lineage.is_complete)
         for (const TurnHolder* other : holders_)
-            if (!other->is_proxy && is_in(other->neighbours, caller))
-                handler.lineage.add(other->id);
+            if (other->is_proxy != is_in(other->neighbours, caller)) handler.lineage.add(other->id);
     holders_.push_back(&handler);
 }
 

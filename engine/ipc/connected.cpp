@@ -142,7 +142,7 @@ Connected::~Connected() {
     hand_overs_.close();
     if (GrpcLink* const link = grpc_) link->stop_voting();
     server_.close();
-    if (has_drained_) send_last_replies();
+    send_last_payloads();
     manager_->acks().flush();
     peers_->close();
     if (GrpcLink* const link = grpc_) link->stop_serving();
@@ -152,11 +152,14 @@ Connected::~Connected() {
     node_.reset();
 }
 
-// These calls carry no transaction, so a drain has not waited for them.
-void Connected::send_last_replies() {
+// A drain has not waited for calls without a transaction. Otherwise it waits for readers only.
+void Connected::send_last_payloads() {
     const auto began = std::chrono::steady_clock::now();
-    while ((server_.has_handlers() ||
-            std::ranges::any_of(peers_->channels(), &CallChannel::has_queued)) &&
+    const auto is_sending = [&](const std::shared_ptr<CallChannel>& channel) {
+        return channel->is_sending(has_drained_ ? deadline_ : std::chrono::seconds(1));
+    };
+    while (((has_drained_ && server_.has_handlers()) ||
+            std::ranges::any_of(peers_->channels(), is_sending)) &&
            std::chrono::floor<std::chrono::milliseconds>(std::chrono::steady_clock::now() - began) <
                deadline_)
         std::this_thread::sleep_for(std::chrono::milliseconds(1));

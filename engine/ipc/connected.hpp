@@ -47,7 +47,7 @@ class Connected final : private node::Transport, private Peers::Listener {
     node::Surroundings surroundings(const RpcOptions& options);
     Result<void> begin(std::unique_ptr<node::Manager> manager, const RpcOptions& options,
                        bool is_restored);
-    void send_last_replies();
+    void send_last_payloads();
     std::unique_ptr<Dialer> dialer(const std::string& address);
     CallTags::EarlyVotes early_votes(const RpcOptions& options) const;
     Result<void> check_configured(const std::string& address) const;

@@ -1,6 +1,7 @@
 #include "node/outcome_cache.hpp"
 
 #include <algorithm>
+#include <functional>
 
 #include "base/check.hpp"
 #include "node/records.hpp"
@@ -20,7 +21,7 @@ void OutcomeCache::add_logged(const Tid& tid, Lsn lsn, Lsn low_water) {
     for (; !logged_.empty() && logged_.front().lsn < low_water; logged_.pop_front()) {
         const Logged& oldest = logged_.front();
         auto& counts = oldest.entry->second;
-        if (--counts.at(oldest.index) == 0 && counts == Counts::mapped_type())
+        if (--counts.at(oldest.index) == 0 && std::ranges::all_of(counts, std::logical_not()))
             logged_counts_.erase(oldest.entry);
     }
     const auto entry = logged_counts_.try_emplace(logged_counts_.end(), first_of_entry(tid));

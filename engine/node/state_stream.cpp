@@ -4,6 +4,8 @@
 #include <charconv>
 #include <utility>
 
+#include "format/layout.hpp"
+
 namespace cinnabar::node {
 
 StateStream::StateStream(Log& log, ServiceId participant)

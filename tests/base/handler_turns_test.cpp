@@ -13,9 +13,9 @@ class Proxies : public testing::Test, private HandlerTurns::Host {
 
     static Tid tid(uint64_t sequence) { return {{{1}, 1}, sequence}; }
     // Runs a handler that uses one key, and returns whether it got its turn.
-    bool use_key(const Tid& transaction, Lineage lineage) {
+    bool use_key(const Tid& transaction, Lineage lineage, NodeId caller = kCaller) {
         HandlerTurns::Handler handler(turns_,
-                                      {transaction, ++last_id_, kCaller, 0, std::move(lineage)});
+                                      {transaction, ++last_id_, caller, 0, std::move(lineage)});
         return handler.try_take_turn(this, {"key", {}});
     }
 
@@ -45,6 +45,13 @@ TEST_F(Proxies, OnlyTheCallersNodeEndsOne) {
     turns_.on_returned(kCaller, tid(1), {kParent});
     EXPECT_FALSE(turns_.keeps_turns(tid(1)));
     EXPECT_TRUE(use_key(tid(1), {}));
+}
+
+TEST_F(Proxies, ACallByWayOfAnOldNodeDoesNotWaitForOne) {
+    EXPECT_TRUE(use_key(tid(1), {{kParent}, false}));
+    EXPECT_FALSE(use_key(tid(1), {{kParent + 1}, false}));
+    EXPECT_FALSE(use_key(tid(1), {}, {9}));
+    EXPECT_TRUE(use_key(tid(1), {{}, false}, {9}));
 }
 
 TEST_F(Proxies, ThoseOfEndedTransactionsDoNotPileUp) {

@@ -235,6 +235,22 @@ TEST(Dispatcher, BlockedTasksTakeThreadsSlowlyAndStillLetTheLastOneRun) {
     EXPECT_GT(std::chrono::steady_clock::now() - start, milliseconds(200));
 }
 
+TEST(Dispatcher, AHandlerPassesTasksThatWaitForAThread) {
+    constexpr int kTasks = 1000;
+    std::latch released(1);
+    std::atomic<int> begun = 0, begun_before_handler = 0;
+    {
+        ipc::Dispatcher dispatcher;
+        must(dispatcher.start());
+        for (int i = 0; i < kTasks; ++i) dispatcher.post([&] { ++begun, released.wait(); });
+        dispatcher.post_handler([&](bool) {
+            begun_before_handler = begun.load();
+            released.count_down();
+        });
+    }
+    EXPECT_LT(begun_before_handler, kTasks / 2);
+}
+
 TEST_P(Rpc, TheThreadsOfABurstEndAgain) {
     constexpr int kCalls = 40;
     std::latch all_have_begun(kCalls), tasks_have_begun(kCalls);
@@ -303,6 +319,31 @@ TEST_P(Rpc, TheCommitIncludesACallThatTimedOut) {
         gate.set_value();
         must(transaction.commit());
         EXPECT_EQ(server->value(), "late");
+    });
+}
+
+TEST_P(Rpc, NeitherACommitNorACloseOvertakesALongRequest) {
+    on_every_link([&] {
+        std::promise<void> arrived;
+        const auto server = start({}), client = start({server.get()});
+        must(server->rpc->handle("size", [&](const RpcRequest& in) -> Reply {
+            if (!in.tid) return arrived.set_value(), "";
+            return server->store.put(in.tid, "key", std::to_string(in.payload.size())).map([] {
+                return std::string();
+            });
+        }));
+        const std::string payload(8'000'000, 'x');
+        {
+            Transaction transaction = client->rpc->node().begin(kLong);
+            const Attachment attached(transaction.tid());
+            for (int i = 0; i < 2; ++i)
+                (void)must(client->rpc->start_call(server->address, "size", payload));
+            must(transaction.commit());
+        }
+        EXPECT_EQ(server->value(), "8000000");
+        (void)must(client->rpc->start_call(server->address, "size", payload));
+        client->rpc.reset();
+        EXPECT_EQ(arrived.get_future().wait_for(kLong), std::future_status::ready);
     });
 }
 

@@ -114,9 +114,8 @@ struct Parts {
         {table, log, outcomes, acks, timers, admission, participants, stats, executor, nullptr}};
 };
 
-inline commit::Prepared prepared(const Tid& tid, std::vector<ServiceId> services = {}) {
-    return {
-        tid, kPeer, {.node = kSelf, .serial = 1, .vote = Vote::recoverable}, std::move(services)};
+inline commit::Prepared prepared(const Tid& tid, const std::vector<ServiceId>& services = {}) {
+    return {tid, kPeer, {.node = kSelf, .serial = 1, .vote = Vote::recoverable}, services};
 }
 
 class PartsOnPool : public log_test::LogTest {

@@ -1,5 +1,6 @@
 #include "ipc/core/calls.hpp"
 
+#include <algorithm>
 #include <utility>
 
 #include "base/refused_resource.hpp"
@@ -106,12 +107,9 @@ Calls::Arrival Calls::on_response(const CallPart& part) {
     Arrival arrival = gather(part, partial_responses_, std::move(refusal));
     if (arrival.kind != ArrivalKind::whole && arrival.kind != ArrivalKind::refused) return arrival;
     // The callee has refused a request that is still being sent. Its id must not come again.
-    const auto is_its_request = [&](const Payload& one) {
-        return one.fields.kind == CallPart::Kind::request && one.fields.id == part.id;
-    };
-    queued_.remove_if(is_its_request);
+    queued_.remove_if([&](const Payload& one) { return one.is_request(part.id); });
     for (Payload& payload : sending_)
-        if (is_its_request(payload)) payload.done = payload.data.size();
+        if (payload.is_request(part.id)) payload.done = payload.data.size();
     cancel_call(part.id);
     if (arrival.data)
         arrival.data = result_of_response(arrival.head.error, std::move(*arrival.data));
@@ -159,6 +157,13 @@ void Calls::queue(const CallPart& head, std::string data, uint64_t request_bytes
     Payload& payload = queued_.emplace_back(head, std::move(data));
     payload.fields.size = payload.data.size();
     payload.request_bytes = request_bytes;
+}
+
+bool Calls::has_unsent_request(uint64_t id) const {
+    const auto is_it = [&](const Payload& one) {
+        return one.is_request(id) && one.done < one.data.size();
+    };
+    return std::ranges::any_of(queued_, is_it) || std::ranges::any_of(sending_, is_it);
 }
 
 std::optional<CallPart> Calls::next_part() {

@@ -63,6 +63,7 @@ class Calls {
     // `request_bytes` is for a response.
     void queue(const CallPart& head, std::string data, uint64_t request_bytes = 0);
     bool has_queued() const { return !queued_.empty() || !sending_.empty(); }
+    bool has_unsent_request(uint64_t id) const;
     // The payloads take turns. The part is valid until the next call of this method.
     std::optional<CallPart> next_part();
 
@@ -71,6 +72,9 @@ class Calls {
     struct Payload {
         Payload(const CallPart& first, std::string bytes);
         CallPart head() const;
+        bool is_request(uint64_t id) const {
+            return fields.kind == CallPart::Kind::request && fields.id == id;
+        }
 
         CallPart fields;  // Without its views.
         std::optional<std::string> tag;

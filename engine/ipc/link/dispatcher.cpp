@@ -204,13 +204,15 @@ void Dispatcher::run_tasks(Lock& lock) {
     if (runners_.are_enough()) return set_timer();  // They also flush.
     for (Clock::time_point now = tasks_.empty() ? Clock::time_point() : Clock::now();
          !tasks_.empty();) {
-        const bool is_handler = tasks_.front().handler != nullptr;
-        if (!(is_handler || actions_.admits(now)) || !keep_spare(1)) break;
+        const auto next =
+            actions_.admits(now) ? tasks_.begin() : std::ranges::find_if(tasks_, &Task::is_handler);
+        if (next == tasks_.end() || !keep_spare(1)) break;
+        const bool is_handler = next->is_handler();
         if (!is_handler) actions_.enter(now);
         runners_.enter(runner_ticket);
-        Task task = std::move(tasks_.front());
+        Task task = std::move(*next);
         const bool has_thread = !is_handler || keep_spare(2);
-        tasks_.pop_front();
+        tasks_.erase(next);
         if (!tasks_.empty())
             now - tasks_.front().posted >= kPatience && !runners_.are_enough() ? wake_one()
                                                                                : set_timer();

@@ -88,6 +88,8 @@ class Dispatcher {
         std::function<void()> run;
         std::function<void(bool has_thread)> handler = {};  // It has this one instead.
         Clock::time_point posted = Clock::now();
+
+        bool is_handler() const { return handler != nullptr; }
     };
 
     void add_task(Task task, bool is_next = false);

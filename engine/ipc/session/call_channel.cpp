@@ -127,7 +127,7 @@ Result<std::shared_ptr<OutgoingCall>> CallChannel::start(std::string_view name,
     CallPart request{CallPart::Kind::request, id, payload, payload.size(), {}, name};
     if (call->tag_) request.tag = tag.view();
     long_payload.empty() ? send(request, Urgency::request)
-                         : queue(request, std::move(long_payload), 0);
+                         : queue(request, std::move(long_payload), 0, current_tid());
     return call;
 }
 
@@ -260,18 +260,44 @@ void CallChannel::send(const CallPart& part, Urgency urgency) const {
 }
 
 // The task is posted under the mutex, so the session has not ended.
-void CallChannel::queue(const CallPart& head, std::string data, uint64_t request_bytes) {
+void CallChannel::queue(const CallPart& head, std::string data, uint64_t request_bytes, Tid tid) {
     const Lock lock(mutex_);
     if (end_) return;
     calls_.queue(head, std::move(data), request_bytes);
+    if (tid) unsent_requests_.push_back({head.id, tid});
+    has_unsent_requests_ = !unsent_requests_.empty();
     has_many_replies_ = calls_.has_many_replies();
     if (!std::exchange(is_sending_queued_, true))
         dispatcher_.post([self = shared_from_this()] { self->send_queued(); });
 }
 
-bool CallChannel::has_queued() {
+bool CallChannel::is_sending(std::chrono::milliseconds patience) {
     const Lock lock(mutex_);
-    return !end_ && calls_.has_queued();
+    return !end_ && calls_.has_queued() &&
+           std::chrono::floor<std::chrono::milliseconds>(OutgoingCall::Clock::now() -
+                                                         full_since_.load()) < patience;
+}
+
+bool CallChannel::defers(const Tid& tid, std::function<void()> send_later) {
+    const Lock lock(mutex_);
+    const auto request = std::ranges::find(unsent_requests_, tid, &UnsentRequest::tid);
+    if (end_ || request == unsent_requests_.end()) return false;
+    request->messages.push_back(std::move(send_later));
+    return true;
+}
+
+// The messages are lost with a session that has ended, as are those on its link.
+void CallChannel::release_messages() {
+    std::vector<std::function<void()>> messages;
+    Lock lock(mutex_);
+    std::erase_if(unsent_requests_, [&](const UnsentRequest& request) {
+        if (end_ || calls_.has_unsent_request(request.id)) return false;
+        messages.insert(messages.end(), request.messages.begin(), request.messages.end());
+        return true;
+    });
+    has_unsent_requests_ = !unsent_requests_.empty();
+    lock.unlock();
+    for (const auto& send_now : messages) send_now();
 }
 
 void CallChannel::send_queued() {
@@ -293,6 +319,7 @@ void CallChannel::send_queued() {
         if (part)
             send(*part, part->kind == CallPart::Kind::request && part->size ? Urgency::request
                                                                             : Urgency::immediate);
+        if (has_unsent_requests_) release_messages();
         if (has_many_replies_) release_handlers();
     }
 }

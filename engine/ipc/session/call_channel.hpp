@@ -68,6 +68,13 @@ class CallChannel : public std::enable_shared_from_this<CallChannel> {
     Result<std::shared_ptr<OutgoingCall>> start(std::string_view name, std::string_view payload,
                                                 const CallTimes& times, bool is_from_handler);
 
+    // No message of a transaction may overtake its long requests, because the callee would vote
+    // without them. If one is still being sent, this returns true and calls `send_later` after it.
+    bool has_unsent_requests() const { return has_unsent_requests_; }
+    bool defers(const Tid& tid, std::function<void()> send_later);
+    // Whether long payloads wait for the link, and it has taken a part within that time.
+    bool is_sending(std::chrono::milliseconds patience);
+
     // --- For the session's reader ---
 
     // `is_known` says that the manager knows the session. Returns false if the part is malformed.
@@ -85,17 +92,22 @@ class CallChannel : public std::enable_shared_from_this<CallChannel> {
     Result<void> accept_reply(const std::string& reply);
     void respond(uint64_t id, uint64_t request_bytes, Result<std::string> result,
                  std::optional<std::string_view> tag);
-    bool has_queued();
 
   private:
     friend class OutgoingCall;
     using Lock = std::unique_lock<std::mutex>;
+    struct UnsentRequest {
+        uint64_t id = 0;
+        Tid tid;
+        std::vector<std::function<void()>> messages = {};
+    };
 
     Result<void> await_room(const OutgoingCall& call, uint64_t bytes, const CallTimes& times,
                             bool is_from_handler, Lock& lock);
     void send(const CallPart& part, Urgency urgency) const;
-    void queue(const CallPart& head, std::string data, uint64_t request_bytes);
+    void queue(const CallPart& head, std::string data, uint64_t request_bytes, Tid tid = {});
     void send_queued();
+    void release_messages();
     void release_handlers();
     Error timed_out(bool at_deadline) const;
 
@@ -116,6 +128,8 @@ class CallChannel : public std::enable_shared_from_this<CallChannel> {
         OutgoingCall::Clock::time_point::max();
     std::atomic<bool> has_many_replies_ = false;
     std::vector<std::function<void(bool)>> held_back_;
+    std::vector<UnsentRequest> unsent_requests_;  // Those with a transaction.
+    std::atomic<bool> has_unsent_requests_ = false;
 };
 
 }  // namespace cinnabar::ipc

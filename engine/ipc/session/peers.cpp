@@ -456,6 +456,10 @@ void Peers::send(NodeId to, const commit::Message& message, uint64_t key) {
     Lock lock(mutex_);
     if (manager_ == nullptr) return;  // it says all again to whom it meets
     if (Line* line = line_to(to)) {
+        if (line->channel != nullptr && line->channel->has_unsent_requests() &&
+            line->channel->defers(std::visit([](const auto& one) { return one.tid; }, message),
+                                  [this, to, message, key] { send(to, message, key); }))
+            return;
         const std::shared_ptr<Session> session = line->session;
         if (session->threads() == nullptr || !line->is_ready || line->known != line->peer)
             return post(*line, {to, message, key});

@@ -96,6 +96,23 @@ def test_a_transaction_passes_through_a_handler_to_a_third_node(start, scheme):
     assert value_at(leaf, store) == b"kept"
 
 
+def test_a_handler_can_terminate_its_child_and_then_takes_no_signals_again(start):
+    def stop_child(_):
+        with subprocess.Popen(["sleep", "10"]) as child:
+            child.terminate()
+        return b"%d" % child.returncode
+
+    server = start(1)
+    server.handle("stop", stop_child)
+    server.handle("blocks", lambda _: b"%d" % (
+        signal.SIGTERM in signal.pthread_sigmask(signal.SIG_BLOCK, [])))
+    server.serve(SERVER)
+    client = start(2, peers=SERVER)
+    for _ in range(10):
+        assert client.call(None, SERVER, "stop") == b"%d" % -signal.SIGTERM
+        assert client.call(None, SERVER, "blocks") == b"1"
+
+
 def test_a_handlers_awaited_call_that_comes_back_is_part_of_it(start, closing):
     def increment(request):
         old = store.look_up(request.tid, "key", lambda own: own[-1][0] if own else store.value,
