@@ -10,7 +10,7 @@ namespace cinnabar::ipc {
 
 // The loader remembers an absolute folder, even if the library was found by a relative path.
 Result<const GrpcModule*> load_grpc() {
-    static const char kInThisLibrary = 0;
+    static constexpr char kInThisLibrary = 0;
     Dl_info unused = {};
     void* self = nullptr;
     std::array<char, PATH_MAX> folder = {};

@@ -18,8 +18,8 @@ inline constexpr Tid kFirst{kLife1, 1}, kSecond{kLife1, 2};
 template <class Register>
 class RegisterContract : public testing::Test {
   protected:
-    Outcome commit(const Tid& tid, std::vector<Debt> acks = {{kVoter, true}}) {
-        return outcome_in(decisions.receive(kLife1, Decide{tid, kLife1, std::move(acks)}));
+    Outcome commit(const Tid& tid, const std::vector<Debt>& acks = {{kVoter, true}}) {
+        return outcome_in(decisions.receive(kLife1, Decide{tid, kLife1, acks}));
     }
     Outcome inquire(const Tid& tid, const NodeLife& coordinator = kLife1) {
         return outcome_in(decisions.receive(kVoter, Inquiry{tid, coordinator, true}));

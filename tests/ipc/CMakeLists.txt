@@ -7,9 +7,11 @@ set(library rpc)
 if(TARGET cinnabar_ipc)
     set(library ipc)
 endif()
-cinnabar_test(rpc SOURCES batches_test.cpp core_calls_test.cpp links_test.cpp
-                          parallel_calls_test.cpp restore_test.cpp rpc_test.cpp wire_test.cpp
+cinnabar_test(rpc SOURCES rpc/batches_test.cpp rpc/core_calls_test.cpp rpc/links_test.cpp
+                          rpc/parallel_calls_test.cpp rpc/restore_test.cpp rpc/rpc_test.cpp
+                          rpc/wire_test.cpp
               LIBRARIES ${library} services cinnabar_rpc_proto UNOPTIMISED)
+target_include_directories(test_rpc PRIVATE .)
 target_include_directories(test_rpc SYSTEM PRIVATE ${CINNABAR_ASIO_DIR})
 target_compile_definitions(test_rpc PRIVATE CINNABAR_WITH_UCX=$<BOOL:${CINNABAR_WITH_UCX}>
                            CINNABAR_WITH_GRPC=$<TARGET_EXISTS:cinnabar_ipc>)

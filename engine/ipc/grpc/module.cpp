@@ -25,9 +25,8 @@ Result<void> check_grpc_can_start() {
 Result<std::unique_ptr<GrpcLink>> make_link(const RpcOptions& options, GrpcHost& host,
                                             const Trust& trust) {
     const os::NoSignals inherited_by_its_threads;
-    return check_grpc_can_start().map([&]() -> std::unique_ptr<GrpcLink> {
-        return std::make_unique<GrpcEndpoint>(options, host, trust);
-    });
+    if (auto can_start = check_grpc_can_start(); !can_start) return fail(can_start.error());
+    return std::make_unique<GrpcEndpoint>(options, host, trust);
 }
 
 Result<std::unique_ptr<EtcdChannel>> make_etcd_channel() {

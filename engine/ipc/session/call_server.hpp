@@ -55,7 +55,7 @@ class CallServer {
         Result<std::string> result = {};
     };
 
-    Result<void> admit(Incoming& call, std::optional<std::string_view> tag, bool is_known) const;
+    Result<void> admit(Incoming& call, std::optional<std::string_view> stated, bool is_known) const;
     std::function<void(bool)> task_for(Incoming* call);
     void run(std::unique_ptr<Incoming> call, bool has_thread);
     Result<std::string> run_handler(const Incoming& call);
