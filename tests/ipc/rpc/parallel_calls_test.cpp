@@ -382,9 +382,14 @@ TEST_P(ParallelCalls, TheDeadlineIsNamedToTheCallerAndToTheHandler) {
         late.set_value(done);
         return done;
     };
-    const Done done =
-        commit([&] { return in_flight(*owner_, *bank_, 1, body); }, milliseconds(1000));
-    for (const Done& result : {done, late.get_future().get()}) {
+    std::future<Done> of_handler = late.get_future();
+    const auto call_and_outwait = [&] {
+        Done done = in_flight(*owner_, *bank_, 1, body);
+        of_handler.wait();  // Otherwise the owner's own abort may come before its timer.
+        return done;
+    };
+    const Done done = commit(call_and_outwait, milliseconds(1000));
+    for (const Done& result : {done, of_handler.get()}) {
         ASSERT_FALSE(result);
         EXPECT_TRUE(log_test::contains(result.error().message, "deadline"))
             << result.error().message;
