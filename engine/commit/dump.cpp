@@ -149,24 +149,25 @@ void Termination::dump(JsonObject& json) const {
 std::string Transaction::dump() const {
     JsonObject json;
     json.add("tid", text_of(tid_));
-    roles_.dump(json);
-    json.raw("stage", in_quotes(kStages[static_cast<size_t>(participant_.stage())]))
-        .raw("vote", in_quotes(name_of(participant_.vote())))
+    parts_.roles.dump(json);
+    json.raw("stage", in_quotes(kStages[static_cast<size_t>(parts_.participant.stage())]))
+        .raw("vote", in_quotes(name_of(parts_.participant.vote())))
         .raw("outcome", in_quotes(name_of(outcome())))
         .raw("cause", json_of(cause()))
-        .raw("doom", json_of(doom()))
-        .add("expired", uint64_t{expired_})
-        .add("orphaned", uint64_t{orphaned_})
-        .add("cut_off", uint64_t{cut_off_});
-    calls_.dump(json, services_.running_handlers());
-    services_.dump(json);
-    participant_.dump(json);
+        .raw("doom", json_of(parts_.participant.doom()))
+        .add("expired", uint64_t{resolution_.has_expired()})
+        .add("orphaned", uint64_t{resolution_.is_orphaned()})
+        .add("cut_off", uint64_t{parts_.cut_off});
+    parts_.calls.dump(json, parts_.services.running_handlers());
+    parts_.services.dump(json);
+    parts_.participant.dump(json);
     json.raw("reports",
-             json_array(calls_.reports(), [](const Report& one) { return json_of(one); }));
-    coordinator_.dump_phase_one(json);
-    json.raw("ending", in_quotes(name_of(ending_))).add("outcome_lsn", decision_.lsn.value);
-    coordinator_.dump_phase_two(json);
-    termination_.dump(json);
+             json_array(parts_.calls.reports(), [](const Report& one) { return json_of(one); }));
+    parts_.coordinator.dump_phase_one(json);
+    json.raw("ending", in_quotes(name_of(resolution_.ending())))
+        .add("outcome_lsn", resolution_.decision().lsn.value);
+    parts_.coordinator.dump_phase_two(json);
+    resolution_.termination().dump(json);
     return json.text();
 }
 

@@ -26,8 +26,8 @@ template <class A>
 bool Machine::with(Tid tid, Effects& out, const A& act) {
     const auto found = transactions_.find(tid);
     if (found == transactions_.end()) return false;
-    act(found->second, Step{tid, options_, serial_, out});
-    if (!found->second.is_over()) return true;
+    act(found->second, Turn{{tid, options_, serial_, out}, found->second.parts()});
+    if (!found->second.resolution().is_over()) return true;
     const Outcome outcome = found->second.outcome();  // undecided: nothing was left of it here
     const bool may_be_asked = found->second.may_come_again(options_) || !write_offs_.empty();
     if (outcome != Outcome::undecided && may_be_asked)
@@ -35,8 +35,8 @@ bool Machine::with(Tid tid, Effects& out, const A& act) {
     if (outcome == Outcome::committed && may_be_asked &&
         found->second.coordinator().node == options_.self.node)
         decided_.add(tid);
-    if (found->second.has_logged_abort()) undone_.add(tid);
-    noted_ = std::max(noted_, found->second.outcome_record());
+    if (found->second.resolution().has_logged_abort(found->second.parts())) undone_.add(tid);
+    noted_ = std::max(noted_, found->second.parts().participant.lsn());
     out.forgotten(tid);
     spare_.erase(transactions_, found);
     return true;
@@ -63,33 +63,37 @@ void Machine::on(const Begin& event, Effects& out) {
 template <class E>
 void Machine::on(const E& event, Effects& out) {
     static constexpr Overloaded act{
-        [](Transaction& t, const Step& step, const RequestCommit&) { t.request_commit(step); },
-        [](Transaction& t, const Step& step, const RequestAbort& e) {
+        [](Transaction& t, const Turn& step, const RequestCommit&) { t.request_commit(step); },
+        [](Transaction& t, const Turn& step, const RequestAbort& e) {
             t.request_abort(e.by_owner, step);
         },
-        [](Transaction& t, const Step& step, const HandOver& e) { t.hand_over(e.to, step); },
-        [](Transaction& t, const Step& step, const Enter& e) { t.enter(e.service, e.role, step); },
-        [](Transaction& t, const Step& step, const Leave& e) { t.leave(e.service, step); },
-        [](Transaction& t, const Step& step, const MakeCall& e) {
+        [](Transaction& t, const Turn& step, const HandOver& e) { t.hand_over(e.to, step); },
+        [](Transaction& t, const Turn& step, const Enter& e) { t.enter(e.service, e.role, step); },
+        [](Transaction& t, const Turn& step, const Leave& e) { t.leave(e.service, step); },
+        [](Transaction& t, const Turn& step, const MakeCall& e) {
             t.make_call(e.callee, e.can_coordinate, step);
         },
-        [](Transaction& t, const Step& step, const CallReturned& e) {
+        [](Transaction& t, const Turn& step, const CallReturned& e) {
             t.on_call_returned(e.callee, e.number, e.reply ? &*e.reply : nullptr, step);
         },
-        [](Transaction& t, const Step& step, const HandlerLeft& e) {
+        [](Transaction& t, const Turn& step, const HandlerLeft& e) {
             t.on_handler_left(e.tag, e.service, e.early, e.reaches_coordinator, step);
         },
-        [](Transaction& t, const Step& step, const VoteGiven& e) {
+        [](Transaction& t, const Turn& step, const VoteGiven& e) {
             t.on_service_vote(e.service, e.question, e.vote, e.is_overruled, step);
         },
-        [](Transaction& t, const Step& step, const EndDone& e) {
-            t.on_service_notified(e.service, step);
+        [](Transaction& t, const Turn& step, const EndDone& e) {
+            t.resolution().on_service_notified(e.service, step);
         },
-        [](Transaction& t, const Step& step, const Unreached& e) {
-            t.on_unreachable(e.node, step);
+        [](Transaction& t, const Turn& step, const Unreached& e) {
+            t.resolution().on_unreachable(e.node, step);
         },
-        [](Transaction& t, const Step& step, const DeadlinePassed&) { t.on_deadline(step); },
-        [](Transaction& t, const Step& step, const Resolve& e) { t.resolve(e.outcome, step); },
+        [](Transaction& t, const Turn& step, const DeadlinePassed&) {
+            t.resolution().on_deadline(step);
+        },
+        [](Transaction& t, const Turn& step, const Resolve& e) {
+            t.resolution().resolve(e.outcome, step);
+        },
     };
     Tid tid;
     if constexpr (requires { event.tag; })
@@ -97,7 +101,7 @@ void Machine::on(const E& event, Effects& out) {
     else
         tid = event.tid;
     const bool known =
-        with(tid, out, [&](Transaction& t, const Step& step) { act(t, step, event); });
+        with(tid, out, [&](Transaction& t, const Turn& step) { act(t, step, event); });
     constexpr bool is_request = std::is_same_v<E, RequestCommit> ||
                                 std::is_same_v<E, RequestAbort> || std::is_same_v<E, MakeCall> ||
                                 std::is_same_v<E, Enter> || std::is_same_v<E, HandOver> ||
@@ -120,7 +124,7 @@ void Machine::on(const CallArrived& event, Effects& out) {
         spare_.try_emplace(transactions_, tag.tid, tag.tid, tag.coordinator, options_.self);
         out.watch_deadline(tag.tid);
     }
-    with(tag.tid, out, [&](Transaction& t, const Step& step) {
+    with(tag.tid, out, [&](Transaction& t, const Turn& step) {
         t.on_call(tag, event.service, event.role, step);
     });
 }
@@ -138,30 +142,36 @@ void Machine::on(const Received& event, Effects& out) {
     if (const auto* answer = std::get_if<Unanswered>(&event.message))
         if (answer->answer == Answer::detached) return;
     const Overloaded act{
-        [&](Transaction& t, const Step& step, const Prepare& m) { t.on_prepare(from, m, step); },
-        [&](Transaction& t, const Step& step, const Voted& m) { t.on_vote(from, m, step); },
-        [&](Transaction& t, const Step& step, const Commit& m) {
+        [&](Transaction& t, const Turn& step, const Prepare& m) { t.on_prepare(from, m, step); },
+        [&](Transaction& t, const Turn& step, const Voted& m) {
+            t.on_reports(from, m.reports, step);
+        },
+        [&](Transaction& t, const Turn& step, const Commit& m) {
             t.on_commit_request(from, m, step);
         },
-        [&](Transaction& t, const Step& step, const Ended& m) { t.on_outcome(from, m, step); },
-        [&](Transaction& t, const Step& step, const Acknowledged&) { t.on_ack(from, step); },
-        [&](Transaction& t, const Step& step, const Inquiry& m) {
+        [&](Transaction& t, const Turn& step, const Ended& m) {
+            t.resolution().on_outcome(from, m, step);
+        },
+        [&](Transaction& t, const Turn& step, const Acknowledged&) {
+            t.resolution().on_ack(from, step);
+        },
+        [&](Transaction& t, const Turn& step, const Inquiry& m) {
             if (t.is_namesake(m.coordinator, options_))
                 return out.send(from.node, reply_to(from.node, m), {});
-            t.on_inquiry(from, step);
+            t.resolution().on_inquiry(from, step);
         },
-        [&](Transaction& t, const Step& step, const Unanswered& m) {
-            t.on_answer(from, m.answer, step);
+        [&](Transaction& t, const Turn& step, const Unanswered& m) {
+            t.resolution().on_answer(from, m.answer, step);
         },
-        [&](Transaction& t, const Step& step, const Decide& m) {
-            t.on_reminder(from, m.owed, step);
+        [&](Transaction& t, const Turn& step, const Decide& m) {
+            t.resolution().on_reminder(from, m.owed, step);
         },
-        [&](Transaction& t, const Step& step, const HandedOver& m) {
+        [&](Transaction& t, const Turn& step, const HandedOver& m) {
             if (!has_lost(m.coordinator)) t.on_hand_over(m, step);
         },
     };
     const auto to_one = [&](const auto& message) {
-        return with(message.tid, out, [&](Transaction& t, const Step& step) {
+        return with(message.tid, out, [&](Transaction& t, const Turn& step) {
             if (t.may_say(from, event.is_insider, event.message, options_))
                 act(t, step, message);
             else
@@ -219,7 +229,7 @@ void Machine::answer_unknown(const NodeLife& from, const Message& message, Effec
                                       Coordinator(m.owed, Coordinator::Store::decision_register),
                                       options_, noted_);
             out.watch_deadline(m.tid);
-            with(m.tid, out, [](Transaction& t, const Step& step) { t.retry(step); });
+            with(m.tid, out, [](Transaction& t, const Turn& step) { t.resolution().retry(step); });
         },
         [&](const HandedOver& m) {
             // Who coordinates knows it until it has ended.
@@ -232,7 +242,7 @@ void Machine::answer_unknown(const NodeLife& from, const Message& message, Effec
                                 {});
             transactions_.try_emplace(m.tid, m.tid, m.coordinator, options_.self);
             out.watch_deadline(m.tid);
-            with(m.tid, out, [&](Transaction& t, const Step& step) { t.on_hand_over(m, step); });
+            with(m.tid, out, [&](Transaction& t, const Turn& step) { t.on_hand_over(m, step); });
         },
         [](const auto&) {},
     };
@@ -296,19 +306,23 @@ Message Machine::reply_to(NodeId asker, const Inquiry& m) const {
 }
 
 void Machine::on(const PeerLost& event, Effects& out) {
-    with_all(out, [&](Transaction& t, const Step& step) { t.on_peer_lost(event.peer, step); });
+    with_all(out, [&](Transaction& t, const Turn& step) {
+        t.resolution().on_peer_lost(event.peer, step);
+    });
 }
 
 void Machine::on(const PeerFound& event, Effects& out) {
-    with_all(out, [&](Transaction& t, const Step& step) { t.on_peer_found(event.peer, step); });
+    with_all(out, [&](Transaction& t, const Turn& step) {
+        t.resolution().on_peer_found(event.peer, step);
+    });
 }
 
 void Machine::on(const RetryDue& event, Effects& out) {
-    with(event.tid, out, [&](Transaction& t, const Step& step) {
-        const Debts overdue = t.count_retry(options_);
+    with(event.tid, out, [&](Transaction& t, const Turn& step) {
+        const Debts overdue = t.parts().coordinator.count_retry(options_);
         if (write_offs_.add(overdue, options_.self, out))
-            for (const Debt& ack : overdue) t.on_ack(ack.node, step);
-        t.retry(step);
+            for (const Debt& ack : overdue) t.resolution().on_ack(ack.node, step);
+        t.resolution().retry(step);
     });
 }
 
@@ -317,7 +331,7 @@ void Machine::on(const Forget& event, Effects& out) {
     if (found == transactions_.end()) return out.refused(event.tid, Refusal::unknown);
     if (!write_offs_.add(found->second.owed(), options_.self, out))
         return out.refused(event.tid, Refusal::log_full);
-    with(event.tid, out, [](Transaction& t, const Step& step) { t.forget(step); });
+    with(event.tid, out, [](Transaction& t, const Turn& step) { t.resolution().forget(step); });
 }
 
 void Machine::on(const WriteOff& event, Effects& out) {
@@ -328,7 +342,8 @@ void Machine::on(const WriteOff& event, Effects& out) {
     // The last of its lives speaks for the others.
     std::ranges::sort(debts, std::greater{}, [](const Debt& debt) { return debt.node; });
     if (!write_offs_.add(debts, options_.self, out)) return out.refused({}, Refusal::log_full);
-    with_all(out, [&](Transaction& t, const Step& step) { t.write_off(event.node, step); });
+    with_all(out,
+             [&](Transaction& t, const Turn& step) { t.resolution().write_off(event.node, step); });
 }
 
 void Machine::on(const Recovered& event, Effects&) {
@@ -362,7 +377,7 @@ void Machine::on(const Recovered& event, Effects&) {
 }
 
 void Machine::on(const Restarted&, Effects& out) {
-    with_all(out, [&](Transaction& t, const Step& step) { t.retry(step); });
+    with_all(out, [&](Transaction& t, const Turn& step) { t.resolution().retry(step); });
 }
 
 }  // namespace cinnabar::commit

@@ -73,7 +73,7 @@ std::vector<Tid> being_notified(TransactionTable& table, ServiceId service) {
     std::vector<Tid> tids;
     for (const Branch& branch : table.branches()) {
         if (const commit::Transaction* transaction = table.find(branch.tid))
-            for (const ServiceId busy : transaction->busy_services())
+            for (const ServiceId busy : transaction->parts().services.busy())
                 if (busy == service) tids.push_back(branch.tid);
         for (const Participation& part : branch.participations)
             if (branch.is_local() && part.service == service && !part.local.has_ended)

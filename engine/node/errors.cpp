@@ -19,7 +19,8 @@ std::string how_it_ended(const Tid& tid, const TransactionTable& table) {
         cause = transaction->cause();
     else if (table.has_branch(tid) && table.branch(tid).abort_cause)
         cause = table.branch(tid).abort_cause;
-    if (cause.reason == Reason::deadline || (transaction != nullptr && transaction->has_expired()))
+    if (cause.reason == Reason::deadline ||
+        (transaction != nullptr && transaction->resolution().has_expired()))
         return "has passed its deadline: if it needs more time, give it a later one when it begins";
     return cause ? "has ended, aborted: " + cinnabar::text_of(cause) : "has ended, or is about to";
 }

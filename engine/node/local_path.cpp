@@ -227,8 +227,10 @@ void LocalPath::take_vote(commit::VoteGiven vote, Actions& actions) const {
     if (transaction == nullptr) return;
     const Participation& part = to_.table.branch(vote.tid).participation_of(vote.service);
     vote.question = part.request_in_machine(vote.question);
-    if (!transaction->is_asked(vote.service, vote.question)) return;
-    const bool may_defer = vote.vote == Vote::none && transaction->may_wait(vote.service);
+    const commit::Parts& parts = transaction->parts();
+    if (!parts.services.is_asked(vote.service, vote.question)) return;
+    const bool may_defer =
+        vote.vote == Vote::none && parts.participant.may_defer(vote.service, parts.services);
     if (auto alarm = to_.participants.check_vote(vote, part.has_records(), may_defer))
         actions.alarms.push_back(std::move(*alarm));
     stepper_.step(vote, actions);

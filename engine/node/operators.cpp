@@ -135,7 +135,8 @@ Result<void> Manager::remove_service(const std::string& name) {
     {
         std::lock_guard lock(mutex_);
         for (const auto& [tid, transaction] : machine().transactions())
-            if (transaction.outcome() == Outcome::undecided && transaction.has_service(*id))
+            if (transaction.outcome() == Outcome::undecided &&
+                transaction.parts().services.contains(*id))
                 return fail(Errc::undecided, "transaction " + text_of(tid) +
                                                  " is in doubt, and service '" + name +
                                                  "' participates in it: resolve it first");

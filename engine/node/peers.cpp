@@ -43,9 +43,10 @@ Result<Call> Manager::make_call(const Tid& tid, const NodeLife& callee, bool can
 Seniority Manager::seniority(const Tid& tid) {
     std::lock_guard lock(mutex_.of(tid));
     const commit::Transaction* transaction = table_.find(tid);
-    Seniority seniority{.began = {},
-                        .is_distributed = tid.birth != life() ||
-                                          (transaction != nullptr && transaction->has_callees())};
+    Seniority seniority{
+        .began = {},
+        .is_distributed = tid.birth != life() ||
+                          (transaction != nullptr && transaction->parts().calls.has_callees())};
     const uint64_t began_us = table_.branch(tid).began_us;
     if (began_us != 0 && began_us <= kBeganUsMax)
         seniority.began.emplace(static_cast<int64_t>(began_us) * kMicrosecond);
@@ -55,7 +56,7 @@ Seniority Manager::seniority(const Tid& tid) {
 bool Manager::has_called(const Tid& tid, NodeId node) {
     std::lock_guard lock(mutex_.of(tid));
     const commit::Transaction* transaction = table_.find(tid);
-    return transaction != nullptr && transaction->has_called(node);
+    return transaction != nullptr && transaction->parts().calls.has_called(node);
 }
 
 bool Manager::is_undecided(const Tid& tid) {

@@ -196,7 +196,8 @@ Outcome outcome_for_replay(const Tid& tid, ServiceId service, const History& his
     const commit::Transaction* transaction = table.find(tid);
     if (transaction == nullptr) return Outcome::aborted;
     // If the logged vote does not name the participant, its work came later and was never prepared.
-    if (transaction->outcome() == Outcome::undecided && !transaction->has_service(service))
+    if (transaction->outcome() == Outcome::undecided &&
+        !transaction->parts().services.contains(service))
         return Outcome::aborted;
     return transaction->outcome();
 }

@@ -37,7 +37,7 @@ class StatusView {
         const std::vector<NodeId> awaited = awaited_by(transaction);
         if (awaited.empty() ||
             (!transaction.is_prepared() && transaction.coordinator() != table_.options().self))
-            return transaction.is_committing() ? committing : active;
+            return transaction.parts().roles.is_committing() ? committing : active;
         const auto is_connected = [&](NodeId node) { return peers_.is_connected(node); };
         return std::ranges::any_of(awaited, is_connected) ? prepared : in_doubt;
     }
@@ -49,11 +49,11 @@ class StatusView {
             .tid = branch.tid,
             .state = state_of(transaction),
             .outcome = transaction.outcome(),
-            .cause = is_open ? transaction.doom() : transaction.cause(),
+            .cause = is_open ? transaction.parts().participant.doom() : transaction.cause(),
             .owner = transaction.owner().node,
             .coordinator = transaction.coordinator().node,
             .client = branch.client,
-            .is_orphan = is_open && (transaction.is_orphaned() || !branch.since),
+            .is_orphan = is_open && (transaction.resolution().is_orphaned() || !branch.since),
             .since = branch.since,
             .operator_reason = branch.operator_reason};
         const std::vector<commit::Report> reports = transaction.known();  // Its own is the first.
@@ -68,7 +68,7 @@ class StatusView {
         if (awaited.empty() && is_open) awaited = transaction.asked();
         for (const NodeId node : awaited)
             status.awaited.push_back({node, peers_.is_connected(node)});
-        for (const ServiceId id : transaction.busy_services()) {
+        for (const ServiceId id : transaction.parts().services.busy()) {
             const Service* service = participants_.find(id);
             status.busy_services.push_back(service != nullptr ? service->name() : "a handler");
         }

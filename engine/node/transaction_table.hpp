@@ -48,7 +48,7 @@ class TransactionTable {
         if (branch->is_local()) return part.local.is_asked && part.local.vote == Vote::none;
         const commit::Transaction* transaction = find(tid);
         return transaction != nullptr &&
-               transaction->is_asked(service, part.request_in_machine(request));
+               transaction->parts().services.is_asked(service, part.request_in_machine(request));
     }
 
     std::vector<std::reference_wrapper<Branch>> branches() {
