@@ -46,9 +46,9 @@ Result<std::shared_ptr<Work>> NodeForGrpc::enter_standing(const TaggedCall& call
 }
 
 void NodeForGrpc::leave(const commit::CallTag& call, const std::string& method,
-                        node::Manager::Services called) {
-    tags_.manager().leave(call, method.empty() ? EarlyVote::off : tags_.early_vote(call, method),
-                          called);
+                        node::Services called) {
+    tags_.manager().remote().leave(
+        call, method.empty() ? EarlyVote::off : tags_.early_vote(call, method), called);
 }
 
 Result<std::string> NodeForGrpc::obey(const std::string& caller, const Identity& other,

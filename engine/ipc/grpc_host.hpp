@@ -27,7 +27,7 @@ class NodeForGrpc final : public GrpcHost {
                                                          bool takes_turns) override;
     Result<std::shared_ptr<Work>> enter_standing(const TaggedCall& call) override;
     void leave(const commit::CallTag& call, const std::string& method,
-               node::Manager::Services called) override;
+               node::Services called) override;
     std::optional<std::string> encode_reply(const Tid& tid,
                                             const commit::ReplyTag& reply) override {
         ProtoWriter tag;

@@ -38,7 +38,7 @@ class GrpcHost {
     virtual Result<std::shared_ptr<Work>> enter_standing(const TaggedCall& call) = 0;
     // Without a method, the node does not vote on the reply.
     virtual void leave(const commit::CallTag& call, const std::string& method,
-                       node::Manager::Services called) = 0;
+                       node::Services called) = 0;
     virtual std::optional<std::string> encode_reply(const Tid& tid,
                                                     const commit::ReplyTag& reply) = 0;
     // `caller` is the address that the order has come from.

@@ -6,7 +6,6 @@
 #include "base/blocking.hpp"
 #include "base/check.hpp"
 #include "base/completion.hpp"
-#include "base/crash_place.hpp"
 #include "node/errors.hpp"
 #include "node/recovery.hpp"
 
@@ -23,16 +22,6 @@ commit::Options protocol_options(const Manager::Setup& setup) {
             .can_coordinate = setup.surroundings.can_coordinate && setup.life.node.has_log(),
             .decision_register = setup.surroundings.decision_register,
             .restored = is_writable ? setup.pool->restored() : 0};
-}
-
-// Withdraws the prepare requests that are not delivered yet, and returns a failed vote for each.
-// The thread that should deliver them is blocked in an earlier participant.
-std::vector<commit::VoteGiven> cancel_queued_requests(Branch& branch) {
-    std::vector<commit::VoteGiven> votes;
-    for (Participation& part : branch.participations)
-        if (const uint32_t request = std::exchange(part.queued_request, 0); request != 0)
-            votes.push_back({branch.tid, part.service, request, Vote::none, true});
-    return votes;
 }
 
 // Passes an outcome to the owner's thread.
@@ -74,24 +63,23 @@ Manager::Manager(const NodeOptions& options, Setup setup)
       table_(protocol_options(setup)),
       log_(std::move(setup.pool), mutex_, executor_, reporter_),
       restore_check_(setup.life, table_.options().has_register(), log_, reporter_),
-      timers_(executor_, [this](Time scheduled) { on_timer(scheduled); }),
+      timers_(executor_, [this](Time scheduled) { driver_.on_timer(scheduled); }),
       acks_(executor_, transport_, log_),
       commits_(executor_, log_),
       admission_(setup.life.node, options_.limits.transactions, executor_, reporter_),
       participants_(options_, mutex_, executor_, reporter_, table_, log_, admission_),
       participant_log_(mutex_, table_, log_, participants_),
       checkpoints_(mutex_, table_, log_, participants_),
-      stepper_({table_, log_, outcomes_, acks_, timers_, admission_, participants_, stats_,
-                executor_, std::move(setup.surroundings.on_handed_over)}),
-      local_(stepper_, gates_) {
-    for (std::shared_ptr<Gate>& gate : gates_.all()) gate = std::make_shared<Gate>();
-}
+      driver_({mutex_, table_, log_, outcomes_, acks_, timers_, admission_, participants_, stats_,
+               executor_, transport_, reporter_, std::move(setup.surroundings.on_handed_over)}),
+      remote_(driver_, restore_check_, *tids_),
+      operations_(driver_, remote_.peers()) {}
 
 Result<void> Manager::start() {
     if (auto done = participants_.register_all(); !done) return done;
     for (const ServiceId id : participants_.ids()) participants_.find(id)->manager_ = this;
     if (!log_.has_pool()) {
-        open_gates();
+        driver_.open_gates(*this);
         return {};
     }
 
@@ -131,16 +119,12 @@ Result<void> Manager::start() {
         },
         log_.log(), options_.log.low_space_segments == 0);
     // The protocol asks for the outcomes that it lacks, and resends the unacknowledged ones.
-    open_gates();
+    driver_.open_gates(*this);
     Actions actions;
     std::lock_guard lock(mutex_);
-    step(commit::Restarted{}, actions);
-    run_elsewhere(std::move(actions));
+    driver_.step(commit::Restarted{}, actions);
+    driver_.run_elsewhere(std::move(actions));
     return {};
-}
-
-void Manager::open_gates() {
-    for (const auto& gate : gates_.all()) gate->open(*this);
 }
 
 Manager::~Manager() {
@@ -151,13 +135,13 @@ Manager::~Manager() {
                 reporter_.alarm("service '" + service->name() +
                                 "' could not flush at the close: " + flushed.error().message);
     space_->set(nullptr);
-    for (const auto& gate : gates_.all()) gate->close();
+    driver_.close_gates();
     threads_.reset();  // This runs the tasks that are due, while all parts still exist.
     std::vector<Tid> unreported;
     for (const Branch& branch : table_.branches())
         if (branch.is_async && branch.on_end) unreported.push_back(branch.tid);
     for (const Tid& tid : unreported)
-        report_to_owner({tid, {Outcome::undecided, {Reason::unknown, life().node}}});
+        driver_.report_to_owner({tid, {Outcome::undecided, {Reason::unknown, life().node}}});
     for (const Branch& branch : table_.branches()) {
         const Tid& tid = branch.tid;
         const bool every_transaction_is_destroyed_before_its_node =
@@ -177,143 +161,6 @@ Manager::~Manager() {
 
 std::unique_ptr<Node> Manager::face(std::unique_ptr<Manager> manager) {
     return std::unique_ptr<Node>(new Node(std::move(manager)));
-}
-
-// --- Events and deferred actions ----------------------------------------------------------------
-
-Stepper::Answer Manager::step(const commit::Event& event, Actions& actions) {
-    if (const Tid* tid = subject_of(event)) local_.promote(*tid);
-    return stepper_.step(event, actions);
-}
-
-void Manager::submit(const commit::Event& event, Services called) {
-    Actions actions;
-    if (const Tid* tid = subject_of(event)) {
-        std::lock_guard lock(mutex_.of(*tid));
-        step(event, actions);
-    } else {
-        std::lock_guard lock(mutex_);
-        step(event, actions);
-    }
-    run(std::move(actions), called);
-}
-
-// The owner learns of an abort at once, but of a commit only after all participants have.
-void Manager::run(Actions&& actions, Services called) {
-    if (called == Services::elsewhere && actions.calls_participants())
-        return run_elsewhere(std::move(actions));
-    run_rounds(actions, false);
-}
-
-bool Manager::run_rounds(Actions& actions, bool stops_at_disk) {
-    Actions::Finishes commits;
-    Actions spare;
-    for (Actions *now = &actions, *next = &spare; !now->empty(); std::swap(now, next)) {
-        if (stops_at_disk && commits.empty() && log_.would_wait_for(now->after)) {
-            if (now != &actions) actions = std::move(*now);
-            return false;
-        }
-        run_round(*now, *next, commits);
-        now->clear();
-    }
-    for (const Actions::Finish& finish : commits) report_to_owner(finish);
-    return true;
-}
-
-// This serves callers that may hold locks of participants, and callers that must not block.
-void Manager::run_elsewhere(Actions&& actions) {
-    if (actions.empty()) return;
-    executor_.run_soon([this, actions = std::move(actions)]() mutable { run(std::move(actions)); });
-}
-
-// Adds the actions that follow from the participants' answers to `next`.
-void Manager::run_round(const Actions& actions, Actions& next, Actions::Finishes& commits) {
-    for (const std::string& text : actions.alarms) reporter_.alarm(text);
-    if (actions.release_log) log_.release_if_due();
-    // After a failed force, it is unknown what is durable. No outcome is reported then, and the
-    // participants keep their state until the log is opened again.
-    bool is_durable = true;
-    if (actions.after.value != 0) {
-        crash_place("force");
-        is_durable = log_.force(actions.after).has_value();
-        crash_place("forced");
-    }
-    for (Actions::Finish finish : actions.finishes) {
-        if (!is_durable) finish.end = {Outcome::undecided, {Reason::log_failed, life().node}};
-        if (finish.end.outcome == Outcome::committed)
-            commits.push_back(finish);
-        else
-            report_to_owner(finish);
-    }
-    if (!is_durable) return;
-    for (const Actions::Send& send : actions.sends)
-        transport_.send(send.to, send.message, send.key);
-    for (const Actions::Reply& reply : actions.replies) transport_.reply(reply.call, reply.tag);
-    acks_.send_durable();
-    for (const Actions::Notify& notification : actions.notifications) {
-        participants_.notify(notification);
-        std::lock_guard lock(mutex_.of(notification.tid));
-        step(commit::EndDone{notification.tid, notification.service}, next);
-    }
-    for (const Actions::Prepare& request : actions.prepares) prepare(request, next);
-}
-
-void Manager::prepare(const Actions::Prepare& request, Actions& next) {
-    {
-        // While an earlier participant voted, the deadline may have passed or a call may have come.
-        std::lock_guard lock(mutex_.of(request.tid));
-        Branch* const branch = table_.find_branch(request.tid);
-        if (branch == nullptr) return;
-        Participation& part = branch->participation_of(request.service);
-        if (part.queued_request != request.request) return;
-        part.queued_request = 0;
-        if (part.enlistments > 0) {
-            // The participant has enlisted again. The protocol repeats the request afterwards.
-            step(commit::VoteGiven{request.tid, request.service, request.request, Vote::none},
-                 next);
-            return;
-        }
-    }
-    const auto vote = participants_.ask(request, gates_.of(request.tid));
-    if (!vote) return;  // The vote arrives later, in answer().
-    std::lock_guard lock(mutex_.of(request.tid));
-    local_.take_vote(*vote, next);
-}
-
-void Manager::report_to_owner(const Actions::Finish& finish) {
-    std::unique_lock lock(mutex_.of(finish.tid));
-    if (finish.end.outcome != Outcome::undecided)
-        outcomes_.of(finish.tid).remember(finish.tid, finish.end.outcome);
-    Branch* const branch = table_.find_branch(finish.tid);
-    if (branch == nullptr) return;  // The owner was given `undecided` at the deadline, and left.
-    End end = finish.end;
-    end.cost = branch->cost;
-    branch->end = end;
-    if (!branch->on_end) return;  // The owner has not called finish() yet.
-    const std::function<void(const End&)> on_end = std::move(branch->on_end);
-    table_.release_owner(*branch);
-    lock.unlock();
-    on_end(end);
-}
-
-// Each transaction that calls participants gets a task of its own, because a blocked participant
-// may be the reason for the timeout. Plain messages, of which a restart causes many, share a task.
-void Manager::on_timer(Time scheduled) {
-    std::lock_guard lock(mutex_);
-    Actions messages;
-    for (const commit::Event& event : timers_.take_due(scheduled, table_)) {
-        Actions actions;
-        step(event, actions);
-        if (const auto* passed = std::get_if<commit::DeadlinePassed>(&event))
-            if (Branch* branch = table_.find_branch(passed->tid))
-                for (const commit::VoteGiven& vote : cancel_queued_requests(*branch))
-                    step(vote, actions);
-        if (actions.has_only_messages())
-            messages.merge_messages(std::move(actions));
-        else
-            run_elsewhere(std::move(actions));
-    }
-    run_elsewhere(std::move(messages));
 }
 
 // --- The owner ----------------------------------------------------------------------------------
@@ -339,7 +186,7 @@ Branch& Manager::begin(std::optional<std::chrono::milliseconds> deadline, uint64
 std::optional<End> Manager::finish_locally(Branch& branch, bool commit, ShardLock& lock,
                                            std::unique_ptr<Error>* abort_reason) {
     branch.abort_reason = abort_reason;
-    const std::optional<End> end = local_.finish(branch, commit, lock);
+    const std::optional<End> end = driver_.local().finish(branch, commit, lock);
     if (!end) return {};
     table_.release_owner(branch);
     lock.unlock();
@@ -354,8 +201,8 @@ Result<void> Manager::finish_in_machine(Branch& branch, bool commit, ShardLock& 
     if (const auto resumed = std::move(branch.resumed))
         actions = std::move(*resumed);
     else
-        refusal = commit ? step(commit::RequestCommit{tid}, actions).refusal
-                         : step(commit::RequestAbort{tid}, actions).refusal;
+        refusal = commit ? driver_.step(commit::RequestCommit{tid}, actions).refusal
+                         : driver_.step(commit::RequestAbort{tid}, actions).refusal;
     if (refusal == commit::Refusal::calls_open) {
         branch.abort_reason = nullptr;
         branch.is_async = false;
@@ -373,7 +220,7 @@ Result<void> Manager::finish_in_machine(Branch& branch, bool commit, ShardLock& 
     else
         branch.on_end = std::exchange(then, nullptr);
     lock.unlock();
-    must_not_wait ? run_elsewhere(std::move(actions)) : run(std::move(actions));
+    must_not_wait ? driver_.run_elsewhere(std::move(actions)) : driver_.run(std::move(actions));
     if (end) then(*end);
     return {};
 }
@@ -407,7 +254,7 @@ Result<void> Manager::commit_async(Branch& branch, std::function<void(const End&
     std::unique_lock lock(mutex_.of(branch.tid));
     branch.abort_reason = abort_reason;
     branch.is_async = true;
-    if (!local_.reach_outcome(branch, true, lock)) {
+    if (!driver_.local().reach_outcome(branch, true, lock)) {
         auto requested = finish_in_machine(branch, true, lock, std::move(report));
         if (!requested) commits_.leave();
         return requested;
@@ -427,7 +274,7 @@ Result<void> Manager::commit_async(Branch& branch, std::function<void(const End&
 
 void Manager::complete_async(Branch& branch, ShardLock& lock,
                              std::function<void(const End&)> then) {
-    const std::optional<End> end = local_.complete(branch, lock);
+    const std::optional<End> end = driver_.local().complete(branch, lock);
     if (!end) {
         // The machine has the request already, so it cannot refuse it.
         const bool is_requested =
@@ -449,17 +296,17 @@ Result<void> Manager::hand_over(Branch& branch, const NodeLife& to) {
         std::lock_guard lock(mutex_.of(branch.tid));
         // The new owner needs the key, even if no call has drawn it yet.
         if (branch.key == 0 && branch.tid.birth == life()) branch.key = transport_.draw_key();
-        if (const auto refusal = step(commit::HandOver{branch.tid, to}, actions).refusal)
+        if (const auto refusal = driver_.step(commit::HandOver{branch.tid, to}, actions).refusal)
             return fail(error_of(branch.tid, *refusal, table_));
         table_.release_owner(branch);
     }
-    run(std::move(actions));
+    driver_.run(std::move(actions));
     return {};
 }
 
 Result<Outcome> Manager::outcome(const Tid& tid) {
     std::lock_guard lock(mutex_.of(tid));
-    local_.promote(tid);
+    driver_.local().promote(tid);
     OutcomeCache::InProtocol protocol{.has_committed = machine().has_committed(tid)};
     if (const commit::Transaction* transaction = table_.find(tid))
         protocol.current = transaction->outcome();
@@ -473,11 +320,12 @@ Result<Outcome> Manager::outcome(const Tid& tid) {
 Result<Work> Manager::enter(const Service& service, const Tid& tid) {
     std::lock_guard lock(mutex_.of(tid));
     if (Branch* branch = table_.find_branch(tid);
-        branch != nullptr && local_.enter(*branch, service.id_, service.role_))
+        branch != nullptr && driver_.local().enter(*branch, service.id_, service.role_))
         return Work(*this, *branch, service.id_);
     Actions actions;
-    const auto refusal = step(commit::Enter{tid, service.id_, service.role_}, actions).refusal;
-    run_elsewhere(std::move(actions));
+    const auto refusal =
+        driver_.step(commit::Enter{tid, service.id_, service.role_}, actions).refusal;
+    driver_.run_elsewhere(std::move(actions));
     if (refusal) return fail(error_of(tid, *refusal, table_));
     Branch& branch = table_.branch(tid);
     branch.participation_of(service.id_).begin_enlistment(log_);
@@ -494,24 +342,24 @@ void Manager::leave(const Work& work) {
     part.relocation_bytes += work.bytes_;
     if (branch.is_local()) return;
     Actions actions;
-    step(commit::Leave{work.tid_, work.service_}, actions);
-    run_elsewhere(std::move(actions));
+    driver_.step(commit::Leave{work.tid_, work.service_}, actions);
+    driver_.run_elsewhere(std::move(actions));
 }
 
 void Manager::doom(const Tid& tid) {
     Actions actions;
     std::lock_guard lock(mutex_.of(tid));
-    step(commit::RequestAbort{tid, false}, actions);
-    run_elsewhere(std::move(actions));
+    driver_.step(commit::RequestAbort{tid, false}, actions);
+    driver_.run_elsewhere(std::move(actions));
 }
 
 void Manager::answer(const commit::VoteGiven& vote) {
     Actions actions;
     {
         std::lock_guard lock(mutex_.of(vote.tid));
-        local_.take_vote(vote, actions);
+        driver_.local().take_vote(vote, actions);
     }
-    run(std::move(actions));
+    driver_.run(std::move(actions));
 }
 
 // The log gets the same two records as for a local commit by the protocol. If the second one is

@@ -1,15 +1,8 @@
 // The transaction manager of a node. It drives the commit protocol with a log, a transport and the
 // node's participants.
 //
-// The thread that brings an event takes the mutex of the transaction's shard (shards.hpp) and steps
-// the state machine. That mutex also orders the transaction's log records with its decisions. The
-// step leaves deferred actions, which the same thread runs without the mutex: it forces the log,
-// sends messages, calls participants, and feeds their answers back as events. A participant that
-// blocks therefore delays only its own transaction. Timers, sessions and operators concern many
-// transactions, and take the whole mutex.
-//
-// A transaction enters the state machine only when it needs it. Until then it is on the local path
-// (local_path.hpp).
+// A transaction enters the state machine (driver.hpp) only when it needs it. Until then it is on
+// the local path (local_path.hpp). The manager itself serves owners and participants.
 //
 // The manager owns the mutex and the parts. Each part's header says what the part owns and which of
 // its methods need the mutex. No part refers to the manager. opening.hpp creates a manager.
@@ -32,19 +25,18 @@
 #include "node/admission.hpp"
 #include "node/checkpoints.hpp"
 #include "node/commit_queue.hpp"
-#include "node/gate.hpp"
-#include "node/local_path.hpp"
+#include "node/driver.hpp"
 #include "node/node_log.hpp"
 #include "node/node_stats.hpp"
+#include "node/operations.hpp"
 #include "node/outcome_cache.hpp"
 #include "node/participant_log.hpp"
 #include "node/participants.hpp"
-#include "node/peer_table.hpp"
 #include "node/records.hpp"
+#include "node/remote.hpp"
 #include "node/reporter.hpp"
 #include "node/restore_check.hpp"
 #include "node/space_reclaimer.hpp"
-#include "node/stepper.hpp"
 #include "node/tid_allocator.hpp"
 #include "node/timer_queue.hpp"
 #include "node/transaction_table.hpp"
@@ -69,15 +61,6 @@ struct Surroundings {
     std::optional<uint32_t> last_life = {};
     // If false, other nodes coordinate this node's transactions even if it has a log.
     bool can_coordinate = true;
-};
-
-// What a transport carries with a call to another node.
-struct Call {
-    commit::CallTag tag;
-    std::chrono::milliseconds time_left{0};  // Until the transaction's deadline.
-    uint64_t key = 0;
-    uint64_t began_us = 0;       // See Branch::began_us.
-    bool is_owned_here = false;  // This is for the caller, and is not carried.
 };
 
 class Manager {
@@ -139,67 +122,6 @@ class Manager {
     void explain_abort(const Tid& tid, Error reason);
     // Implements Service::append_committed.
     Result<Lsn> append_committed(ServiceId service, Bytes record, uint16_t kind);
-    // Implements Work::seniority (peers.cpp).
-    Seniority seniority(const Tid& tid);
-
-    // --- For the transport (peers.cpp) ---
-
-    // Where participants are called. A thread that must not block chooses `elsewhere`.
-    enum class Services : uint8_t { in_this_thread, elsewhere };
-    // Registers an outgoing call. Errors: ended, not_found, aborted (a node has restarted).
-    Result<Call> make_call(const Tid& tid, const NodeLife& callee, bool can_coordinate);
-    bool has_called(const Tid& tid, NodeId node);
-    bool is_undecided(const Tid& tid);
-    // Returns the time until the transaction's deadline, or 0 if it has ended here.
-    std::chrono::milliseconds time_left(const Tid& tid);
-    // `reply` is empty if the call failed and it is unknown how far it got.
-    void call_returned(const commit::CallTag& call, std::optional<commit::ReplyTag> reply,
-                       Services called = Services::in_this_thread);
-    // Registers an incoming call. Its handler must not run if this fails. Errors: as make_call;
-    // over_limit, unavailable (the node drains), permission (the call has the wrong key).
-    Result<void> admit(const Call& call);
-    // The handler of an admitted call has returned. Transport::reply says when the reply may leave.
-    void leave(const commit::CallTag& call, EarlyVote early,
-               Services called = Services::in_this_thread);
-    // The same, but the caller runs the actions.
-    Actions end_call(const commit::CallTag& call, EarlyVote early);
-    // `proof` is the value of Transport::proof_of that came with the message.
-    void receive(const NodeLife& from, const commit::Message& message,
-                 Services called = Services::in_this_thread, uint64_t proof = 0);
-    // The same in two halves. The first does not block. The caller passes its result to the second,
-    // in any thread that holds no mutex.
-    Actions accept(const NodeLife& from, const commit::Message& message, uint64_t proof);
-    void run(Actions&& actions, Services called = Services::in_this_thread);
-    // As run(). With `stops_at_disk`, it returns false where it would wait for a disk, and leaves
-    // the rest in `actions`. The caller can then force Actions::after for many at once.
-    bool run_rounds(Actions& actions, bool stops_at_disk);
-    // There was no session to send the message in. Participants are called elsewhere.
-    void undelivered(NodeId to, const commit::Message& message);
-    // Errors: as PeerTable::connect. The transport must then end the session.
-    Result<void> peer_found(const NodeLife& peer);
-    void peer_lost(const NodeLife& peer);
-    // Operators see this, and may decide in the place of a register that is not reachable.
-    void set_register_reachable(bool is_reachable);
-    struct Links {
-        NodeLife coordinator;
-        commit::Edges callees;
-    };
-    // Returns empty values for a transaction that has ended here.
-    Links links_of(const Tid& tid);
-    // Enlists in the client's standing transaction, which lasts as long as its session. The session
-    // must not end during this call.
-    Result<Work> enter_standing(NodeId client);
-
-    // --- For operators, as documented in Node (status.cpp, operators.cpp) ---
-
-    // A change that goes to a decision register is sent, but is not yet durable at return.
-    std::vector<TransactionStatus> transactions();
-    NodeCounters counters();
-    Result<void> drain(std::chrono::milliseconds time);
-    Result<void> resolve(const Tid& tid, Outcome outcome, const std::string& reason = {});
-    Result<void> forget(const Tid& tid);
-    Result<void> write_off(NodeId node);
-    Result<void> remove_service(const std::string& name);
 
     // --- Properties ---
 
@@ -210,6 +132,12 @@ class Manager {
     bool is_forked() const { return alive_word().load(std::memory_order_relaxed) != process_; }
     // Use the machine only while no other thread uses the node.
     const ShardedMachine& machine() const { return table_.machine(); }
+
+    // --- Parts that step the machine ---
+
+    Driver& driver() { return driver_; }
+    Remote& remote() { return remote_; }
+    Operations& operations() { return operations_; }
 
     // --- Parts, for work that does not step the machine ---
 
@@ -226,14 +154,6 @@ class Manager {
     SpaceReclaimer& space() { return *space_; }
 
   private:
-    // The caller must not hold the mutex.
-    void submit(const commit::Event& event, Services called = Services::in_this_thread);
-    void run_round(const Actions& actions, Actions& next, Actions::Finishes& commits);
-    void prepare(const Actions::Prepare& request, Actions& next);
-    void report_to_owner(const Actions::Finish& finish);
-    void open_gates();
-    void on_timer(Time scheduled);
-    Result<void> decide(const Tid& tid, const commit::Event& decision, const std::string& reason);
     // These two release the lock, which is that of the transaction's shard.
     Result<void> finish_in_machine(Branch& branch, bool commit, ShardLock& lock,
                                    std::function<void(const End&)> then);
@@ -241,13 +161,6 @@ class Manager {
     // Returns the outcome, without the lock, if the transaction ends on the local path.
     std::optional<End> finish_locally(Branch& branch, bool commit, ShardLock& lock,
                                       std::unique_ptr<Error>* abort_reason);
-    // Promotes the event's transaction if it is local, and steps the machine. The caller holds the
-    // mutex that the event needs.
-    Stepper::Answer step(const commit::Event& event, Actions& actions);
-    // The caller holds the mutex of the transaction's shard.
-    std::optional<commit::Ended> recall_outcome(const commit::Inquiry& inquiry);
-    // The caller may hold the mutex.
-    void run_elsewhere(Actions&& actions);
 
     const NodeOptions options_;
     const uint32_t process_ = begin_life();
@@ -257,7 +170,6 @@ class Manager {
     const Time opened_ = executor_.now();
     const std::chrono::system_clock::time_point opened_on_calendar_ =
         std::chrono::system_clock::now();
-    Sharded<std::shared_ptr<Gate>> gates_;
     const std::shared_ptr<SpaceReclaimer> space_;
 
     NodeMutex mutex_;
@@ -266,7 +178,6 @@ class Manager {
     Reporter reporter_;
     const std::shared_ptr<TidAllocator> tids_;
     Sharded<NodeStats> stats_;
-    PeerTable peers_;
     Sharded<OutcomeCache> outcomes_;
     TransactionTable table_;
     NodeLog log_;
@@ -278,8 +189,9 @@ class Manager {
     Participants participants_;
     ParticipantLog participant_log_;
     Checkpoints checkpoints_;
-    Stepper stepper_;
-    LocalPath local_;
+    Driver driver_;
+    Remote remote_;
+    Operations operations_;
 };
 
 }  // namespace cinnabar::node

@@ -62,7 +62,7 @@ void Work::doom() {
     if (!manager_->is_forked()) manager_->doom(tid_);
 }
 Seniority Work::seniority() const {
-    return manager_->is_forked() ? Seniority{} : manager_->seniority(tid_);
+    return manager_->is_forked() ? Seniority{} : manager_->remote().seniority(tid_);
 }
 bool Work::is_surely_active() const {
     return !manager_->is_forked() && branch_->local.stage == node::LocalState::Stage::working;
@@ -303,27 +303,27 @@ Result<void> Node::on_end(const Tid& tid, ServiceClass when, std::string what,
 }
 std::vector<TransactionStatus> Node::transactions() {
     if (manager_->is_forked()) return {};
-    return manager_->transactions();
+    return manager_->operations().transactions();
 }
 NodeCounters Node::counters() {
     if (manager_->is_forked()) return {};
-    return manager_->counters();
+    return manager_->operations().counters();
 }
 Result<void> Node::drain(std::chrono::milliseconds time) {
     if (manager_->is_forked()) return fail(forked());
-    return manager_->drain(time);
+    return manager_->operations().drain(time);
 }
 Result<void> Node::resolve(const Tid& tid, Outcome outcome, const std::string& reason) {
     if (manager_->is_forked()) return fail(forked());
-    return manager_->resolve(tid, outcome, reason);
+    return manager_->operations().resolve(tid, outcome, reason);
 }
 Result<void> Node::forget(const Tid& tid) {
     if (manager_->is_forked()) return fail(forked());
-    return manager_->forget(tid);
+    return manager_->operations().forget(tid);
 }
 Result<void> Node::write_off(NodeId node) {
     if (manager_->is_forked()) return fail(forked());
-    return manager_->write_off(node);
+    return manager_->operations().write_off(node);
 }
 Result<Outcome> Node::outcome(const Tid& tid) {
     if (manager_->is_forked()) return fail(forked());
@@ -331,7 +331,7 @@ Result<Outcome> Node::outcome(const Tid& tid) {
 }
 Result<void> Node::remove_service(const std::string& name) {
     if (manager_->is_forked()) return fail(forked());
-    return manager_->remove_service(name);
+    return manager_->operations().remove_service(name);
 }
 NodeLife Node::life() const {
     return manager_->life();

@@ -4,137 +4,139 @@
 #include <utility>
 
 #include "node/errors.hpp"
-#include "node/manager.hpp"
+#include "node/operations.hpp"
 
 namespace cinnabar::node {
 
-Result<void> Manager::drain(std::chrono::milliseconds time) {
+Result<void> Operations::drain(std::chrono::milliseconds time) {
     constexpr std::chrono::milliseconds kPollInterval{5};
-    admission_.start_draining();
-    transport_.drains();
-    for (const Time began = executor_.now();; std::this_thread::sleep_for(kPollInterval)) {
-        std::lock_guard lock(mutex_);
-        local_.promote_all();
+    to_.admission.start_draining();
+    to_.transport.drains();
+    for (const Time began = to_.executor.now();; std::this_thread::sleep_for(kPollInterval)) {
+        std::lock_guard lock(to_.mutex);
+        driver_.local().promote_all();
         size_t left = 0;
-        for (const auto& [tid, transaction] : machine().transactions())
+        for (const auto& [tid, transaction] : to_.table.machine().transactions())
             left += !transaction.is_mismatch();
-        for (const Tid& tid : peers_.standing_transactions()) left -= table_.find(tid) != nullptr;
+        for (const Tid& tid : peers_.standing_transactions())
+            left -= to_.table.find(tid) != nullptr;
         if (left == 0) break;
-        if (std::chrono::duration_cast<std::chrono::milliseconds>(executor_.now() - began) >= time)
-            return fail(Errc::timed_out, "node " + text_of(life().node) +
+        if (std::chrono::duration_cast<std::chrono::milliseconds>(to_.executor.now() - began) >=
+            time)
+            return fail(Errc::timed_out, "node " + text_of(to_.self().node) +
                                              " is draining and still has transactions: " +
                                              std::to_string(left) + "; list them to see why");
     }
-    acks_.flush();
-    transport_.has_drained();
+    to_.acks.flush();
+    to_.transport.has_drained();
     return {};
 }
 
 // Applies an operator's decision about one transaction and makes it durable. The decision is
 // rejected while a node that the transaction waits for is reachable.
-Result<void> Manager::decide(const Tid& tid, const commit::Event& decision,
-                             const std::string& reason) {
+Result<void> Operations::decide(const Tid& tid, const commit::Event& decision,
+                                const std::string& reason) {
     Actions actions;
     {
-        std::lock_guard lock(mutex_);
-        local_.promote(tid);
-        const commit::Transaction* transaction = table_.find(tid);
+        std::lock_guard lock(to_.mutex);
+        driver_.local().promote(tid);
+        const commit::Transaction* transaction = to_.table.find(tid);
         // At the coordinator, or before the vote, the decision is the real outcome.
         const bool is_heuristic = std::holds_alternative<commit::Resolve>(decision) &&
                                   transaction != nullptr && transaction->is_prepared() &&
-                                  transaction->coordinator() != life();
+                                  transaction->coordinator() != to_.self();
         if (transaction != nullptr)
-            for (const NodeId node : transaction->awaited(table_.options().decision_register))
+            for (const NodeId node : transaction->awaited(to_.table.options().decision_register))
                 if (peers_.is_connected(node))
                     return fail(Errc::undecided, "transaction " + text_of(tid) +
                                                      " waits for node " + text_of(node) +
                                                      ", which is reachable: wait for its answer");
         // A standing transaction ends only with its session.
-        const auto refusal = transaction != nullptr && table_.branch(tid).is_standing
+        const auto refusal = transaction != nullptr && to_.table.branch(tid).is_standing
                                  ? commit::Refusal::ending
-                                 : step(decision, actions).refusal;
+                                 : driver_.step(decision, actions).refusal;
         if (refusal == commit::Refusal::ending)
             return fail(Errc::ended,
                         "transaction " + text_of(tid) +
                             " is not waiting for such a decision here: nothing was changed");
-        if (refusal) return fail(error_of(tid, *refusal, table_));
-        if (is_heuristic) outcomes_.of(tid).remember_heuristic(tid);
+        if (refusal) return fail(error_of(tid, *refusal, to_.table));
+        if (is_heuristic) to_.outcomes.of(tid).remember_heuristic(tid);
         if (!reason.empty()) {
-            log_.append_reason(tid, reason);
-            actions.release_log |= log_.is_release_due(tid);
-            if (Branch* branch = table_.find_branch(tid)) branch->operator_reason = reason;
+            to_.log.append_reason(tid, reason);
+            actions.release_log |= to_.log.is_release_due(tid);
+            if (Branch* branch = to_.table.find_branch(tid)) branch->operator_reason = reason;
         }
     }
-    run(std::move(actions));
-    return log_.make_durable();
+    driver_.run(std::move(actions));
+    return to_.log.make_durable();
 }
 
-Result<void> Manager::resolve(const Tid& tid, Outcome outcome, const std::string& reason) {
+Result<void> Operations::resolve(const Tid& tid, Outcome outcome, const std::string& reason) {
     if (outcome == Outcome::undecided || reason.size() > kNameBytesMax)
         return fail(Errc::invalid_argument,
                     "the decision must be commit or abort, with a reason of at most 1024 bytes");
     if (auto done = decide(tid, commit::Resolve{tid, outcome}, reason); !done) return done;
     bool has_inherited_resources = false;
     {
-        std::lock_guard lock(mutex_);
-        const commit::Transaction* transaction = table_.find(tid);
+        std::lock_guard lock(to_.mutex);
+        const commit::Transaction* transaction = to_.table.find(tid);
         if (transaction != nullptr && transaction->is_resolved())
             has_inherited_resources =
-                std::exchange(table_.branch(tid).has_inherited_resources, false);
+                std::exchange(to_.table.branch(tid).has_inherited_resources, false);
     }
     // The participants have finished, although the protocol keeps asking for the real outcome.
-    if (has_inherited_resources) participants_.notify(participants_.reclaim_inherited(tid));
-    reporter_.notice("an operator has " + std::string(name_of(outcome)) + " transaction " +
-                     text_of(tid) + ": " + reason);
+    if (has_inherited_resources) to_.participants.notify(to_.participants.reclaim_inherited(tid));
+    to_.reporter.notice("an operator has " + std::string(name_of(outcome)) + " transaction " +
+                        text_of(tid) + ": " + reason);
     return {};
 }
 
-Result<void> Manager::forget(const Tid& tid) {
+Result<void> Operations::forget(const Tid& tid) {
     if (auto done = decide(tid, commit::Forget{tid}, {}); !done) return done;
-    reporter_.notice("an operator has forgotten transaction " + text_of(tid) +
-                     (table_.options().decision_register.value != 0
-                          ? "; from now on etcd reports it as aborted to a node in doubt"
-                          : ""));
+    to_.reporter.notice("an operator has forgotten transaction " + text_of(tid) +
+                        (to_.table.options().decision_register.value != 0
+                             ? "; from now on etcd reports it as aborted to a node in doubt"
+                             : ""));
     return {};
 }
 
-Result<void> Manager::write_off(NodeId node) {
-    if (node == life().node)
+Result<void> Operations::write_off(NodeId node) {
+    if (node == to_.self().node)
         return fail(Errc::invalid_argument,
                     "node " + text_of(node) + " is this node; it cannot forget itself");
     Actions actions;
     bool is_full = false;
     {
-        std::lock_guard lock(mutex_);
+        std::lock_guard lock(to_.mutex);
         if (peers_.is_connected(node))
             return fail(Errc::invalid_argument,
                         "node " + text_of(node) + " is reachable and will acknowledge by itself");
-        is_full = step(commit::WriteOff{node}, actions).refusal.has_value();
+        is_full = driver_.step(commit::WriteOff{node}, actions).refusal.has_value();
     }
-    run(std::move(actions));
+    driver_.run(std::move(actions));
     if (is_full)
         return fail(Errc::full, "the log has no space for the records that forget node " +
                                     text_of(node) + ": free some space and try again");
-    transport_.give_up(node);
-    reporter_.notice("an operator has forgotten dead node " + text_of(node));
-    if (table_.options().decision_register.value != 0)
-        reporter_.alarm(
+    to_.transport.give_up(node);
+    to_.reporter.notice("an operator has forgotten dead node " + text_of(node));
+    if (to_.table.options().decision_register.value != 0)
+        to_.reporter.alarm(
             "etcd no longer has the commits that node " + text_of(node) +
             " has not acknowledged, and would report them as aborted: if that node "
             "returns, resolve its transactions with cinnabar txn --pool before it starts");
-    return log_.make_durable();
+    return to_.log.make_durable();
 }
 
-Result<void> Manager::remove_service(const std::string& name) {
-    const auto id = log_.has_pool() ? log_.pool().find_participant(name) : std::nullopt;
+Result<void> Operations::remove_service(const std::string& name) {
+    const auto id = to_.log.has_pool() ? to_.log.pool().find_participant(name) : std::nullopt;
     if (!id)
         return fail(Errc::not_found, "no service named '" + name + "' has records in this pool");
-    if (participants_.find(*id) != nullptr)
+    if (to_.participants.find(*id) != nullptr)
         return fail(Errc::invalid_argument,
                     "service '" + name + "' is part of this node: open the node without it first");
     {
-        std::lock_guard lock(mutex_);
-        for (const auto& [tid, transaction] : machine().transactions())
+        std::lock_guard lock(to_.mutex);
+        for (const auto& [tid, transaction] : to_.table.machine().transactions())
             if (transaction.outcome() == Outcome::undecided &&
                 transaction.parts().services.contains(*id))
                 return fail(Errc::undecided, "transaction " + text_of(tid) +
@@ -143,11 +145,11 @@ Result<void> Manager::remove_service(const std::string& name) {
     }
     // Another participant may get this id. The outcomes must be durable first, or a crash would
     // make that participant part of the old transactions.
-    if (auto done = log_.make_durable(); !done) return done;
-    if (auto done = log_.pool().log().remove_service(*id); !done) return done;
-    if (auto done = StateStream(log_.pool().log(), *id).remove(); !done) return done;
-    reporter_.notice("an operator has removed service '" + name + "'");
-    return log_.release();
+    if (auto done = to_.log.make_durable(); !done) return done;
+    if (auto done = to_.log.pool().log().remove_service(*id); !done) return done;
+    if (auto done = StateStream(to_.log.pool().log(), *id).remove(); !done) return done;
+    to_.reporter.notice("an operator has removed service '" + name + "'");
+    return to_.log.release();
 }
 
 }  // namespace cinnabar::node

@@ -4,7 +4,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "node/manager.hpp"
+#include "node/operations.hpp"
 
 namespace cinnabar {
 
@@ -92,13 +92,13 @@ class StatusView {
 
 }  // namespace
 
-std::vector<TransactionStatus> Manager::transactions() {
-    auto resources = participants_.resources().list();
-    const StatusView view(table_, peers_, participants_);
+std::vector<TransactionStatus> Operations::transactions() {
+    auto resources = to_.participants.resources().list();
+    const StatusView view(to_.table, peers_, to_.participants);
     std::vector<TransactionStatus> all;
-    std::lock_guard lock(mutex_);
-    local_.promote_all();
-    for (const auto& [tid, transaction] : machine().transactions()) {
+    std::lock_guard lock(to_.mutex);
+    driver_.local().promote_all();
+    for (const auto& [tid, transaction] : to_.table.machine().transactions()) {
         all.push_back(view.status_of(transaction));
         if (auto held = resources.extract(tid)) all.back().breadcrumbs = std::move(held.mapped());
     }
@@ -112,26 +112,26 @@ std::vector<TransactionStatus> Manager::transactions() {
     return all;
 }
 
-NodeCounters Manager::counters() {
+NodeCounters Operations::counters() {
     NodeCounters counters;
-    participants_.resources().count(counters);
+    to_.participants.resources().count(counters);
     for (const std::string_view state : kStateNames) counters.transactions.emplace(state, 0);
-    const StatusView view(table_, peers_, participants_);
-    std::lock_guard lock(mutex_);
-    local_.promote_all();
-    const Time now = executor_.now();
+    const StatusView view(to_.table, peers_, to_.participants);
+    std::lock_guard lock(to_.mutex);
+    driver_.local().promote_all();
+    const Time now = to_.executor.now();
     Time oldest = now;
-    for (const auto& [tid, transaction] : machine().transactions()) {
+    for (const auto& [tid, transaction] : to_.table.machine().transactions()) {
         const TransactionState state = view.state_of(transaction);
         ++counters.transactions[std::string(name_of(state))];
         if (state == TransactionState::in_doubt)
-            oldest = std::min(oldest, table_.branch(tid).since.value_or(opened_));
+            oldest = std::min(oldest, to_.table.branch(tid).since.value_or(opened_));
     }
     counters.oldest_in_doubt = std::chrono::duration_cast<std::chrono::milliseconds>(now - oldest);
     counters.peers = peers_.connected_count();
-    counters.alarms = reporter_.alarms();
-    admission_.report(counters);
-    for (const NodeStats& stats : stats_.all()) stats.report(counters);
+    counters.alarms = to_.reporter.alarms();
+    to_.admission.report(counters);
+    for (const NodeStats& stats : to_.stats.all()) stats.report(counters);
     return counters;
 }
 

@@ -25,8 +25,9 @@ namespace cinnabar::node {
 
 class Stepper {
   public:
-    // Where the effects go.
+    // The parts of the node, to which the effects go.
     struct Targets {
+        NodeMutex& mutex;
         TransactionTable& table;
         NodeLog& log;
         Sharded<OutcomeCache>& outcomes;
@@ -36,7 +37,11 @@ class Stepper {
         Participants& participants;
         Sharded<NodeStats>& stats;
         Executor& executor;
+        Transport& transport;
+        Reporter& reporter;
         std::function<void(Branch&)> on_handed_over;  // See Surroundings.
+
+        const NodeLife& self() const { return table.options().self; }
     };
     // What the machine answers within the step.
     struct Answer {

@@ -72,15 +72,16 @@ class Fuzz : public node_test::NodeTest {
     void hear_call(node::Manager& manager, Accounts& accounts, Babbler& babbler) {
         const auto call = ipc::decode_call(babbler.say<reflected::Call>());
         // No session speaks for this node itself.
-        if (!call || call->call.tag.caller.node == NodeId{1} || !manager.admit(call->call)) return;
+        if (!call || call->call.tag.caller.node == NodeId{1} || !manager.remote().admit(call->call))
+            return;
         ++calls_;
         const Tid& tid = call->call.tag.tid;
         (void)accounts.add(tid, 1, 1);
-        if (const auto made = manager.make_call(tid, {{2}, 1}, true)) {
+        if (const auto made = manager.remote().make_call(tid, {{2}, 1}, true)) {
             const auto reply = ipc::decode_reply(babbler.say<reflected::Reply>());
-            manager.call_returned(made->tag, reply ? reply->tag : commit::ReplyTag{});
+            manager.remote().call_returned(made->tag, reply ? reply->tag : commit::ReplyTag{});
         }
-        manager.leave(call->call.tag, static_cast<EarlyVote>(babbler.below(3)));
+        manager.remote().leave(call->call.tag, static_cast<EarlyVote>(babbler.below(3)));
     }
     void hear_message(node::Manager& manager, Babbler& babbler) {
         uint64_t proof = 0;
@@ -91,7 +92,7 @@ class Fuzz : public node_test::NodeTest {
         ipc::encode(*message, proof, again);
         EXPECT_EQ(commit::describe(ipc::decode_message(again.view(), proof).value()),
                   commit::describe(*message));
-        manager.receive({{2 + babbler.below(2)}, 1}, *message);
+        manager.remote().receive({{2 + babbler.below(2)}, 1}, *message);
     }
 
     uint64_t calls_ = 0, messages_ = 0, refused_ = 0;
@@ -108,7 +109,7 @@ TEST_P(Fuzz, ANodeHearsAnythingAndOpensAgain) {
         auto manager = must(node::open_manager(path_, node_options({&accounts})));
         for (int i = 0; i < 2000; ++i)
             i % 4 == 0 ? hear_call(*manager, accounts, babbler) : hear_message(*manager, babbler);
-        manager->transactions();
+        manager->operations().transactions();
         manager.reset();
         const auto opened = Node::open(path_, node_options({&again}));
         ASSERT_TRUE(opened) << seed << ": " << opened.error().message;

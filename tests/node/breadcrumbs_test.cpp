@@ -114,12 +114,12 @@ TEST_P(Crumbs, EveryKindGoesWithItsClientWhenTheHandlerHasLeft) {
     const auto node = node::Manager::face(std::move(opened));
     const NodeLife client{{2}, 1};
     const node::Call call{{{client, 1}, client, node->life(), 1, client}, std::chrono::hours(1)};
-    must(manager.admit(call));
+    must(manager.remote().admit(call));
     const OneOfEach each({*node, call.tag.tid}, folder_);
-    manager.peer_lost(client);
+    manager.remote().peer_lost(client);
     EXPECT_EQ(node->transactions().at(0).busy_services, std::vector<std::string>{"a handler"});
     EXPECT_EQ(each.there(), "11111111");
-    manager.leave(call.tag, EarlyVote::off);
+    manager.remote().leave(call.tag, EarlyVote::off);
     EXPECT_EQ(each.there(), "00000000");
 }
 
@@ -165,7 +165,7 @@ TEST_P(Crumbs, InDoubtTheyStayUntilTheOutcomeComes) {
     Doubtful node(path_, options());
     EXPECT_TRUE(fs::exists(file));
     const Tid tid{Doubtful::kCoordinator, 1};
-    node.manager->receive(tid.birth, commit::Ended{tid, Outcome::committed, {}});
+    node.manager->remote().receive(tid.birth, commit::Ended{tid, Outcome::committed, {}});
     EXPECT_FALSE(fs::exists(file));
 }
 
@@ -181,8 +181,9 @@ TEST_P(Crumbs, TheyWaitForAServiceThatIsLeftOut) {
 
 TEST_P(Crumbs, InDoubtTheyGoWithAnOperatorsDecision) {
     const fs::path file = leave_file_in_doubt();
-    must(
-        Doubtful(path_, options()).manager->resolve({Doubtful::kCoordinator, 1}, Outcome::aborted));
+    must(Doubtful(path_, options())
+             .manager->operations()
+             .resolve({Doubtful::kCoordinator, 1}, Outcome::aborted));
     EXPECT_FALSE(fs::exists(file));
 }
 

@@ -74,9 +74,9 @@ struct Doubtful {
         const Tid tid{kCoordinator, sequence};
         const node::Call call{{tid, kCoordinator, manager->life(), number, kCoordinator},
                               std::chrono::hours(1)};
-        must(manager->admit(call));
+        must(manager->remote().admit(call));
         handler(tid);
-        manager->leave(call.tag, early);
+        manager->remote().leave(call.tag, early);
         return tid;
     }
 
@@ -84,11 +84,11 @@ struct Doubtful {
     Tid commit_there() {
         node::Branch& branch = manager->begin({});
         const Tid tid = branch.tid;
-        const node::Call call = must(manager->make_call(tid, kCoordinator, true));
+        const node::Call call = must(manager->remote().make_call(tid, kCoordinator, true));
         commit::Report vote{.node = kCoordinator, .serial = 1, .vote = Vote::recoverable};
         vote.heard = {{manager->life(), {}}};
         vote.heard.front().calls.insert(1);
-        manager->call_returned(call.tag, ReplyTag{.reports = {vote}});
+        manager->remote().call_returned(call.tag, ReplyTag{.reports = {vote}});
         EXPECT_EQ(must(manager->finish(branch, true)).outcome, Outcome::committed);
         return tid;
     }

@@ -121,11 +121,11 @@ class Owing : public FullLog {
     static void commit_with_two(Doubtful& node) {
         node::Branch& branch = node.manager->begin({});
         for (const NodeLife other : {NodeLife{{2}, 1}, NodeLife{{3}, 1}}) {
-            const node::Call call = must(node.manager->make_call(branch.tid, other, true));
+            const node::Call call = must(node.manager->remote().make_call(branch.tid, other, true));
             commit::Report vote{.node = other, .serial = 1, .vote = Vote::recoverable};
             vote.heard = {{node.manager->life(), {}}};
             vote.heard.front().calls.insert(1);
-            node.manager->call_returned(call.tag, ReplyTag{.reports = {vote}});
+            node.manager->remote().call_returned(call.tag, ReplyTag{.reports = {vote}});
         }
         EXPECT_EQ(must(node.manager->finish(branch, true)).outcome, Outcome::committed);
     }
@@ -137,12 +137,12 @@ TEST_P(Owing, APoolOpensWhateverWasDecidedInItsFullLog) {
     for (uint64_t i = 1; i <= 3000; ++i) node.vote(i);
     fill(node);
     for (uint64_t i = 1; i <= 3000; ++i)
-        must(node.manager->resolve({Doubtful::kCoordinator, i}, Outcome::committed));
+        must(node.manager->operations().resolve({Doubtful::kCoordinator, i}, Outcome::committed));
     const auto killed = as_killed();
     node.manager.reset();
     Doubtful again(killed, options());
     EXPECT_EQ(again.accounts.balance(1), 3000);
-    must(again.manager->write_off({2}));
+    must(again.manager->operations().write_off({2}));
     must(again.accounts.write_checkpoint());
     EXPECT_TRUE(commit(again, 8));
 }
@@ -155,7 +155,7 @@ TEST_P(Owing, ADebtThatComesBackKeepsNoLog) {
         must(left_.write_checkpoint());
         node.commit_there();
         fill(node);
-        must(node.manager->write_off({2}));
+        must(node.manager->operations().write_off({2}));
         must(node.accounts.write_checkpoint());
     }
     Accounts left("left");
@@ -193,14 +193,14 @@ TEST_P(Owing, AnOperatorWritesOffWhoKeepsTheLog) {
             for (int i = 0; i < owed; ++i) commit_with_two(node);
             fill(node);
             must(node.accounts.write_checkpoint());
-            must(node.manager->write_off({2}));
-            must(node.manager->write_off({3}));
+            must(node.manager->operations().write_off({2}));
+            must(node.manager->operations().write_off({3}));
             must(node.accounts.write_checkpoint());
             EXPECT_TRUE(commit(node, 8)) << owed;
         }
         Doubtful again(path, options());
-        must(again.manager->write_off({3}));
-        must(again.manager->write_off({2}));
+        must(again.manager->operations().write_off({3}));
+        must(again.manager->operations().write_off({2}));
         must(again.accounts.write_checkpoint());
         EXPECT_TRUE(commit(again, 8)) << owed;
     }
@@ -218,12 +218,13 @@ TEST_P(Owing, DecisionsOfOperatorsKeepNoFullLog) {
             }));
         for (int i = 0; i < 60; ++i) EXPECT_TRUE(commit(node, 15'000));
         must(node.accounts.write_checkpoint());
-        for (const Tid& tid : tids) must(node.manager->resolve(tid, Outcome::aborted));
+        for (const Tid& tid : tids) must(node.manager->operations().resolve(tid, Outcome::aborted));
         fill(node);
         for (int i = 0; i < 5; ++i) (void)node.accounts.write_checkpoint();
         for (const Tid& tid : tids)
-            if (is_back) node.manager->receive(tid.birth, commit::Ended{tid, Outcome::aborted, {}});
-        if (!is_back) must(node.manager->write_off({2}));
+            if (is_back)
+                node.manager->remote().receive(tid.birth, commit::Ended{tid, Outcome::aborted, {}});
+        if (!is_back) must(node.manager->operations().write_off({2}));
         EXPECT_TRUE(node.manager->machine().transactions().empty());
         must(node.accounts.write_checkpoint());
         EXPECT_TRUE(commit(node, 8));

@@ -99,8 +99,8 @@ class Scenario {
         trace.push_back(text_of(tid_) + " " + std::string(name_of(heard.outcome)) + " " +
                         text_of(heard.cause) + " " + std::to_string(heard.cost.forces()));
         EXPECT_EQ(must(manager_->outcome(tid_)), heard.outcome);
-        EXPECT_TRUE(manager_->transactions().empty());
-        const NodeCounters counters = manager_->counters();
+        EXPECT_TRUE(manager_->operations().transactions().empty());
+        const NodeCounters counters = manager_->operations().counters();
         for (const uint64_t count : {counters.committed, counters.aborted, counters.forces})
             trace.push_back(std::to_string(count));
     }
@@ -113,7 +113,7 @@ class Scenario {
 
   private:
     bool one_in(uint64_t cases) { return random_() % cases == 0; }
-    void promote() { (void)manager_->transactions(); }
+    void promote() { (void)manager_->operations().transactions(); }
     std::string next_record(Actor& actor) {
         std::string record = std::to_string(++records_) + ",";
         actor.pending[tid_] += record;

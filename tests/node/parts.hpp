@@ -110,8 +110,8 @@ struct Parts {
     Participants participants{options, mutex, executor, reporter, table, log, admission};
     ParticipantLog participant_log{mutex, table, log, participants};
     Checkpoints checkpoints{mutex, table, log, participants};
-    Stepper stepper{
-        {table, log, outcomes, acks, timers, admission, participants, stats, executor, nullptr}};
+    Stepper stepper{{mutex, table, log, outcomes, acks, timers, admission, participants, stats,
+                     executor, transport, reporter, nullptr}};
 };
 
 inline commit::Prepared prepared(const Tid& tid, const std::vector<ServiceId>& services = {}) {

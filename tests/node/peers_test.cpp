@@ -81,18 +81,18 @@ class Site {
     // Adds to an account there, for a transaction of this node.
     bool call(Site& there, const Tid& tid, int32_t amount) {
         const NodeLife callee = there.manager->life();
-        const auto call = manager->make_call(tid, callee, callee.node.has_log());
+        const auto call = manager->remote().make_call(tid, callee, callee.node.has_log());
         if (!call) return false;
         there.post([&there, call = *call, amount] {
-            if (!there.manager->admit(call)) return there.wire_.reply(call.tag, {});
+            if (!there.manager->remote().admit(call)) return there.wire_.reply(call.tag, {});
             must(there.accounts.add(call.tag.tid, 1, amount));
-            there.manager->leave(call.tag, EarlyVote::leaf);
+            there.manager->remote().leave(call.tag, EarlyVote::leaf);
         });
         std::unique_lock lock(mutex_);
         replied_.wait(lock, [&] { return replies_.contains(call->tag.number); });
         const ReplyTag reply = replies_.extract(call->tag.number).mapped();
         lock.unlock();
-        manager->call_returned(call->tag, reply);
+        manager->remote().call_returned(call->tag, reply);
         return true;
     }
     void take_reply(const CallTag& call, const ReplyTag& tag) {
@@ -143,7 +143,8 @@ class Site {
 
 void Wire::send(NodeId to, const commit::Message& message, uint64_t) {
     sites.with(to, [&](Site& there) {
-        there.post([&there, from = self, message] { there.manager->receive(from, message); });
+        there.post(
+            [&there, from = self, message] { there.manager->remote().receive(from, message); });
     });
 }
 void Wire::reply(const CallTag& call, const ReplyTag& tag) {
@@ -228,12 +229,13 @@ class Heir : public testing::Test {
   protected:
     node::Branch& take_over(const Tid& tid, milliseconds time_left) {
         branch_ = nullptr;
-        manager->receive(kThere, commit::HandedOver{tid, kThere, kHere, {kThere}, {}, time_left});
+        manager->remote().receive(kThere,
+                                  commit::HandedOver{tid, kThere, kHere, {kThere}, {}, time_left});
         while (branch_ == nullptr) std::this_thread::sleep_for(milliseconds(1));
         return *branch_;
     }
     void abort(const Tid& tid) {
-        manager->receive(kThere, commit::Ended{tid, Outcome::aborted, {}});
+        manager->remote().receive(kThere, commit::Ended{tid, Outcome::aborted, {}});
     }
     node::Call call_of(const Tid& tid) const {
         return {{tid, kThere, kHere, 1, kThere}, milliseconds(10'000)};
@@ -265,15 +267,15 @@ TEST_F(Heir, ALateCallFindsWhatItsOwnerStillHolds) {
     for (uint64_t i = 0; i <= commit::Options{}.ended_max; ++i) {
         const Tid other{kThere, 2 + i};
         const node::Call call = call_of(other);
-        must(manager->admit(call));
+        must(manager->remote().admit(call));
         abort(other);
-        manager->leave(call.tag, EarlyVote::off);
+        manager->remote().leave(call.tag, EarlyVote::off);
     }
     const node::Call late = call_of(tid);
-    must(manager->admit(late));
+    must(manager->remote().admit(late));
     EXPECT_EQ(must(manager->finish(branch, true)).outcome, Outcome::aborted);
     abort(tid);
-    manager->leave(late.tag, EarlyVote::off);
+    manager->remote().leave(late.tag, EarlyVote::off);
     EXPECT_TRUE(manager->machine().transactions().empty());
 }
 
@@ -304,7 +306,7 @@ TEST_P(Peers, ManyTransactionsInDoubt) {
         if (life == 2) must(node.accounts.write_checkpoint());
         if (life == 3)
             for (uint64_t i = 1; i <= many; ++i)
-                node.manager->receive(
+                node.manager->remote().receive(
                     Doubtful::kCoordinator,
                     commit::Ended{{Doubtful::kCoordinator, i}, Outcome::committed, {}});
         EXPECT_EQ(node.accounts.balance(1), life == 3 ? many : 0);
@@ -318,8 +320,10 @@ TEST_P(Peers, NoCallBeginsAnewWhatHasItsOutcomeInTheLog) {
     for (int life = 1; life <= 2; ++life) {
         Doubtful node(path, options());
         for (uint64_t i = 1; life == 1 && i <= 5000; ++i)
-            node.manager->receive(there, commit::Ended{node.vote(i), Outcome::committed, {}});
-        EXPECT_EQ(code_of(node.manager->admit({{{there, 1}, there, node.manager->life(), 2, {}}})),
+            node.manager->remote().receive(there,
+                                           commit::Ended{node.vote(i), Outcome::committed, {}});
+        EXPECT_EQ(code_of(node.manager->remote().admit(
+                      {{{there, 1}, there, node.manager->life(), 2, {}}})),
                   Errc::ended);
     }
 }
@@ -334,7 +338,8 @@ TEST_P(Peers, NoCallBeginsAnewWhatLeftRecordsWithoutAnOutcome) {
                    [&](const Tid& tid) { must(node.accounts.add(tid, 1, 5)); });
     }
     Doubtful node(path, options());
-    const auto admitted = node.manager->admit({{{there, 1}, there, node.manager->life(), 1, {}}});
+    const auto admitted =
+        node.manager->remote().admit({{{there, 1}, there, node.manager->life(), 1, {}}});
     ASSERT_EQ(code_of(admitted), Errc::ended);
     EXPECT_TRUE(contains(admitted.error().message, "two nodes have the same id"));
 }
@@ -381,7 +386,7 @@ TEST_P(Peers, ALostNodesTransactionsEndBesideEachOther) {
                     ++ended;
                 }));
         });
-    node.manager->peer_lost(Doubtful::kCoordinator);
+    node.manager->remote().peer_lost(Doubtful::kCoordinator);
     while (ended < 2) std::this_thread::sleep_for(milliseconds(1));
 }
 
@@ -400,7 +405,7 @@ TEST_P(Peers, WhatWasRefusedIsNotInDoubt) {
         }
         Accounts idle("idle");
         Doubtful node(path, options(), {&idle});
-        node.manager->receive(
+        node.manager->remote().receive(
             Doubtful::kCoordinator,
             commit::Ended{{Doubtful::kCoordinator, sequence}, Outcome::aborted, {}});
         EXPECT_EQ(node.accounts.undone, refuses ? 0 : 2);
@@ -416,15 +421,15 @@ TEST_P(Peers, AnOwnerWhoHearsNothingAsksLater) {
     for (const Outcome truth : {Outcome::committed, Outcome::aborted}) {
         node::Branch& branch = manager->begin(milliseconds(500));
         const Tid tid = branch.tid;
-        const node::Call call = must(manager->make_call(tid, there, true));
-        manager->call_returned(call.tag, ReplyTag{});
+        const node::Call call = must(manager->remote().make_call(tid, there, true));
+        manager->remote().call_returned(call.tag, ReplyTag{});
         const End end = must(manager->finish(branch, true));
         EXPECT_EQ(end.outcome, Outcome::undecided);
         const Error error = node::error_of(tid, end, here.node, manager->participants());
         EXPECT_EQ(error.code, Errc::undecided);
         EXPECT_TRUE(contains(error.message, "did not answer in time")) << error.message;
         EXPECT_EQ(must(manager->outcome(tid)), Outcome::undecided);
-        manager->receive(there, commit::Ended{tid, truth, {}});
+        manager->remote().receive(there, commit::Ended{tid, truth, {}});
         EXPECT_EQ(must(manager->outcome(tid)), truth);
     }
     EXPECT_EQ(code_of(manager->outcome({here, 3})), Errc::not_found);
@@ -444,7 +449,8 @@ TEST_P(Peers, WorkThatNoVoteCoversIsGoneAfterARestart) {
     Accounts later("later");
     Doubtful node(path, options(), {&later});
     EXPECT_EQ(later.replayed, 1u);
-    node.manager->receive(Doubtful::kCoordinator, commit::Ended{tid, Outcome::aborted, {}});
+    node.manager->remote().receive(Doubtful::kCoordinator,
+                                   commit::Ended{tid, Outcome::aborted, {}});
     EXPECT_TRUE(node.manager->machine().transactions().empty());
     must(later.write_checkpoint());
 }
@@ -459,10 +465,10 @@ TEST_P(Peers, T18_NobodyWaitsForANodeThatIsWrittenOff) {
     for (const bool is_written_off : {false, true}) {
         Doubtful node(path, options());
         EXPECT_EQ(node.manager->machine().transactions().size(), is_written_off ? 0u : 1u);
-        must(node.manager->peer_found(Doubtful::kCoordinator));
-        EXPECT_EQ(code_of(node.manager->write_off({2})), Errc::invalid_argument);
-        node.manager->peer_lost(Doubtful::kCoordinator);
-        must(node.manager->write_off({2}));
+        must(node.manager->remote().peer_found(Doubtful::kCoordinator));
+        EXPECT_EQ(code_of(node.manager->operations().write_off({2})), Errc::invalid_argument);
+        node.manager->remote().peer_lost(Doubtful::kCoordinator);
+        must(node.manager->operations().write_off({2}));
         EXPECT_TRUE(node.manager->machine().transactions().empty());
     }
 }
@@ -473,16 +479,16 @@ TEST_P(Peers, NobodyWaitsForATransactionThatIsForgotten) {
         Doubtful node(path, options());
         node::Manager& manager = *node.manager;
         const Tid kept = node.commit_there(), forgotten = node.commit_there();
-        must(manager.peer_found(Doubtful::kCoordinator));
-        EXPECT_EQ(code_of(manager.forget(forgotten)), Errc::undecided);
-        manager.peer_lost(Doubtful::kCoordinator);
-        must(manager.forget(forgotten));
-        EXPECT_EQ(code_of(manager.forget(forgotten)), Errc::not_found);
+        must(manager.remote().peer_found(Doubtful::kCoordinator));
+        EXPECT_EQ(code_of(manager.operations().forget(forgotten)), Errc::undecided);
+        manager.remote().peer_lost(Doubtful::kCoordinator);
+        must(manager.operations().forget(forgotten));
+        EXPECT_EQ(code_of(manager.operations().forget(forgotten)), Errc::not_found);
         EXPECT_NE(manager.machine().transactions().count(kept), 0u);
         const Tid doubtful = node.vote(1);
-        EXPECT_EQ(code_of(manager.forget(doubtful)), Errc::undecided);
-        must(manager.resolve(doubtful, Outcome::committed));
-        must(manager.forget(doubtful));
+        EXPECT_EQ(code_of(manager.operations().forget(doubtful)), Errc::undecided);
+        must(manager.operations().resolve(doubtful, Outcome::committed));
+        must(manager.operations().forget(doubtful));
         EXPECT_TRUE(contains(node.alarms, "nobody knows any more whether that was right"));
     }
     Doubtful node(path, options());
@@ -501,12 +507,14 @@ TEST_P(Peers, T18_NobodyWaitsForAServiceThatIsGone) {
             must(later.add(it, 1, 5));
             must(node.accounts.add(it, 1, 5));
         });
-        EXPECT_EQ(code_of(node.manager->remove_service("later")), Errc::invalid_argument);
+        EXPECT_EQ(code_of(node.manager->operations().remove_service("later")),
+                  Errc::invalid_argument);
     }
     {
         Doubtful node(path, options());
-        EXPECT_EQ(code_of(node.manager->remove_service("later")), Errc::undecided);
-        node.manager->receive(Doubtful::kCoordinator, commit::Ended{tid, Outcome::committed, {}});
+        EXPECT_EQ(code_of(node.manager->operations().remove_service("later")), Errc::undecided);
+        node.manager->remote().receive(Doubtful::kCoordinator,
+                                       commit::Ended{tid, Outcome::committed, {}});
         EXPECT_TRUE(node.manager->machine().transactions().empty());
         EXPECT_EQ(node.accounts.balance(1), 5);
     }
@@ -531,12 +539,12 @@ TEST_P(Peers, AServiceThatIsGoneStandsByItsVote) {
         must(Log::open(path, options())), {.id = {1}},
         {.transport = &deaf, .on_handed_over = [&](node::Branch& branch) { owned = &branch; }}));
     constexpr NodeLife other = Doubtful::kCoordinator;
-    manager->receive(
+    manager->remote().receive(
         other, commit::HandedOver{tid, other, manager->life(), {other}, {}, milliseconds(10'000)});
     while (owned == nullptr) std::this_thread::sleep_for(milliseconds(1));
     std::atomic<Outcome> outcome = Outcome::undecided;
     must(manager->finish(*owned, true, [&](const End& end) { outcome = end.outcome; }));
-    manager->receive(other, commit::Ended{tid, Outcome::committed, {}});
+    manager->remote().receive(other, commit::Ended{tid, Outcome::committed, {}});
     EXPECT_EQ(outcome, Outcome::committed);
 }
 
@@ -561,7 +569,7 @@ TEST_P(Peers, OneInDoubtKeepsNoFullLog) {
             return written;
         };
         const int all = fill();
-        if (decides) must(node.manager->resolve(tid, Outcome::committed));
+        if (decides) must(node.manager->operations().resolve(tid, Outcome::committed));
         int more = 0;
         for (int round = 0; round < 6; ++round) {
             must(node.accounts.write_checkpoint());
@@ -571,14 +579,15 @@ TEST_P(Peers, OneInDoubtKeepsNoFullLog) {
         }
         EXPECT_GT(more, 2 * all);
         must(node.accounts.write_checkpoint());
-        node.manager->receive(Doubtful::kCoordinator, commit::Ended{tid, Outcome::committed, {}});
+        node.manager->remote().receive(Doubtful::kCoordinator,
+                                       commit::Ended{tid, Outcome::committed, {}});
         EXPECT_EQ(node.accounts.balance(1), 1);
     }
 }
 
 TEST_P(Peers, ANodeDoesNotWriteItselfOff) {
     Doubtful node(make_pool(1), options());
-    EXPECT_EQ(code_of(node.manager->write_off({1})), Errc::invalid_argument);
+    EXPECT_EQ(code_of(node.manager->operations().write_off({1})), Errc::invalid_argument);
 }
 
 // Its records keep the log, and its number is free when it is removed.
@@ -604,10 +613,10 @@ TEST_P(Peers, AServiceThatIsRemovedLeavesNothing) {
         }
         must(node.accounts.write_checkpoint());
         EXPECT_FALSE(fill());
-        must(node.manager->remove_service("later"));
+        must(node.manager->operations().remove_service("later"));
         EXPECT_TRUE(fill());
-        EXPECT_EQ(code_of(node.manager->remove_service("later")), Errc::not_found);
-        EXPECT_EQ(code_of(node.manager->remove_service("node 1")), Errc::not_found);
+        EXPECT_EQ(code_of(node.manager->operations().remove_service("later")), Errc::not_found);
+        EXPECT_EQ(code_of(node.manager->operations().remove_service("node 1")), Errc::not_found);
     }
     Accounts next("next");
     Doubtful node(path, options(), {&next});
@@ -631,15 +640,16 @@ TEST_P(Peers, AFullLogTakesCheckpointsWhileSomebodyIsOwedAnOutcome) {
 TEST_P(Peers, AnOperatorDecidesWhileNobodyElseCan) {
     Doubtful node(make_pool(1), options());
     node::Manager& manager = *node.manager;
-    EXPECT_EQ(code_of(manager.resolve({Doubtful::kCoordinator, 1}, Outcome::committed)),
-              Errc::not_found);
-    must(manager.peer_found(Doubtful::kCoordinator));
+    EXPECT_EQ(
+        code_of(manager.operations().resolve({Doubtful::kCoordinator, 1}, Outcome::committed)),
+        Errc::not_found);
+    must(manager.remote().peer_found(Doubtful::kCoordinator));
     const Tid tid = node.vote(1, 5);
-    EXPECT_EQ(code_of(manager.resolve(tid, Outcome::committed)), Errc::undecided);
-    manager.peer_lost(Doubtful::kCoordinator);
-    must(manager.resolve(tid, Outcome::committed));
+    EXPECT_EQ(code_of(manager.operations().resolve(tid, Outcome::committed)), Errc::undecided);
+    manager.remote().peer_lost(Doubtful::kCoordinator);
+    must(manager.operations().resolve(tid, Outcome::committed));
     EXPECT_EQ(node.accounts.balance(1), 5);
-    EXPECT_EQ(code_of(manager.resolve(tid, Outcome::aborted)), Errc::ended);
+    EXPECT_EQ(code_of(manager.operations().resolve(tid, Outcome::aborted)), Errc::ended);
 }
 
 }  // namespace

@@ -38,12 +38,12 @@ TEST_P(Restored, T24_ACoordinatorDoesNotSayAborted) {
     for (const bool is_first : {true, false}) {  // it remembers that it was restored
         Doubtful node = open(is_first);
         EXPECT_GE(node.manager->life().incarnation, std::time(nullptr) - 60);
-        node.manager->receive(kOther, commit::Inquiry{tid, tid.birth, true});
+        node.manager->remote().receive(kOther, commit::Inquiry{tid, tid.birth, true});
         EXPECT_EQ(node.deaf.answer, commit::Answer::ask_operator);
         // Of its life since then it knows everything.
         const NodeLife now = node.manager->life();
         node.deaf.answer.reset();
-        node.manager->receive(kOther, commit::Inquiry{{now, 9}, now, true});
+        node.manager->remote().receive(kOther, commit::Inquiry{{now, 9}, now, true});
         EXPECT_EQ(node.deaf.answer, std::nullopt);
     }
 }
@@ -60,7 +60,7 @@ TEST_P(Restored, APoolThatACopyMadeIsRestoredAtItsFirstOpen) {
             Doubtful node = open(false);
             if (opened == 0) first = node.manager->life().incarnation;
             EXPECT_GT(first, tid.birth.incarnation);
-            node.manager->receive(kOther, commit::Inquiry{tid, tid.birth, true});
+            node.manager->remote().receive(kOther, commit::Inquiry{tid, tid.birth, true});
             EXPECT_EQ(node.deaf.answer, commit::Answer::ask_operator);
             EXPECT_EQ(node.alarms, "");
             EXPECT_EQ(node.manager->node_log().pool().restored(), first - 1);
@@ -74,26 +74,27 @@ TEST_P(Restored, T24_AVoterDoesNotBelieveWhoHasForgottenIt) {
     copy();
     {
         Doubtful node = open(false);
-        node.manager->receive(kOther, commit::Ended{tid, Outcome::committed, {}});
+        node.manager->remote().receive(kOther, commit::Ended{tid, Outcome::committed, {}});
         EXPECT_EQ(node.accounts.balance(1), 5);
     }
     restore();
     const commit::Ended presumed{tid, Outcome::aborted, {Reason::unknown, kOther.node}};
     {
         Doubtful node = open(true);
-        must(node.manager->peer_found(kOther));
-        EXPECT_EQ(code_of(node.manager->resolve(tid, Outcome::committed)), Errc::undecided);
-        node.manager->receive(kOther, presumed);
-        node.manager->receive(kOther, presumed);
+        must(node.manager->remote().peer_found(kOther));
+        EXPECT_EQ(code_of(node.manager->operations().resolve(tid, Outcome::committed)),
+                  Errc::undecided);
+        node.manager->remote().receive(kOther, presumed);
+        node.manager->remote().receive(kOther, presumed);
         EXPECT_EQ(node.alarms, "transaction " + text_of(tid) +
                                    ": nobody knows any more how it ended: an operator has to "
                                    "decide\n");
-        must(node.manager->resolve(tid, Outcome::committed));
+        must(node.manager->operations().resolve(tid, Outcome::committed));
         EXPECT_EQ(node.accounts.balance(1), 5);
     }
     Doubtful node = open(false);  // still nobody knows whether the operator was right
     EXPECT_EQ(node.accounts.balance(1), 5);
-    node.manager->receive(kOther, presumed);
+    node.manager->remote().receive(kOther, presumed);
     EXPECT_TRUE(contains(node.alarms, "nobody knows any more whether that was right"));
     EXPECT_TRUE(node.manager->machine().transactions().empty());
 }
@@ -105,7 +106,8 @@ TEST_P(Restored, WhatAVoterCommitsMayBeAPart) {
     restore();
     Doubtful node = open(true);
     for (int i = 0; i < 2; ++i)
-        node.manager->receive(kOther, commit::Ended{tid, Outcome::committed, {}, {{1}, 1}});
+        node.manager->remote().receive(kOther,
+                                       commit::Ended{tid, Outcome::committed, {}, {{1}, 1}});
     EXPECT_EQ(node.accounts.balance(1), 5);
     EXPECT_TRUE(contains(node.alarms, "may not be in the copy")) << node.alarms;
     EXPECT_EQ(std::ranges::count(node.alarms, '\n'), 1);
@@ -118,9 +120,10 @@ TEST_P(Restored, WhatHasCommittedWithoutItIsSaid) {
     const Tid tid = open(false).vote(1);
     restore();
     Doubtful node = open(true);
-    node.manager->receive(kOther, commit::Ended{tid, Outcome::committed, {}, {{1}, 2}});
+    node.manager->remote().receive(kOther, commit::Ended{tid, Outcome::committed, {}, {{1}, 2}});
     EXPECT_TRUE(contains(node.alarms, "may not be in the copy")) << node.alarms;
-    node.manager->receive(kOther, commit::Ended{tid, Outcome::committed, {}, node.manager->life()});
+    node.manager->remote().receive(
+        kOther, commit::Ended{tid, Outcome::committed, {}, node.manager->life()});
     EXPECT_EQ(std::ranges::count(node.alarms, '\n'), 1);
 }
 
@@ -207,12 +210,12 @@ TEST_P(Restored, TheClockMustBeRight) {
 // Nobody said that the other node's pool is a copy.
 TEST_P(Restored, AnEarlierLifeOfANodeIsTurnedAway) {
     Doubtful node = open(false);
-    must(node.manager->peer_found({{2}, 7}));
-    node.manager->peer_lost({{2}, 7});
-    const auto met = node.manager->peer_found({{2}, 6});
+    must(node.manager->remote().peer_found({{2}, 7}));
+    node.manager->remote().peer_lost({{2}, 7});
+    const auto met = node.manager->remote().peer_found({{2}, 6});
     ASSERT_EQ(code_of(met), Errc::invalid_argument);
     EXPECT_TRUE(contains(met.error().message, "open it as restored")) << met.error().message;
-    must(node.manager->peer_found({{2}, 7}));
+    must(node.manager->remote().peer_found({{2}, 7}));
 }
 
 }  // namespace

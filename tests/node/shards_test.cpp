@@ -93,7 +93,7 @@ TEST_P(Shards, ACommitDoesNotWaitForTheLockOfAnotherThreadsTransaction) {
         EXPECT_EQ(other.wait_for(std::chrono::seconds(15)), std::future_status::ready);
     };
     node::Branch& locked = manager->begin({});
-    must(manager->make_call(locked.tid, Doubtful::kCoordinator, true));
+    must(manager->remote().make_call(locked.tid, Doubtful::kCoordinator, true));
     EXPECT_EQ(other.get(), Outcome::committed);
     EXPECT_EQ(must(manager->finish(locked, false)).outcome, Outcome::aborted);
 }
@@ -117,7 +117,8 @@ TEST_P(Shards, ANodeIsWrittenOffInEveryShard) {
         for (uint64_t block = 0; block < kShards; ++block) {
             const Tid unknown{coordinator, block * kTidsPerBlock + 1000};
             node.deaf.answer.reset();
-            node.manager->receive(kDead, commit::Inquiry{unknown, coordinator, true, kDead});
+            node.manager->remote().receive(kDead,
+                                           commit::Inquiry{unknown, coordinator, true, kDead});
             EXPECT_EQ(node.deaf.answer, commit::Answer::ask_operator) << block;
         }
     };
@@ -127,9 +128,9 @@ TEST_P(Shards, ANodeIsWrittenOffInEveryShard) {
         const Tid first = node.commit_there();
         ASSERT_NE(shard_of(in_another_thread([&] { return node.commit_there(); })),
                   shard_of(first));
-        EXPECT_EQ(node.manager->transactions().size(), 2u);
-        must(node.manager->write_off(kDead.node));
-        EXPECT_TRUE(node.manager->transactions().empty());
+        EXPECT_EQ(node.manager->operations().transactions().size(), 2u);
+        must(node.manager->operations().write_off(kDead.node));
+        EXPECT_TRUE(node.manager->operations().transactions().empty());
         expect_no_presumed_abort(node);
     }
     Doubtful node(path_, options());

@@ -12,24 +12,26 @@ INSTANTIATE_TEST_SUITE_P(Node, Status, testing::Values(log_test::kCacheLine),
 // T14
 TEST_P(Status, InDoubtIsWhoIsBoundAndCutOff) {
     Doubtful node(path_, options());
-    const auto now = [&] { return node.manager->transactions().at(0); };
-    must(node.manager->peer_found(Doubtful::kCoordinator));
+    const auto now = [&] { return node.manager->operations().transactions().at(0); };
+    must(node.manager->remote().peer_found(Doubtful::kCoordinator));
     node.serve(1, 1, EarlyVote::off, [&](const Tid& tid) { must(node.accounts.add(tid, 1, 1)); });
     EXPECT_EQ(now().state, TransactionState::active);
     const Tid tid = node.vote(1, 1, 2);
     EXPECT_EQ(now().state, TransactionState::prepared);
     EXPECT_FALSE(now().is_orphan);
-    node.manager->peer_lost(Doubtful::kCoordinator);
+    node.manager->remote().peer_lost(Doubtful::kCoordinator);
     EXPECT_EQ(now().state, TransactionState::in_doubt);
     EXPECT_TRUE(now().is_orphan);
-    EXPECT_TRUE(soon([&] { return node.manager->counters().oldest_in_doubt.count() > 0; }));
-    EXPECT_EQ(code_of(node.manager->resolve(tid, Outcome::undecided)), Errc::invalid_argument);
-    must(node.manager->resolve(tid, Outcome::aborted, "ticket 7"));
+    EXPECT_TRUE(
+        soon([&] { return node.manager->operations().counters().oldest_in_doubt.count() > 0; }));
+    EXPECT_EQ(code_of(node.manager->operations().resolve(tid, Outcome::undecided)),
+              Errc::invalid_argument);
+    must(node.manager->operations().resolve(tid, Outcome::aborted, "ticket 7"));
     EXPECT_EQ(now().state, TransactionState::heuristic);
     const auto killed = as_killed();
     node.manager.reset();
     const Doubtful again(killed, options());
-    EXPECT_EQ(again.manager->transactions().at(0).operator_reason, "ticket 7");
+    EXPECT_EQ(again.manager->operations().transactions().at(0).operator_reason, "ticket 7");
 }
 
 TEST(Names, AreReadAsTheyAreWritten) {

@@ -86,37 +86,37 @@ class Worker {
         node::Branch& branch = begin({});
         const Tid tid = branch.tid;
         must(transfer(tid));
-        const node::Call call = must(manager_.make_call(tid, peer(), true));
+        const node::Call call = must(manager_.remote().make_call(tid, peer(), true));
         commit::Report vote{.node = peer(), .serial = 1, .vote = Vote::recoverable};
         vote.heard = {{manager_.life(), {}}};
         vote.heard.front().calls.insert(1);
-        manager_.call_returned(call.tag, ReplyTag{.reports = {vote}});
+        manager_.remote().call_returned(call.tag, ReplyTag{.reports = {vote}});
         EXPECT_EQ(finish(branch, true), Outcome::committed);
-        manager_.receive(peer(), commit::Acknowledged{tid});
+        manager_.remote().receive(peer(), commit::Acknowledged{tid});
     }
     // The Tids are spread over all shards. Checkpoints must relocate those that stay in doubt.
     void participate(bool stays_in_doubt) {
         const Tid tid{peer(), ++calls_ * kTidsPerBlock};
         const node::Call call{{tid, peer(), manager_.life(), 1, peer()}, std::chrono::hours(1)};
-        must(manager_.admit(call));
+        must(manager_.remote().admit(call));
         must(transfer(tid));
-        manager_.leave(call.tag, EarlyVote::always);
+        manager_.remote().leave(call.tag, EarlyVote::always);
         if (stays_in_doubt) return in_doubt.push_back(tid);
         const bool commits = random_() % 4 != 0;
-        manager_.receive(peer(),
-                         commit::Ended{tid, commits ? Outcome::committed : Outcome::aborted, {}});
+        manager_.remote().receive(
+            peer(), commit::Ended{tid, commits ? Outcome::committed : Outcome::aborted, {}});
         committed += commits;
     }
     void inspect() {
-        const std::vector<TransactionStatus> all = manager_.transactions();
+        const std::vector<TransactionStatus> all = manager_.operations().transactions();
         EXPECT_TRUE(std::ranges::is_sorted(all, {}, &TransactionStatus::tid));
         for (const Tid& tid : in_doubt)
             EXPECT_NE(std::ranges::find(all, tid, &TransactionStatus::tid), all.end());
-        EXPECT_GE(manager_.counters().committed, static_cast<uint64_t>(committed));
+        EXPECT_GE(manager_.operations().counters().committed, static_cast<uint64_t>(committed));
     }
     void reconnect() {
-        must(manager_.peer_found(peer()));
-        manager_.peer_lost(peer());
+        must(manager_.remote().peer_found(peer()));
+        manager_.remote().peer_lost(peer());
     }
 
     const uint32_t account_;
@@ -150,23 +150,23 @@ TEST_P(Stress, ARestartFindsWhatConcurrentThreadsWereTold) {
         committed += worker.committed;
         EXPECT_EQ(right_.balance(worker.account()), worker.committed);
     }
-    EXPECT_TRUE(soon([&] { return manager->transactions().size() == in_doubt; }));
-    EXPECT_EQ(manager->counters().committed, static_cast<uint64_t>(committed));
+    EXPECT_TRUE(soon([&] { return manager->operations().transactions().size() == in_doubt; }));
+    EXPECT_EQ(manager->operations().counters().committed, static_cast<uint64_t>(committed));
     must(manager->node_log().make_durable());
     manager.reset();
 
     Accounts left("left"), right("right");
     manager = must(node::open_manager(path_, node_options({&left, &right})));
-    EXPECT_EQ(manager->transactions().size(), in_doubt);
+    EXPECT_EQ(manager->operations().transactions().size(), in_doubt);
     for (const Worker& worker : workers) {
         EXPECT_EQ(right.balance(worker.account()), worker.committed);
         for (const Tid& tid : worker.in_doubt)
-            manager->receive(tid.birth, commit::Ended{tid, Outcome::committed, {}});
+            manager->remote().receive(tid.birth, commit::Ended{tid, Outcome::committed, {}});
         const int64_t moved = worker.committed + std::ssize(worker.in_doubt);
         EXPECT_EQ(right.balance(worker.account()), moved);
         EXPECT_EQ(left.balance(worker.account()), -moved);
     }
-    EXPECT_TRUE(manager->transactions().empty());
+    EXPECT_TRUE(manager->operations().transactions().empty());
     manager.reset();
     EXPECT_EQ(alarms_, "");
 }

@@ -58,11 +58,11 @@ class Undo : public NodeTest {
     node::Call begin_second_call() {
         const node::Call call{{tid_, tid_.birth, node_->manager->life(), 2, tid_.birth},
                               std::chrono::hours(1)};
-        must(node_->manager->admit(call));
+        must(node_->manager->remote().admit(call));
         return call;
     }
     void abort() {
-        node_->manager->receive(tid_.birth, commit::Ended{tid_, Outcome::aborted, {}});
+        node_->manager->remote().receive(tid_.birth, commit::Ended{tid_, Outcome::aborted, {}});
         EXPECT_TRUE(node_->manager->machine().transactions().empty());
     }
     void commit(int32_t value) {
@@ -82,7 +82,8 @@ class Undo : public NodeTest {
         Refusing again("in place", crashed_cells_);
         Doubtful node(crashed_, options(), {&again});
         EXPECT_EQ(crashed_cells_[kCell], 5);
-        node.manager->receive(Doubtful::kCoordinator, commit::Ended{tid_, Outcome::aborted, {}});
+        node.manager->remote().receive(Doubtful::kCoordinator,
+                                       commit::Ended{tid_, Outcome::aborted, {}});
         EXPECT_EQ(crashed_cells_[kCell], 5);
     }
 
@@ -142,7 +143,7 @@ TEST_P(Undo, NobodyIsAskedWhileItWorks) {
     EXPECT_TRUE(in_place_.refuses);
     EXPECT_EQ(cells_[kCell], 2);
     work.reset();
-    node_->manager->leave(second->tag, EarlyVote::always);
+    node_->manager->remote().leave(second->tag, EarlyVote::always);
     EXPECT_FALSE(in_place_.refuses);
     abort();
     EXPECT_EQ(cells_[kCell], 1);
@@ -163,11 +164,11 @@ TEST_P(Undo, WhatCameWhileItThoughtIsUndoneToo) {
             second = begin_second_call();
             if (still_works) work.emplace(in_place.work(tid_));
             must(in_place.set(tid_, kCell, 3));
-            if (!still_works) node_->manager->leave(second->tag, EarlyVote::always);
+            if (!still_works) node_->manager->remote().leave(second->tag, EarlyVote::always);
         };
         call(1, [&](const Tid& tid) { must(in_place.set(tid, kCell, 2)); });
         work.reset();
-        if (still_works) node_->manager->leave(second->tag, EarlyVote::always);
+        if (still_works) node_->manager->remote().leave(second->tag, EarlyVote::always);
         abort();
         EXPECT_EQ(cells_[kCell], 1) << still_works;
         node_.reset();
@@ -198,7 +199,7 @@ TEST_P(Undo, NotYetIsAnAnswerToAnEarlyQuestion) {
     node.serve(1, 1, EarlyVote::always, [&](const Tid& tid) { thoughtful.read(tid); });
     ASSERT_TRUE(thoughtful.early);
     node.serve(1, 2, EarlyVote::off, [&](const Tid& tid) { thoughtful.read(tid); });
-    node.manager->receive(tid_.birth, commit::Prepare{tid_, tid_.birth});
+    node.manager->remote().receive(tid_.birth, commit::Prepare{tid_, tid_.birth});
     thoughtful.early->answer(Vote::none);
     EXPECT_EQ(thoughtful.asked, 2);
     EXPECT_EQ(node.alarms, "");

@@ -272,14 +272,14 @@ class Walk : public NodeTest {
         Open& one = open_[at];
         const node::Call call{{one.tid, kOther, manager_->life(), ++one.calls, kOther},
                               std::chrono::hours(1)};
-        must(manager_->admit(call));
+        must(manager_->remote().admit(call));
         const bool has_room = write(one);
         if (below(10) == 0) {  // they save while they work for it
             const Work works[] = {must(stores_[0]->join(one.tid)), must(stores_[1]->join(one.tid))};
             for (const auto& store : stores_) (void)store->save();
         }
         for (const auto& store : stores_) store->refuses = below(5) == 0;
-        manager_->leave(call.tag, EarlyVote::always);
+        manager_->remote().leave(call.tag, EarlyVote::always);
         bool has_refused = false;
         for (const size_t store : {0, 1}) {
             stores_[store]->refuses = false;
@@ -318,7 +318,7 @@ class Walk : public NodeTest {
         if (one.branch != nullptr)
             commits = must(manager_->finish(*one.branch, commits)).outcome == Outcome::committed;
         else
-            manager_->receive(
+            manager_->remote().receive(
                 kOther,
                 commit::Ended{one.tid, commits ? Outcome::committed : Outcome::aborted, {}});
         if (!commits) return;

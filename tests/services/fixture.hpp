@@ -89,22 +89,22 @@ class Callee {
                               std::chrono::hours(1),
                               0,
                               began_us};
-        must(manager_->admit(call));
+        must(manager_->remote().admit(call));
         return call;
     }
     // Ends the call, and returns whether the node has prepared.
     bool reply_with_early_vote(const node::Call& call) {
-        manager_->leave(call.tag, EarlyVote::always);
+        manager_->remote().leave(call.tag, EarlyVote::always);
         return is_prepared(call.tag.tid);
     }
     bool prepare(const Tid& tid) {
-        manager_->receive(kCaller, commit::Prepare{tid, kCaller});
+        manager_->remote().receive(kCaller, commit::Prepare{tid, kCaller});
         return is_prepared(tid);
     }
     void decide(const Tid& tid, Outcome outcome) {
-        manager_->receive(kCaller, commit::Ended{tid, outcome, {}});
+        manager_->remote().receive(kCaller, commit::Ended{tid, outcome, {}});
     }
-    void call_out(const Tid& tid) { must(manager_->make_call(tid, kCaller, true)); }
+    void call_out(const Tid& tid) { must(manager_->remote().make_call(tid, kCaller, true)); }
 
   private:
     bool is_prepared(const Tid& tid) const {

@@ -215,7 +215,7 @@ Result<void> RegisterDriver::serve_decisions(Requests& requests) {
 
 void RegisterDriver::deliver(NodeId asker, const commit::Message& message) {
     if (asker.value == 0)
-        manager_->receive({kEtcdNode, 1}, message, node::Manager::Services::elsewhere);
+        manager_->remote().receive({kEtcdNode, 1}, message, node::Services::elsewhere);
     else if (std::holds_alternative<commit::Ended>(message))
         forward_(asker, message);
     else
@@ -276,7 +276,7 @@ void RegisterDriver::on_success() {
     failures_ = 0;
     if (std::exchange(is_reachable_, true)) return;
     reported_.clear();
-    manager_->set_register_reachable(true);
+    manager_->remote().set_register_reachable(true);
     manager_->reporter().notice("connected to etcd at " + client_->endpoint());
 }
 
@@ -288,7 +288,7 @@ void RegisterDriver::on_failure(const Error& error, bool is_certain) {
         failures_ > client_->endpoint_count() && Clock::now() - failing_since_ >= 2 * timeout_;
     if (!(is_certain || has_lasted) || !reported_.insert(error.code).second) return;
     is_reachable_ = false;
-    manager_->set_register_reachable(false);
+    manager_->remote().set_register_reachable(false);
     manager_->reporter().alarm("commits between nodes are waiting: " + error.message);
 }
 

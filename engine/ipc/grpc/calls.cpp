@@ -17,7 +17,7 @@ using grpc::experimental::Interceptor;
 using grpc::experimental::InterceptorBatchMethods;
 using grpc::experimental::ServerRpcInfo;
 
-using Services = node::Manager::Services;
+using Services = node::Services;
 
 namespace {
 

@@ -35,7 +35,7 @@ class GrpcCalls {
     std::shared_ptr<grpc::AuthMetadataProcessor> doorkeeper();
 
     // Of the call that is handled in this context. Errors: not_found (it belongs to none); as
-    // Manager::admit.
+    // Remote::admit.
     Result<Tid> current(const grpc::ServerContextBase& context) const;
     // GrpcNode::client.
     Result<Tid> client(const grpc::ServerContextBase& context) const;

@@ -57,7 +57,7 @@ std::shared_ptr<grpc::Channel> GrpcNode::channel_to_one_of(
         const auto peer = parts_->peers().find(server);
         if (!peer || ipc::is_direct(server)) continue;
         // A transaction stays with the server that it has called, which holds its work so far.
-        if (tid && node::Manager::behind(parts_->node()).has_called(tid, peer->life.node))
+        if (tid && node::Manager::behind(parts_->node()).remote().has_called(tid, peer->life.node))
             return channel(server);
         if (!parts_->peers().is_draining(peer->life.node)) here.push_back(server);
     }

@@ -11,12 +11,12 @@ void ActionRunner::post(node::Actions&& actions) {
     if (actions.empty()) return;
     if (actions.has_only_messages() && actions.alarms.empty() &&
         !manager_.node_log().would_wait_for(actions.after))
-        return manager_.run(std::move(actions));
+        return manager_.driver().run(std::move(actions));
     dispatcher_.post(task_for(std::make_unique<node::Actions>(std::move(actions))));
 }
 
 void ActionRunner::run(node::Actions&& actions) {
-    if (!manager_.run_rounds(actions, true))
+    if (!manager_.driver().run_rounds(actions, true))
         put_aside(std::make_unique<node::Actions>(std::move(actions)));
 }
 
@@ -26,7 +26,7 @@ std::function<void()> ActionRunner::task_for(Held actions) {
         Held own(released);
         Wakeups owners;
         Wakeups::of_this_thread = &owners;
-        if (!manager_.run_rounds(*own, true)) put_aside(std::move(own));
+        if (!manager_.driver().run_rounds(*own, true)) put_aside(std::move(own));
         Wakeups::of_this_thread = nullptr;
         if (owners.count() != 0) dispatcher_.wake_later(owners);
     };
@@ -50,7 +50,7 @@ void ActionRunner::force_for_all() {
     const bool is_durable = manager_.node_log().force(last).has_value();
     for (Held& actions : batch)
         is_durable ? dispatcher_.post_next(task_for(std::move(actions)))
-                   : manager_.run(std::move(*actions));
+                   : manager_.driver().run(std::move(*actions));
     lock.lock();
     is_forcing_ = !aside_.empty();
     if (is_forcing_) dispatcher_.post_next([this] { force_for_all(); });

@@ -140,10 +140,10 @@ Result<void> CallChannel::await_room(const OutgoingCall& call, uint64_t bytes,
         node::Manager& manager = tags_.manager();
         const Tid tid = current_tid();
         const bool may_be_awaited =
-            is_from_handler ||
-            (tid && (tid.birth != manager.life() || manager.has_called(tid, peer_.life.node)));
-        const auto deadline =
-            std::min(call.deadline_, deadline_after(tid ? manager.time_left(tid) : kCallTimeMax));
+            is_from_handler || (tid && (tid.birth != manager.life() ||
+                                        manager.remote().has_called(tid, peer_.life.node)));
+        const auto deadline = std::min(
+            call.deadline_, deadline_after(tid ? manager.remote().time_left(tid) : kCallTimeMax));
         lock.lock();
         if (may_be_awaited && !calls_.window().has_reserve_for(bytes))
             return fail(Errc::over_limit, "too many calls are in flight to node " +

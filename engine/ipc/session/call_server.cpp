@@ -80,7 +80,7 @@ Result<void> CallServer::admit(Incoming& call, std::optional<std::string_view> s
             node::Refused::identity, Errc::permission,
             "node " + text_of(peer.life.node) + " makes a call in the name of another session");
     if (!is_known) return CallTags::session_has_ended(peer.life);
-    return tags_.manager().admit(tag->call).map([&] { call.tag = std::move(*tag); });
+    return tags_.manager().remote().admit(tag->call).map([&] { call.tag = std::move(*tag); });
 }
 
 // --- Handlers -----------------------------------------------------------------------------------
@@ -112,8 +112,8 @@ void CallServer::run(std::unique_ptr<Incoming> call, bool has_thread) {
     std::unique_lock lock(mutex_);
     if (!is_closed_) spare_.find_or_add(awaiting_votes_, name_of(tag)).swap(call);
     lock.unlock();
-    has_thread ? runner_->run(manager.end_call(tag, early))
-               : manager.leave(tag, early, node::Manager::Services::elsewhere);
+    has_thread ? runner_->run(manager.remote().end_call(tag, early))
+               : manager.remote().leave(tag, early, node::Services::elsewhere);
     if (call) respond(*call);
     end_handler();
 }

@@ -15,7 +15,8 @@ Result<void> CallTags::check_process() const {
 }
 
 Result<TaggedCall> CallTags::begin(const Tid& tid, const Peer& callee) const {
-    return manager_->make_call(tid, callee.life, callee.can_coordinate)
+    return manager_->remote()
+        .make_call(tid, callee.life, callee.can_coordinate)
         .map([&](const node::Call& call) {
             return TaggedCall{call, callee.session,
                               turns_.lineage_of_call(tid, callee.life.node, call.is_owned_here)};
@@ -30,13 +31,13 @@ void CallTags::end(const TaggedCall& call, std::optional<std::string_view> reply
 
 void CallTags::end_within_session(const TaggedCall& call,
                                   std::optional<std::string_view> reply) const {
-    constexpr auto kElsewhere = node::Manager::Services::elsewhere;
+    constexpr auto kElsewhere = node::Services::elsewhere;
     const commit::CallTag& tag = call.call.tag;
     std::optional<TaggedReply> read = reply ? decode_reply(*reply) : std::nullopt;
-    if (!read) return manager_->call_returned(tag, {}, kElsewhere);
+    if (!read) return manager_->remote().call_returned(tag, {}, kElsewhere);
     peers_.hear_of(std::move(read->addresses), tag.callee.node);
     if (read->keeps_turns) turns_.add_keeper(tag.tid, call.lineage, tag.callee.node);
-    manager_->call_returned(tag, std::move(read->tag), kElsewhere);
+    manager_->remote().call_returned(tag, std::move(read->tag), kElsewhere);
 }
 
 Result<TaggedCall> CallTags::read(std::string_view tag) const {
@@ -48,7 +49,8 @@ Result<TaggedCall> CallTags::read(std::string_view tag) const {
 Result<void> CallTags::admit(const TaggedCall& call) const {
     const NodeLife& caller = call.call.tag.caller;
     Result<void> admitted;
-    if (!peers_.during(caller, call.session, [&] { admitted = manager_->admit(call.call); }))
+    if (!peers_.during(caller, call.session,
+                       [&] { admitted = manager_->remote().admit(call.call); }))
         return session_has_ended(caller);
     return admitted;
 }
@@ -83,7 +85,8 @@ bool CallTags::on_turns(NodeId from, std::string_view bytes) const {
 
 Result<Work> CallTags::enter_standing(const NodeLife& caller, uint64_t session) const {
     std::optional<Result<Work>> work;
-    peers_.during(caller, session, [&] { work.emplace(manager_->enter_standing(caller.node)); });
+    peers_.during(caller, session,
+                  [&] { work.emplace(manager_->remote().enter_standing(caller.node)); });
     if (!work) return session_has_ended(caller);
     return std::move(*work);
 }

@@ -27,7 +27,7 @@ class CallTags final : private HandlerTurns::Host {
 
     // --- At the caller ---
 
-    // Errors: as Manager::make_call.
+    // Errors: as Remote::make_call.
     Result<TaggedCall> begin(const Tid& tid, const Peer& callee) const;
     // Call it once after begin(), with the reply's tag if one has arrived. It does not block.
     void end(const TaggedCall& call, std::optional<std::string_view> reply) const;
@@ -38,7 +38,7 @@ class CallTags final : private HandlerTurns::Host {
 
     // Errors: invalid_argument.
     Result<TaggedCall> read(std::string_view tag) const;
-    // After a success, call Manager::leave. Errors: as Manager::admit; ended (the session).
+    // After a success, call Remote::leave. Errors: as Remote::admit; ended (the session).
     Result<void> admit(const TaggedCall& call) const;
     static tl::unexpected<Error> session_has_ended(const NodeLife& caller);
     HandlerTurns& turns() const { return turns_; }
@@ -53,9 +53,11 @@ class CallTags final : private HandlerTurns::Host {
 
   private:
     NodeId id() const override { return manager_->life().node; }
-    bool is_undecided(const Tid& tid) const override { return manager_->is_undecided(tid); }
+    bool is_undecided(const Tid& tid) const override {
+        return manager_->remote().is_undecided(tid);
+    }
     std::chrono::milliseconds time_left(const Tid& tid) const override {
-        return manager_->time_left(tid);
+        return manager_->remote().time_left(tid);
     }
     void doom(const Tid& tid) const override { manager_->doom(tid); }
     void send(NodeId to, const Tid& tid, const TurnMessage& message) const override;

@@ -34,7 +34,7 @@ Result<void> HandOvers::run(node::Manager& manager, const Peers& peers, Transact
     if (peers.is_draining(heir->life.node))
         return fail(Errc::unavailable, "the node at '" + address + "' is draining");
     const Tid tid = transaction.tid();
-    const auto [coordinator, callees] = manager.links_of(tid);
+    const auto [coordinator, callees] = manager.remote().links_of(tid);
     std::set<NodeId> awaited = {heir->life.node};
     if (coordinator && coordinator != manager.life()) {
         if (auto usable = check_coordinator(coordinator.node, peers); !usable) return usable;
@@ -55,7 +55,7 @@ Result<void> HandOvers::run(node::Manager& manager, const Peers& peers, Transact
 
 Result<void> HandOvers::await_confirmations(node::Manager& manager, const Tid& tid) {
     const auto until = std::chrono::steady_clock::now() + kConfirmationTime;
-    while (manager.links_of(tid).coordinator) {
+    while (manager.remote().links_of(tid).coordinator) {
         std::unique_lock lock(mutex_);
         if (changed_.wait_for(lock, kEndPollInterval, [&] { return unconfirmed_[tid].empty(); }))
             break;

@@ -262,7 +262,7 @@ void Peers::tend(NodeId node) {
             line.known.reset();
             changed_.wait(lock, [&] { return line.visitors == 0; });
             lock.unlock();
-            manager_->peer_lost(lost);
+            manager_->remote().peer_lost(lost);
             lock.lock();
         } else if (line.session && !line.known) {
             meet(line, lock);
@@ -285,7 +285,7 @@ void Peers::meet(Line& line, Lock& lock) {
     std::optional<node::RestoreCheck::Evidence> evidence;
     if (met) {
         lock.unlock();
-        met = manager_->peer_found(peer.life);
+        met = manager_->remote().peer_found(peer.life);
         if (met) check_register(peer);
         if (met) evidence = manager_->restore_check().on_session(peer.life, peer.restored);
         lock.lock();
@@ -468,7 +468,7 @@ void Peers::send(NodeId to, const commit::Message& message, uint64_t key) {
     }
     if (Letter letter{to, message, key}; ways_->take_for_later(letter)) return;
     lock.unlock();
-    manager_->undelivered(to, message);
+    manager_->remote().undelivered(to, message);
 }
 
 void Peers::send_packet(NodeId to, std::string_view packet) {
@@ -498,7 +498,7 @@ void Peers::post_all(std::vector<Letter> letters) {
     }
     if (lost.empty()) return;
     manager_->executor().run_soon([manager = manager_, lost = std::move(lost)] {
-        for (const Letter& letter : lost) manager->undelivered(letter.to, letter.message);
+        for (const Letter& letter : lost) manager->remote().undelivered(letter.to, letter.message);
     });
 }
 

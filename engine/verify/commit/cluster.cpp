@@ -207,13 +207,13 @@ void Cluster::check() {
 void Cluster::forget_mismatches() {
     for (const auto& member : members_) {
         if (!member->is_up()) return;
-        for (const TransactionStatus& status : member->manager().transactions()) {
+        for (const TransactionStatus& status : member->manager().operations().transactions()) {
             const std::pair name(member->id(), "transaction " + text_of(status.tid));
             mismatches_.erase(name);
             take("keeps a heuristic mismatch");
             if (status.coordinator != member->id() && !mismatches_reported_.contains(name))
                 return fail(*member, status.tid, "has not reported a heuristic mismatch");
-            if (!member->manager().forget(status.tid))
+            if (!member->manager().operations().forget(status.tid))
                 return fail(*member, status.tid, "cannot forget a heuristic mismatch");
         }
     }
@@ -306,7 +306,7 @@ void Cluster::answer_from_register(Member& to, const commit::Message& message) {
         to.when_awake([this, &to, message] {
             say(to, std::visit([](const auto& one) { return one.tid; }, message),
                 "received from the register: " + commit::describe(message));
-            to.manager().receive({kRegister, 1}, message);
+            to.manager().remote().receive({kRegister, 1}, message);
         });
     }));
 }
@@ -327,10 +327,12 @@ void Cluster::send(Member& from, NodeId name, const commit::Message& message) {
     const auto deliver = [this, life = from.life(), message](Member& there) {
         say(there, std::visit([](const auto& one) { return one.tid; }, message),
             "received from " + text_of(life) + ": " + commit::describe(message));
-        there.manager().receive(life, message);
+        there.manager().remote().receive(life, message);
     };
     if (to.value == 0 || !session(from.id(), to).is_up) {
-        const auto tell = [&from, name, message] { from.manager().undelivered(name, message); };
+        const auto tell = [&from, name, message] {
+            from.manager().remote().undelivered(name, message);
+        };
         return world_.after(draw_delay(),
                             from.in_this_life([&from, tell] { from.when_awake(tell); }));
     }
@@ -417,8 +419,9 @@ void Cluster::go_on(Member& member, const std::shared_ptr<Task>& task) {
 void Cluster::call(Member& member, const std::shared_ptr<Task>& task, const Job& job) {
     const bool is_there = session(member.id(), job.node).is_up;
     const NodeLife callee = is_there ? member.peer(job.node) : NodeLife{};
-    const auto made = callee ? member.manager().make_call(task->tid, callee, callee.node.has_log())
-                             : Result<node::Call>(cinnabar::fail(Errc::not_found, ""));
+    const auto made =
+        callee ? member.manager().remote().make_call(task->tid, callee, callee.node.has_log())
+               : Result<node::Call>(cinnabar::fail(Errc::not_found, ""));
     if (!made) return go_on(member, task);
     ++task->open;
     member.expect(made->tag, [this, &member, task](const auto&) {
@@ -435,7 +438,7 @@ void Cluster::call(Member& member, const std::shared_ptr<Task>& task, const Job&
 void Cluster::answer(Member& callee, const node::Call& call, const Job& job) {
     const NodeId caller = place_of(call.tag.caller.node);
     say(callee, call.tag.tid, commit::describe(call.tag));
-    if (const auto admitted = callee.manager().admit(call); !admitted) {
+    if (const auto admitted = callee.manager().remote().admit(call); !admitted) {
         take("refuses a call");
         say(callee, call.tag.tid, "rejects the call: " + admitted.error().message);
         return carry(callee.id(), caller,
@@ -443,7 +446,8 @@ void Cluster::answer(Member& callee, const node::Call& call, const Job& job) {
     }
     work(callee, call.tag.tid, job);
     go_on(callee, std::make_shared<Task>(Task{call.tag.tid, &job, 0, 0, [&callee, tag = call.tag] {
-                                                  callee.manager().leave(tag, EarlyVote::leaf);
+                                                  callee.manager().remote().leave(tag,
+                                                                                  EarlyVote::leaf);
                                               }}));
 }
 
@@ -497,7 +501,7 @@ void Cluster::may_operate(Member& member) {
     // A register that forgets has nobody to ask for the truth (COMMIT.md).
     const NodeId lost{1 + world_.below(scenario_.nodes)};
     if (!scenario_.registers && world_.chance(0.3)) {
-        if (member.manager().write_off(lost)) {
+        if (member.manager().operations().write_off(lost)) {
             take("writes off a node");
             say(member, {}, "an operator forgets dead node " + text_of(lost));
         }

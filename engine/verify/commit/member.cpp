@@ -124,7 +124,7 @@ void Member::operate(Outcome outcome) {
     for (const Tid& tid : waiting) {
         if (!is_up()) return;
         cluster_.truth().resolve(id_, tid);
-        if (manager_->resolve(tid, outcome))
+        if (manager_->operations().resolve(tid, outcome))
             cluster_.operated(*this, tid, outcome);
         else
             cluster_.truth().not_resolved(id_, tid);
@@ -140,7 +140,7 @@ void Member::operate_where_nobody_knows() {
         const Outcome outcome = has_committed ? Outcome::committed : Outcome::aborted;
         cluster_.say(*this, tid,
                      "operator resolves it as other nodes did: " + std::string(name_of(outcome)));
-        if (!is_up() || manager_->resolve(tid, outcome)) continue;
+        if (!is_up() || manager_->operations().resolve(tid, outcome)) continue;
         // The log is full: it takes room, and another attempt.
         write_checkpoint();
         run_at(now() + std::chrono::milliseconds(10), [this] { operate_where_nobody_knows(); });
@@ -180,7 +180,7 @@ NodeLife Member::peer(NodeId id) const {
 
 void Member::meet(NodeId id, const NodeLife& peer) {
     peers_[id] = peer;
-    if (const auto met = manager_->peer_found(peer); !met)
+    if (const auto met = manager_->remote().peer_found(peer); !met)
         cluster_.fail(*this, {}, met.error().message);
 }
 
@@ -188,7 +188,7 @@ void Member::notice_loss(NodeId id) {
     const auto found = peers_.extract(id);
     if (!found) return;
     cluster_.say(*this, {}, "loses its session with " + text_of(found.mapped()));
-    manager_->peer_lost(found.mapped());
+    manager_->remote().peer_lost(found.mapped());
     lose_calls(found.mapped());
 }
 
@@ -228,7 +228,7 @@ void Member::call_returned(const commit::CallTag& call,
     if (found == calls_.end()) return;  // it was given up
     const Returned then = std::move(found->second.second);
     calls_.erase(found);
-    manager_->call_returned(call, reply);
+    manager_->remote().call_returned(call, reply);
     if (is_up()) then(reply);
 }
 

@@ -17,13 +17,13 @@ TEST_P(OnADisk, NoHandlerWaitsForTheForceOfItsVote) {
     std::vector<node::Actions> votes;
     for (uint64_t call = 1; call <= kCalls; ++call) {
         const commit::CallTag tag{{caller, call}, caller, manager.life(), 1, caller};
-        must(manager.admit({tag, kLong}));
+        must(manager.remote().admit({tag, kLong}));
         must(server->store.put(tag.tid, std::to_string(call), "value"));
-        votes.push_back(manager.end_call(tag, EarlyVote::always));
+        votes.push_back(manager.remote().end_call(tag, EarlyVote::always));
     }
     const Stream& log = manager.node_log().pool().stream();
     const uint64_t before = log.counters().fences;
-    for (node::Actions& vote : votes) EXPECT_FALSE(manager.run_rounds(vote, true));
+    for (node::Actions& vote : votes) EXPECT_FALSE(manager.driver().run_rounds(vote, true));
     EXPECT_EQ(log.counters().fences, before);
     {
         std::optional<ipc::ActionRunner> runner;

@@ -1,0 +1,59 @@
+// Brings events to the state machine, and runs the actions that they cause.
+//
+// The thread that brings an event takes the mutex of the transaction's shard (shards.hpp) and steps
+// the state machine. That mutex also orders the transaction's log records with its decisions. The
+// step leaves deferred actions, which the same thread runs without the mutex: it forces the log,
+// sends messages, calls participants, and feeds their answers back as events. A participant that
+// blocks therefore delays only its own transaction. Timers, sessions and operators concern many
+// transactions, and take the whole mutex.
+//
+// Owns the local path, and the gates through which participants answer.
+#pragma once
+
+#include <memory>
+
+#include "node/local_path.hpp"
+#include "node/stepper.hpp"
+
+namespace cinnabar::node {
+
+// Where participants are called. A thread that must not block chooses `elsewhere`.
+enum class Services : uint8_t { in_this_thread, elsewhere };
+
+class Driver {
+  public:
+    explicit Driver(Stepper::Targets targets);
+    Driver(const Driver&) = delete;
+
+    const Stepper::Targets& targets() const { return to_; }
+    const LocalPath& local() const { return local_; }
+    void open_gates(Manager& manager);
+    void close_gates();
+
+    // Promotes the event's transaction if it is local, and steps the machine. The caller holds the
+    // mutex that the event needs.
+    Stepper::Answer step(const commit::Event& event, Actions& actions);
+    // The caller may hold the mutex.
+    void run_elsewhere(Actions&& actions);
+
+    // --- The caller of these must not hold the mutex ---
+
+    void submit(const commit::Event& event, Services called = Services::in_this_thread);
+    void run(Actions&& actions, Services called = Services::in_this_thread);
+    // As run(). With `stops_at_disk`, it returns false where it would wait for a disk, and leaves
+    // the rest in `actions`. The caller can then force Actions::after for many at once.
+    bool run_rounds(Actions& actions, bool stops_at_disk);
+    void report_to_owner(const Actions::Finish& finish);
+    void on_timer(Time scheduled);
+
+  private:
+    void run_round(const Actions& actions, Actions& next, Actions::Finishes& commits);
+    void prepare(const Actions::Prepare& request, Actions& next);
+
+    Sharded<std::shared_ptr<Gate>> gates_;
+    const Stepper stepper_;
+    const Stepper::Targets& to_ = stepper_.targets();
+    const LocalPath local_{stepper_, gates_};
+};
+
+}  // namespace cinnabar::node
