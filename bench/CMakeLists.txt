@@ -65,7 +65,8 @@ if(CINNABAR_BUILD_BENCH)
         target_include_directories(cinnabar_transfer_bench PRIVATE ${CMAKE_CURRENT_SOURCE_DIR})
         target_link_libraries(cinnabar_transfer_bench PRIVATE cinnabar_flags cinnabar::rpc
                               cinnabar::services PkgConfig::CINNABAR_RPC)
-        target_link_options(cinnabar_transfer_bench PRIVATE LINKER:--wrap=pthread_mutex_lock)
+        target_link_options(cinnabar_transfer_bench PRIVATE
+                            LINKER:--wrap=pthread_mutex_lock,--wrap=pthread_rwlock_rdlock)
         set_source_files_properties(transfer/counts.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
     endif()
     add_executable(cinnabar_timed_calls release/timed_calls.cpp)

@@ -1,5 +1,5 @@
-// Counts the calls of operator new, and those of pthread_mutex_lock in the engine. Its spinning
-// mutexes are not counted.
+// Counts the calls of operator new, and those that take a mutex or a shared lock in the engine. Its
+// spinning mutexes are not counted.
 #include <pthread.h>
 #include <sys/resource.h>
 
@@ -25,6 +25,12 @@ extern "C" int __real_pthread_mutex_lock(pthread_mutex_t* mutex);
 extern "C" int __wrap_pthread_mutex_lock(pthread_mutex_t* mutex) {
     count(mutexes);
     return __real_pthread_mutex_lock(mutex);
+}
+
+extern "C" int __real_pthread_rwlock_rdlock(pthread_rwlock_t* lock);
+extern "C" int __wrap_pthread_rwlock_rdlock(pthread_rwlock_t* lock) {
+    count(mutexes);
+    return __real_pthread_rwlock_rdlock(lock);
 }
 
 void* operator new(size_t bytes) {

@@ -7,6 +7,7 @@ endif()
 function(ipc_objects NAME)
     add_library(${NAME} OBJECT ${ARGN})
     set_target_properties(${NAME} PROPERTIES POSITION_INDEPENDENT_CODE ON UNITY_BUILD_BATCH_SIZE 23)
+    cinnabar_tune_for_commits(${NAME})
     target_include_directories(${NAME} PRIVATE ${cinnabar_SOURCE_DIR}/engine include)
     target_link_libraries(${NAME} PRIVATE cinnabar::node cinnabar_flags cinnabar_rpc_proto)
 endfunction()
@@ -18,18 +19,19 @@ cinnabar_proto(cinnabar_etcd_proto ${cinnabar_SOURCE_DIR}/engine MESSAGES ipc/et
 ipc_objects(cinnabar_rpc_basics
     headroom.cpp link/socket_file.cpp session/address.cpp
     tls/certificate_watcher.cpp tls/pem_files.cpp tls/trust.cpp)
+# The simulation compiles these once more, with mutants.
+ipc_objects(cinnabar_rpc_core
+    core/address_book.cpp core/call_part.cpp core/calls.cpp core/handshake.cpp core/proto_bytes.cpp
+    core/relay.cpp core/route.cpp core/routes.cpp core/sessions.cpp core/wire.cpp)
 ipc_objects(cinnabar_rpc_objects
     connected.cpp grpc_host.cpp rpc_node.cpp
-    core/call_part.cpp core/calls.cpp core/proto_bytes.cpp
-    session/action_runner.cpp session/address_book.cpp session/call_channel.cpp
-    session/call_server.cpp session/call_tags.cpp session/hand_overs.cpp session/inbox.cpp
-    session/orders.cpp session/outbox.cpp link/packet_stream.cpp session/peers.cpp
-    session/ways.cpp session/wire.cpp
-    link/carrier.cpp link/connection.cpp link/dispatcher.cpp
-    link/connector.cpp link/direct_link.cpp session/direct_orders.cpp
+    session/action_runner.cpp session/call_channel.cpp session/call_server.cpp
+    session/call_tags.cpp session/hand_overs.cpp session/inbox.cpp session/orders.cpp
+    session/outbox.cpp session/peers.cpp session/direct_orders.cpp
+    link/packet_stream.cpp link/carrier.cpp link/connection.cpp link/dispatcher.cpp
+    link/tunnel.cpp link/connector.cpp link/direct_link.cpp link/ucx_control.cpp tls/seal.cpp
     etcd/etcd_client.cpp etcd/etcd_quota.cpp etcd/etcd_register.cpp etcd/register_driver.cpp
-    etcd/registration.cpp
-    relay/relay.cpp relay/route.cpp relay/tunnel.cpp tls/seal.cpp link/ucx_control.cpp)
+    etcd/registration.cpp)
 add_dependencies(cinnabar_rpc_objects cinnabar_etcd_proto_sources)
 target_include_directories(cinnabar_rpc_objects SYSTEM PRIVATE ${CINNABAR_ASIO_DIR})
 if(CINNABAR_WITH_UCX)
@@ -39,7 +41,8 @@ else()
     target_sources(cinnabar_rpc_objects PRIVATE link/ucx_absent.cpp)
 endif()
 set(objects $<TARGET_OBJECTS:cinnabar_rpc_objects> $<TARGET_OBJECTS:cinnabar_rpc_basics>
-            $<TARGET_OBJECTS:cinnabar_rpc_proto> $<TARGET_OBJECTS:cinnabar_etcd_proto>)
+            $<TARGET_OBJECTS:cinnabar_rpc_proto> $<TARGET_OBJECTS:cinnabar_etcd_proto>
+            $<TARGET_OBJECTS:cinnabar_rpc_core>)
 
 # -lcinnabar_rpc is the library for C.
 add_library(cinnabar_rpc STATIC grpc_absent.cpp ${objects})

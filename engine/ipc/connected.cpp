@@ -23,8 +23,7 @@ Connected::Connected(const RpcOptions& options, Trust trust, std::unique_ptr<Reg
     : options_(options),
       register_(std::move(driver)),
       trust_(std::move(trust)),
-      peers_(std::make_shared<Peers>(options, std::bind_front(&Connected::dialer, this), trust_,
-                                     static_cast<Peers::Listener&>(*this))),
+      peers_(std::make_shared<Peers>(static_cast<Peers::Host&>(*this))),
       tags_(*peers_),
       server_(tags_, options.payload_bytes_max) {
     (void)server_.add_handler(kJoinMethod, [](const RpcRequest&) { return std::string(); });
@@ -121,7 +120,12 @@ Result<void> Connected::begin(std::unique_ptr<node::Manager> manager, const RpcO
     tags_.open(*manager_, early_votes(options));
     server_.open(direct_->dispatcher(), runner_.emplace(*manager_, direct_->dispatcher()));
     inbox_.emplace(*peers_, tags_, server_, *runner_, hand_overs_);
-    peers_->open(*manager_, register_ ? register_->register_id() : 0, options.peers);
+    const Peer self{.life = {},
+                    .salt = trust_.salt(),
+                    .register_id = register_ ? register_->register_id() : 0,
+                    .takes_over = options.on_handed_over != nullptr};
+    peers_->open(*manager_, manager_->executor(),
+                 {self, options.peers, options.peers_only, make_seals(trust_)});
     return {};
 }
 
@@ -145,7 +149,8 @@ Connected::~Connected() {
     send_last_payloads();
     manager_->acks().flush();
     peers_->close();
-    if (GrpcLink* const link = grpc_) link->stop_serving();
+    if (GrpcLink* const link = grpc_)
+        link->stop_serving(std::chrono::seconds(has_drained_ ? 1 : 0));
     server_.await_handlers();
     direct_.reset();
     if (register_) register_->close();
@@ -155,8 +160,8 @@ Connected::~Connected() {
 // A drain has not waited for calls without a transaction. Otherwise it waits for readers only.
 void Connected::send_last_payloads() {
     const auto began = std::chrono::steady_clock::now();
-    const auto is_sending = [&](const std::shared_ptr<CallChannel>& channel) {
-        return channel->is_sending(has_drained_ ? deadline_ : std::chrono::seconds(1));
+    const auto is_sending = [&](const std::shared_ptr<Channel>& channel) {
+        return calls_of(*channel).is_sending(has_drained_ ? deadline_ : std::chrono::seconds(1));
     };
     while (((has_drained_ && server_.has_handlers()) ||
             std::ranges::any_of(peers_->channels(), is_sending)) &&
@@ -172,7 +177,7 @@ Result<std::shared_ptr<OutgoingCall>> Connected::start_call(const std::string& a
                                                             std::string_view payload,
                                                             const CallTimes& times) {
     return peers_->channel_at(address).and_then([&](const auto& channel) {
-        return channel->start(name, payload, times, CallServer::is_in_handler());
+        return calls_of(*channel).start(name, payload, times, CallServer::is_in_handler());
     });
 }
 

@@ -15,7 +15,7 @@
 
 namespace cinnabar::ipc {
 
-class Connected final : private node::Transport, private Peers::Listener {
+class Connected final : private node::Transport, private Peers::Host {
   public:
     using OpenManager = std::function<Result<std::unique_ptr<node::Manager>>(
         const node::Surroundings&, const Trust&)>;
@@ -48,9 +48,10 @@ class Connected final : private node::Transport, private Peers::Listener {
     Result<void> begin(std::unique_ptr<node::Manager> manager, const RpcOptions& options,
                        bool is_restored);
     void send_last_payloads();
-    std::unique_ptr<Dialer> dialer(const std::string& address);
     CallTags::EarlyVotes early_votes(const RpcOptions& options) const;
     Result<void> check_configured(const std::string& address) const;
+    // NOLINTNEXTLINE(cppcoreguidelines-pro-type-static-cast-downcast): on_session() has made it.
+    static CallChannel& calls_of(Channel& channel) { return static_cast<CallChannel&>(channel); }
 
     // As node::Transport.
     uint64_t draw_key() override { return keys_.draw(); }
@@ -63,14 +64,21 @@ class Connected final : private node::Transport, private Peers::Listener {
     void send(NodeId to, const commit::Message& message, uint64_t key) override;
     void reply(const commit::CallTag& call, const commit::ReplyTag& tag) override;
 
-    // As Peers::Listener.
-    std::shared_ptr<CallChannel> on_session(const std::shared_ptr<Session>& session,
-                                            const Peer& peer) override {
+    // As Peers::Host.
+    std::unique_ptr<Dialer> dialer(const std::string& address) override;
+    bool may_dial(const std::string& address) const override {
+        return trust_.check_address(address).has_value();
+    }
+    bool is_genuine(const Session& session, const Peer& peer) const override {
+        return trust_.is(session.other(), peer.life, peer.salt);
+    }
+    std::shared_ptr<Channel> on_session(const std::shared_ptr<Session>& session,
+                                        const Peer& peer) override {
         return std::make_shared<CallChannel>(session, peer, tags_, direct_->dispatcher(),
                                              options_.payload_bytes_max);
     }
     Result<void> on_traffic(const Peers::Traffic& traffic, Heard& heard) override {
-        return inbox_->read(traffic, heard);
+        return inbox_->read({calls_of(traffic.channel), traffic.packets, traffic.is_known}, heard);
     }
     void on_order(const std::shared_ptr<Session>& session, const std::string& order) override;
 

@@ -10,9 +10,9 @@
 #include <optional>
 #include <string>
 
+#include "ipc/core/wire.hpp"
 #include "ipc/operator.pb.h"
 #include "ipc/session/session.hpp"
-#include "ipc/session/wire.hpp"
 #include "ipc/tls/trust.hpp"
 
 namespace cinnabar::ipc {
@@ -63,8 +63,8 @@ class GrpcLink {
     virtual void reply(const commit::CallTag& call, const commit::ReplyTag& tag) = 0;
     // Replies that wait for a vote leave without one, from now on.
     virtual void stop_voting() = 0;
-    // Cancels the calls that it serves.
-    virtual void stop_serving() = 0;
+    // Cancels the calls that it serves, unless they end and their callers leave within `grace`.
+    virtual void stop_serving(std::chrono::seconds grace) = 0;
 };
 
 // A connection to one member of etcd. One thread at a time uses it, except for cancel().

@@ -4,8 +4,8 @@
 
 #include "commit/describe.hpp"
 #include "ipc/core/call_part.hpp"
-#include "ipc/relay/route.hpp"
-#include "ipc/session/wire.hpp"
+#include "ipc/core/route.hpp"
+#include "ipc/core/wire.hpp"
 #include "support.hpp"
 
 namespace cinnabar::fuzz {

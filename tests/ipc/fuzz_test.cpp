@@ -5,7 +5,7 @@
 
 #include "branches.hpp"
 #include "commit/describe.hpp"
-#include "ipc/session/wire.hpp"
+#include "ipc/core/wire.hpp"
 #include "node/opening.hpp"
 #include "reflected.pb.h"
 

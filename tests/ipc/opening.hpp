@@ -5,9 +5,9 @@
 #include <optional>
 #include <string>
 
+#include "ipc/core/wire.hpp"
 #include "ipc/grpc/credentials.hpp"
 #include "ipc/peer.grpc.pb.h"
-#include "ipc/session/wire.hpp"
 
 namespace cinnabar::ipc_test {
 

@@ -3,7 +3,8 @@
 
 #include "branches.hpp"
 #include "certified.hpp"
-#include "ipc/relay/tunnel.hpp"
+#include "ipc/core/relay.hpp"
+#include "ipc/link/packet_stream.hpp"
 #include "opening.hpp"
 
 namespace cinnabar::ipc_test {

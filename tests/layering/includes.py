@@ -17,6 +17,10 @@ LIBRARY_OF = (
     (re.compile(r"(zstd|xxhash)"), "PkgConfig::CINNABAR_BACKUP"),
 )
 WITH_GRPC = re.compile(r"grpc(pp)?/|ipc/grpc/|(ipc/include/)?cinnabar/grpc\.hpp|.*\.grpc\.pb")
+# The state machines have no threads, clocks or sockets.
+PURE = ("commit/", "ipc/core/")
+IMPURE = re.compile(r"(thread|mutex|shared_mutex|condition_variable|atomic|unistd\.h)$"
+                    r"|sys/|os/|seam/|ipc/(link|session|tls)/")
 INCLUDE = re.compile(r'^\s*#\s*include\s*([<"])([^>"]+)[>"]', re.MULTILINE)
 HIDDEN = re.compile(r"\w*(libpmem|pmemobj|pmem_|pmem::|grpc)\w*", re.IGNORECASE)
 COMMENT_OR_STRING = re.compile(r'//[^\n]*|/\*.*?\*/|"(?:\\.|[^"\\\n])*"', re.DOTALL)
@@ -49,6 +53,8 @@ def check_room(engine, room, below, external):
                 problem = f'"{name}" is not of this room, a room below, or public'
             if WITH_GRPC.match(name) and not WITH_GRPC.match(str(path.relative_to(engine))):
                 problem = f"only ipc/grpc may include {name}"
+            if IMPURE.match(name) and str(path.relative_to(engine)).startswith(PURE):
+                problem = f"a state machine may not include {name}"
             for pattern, target in LIBRARY_OF:
                 if pattern.match(name) and target not in external:
                     problem = f"<{name}> needs {target}, which the table does not give to {room}"

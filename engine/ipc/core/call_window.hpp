@@ -20,6 +20,7 @@ inline constexpr std::string_view kOwnMethodPrefix = "cinnabar.";
 
 class CallWindow {
   public:
+    bool is_empty() const { return calls_ == 0; }
     bool has_room_for(uint64_t request_bytes) const { return fits(request_bytes, 1); }
     bool has_reserve_for(uint64_t request_bytes) const { return fits(request_bytes, 2); }
     void add(uint64_t request_bytes) {

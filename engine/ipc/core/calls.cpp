@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/refused_resource.hpp"
+#include "ipc/core/mutant.hpp"
 
 namespace cinnabar::ipc {
 
@@ -180,7 +181,8 @@ std::optional<CallPart> Calls::next_part() {
         payload.done == 0 ? payload.head() : CallPart{payload.fields.kind, payload.fields.id};
     part.data = std::string_view(payload.data).substr(payload.done, kPartBytesMax);
     payload.done += part.data.size();
-    if (part.kind == CallPart::Kind::response && payload.done == payload.data.size())
+    if (part.kind == CallPart::Kind::response && payload.done == payload.data.size() &&
+        !mutant(Mutant::window_not_freed))
         end_request(payload.request_bytes);
     return part;
 }

@@ -38,6 +38,9 @@ class Calls {
     Calls(NodeId self, uint64_t payload_bytes_max)
         : self_(self), payload_bytes_max_(payload_bytes_max) {}
 
+    // True if no call is in flight in either direction.
+    bool is_idle() const { return outgoing_window_.is_empty() && incoming_window_.is_empty(); }
+
     // --- As the caller ---
 
     const CallWindow& window() const { return outgoing_window_; }

@@ -156,7 +156,7 @@ Result<int> GrpcEndpoint::serve(grpc::ServerBuilder& builder, const std::string&
     if (server_ && !draft.empty()) {
         const bool is_named = ::link(draft.c_str(), path.c_str()) == 0;
         ::unlink(draft.c_str());
-        if (!is_named) return stop_serving(), in_use();
+        if (!is_named) return stop_serving({}), in_use();
         socket_file_.emplace(path);
     }
     if (server_) return port;
@@ -164,9 +164,9 @@ Result<int> GrpcEndpoint::serve(grpc::ServerBuilder& builder, const std::string&
                               ": the address is in use, or is not an address of this machine");
 }
 
-void GrpcEndpoint::stop_serving() {
+void GrpcEndpoint::stop_serving(std::chrono::seconds grace) {
     socket_file_.reset();
-    if (server_) server_->Shutdown(std::chrono::system_clock::now());
+    if (server_) server_->Shutdown(std::chrono::system_clock::now() + grace);
     server_.reset();
 }
 

@@ -32,7 +32,7 @@ class GrpcEndpoint final : public GrpcLink {
         calls_.reply(call, tag);
     }
     void stop_voting() override { calls_.close(); }
-    void stop_serving() override;
+    void stop_serving(std::chrono::seconds grace) override;
 
   private:
     grpc::ChannelArguments arguments() const;

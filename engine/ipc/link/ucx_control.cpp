@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "ipc/session/wire.hpp"
+#include "ipc/core/wire.hpp"
 
 namespace cinnabar::ipc {
 

@@ -37,7 +37,7 @@ bool OutgoingCall::wait_for(std::chrono::milliseconds time) {
 
 bool OutgoingCall::wait_until(Clock::time_point end) {
     if (done_.is_set()) return true;
-    SessionThreads* const threads = channel_->session_->threads();
+    SessionThreads* const threads = channel_->session().threads();
     // Only the reader finishes a call for another thread, so no wake-up is missed meanwhile.
     threads != nullptr ? threads->read_until(done_, end) : announce_blocking();
     return sleep_until(end);
@@ -45,7 +45,7 @@ bool OutgoingCall::wait_until(Clock::time_point end) {
 
 bool OutgoingCall::sleep_until(Clock::time_point end) {
     const Completion::Wait wait = done_.wait_until(end);
-    SessionThreads* const threads = channel_->session_->threads();
+    SessionThreads* const threads = channel_->session().threads();
     if (wait == Completion::Wait::woken && threads != nullptr) threads->count_woken_callers(-1);
     return wait != Completion::Wait::timed_out;
 }
@@ -69,8 +69,7 @@ void OutgoingCall::finish(Wakeups& sleepers, Result<std::string> result,
 
 CallChannel::CallChannel(std::shared_ptr<Session> session, const Peer& peer, const CallTags& tags,
                          Dispatcher& dispatcher, uint64_t payload_bytes_max)
-    : session_(std::move(session)),
-      peer_(peer),
+    : Channel(std::move(session), peer),
       tags_(tags),
       dispatcher_(dispatcher),
       payload_bytes_max_(payload_bytes_max),
@@ -80,9 +79,9 @@ Result<std::shared_ptr<OutgoingCall>> CallChannel::start(std::string_view name,
                                                          std::string_view payload,
                                                          const CallTimes& times,
                                                          bool is_from_handler) {
-    if (!peer_.takes_calls)
+    if (!peer().takes_calls)
         return fail(Errc::unsupported_version,
-                    "node " + text_of(peer_.life.node) + " takes only gRPC calls: upgrade it");
+                    "node " + text_of(peer().life.node) + " takes only gRPC calls: upgrade it");
     if (payload.size() > payload_bytes_max_)
         return fail(Errc::record_too_large, "a request of " + std::to_string(payload.size()) +
                                                 " bytes; the limit is " +
@@ -103,7 +102,7 @@ Result<std::shared_ptr<OutgoingCall>> CallChannel::start(std::string_view name,
         if (payload.size() > kPartBytesMax) long_payload = payload;
         const Tid tid = current_tid();
         if (!tid) return {};
-        return tags_.begin(tid, peer_).map([&](TaggedCall tagged) {
+        return tags_.begin(tid, peer()).map([&](TaggedCall tagged) {
             const auto transaction_ends = deadline_after(tagged.call.time_left + kRounding);
             call->ends_with_transaction_ = transaction_ends < call->deadline_;
             call->deadline_ = std::min(call->deadline_, transaction_ends);
@@ -141,18 +140,18 @@ Result<void> CallChannel::await_room(const OutgoingCall& call, uint64_t bytes,
         const Tid tid = current_tid();
         const bool may_be_awaited =
             is_from_handler || (tid && (tid.birth != manager.life() ||
-                                        manager.remote().has_called(tid, peer_.life.node)));
+                                        manager.remote().has_called(tid, peer().life.node)));
         const auto deadline = std::min(
             call.deadline_, deadline_after(tid ? manager.remote().time_left(tid) : kCallTimeMax));
         lock.lock();
         if (may_be_awaited && !calls_.window().has_reserve_for(bytes))
             return fail(Errc::over_limit, "too many calls are in flight to node " +
-                                              text_of(peer_.life.node) + ": wait for some first");
+                                              text_of(peer().life.node) + ": wait for some first");
         const auto end = std::min(deadline, deadline_after(times.for_room));
         if (!may_be_awaited && !has_room_.wait_until(lock, end, may_go_on))
             return end == deadline ? fail(timed_out(tid && deadline < call.deadline_))
                                    : fail(Errc::full, "there is no room for another call to node " +
-                                                          text_of(peer_.life.node) + " yet");
+                                                          text_of(peer().life.node) + " yet");
     }
     if (end_) return fail(*end_);
     return {};
@@ -160,7 +159,7 @@ Result<void> CallChannel::await_room(const OutgoingCall& call, uint64_t bytes,
 
 Error CallChannel::timed_out(bool at_deadline) const {
     return fail(Errc::timed_out,
-                "node " + text_of(peer_.life.node) + " has not replied in time" +
+                "node " + text_of(peer().life.node) + " has not replied in time" +
                     (at_deadline ? ": the transaction has passed its deadline" : ""))
         .value();
 }
@@ -184,13 +183,13 @@ bool CallChannel::on_response(const CallPart& part, bool is_known, Wakeups& slee
 
 void CallChannel::wake(Wakeups& sleepers) const {
     if (sleepers.count() == 0) return;
-    if (SessionThreads* const threads = session_->threads())
+    if (SessionThreads* const threads = session().threads())
         threads->count_woken_callers(sleepers.count());
     sleepers.wake_all();
 }
 
 void CallChannel::on_session_end(const std::string& why) {
-    const Error end = fail(Errc::unavailable, "the session with node " + text_of(peer_.life.node) +
+    const Error end = fail(Errc::unavailable, "the session with node " + text_of(peer().life.node) +
                                                   " has ended: " + why)
                           .value();
     Lock lock(mutex_);
@@ -256,7 +255,7 @@ void CallChannel::respond(uint64_t id, uint64_t request_bytes, Result<std::strin
 void CallChannel::send(const CallPart& part, Urgency urgency) const {
     ProtoWriter head;
     encode_head(part, head);
-    session_->send_bytes(head.view(), part.data, urgency);
+    session().send_bytes(head.view(), part.data, urgency);
 }
 
 // The task is posted under the mutex, so the session has not ended.
@@ -310,7 +309,7 @@ void CallChannel::send_queued() {
     };
     for (bool has_more = true; has_more;) {
         full_since_ = Clock::now();
-        if (!session_->has_room(later)) return;
+        if (!session().has_room(later)) return;
         full_since_ = Clock::time_point::max();
         Lock lock(mutex_);
         const auto part = end_ ? std::nullopt : calls_.next_part();

@@ -56,22 +56,17 @@ class OutgoingCall {
     Completion done_;
 };
 
-class CallChannel : public std::enable_shared_from_this<CallChannel> {
+class CallChannel final : public Channel, public std::enable_shared_from_this<CallChannel> {
   public:
     CallChannel(std::shared_ptr<Session> session, const Peer& peer, const CallTags& tags,
                 Dispatcher& dispatcher, uint64_t payload_bytes_max);
-
-    Session& session() const { return *session_; }
-    const Peer& peer() const { return peer_; }
 
     // As RpcNode::start_call.
     Result<std::shared_ptr<OutgoingCall>> start(std::string_view name, std::string_view payload,
                                                 const CallTimes& times, bool is_from_handler);
 
-    // No message of a transaction may overtake its long requests, because the callee would vote
-    // without them. If one is still being sent, this returns true and calls `send_later` after it.
-    bool has_unsent_requests() const { return has_unsent_requests_; }
-    bool defers(const Tid& tid, std::function<void()> send_later);
+    bool has_unsent_requests() const override { return has_unsent_requests_; }
+    bool defers(const Tid& tid, std::function<void()> send_later) override;
     // Whether long payloads wait for the link, and it has taken a part within that time.
     bool is_sending(std::chrono::milliseconds patience);
 
@@ -82,7 +77,7 @@ class CallChannel : public std::enable_shared_from_this<CallChannel> {
     void wake(Wakeups& sleepers) const;
     // It answers a request that it refuses.
     Calls::Arrival on_request(const CallPart& part);
-    void on_session_end(const std::string& why);
+    void on_session_end(const std::string& why) override;
 
     // --- For the handlers ---
 
@@ -111,8 +106,6 @@ class CallChannel : public std::enable_shared_from_this<CallChannel> {
     void release_handlers();
     Error timed_out(bool at_deadline) const;
 
-    const std::shared_ptr<Session> session_;
-    const Peer peer_;
     const CallTags& tags_;
     Dispatcher& dispatcher_;  // It is not used once the session has ended.
     const uint64_t payload_bytes_max_;

@@ -33,10 +33,11 @@ Result<void> CallServer::add_handler(const std::string& name, RpcHandler handler
 
 // --- Requests -----------------------------------------------------------------------------------
 
-void CallServer::dispatch(const std::shared_ptr<CallChannel>& channel, const CallPart& head,
-                          std::string payload, bool is_known) {
+void CallServer::dispatch(CallChannel& channel, const CallPart& head, std::string payload,
+                          bool is_known) {
     node::Manager& manager = tags_.manager();
-    auto call = std::make_unique<Incoming>(Incoming{channel, head.id, std::move(payload)});
+    auto call = std::make_unique<Incoming>(
+        Incoming{channel.shared_from_this(), head.id, std::move(payload)});
     std::unique_lock lock(mutex_);
     const bool is_closed = is_closed_, is_full = running_++ >= kRunningHandlersMax;
     if (const auto found = handlers_.find(head.name); found != handlers_.end())

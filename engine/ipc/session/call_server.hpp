@@ -33,8 +33,7 @@ class CallServer {
     Result<void> add_handler(const std::string& name, RpcHandler handler);
 
     // The session's reader calls it. `is_known` says that the manager knows the session.
-    void dispatch(const std::shared_ptr<CallChannel>& channel, const CallPart& head,
-                  std::string payload, bool is_known);
+    void dispatch(CallChannel& channel, const CallPart& head, std::string payload, bool is_known);
     // As node::Transport. Returns false if the call is not one of this server's.
     bool reply(const commit::CallTag& call, const commit::ReplyTag& tag);
 

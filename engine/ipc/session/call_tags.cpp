@@ -94,7 +94,7 @@ Result<Work> CallTags::enter_standing(const NodeLife& caller, uint64_t session) 
 // A node does not prepare for a coordinator that it cannot ask, and that does not know its address.
 EarlyVote CallTags::early_vote(const commit::CallTag& call, std::string_view method) const {
     const bool is_linked =
-        call.coordinator == call.caller || peers_.is_linked(call.coordinator.node);
+        call.coordinator == call.caller || peers_.find(call.coordinator.node).has_value();
     return is_linked ? early_votes_(method) : EarlyVote::off;
 }
 

@@ -31,7 +31,7 @@ class CallTags final : private HandlerTurns::Host {
     Result<TaggedCall> begin(const Tid& tid, const Peer& callee) const;
     // Call it once after begin(), with the reply's tag if one has arrived. It does not block.
     void end(const TaggedCall& call, std::optional<std::string_view> reply) const;
-    // The same, where a reply is given only during Peers::during or a call of the Peers::Listener.
+    // The same, where a reply is given only during Peers::during or a call of the Peers::Host.
     void end_within_session(const TaggedCall& call, std::optional<std::string_view> reply) const;
 
     // --- At the callee ---

@@ -4,10 +4,10 @@
 #include <utility>
 
 #include "ipc/core/call_part.hpp"
+#include "ipc/core/wire.hpp"
 #include "ipc/link/direct_link.hpp"
 #include "ipc/session/address.hpp"
 #include "ipc/session/remote_orders.hpp"
-#include "ipc/session/wire.hpp"
 
 namespace cinnabar::ipc {
 

@@ -7,8 +7,8 @@
 namespace cinnabar::ipc {
 
 // Callers are woken at the end, because each could take the core away from this thread.
-Result<void> Inbox::read(const Peers::Traffic& traffic, Heard& heard) const {
-    const NodeLife& from = traffic.channel->peer().life;
+Result<void> Inbox::read(const Traffic& traffic, Heard& heard) const {
+    const NodeLife& from = traffic.channel.peer().life;
     Wakeups sleepers;
     Result<void> done = catch_refusal("read a packet", [&]() -> Result<void> {
         for (const std::string_view packet : traffic.packets) {
@@ -33,26 +33,26 @@ Result<void> Inbox::read(const Peers::Traffic& traffic, Heard& heard) const {
         }
         return {};
     });
-    traffic.channel->wake(sleepers);
+    traffic.channel.wake(sleepers);
     return done;
 }
 
-bool Inbox::read_part(const CallPart& part, const Peers::Traffic& traffic, Wakeups& sleepers,
+bool Inbox::read_part(const CallPart& part, const Traffic& traffic, Wakeups& sleepers,
                       Heard& heard) const {
     if (part.kind == CallPart::Kind::response) {
         heard.replies += part.size ? 1 : 0;
-        return traffic.channel->on_response(part, traffic.is_known, sleepers);
+        return traffic.channel.on_response(part, traffic.is_known, sleepers);
     }
     heard.has_requests = true;
-    Calls::Arrival arrival = traffic.channel->on_request(part);
+    Calls::Arrival arrival = traffic.channel.on_request(part);
     if (arrival.kind == Calls::Arrival::Kind::whole)
         server_.dispatch(traffic.channel, arrival.head, std::move(*arrival.data), traffic.is_known);
     return arrival.kind != Calls::Arrival::Kind::malformed;
 }
 
 // The addresses come last in the packet, and are needed first.
-bool Inbox::read_messages(std::string_view packet, const Peers::Traffic& traffic) const {
-    const NodeLife& from = traffic.channel->peer().life;
+bool Inbox::read_messages(std::string_view packet, const Traffic& traffic) const {
+    const NodeLife& from = traffic.channel.peer().life;
     bool is_right = true;
     peers_.hear_of(decode_addresses({packet, is_right}), from.node);
     ProtoReader in(packet, is_right);

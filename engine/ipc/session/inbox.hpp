@@ -17,13 +17,19 @@ class Inbox {
           HandOvers& hand_overs)
         : peers_(peers), tags_(tags), server_(server), runner_(runner), hand_overs_(hand_overs) {}
 
-    // As Peers::Listener::on_traffic.
-    Result<void> read(const Peers::Traffic& traffic, Heard& heard) const;
+    // As Peers::Traffic.
+    struct Traffic {
+        CallChannel& channel;
+        Packets packets;
+        bool is_known = false;
+    };
+    // As Peers::Host::on_traffic.
+    Result<void> read(const Traffic& traffic, Heard& heard) const;
 
   private:
-    bool read_part(const CallPart& part, const Peers::Traffic& traffic, Wakeups& sleepers,
+    bool read_part(const CallPart& part, const Traffic& traffic, Wakeups& sleepers,
                    Heard& heard) const;
-    bool read_messages(std::string_view packet, const Peers::Traffic& traffic) const;
+    bool read_messages(std::string_view packet, const Traffic& traffic) const;
 
     Peers& peers_;
     const CallTags& tags_;

@@ -5,7 +5,6 @@
 
 #include "base/crash_place.hpp"
 #include "ipc/tls/trust.hpp"
-#include "os/thread.hpp"
 
 namespace cinnabar::ipc {
 
@@ -20,11 +19,6 @@ bool is_one_of(const commit::Message& message) {
 }
 
 }  // namespace
-
-Outbox::Outbox(NodeId self, Introduce introduce) : self_(self), introduce_(std::move(introduce)) {
-    const os::NoSignals inherited;
-    writer_ = std::thread([this] { write_posted(); });
-}
 
 // The key gives no right to send those messages (Transaction::may_say), so they need no proof.
 void Outbox::add(const commit::Message& message, uint64_t key, Addresses& addresses,
@@ -70,29 +64,30 @@ void Outbox::write(Session& session, std::span<const Letter> letters) const {
 
 void Outbox::post(const std::shared_ptr<Session>& session, Letter letter) {
     const std::lock_guard lock(mutex_);
-    if (is_open_) posted_[session].push_back(std::move(letter));
-    changed_.notify_one();
+    if (!is_open_) return;
+    const auto batch = std::ranges::find(posted_, session, &decltype(posted_)::value_type::first);
+    (batch != posted_.end() ? *batch : posted_.emplace_back(session, 0))
+        .second.push_back(std::move(letter));
+    if (!std::exchange(has_task_, true)) executor_.run_soon([this] { write_posted(); });
 }
 
 void Outbox::close() {
-    {
-        const std::lock_guard lock(mutex_);
-        is_open_ = false;
-        changed_.notify_one();
-    }
-    if (writer_.joinable()) writer_.join();
+    std::unique_lock lock(mutex_);
+    is_open_ = false;
+    lock.unlock();
+    write_posted();
 }
 
 void Outbox::write_posted() {
+    const std::lock_guard writing(writing_);
     std::unique_lock lock(mutex_);
-    for (;;) {
-        changed_.wait(lock, [&] { return !posted_.empty() || !is_open_; });
-        if (posted_.empty()) return;
-        const auto now = std::exchange(posted_, {});
+    while (!posted_.empty()) {
+        const auto batches = std::exchange(posted_, {});
         lock.unlock();
-        for (const auto& [session, letters] : now) write(*session, letters);
+        for (const auto& [session, letters] : batches) write(*session, letters);
         lock.lock();
     }
+    has_task_ = false;
 }
 
 }  // namespace cinnabar::ipc

@@ -3,6 +3,7 @@
 // into a packet, so the sender and the hearer tell it what it needs to know.
 #pragma once
 
+#include <atomic>
 #include <chrono>
 #include <functional>
 #include <memory>
@@ -14,6 +15,8 @@
 #include "ipc/tls/pem_files.hpp"
 
 namespace cinnabar::ipc {
+
+struct SessionSlot;
 
 using Packets = std::span<const std::string_view>;
 
@@ -94,6 +97,8 @@ class Session {
     virtual bool is_congested() const = 0;
     // It has no connection of its own (tunnel.hpp).
     virtual bool is_relayed() const { return false; }
+
+    std::atomic<SessionSlot*> slot = nullptr;  // Only the hearer uses it.
 };
 
 // Opens sessions at one address.

@@ -274,7 +274,6 @@ TEST_P(Rpc, TheThreadsOfABurstEndAgain) {
 
 TEST_P(Rpc, ANodeThatHasDrainedSendsTheRepliesOfItsLastHandlers) {
     on_every_link([&] {
-        if (link_ == Link::grpc) return;  // Its server stops before a slow caller has read all.
         std::promise<void> begun, gate;
         const auto server = start({}), client = start({server.get()});
         const std::string receipt(8 << 20, 'r');

@@ -1,5 +1,5 @@
 // The hand-written codec against the code that protoc generates from peer.proto.
-#include "ipc/session/wire.hpp"
+#include "ipc/core/wire.hpp"
 
 #include <gtest/gtest.h>
 

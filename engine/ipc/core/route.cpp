@@ -1,4 +1,4 @@
-#include "ipc/relay/route.hpp"
+#include "ipc/core/route.hpp"
 
 #include <algorithm>
 #include <set>

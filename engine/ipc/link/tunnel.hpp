@@ -1,6 +1,6 @@
 // One end of a session between two nodes that have no connection: its packets go in pieces inside
-// of another session, the carrier, and nodes between pass them on (relay.hpp). With certificates
-// the pieces are TLS from end to end, so those between can break the session, and do no more.
+// of another session, the carrier, and nodes between pass them on (core/relay.hpp). With
+// certificates the pieces are TLS from end to end, so those nodes can only break the session.
 #pragma once
 
 #include <memory>
@@ -9,34 +9,25 @@
 #include <string_view>
 
 #include "ipc/link/packet_stream.hpp"
-#include "ipc/peer.pb.h"
 #include "ipc/session/session.hpp"
-#include "node/manager.hpp"
+#include "node/admission.hpp"
+#include "seam/executor.hpp"
 
 namespace cinnabar::ipc {
-
-inline constexpr size_t kPieceBytesMax = size_t{8} << 10;
-
-// A tunnel's stretch between two neighbours.
-struct Leg {
-    std::shared_ptr<Session> carrier;  // null: nothing is sent
-    uint64_t tunnel = 0;
-    friend auto operator<=>(const Leg&, const Leg&) = default;
-
-    void send(v1::Piece piece) const;
-    void end(const std::string& why) const;
-};
 
 class Tunnel final : public Session, public std::enable_shared_from_this<Tunnel> {
   public:
     // They outlive the word of its end.
     struct Around {
         Hearer& hearer;
-        node::Manager& manager;
+        Executor& executor;
+        node::Admission& admission;
         std::shared_ptr<Seals> seals;  // null: plain text
     };
-    static std::shared_ptr<Tunnel> make(const Around& around, Leg leg, Side side);
-    Tunnel(const Around& around, Leg leg, Side side);
+    // `name` is that of its first leg. Without a carrier, nothing is sent.
+    static std::shared_ptr<Tunnel> make(const Around& around, std::shared_ptr<Session> carrier,
+                                        uint64_t name, Side side);
+    Tunnel(Around around, std::shared_ptr<Session> carrier, uint64_t name, Side side);
 
     // What the other end has sent. The hearer hears it in this thread.
     void take(std::string_view piece);
@@ -45,7 +36,7 @@ class Tunnel final : public Session, public std::enable_shared_from_this<Tunnel>
     Identity other() const override;
     void end(const std::string& why) override;
     void close() override { end("the other end is closing"); }
-    bool is_congested() const override { return leg_.carrier && leg_.carrier->is_congested(); }
+    bool is_congested() const override { return carrier_ && carrier_->is_congested(); }
     bool is_relayed() const override { return true; }
 
   private:
@@ -56,7 +47,8 @@ class Tunnel final : public Session, public std::enable_shared_from_this<Tunnel>
     void stop(const std::string& why);
 
     const Around around_;
-    const Leg leg_;
+    const std::shared_ptr<Session> carrier_;
+    const uint64_t name_;
 
     std::mutex hearing_;  // while the hearer is called
     mutable std::mutex mutex_;

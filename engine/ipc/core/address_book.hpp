@@ -5,8 +5,8 @@
 #include <deque>
 #include <functional>
 
-#include "ipc/relay/route.hpp"
-#include "ipc/session/wire.hpp"
+#include "ipc/core/route.hpp"
+#include "ipc/core/wire.hpp"
 
 namespace cinnabar::ipc {
 

@@ -1,11 +1,12 @@
-#include "ipc/session/wire.hpp"
+#include "ipc/core/wire.hpp"
 
 #include <algorithm>
 #include <array>
 #include <utility>
 
 #include "base/check.hpp"
-#include "ipc/relay/route.hpp"
+#include "ipc/core/route.hpp"
+#include "node/records.hpp"
 
 namespace cinnabar::ipc {
 

@@ -1,6 +1,8 @@
-#include "ipc/relay/tunnel.hpp"
+#include "ipc/link/tunnel.hpp"
 
 #include <utility>
+
+#include "ipc/core/relay.hpp"
 
 namespace cinnabar::ipc {
 
@@ -15,31 +17,21 @@ constexpr uint32_t kSilentMax = 3;
 
 }  // namespace
 
-void Leg::send(v1::Piece piece) const {
-    v1::Packet packet;
-    piece.set_tunnel(tunnel);
-    *packet.mutable_piece() = std::move(piece);
-    if (carrier) carrier->send(packet);
-}
-
-void Leg::end(const std::string& why) const {
-    v1::Piece piece;
-    piece.set_end(why);
-    send(std::move(piece));
-}
-
-std::shared_ptr<Tunnel> Tunnel::make(const Around& around, Leg leg, Side side) {
-    auto tunnel = std::make_shared<Tunnel>(around, std::move(leg), side);
+std::shared_ptr<Tunnel> Tunnel::make(const Around& around, std::shared_ptr<Session> carrier,
+                                     uint64_t name, Side side) {
+    auto tunnel = std::make_shared<Tunnel>(around, std::move(carrier), name, side);
     tunnel->watch();
     return tunnel;
 }
 
-Tunnel::Tunnel(const Around& around, Leg leg, Side side)
-    : around_(around), leg_(std::move(leg)), stream_({side, around.seals, kFirstBytesMax}) {}
+Tunnel::Tunnel(Around around, std::shared_ptr<Session> carrier, uint64_t name, Side side)
+    : around_(std::move(around)),
+      carrier_(std::move(carrier)),
+      name_(name),
+      stream_({side, around_.seals, kFirstBytesMax}) {}
 
 void Tunnel::watch() {
-    Executor& executor = around_.manager.executor();
-    executor.run_at(executor.now() + kLookAgain, [weak = weak_from_this()] {
+    around_.executor.run_at(around_.executor.now() + kLookAgain, [weak = weak_from_this()] {
         if (const auto tunnel = weak.lock()) tunnel->look();
     });
 }
@@ -79,7 +71,7 @@ void Tunnel::take(std::string_view piece) {
         return;
     }
     const Error& error = packets.error();
-    around_.manager.admission().refuse(
+    around_.admission.refuse(
         error.code == Errc::permission ? node::Refused::identity : node::Refused::malformed,
         error.code, "in a relayed session: " + error.message);
 }
@@ -88,7 +80,7 @@ void Tunnel::carry(const std::string& bytes) const {
     for (size_t at = 0; at < bytes.size(); at += kPieceBytesMax) {
         v1::Piece piece;
         piece.set_data(bytes.substr(at, kPieceBytesMax));
-        leg_.send(std::move(piece));
+        if (carrier_) carrier_->send(packet_with(name_, std::move(piece)));
     }
 }
 
@@ -105,8 +97,10 @@ void Tunnel::end(const std::string& why) {
 // Whoever ends it may hold the hearer's lock.
 void Tunnel::stop(const std::string& why) {
     if (std::exchange(is_over_, true)) return;
-    leg_.end(why);
-    around_.manager.executor().run_soon([self = shared_from_this(), why] {
+    v1::Piece last;
+    last.set_end(why);
+    if (carrier_) carrier_->send(packet_with(name_, std::move(last)));
+    around_.executor.run_soon([self = shared_from_this(), why] {
         std::lock_guard hearing(self->hearing_);
         self->around_.hearer.hear_end(self, why);
     });

@@ -15,7 +15,7 @@
 #include "commit/protocol.hpp"
 #include "ipc/core/proto_bytes.hpp"
 #include "ipc/peer.pb.h"
-#include "node/manager.hpp"
+#include "node/remote.hpp"
 
 namespace cinnabar::ipc {
 

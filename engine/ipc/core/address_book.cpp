@@ -1,4 +1,4 @@
-#include "ipc/session/address_book.hpp"
+#include "ipc/core/address_book.hpp"
 
 #include <algorithm>
 

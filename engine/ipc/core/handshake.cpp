@@ -1,0 +1,59 @@
+#include "ipc/core/handshake.hpp"
+
+#include <string>
+
+#include "ipc/core/mutant.hpp"
+#include "ipc/core/wire.hpp"
+
+namespace cinnabar::ipc {
+
+namespace {
+
+// The versions of the protocol between nodes that this release speaks.
+constexpr uint32_t kVersionMin = 1;
+constexpr uint32_t kVersionMax = 1;
+
+}  // namespace
+
+v1::Packet hello_of(const Peer& self, uint64_t session) {
+    v1::Packet packet;
+    v1::Hello& hello = *packet.mutable_hello();
+    hello.set_version_min(kVersionMin);
+    hello.set_version_max(kVersionMax);
+    *hello.mutable_life() = encode(self.life);
+    hello.set_can_coordinate(self.can_coordinate);
+    hello.set_session(session);
+    hello.set_salt(self.salt);
+    hello.set_register_id(self.register_id);
+    hello.set_knows_hand_over(self.knows_hand_over);
+    hello.set_takes_over(self.takes_over);
+    hello.set_takes_calls(self.takes_calls);
+    if (self.restored) hello.set_restored(*self.restored);
+    return packet;
+}
+
+Result<Peer> read_hello(const v1::Packet& packet) {
+    const auto malformed = [](const std::string& why) { return fail(Errc::invalid_argument, why); };
+    const v1::Hello& hello = packet.hello();
+    if (packet.has_ucx()) return malformed("this port does not serve UCX: use tcp://, not ucx://");
+    if (!packet.has_hello()) return malformed("a session must begin with a hello message");
+    if ((hello.version_min() > kVersionMax || hello.version_max() < kVersionMin) &&
+        !mutant(Mutant::version_not_checked))
+        return malformed("incompatible protocol versions: one side supports " +
+                         std::to_string(hello.version_min()) + " to " +
+                         std::to_string(hello.version_max()) + ", the other " +
+                         std::to_string(kVersionMin) + " to " + std::to_string(kVersionMax));
+    const auto life = decode(hello.life());
+    if (!life) return malformed("invalid node id");
+    return Peer{.life = *life,
+                .can_coordinate = hello.can_coordinate() && life->node.has_log(),
+                .session = hello.session(),
+                .salt = hello.salt(),
+                .register_id = hello.register_id(),
+                .knows_hand_over = hello.knows_hand_over(),
+                .takes_over = hello.takes_over(),
+                .takes_calls = hello.takes_calls(),
+                .restored = hello.has_restored() ? std::optional(hello.restored()) : std::nullopt};
+}
+
+}  // namespace cinnabar::ipc
