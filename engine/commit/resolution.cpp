@@ -215,8 +215,10 @@ void Resolution::on_peer_lost(const NodeLife& peer, const Turn& step) {
     const bool was_orphaned = orphaned_;
     orphaned_ |= is_lost_caller;
     if (parts.decides(step)) {
-        if (peer == parts.roles.owner() && !parts.roles.is_committing())
-            return abort({Reason::owner_lost, peer.node}, step, peer);
+        // A hand-over to a later incarnation may have gone into the session of the earlier one.
+        if (const NodeLife& owner = parts.roles.owner();
+            peer.node == owner.node && !parts.roles.is_committing())
+            return abort({Reason::owner_lost, peer.node}, step, peer == owner ? peer : NodeLife{});
         if (parts.coordinator.awaits_vote(peer.node)) return abort(lost, step);
     } else if (parts.is_in_doubt()) {
         if (is_lost_caller || peer == parts.roles.coordinator()) request_outcome(step);

@@ -51,6 +51,19 @@ TEST_F(MachineTest, OnlyTheOwnerHandsItOver) {
     EXPECT_EQ(ears.refusal, Refusal::unnamed);
 }
 
+// The coordinator had not noticed the restart, so its message went to the earlier incarnation.
+TEST_F(MachineTest, AHandOverThatMayBeLostWithASessionAborts) {
+    const NodeLife heir{kElsewhere.node, 2};
+    machine.step(Begin{}, ears);
+    machine.step(HandOver{ears.tid, heir}, ears);
+    ears.sent.clear();
+    machine.step(PeerLost{kElsewhere}, ears);
+    EXPECT_TRUE(machine.transactions().empty());
+    ASSERT_EQ(ears.sent.size(), 1u);
+    EXPECT_EQ(ears.sent[0].first, heir.node);
+    EXPECT_EQ(std::get<Ended>(ears.sent[0].second).cause.reason, Reason::owner_lost);
+}
+
 // It may be said twice, and late.
 TEST_F(MachineTest, ATransactionIsHandedOverOnce) {
     const Tid tid{kThere, 1};
