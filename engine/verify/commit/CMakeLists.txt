@@ -1,7 +1,7 @@
 # Many real nodes in one simulated world.
 cinnabar_room(cluster
-    SOURCES campaign.cpp cluster.cpp disk.cpp ledger.cpp member.cpp scale.cpp scale_devices.cpp
-            scale_node.cpp scenario.cpp simulator.cpp truth.cpp world.cpp
+    SOURCES campaign.cpp cluster.cpp disk.cpp ledger.cpp member.cpp message_network.cpp scale.cpp
+            scale_devices.cpp scale_node.cpp scenario.cpp simulator.cpp truth.cpp world.cpp
     USES sim node)
 
 # For who tests, or tells of it.

@@ -59,7 +59,8 @@ SeedsReport run_seeds(const ForEachRun& for_each, const Seeds& seeds) {
          done += kSeedsAtOnce) {
         const auto play = [&](size_t run, Simulator& simulator) {
             const uint64_t seed = seeds.first + done + run;
-            const Scenario scenario = draw_scenario(seed, seeds.nodes, seeds.transactions);
+            Scenario scenario = draw_scenario(seed, seeds.nodes, seeds.transactions);
+            if (seeds.adapt) seeds.adapt(scenario);
             const Report report = simulator.play(scenario);
             return SeedsReport{1, report.committed, report.aborted, report.counts,
                                report.wrong

@@ -30,6 +30,7 @@ struct Seeds {
     uint64_t count = 1;
     uint32_t nodes = 5;
     uint32_t transactions = 50;
+    std::function<void(Scenario&)> adapt = {};  // It may change each scenario that was drawn.
 };
 struct SeedsReport {
     uint64_t runs = 0;

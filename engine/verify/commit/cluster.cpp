@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "commit/describe.hpp"
+#include "verify/commit/message_network.hpp"
 
 namespace cinnabar::cluster {
 
@@ -12,9 +13,6 @@ namespace {
 
 // Of whatever travels: as a rule, and now and then.
 constexpr uint64_t kDelay = 500, kLongDelay = 5000;
-constexpr uint64_t kNotice = 20'000;        // until an end notices that a session is gone, at most
-constexpr uint64_t kAway = 20'000;          // until a session, or a node, is there again
-constexpr uint64_t kPause = 50'000;         // of a node, or of what it sends to another, at most
 constexpr microseconds kPatience{200'000};  // of a caller
 
 }  // namespace
@@ -49,7 +47,9 @@ Cluster::Cluster(World& world, std::span<const std::unique_ptr<Disk>> disks,
     : world_(world),
       scenario_(scenario),
       faults_(scenario.faults),
-      votes_abort_(scenario.services.votes_abort) {
+      votes_abort_(scenario.services.votes_abort),
+      network_(scenario.make_network ? scenario.make_network(*this)
+                                     : std::make_unique<MessageNetwork>(*this)) {
     const auto add = [&](Disk* disk) {
         members_.push_back(std::make_unique<Member>(*this, NodeId{members_.size() + 1}, disk));
     };
@@ -92,7 +92,7 @@ void Cluster::bury_the_dead() {
         if (!member.is_dying()) continue;
         member.bury();
         ++counts_.crashes;
-        isolate(member.id());
+        network_->on_death(member);
         // It may be there again before others notice.
         const uint64_t away = world_.chance(0.5) ? kAway : kAway / 20;
         world_.after(microseconds(world_.below(away)), [&] {
@@ -108,9 +108,7 @@ void Cluster::start(Member& member) {
         for (const auto& [tid, transaction] : member.manager().machine().transactions())
             take(transaction.outcome() == Outcome::undecided ? "restarts bound by a vote"
                                                              : "restarts owing an outcome");
-    for (const auto& other : members_)
-        if (other.get() != &member)
-            world_.after(draw_delay(), [this, a = member.id(), b = other->id()] { connect(a, b); });
+    network_->on_start(member);
 }
 
 void Cluster::end_faults() {
@@ -119,10 +117,7 @@ void Cluster::end_faults() {
     register_away_until_ = {};
     say(*members_.front(), {}, "fault injection ends; all nodes restart");
     for (const auto& member : members_) meet_register(*member);
-    for (auto& [ends, way] : sessions_) {
-        way.silent_until[0] = way.silent_until[1] = {};
-        if (way.has_lost_data) cut(ends.first, ends.second);
-    }
+    network_->end_faults();
 }
 
 void Cluster::take_away(std::span<const NodeId> nodes) {
@@ -181,13 +176,17 @@ void Cluster::restart_all() {
     bury_the_dead();
 }
 
+// The register keeps a commit for as long as its coordinator keeps a mismatch with it.
 void Cluster::check() {
+    bool coordinator_mismatches = false;
     for (const auto& member : members_) {
         if (!member->is_up()) return fail(*member, {}, "is not running");
         const node::ShardedMachine& machine = member->manager().machine();
         for (const auto& [tid, transaction] : machine.transactions())
             if (!transaction.is_mismatch())
                 fail(*member, tid, "still holds a transaction: " + machine.dump());
+            else if (transaction.coordinator().node == member->id())
+                coordinator_mismatches = true;
         if (!member->ledger().is_at_rest())
             fail(*member, {}, "has not notified its participant of an outcome");
         if (truth_.wrong()) return;
@@ -195,7 +194,8 @@ void Cluster::check() {
         if (const auto& wrong = truth_.wrong())
             return say(*member, wrong.tid, "VIOLATION: " + wrong.what);
     }
-    if (register_.is_owing())
+    network_->check();
+    if (register_.is_owing() && !coordinator_mismatches)
         fail(*members_.front(), {},
              "is up, but the register has pending acknowledgements: " + register_.dump());
     const bool is_history_whole = !counts_.paths.contains("an operator decides") &&
@@ -248,42 +248,6 @@ NodeId Cluster::place_of(NodeId name) const {
     return {};
 }
 
-bool Cluster::is_lost(NodeId from, NodeId to) {
-    Time& silent_until = session(from, to).silent_until[from < to ? 0 : 1];
-    if (world_.chance(faults_.silence))
-        silent_until = world_.now() + microseconds(world_.below(kPause));
-    return world_.now() < silent_until || world_.chance(faults_.loss);
-}
-
-// Takes it there, at a time of its own, unless the session breaks before.
-void Cluster::carry(NodeId from, NodeId to, const std::function<void(Member&)>& deliver) {
-    if (to.value == 0) return;
-    Session& way = session(from, to);
-    if (!way.is_up) return;
-    if (world_.chance(faults_.cut)) return world_.chance(0.1) ? isolate(from) : cut(from, to);
-    if (is_lost(from, to)) {
-        way.has_lost_data = true;
-        return say(member(from), {}, "sends a message that is lost");
-    }
-    Member& there = member(to);
-    world_.after(draw_delay(),
-                 there.in_this_life([this, &way, &there, number = way.number, deliver] {
-                     if (world_.chance(faults_.pause)) {
-                         take("stands still");
-                         say(there, {}, "is paused");
-                         there.pause_until(world_.now() + microseconds(world_.below(kPause)));
-                     }
-                     there.when_awake([&way, &there, number, deliver] {
-                         if (way.is_up && way.number == number) deliver(there);
-                     });
-                 }));
-}
-
-void Cluster::isolate(NodeId id) {
-    for (const auto& other : members_)
-        if (other->id() != id) cut(id, other->id());
-}
-
 // It never fails, but may be slow or out of reach. It also hears what was said long ago; its
 // answers reach the life that asked.
 void Cluster::ask_register(Member& from, const commit::Message& message) {
@@ -318,59 +282,12 @@ void Cluster::meet_register(Member& member) {
     for (const commit::Decide& unpaid : *unpaid_of) answer_from_register(member, unpaid);
 }
 
-void Cluster::send(Member& from, NodeId name, const commit::Message& message) {
+void Cluster::send(Member& from, NodeId name, const commit::Message& message, uint64_t key) {
     if (name == kRegister) return ask_register(from, message);
-    const NodeId to = place_of(name);
     ++counts_.messages;
     if (const auto* answer = std::get_if<commit::Unanswered>(&message))
         take("answers " + std::string(commit::name_of(answer->answer)));
-    const auto deliver = [this, life = from.life(), message](Member& there) {
-        say(there, std::visit([](const auto& one) { return one.tid; }, message),
-            "received from " + text_of(life) + ": " + commit::describe(message));
-        there.manager().remote().receive(life, message);
-    };
-    if (to.value == 0 || !session(from.id(), to).is_up) {
-        const auto tell = [&from, name, message] {
-            from.manager().remote().undelivered(name, message);
-        };
-        return world_.after(draw_delay(),
-                            from.in_this_life([&from, tell] { from.when_awake(tell); }));
-    }
-    carry(from.id(), to, deliver);
-    if (world_.chance(faults_.repeat)) carry(from.id(), to, deliver);
-}
-
-void Cluster::connect(NodeId a, NodeId b) {
-    Session& way = session(a, b);
-    Member &one = member(a), &other = member(b);
-    if (way.is_up || !one.is_up() || !other.is_up()) return;
-    const NodeLife first = one.life(), second = other.life();
-    one.notice_loss(b);
-    other.notice_loss(a);
-    if (!one.is_up() || !other.is_up()) return;
-    way.is_up = true;
-    way.has_lost_data = false;
-    ++way.number;
-    one.meet(b, second);
-    if (other.is_up()) other.meet(a, first);
-}
-
-void Cluster::cut(NodeId a, NodeId b) {
-    Session& way = session(a, b);
-    if (!way.is_up) return;
-    way.is_up = false;
-    ++counts_.cuts;
-    for (const auto& [here, there] : {Pair{a, b}, Pair{b, a}}) {
-        Member& one = member(here);
-        world_.after(microseconds(world_.below(kNotice)),
-                     one.in_this_life([this, &way, &one, there, number = way.number] {
-                         one.when_awake([this, &way, &one, there, number] {
-                             if (way.number == number) one.notice_loss(there);
-                             may_operate(one);
-                         });
-                     }));
-    }
-    world_.after(microseconds(world_.below(kAway)), [this, a, b] { connect(a, b); });
+    network_->send(from, name, message, key);
 }
 
 // --- transactions -------------------------------------------------------------------------------
@@ -417,8 +334,7 @@ void Cluster::go_on(Member& member, const std::shared_ptr<Task>& task) {
 
 // One that fails is left out: the transaction will find out.
 void Cluster::call(Member& member, const std::shared_ptr<Task>& task, const Job& job) {
-    const bool is_there = session(member.id(), job.node).is_up;
-    const NodeLife callee = is_there ? member.peer(job.node) : NodeLife{};
+    const NodeLife callee = network_->callee(member, job.node);
     const auto made =
         callee ? member.manager().remote().make_call(task->tid, callee, callee.node.has_log())
                : Result<node::Call>(cinnabar::fail(Errc::not_found, ""));
@@ -428,34 +344,25 @@ void Cluster::call(Member& member, const std::shared_ptr<Task>& task, const Job&
         --task->open;
         go_on(member, task);
     });
-    carry(member.id(), job.node,
-          [this, call = *made, &job](Member& there) { answer(there, call, job); });
+    network_->call(member, *made, job);
     world_.after(kPatience, member.in_this_life(
                                 [&member, tag = made->tag] { member.call_returned(tag, {}); }));
     if (task->job->at_once) go_on(member, task);
 }
 
-void Cluster::answer(Member& callee, const node::Call& call, const Job& job) {
-    const NodeId caller = place_of(call.tag.caller.node);
+bool Cluster::answer(Member& callee, const node::Call& call, const Job& job) {
     say(callee, call.tag.tid, commit::describe(call.tag));
     if (const auto admitted = callee.manager().remote().admit(call); !admitted) {
         take("refuses a call");
         say(callee, call.tag.tid, "rejects the call: " + admitted.error().message);
-        return carry(callee.id(), caller,
-                     [tag = call.tag](Member& there) { there.call_returned(tag, {}); });
+        return false;
     }
     work(callee, call.tag.tid, job);
-    go_on(callee, std::make_shared<Task>(Task{call.tag.tid, &job, 0, 0, [&callee, tag = call.tag] {
-                                                  callee.manager().remote().leave(tag,
-                                                                                  EarlyVote::leaf);
-                                              }}));
-}
-
-void Cluster::reply(Member& from, const commit::CallTag& call, const commit::ReplyTag& tag) {
-    carry(from.id(), place_of(call.caller.node), [this, call, tag](Member& there) {
-        say(there, call.tid, "reply to " + commit::describe(call) + ": " + commit::describe(tag));
-        there.call_returned(call, tag);
-    });
+    const auto leave = [this, &callee, tag = call.tag] {
+        callee.manager().remote().leave(tag, network_->early_vote(callee, tag));
+    };
+    go_on(callee, std::make_shared<Task>(Task{call.tag.tid, &job, 0, 0, leave}));
+    return true;
 }
 
 // --- what members tell --------------------------------------------------------------------------

@@ -12,11 +12,17 @@
 
 #include "commit/decision_register.hpp"
 #include "verify/commit/member.hpp"
+#include "verify/commit/network.hpp"
 #include "verify/commit/scenario.hpp"
 #include "verify/commit/truth.hpp"
 #include "verify/commit/world.hpp"
 
 namespace cinnabar::cluster {
+
+// These are the longest times in microseconds, in the usual case.
+inline constexpr uint64_t kNotice = 20'000;  // Until an end notices that a session is gone.
+inline constexpr uint64_t kAway = 20'000;    // Until a session or a node is there again.
+inline constexpr uint64_t kPause = 50'000;   // A node stands still, or what it sends does.
 
 struct Counts {
     uint64_t messages = 0, crashes = 0, cuts = 0;
@@ -56,17 +62,25 @@ class Cluster {
     Truth& truth() { return truth_; }
     World& world() { return world_; }
 
+    // For the network.
+    std::span<const std::unique_ptr<Member>> members() const { return members_; }
+    Member& member(NodeId id) { return *members_[id.value - 1]; }
+    // Returns the place of the node with this id, or 0 if no node has it any more.
+    NodeId place_of(NodeId name) const;
+    const Faults& faults() const { return faults_; }
+    microseconds draw_delay();
+    // Runs the handler of a call. Returns false if the node refuses the call.
+    bool answer(Member& callee, const node::Call& call, const Job& job);
+    void may_crash(Member& member, const char* where);
+    void may_operate(Member& member);
+    void fail(const Member& member, const Tid& tid, const std::string& what);
+    void say(const Member& member, const Tid& tid, const std::string& what);
+    void take(const std::string& path) { ++counts_.paths[path]; }
+    void count_cut() { ++counts_.cuts; }
+
   private:
     friend class Member;
-    using Pair = std::pair<NodeId, NodeId>;
     static constexpr NodeId kRegister{1'000'000};
-    struct Session {
-        bool is_up = false;
-        uint64_t number = 0;  // what was sent over an earlier one is lost
-        // From the first node to the other, and back: until then all is lost.
-        Time silent_until[2] = {};
-        bool has_lost_data = false;  // A real session then breaks, sooner or later.
-    };
     struct Task {
         Tid tid;
         const Job* job = nullptr;
@@ -78,34 +92,18 @@ class Cluster {
     // What members ask and tell.
     const Services& services() const { return scenario_.services; }
     NodeId decision_register() const { return scenario_.registers ? kRegister : NodeId{}; }
-    void may_crash(Member& member, const char* where);
-    void send(Member& from, NodeId name, const commit::Message& message);
-    void reply(Member& from, const commit::CallTag& call, const commit::ReplyTag& tag);
+    void send(Member& from, NodeId name, const commit::Message& message, uint64_t key);
     void hear(Member& member, const Tid& tid, Ending how);
     void hear_alarm(Member& member, const std::string& what);
-    void may_operate(Member& member);
     void operated(Member& member, const Tid& tid, Outcome outcome);
     void finish(Member& owner, const Tid& tid, const End& end);
     void take_over(Member& owner, const Tid& tid);
     Vote draw_vote(bool is_early);
-    void fail(const Member& member, const Tid& tid, const std::string& what);
-    void say(const Member& member, const Tid& tid, const std::string& what);
 
     bool may_lose_outcomes() const;
-    void take(const std::string& path) { ++counts_.paths[path]; }
-    Member& member(NodeId id) { return *members_[id.value - 1]; }
-    // The place of whoever calls itself so; nothing: nobody does any more.
-    NodeId place_of(NodeId name) const;
-    Session& session(NodeId a, NodeId b) { return sessions_[std::minmax(a, b)]; }
-    microseconds draw_delay();
-    void carry(NodeId from, NodeId to, const std::function<void(Member&)>& deliver);
-    bool is_lost(NodeId from, NodeId to);
     void meet_register(Member& member);
     void ask_register(Member& from, const commit::Message& message);
     void answer_from_register(Member& to, const commit::Message& message);
-    void isolate(NodeId id);
-    void connect(NodeId a, NodeId b);
-    void cut(NodeId a, NodeId b);
     void begin(const Planned& planned);
     void plan_restore(const Restore& restore);
     void start(Member& member);
@@ -114,18 +112,17 @@ class Cluster {
     static void work(Member& member, const Tid& tid, const Job& job);
     void go_on(Member& member, const std::shared_ptr<Task>& task);
     void call(Member& member, const std::shared_ptr<Task>& task, const Job& job);
-    void answer(Member& callee, const node::Call& call, const Job& job);
 
     World& world_;
     const Scenario& scenario_;
     Faults faults_;
     double votes_abort_;
     Truth truth_;
+    const std::unique_ptr<Network> network_;  // It outlives the members.
     std::vector<std::unique_ptr<Member>> members_;
     std::set<NodeId> away_;
     // The alarms about heuristic mismatches, by the participant and the start of the text.
     std::set<std::pair<NodeId, std::string>> mismatches_, mismatches_reported_;
-    std::map<Pair, Session> sessions_;
     commit::DecisionRegister register_;
     Time register_away_until_;
     uint64_t crash_points_ = 0;

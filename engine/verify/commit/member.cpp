@@ -25,7 +25,9 @@ Result<std::unique_ptr<node::Manager>> Member::open() {
         .id = id_,
         .restored = is_restored_,
         .services = {ledger_.get()},
-        .on_alarm = [this](const std::string& what) { cluster_.hear_alarm(*this, what); }};
+        .on_alarm = [this](const std::string& what) { cluster_.hear_alarm(*this, what); },
+        .on_notice =
+            [this](const std::string& what) { cluster_.network_->on_notice(*this, what); }};
     const node::Surroundings around{.executor = this,
                                     .transport = this,
                                     .decision_register = cluster_.decision_register(),
@@ -211,7 +213,8 @@ void Member::end(const Tid& tid, bool commit) {
 }
 
 bool Member::hand_over(const Tid& tid, NodeId to) {
-    if (!peer(to) || !manager_->hand_over(*owned_.at(tid), peer(to))) return false;
+    const NodeLife heir = cluster_.network_->peer(*this, to);
+    if (!heir || !manager_->hand_over(*owned_.at(tid), heir)) return false;
     owned_.erase(tid);
     return true;
 }
@@ -256,15 +259,27 @@ void Member::run_due() {
         tasks_.extract(tasks_.begin()).mapped()();
 }
 
-void Member::send(NodeId to, const commit::Message& message, uint64_t) {
+void Member::send(NodeId to, const commit::Message& message, uint64_t key) {
     cluster_.may_crash(*this, "a message");
-    if (!is_dying_) cluster_.send(*this, to, message);
+    if (!is_dying_) cluster_.send(*this, to, message, key);
     cluster_.may_crash(*this, "a message that was sent");
+}
+
+uint64_t Member::draw_key() {
+    return cluster_.network_->draw_key();
+}
+
+uint64_t Member::proof_of(uint64_t key, NodeId sender) const {
+    return cluster_.network_->proof_of(key, sender);
+}
+
+void Member::give_up(NodeId node) {
+    cluster_.network_->give_up(*this, node);
 }
 
 void Member::reply(const commit::CallTag& call, const commit::ReplyTag& tag) {
     cluster_.may_crash(*this, "a reply");
-    if (!is_dying_) cluster_.reply(*this, call, tag);
+    if (!is_dying_) cluster_.network_->reply(*this, call, tag);
     cluster_.may_crash(*this, "a reply that was sent");
 }
 

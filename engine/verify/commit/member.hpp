@@ -81,7 +81,10 @@ class Member final : private Executor, private node::Transport {
 
     Time now() const override;
     void run_at(Time when, std::function<void()> task) override;
-    void send(NodeId to, const commit::Message& message, uint64_t) override;
+    void send(NodeId to, const commit::Message& message, uint64_t key) override;
+    uint64_t draw_key() override;
+    uint64_t proof_of(uint64_t key, NodeId sender) const override;
+    void give_up(NodeId node) override;
     void reply(const commit::CallTag& call, const commit::ReplyTag& tag) override;
     Result<std::unique_ptr<node::Manager>> open();
     Ledger::Surroundings surroundings_of_ledger();

@@ -4,6 +4,8 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
+#include <memory>
 #include <optional>
 #include <set>
 #include <vector>
@@ -14,6 +16,9 @@
 #include "verify/commit/world.hpp"
 
 namespace cinnabar::cluster {
+
+class Cluster;
+class Network;
 
 // A call to a node, and the calls that its handler makes.
 struct Job {
@@ -83,6 +88,8 @@ struct Scenario {
     Time safe_from = {};  // no more faults
     // They are gone then, until the others have settled what they can without them.
     std::vector<NodeId> away = {};
+    // If it is empty, the network is a MessageNetwork.
+    std::function<std::unique_ptr<Network>(Cluster&)> make_network = {};
 };
 
 Scenario draw_scenario(uint64_t seed, uint32_t nodes, uint32_t transactions);

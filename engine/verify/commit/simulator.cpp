@@ -14,8 +14,9 @@ namespace cinnabar::cluster {
 namespace {
 
 // Once all nodes are up, each must learn every outcome within this time. A node does not notice
-// that the register is back, so with one the longest backoff applies, twice.
-constexpr std::chrono::seconds kUntilKnown{1}, kUntilKnownWithRegister{21};
+// that the register is back, so with one the longest backoff applies, twice. The same holds for
+// sessions that are opened only for a message.
+constexpr std::chrono::seconds kUntilKnown{1}, kUntilKnownLate{21};
 // By then the coordinators have also given up on the nodes that will never acknowledge.
 constexpr std::chrono::minutes kUntilSettled{10};
 
@@ -55,7 +56,8 @@ Report Simulator::play(const Scenario& scenario, bool tells) {
         cluster.check_who_waits();
         cluster.bring_back();
     }
-    cluster.run(world.now() + (scenario.registers ? kUntilKnownWithRegister : kUntilKnown));
+    cluster.run(world.now() +
+                (scenario.registers || scenario.make_network ? kUntilKnownLate : kUntilKnown));
     cluster.check_outcomes_are_known();
     cluster.run(world.now() + kUntilSettled);
     cluster.check();

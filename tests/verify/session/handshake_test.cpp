@@ -1,0 +1,121 @@
+// Rules of the session core, step by step. Each case also runs with the rule's mutant.
+#include <gtest/gtest.h>
+
+#include <map>
+
+#include "ipc/core/mutant.hpp"
+#include "ipc/core/sessions.hpp"
+
+namespace cinnabar::ipc {
+namespace {
+
+// The core of node 1. The test plays the other nodes.
+// NOLINTNEXTLINE(cppcoreguidelines-virtual-class-destructor): the class is final.
+class Script final : private SessionEffects {
+  public:
+    // The peer opens a session, and both ends complete the handshake as far as they may.
+    SessionId accept(const Peer& peer) { return accept(hello_of(peer, ++secrets_)); }
+    SessionId accept(const v1::Packet& hello) {
+        const SessionId id = core.on_accepted(false);
+        v1::Packet ready;
+        ready.mutable_ready();
+        core.on_packet(id, hello, true);
+        core.on_packet(id, ready, true);
+        settle();
+        return id;
+    }
+    // The manager hears all that it is to be told.
+    void settle() {
+        while (telling_) std::exchange(telling_, nullptr)();
+    }
+
+    Sessions core{{.life = {{1}, 1}, .salt = 1, .register_id = 7}, false, *this};
+    std::map<SessionId, std::string> ended;
+    std::map<SessionId, v1::Packet> last_sent;
+
+  private:
+    void dial(SessionId /*id*/, const std::string& /*address*/) override {}
+    void forget_address(const std::string& /*address*/) override {}
+    void open_tunnel(SessionId /*id*/, const Leg& /*leg*/, bool /*is_opener*/) override {}
+    void send(SessionId id, const v1::Packet& packet) override { last_sent[id] = packet; }
+    void post(SessionId /*id*/, Letter /*letter*/) override {}
+    void end(SessionId id, const std::string& why) override { ended[id] = why; }
+    void start_timer(std::chrono::milliseconds /*time*/, SessionTimer /*timer*/) override {}
+    void on_taken(SessionId /*id*/, const Peer& /*peer*/) override {}
+    void meet(Meeting meeting) override {
+        telling_ = [this, meeting] { core.on_met(meeting, {}); };
+    }
+    void lose(SessionId /*id*/, const NodeLife& peer) override {
+        telling_ = [this, peer] { core.on_lost(peer.node); };
+    }
+    void undelivered(std::vector<Letter> /*letters*/) override {}
+    void drop_address_record(Lsn /*record*/) override {}
+    void notice(const std::string& /*text*/) override {}
+    void count_refusal(node::Refused /*why*/, const Error& /*error*/) override {}
+    bool is_congested(SessionId /*id*/) const override { return false; }
+    bool is_genuine(SessionId /*id*/, const Peer& /*peer*/) const override { return true; }
+    bool may_dial(const std::string& /*address*/) const override { return true; }
+    uint64_t draw_secret() override { return ++secrets_; }
+
+    std::function<void()> telling_;
+    uint64_t secrets_ = 0;
+};
+
+void expect_rule(Mutant mutant, const std::function<bool(Script&)>& holds) {
+    for (const Mutant one : {mutant, Mutant::none}) {
+        switched_on = one;
+        Script script;
+        EXPECT_EQ(holds(script), one == Mutant::none) << kMutantNames.at(static_cast<size_t>(one));
+    }
+}
+
+constexpr Peer kSecond{.life = {{2}, 1}, .salt = 2}, kThird{.life = {{3}, 1}, .salt = 3};
+
+TEST(SessionRule, ASecondProcessWithOneIdIsRefusedAndTheFirstKeepsItsSession) {
+    expect_rule(Mutant::duplicate_id_accepted, [](Script& script) {
+        const SessionId first = script.accept(kSecond);
+        const SessionId second = script.accept({.life = kSecond.life, .salt = 9});
+        return script.ended[second].starts_with("two nodes have the same id 2") &&
+               script.core.met({2}).session == first;
+    });
+}
+
+TEST(SessionRule, ARestartedNodeReplacesItsSession) {
+    Script script;
+    const SessionId first = script.accept(kSecond);
+    const SessionId second = script.accept({.life = {{2}, 2}, .salt = 9});
+    EXPECT_EQ(script.ended[first], "replaced by a new session");
+    EXPECT_EQ(script.core.met({2}).session, second);
+}
+
+TEST(SessionRule, ANodeWithAnotherProtocolIsRefused) {
+    expect_rule(Mutant::version_not_checked, [](Script& script) {
+        v1::Packet hello = hello_of(kSecond, 1);
+        hello.mutable_hello()->set_version_min(2);
+        hello.mutable_hello()->set_version_max(2);
+        const SessionId id = script.accept(hello);
+        return script.ended[id].starts_with("incompatible protocol versions");
+    });
+}
+
+TEST(SessionRule, ANodeWithAnotherRegisterIsRefused) {
+    expect_rule(Mutant::register_not_checked, [](Script& script) {
+        const SessionId id = script.accept({.life = {{2}, 1}, .register_id = 8});
+        return script.ended[id].find("different decision registers") != std::string::npos;
+    });
+}
+
+TEST(SessionRule, ANodeThatRelaysPassesTheEndOfACarrierOn) {
+    expect_rule(Mutant::tunnel_outlives_carrier, [](Script& script) {
+        const SessionId from = script.accept(kSecond), to = script.accept(kThird);
+        v1::Piece open;
+        open.mutable_open()->add_nodes(3);
+        script.core.on_packet(from, packet_with(5, open), true);
+        EXPECT_TRUE(script.last_sent[to].piece().has_open());
+        script.core.on_end(from, "it has broken");
+        return script.last_sent[to].piece().has_end();
+    });
+}
+
+}  // namespace
+}  // namespace cinnabar::ipc
