@@ -9,7 +9,7 @@ if(TARGET cinnabar_ipc)
 endif()
 cinnabar_test(rpc SOURCES rpc/batches_test.cpp rpc/core_calls_test.cpp rpc/links_test.cpp
                           rpc/parallel_calls_test.cpp rpc/restore_test.cpp rpc/rpc_test.cpp
-                          rpc/wire_test.cpp
+                          rpc/wire_test.cpp rpc/link_contract_test.cpp
               LIBRARIES ${library} services cinnabar_rpc_proto UNOPTIMISED)
 target_include_directories(test_rpc PRIVATE .)
 target_include_directories(test_rpc SYSTEM PRIVATE ${CINNABAR_ASIO_DIR})
@@ -46,15 +46,15 @@ cinnabar_test(ipc SOURCES calls_test.cpp clients_test.cpp fuzz_test.cpp handshak
               LIBRARIES ipc services cinnabar_branches cinnabar_ipc_proto cinnabar_reflected_proto
               UNOPTIMISED)
 
-# The other cases use gRPC's own calls, or speak to its port.
+# The other cases use gRPC's own calls, speak to its port, or concern only the session core, which is
+# the same on every link.
 set(on_any_link
     Calls.WhatACallDid Calls.TheyGoOn Calls.ATransactionThatHasEnded Calls.ANodeWithTwoParents
     Calls.AServerThatRestarts Calls.AnAbortReaches Calls.EachOfMany Clients.EachHas
-    Clients.ANodeThatDrains DuplicateId. HandOver.The HandOver.ACoordinator HandOver.AClosing
-    Peers.All Peers.AnAddress Relayed.WhoDoesNotAnswer Relayed.TheAddress Relayed.AVoter
-    Relayed.ALaterLife Relayed.BothEnds Relayed.Nobody Relayed.TheRoute Trust.WhoHas
-    Trust.ANodeSpeaks Trust.AFile Trust.ARenewal Trust.OnlyTheExpected Trust.ARevoked
-    Trust.CertificatesAreRenewed Ways.)
+    Clients.ANodeThatDrains HandOver.The HandOver.ACoordinator HandOver.AClosing Peers.All
+    Peers.AnAddress Relayed.WhoDoesNotAnswer Trust.WhoHas Trust.ANodeSpeaks Trust.AFile
+    Trust.ARenewal Trust.OnlyTheExpected Trust.ARevoked Trust.CertificatesAreRenewed
+    Ways.ACoordinatorThatCloses)
 list(JOIN on_any_link "*:Ipc/" on_any_link)
 cinnabar_test_on_other_links(ipc "Ipc/${on_any_link}*")
 

@@ -44,15 +44,29 @@ class Rpc : public Certified<node_test::NodeTest> {
             body();
         }
     }
+    void add_link_options(RpcOptions& options, uint64_t node) {
+        const std::string id = std::to_string(node);
+        if (link_ == Link::ucx_over_tcp) options.ucx_transports = "tcp";
+        if ((link_ == Link::tls || link_ == Link::ucx_tls) && !options.certificates)
+            options.certificates = sign("member" + id, "node/" + id);
+        options.plain_text = !options.certificates;
+    }
+    // `serve` returns the port. This returns the address.
+    std::string serve_on_link(const std::string& name,
+                              const std::function<int(const std::string&)>& serve) {
+        const std::string host = link_ == Link::grpc  ? "127.0.0.1:"
+                                 : link_ >= Link::ucx ? "ucx://localhost:"
+                                                      : "tcp://localhost:";
+        const std::string socket = "ipc://" + file_at(name + ".socket");
+        const int port = serve(link_ == Link::unix_socket ? socket : host + "0");
+        return port == 0 ? socket : host + std::to_string(port);
+    }
     std::unique_ptr<Member> start(const std::vector<const Member*>& peers,
                                   RpcOptions options = {}) {
         auto member = std::make_unique<Member>();
         const std::string id = std::to_string(++last_id_), name = "member" + id;
         for (const Member* peer : peers) options.peers.push_back(peer->address);
-        if (link_ == Link::ucx_over_tcp) options.ucx_transports = "tcp";
-        if ((link_ == Link::tls || link_ == Link::ucx_tls) && !options.certificates)
-            options.certificates = sign(name, "node/" + id);
-        options.plain_text = !options.certificates;
+        add_link_options(options, last_id_);
         NodeOptions own{.id = {last_id_}, .services = {&member->store}};
         own.log.emulate = GetParam().emulate;
         own.on_notice = [&self = *member](const std::string& what) {
@@ -68,12 +82,8 @@ class Rpc : public Certified<node_test::NodeTest> {
                 return std::string();
             });
         }));
-        const std::string host = link_ == Link::grpc  ? "127.0.0.1:"
-                                 : link_ >= Link::ucx ? "ucx://localhost:"
-                                                      : "tcp://localhost:";
-        const std::string socket = "ipc://" + file_at(name + ".socket");
-        const int port = must(member->rpc->serve(link_ == Link::unix_socket ? socket : host + "0"));
-        member->address = port == 0 ? socket : host + std::to_string(port);
+        member->address = serve_on_link(
+            name, [&](const std::string& address) { return must(member->rpc->serve(address)); });
         for (const Member* peer : peers) must(member->rpc->wait_for(peer->address, kLong));
         return member;
     }
