@@ -402,8 +402,9 @@ std::optional<std::pair<Tid, TurnMessage>> decode_turns(std::string_view bytes) 
         if (field == 6) probe.has_found_cycle = in.flag();
     }
     if (!is_right || !is_valid(tid)) return {};
-    if (probe.awaited.empty()) return {{tid, returned}};
-    return {{tid, std::move(probe)}};
+    using Turn = std::optional<std::pair<Tid, TurnMessage>>;
+    if (probe.awaited.empty()) return Turn(std::in_place, tid, returned);
+    return Turn(std::in_place, tid, std::move(probe));
 }
 
 void encode(const TaggedCall& tagged, ProtoWriter& out) {
