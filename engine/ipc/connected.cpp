@@ -15,6 +15,10 @@ namespace {
 // It does nothing. As a transaction's first call, it names the callee as the coordinator.
 constexpr const char* kJoinMethod = "cinnabar.join";
 
+// A node that closes waits so long for the others to read what is in their links. The second time
+// is as long as a session survives without progress.
+constexpr std::chrono::seconds kFarewell{1}, kFarewellAfterDrain{6};
+
 }  // namespace
 
 // --- Opening and closing ------------------------------------------------------------------------
@@ -148,9 +152,9 @@ Connected::~Connected() {
     server_.close();
     send_last_payloads();
     manager_->acks().flush();
-    peers_->close();
+    peers_->close(has_drained_ ? kFarewellAfterDrain : kFarewell);
     if (GrpcLink* const link = grpc_)
-        link->stop_serving(std::chrono::seconds(has_drained_ ? 1 : 0));
+        link->stop_serving(has_drained_ ? kFarewellAfterDrain : std::chrono::seconds());
     server_.await_handlers();
     direct_.reset();
     if (register_) register_->close();

@@ -72,6 +72,7 @@ class Connected final : private node::Transport, private Peers::Host {
     bool is_genuine(const Session& session, const Peer& peer) const override {
         return trust_.is(session.other(), peer.life, peer.salt);
     }
+    void post(std::function<void()> task) override { direct_->dispatcher().post(std::move(task)); }
     std::shared_ptr<Channel> on_session(const std::shared_ptr<Session>& session,
                                         const Peer& peer) override {
         return std::make_shared<CallChannel>(session, peer, tags_, direct_->dispatcher(),

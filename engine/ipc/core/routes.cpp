@@ -159,8 +159,8 @@ bool Routes::waits_for_first(const Route& route) const {
 void Routes::dial(Target& target) {
     if (is_closing_ || target.is_dialling) return;
     if (target.is_detour() && waits_for_first(target.route)) return dial_later(target);
-    target.is_dialling = true;
     const SessionId attempt = host_.open_session(target.address, target.route);
+    target.is_dialling = true;
     if (!mutant(Mutant::no_answer_timeout)) out_.start_timer(kAnswerMax, {target.address, attempt});
 }
 

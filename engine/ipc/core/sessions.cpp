@@ -25,31 +25,32 @@ v1::Packet ready_packet(bool drains) {
 
 // --- New sessions -------------------------------------------------------------------------------
 
-SessionId Sessions::add(State state) {
-    states_.emplace(++last_id_, std::move(state));
-    return last_id_;
-}
-
+// The state is added last. If memory runs out before that, the session is left without one, and
+// ends at its first packet.
 SessionId Sessions::open_session(const std::string& address, const Route& route) {
-    const SessionId id = add({State::Stage::dialled, address, !route.empty()});
+    const SessionId id = ++last_id_;
     route.empty() ? out_.dial(id, address) : relay_.open(id, route);
     out_.send(id, hello_of(self_, out_.draw_secret()));
+    states_.emplace(id, State{State::Stage::dialled, address, !route.empty()});
     return id;
 }
 
 SessionId Sessions::on_accepted(bool takes_orders) {
-    return add({.stage = is_closing_ ? State::Stage::ending : State::Stage::accepted,
-                .takes_orders = takes_orders});
+    const State::Stage stage = is_closing_ ? State::Stage::ending : State::Stage::accepted;
+    states_.emplace(++last_id_, State{.stage = stage, .takes_orders = takes_orders});
+    return last_id_;
 }
 
 SessionId Sessions::accept_tunnel(const Leg& leg) {
-    const SessionId id = add({.is_relayed = true});
+    const SessionId id = ++last_id_;
     out_.open_tunnel(id, leg, false);
+    states_.emplace(id, State{.is_relayed = true});
     return id;
 }
 
 Sessions::Arrival Sessions::on_packet(SessionId id, const v1::Packet& packet, bool is_serving) {
     using Kind = Arrival::Kind;
+    if (!states_.contains(id)) return out_.end(id, "out of memory"), Arrival{};
     State& state = states_.at(id);
     if (state.stage == State::Stage::ending) return {};
     if (state.stage != State::Stage::taken) {
@@ -260,7 +261,7 @@ void Sessions::leave(State& state, const std::string& why) {
 }
 
 void Sessions::on_end(SessionId id, const std::string& why) {
-    leave(states_.at(id), why);
+    if (states_.contains(id)) leave(states_.at(id), why);
     relay_.on_end(id);
     states_.erase(id);
 }
@@ -351,9 +352,8 @@ bool Sessions::holds_messages() const {
     });
 }
 
-bool Sessions::is_empty() const {
-    return states_.empty() &&
-           std::ranges::none_of(lines_, [](const auto& line) { return line.second.is_telling; });
+bool Sessions::is_telling_manager() const {
+    return std::ranges::any_of(lines_, [](const auto& line) { return line.second.is_telling; });
 }
 
 }  // namespace cinnabar::ipc

@@ -79,8 +79,7 @@ class Sessions final : private Routes::Host, private Relay::Host {
     bool is_draining(NodeId node) const;
     // Whether a message waits for the last packet of a handshake.
     bool holds_messages() const;
-    // Whether no session is left, and the manager has been told.
-    bool is_empty() const;
+    bool is_telling_manager() const;
 
   private:
     struct State {
@@ -117,7 +116,6 @@ class Sessions final : private Routes::Host, private Relay::Host {
     SessionId carrier_to(NodeId node) const override;
     SessionId accept_tunnel(const Leg& leg) override;
 
-    SessionId add(State state);
     Result<void> on_hello(SessionId id, State& state, const v1::Packet& packet);
     Result<void> on_answer(SessionId id, State& state);
     Result<void> on_ready(SessionId id, State& state);

@@ -68,7 +68,8 @@ void Outbox::post(const std::shared_ptr<Session>& session, Letter letter) {
     const auto batch = std::ranges::find(posted_, session, &decltype(posted_)::value_type::first);
     (batch != posted_.end() ? *batch : posted_.emplace_back(session, 0))
         .second.push_back(std::move(letter));
-    if (!std::exchange(has_task_, true)) executor_.run_soon([this] { write_posted(); });
+    if (!has_task_) run_soon_([this] { write_posted(); });
+    has_task_ = true;
 }
 
 void Outbox::close() {

@@ -12,7 +12,6 @@
 #include "ipc/core/effects.hpp"
 #include "ipc/core/wire.hpp"
 #include "ipc/session/session.hpp"
-#include "seam/executor.hpp"
 
 namespace cinnabar::ipc {
 
@@ -21,9 +20,11 @@ class Outbox {
     // It adds the addresses of the nodes that the reports name. No mutex of this class is held.
     using Introduce = std::function<void(const commit::ReportList&, Addresses&)>;
 
-    // The executor ends its tasks before this object is destroyed.
-    Outbox(NodeId self, Executor& executor, Introduce introduce)
-        : self_(self), executor_(executor), introduce_(std::move(introduce)) {}
+    // Its tasks end before this object is destroyed.
+    using RunSoon = std::function<void(std::function<void()> task)>;
+
+    Outbox(NodeId self, RunSoon run_soon, Introduce introduce)
+        : self_(self), run_soon_(std::move(run_soon)), introduce_(std::move(introduce)) {}
 
     // Writes in the calling thread, which must not hold what `introduce` takes.
     void write(Session& session, const commit::Message& message, uint64_t key) const;
@@ -39,7 +40,7 @@ class Outbox {
     void write_posted();
 
     const NodeId self_;
-    Executor& executor_;
+    const RunSoon run_soon_;
     const Introduce introduce_;
     std::mutex writing_;  // It keeps the batches in order.
     std::mutex mutex_;

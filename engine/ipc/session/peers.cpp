@@ -11,9 +11,6 @@ namespace {
 
 using std::chrono::milliseconds;
 
-// A node that closes waits so long for others to take its last packets.
-constexpr milliseconds kFarewell{1000};
-
 tl::unexpected<Error> not_configured(const std::string& address) {
     return fail(Errc::invalid_argument,
                 "'" + address + "' is not a configured peer of this node: add it to `peers`");
@@ -45,17 +42,18 @@ void Peers::open(node::Manager& manager, Executor& executor, Setup setup) {
     manager_ = &manager;
     executor_ = &executor;
     setup_ = std::move(setup);
-    outbox_.emplace(manager.life().node, executor, std::bind_front(&Peers::introduce, this));
+    outbox_.emplace(manager.life().node, std::bind_front(&Host::post, &host_),
+                    std::bind_front(&Peers::introduce, this));
     core_.emplace(setup_.self, setup_.peers_only, static_cast<SessionEffects&>(*this));
     core_->routes().open(setup_.addresses, logged);
 }
 
-void Peers::close() {
+void Peers::close(milliseconds farewell) {
     const auto has_channel = [](const auto& slot) { return slot.second->channel != nullptr; };
     const auto is_in_use = [](const auto& dialer) { return dialer.second->is_in_use(); };
     Lock lock(mutex_);
     if (!core_) return;
-    changed_.wait_for(lock, kFarewell, [&] { return !core_->holds_messages(); });
+    changed_.wait_for(lock, farewell, [&] { return !core_->holds_messages(); });
     lock.unlock();
     outbox_->close();
     lock.lock();
@@ -63,24 +61,27 @@ void Peers::close() {
     core_->close();
     for (const auto& slot : slots_)
         if (has_channel(slot)) slot.second->session->close();
-    changed_.wait_for(lock, kFarewell, [&] { return std::ranges::none_of(slots_, has_channel); });
+    changed_.wait_for(lock, farewell, [&] { return std::ranges::none_of(slots_, has_channel); });
     for (const auto& [id, slot] : slots_) slot->session->end("this node is shutting down");
-    changed_.wait(lock, [&] { return core_->is_empty(); });
+    changed_.wait(lock, [&] { return slots_.empty() && !core_->is_telling_manager(); });
     while (std::ranges::any_of(dialers_, is_in_use)) changed_.wait_for(lock, milliseconds(1));
 }
 
 // --- Events of the links ------------------------------------------------------------------------
 
-void Peers::add_slot(SessionId id, std::shared_ptr<Session> session) {
-    const auto& slot = slots_[id] = std::make_shared<SessionSlot>();
-    slot->id = id;
-    slot->session = std::move(session);
-    slot->session->slot = slot.get();
+// Nothing can fail once the session exists, so each one that this node opens has a slot.
+void Peers::add_slot(SessionId id, const std::function<std::shared_ptr<Session>()>& make) {
+    decltype(slots_) prepared{{id, std::make_shared<SessionSlot>()}};
+    SessionSlot& slot = *prepared.begin()->second;
+    slot.id = id;
+    slot.session = make();
+    slot.session->slot = &slot;
+    slots_.merge(prepared);
 }
 
 void Peers::hear_begin(const std::shared_ptr<Session>& session) {
     const Lock lock(mutex_);
-    add_slot(core_->on_accepted(session->threads() != nullptr), session);
+    add_slot(core_->on_accepted(session->threads() != nullptr), [&] { return session; });
     if (is_closing_) session->end("this node is shutting down");
 }
 
@@ -108,10 +109,11 @@ bool Peers::hear_traffic(SessionSlot& slot, Packets packets, Heard& heard) {
     return done.has_value();
 }
 
-bool Peers::hear_control(const Session& session, std::string_view bytes, Heard& heard) {
+bool Peers::hear_control(Session& session, std::string_view bytes, Heard& heard) {
     using Kind = Sessions::Arrival::Kind;
     const std::optional<v1::Packet> packet = parse_packet(bytes);
     Lock lock(mutex_);
+    if (session.slot == nullptr) return session.end("out of memory"), false;
     SessionSlot& slot = *session.slot;
     if (!packet) {
         const std::string why = "a packet is malformed";
@@ -152,6 +154,7 @@ void Peers::check_restore(const SessionSlot& slot, const v1::Packet& packet) {
 
 void Peers::hear_end(const std::shared_ptr<Session>& session, const std::string& why) {
     Lock lock(mutex_);
+    if (session->slot == nullptr) return;  // hear_begin() has run out of memory.
     const SessionSlot& slot = *session->slot;
     if (slot.channel) {
         lock.unlock();
@@ -169,14 +172,15 @@ void Peers::hear_end(const std::shared_ptr<Session>& session, const std::string&
 void Peers::dial(SessionId id, const std::string& address) {
     auto dialer = dialers_.find(address);
     if (dialer == dialers_.end()) dialer = dialers_.emplace(address, host_.dialer(address)).first;
-    add_slot(id, dialer->second->open(*this));
+    add_slot(id, [&] { return dialer->second->open(*this); });
 }
 
 void Peers::open_tunnel(SessionId id, const Leg& leg, bool is_opener) {
-    auto carrier = leg.carrier == kNoSession ? nullptr : slots_.at(leg.carrier)->session;
-    add_slot(id,
-             Tunnel::make({*this, *executor_, manager_->admission(), setup_.seals},
-                          std::move(carrier), leg.tunnel, is_opener ? Side::opens : Side::answers));
+    add_slot(id, [&] {
+        return Tunnel::make({*this, *executor_, manager_->admission(), setup_.seals},
+                            leg.carrier == kNoSession ? nullptr : slots_.at(leg.carrier)->session,
+                            leg.tunnel, is_opener ? Side::opens : Side::answers);
+    });
 }
 
 void Peers::post(SessionId id, Letter letter) {

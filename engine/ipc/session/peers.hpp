@@ -53,6 +53,9 @@ class Peers final : public Session::Hearer,
         virtual bool may_dial(const std::string& address) const = 0;
         virtual bool is_genuine(const Session& session, const Peer& peer) const = 0;
         virtual uint64_t draw_key() = 0;
+        // Runs a short task soon, also while the program's code occupies all of the executor's
+        // threads and the system has no more. That code may be waiting for the task.
+        virtual void post(std::function<void()> task) = 0;
         // The session is with this node from now on.
         virtual std::shared_ptr<Channel> on_session(const std::shared_ptr<Session>& session,
                                                     const Peer& peer) = 0;
@@ -79,8 +82,9 @@ class Peers final : public Session::Hearer,
     void open(node::Manager& manager, Executor& executor, Setup setup);
     // Until then, no session can be relayed to this node.
     void serves() { is_serving_ = true; }
-    // Ends all sessions after what was sent. The manager has heard of that at the return.
-    void close();
+    // Ends all sessions after what was sent, unless the other side does not take that in time. The
+    // manager has heard of their end at the return.
+    void close(std::chrono::milliseconds farewell);
 
     // The message goes into the node's session, or into one that is opened for it. Otherwise the
     // manager hears that it was not delivered. On the direct link the calling thread writes it.
@@ -115,7 +119,7 @@ class Peers final : public Session::Hearer,
     Heard hear(const std::shared_ptr<Session>& session, Packets packets) override;
     void hear_end(const std::shared_ptr<Session>& session, const std::string& why) override;
     bool hear_traffic(SessionSlot& slot, Packets packets, Heard& heard);
-    bool hear_control(const Session& session, std::string_view bytes, Heard& heard);
+    bool hear_control(Session& session, std::string_view bytes, Heard& heard);
     void check_restore(const SessionSlot& slot, const v1::Packet& packet);
 
     // As SessionEffects.
@@ -146,7 +150,7 @@ class Peers final : public Session::Hearer,
     void run_meeting(const Meeting& meeting);
     Result<void> log_address(NodeId node, const std::string& address);
 
-    void add_slot(SessionId id, std::shared_ptr<Session> session);
+    void add_slot(SessionId id, const std::function<std::shared_ptr<Session>()>& make);
     Session& session_of(SessionId id) const { return *slots_.at(id)->session; }
     Sessions::Met ready_at(const std::string& address) const;
 

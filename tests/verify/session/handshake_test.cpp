@@ -30,14 +30,19 @@ class Script final : private SessionEffects {
     }
 
     Sessions core{{.life = {{1}, 1}, .salt = 1, .register_id = 7}, false, *this};
+    bool lacks_memory = false;  // For the next packet.
+    std::vector<SessionId> dialled;
     std::map<SessionId, std::string> ended;
     std::map<SessionId, v1::Packet> last_sent;
 
   private:
-    void dial(SessionId /*id*/, const std::string& /*address*/) override {}
+    void dial(SessionId id, const std::string& /*address*/) override { dialled.push_back(id); }
     void forget_address(const std::string& /*address*/) override {}
     void open_tunnel(SessionId /*id*/, const Leg& /*leg*/, bool /*is_opener*/) override {}
-    void send(SessionId id, const v1::Packet& packet) override { last_sent[id] = packet; }
+    void send(SessionId id, const v1::Packet& packet) override {
+        if (std::exchange(lacks_memory, false)) throw std::bad_alloc();
+        last_sent[id] = packet;
+    }
     void post(SessionId /*id*/, Letter /*letter*/) override {}
     void end(SessionId id, const std::string& why) override { ended[id] = why; }
     void start_timer(std::chrono::milliseconds /*time*/, SessionTimer /*timer*/) override {}
@@ -86,6 +91,19 @@ TEST(SessionRule, ARestartedNodeReplacesItsSession) {
     const SessionId second = script.accept({.life = {{2}, 2}, .salt = 9});
     EXPECT_EQ(script.ended[first], "replaced by a new session");
     EXPECT_EQ(script.core.met({2}).session, second);
+}
+
+TEST(SessionRule, AnAddressIsTriedAgainAfterAnAttemptWithoutMemory) {
+    Script script;
+    script.core.routes().learn({2}, {"there"});
+    script.lacks_memory = true;
+    EXPECT_THROW(script.core.send({{2}, commit::Prepare{}}), std::bad_alloc);
+    EXPECT_TRUE(script.core.send({{2}, commit::Prepare{}}));
+    ASSERT_EQ(script.dialled.size(), 2U);
+    script.core.on_end(script.dialled[0], "nothing was received");
+    script.core.on_packet(script.dialled[1], hello_of(kSecond, 1), true);
+    script.settle();
+    EXPECT_EQ(script.core.met({2}).session, script.dialled[1]);
 }
 
 TEST(SessionRule, ANodeWithAnotherProtocolIsRefused) {

@@ -48,6 +48,7 @@ class SimulatedNode final : private ipc::Peers::Host, private Executor {
         return true;
     }
     uint64_t draw_key() override { return cluster_.world().random()() | 1; }
+    void post(std::function<void()> task) override { run_soon(std::move(task)); }
     std::shared_ptr<ipc::Channel> on_session(const std::shared_ptr<ipc::Session>& session,
                                              const ipc::Peer& peer) override;
     Result<void> on_traffic(const ipc::Peers::Traffic& traffic, ipc::Heard& heard) override;
