@@ -1,6 +1,7 @@
 #include "errors.hpp"
 
 #include <cstdio>
+#include <exception>
 #include <new>
 
 namespace cinnabar::c {
@@ -14,6 +15,7 @@ thread_local struct {
     ByteRange range;
     int32_t code = CNB_OK;
     uint64_t count = 0;
+    bool meets_close = false;
 } last_error;
 
 int32_t note(int32_t code, const char* message, Lsn lsn = {CNB_NO_LSN}, ByteRange range = {}) {
@@ -21,6 +23,7 @@ int32_t note(int32_t code, const char* message, Lsn lsn = {CNB_NO_LSN}, ByteRang
     last_error.lsn = lsn.value;
     last_error.range = range;
     last_error.code = code;
+    last_error.meets_close = false;
     ++last_error.count;
     return code;
 }
@@ -50,7 +53,13 @@ Error error_of_callback(int32_t code, uint64_t failed_before) {
     return {errc_of(code), last_error.message, Lsn{last_error.lsn}, last_error.range};
 }
 
+void note_close_during_call() noexcept {
+    last_error.meets_close = std::uncaught_exceptions() > 0;
+}
+
 int32_t note_error() noexcept try { throw; } catch (const Error& error) {
+    if (last_error.meets_close && error.code == Errc::not_found)
+        return note(CNB_E_CLOSED, "the handle was closed during the call");
     return note(code_of(error.code), error.message.c_str(), error.lsn.value_or(Lsn{CNB_NO_LSN}),
                 error.range.value_or(ByteRange{}));
 } catch (const std::bad_alloc&) {

@@ -39,6 +39,10 @@ uint64_t count_failed_calls();
 // had this code and came after the first `failed_before`, it is that call's error.
 Error error_of_callback(int32_t code, uint64_t failed_before);
 
+// A handle of the failing call has been closed meanwhile. That has ended the transactions which
+// were made from it, so the call reports `closed` in place of `not_found`.
+void note_close_during_call() noexcept;
+
 // Within a handler of any exception.
 int32_t note_error() noexcept;
 

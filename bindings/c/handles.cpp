@@ -13,8 +13,8 @@ namespace {
 
 // A handle: generation (40 bits), slot (24). A slot's word: generation, two flags, pins (22).
 constexpr uint64_t kGeneration = uint64_t{1} << 24;
-constexpr uint64_t kClosed = kGeneration >> 1, kInherited = kGeneration >> 2,
-                   kPins = kInherited - 1;
+constexpr uint64_t kInherited = kGeneration >> 2, kPins = kInherited - 1;
+static_assert(kClosed == kGeneration >> 1);
 constexpr uint64_t kSlotsInBlock = 1024;
 
 struct alignas(64) Slot {

@@ -59,6 +59,8 @@ void close_handle(const void* handle);
 // Of one that has no children and that this thread does not pin. It may be closed already.
 void retire(const void* handle) noexcept;
 
+inline constexpr uint64_t kClosed = uint64_t{1} << 23;  // In a slot's word.
+
 struct Pinned {
     std::atomic<uint64_t>* word;
     Object* object;
@@ -71,7 +73,10 @@ class Pin {
     explicit Pin(const void* handle) : pinned_(pin(handle, T::kKind)) {}
     Pin(const Pin&) = delete;
     Pin& operator=(const Pin&) = delete;
-    ~Pin() { pinned_.word->fetch_sub(1, std::memory_order_release); }
+    ~Pin() {
+        if ((pinned_.word->fetch_sub(1, std::memory_order_release) & kClosed) != 0) [[unlikely]]
+            note_close_during_call();
+    }
 
     T* operator->() const { return static_cast<T*>(pinned_.object); }
     T& operator*() const { return *operator->(); }

@@ -292,3 +292,20 @@ def test_a_snapshot_that_is_unused_or_fails_loses_nothing(pool, make_store, monk
         put(node, store, b"b", b"2")
     assert reported == ([error] if error else [])
     assert recovered(pool, make_store("store")) == {b"a": b"1", b"b": b"2"}
+
+
+def test_a_call_that_meets_the_close_of_its_node_says_so(pool, make_store):
+    def read_on(node, store, has_begun):
+        with pytest.raises(cnb.Closed), node.begin() as transaction:
+            has_begun.wait()
+            while True:
+                store.get(transaction.tid, b"key")
+
+    with concurrent.futures.ThreadPoolExecutor(8) as threads:
+        for _ in range(50):
+            store, has_begun = make_store("store"), threading.Barrier(9)
+            with cnb.Node(pool, [store]) as node:
+                readers = [threads.submit(read_on, node, store, has_begun) for _ in range(8)]
+                has_begun.wait()
+            for reader in readers:
+                reader.result()
