@@ -22,3 +22,9 @@ std::string in_build_tree(std::string_view path) {
 }
 
 }  // namespace cinnabar
+
+// UCX leaks 100 bytes when it connects to a worker that has just ended.
+// NOLINTNEXTLINE(*-reserved-identifier,cert-dcl*,readability-identifier-naming)
+extern "C" const char* __lsan_default_suppressions() {
+    return "leak:libuct.so\n";
+}
