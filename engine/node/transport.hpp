@@ -1,5 +1,5 @@
 // The way to other nodes. Whoever brings one calls the manager in turn: with each message and call
-// that arrives, and when a session with a node begins or breaks (manager.hpp, "For the transport").
+// that arrives, and when a session with a node begins or breaks (remote.hpp).
 // Messages may come late, twice, in any order, or never; but none when the session has ended in
 // which it was sent. A call comes once or never.
 #pragma once

@@ -104,9 +104,9 @@ void operate(Log log) {
     Replayer replayer;
     const auto node = node::open_manager(std::move(log), {.services = {&replayer}});
     if (!node) return;
-    for (const TransactionStatus& status : (*node)->transactions()) {
-        (void)(*node)->resolve(status.tid, Outcome::aborted, "reason");
-        (void)(*node)->forget(status.tid);
+    for (const TransactionStatus& status : (*node)->operations().transactions()) {
+        (void)(*node)->operations().resolve(status.tid, Outcome::aborted, "reason");
+        (void)(*node)->operations().forget(status.tid);
     }
 }
 

@@ -46,8 +46,8 @@ cinnabar_test(ipc SOURCES calls_test.cpp clients_test.cpp fuzz_test.cpp handshak
               LIBRARIES ipc services cinnabar_branches cinnabar_ipc_proto cinnabar_reflected_proto
               UNOPTIMISED)
 
-# The other cases use gRPC's own calls, speak to its port, or concern only the session core, which is
-# the same on every link.
+# The other cases use gRPC's own calls, speak to its port, or concern only the session core, which
+# is the same on every link.
 set(on_any_link
     Calls.WhatACallDid Calls.TheyGoOn Calls.ATransactionThatHasEnded Calls.ANodeWithTwoParents
     Calls.AServerThatRestarts Calls.AnAbortReaches Calls.EachOfMany Clients.EachHas

@@ -23,6 +23,7 @@ using Letter = node::Actions::Send;
 struct Leg {
     SessionId carrier = kNoSession;
     uint64_t tunnel = 0;
+    // NOLINTNEXTLINE(modernize-use-nullptr): clang-tidy 14 takes the implicit 0 for a pointer.
     friend auto operator<=>(const Leg&, const Leg&) = default;
 };
 

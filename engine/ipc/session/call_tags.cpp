@@ -35,7 +35,7 @@ void CallTags::end_within_session(const TaggedCall& call,
     const commit::CallTag& tag = call.call.tag;
     std::optional<TaggedReply> read = reply ? decode_reply(*reply) : std::nullopt;
     if (!read) return manager_->remote().call_returned(tag, {}, kElsewhere);
-    peers_.hear_of(std::move(read->addresses), tag.callee.node);
+    peers_.hear_of(read->addresses, tag.callee.node);
     if (read->keeps_turns) turns_.add_keeper(tag.tid, call.lineage, tag.callee.node);
     manager_->remote().call_returned(tag, std::move(read->tag), kElsewhere);
 }

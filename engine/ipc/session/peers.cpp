@@ -304,8 +304,9 @@ void Peers::introduce(const commit::ReportList& reports, Addresses& addresses) c
     }
 }
 
-void Peers::hear_of(Addresses addresses, NodeId from) {
-    for (auto& [node, where] : addresses) {
+void Peers::hear_of(const Addresses& addresses, NodeId from) {
+    for (const auto& [node, heard] : addresses) {
+        Whereabouts where = heard;
         where.via.insert(where.via.begin(), from);
         const Lock lock(mutex_);
         core_->routes().learn(node, where);

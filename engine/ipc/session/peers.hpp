@@ -93,7 +93,7 @@ class Peers final : public Session::Hearer,
     void send_packet(NodeId to, std::string_view packet);
     // Adds the addresses of the nodes that these reports name.
     void introduce(const commit::ReportList& reports, Addresses& addresses) const;
-    void hear_of(Addresses addresses, NodeId from);
+    void hear_of(const Addresses& addresses, NodeId from);
     // As node::Transport.
     void drains();
     void give_up(NodeId node);

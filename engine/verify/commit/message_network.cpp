@@ -78,7 +78,7 @@ void MessageNetwork::cut(NodeId a, NodeId b) {
     for (const auto& [here, there] : {Pair{a, b}, Pair{b, a}}) {
         Member& one = cluster_.member(here);
         world_.after(microseconds(world_.below(kNotice)),
-                     one.in_this_life([this, &way, &one, there, number = way.number] {
+                     one.in_this_life([this, &way, &one, there = there, number = way.number] {
                          one.when_awake([this, &way, &one, there, number] {
                              if (way.number == number) one.notice_loss(there);
                              cluster_.may_operate(one);

@@ -238,7 +238,7 @@ void SimulatedNode::on_response(Channel& channel, const CallPart& part, bool is_
     const commit::CallTag& tag = call.mapped().tag;
     auto reply = is_known && arrival.head.tag ? ipc::decode_reply(*arrival.head.tag) : std::nullopt;
     if (!reply) return member_.call_returned(tag, {});
-    peers_->hear_of(std::move(reply->addresses), tag.callee.node);
+    peers_->hear_of(reply->addresses, tag.callee.node);
     cluster_.say(member_, tag.tid,
                  "reply to " + commit::describe(tag) + ": " + commit::describe(reply->tag));
     member_.call_returned(tag, reply->tag);
