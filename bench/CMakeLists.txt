@@ -42,6 +42,14 @@ target_link_libraries(cinnabar_bench_memory PUBLIC cinnabar_bench_force
     PRIVATE cinnabar_flags cinnabar::services PkgConfig::PMEMOBJ
             $<$<TARGET_EXISTS:PkgConfig::SQLITE>:PkgConfig::SQLITE>)
 
+if(TARGET cinnabar_rpc)    # The program chooses between cinnabar::rpc and cinnabar::ipc.
+    add_library(cinnabar_bench_transfers OBJECT
+                transfer/floor.cpp transfer/nodes.cpp transfer/rows.cpp)
+    target_include_directories(cinnabar_bench_transfers PUBLIC ${CMAKE_CURRENT_SOURCE_DIR}
+        PRIVATE ${cinnabar_SOURCE_DIR}/engine ${cinnabar_SOURCE_DIR}/engine/ipc/include)
+    target_link_libraries(cinnabar_bench_transfers
+        PUBLIC cinnabar::services PkgConfig::CINNABAR_RPC PRIVATE cinnabar_flags)
+endif()
 if(TARGET cinnabar_ipc)
     add_subdirectory(nodes)
 endif()
@@ -60,11 +68,11 @@ if(CINNABAR_BUILD_BENCH)
     target_link_libraries(cinnabar_service_bench PRIVATE cinnabar_flags cinnabar::services
                           Threads::Threads)
     if(TARGET cinnabar_rpc)
-        add_executable(cinnabar_transfer_bench transfer/counts.cpp transfer/floor.cpp
-                       transfer/main.cpp transfer/nodes.cpp force/statistics.cpp)
-        target_include_directories(cinnabar_transfer_bench PRIVATE ${CMAKE_CURRENT_SOURCE_DIR})
+        add_executable(cinnabar_transfer_bench transfer/counts.cpp transfer/main.cpp
+                       force/statistics.cpp)
+        target_include_directories(cinnabar_transfer_bench PRIVATE ${cinnabar_SOURCE_DIR}/engine)
         target_link_libraries(cinnabar_transfer_bench PRIVATE cinnabar_flags cinnabar::rpc
-                              cinnabar::services PkgConfig::CINNABAR_RPC)
+                              cinnabar_bench_transfers)
         target_link_options(cinnabar_transfer_bench PRIVATE
                             LINKER:--wrap=pthread_mutex_lock,--wrap=pthread_rwlock_rdlock)
         set_source_files_properties(transfer/counts.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)

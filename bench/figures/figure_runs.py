@@ -124,9 +124,11 @@ class Runs:
         return json.loads(output_of(sys.executable, "-B", script, self._build))
 
     @cached_property
-    def transfers(self) -> dict[str, list[float]]:
-        lines = self._run("cinnabar_transfer_bench", "bench/cinnabar_transfer_bench").splitlines()
-        return {name: [float(word) for word in words] for name, *words in map(str.split, lines[1:])}
+    def transfer_counts(self) -> list[list[float]]:
+        """Allocations, mutexes and context switches, in the order of the links' transfers."""
+        lines = self._run("cinnabar_transfer_bench",
+                          "bench/cinnabar_transfer_bench all /var/tmp 1").splitlines()
+        return [[float(word) for word in line.split()[-3:]] for line in lines[1:]]
 
     @cached_property
     def rocksdb(self) -> Json:

@@ -170,11 +170,22 @@ def links(runs: Runs) -> Table:
 
 
 def transfers(runs: Runs) -> Table:
-    return [["link, medium, clients", "transfer", "floor", "ratio", "allocations", "mutexes",
-             "context switches"]] + [
-        [name.replace("-", ", "), number(us) + " µs", number(floor) + " µs", times(ratio),
-         number(allocations), number(mutexes) if name[-2:] != "-1" else "", number(switches)]
-        for name, (us, floor, ratio, allocations, mutexes, switches) in runs.transfers.items()]
+    def cells(row: Json, counts: list[float]) -> list[str]:
+        allocations, mutexes, switches = counts
+        return [{"tcp": "TCP", "ucx": "shared memory"}[row["link"]] + " with TLS" * row["tls"],
+                row["medium"], str(row["clients"]),
+                *(number(row[key]["median"]) + " µs" for key in ("us", "floor_us", "grpc_us")),
+                times(row["ratio_to_floor"]["median"]), number(allocations),
+                number(mutexes) if row["clients"] > 1 else "", number(switches)]
+
+    return [["link", "medium", "clients", "transfer", "floor", "over gRPC", "against the floor",
+             "allocations", "mutexes", "context switches"]] + [
+        cells(*both) for both in zip(runs.links["transfers"], runs.transfer_counts, strict=True)]
+
+
+def one_transfer(runs: Runs, ratio: str, **shape: object) -> str:
+    return times(row_in(runs.links["transfers"], link="tcp", medium="emulated",
+                        **shape)[ratio]["median"])
 
 
 def python_nodes(runs: Runs) -> Table:
@@ -261,9 +272,9 @@ def readme(runs: Runs) -> Table:
             ["the same over shared memory", "the same over gRPC",
              times(one_transaction(runs, "ucx")["ratio_to_grpc"]["median"])],
             ["time of such a transaction over TCP", "a bare two-phase commit",
-             times(runs.transfers["tcp-emulated-1"][2])],
+             one_transfer(runs, "ratio_to_floor", clients=1)],
             ["the same with 16 clients and TLS", "plain text",
-             times(runs.transfers["tls-emulated-16"][2])]]
+             one_transfer(runs, "ratio_to_plain_text", tls=True)]]
 
 
 TABLES: dict[str, Callable[[Runs], Table]] = {

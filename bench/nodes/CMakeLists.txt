@@ -5,7 +5,7 @@ add_library(cinnabar_bench_nodes STATIC
     scratch_keys.cpp waiting.cpp)
 target_link_libraries(cinnabar_bench_nodes
     PUBLIC cinnabar_bench_force
-    PRIVATE cinnabar_bench_proto cinnabar::ipc cinnabar_flags)
+    PRIVATE cinnabar_bench_proto cinnabar_bench_transfers cinnabar::ipc cinnabar_flags)
 # The bare compare-and-set uses the node's own etcd client.
 target_include_directories(cinnabar_bench_nodes PRIVATE ${cinnabar_SOURCE_DIR}/engine)
 target_include_directories(cinnabar_bench_nodes SYSTEM

@@ -43,6 +43,81 @@ void measure_links(const LinksRow& shape, std::deque<Rig>& rigs, const NodesBenc
     }
 }
 
+// A folder that the user has named gets the rows for a disk only if it is on one.
+void measure_transfers(const NodesBenchOptions& options, const std::vector<std::string>& links,
+                       const StopBySignal& stop, Progress& progress, LinksReport& report) {
+    using transfer_bench::Shape;
+    std::vector<std::string> disks = usual_disk_directories();
+    if (!options.directory.empty())
+        disks.assign(is_memory(file_system_of(options.directory)) ? 0 : 1, options.directory);
+    const std::vector<std::string> any =
+        options.directory.empty() ? usual_directories() : std::vector{options.directory};
+    for (Shape shape : transfer_bench::kShapes) {
+        if (std::ranges::count(links, name_of(shape.link)) == 0) continue;
+        if (shape.is_on_disk && disks.empty()) continue;
+        if (options.quick) shape.pool_bytes = kActorPoolBytes;
+        progress.at(
+            static_cast<double>(report.transfers.size()) / transfer_bench::kShapes.size() / 2,
+            "transfers");
+        // Where room is short, smaller pools only cause more checkpoints.
+        auto place = choose_place(shape.is_on_disk ? disks : any, transfer_bench::kPoolsOfRow,
+                                  {shape.pool_bytes, shape.pool_bytes, true, 0, ""});
+        if (!place && place.error().code == Errc::disk_full) {
+            shape.pool_bytes = kActorPoolBytes;
+            place = choose_place(shape.is_on_disk ? disks : any, transfer_bench::kPoolsOfRow,
+                                 {shape.pool_bytes, shape.pool_bytes, true, 0, ""});
+        }
+        const std::string folder = or_throw(place).directory;
+        if (shape.is_on_disk) report.disk = folder;
+        const auto scratch = or_throw(ScratchDirectory::make(folder));
+        report.transfers.push_back(
+            or_throw(transfer_bench::measure(shape, scratch.path(),
+                                             {.rounds = options.round_count(),
+                                              .is_quick = options.quick,
+                                              .with_grpc = true,
+                                              .go_on = [&] { return stop.go_on(); }})));
+    }
+}
+
+void print_transfers(const LinksReport& report, std::ostream& out) {
+    out << "\nA transfer writes 56 B to a LoggedState here and at one server, and commits. Its "
+           "floor "
+           "is a bare\ntwo-phase commit on the same log and link, without TLS. The disk is "
+        << (report.disk.empty() ? "left out: name a folder on one with --directory" : report.disk)
+        << ".\n\n"
+        << "link TLS medium   clients       us floor us  gRPC us      time against floor       "
+           "rate "
+           "against gRPC\n";
+    for (const transfer_bench::Row& row : report.transfers) {
+        const transfer_bench::Shape& shape = row.shape;
+        std::array<char, 200> line = {};
+        std::snprintf(line.data(), line.size(), "%-4s %-3s %-8s %7u %8.1f %8.2f %8.1f %23s %23s\n",
+                      name_of(shape.link), shape.has_tls ? "yes" : "no", medium_of(shape),
+                      shape.clients, row.us.median, row.floor_us.median, row.grpc_us.median,
+                      with_spread(row.ratio_to_floor).c_str(),
+                      with_spread(row.ratio_to_grpc).c_str());
+        out << line.data();
+    }
+}
+
+nlohmann::json transfers_to_json(const LinksReport& report) {
+    nlohmann::json rows = nlohmann::json::array();
+    for (const transfer_bench::Row& row : report.transfers) {
+        rows.push_back({{"link", name_of(row.shape.link)},
+                        {"tls", row.shape.has_tls},
+                        {"medium", medium_of(row.shape)},
+                        {"clients", row.shape.clients},
+                        {"us", to_json(row.us)},
+                        {"floor_us", to_json(row.floor_us)},
+                        {"grpc_us", to_json(row.grpc_us)},
+                        {"ratio_to_floor", to_json(row.ratio_to_floor)},
+                        {"ratio_to_grpc", to_json(row.ratio_to_grpc)}});
+        if (row.shape.has_tls)
+            rows.back()["ratio_to_plain_text"] = to_json(row.ratio_to_plain_text);
+    }
+    return rows;
+}
+
 }  // namespace
 
 Result<LinksReport> run_links_bench(const NodesBenchOptions& options,
@@ -55,6 +130,7 @@ Result<LinksReport> run_links_bench(const NodesBenchOptions& options,
             if (std::ranges::count(names, name) == 0) names.push_back(name);
         const auto pools = static_cast<unsigned>(names.size()) * (Rig::kServerCount + 1);
         const MediumPlace place = or_throw(place_for_pools(options, pools));
+        measure_transfers(options, links, stop, progress, report);  // It forks, so it comes first.
         for (const bool has_tls : {false, true}) {
             const auto scratch = or_throw(ScratchDirectory::make(place.directory));
             const std::string pem = has_tls ? scratch.path() + "/nodes.pem" : "";
@@ -69,8 +145,9 @@ Result<LinksReport> run_links_bench(const NodesBenchOptions& options,
                                      LinksRow{true, has_tls, 1, Rig::kServerCount}};
             for (const LinksRow& row : rows) {
                 const size_t all = 2 * rows.size() * (names.size() - 1);
-                progress.at(static_cast<double>(report.rows.size()) / static_cast<double>(all),
-                            "links");
+                progress.at(
+                    static_cast<double>(all + report.rows.size()) / static_cast<double>(2 * all),
+                    "links");
                 measure_links(row, rigs, options, report.rows);
             }
         }
@@ -94,6 +171,7 @@ void print_table(const LinksReport& report, std::ostream& out) {
                       with_spread(row.ratio_to_grpc).c_str(), row.messages, row.forces);
         out << line.data();
     }
+    print_transfers(report, out);
 }
 
 nlohmann::json to_json(const LinksReport& report) {
@@ -113,7 +191,8 @@ nlohmann::json to_json(const LinksReport& report) {
             {"environment", to_json(report.environment)},
             {"medium", report.medium},
             {"rounds", report.rounds},
-            {"results", results}};
+            {"results", results},
+            {"transfers", transfers_to_json(report)}};
 }
 
 }  // namespace cinnabar::bench

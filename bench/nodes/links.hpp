@@ -3,6 +3,8 @@
 // Each link has servers in processes of their own, and a coordinator in this one, with and without
 // TLS. A transaction calls its servers one after the other, and commits. Each server writes 64
 // bytes and votes on its reply. The links take turns in each round.
+//
+// Further rows compare a transfer (transfer/rows.hpp) with its floor, and with gRPC.
 #pragma once
 
 #include <iosfwd>
@@ -10,6 +12,7 @@
 #include <vector>
 
 #include "nodes/nodes_bench.hpp"
+#include "transfer/rows.hpp"
 
 namespace cinnabar::bench {
 
@@ -30,6 +33,8 @@ struct LinksReport {
     std::string medium;  // It is a sentence.
     uint32_t rounds = 0;
     std::vector<LinksRow> rows;
+    std::vector<transfer_bench::Row> transfers = {};
+    std::string disk = {};  // The folder for the transfers on a disk. It is empty if there is none.
 };
 
 // The links are "tcp" and "ucx". Otherwise it is as run_nodes_bench.

@@ -1,33 +1,34 @@
 // A server in a child process, and the client that commits transfers with it.
 #pragma once
 
-#include <sys/types.h>
-
 #include <filesystem>
 #include <functional>
 #include <memory>
 #include <string>
 
 #include "cinnabar/log.hpp"
+#include "os/child_process.hpp"
 
 namespace cinnabar::transfer_bench {
 
 inline constexpr size_t kValueBytes = 56;
 inline constexpr uint32_t kKeysPerClient = 1000;
 
-enum class Link : uint8_t { shared_memory, tcp, tls };
+enum class Link : uint8_t { shared_memory, tcp, grpc };
 
 struct Shape {
     Link link = Link::tcp;
     bool is_on_disk = false;
     uint32_t clients = 1;
+    bool has_tls = false;
+    uint64_t pool_bytes = CreateOptions().pool_bytes;
 };
 
 struct Counts {
     uint64_t allocations = 0, mutexes = 0, context_switches = 0;
 };
-// Allocations and mutexes are counted from the first call in a process.
-Counts count_so_far();
+// Returns the counts of this process. Only a program that replaces operator new has one.
+using Counter = Counts (*)();
 
 class Contender {
   public:
@@ -42,18 +43,11 @@ class Contender {
 
 // Each has a folder of its own.
 std::unique_ptr<Contender> make_floor(const Shape& shape, const std::filesystem::path& folder);
-std::unique_ptr<Contender> make_nodes(const Shape& shape, const std::filesystem::path& folder);
+std::unique_ptr<Contender> make_nodes(const Shape& shape, const std::filesystem::path& folder,
+                                      Counter counter = nullptr);
 
-// It is killed with this object, or with its parent.
-class Child {
-  public:
-    explicit Child(const std::function<void()>& body);
-    Child(const Child&) = delete;
-    ~Child();
-
-  private:
-    pid_t process_;
-};
+// The child is killed with the returned object, or with its parent.
+Result<std::unique_ptr<os::ChildProcess>> start_child(const std::function<void()>& body);
 
 inline OpenOptions log_options(const Shape& shape) {
     OpenOptions options;

@@ -7,7 +7,7 @@
 #include <cstdlib>
 #include <new>
 
-#include "transfer/contender.hpp"
+#include "transfer/counts.hpp"
 
 namespace {
 

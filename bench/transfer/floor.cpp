@@ -84,8 +84,9 @@ class Wire {
 class Store {
   public:
     Store(const std::filesystem::path& pool, const Shape& shape)
-        : log_(value_or_exit(
-              Log::create(pool).and_then([&] { return Log::open(pool, log_options(shape)); }))),
+        : log_(value_or_exit(Log::create(pool, {shape.pool_bytes}).and_then([&] {
+              return Log::open(pool, log_options(shape));
+          }))),
           stream_(value_or_exit(log_.add_stream("floor", Writers::one))),
           service_(value_or_exit(log_.add_service("floor", "values"))) {}
 
@@ -152,10 +153,10 @@ Ring* shared_ring(const Shape& shape) {
 class Floor final : public Contender {
   public:
     Floor(const Shape& shape, std::filesystem::path folder)
-        : shape_(shape), folder_(std::move(folder)), server_([this] {
+        : shape_(shape), folder_(std::move(folder)), server_(value_or_exit(start_child([this] {
               serve_floor({sockets_[1], to_client_, to_server_, !shape_.is_on_disk},
                           Store(folder_ / "server", shape_));
-          }) {}
+          }))) {}
 
     void connect() override { store_.emplace(folder_ / "client", shape_); }
 
@@ -190,7 +191,7 @@ class Floor final : public Contender {
     const std::array<int, 2> sockets_ = connected_sockets();
     Ring *const to_server_ = shared_ring(shape_), *const to_client_ = shared_ring(shape_);
     Wire wire_{sockets_[0], to_server_, to_client_, !shape_.is_on_disk};
-    const Child server_;
+    const std::unique_ptr<os::ChildProcess> server_;
     std::optional<Store> store_;
 };
 

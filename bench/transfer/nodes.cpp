@@ -17,6 +17,7 @@ namespace cinnabar::transfer_bench {
 namespace {
 
 constexpr size_t kKeyBytes = 8;
+constexpr std::array kSchemes = {"ucx://", "tcp://", ""};  // By Link.
 
 class Values final : public LoggedState {
   public:
@@ -41,27 +42,27 @@ class Values final : public LoggedState {
 
 class Nodes final : public Contender {
   public:
-    Nodes(const Shape& shape, std::filesystem::path folder)
-        : shape_(shape), folder_(std::move(folder)) {
-        if (shape.link == Link::tls) value_or_exit(bench::write_certificate(folder_ / "pem", 2));
+    Nodes(const Shape& shape, std::filesystem::path folder, Counter counter)
+        : shape_(shape), folder_(std::move(folder)), counter_(counter) {
+        if (shape.has_tls) value_or_exit(bench::write_certificate(folder_ / "pem", 2));
         std::array<int, 2> pipe = {};
         std::ignore = ::pipe(pipe.data());
         const std::string host =
-            shape.link == Link::shared_memory ? "ucx://127.0.0.1:" : "tcp://127.0.0.1:";
+            std::string(kSchemes.at(static_cast<size_t>(shape.link))) + "127.0.0.1:";
         int port = 0;
-        server_.emplace([&] {
+        server_ = value_or_exit(start_child([&] {
             open(1, {});
             value_or_exit(rpc_->handle("put", [this](const RpcRequest& request) {
                 return values_.put(request.tid, request.payload).map([] { return std::string(); });
             }));
-            value_or_exit(rpc_->handle("counts", [](const RpcRequest&) {
-                const Counts counts = count_so_far();
+            value_or_exit(rpc_->handle("counts", [this](const RpcRequest&) {
+                const Counts counts = counter_();
                 return std::string(reinterpret_cast<const char*>(&counts), sizeof counts);
             }));
             port = value_or_exit(rpc_->serve(host + "0"));
             std::ignore = ::write(pipe[1], &port, sizeof port);
             for (;;) ::pause();
-        });
+        }));
         ::close(pipe[1]);
         if (::read(pipe[0], &port, sizeof port) != sizeof port) ::_exit(1);
         ::close(pipe[0]);
@@ -97,7 +98,7 @@ class Nodes final : public Contender {
         Counts there;
         value_or_exit(rpc_->call(address_, "counts", ""))
             .copy(reinterpret_cast<char*>(&there), sizeof there);
-        const Counts here = count_so_far();
+        const Counts here = counter_();
         return {here.allocations + there.allocations, here.mutexes + there.mutexes,
                 here.context_switches + there.context_switches};
     }
@@ -106,17 +107,18 @@ class Nodes final : public Contender {
     void open(uint64_t id, std::vector<std::string> peers) {
         const std::filesystem::path pool = folder_ / std::to_string(id);
         const std::string pem = folder_ / "pem";
-        RpcOptions calls{.peers = std::move(peers), .plain_text = shape_.link != Link::tls};
+        RpcOptions calls{.peers = std::move(peers), .plain_text = !shape_.has_tls};
         if (!calls.plain_text) calls.certificates = {pem, pem, pem};
         NodeOptions options{.id = {id}, .services = {&values_}};
         options.log = log_options(shape_);
-        value_or_exit(Log::create(pool));
+        value_or_exit(Log::create(pool, {shape_.pool_bytes}));
         rpc_ = value_or_exit(RpcNode::open(pool, options, calls));
     }
 
     const Shape shape_;
     const std::filesystem::path folder_;
-    std::optional<Child> server_;
+    const Counter counter_;
+    std::unique_ptr<os::ChildProcess> server_;
     std::string address_;
     Values values_;
     std::unique_ptr<RpcNode> rpc_;
@@ -125,8 +127,9 @@ class Nodes final : public Contender {
 
 }  // namespace
 
-std::unique_ptr<Contender> make_nodes(const Shape& shape, const std::filesystem::path& folder) {
-    return std::make_unique<Nodes>(shape, folder);
+std::unique_ptr<Contender> make_nodes(const Shape& shape, const std::filesystem::path& folder,
+                                      Counter counter) {
+    return std::make_unique<Nodes>(shape, folder, counter);
 }
 
 }  // namespace cinnabar::transfer_bench

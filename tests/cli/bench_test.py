@@ -205,13 +205,21 @@ class BenchUnderLoad(ProgramTest):
 
     def test_every_link_has_the_messages_and_forces_of_grpc(self):
         links = os.environ["CINNABAR_LINKS"]
-        rows = json.loads(self.ok(*self.WORDS, "--link", links, "--json", "-"))["results"]
+        report = json.loads(self.ok(*self.WORDS, "--link", links, "--json", "-"))
+        rows = report["results"]
         self.assertEqual([(row["tls"], row["link"]) for row in rows],
                          [(tls, link) for tls in (False, True) for link in 4 * links.split(",")])
         for row in rows:
             servers = row["participants"] if row["operation"] == "transaction" else 0
             self.assertGreaterEqual(row["messages_per_commit"], 2 * servers, row)
             self.assertEqual(row["forces_per_commit"], servers and servers + 1, row)
+        self.assertEqual([(row["tls"], row["clients"]) for row in report["transfers"]
+                          if (row["link"], row["medium"]) == ("tcp", "emulated")],
+                         [(False, 1), (False, 16), (False, 64), (True, 16)])
+        for row in report["transfers"]:
+            self.assertAlmostEqual(row["ratio_to_floor"]["median"] * row["floor_us"]["median"],
+                                   row["us"]["median"], delta=row["us"]["median"] / 10)
+            self.assertGreater(row["grpc_us"]["median"], 0)
         self.expect(USAGE, *self.WORDS, "--link", "tcp", "--clients", 2)
 
     def test_numbers_of_clients_that_cannot_be(self):

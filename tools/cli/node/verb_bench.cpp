@@ -94,7 +94,7 @@ void add_bench_processes(CLI::App& program, Chosen& chosen) {
         ->type_name("N");
     app->add_option("--link", verb->links,
                     "With tcp or ucx, measure instead those links beside gRPC, with and without "
-                    "TLS [grpc]")
+                    "TLS, and against a bare two-phase commit [grpc]")
         ->delimiter(',')
         ->check(CLI::IsMember({"grpc", "tcp", "ucx"}))
         ->type_name("LINK,...");
