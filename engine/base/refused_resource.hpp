@@ -5,6 +5,7 @@
 #include <string>
 #include <system_error>
 
+#include "base/memory_shortage.hpp"
 #include "cinnabar/result.hpp"
 
 namespace cinnabar {
@@ -19,6 +20,7 @@ inline constexpr const char* kDescriptorAdvice =
 template <class Body>
 auto catch_refusal(const char* doing, const Body& body) -> decltype(body()) {
     try {
+        const OnMemoryShortage throws(OnMemoryShortage::fail);
         return body();
     } catch (const std::bad_alloc&) {
         return fail(Errc::no_memory,

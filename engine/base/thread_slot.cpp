@@ -4,6 +4,8 @@
 #include <bit>
 #include <utility>
 
+#include "base/thread_exit.hpp"
+
 namespace cinnabar {
 
 namespace {
@@ -15,16 +17,14 @@ using detail::slot_of_this_thread;
 
 // Gives the slot back when its thread ends. What the thread still does afterwards, in destructors
 // of other thread_local objects, it does without one: the slot may have its next holder.
-struct Releaser {
-    ~Releaser() {
-        const uint32_t slot = std::exchange(slot_of_this_thread, kThreadSlots);
-        if (slot < kThreadSlots) taken.fetch_and(~(uint64_t{1} << slot), std::memory_order_release);
-    }
-};
+void release_slot(void* /*value*/) {
+    const uint32_t slot = std::exchange(slot_of_this_thread, kThreadSlots);
+    if (slot < kThreadSlots) taken.fetch_and(~(uint64_t{1} << slot), std::memory_order_release);
+}
 
 uint32_t claim() {
-    thread_local Releaser releaser;
-    (void)releaser;
+    static const AtThreadExit releaser(release_slot);
+    if (!releaser.set(&taken)) return kThreadSlots;
     uint64_t word = taken.load(std::memory_order_acquire);
     for (;;) {
         const uint32_t free = static_cast<uint32_t>(std::countr_one(word));

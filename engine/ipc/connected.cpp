@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/memory_shortage.hpp"
 #include "base/refused_resource.hpp"
 #include "ipc/etcd/registration.hpp"
 #include "ipc/session/address.hpp"
@@ -146,6 +147,7 @@ CallTags::EarlyVotes Connected::early_votes(const RpcOptions& options) const {
 
 // Handlers are awaited after the sessions have ended, because that ends their waits.
 Connected::~Connected() {
+    const OnMemoryShortage waits(OnMemoryShortage::wait);
     if (!node_) return;
     hand_overs_.close();
     if (GrpcLink* const link = grpc_) link->stop_voting();

@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "base/crc32c.hpp"
+#include "base/thread_exit.hpp"
 #include "format/frame.hpp"
 #include "medium/store_frame.hpp"
 #include "os/mapping.hpp"
@@ -33,9 +34,10 @@ struct alignas(format::kLineBytes) Staging {
 
 // Returns null if there is no memory.
 Staging* staging_of_this_thread() {
-    static thread_local std::unique_ptr<Staging> staging;
-    if (!staging) staging.reset(new (std::nothrow) Staging);
-    return staging.get();
+    static const AtThreadExit owner([](void* staging) { delete static_cast<Staging*>(staging); });
+    if (void* const known = owner.get()) return static_cast<Staging*>(known);
+    std::unique_ptr<Staging> staging(new (std::nothrow) Staging);
+    return staging && owner.set(staging.get()) ? staging.release() : nullptr;
 }
 
 // Copies the header, the parts, and then zeros, a buffer at a time.

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "base/crash_place.hpp"
+#include "base/memory_shortage.hpp"
 
 namespace cinnabar::node {
 
@@ -38,6 +39,7 @@ Stepper::Answer Driver::step(const commit::Event& event, Actions& actions) {
 }
 
 void Driver::submit(const commit::Event& event, Services called) {
+    const OnMemoryShortage waits(OnMemoryShortage::wait);
     Actions actions;
     if (const Tid* tid = subject_of(event)) {
         std::lock_guard lock(to_.mutex.of(*tid));
@@ -57,6 +59,7 @@ void Driver::run(Actions&& actions, Services called) {
 }
 
 bool Driver::run_rounds(Actions& actions, bool stops_at_disk) {
+    const OnMemoryShortage waits(OnMemoryShortage::wait);
     Actions::Finishes commits;
     Actions spare;
     for (Actions *now = &actions, *next = &spare; !now->empty(); std::swap(now, next)) {
@@ -73,6 +76,7 @@ bool Driver::run_rounds(Actions& actions, bool stops_at_disk) {
 
 // This serves callers that may hold locks of participants, and callers that must not block.
 void Driver::run_elsewhere(Actions&& actions) {
+    const OnMemoryShortage waits(OnMemoryShortage::wait);
     if (actions.empty()) return;
     to_.executor.run_soon(
         [this, actions = std::move(actions)]() mutable { run(std::move(actions)); });

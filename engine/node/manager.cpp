@@ -6,6 +6,7 @@
 #include "base/blocking.hpp"
 #include "base/check.hpp"
 #include "base/completion.hpp"
+#include "base/memory_shortage.hpp"
 #include "node/errors.hpp"
 #include "node/recovery.hpp"
 
@@ -128,6 +129,7 @@ Result<void> Manager::start() {
 }
 
 Manager::~Manager() {
+    const OnMemoryShortage waits(OnMemoryShortage::wait);
     commits_.close();
     for (const ServiceId id : participants_.ids())
         if (Service* const service = participants_.find(id); service->manager_ == this)
@@ -167,6 +169,7 @@ std::unique_ptr<Node> Manager::face(std::unique_ptr<Manager> manager) {
 
 // The calendar clock is read only once, so that setting it cannot reorder this node's transactions.
 Branch& Manager::begin(std::optional<std::chrono::milliseconds> deadline, uint64_t began_us) {
+    const OnMemoryShortage waits(OnMemoryShortage::wait);
     const Time now = executor_.now();
     const Time until = now + std::min(deadline.value_or(options_.deadline), kDeadlineMax);
     const auto on_calendar = (opened_on_calendar_ + (now - opened_)).time_since_epoch();
@@ -227,6 +230,7 @@ Result<void> Manager::finish_in_machine(Branch& branch, bool commit, ShardLock& 
 
 Result<void> Manager::finish(Branch& branch, bool commit, std::function<void(const End&)> then,
                              std::unique_ptr<Error>* abort_reason) {
+    const OnMemoryShortage waits(OnMemoryShortage::wait);
     std::unique_lock lock(mutex_.of(branch.tid));
     const auto end = finish_locally(branch, commit, lock, abort_reason);
     if (!end) return finish_in_machine(branch, commit, lock, std::move(then));
@@ -235,6 +239,7 @@ Result<void> Manager::finish(Branch& branch, bool commit, std::function<void(con
 }
 
 Result<End> Manager::finish(Branch& branch, bool commit, std::unique_ptr<Error>* abort_reason) {
+    const OnMemoryShortage waits(OnMemoryShortage::wait);
     std::unique_lock lock(mutex_.of(branch.tid));
     if (const auto end = finish_locally(branch, commit, lock, abort_reason)) return *end;
     OutcomeWaiter waiter;
@@ -246,6 +251,7 @@ Result<End> Manager::finish(Branch& branch, bool commit, std::unique_ptr<Error>*
 
 Result<void> Manager::commit_async(Branch& branch, std::function<void(const End&)> then,
                                    std::unique_ptr<Error>* abort_reason) {
+    const OnMemoryShortage waits(OnMemoryShortage::wait);
     if (auto entered = commits_.enter(); !entered) return entered;
     auto report = [this, then = std::move(then)](const End& end) {
         commits_.leave();
@@ -288,6 +294,7 @@ void Manager::complete_async(Branch& branch, ShardLock& lock,
 }
 
 Result<void> Manager::hand_over(Branch& branch, const NodeLife& to) {
+    const OnMemoryShortage waits(OnMemoryShortage::wait);
     if (to == life())
         return fail(Errc::invalid_argument,
                     "transaction " + text_of(branch.tid) + " is already owned by this node");
@@ -305,6 +312,7 @@ Result<void> Manager::hand_over(Branch& branch, const NodeLife& to) {
 }
 
 Result<Outcome> Manager::outcome(const Tid& tid) {
+    const OnMemoryShortage waits(OnMemoryShortage::wait);
     std::lock_guard lock(mutex_.of(tid));
     driver_.local().promote(tid);
     OutcomeCache::InProtocol protocol{.has_committed = machine().has_committed(tid)};
@@ -318,6 +326,7 @@ Result<Outcome> Manager::outcome(const Tid& tid) {
 // their actions run in another thread.
 
 Result<Work> Manager::enter(const Service& service, const Tid& tid) {
+    const OnMemoryShortage waits(OnMemoryShortage::wait);
     std::lock_guard lock(mutex_.of(tid));
     if (Branch* branch = table_.find_branch(tid);
         branch != nullptr && driver_.local().enter(*branch, service.id_, service.role_))
@@ -333,6 +342,7 @@ Result<Work> Manager::enter(const Service& service, const Tid& tid) {
 }
 
 void Manager::leave(const Work& work) {
+    const OnMemoryShortage waits(OnMemoryShortage::wait);
     std::lock_guard lock(mutex_.of(work.tid_));
     Branch& branch = *work.branch_;
     Participation& part = branch.participation_of(work.service_);
@@ -347,6 +357,7 @@ void Manager::leave(const Work& work) {
 }
 
 void Manager::doom(const Tid& tid) {
+    const OnMemoryShortage waits(OnMemoryShortage::wait);
     Actions actions;
     std::lock_guard lock(mutex_.of(tid));
     driver_.step(commit::RequestAbort{tid, false}, actions);
@@ -354,6 +365,7 @@ void Manager::doom(const Tid& tid) {
 }
 
 void Manager::answer(const commit::VoteGiven& vote) {
+    const OnMemoryShortage waits(OnMemoryShortage::wait);
     Actions actions;
     {
         std::lock_guard lock(mutex_.of(vote.tid));

@@ -4,6 +4,7 @@
 #include <exception>
 
 #include "base/check.hpp"
+#include "base/memory_shortage.hpp"
 #include "node/manager.hpp"
 
 namespace cinnabar::node {
@@ -151,6 +152,7 @@ std::optional<commit::VoteGiven> Participants::ask(const Actions::Prepare& prepa
     // An absent participant voted in an earlier incarnation, and that vote still holds.
     if (service == nullptr) return answer(Vote::recoverable, false);
     try {
+        const OnMemoryShortage throws(OnMemoryShortage::fail);
         const std::optional<Vote> vote = Access::vote(*service, prepare, gate);
         if (!vote) return {};
         return answer(*vote, false);
@@ -201,6 +203,7 @@ void Participants::notify(const Actions::Notify& notification) const {
 Result<void> Participants::checkpoint_for_space() const {
     const auto checkpoint = [](Service& service) -> Result<void> {
         try {
+            const OnMemoryShortage throws(OnMemoryShortage::fail);
             return Access::checkpoint_for_space(service);
         } catch (...) {
             return fail(Errc::failed, describe_exception(service));

@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "base/memory_shortage.hpp"
 #include "node/errors.hpp"
 
 namespace cinnabar::node {
@@ -31,6 +32,7 @@ void adopt_deadline(Branch& branch, Time now, std::chrono::milliseconds time_lef
 // --- Calls --------------------------------------------------------------------------------------
 
 Result<Call> Remote::make_call(const Tid& tid, const NodeLife& callee, bool can_coordinate) {
+    const OnMemoryShortage waits(OnMemoryShortage::wait);
     Actions none;
     std::lock_guard lock(to_.mutex.of(tid));
     const auto answer = driver_.step(commit::MakeCall{tid, callee, can_coordinate}, none);
@@ -78,6 +80,7 @@ void Remote::call_returned(const commit::CallTag& call, std::optional<commit::Re
 
 // The handler is not a participant itself. The participants that it uses enlist on their own.
 Result<void> Remote::admit(const Call& call) {
+    const OnMemoryShortage waits(OnMemoryShortage::wait);
     const Tid& tid = call.tag.tid;
     const NodeId client = call.tag.caller.node;
     std::unique_lock lock(to_.mutex.of(tid));
@@ -124,6 +127,7 @@ void Remote::leave(const commit::CallTag& call, EarlyVote early, Services called
 }
 
 Actions Remote::end_call(const commit::CallTag& call, EarlyVote early) {
+    const OnMemoryShortage waits(OnMemoryShortage::wait);
     Actions actions;
     const std::lock_guard lock(to_.mutex.of(call.tid));
     const commit::Transaction* transaction = to_.table.find(call.tid);

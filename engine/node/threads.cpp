@@ -4,6 +4,7 @@
 #include <exception>
 #include <utility>
 
+#include "base/memory_shortage.hpp"
 #include "os/thread.hpp"
 
 namespace cinnabar::node {
@@ -17,6 +18,7 @@ constexpr size_t kMore = 10;
 }  // namespace
 
 Threads::Threads() {
+    OnMemoryShortage::prepare();
     const os::NoSignals inherited;
     std::unique_lock lock(mutex_);
     threads_.start([this] { work(); });
@@ -71,6 +73,7 @@ void Threads::add_thread() {
 }
 
 void Threads::work() {
+    const OnMemoryShortage waits(OnMemoryShortage::wait);
     std::unique_lock lock(mutex_);
     for (;;) {
         const auto is_needed = [&] { return !ready_.empty() || is_over(); };
@@ -97,6 +100,7 @@ void Threads::work() {
 }
 
 void Threads::watch_clock() {
+    const OnMemoryShortage waits(OnMemoryShortage::wait);
     std::unique_lock lock(mutex_);
     for (;;) {
         if (is_over()) return;

@@ -15,6 +15,10 @@ target_include_directories(test_rpc PRIVATE .)
 target_include_directories(test_rpc SYSTEM PRIVATE ${CINNABAR_ASIO_DIR})
 target_compile_definitions(test_rpc PRIVATE CINNABAR_WITH_UCX=$<BOOL:${CINNABAR_WITH_UCX}>
                            CINNABAR_WITH_GRPC=$<TARGET_EXISTS:cinnabar_ipc>)
+if(NOT CINNABAR_SANITIZE)    # A sanitizer has an allocator of its own.
+    cinnabar_test(rpc_memory SOURCES rpc/memory_shortage_test.cpp LIBRARIES rpc services UNOPTIMISED)
+    target_include_directories(test_rpc_memory PRIVATE .)
+endif()
 
 if(NOT TARGET cinnabar_ipc)
     return()

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/crash_place.hpp"
+#include "base/memory_shortage.hpp"
 #include "ipc/etcd/registration.hpp"
 #include "ipc/tls/trust.hpp"
 #include "os/thread.hpp"
@@ -109,6 +110,7 @@ void RegisterDriver::inquire_for(NodeId asker, const commit::Inquiry& inquiry) {
 }
 
 void RegisterDriver::run() {
+    const OnMemoryShortage waits(OnMemoryShortage::wait);
     Clock::time_point upkeep = Clock::now();
     std::unique_lock lock(mutex_);
     for (bool is_last = false; !is_last;) {

@@ -9,6 +9,7 @@
 
 #include "base/blocking.hpp"
 #include "base/check.hpp"
+#include "base/memory_shortage.hpp"
 #include "base/refused_resource.hpp"
 #include "base/tid_map.hpp"
 #include "ipc/core/proto_bytes.hpp"
@@ -100,6 +101,7 @@ void Connection::count_woken_callers(int more) {
 bool Connection::enqueue(std::string_view head, std::string_view tail) {
     if (is_over_ || is_closing_) return false;
     try {
+        const OnMemoryShortage throws(OnMemoryShortage::fail);
         stream_.put(head, tail, queued_);
     } catch (const std::bad_alloc&) {
         stop(kNoMemory);
@@ -111,6 +113,7 @@ bool Connection::enqueue(std::string_view head, std::string_view tail) {
 // Returns false if there is nothing to write.
 bool Connection::take_queued() {
     try {
+        const OnMemoryShortage throws(OnMemoryShortage::fail);
         if (const auto sealed = stream_.flush(queued_); !sealed) stop(sealed.error().message);
     } catch (const std::bad_alloc&) {
         stop(kNoMemory);
@@ -181,6 +184,7 @@ bool Connection::poll() {
 
 // A caller may never return, so it pauses only if no other thread depends on the connection.
 void Connection::read_until(const Completion& done, Clock::time_point deadline) {
+    const OnMemoryShortage waits(OnMemoryShortage::wait);
     announce_blocking();
     if (woken_callers_ > 0) return;  // They need the core, and the last of them will read.
     Lock lock(mutex_);

@@ -15,6 +15,7 @@
 #include <set>
 #include <utility>
 
+#include "base/memory_shortage.hpp"
 #include "base/refused_resource.hpp"
 #include "ipc/link/connection.hpp"
 #include "ipc/link/connector.hpp"
@@ -122,8 +123,12 @@ class DirectLink::Parts {
     Result<void> start() {
         const os::NoSignals inherited;
         check_connections();
-        return dispatcher_.start().map(
-            [this] { thread_ = std::thread([this] { context_.run(); }); });
+        return dispatcher_.start().map([this] {
+            thread_ = std::thread([this] {
+                const OnMemoryShortage waits(OnMemoryShortage::wait);
+                context_.run();
+            });
+        });
     }
 
     Result<std::shared_ptr<UcxContext>> ucx() {
@@ -257,6 +262,7 @@ class DirectLink::Parts {
         if (!is_new) return;
         const auto started = catch_refusal("resolve a name", [&] {
             std::thread([this, lifetime = lifetime_, address] {
+                const OnMemoryShortage waits(OnMemoryShortage::wait);
                 const Result<Endpoints> found = look_up(address);
                 const std::lock_guard lock(lifetime->mutex);
                 if (!lifetime->has_ended)

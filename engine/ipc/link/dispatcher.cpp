@@ -8,6 +8,7 @@
 
 #include "base/blocking.hpp"
 #include "base/check.hpp"
+#include "base/memory_shortage.hpp"
 #include "base/refused_resource.hpp"
 #include "os/thread.hpp"
 
@@ -129,6 +130,7 @@ void Dispatcher::check_later(std::shared_ptr<Source> source) {
 }
 
 void Dispatcher::work() {
+    const OnMemoryShortage waits(OnMemoryShortage::wait);
     own_dispatcher = this;
     before_blocking = [] { own_dispatcher->pass_work_on(); };
     // The kernel wakes the thread that has waited last, so the spare ones reach their timeout.

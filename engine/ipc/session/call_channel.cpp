@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/blocking.hpp"
+#include "base/memory_shortage.hpp"
 #include "base/refused_resource.hpp"
 
 namespace cinnabar::ipc {
@@ -51,6 +52,7 @@ bool OutgoingCall::sleep_until(Clock::time_point end) {
 }
 
 void OutgoingCall::abandon() {
+    const OnMemoryShortage waits(OnMemoryShortage::wait);
     if (done_.is_set() || !channel_->tags_.check_process()) return;
     Wakeups none;
     finish(none, fail(channel_->timed_out(ends_with_transaction_)));
@@ -79,6 +81,7 @@ Result<std::shared_ptr<OutgoingCall>> CallChannel::start(std::string_view name,
                                                          std::string_view payload,
                                                          const CallTimes& times,
                                                          bool is_from_handler) {
+    const OnMemoryShortage waits(OnMemoryShortage::wait);
     if (!peer().takes_calls)
         return fail(Errc::unsupported_version,
                     "node " + text_of(peer().life.node) + " takes only gRPC calls: upgrade it");

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "base/crash_place.hpp"
+#include "base/memory_shortage.hpp"
 
 namespace cinnabar::ipc {
 
@@ -146,8 +147,10 @@ Result<std::string> CallServer::run_handler(const Incoming& call) {
         if (tid) turns.emplace(tags_.turns(), CallTags::handler_of(*call.tag, name));
         if (auto begun = tid ? turns->attach() : Result<void>(); !begun)
             return fail(std::move(begun.error()));
-        Result<std::string> result =
-            call.handler->second({call.payload, tid, call.channel->peer().life, client});
+        Result<std::string> result = [&] {
+            const OnMemoryShortage throws(OnMemoryShortage::fail);
+            return call.handler->second({call.payload, tid, call.channel->peer().life, client});
+        }();
         if (!result) return result;
         if (result->size() <= payload_bytes_max_) {
             const Result<void> accepted = call.channel->accept_reply(*result);

@@ -2,37 +2,34 @@
 
 #include <utility>
 
-#include "base/refused_resource.hpp"
-
 namespace cinnabar::ipc {
 
 // Callers are woken at the end, because each could take the core away from this thread.
 Result<void> Inbox::read(const Traffic& traffic, Heard& heard) const {
     const NodeLife& from = traffic.channel.peer().life;
     Wakeups sleepers;
-    Result<void> done = catch_refusal("read a packet", [&]() -> Result<void> {
-        for (const std::string_view packet : traffic.packets) {
-            bool is_right = true;
-            ProtoReader in(packet, is_right);
-            const uint64_t field = in.next();
-            const bool is_part = field == v1::Packet::kRequestFieldNumber ||
-                                 field == v1::Packet::kResponseFieldNumber;
-            if (is_part) {
-                const CallPart part = decode_part(static_cast<CallPart::Kind>(field), in.nested());
-                is_right = is_right && read_part(part, traffic, sleepers, heard);
-            } else if (field == v1::Packet::kTurnsFieldNumber) {
-                is_right = is_right && tags_.on_turns(from.node, in.bytes());
-            } else {
-                is_right = is_right && read_messages(packet, traffic);
-            }
-            if (is_right) continue;
-            return tags_.manager().admission().refuse(
-                node::Refused::malformed, Errc::invalid_argument,
-                std::string("malformed ") + (is_part ? "call" : "message") + " from node " +
-                    text_of(from) + "; closing the session");
+    Result<void> done;
+    for (const std::string_view packet : traffic.packets) {
+        bool is_right = true;
+        ProtoReader in(packet, is_right);
+        const uint64_t field = in.next();
+        const bool is_part =
+            field == v1::Packet::kRequestFieldNumber || field == v1::Packet::kResponseFieldNumber;
+        if (is_part) {
+            const CallPart part = decode_part(static_cast<CallPart::Kind>(field), in.nested());
+            is_right = is_right && read_part(part, traffic, sleepers, heard);
+        } else if (field == v1::Packet::kTurnsFieldNumber) {
+            is_right = is_right && tags_.on_turns(from.node, in.bytes());
+        } else {
+            is_right = is_right && read_messages(packet, traffic);
         }
-        return {};
-    });
+        if (is_right) continue;
+        done = tags_.manager().admission().refuse(
+            node::Refused::malformed, Errc::invalid_argument,
+            std::string("malformed ") + (is_part ? "call" : "message") + " from node " +
+                text_of(from) + "; closing the session");
+        break;
+    }
     traffic.channel.wake(sleepers);
     return done;
 }

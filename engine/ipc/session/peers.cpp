@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/memory_shortage.hpp"
 #include "ipc/link/tunnel.hpp"
 
 namespace cinnabar::ipc {
@@ -80,6 +81,7 @@ void Peers::add_slot(SessionId id, const std::function<std::shared_ptr<Session>(
 }
 
 void Peers::hear_begin(const std::shared_ptr<Session>& session) {
+    const OnMemoryShortage waits(OnMemoryShortage::wait);
     const Lock lock(mutex_);
     add_slot(core_->on_accepted(session->threads() != nullptr), [&] { return session; });
     if (is_closing_) session->end("this node is shutting down");
@@ -87,6 +89,7 @@ void Peers::hear_begin(const std::shared_ptr<Session>& session) {
 
 // A session that was just dialled may get its slot only while its reader waits for the mutex.
 Heard Peers::hear(const std::shared_ptr<Session>& session, Packets packets) {
+    const OnMemoryShortage waits(OnMemoryShortage::wait);
     Heard heard;
     for (bool goes_on = true; goes_on && !packets.empty();) {
         SessionSlot* const slot = session->slot;
@@ -153,6 +156,7 @@ void Peers::check_restore(const SessionSlot& slot, const v1::Packet& packet) {
 }
 
 void Peers::hear_end(const std::shared_ptr<Session>& session, const std::string& why) {
+    const OnMemoryShortage waits(OnMemoryShortage::wait);
     Lock lock(mutex_);
     if (session->slot == nullptr) return;  // hear_begin() has run out of memory.
     const SessionSlot& slot = *session->slot;

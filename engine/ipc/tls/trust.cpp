@@ -1,7 +1,7 @@
 #include "ipc/tls/trust.hpp"
 
 #include <arpa/inet.h>
-#include <openssl/evp.h>
+#include <openssl/sha.h>
 #include <sys/random.h>
 
 #include <algorithm>
@@ -40,15 +40,19 @@ std::string is_not(const Identity& identity, const std::string& name) {
            std::string(kScheme) + name;
 }
 
+// OpenSSL's newer interface allocates for each digest, and so could fail within a commit.
+#pragma GCC diagnostic push
+#pragma GCC diagnostic ignored "-Wdeprecated-declarations"
 std::array<uint64_t, 4> hash_of(uint64_t secret, std::string_view text) {
-    static const EVP_MD* const sha256 = EVP_MD_fetch(nullptr, "SHA256", nullptr);
-    const auto bytes =
-        std::string(reinterpret_cast<const char*>(&secret), sizeof secret).append(text);
+    SHA256_CTX state;
     std::array<uint64_t, 4> hash = {};
-    CNB_CHECK(EVP_Digest(bytes.data(), bytes.size(), reinterpret_cast<unsigned char*>(hash.data()),
-                         nullptr, sha256, nullptr) == 1);
+    SHA256_Init(&state);
+    SHA256_Update(&state, &secret, sizeof secret);
+    SHA256_Update(&state, text.data(), text.size());
+    SHA256_Final(reinterpret_cast<unsigned char*>(hash.data()), &state);
     return hash;
 }
+#pragma GCC diagnostic pop
 
 NodeLife life_of(const Identity& client, uint64_t salt) {
     const auto hash = hash_of(salt, find_uri(client, "client"));

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/memory_shortage.hpp"
 #include "os/thread.hpp"
 
 namespace cinnabar::log {
@@ -34,6 +35,7 @@ void Forcer::stop() {
 }
 
 void Forcer::serve() {
+    const OnMemoryShortage waits(OnMemoryShortage::wait);
     constexpr Clock::duration kGatherMax = std::chrono::microseconds(100);
     Clock::time_point tick = period_ ? Clock::now() + *period_ : Clock::time_point::max();
     for (uint64_t served = 0;;) {
