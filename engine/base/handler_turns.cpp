@@ -1,6 +1,7 @@
 #include "base/handler_turns.hpp"
 
 #include <algorithm>
+#include <condition_variable>
 #include <utility>
 
 #include "base/blocking.hpp"
@@ -188,8 +189,9 @@ HandlerTurns::Handler::Handler(HandlerTurns& turns, Call call)
 
 // The wait comes before any code of the program, so the handler holds none of its mutexes. After a
 // cycle through other nodes only siblings wait: with more, a new cycle would be likely.
-Result<void> HandlerTurns::Handler::attach() {
+Result<void> HandlerTurns::Handler::attach(std::weak_ptr<void> owner) {
     of_this_thread = this;
+    if (!holder_.has_begun) owner_ = std::move(owner);
     Result<void> done;
     if (serial_ == Serial::all) done = take_turn(nullptr, kAllKeys);
     if (serial_ == Serial::siblings)
@@ -233,48 +235,98 @@ bool HandlerTurns::Handler::try_take_turn(const void* table, const LockView& loc
 Result<void> HandlerTurns::Handler::take_turn(const void* table, const LockView& lock) {
     if (try_take_turn(table, lock)) return {};
     announce_blocking();
+    std::condition_variable woken;
+    Watch watch{lock.to_lock(), {holder_, table, watch.lock}};
+    watch.waiter.on_verdict = [&] { woken.notify_one(); };
     Guard guard(shard_.mutex);
-    if (!holder_.takes_turns || group_->try_grant(holder_, table, lock)) return {};
-    const Lock wanted = lock.to_lock();
-    TurnWaiter waiter{holder_, table, wanted};
-    group_->enqueue(waiter);
-    if (!waiter.verdict) wait(waiter, guard);
-    return std::move(waiter.verdict).value();
+    enqueue(watch, guard);
+    while (!woken.wait_for(guard, kTurnCheckInterval,
+                           [&] { return watch.waiter.verdict.has_value(); }))
+        check(watch, guard);
+    return std::move(watch.waiter.verdict).value();
+}
+
+// The task for its next check owns it until the verdict.
+struct HandlerTurns::Handler::Unattended {
+    Unattended(Handler& handler, const void* table, const Lock& lock, const detail::Waits& tasks)
+        : owner(handler.owner_.lock()),
+          waits(tasks),
+          watch{lock, {handler.holder_, table, watch.lock}} {}
+
+    const std::shared_ptr<void> owner;
+    const detail::Waits& waits;
+    Watch watch;
+};
+
+detail::SteppedWait::Withdraw HandlerTurns::Handler::await_turn(const void* table, const Lock& lock,
+                                                                const detail::Waits& waits,
+                                                                detail::SteppedWait::Next next) {
+    const auto wait = std::make_shared<Unattended>(*this, table, lock, waits);
+    TurnWaiter& waiter = wait->watch.waiter;
+    waiter.on_verdict = [&waits, &waiter, next = std::move(next)]() mutable {
+        waits.run_soon(
+            [next = std::move(next), verdict = waiter.verdict.value()] { next(verdict); });
+    };
+    Guard guard(shard_.mutex);
+    enqueue(wait->watch, guard);
+    check_later(wait);
+    return [this, wait](const Error& error) {
+        const std::lock_guard again(shard_.mutex);
+        if (!wait->watch.waiter.verdict) group_->withdraw(wait->watch.waiter, error);
+    };
+}
+
+void HandlerTurns::Handler::check_later(const std::shared_ptr<Unattended>& wait) {
+    if (wait->watch.waiter.verdict) return;
+    wait->waits.run_at(wait->waits.now() + kTurnCheckInterval, [this, wait] {
+        Guard guard(shard_.mutex);
+        if (!wait->watch.waiter.verdict) check(wait->watch, guard);
+        check_later(wait);
+    });
 }
 
 // The group exists as long as the waiter has no verdict.
-void HandlerTurns::Handler::wait(TurnWaiter& waiter, Guard& guard) {
-    const auto give_up = [&](const char* why) {
-        turns_.note_deadlock(holder_.began_us, Serial::all);
-        turns_.abort(tid_, why, guard);
-    };
-    uint64_t progress = group_->progress();
-    for (std::chrono::milliseconds stalled{0};;) {
-        if (group_->waits_for_itself(waiter)) return give_up(kCycleAtOneNode);
-        if (waiter.woken.wait_for(guard, kTurnCheckInterval,
-                                  [&] { return waiter.verdict.has_value(); }))
-            return;
+void HandlerTurns::Handler::enqueue(Watch& watch, Guard& guard) {
+    TurnWaiter& waiter = watch.waiter;
+    if (!holder_.takes_turns ||
+        group_->try_grant(holder_, waiter.table, LockView::of(watch.lock.keys, watch.lock.mode)))
+        waiter.verdict.emplace();
+    else
+        group_->enqueue(waiter);
+    if (waiter.verdict) return waiter.on_verdict();
+    watch.progress = group_->progress();
+    if (group_->waits_for_itself(waiter)) give_up(kCycleAtOneNode, guard);
+}
 
-        guard.unlock();
-        const bool is_undecided = turns_.host_.is_undecided(tid_);
-        const std::chrono::milliseconds time_left = turns_.host_.time_left(tid_);
-        guard.lock();
-        if (waiter.verdict) return;
-        if (!is_undecided) return turns_.abort(tid_, kEndedWhileWaiting, guard);
-        const bool has_advanced = std::exchange(progress, group_->progress()) != group_->progress();
-        stalled = has_advanced ? std::chrono::milliseconds() : stalled + kTurnCheckInterval;
-        const std::vector<TurnHolder*> blockers = group_->blockers_of(waiter);
-        probe(blockers);
-        if (serial_ == Serial::all) continue;  // Neither suspicion would change the next retry.
-        if (stalled >= kPatienceOfUnknownCall &&
+void HandlerTurns::Handler::give_up(const char* why, Guard& guard) {
+    turns_.note_deadlock(holder_.began_us, Serial::all);
+    turns_.abort(tid_, why, guard);
+}
+
+void HandlerTurns::Handler::check(Watch& watch, Guard& guard) {
+    guard.unlock();
+    const bool is_undecided = turns_.host_.is_undecided(tid_);
+    const std::chrono::milliseconds time_left = turns_.host_.time_left(tid_);
+    guard.lock();
+    if (watch.waiter.verdict) return;
+    if (!is_undecided) return turns_.abort(tid_, kEndedWhileWaiting, guard);
+    const bool has_advanced =
+        std::exchange(watch.progress, group_->progress()) != group_->progress();
+    watch.stalled = has_advanced ? std::chrono::milliseconds() : watch.stalled + kTurnCheckInterval;
+    const std::vector<TurnHolder*> blockers = group_->blockers_of(watch.waiter);
+    probe(blockers);
+    if (serial_ != Serial::all) {  // Otherwise neither suspicion would change the next retry.
+        if (watch.stalled >= kPatienceOfUnknownCall &&
             holder_.lineage.contains(Lineage::kUnknownHandler) &&
             std::ranges::any_of(blockers, [](auto* one) { return !one->neighbours.empty(); }))
-            return give_up(kCycleThroughThread);
-        if (stalled < time_left) continue;
-        turns_.note_stall(holder_.name);
-        for (const TurnHolder* blocker : blockers) turns_.note_stall(blocker->name);
-        return give_up(kStalled);
+            return give_up(kCycleThroughThread, guard);
+        if (watch.stalled >= time_left) {
+            turns_.note_stall(holder_.name);
+            for (const TurnHolder* blocker : blockers) turns_.note_stall(blocker->name);
+            return give_up(kStalled, guard);
+        }
     }
+    if (group_->waits_for_itself(watch.waiter)) give_up(kCycleAtOneNode, guard);
 }
 
 // Many waiters for one holder share a probe.

@@ -27,6 +27,7 @@
 #include "base/shards.hpp"
 #include "base/tid_map.hpp"
 #include "base/turn_group.hpp"
+#include "base/waits.hpp"
 
 namespace cinnabar {
 
@@ -101,6 +102,17 @@ class HandlerTurns::Handler {
         std::string_view name = {};
     };
 
+    // While it exists, the calling thread works for this handler, or for none.
+    class Scope {
+      public:
+        explicit Scope(Handler* handler) : before_(std::exchange(of_this_thread, handler)) {}
+        Scope(const Scope&) = delete;
+        ~Scope() { of_this_thread = before_; }
+
+      private:
+        Handler* const before_;
+    };
+
     Handler(HandlerTurns& turns, Call call);
     Handler(const Handler&) = delete;
     ~Handler();
@@ -109,8 +121,8 @@ class HandlerTurns::Handler {
 
     // Makes the calling thread work for this handler, until it attaches another one or destroys
     // this one. No other thread may destroy it meanwhile. After a deadlock, it waits until the
-    // other handlers have returned. Errors: as take_turn().
-    Result<void> attach();
+    // other handlers have returned. `owner` keeps this object alive. Errors: as take_turn().
+    Result<void> attach(std::weak_ptr<void> owner);
     // Returns null unless the calling thread works for a handler of this transaction.
     static Handler* current(const Tid& tid) {
         Handler* const handler = of_this_thread;
@@ -124,15 +136,31 @@ class HandlerTurns::Handler {
     Result<void> take_turn(const void* table, const LockView& lock);
     // The same, but returns false where that would wait.
     bool try_take_turn(const void* table, const LockView& lock);
+    // The same as a step of a wait without a thread.
+    detail::SteppedWait::Withdraw await_turn(const void* table, const Lock& lock,
+                                             const detail::Waits& waits,
+                                             detail::SteppedWait::Next next);
     // Passes its turns on, and takes no more.
     void give_up_turns();
 
   private:
     friend class HandlerTurns;
 
+    // A waiter, and what its checks for a deadlock have seen.
+    struct Watch {
+        Lock lock;
+        TurnWaiter waiter;
+        uint64_t progress = 0;
+        std::chrono::milliseconds stalled{0};
+    };
+    struct Unattended;
+
     // The caller of these holds the shard's mutex.
     void release_turns();
-    void wait(TurnWaiter& waiter, Guard& guard);
+    void enqueue(Watch& watch, Guard& guard);
+    void check(Watch& watch, Guard& guard);
+    void check_later(const std::shared_ptr<Unattended>& wait);
+    void give_up(const char* why, Guard& guard);
     void probe(const std::vector<TurnHolder*>& blockers);
 
     static constinit thread_local Handler* of_this_thread;
@@ -144,6 +172,7 @@ class HandlerTurns::Handler {
     const size_t depth_;
     Serial serial_ = Serial::none;
     std::atomic<bool> has_ended_ = false;
+    std::weak_ptr<void> owner_;  // The first attach() sets it.
     // The shard's mutex guards the rest.
     TurnGroup* group_ = nullptr;
     TurnHolder holder_;

@@ -45,9 +45,10 @@ std::string_view name_of(Errc code) {
         case Errc::discarded: return "discarded";
         case Errc::mirror_lost: return "mirror_lost";
         case Errc::mirror_mismatch: return "mirror_mismatch";
+        case Errc::cancelled: return "cancelled";
         case Errc::no_memory: return "no_memory";
     }
-    return "unknown";
+    return program_code_of(code) ? "program" : "unknown";
 }
 
 // std::exit would destroy static objects while the threads of a node still use them.

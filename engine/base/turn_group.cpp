@@ -157,7 +157,7 @@ void TurnGroup::dismiss(const Test& test, const Result<void>& verdict) {
     waiters_.remove_if([&](TurnWaiter* waiter) {
         if (!test(*waiter)) return false;
         waiter->verdict = verdict;
-        waiter->woken.notify_one();
+        waiter->on_verdict();
         return true;
     });
 }
@@ -178,6 +178,10 @@ void TurnGroup::enqueue(TurnWaiter& waiter) {
         waiter.verdict = fail(*failure_);
     else
         waiters_.push_back(&waiter);
+}
+
+void TurnGroup::withdraw(const TurnWaiter& waiter, const Error& error) {
+    dismiss([&](const TurnWaiter& one) { return &one == &waiter; }, fail(error));
 }
 
 void TurnGroup::fail_waiters(const Error& error) {

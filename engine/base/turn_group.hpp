@@ -4,8 +4,8 @@
 
 #include <atomic>
 #include <chrono>
-#include <condition_variable>
 #include <cstdint>
+#include <functional>
 #include <list>
 #include <map>
 #include <optional>
@@ -68,13 +68,13 @@ struct TurnHolder {
     bool descends_from(const TurnHolder& other) const { return lineage.contains(other.id); }
 };
 
-// It is on the stack of the waiting thread.
+// It belongs to the waiting thread, or to a wait without one.
 struct TurnWaiter {
     TurnHolder& holder;
     const void* table;
     const Lock& lock;
     std::optional<Result<void>> verdict = {};  // It is set when the waiter leaves the group.
-    std::condition_variable woken = {};
+    std::function<void()> on_verdict = [] {};
 };
 
 class TurnGroup {
@@ -102,6 +102,7 @@ class TurnGroup {
 
     bool try_grant(TurnHolder& holder, const void* table, const LockView& lock);
     void enqueue(TurnWaiter& waiter);
+    void withdraw(const TurnWaiter& waiter, const Error& error);
     // Later waiters fail too, at once.
     void fail_waiters(const Error& error);
     std::vector<TurnHolder*> blockers_of(const TurnWaiter& waiter) const;

@@ -6,7 +6,7 @@ endif()
 
 function(ipc_objects NAME)
     add_library(${NAME} OBJECT ${ARGN})
-    set_target_properties(${NAME} PROPERTIES POSITION_INDEPENDENT_CODE ON UNITY_BUILD_BATCH_SIZE 23)
+    set_target_properties(${NAME} PROPERTIES POSITION_INDEPENDENT_CODE ON UNITY_BUILD_BATCH_SIZE 25)
     cinnabar_tune_for_commits(${NAME})
     target_include_directories(${NAME} PRIVATE ${cinnabar_SOURCE_DIR}/engine include)
     target_link_libraries(${NAME} PRIVATE cinnabar::node cinnabar_flags cinnabar_rpc_proto)
@@ -27,7 +27,8 @@ ipc_objects(cinnabar_rpc_objects
     connected.cpp grpc_host.cpp rpc_node.cpp
     session/action_runner.cpp session/call_channel.cpp session/call_server.cpp
     session/call_tags.cpp session/hand_overs.cpp session/inbox.cpp session/orders.cpp
-    session/outbox.cpp session/peers.cpp session/direct_orders.cpp
+    session/incoming_call.cpp session/outgoing_call.cpp session/outbox.cpp
+    session/peers.cpp session/direct_orders.cpp
     link/packet_stream.cpp link/carrier.cpp link/connection.cpp link/dispatcher.cpp
     link/tunnel.cpp link/connector.cpp link/direct_link.cpp link/ucx_control.cpp tls/seal.cpp
     etcd/etcd_client.cpp etcd/etcd_quota.cpp etcd/etcd_register.cpp etcd/register_driver.cpp

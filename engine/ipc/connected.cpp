@@ -30,8 +30,9 @@ Connected::Connected(const RpcOptions& options, Trust trust, std::unique_ptr<Reg
       trust_(std::move(trust)),
       peers_(std::make_shared<Peers>(static_cast<Peers::Host&>(*this))),
       tags_(*peers_),
-      server_(tags_, options.payload_bytes_max) {
-    (void)server_.add_handler(kJoinMethod, [](const RpcRequest&) { return std::string(); });
+      server_(tags_) {
+    (void)server_.add_handler(kJoinMethod,
+                              RpcHandler([](const RpcRequest&) { return std::string(); }));
 }
 
 Result<std::unique_ptr<Connected>> Connected::open(const RpcOptions& calls, NodeId self,
@@ -157,6 +158,7 @@ Connected::~Connected() {
     peers_->close(has_drained_ ? kFarewellAfterDrain : kFarewell);
     if (GrpcLink* const link = grpc_)
         link->stop_serving(has_drained_ ? kFarewellAfterDrain : std::chrono::seconds());
+    manager_->waits().close();
     server_.await_handlers();
     direct_.reset();
     if (register_) register_->close();
@@ -179,12 +181,10 @@ void Connected::send_last_payloads() {
 // --- The program's calls ------------------------------------------------------------------------
 
 Result<std::shared_ptr<OutgoingCall>> Connected::start_call(const std::string& address,
-                                                            std::string_view name,
-                                                            std::string_view payload,
-                                                            const CallTimes& times) {
-    return peers_->channel_at(address).and_then([&](const auto& channel) {
-        return calls_of(*channel).start(name, payload, times, CallServer::is_in_handler());
-    });
+                                                            CallRequest request) {
+    request.is_from_handler = CallServer::is_in_handler();
+    return peers_->channel_at(address).and_then(
+        [&](const auto& channel) { return calls_of(*channel).start(request); });
 }
 
 Result<int> Connected::serve(const std::string& address) {
@@ -199,6 +199,17 @@ Result<int> Connected::serve(const std::string& address) {
                                                                       : node::Refused::malformed,
                                      error.code, "a connection: " + error.message);
     });
+}
+
+Result<void> Connected::add_peer(const std::string& address, const std::string& identity) {
+    if (address.empty() || !route_at(address).empty())
+        return fail(Errc::invalid_argument, "'" + address + "' is not the address of a link");
+    return trust_.check_address(address)
+        .and_then([&] { return is_ucx(address) ? direct_->check_ucx() : Result<void>(); })
+        .and_then([&] { return is_direct(address) ? Result<void>() : grpc().map([](auto*) {}); })
+        .and_then([&] {
+            return peers_->add(address, [&] { return trust_.expect_at(address, identity); });
+        });
 }
 
 Result<void> Connected::check_configured(const std::string& address) const {
@@ -219,8 +230,8 @@ Result<Transaction> Connected::begin_at(const std::string& coordinator, RpcNode:
     Transaction transaction = node_->begin(deadline);
     const Attachment attached(transaction.tid());
     const Result<void> joined =
-        is_direct(coordinator)
-            ? start_call(coordinator, kJoinMethod, {}, {}).and_then([](const auto& call) {
+        is_direct(coordinator) || std::ranges::count(options_.peers, coordinator) == 0
+            ? start_call(coordinator, {kJoinMethod, {}}).and_then([](const auto& call) {
                   return call->wait().map([](const std::string&) {});
               })
             : grpc_.load()->join(coordinator);

@@ -29,15 +29,16 @@ class Connected final : private node::Transport, private Peers::Host {
     Node& node() { return *node_; }
     Result<void> check_process() const { return tags_.check_process(); }
     const Peers& peers() const { return *peers_; }
+    detail::Waits& waits() { return manager_->waits(); }
     CallServer& server() { return server_; }
     // Starts the link at the first call. Errors: as load_grpc and GrpcModule.
     Result<GrpcLink*> grpc();
 
     // As RpcNode.
     Result<std::shared_ptr<OutgoingCall>> start_call(const std::string& address,
-                                                     std::string_view name,
-                                                     std::string_view payload,
-                                                     const CallTimes& times);
+                                                     CallRequest request);
+    Result<void> add_peer(const std::string& address, const std::string& identity);
+    Result<void> remove_peer(const std::string& address) { return peers_->remove(address); }
     Result<int> serve(const std::string& address);
     Result<Transaction> begin_at(const std::string& coordinator, RpcNode::Timeout deadline);
     Result<void> hand_over(Transaction& transaction, const std::string& address);

@@ -58,6 +58,8 @@ Manager::Manager(const NodeOptions& options, Setup setup)
       transport_(*setup.surroundings.transport),
       space_(std::move(setup.space)),
       reporter_(options_),
+      waits_({[this] { return executor_.now(); }, std::bind_front(&Executor::run_at, &executor_),
+              std::bind_front(&Reporter::alarm, &reporter_)}),
       tids_(setup.shares_tids ? TidAllocator::of_this_process(setup.life)
                               : std::make_shared<TidAllocator>(setup.life)),
       outcomes_(setup.life.node),
@@ -130,6 +132,7 @@ Result<void> Manager::start() {
 
 Manager::~Manager() {
     const OnMemoryShortage waits(OnMemoryShortage::wait);
+    waits_.close();
     commits_.close();
     for (const ServiceId id : participants_.ids())
         if (Service* const service = participants_.find(id); service->manager_ == this)
@@ -223,9 +226,18 @@ Result<void> Manager::finish_in_machine(Branch& branch, bool commit, ShardLock& 
     else
         branch.on_end = std::exchange(then, nullptr);
     lock.unlock();
-    must_not_wait ? driver_.run_elsewhere(std::move(actions)) : driver_.run(std::move(actions));
+    must_not_wait ? run_without_waiting(std::move(actions)) : driver_.run(std::move(actions));
     if (end) then(*end);
     return {};
+}
+
+// What must wait for the disk shares its force with the other commits in flight.
+void Manager::run_without_waiting(Actions&& actions) {
+    if (driver_.run_rounds(actions, true)) return;
+    const Lsn record = actions.after;
+    commits_.add(record, [this, actions = std::move(actions)]() mutable {
+        driver_.run(std::move(actions));
+    });
 }
 
 Result<void> Manager::finish(Branch& branch, bool commit, std::function<void(const End&)> then,

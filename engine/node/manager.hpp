@@ -18,6 +18,7 @@
 #include <vector>
 
 #include "base/fork_guard.hpp"
+#include "base/waits.hpp"
 #include "cinnabar/node.hpp"
 #include "commit/machine.hpp"
 #include "node/ack_queue.hpp"
@@ -127,6 +128,7 @@ class Manager {
 
     const NodeLife& life() const { return table_.options().self; }
     bool can_coordinate() const { return table_.options().can_coordinate; }
+    std::chrono::milliseconds default_deadline() const { return options_.deadline; }
     // A forked child cannot use the node: the threads belong to the parent, and one of them may
     // hold any lock.
     bool is_forked() const { return alive_word().load(std::memory_order_relaxed) != process_; }
@@ -144,6 +146,7 @@ class Manager {
     // Outside the manager, call only those of their methods that need no lock or take it.
     Executor& executor() const { return executor_; }
     Reporter& reporter() { return reporter_; }
+    detail::Waits& waits() { return waits_; }
     NodeLog& node_log() { return log_; }
     Admission& admission() { return admission_; }
     AckQueue& acks() { return acks_; }
@@ -154,6 +157,7 @@ class Manager {
     SpaceReclaimer& space() { return *space_; }
 
   private:
+    void run_without_waiting(Actions&& actions);
     // These two release the lock, which is that of the transaction's shard.
     Result<void> finish_in_machine(Branch& branch, bool commit, ShardLock& lock,
                                    std::function<void(const End&)> then);
@@ -176,6 +180,7 @@ class Manager {
 
     // A part refers only to parts that are declared before it.
     Reporter reporter_;
+    detail::Waits waits_;
     const std::shared_ptr<TidAllocator> tids_;
     Sharded<NodeStats> stats_;
     Sharded<OutcomeCache> outcomes_;

@@ -68,6 +68,10 @@ bool Work::is_surely_active() const {
     return !manager_->is_forked() && branch_->local.stage == node::LocalState::Stage::working;
 }
 
+detail::Waits& waits_of(const Work& work) {
+    return work.manager_->waits();
+}
+
 // --- Service ------------------------------------------------------------------------------------
 Service::Service(std::string name, ServiceClass role, Keeps keeps)
     : name_(std::move(name)), role_(role), keeps_(keeps) {}
@@ -94,6 +98,9 @@ Result<void> Service::await_space() {
 Result<void> Service::await_space(uint64_t bytes) {
     return check_node().and_then(
         [&] { return manager_->space().await(bytes, manager_->node_log()); });
+}
+bool Service::would_await_space() const {
+    return manager_ != nullptr && manager_->space().would_wait();
 }
 bool Service::is_log_nearly_full() const {
     return manager_ != nullptr && manager_->space().is_nearly_full();
@@ -228,7 +235,7 @@ Result<void> Transaction::commit_async(std::function<void(Result<void>)> done) {
     auto requested = manager->commit_async(
         *branch,
         [manager, tid = tid_, reason, done = std::move(done)](const End& end) {
-            done(result_of(*manager, tid, end, *reason));
+            manager->waits().complete(done, result_of(*manager, tid, end, *reason));
         },
         reason.get());
     if (!requested) {
@@ -312,6 +319,11 @@ NodeCounters Node::counters() {
 Result<void> Node::drain(std::chrono::milliseconds time) {
     if (manager_->is_forked()) return fail(forked());
     return manager_->operations().drain(time);
+}
+Result<PendingWait> Node::drain_async(std::chrono::milliseconds time,
+                                      std::function<void(Result<void>)> done) {
+    if (manager_->is_forked()) return fail(forked());
+    return manager_->operations().drain(time, manager_->waits(), std::move(done));
 }
 Result<void> Node::resolve(const Tid& tid, Outcome outcome, const std::string& reason) {
     if (manager_->is_forked()) return fail(forked());

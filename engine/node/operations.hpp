@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "base/waits.hpp"
 #include "node/driver.hpp"
 #include "node/peer_table.hpp"
 
@@ -20,12 +21,17 @@ class Operations {
     std::vector<TransactionStatus> transactions();
     NodeCounters counters();
     Result<void> drain(std::chrono::milliseconds time);
+    Result<PendingWait> drain(std::chrono::milliseconds time, detail::Waits& waits,
+                              detail::SteppedWait::Done done);
     Result<void> resolve(const Tid& tid, Outcome outcome, const std::string& reason = {});
     Result<void> forget(const Tid& tid);
     Result<void> write_off(NodeId node);
     Result<void> remove_service(const std::string& name);
 
   private:
+    // Starts draining. Errors: timed_out (transactions are left).
+    Result<void> try_drain();
+    void drain_until(const std::shared_ptr<detail::SteppedWait>& wait, Time end);
     Result<void> decide(const Tid& tid, const commit::Event& decision, const std::string& reason);
 
     const Stepper::Targets& to_;

@@ -3,16 +3,22 @@
 #include <thread>
 #include <utility>
 
+#include "base/memory_shortage.hpp"
 #include "node/errors.hpp"
 #include "node/operations.hpp"
 
 namespace cinnabar::node {
 
-Result<void> Operations::drain(std::chrono::milliseconds time) {
-    constexpr std::chrono::milliseconds kPollInterval{5};
+namespace {
+
+constexpr std::chrono::milliseconds kDrainInterval{5};
+
+}  // namespace
+
+Result<void> Operations::try_drain() {
     to_.admission.start_draining();
     to_.transport.drains();
-    for (const Time began = to_.executor.now();; std::this_thread::sleep_for(kPollInterval)) {
+    {
         std::lock_guard lock(to_.mutex);
         driver_.local().promote_all();
         size_t left = 0;
@@ -20,9 +26,7 @@ Result<void> Operations::drain(std::chrono::milliseconds time) {
             left += !transaction.is_mismatch();
         for (const Tid& tid : peers_.standing_transactions())
             left -= to_.table.find(tid) != nullptr;
-        if (left == 0) break;
-        if (std::chrono::duration_cast<std::chrono::milliseconds>(to_.executor.now() - began) >=
-            time)
+        if (left != 0)
             return fail(Errc::timed_out, "node " + text_of(to_.self().node) +
                                              " is draining and still has transactions: " +
                                              std::to_string(left) + "; list them to see why");
@@ -30,6 +34,36 @@ Result<void> Operations::drain(std::chrono::milliseconds time) {
     to_.acks.flush();
     to_.transport.has_drained();
     return {};
+}
+
+Result<void> Operations::drain(std::chrono::milliseconds time) {
+    for (const Time began = to_.executor.now();; std::this_thread::sleep_for(kDrainInterval)) {
+        Result<void> drained = try_drain();
+        if (drained ||
+            std::chrono::floor<std::chrono::milliseconds>(to_.executor.now() - began) >= time)
+            return drained;
+    }
+}
+
+Result<PendingWait> Operations::drain(std::chrono::milliseconds time, detail::Waits& waits,
+                                      detail::SteppedWait::Done done) {
+    const auto wait = std::make_shared<detail::SteppedWait>();
+    return detail::check_completion(done).and_then([&] { return waits.enter(); }).map([&] {
+        const OnMemoryShortage awaits_memory(OnMemoryShortage::wait);
+        to_.admission.start_draining();
+        to_.executor.run_soon(
+            [this, wait, end = waits.deadline_after(time)] { drain_until(wait, end); });
+        return wait->subscribe(waits, std::move(done));
+    });
+}
+
+// It runs in a task, because the acknowledgements may need a force.
+void Operations::drain_until(const std::shared_ptr<detail::SteppedWait>& wait, Time end) {
+    if (wait->is_claimed()) return;
+    Result<void> drained = try_drain();
+    const Time now = to_.executor.now();
+    if (drained || now >= end) return wait->end(std::move(drained));
+    to_.executor.run_at(now + kDrainInterval, [this, wait, end] { drain_until(wait, end); });
 }
 
 // Applies an operator's decision about one transaction and makes it durable. The decision is

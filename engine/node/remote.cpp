@@ -42,6 +42,26 @@ Result<Call> Remote::make_call(const Tid& tid, const NodeLife& callee, bool can_
                 key_of(branch, to_.self(), to_.transport), branch.began_us, branch.has_owner};
 }
 
+Result<Call> Remote::hold(const Tid& tid) {
+    Actions actions;
+    std::lock_guard lock(to_.mutex.of(tid));
+    const auto refusal =
+        driver_.step(commit::Enter{tid, {}, ServiceClass::stateless}, actions).refusal;
+    driver_.run_elsewhere(std::move(actions));
+    if (refusal) return fail(error_of(tid, *refusal, to_.table));
+    const Branch& branch = to_.table.branch(tid);
+    return Call{.tag = {},
+                .time_left = to_.timers.time_left(branch.timers),
+                .is_owned_here = branch.has_owner};
+}
+
+void Remote::release(const Tid& tid) {
+    Actions actions;
+    std::lock_guard lock(to_.mutex.of(tid));
+    driver_.step(commit::Leave{tid, {}}, actions);
+    driver_.run_elsewhere(std::move(actions));
+}
+
 Seniority Remote::seniority(const Tid& tid) {
     std::lock_guard lock(to_.mutex.of(tid));
     const commit::Transaction* transaction = to_.table.find(tid);
@@ -59,6 +79,15 @@ bool Remote::has_called(const Tid& tid, NodeId node) {
     std::lock_guard lock(to_.mutex.of(tid));
     const commit::Transaction* transaction = to_.table.find(tid);
     return transaction != nullptr && transaction->parts().calls.has_called(node);
+}
+
+size_t Remote::transactions_with(NodeId node) {
+    std::lock_guard lock(to_.mutex);
+    size_t count = 0;
+    for (const auto& [tid, transaction] : to_.table.machine().transactions())
+        count += transaction.parts().calls.has_called(node) ||
+                 std::ranges::count(transaction.awaited({}), node) != 0;
+    return count;
 }
 
 bool Remote::is_undecided(const Tid& tid) {

@@ -35,7 +35,13 @@ class Remote {
 
     // Registers an outgoing call. Errors: ended, not_found, aborted (a node has restarted).
     Result<Call> make_call(const Tid& tid, const NodeLife& callee, bool can_coordinate);
+    // Keeps the transaction from committing while a call waits to be sent, until release(). The
+    // result has no tag. Errors: ended, not_found.
+    Result<Call> hold(const Tid& tid);
+    void release(const Tid& tid);
     bool has_called(const Tid& tid, NodeId node);
+    // Counts the transactions that have called the node, or wait for it.
+    size_t transactions_with(NodeId node);
     bool is_undecided(const Tid& tid);
     // Returns the time until the transaction's deadline, or 0 if it has ended here.
     std::chrono::milliseconds time_left(const Tid& tid);

@@ -44,6 +44,7 @@ class SpaceReclaimer {
         return may_go_on && !is_pinned_ ? Result<void>() : await_run();
     }
 
+    bool would_wait() const { return is_due_ || is_pinned_; }
     bool is_awaited() const { return waiting_writers_ != 0; }
     bool is_pinned() const { return is_pinned_; }
     bool is_nearly_full() const { return is_nearly_full_; }

@@ -2,7 +2,8 @@
 cinnabar_room(services
     SOURCES retry.cpp file_lock.cpp folder.cpp
             locks/locks.cpp locks/lock_manager.cpp locks/lock_queue.cpp
-            state/logged_state.cpp state/pending_writes.cpp state/state_format.cpp
+            state/logged_state.cpp state/pending_writes.cpp state/space_queue.cpp
+            state/state_format.cpp
             state/written_ranges.cpp
             files/files.cpp files/file_view.cpp files/original_files.cpp files/staging.cpp
             files/inode.cpp files/fingerprint.cpp files/unsynced_files.cpp

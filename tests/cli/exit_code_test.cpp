@@ -8,7 +8,7 @@
 namespace cinnabar::tool {
 namespace {
 
-constexpr int kErrcLast = static_cast<int>(Errc::mirror_mismatch);
+constexpr int kErrcLast = static_cast<int>(Errc::cancelled);
 
 TEST(ExitCode, OfEveryErrorCode) {
     const std::map<Errc, int> expected = {
@@ -47,6 +47,7 @@ TEST(ExitCode, OfEveryErrorCode) {
         {Errc::discarded, 7},
         {Errc::mirror_lost, 2},
         {Errc::mirror_mismatch, 7},
+        {Errc::cancelled, 7},
         {Errc::gap, 4},
     };
     EXPECT_EQ(expected.size(), static_cast<size_t>(kErrcLast));

@@ -9,14 +9,15 @@ if(TARGET cinnabar_ipc)
 endif()
 cinnabar_test(rpc SOURCES rpc/batches_test.cpp rpc/core_calls_test.cpp rpc/links_test.cpp
                           rpc/parallel_calls_test.cpp rpc/restore_test.cpp rpc/rpc_test.cpp
-                          rpc/wire_test.cpp rpc/link_contract_test.cpp
+                          rpc/wire_test.cpp rpc/link_contract_test.cpp rpc/event_loop_test.cpp
               LIBRARIES ${library} services cinnabar_rpc_proto UNOPTIMISED)
 target_include_directories(test_rpc PRIVATE .)
 target_include_directories(test_rpc SYSTEM PRIVATE ${CINNABAR_ASIO_DIR})
 target_compile_definitions(test_rpc PRIVATE CINNABAR_WITH_UCX=$<BOOL:${CINNABAR_WITH_UCX}>
                            CINNABAR_WITH_GRPC=$<TARGET_EXISTS:cinnabar_ipc>)
 if(NOT CINNABAR_SANITIZE)    # A sanitizer has an allocator of its own.
-    cinnabar_test(rpc_memory SOURCES rpc/memory_shortage_test.cpp LIBRARIES rpc services UNOPTIMISED)
+    cinnabar_test(rpc_memory SOURCES rpc/memory_shortage_test.cpp
+                  LIBRARIES rpc services UNOPTIMISED)
     target_include_directories(test_rpc_memory PRIVATE .)
 endif()
 

@@ -23,6 +23,7 @@ class Store : public LoggedState {
     using LoggedState::LoggedState;
     using LoggedState::read;
     using LoggedState::write;
+    using LoggedState::write_async;
 
     Result<void> put(const Tid& tid, const std::string& key, const std::string& value) {
         return write(tid, key, {key, value});

@@ -78,6 +78,11 @@ class LockTable {
     // transaction is the victim of a deadlock, its handlers cannot run in turn, or it ended while
     // it waited). A victim is doomed, and keeps its locks until its owner aborts it.
     Result<Work> acquire(const Tid& tid, const Lock& lock);
+    // The same without a thread (cinnabar/wait.hpp), and without the enlistment. `done` may run
+    // within the call. A cancelled request leaves the queue, and its transaction can go on.
+    // Errors: also those of acquire() that need no wait.
+    Result<PendingWait> acquire_async(const Tid& tid, const Lock& lock,
+                                      std::function<void(Result<void>)> done);
     // Takes a lock again in Service::recover, for a transaction that is in doubt. It never waits.
     void restore(const Tid& tid, const Lock& lock);
     // Releases the transaction's locks and ends its waits. Call it in Service::end, after the

@@ -51,6 +51,9 @@ class LoggedState : public Service {
 
     // Locks the keys until the transaction ends.
     Result<void> lock(const Tid& tid, const KeyRange& keys, LockMode mode);
+    // The same without a thread, as LockTable::acquire_async. Reads of the keys then do not wait.
+    Result<PendingWait> lock_async(const Tid& tid, const KeyRange& keys, LockMode mode,
+                                   std::function<void(Result<void>)> done);
     // Saves the state now, so that the next recovery is short. It is durable at return.
     // Errors: as CheckpointWriter::finish; invalid_argument and failed, as above, or save() threw.
     Result<void> write_checkpoint();
@@ -81,6 +84,10 @@ class LoggedState : public Service {
     // is doomed. While the log has plenty of space, small records are logged by the commit.
     // Errors: also as Work::append; `full` only after 4 s without room.
     Result<void> write(const Tid& tid, const KeyRange& keys, Fields record);
+    // The same without a thread, as lock_async(). After `cancelled` nothing was written, and the
+    // transaction can go on. Wait for `done` before a commit, or before another write of the keys.
+    Result<PendingWait> write_async(const Tid& tid, const KeyRange& keys, Fields record,
+                                    std::function<void(Result<void>)> done);
 
   private:
     Result<void> recover(Replay& replay) final;
@@ -90,6 +97,10 @@ class LoggedState : public Service {
 
     template <class Visit>
     Result<void> read_with(const Tid& tid, const KeyRange& keys, LockMode mode, const Visit& visit);
+    Result<void> write_with_space(const Tid& tid, const KeyRange& keys, Fields& record,
+                                  std::chrono::milliseconds waited);
+    std::optional<Result<void>> write_at_once(const Tid& tid, const KeyRange& keys, Fields& record);
+    Result<void> doom_unless(const Tid& tid, Result<void> done);
     Result<void> try_write(const Tid& tid, const KeyRange& keys, Fields& record);
     Result<CheckpointWriter> begin_state_checkpoint();
     Result<void> replay_record(const Written& written);

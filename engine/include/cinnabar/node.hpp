@@ -39,6 +39,7 @@
 #include "cinnabar/status.hpp"
 #include "cinnabar/tid.hpp"
 #include "cinnabar/vote.hpp"
+#include "cinnabar/wait.hpp"
 
 namespace cinnabar {
 
@@ -87,6 +88,7 @@ class [[nodiscard]] Work {
 
   private:
     friend class node::Manager;
+    friend detail::Waits& waits_of(const Work& work);
     Work(node::Manager& manager, node::Branch& branch, ServiceId service);
 
     node::Manager* manager_;
@@ -253,6 +255,8 @@ class Service {
     // of the checkpoints. Writers share a 32nd of the pool meanwhile, and are slowed down so that
     // they never use it up. It waits as above for a larger append, or if low_space_segments is set.
     Result<void> await_space(uint64_t bytes);
+    // True if await_space() might wait or fail now. It only reads two flags.
+    bool would_await_space() const;
     // True if fewer than four segments were free at the last report of low space or the last
     // checkpoint for it. Otherwise a small record is unlikely to be refused. It only reads a flag.
     bool is_log_nearly_full() const;
@@ -359,12 +363,13 @@ class Transaction {
     // vote within the call. `done` is called exactly once, with what commit() would have returned:
     // in a thread of the node, or within the call if there is nothing to wait for, as for a local
     // transaction on persistent memory. It may begin and commit other transactions. It must not
-    // throw or destroy the node, and while it blocks outside of this library, other completions
-    // wait. The commits in flight share their syncs with each other and with blocking ones.
-    // After success this object is as after a move: ask Node::outcome for the outcome later.
-    // Destroying the node completes the local commits, and reports the others as undecided.
-    // Errors (then `done` is never called, and the transaction goes on): working; over_limit
-    // (kCommitsInFlightMax); invalid_argument (an empty function); failed (the node is closing).
+    // destroy the node, and an exception from it raises an alarm. While it blocks outside of this
+    // library, other completions wait. The commits in flight share their syncs with each other and
+    // with blocking ones. After success this object is as after a move: ask Node::outcome for the
+    // outcome later. Destroying the node completes the local commits, and reports the others as
+    // undecided. Errors (then `done` is never called, and the transaction goes on): working;
+    // over_limit (kCommitsInFlightMax); invalid_argument (an empty function); failed (the node is
+    // closing).
     Result<void> commit_async(std::function<void(Result<void>)> done);
     // Undoes everything, unless it has ended.
     void abort();
@@ -483,6 +488,10 @@ class Node {
     // own affair. Returns when none is left, so that closing the node leaves nobody waiting.
     // It does not wait for a `mismatch`. Errors: timed_out (it goes on draining).
     Result<void> drain(std::chrono::milliseconds time);
+    // The same without a thread (cinnabar/wait.hpp). After a cancellation the node goes on
+    // draining.
+    Result<PendingWait> drain_async(std::chrono::milliseconds time,
+                                    std::function<void(Result<void>)> done);
 
     // Decides, for this node alone, a transaction that is in doubt; its services are told. If the
     // coordinator says otherwise later, both nodes raise an alarm, and this one lists a `mismatch`

@@ -53,10 +53,23 @@ enum class Errc : int32_t {
     discarded = 34,            // a truncation discarded records that this reader had delivered
     mirror_lost = 35,          // one of a mirrored pool's two files is missing or destroyed
     mirror_mismatch = 36,      // the other file is stale, newer, or belongs to another pool
+    cancelled = 37,            // the program cancelled the wait
     no_memory = 103,           // the system refused memory or address space
 };
 
-// The name of a code as it stands in the enumeration ("corrupt").
+// A program's own error codes, for example for a handler's error. They are none of the above, and
+// reach a caller unchanged. One of release 0.3.0 or older gets `failed`.
+inline constexpr int32_t kFirstProgramErrc = 1'000'000;
+constexpr Errc program_errc(uint16_t code) {
+    return static_cast<Errc>(kFirstProgramErrc + code);
+}
+constexpr std::optional<uint16_t> program_code_of(Errc code) {
+    const int64_t own = int64_t{static_cast<int32_t>(code)} - kFirstProgramErrc;
+    if (own < 0 || own > UINT16_MAX) return std::nullopt;
+    return static_cast<uint16_t>(own);
+}
+
+// The name of a code as it stands in the enumeration ("corrupt"), or "program".
 std::string_view name_of(Errc code);
 
 // A run of bytes in the pool file.

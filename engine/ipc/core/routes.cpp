@@ -33,10 +33,33 @@ void Routes::open(const std::vector<std::string>& configured,
     for (auto& [address, target] : targets_) dial(target);
 }
 
+// A node that has answered there before is asked again, because another identity may be expected.
+void Routes::add(const std::string& address) {
+    Target& target = target_at(address);
+    target.is_configured = true;
+    target.is_retired = false;
+    target.node = {};
+    target.failures = 0;
+    dial(target);
+}
+
+std::optional<NodeId> Routes::retire(const std::string& address) {
+    const auto target = targets_.find(address);
+    if (target == targets_.end() || !target->second.is_configured) return {};
+    target->second.is_retired = true;
+    return target->second.last_node;
+}
+
+void Routes::remove(const std::string& address) {
+    if (const auto target = targets_.find(address); target != targets_.end())
+        target->second.is_configured &= !target->second.is_retired;
+}
+
 Routes::Status Routes::status_of(const std::string& address) const {
     const auto target = targets_.find(address);
     if (target == targets_.end()) return {};
-    return {target->second.is_configured, target->second.node, target->second.why};
+    return {target->second.is_configured && !target->second.is_retired, target->second.node,
+            target->second.why};
 }
 
 // --- Finding a node -----------------------------------------------------------------------------
@@ -174,10 +197,15 @@ void Routes::on_pause_end(const std::string& address) {
     if (found == targets_.end()) return;
     Target& target = found->second;
     target.is_pausing = false;
-    if (!has_session(target.node))
+    if (target.is_retired && !target.is_configured && target.records.empty() &&
+        target.held.empty() && !target.is_dialling && !has_session(target.node)) {
+        out_.forget_address(address);
+        targets_.erase(found);
+    } else if (!has_session(target.node)) {
         dial(target);
-    else if (!target.is_dialling)
+    } else if (!target.is_dialling) {
         release(target);
+    }
 }
 
 // The node may come back elsewhere, and another one may answer here.
@@ -195,7 +223,7 @@ bool Routes::on_answer(const std::string& address, NodeId node,
     CNB_CHECK(target.is_dialling);
     if (target.is_detour() && target.node != node) return false;
     target.is_dialling = false;
-    target.node = node;
+    target.node = target.last_node = node;
     target.failures = 0;
     accept();
     release(target);

@@ -13,6 +13,7 @@
 
 #include <functional>
 #include <map>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -45,9 +46,9 @@ class Routes {
 
     // It is valid until the next event.
     struct Status {
-        bool is_configured = false;
-        NodeId node = {};           // It has answered last.
-        std::string_view why = {};  // The last session or attempt has failed for this reason.
+        bool is_configured = false;  // The program may call it.
+        NodeId node = {};            // It has answered last.
+        std::string_view why = {};   // The last session or attempt has failed for this reason.
     };
 
     // With `peers_only`, a learnt address is not dialled.
@@ -55,6 +56,13 @@ class Routes {
         : self_(self), peers_only_(peers_only), host_(host), out_(out), book_(self) {}
 
     void open(const std::vector<std::string>& configured, const std::vector<AddressRecord>& logged);
+    // Configures an address while the node runs.
+    void add(const std::string& address);
+    // The first step of its removal refuses calls, and returns the node that has answered there
+    // last. The result is empty if the address is not configured. The second step ends the
+    // attempts.
+    std::optional<NodeId> retire(const std::string& address);
+    void remove(const std::string& address);
     // No attempt begins after this.
     void close() { is_closing_ = true; }
 
@@ -91,6 +99,8 @@ class Routes {
         uint32_t failures = 0;               // They count from the last answer.
         std::string why = {};
         bool is_pausing = false;
+        bool is_retired = false;
+        NodeId last_node = {};  // It stays set when the session is lost.
 
         bool is_detour() const { return !route.empty(); }
     };

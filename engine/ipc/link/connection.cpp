@@ -31,6 +31,9 @@ constexpr std::chrono::microseconds kSpinTime{60};
 constexpr std::chrono::microseconds kTimeOfQuickTask{25};
 // So much is written without waiting for further callers, which keeps the other side busy.
 constexpr size_t kBatchBytes = 1024;
+constexpr int64_t kCallsForEachHeld = 3;
+// Holding packets has not paid if it has taken longer.
+constexpr std::chrono::microseconds kHoldTime{700};
 
 Result<void> check_preamble(std::string_view received, bool is_plain) {
     if ((is_plain ? kPlainPreamble : kTlsPreamble).starts_with(received)) return {};
@@ -75,15 +78,24 @@ Identity Connection::other() const {
 void Connection::send_bytes(std::string_view head, std::string_view tail, Urgency urgency) {
     Lock lock(mutex_);
     if (!enqueue(head, tail)) return;
-    if (urgency == Urgency::request) ++awaited_replies_;
+    if (urgency == Urgency::request || urgency == Urgency::queued_request) ++awaited_replies_;
+    if (urgency == Urgency::reply) --owed_replies_;
     if (paused_since_ && (awaited_replies_ > 1 || urgency == Urgency::question)) watch(lock);
     // An acknowledgement leaves with the next reply, or at the end of the pause.
     if (paused_since_ && urgency == Urgency::acknowledgement && backlog() < kBatchBytes) return;
     if (urgency >= Urgency::notice && dispatcher_.is_own_thread()) {
         if (!std::exchange(is_flush_due_, true)) dispatcher_.flush_later(shared_from_this());
+    } else if (urgency >= Urgency::notice && may_hold()) {
+        if (held_++ == 0) held_since_ = Clock::now();
+        if (!std::exchange(is_check_due_, true)) dispatcher_.check_later(shared_from_this());
     } else if (woken_callers_ <= 0 || backlog() >= kBatchBytes) {
         write(lock);
     }
+}
+
+bool Connection::may_hold() {
+    if (kCallsForEachHeld * (held_ + 1) >= awaited_replies_ + owed_replies_) return false;
+    return held_ > 0 || holds_.should_try();
 }
 
 void Connection::flush() {
@@ -126,6 +138,7 @@ bool Connection::take_queued() {
 
 void Connection::write(Lock& lock) {
     if (is_writing_ || is_over_ || !carrier_ || backlog() == 0) return;
+    if (std::exchange(held_, 0) > 0) holds_.record(Clock::now() - held_since_ < kHoldTime);
     is_writing_ = true;
     while (!is_full_ && (written_ < writing_.size() || take_queued())) {
         const std::string_view rest = std::string_view(writing_).substr(written_);
@@ -263,9 +276,14 @@ void Connection::end_pause() {
     if (paused_since_) watch(lock);
 }
 
+void Connection::read_elsewhere() {
+    if (!Dispatcher::is_polled_here(*this)) end_pause();
+}
+
 void Connection::check_pause() {
     Lock lock(mutex_);
-    is_check_due_ = is_pause_short();
+    if (held_ > 0) write(lock);
+    is_check_due_ = is_pause_short() || held_ > 0;
     if (is_check_due_) return dispatcher_.check_later(shared_from_this());
     if (!paused_since_) return;
     pauses_.record(false);
@@ -337,8 +355,10 @@ void Connection::deliver(Packets packets, Lock& lock) {
         const Heard heard = hearer_.hear(shared_from_this(), packets);
         lock.lock();
         is_delivering_ = false;
-        has_served_ |= heard.has_requests;
+        has_served_ |= heard.requests != 0;
+        owed_replies_ += heard.requests;
         awaited_replies_ -= heard.replies;
+        if (held_ > 0 && !may_hold()) write(lock);
     }
     if (has_farewell) stop(std::string(last.bytes().substr(0, kFarewellBytesMax)));
 }

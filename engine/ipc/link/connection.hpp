@@ -5,7 +5,10 @@
 // with the field `farewell` says why it ends the connection.
 //
 // Writing. A sender writes to the carrier itself. Packets that arrive meanwhile leave together in
-// its next write, and what the carrier does not take waits for a thread of the Dispatcher.
+// its next write, and what the carrier does not take waits for a thread of the Dispatcher. An
+// event loop of the program sends its packets one by one. So while many calls are in progress, a
+// few packets that are not urgent are *held* for the next ones, at most until the Dispatcher's
+// timer.
 //
 // Reading. One thread at a time is the *reader*, and only the reader calls the hearer. It is a
 // thread of the Dispatcher, or a caller that waits for its reply. A reader polls briefly before it
@@ -59,6 +62,7 @@ class Connection final : public Session,
 
     void post(std::function<void()> task) override { dispatcher_.post(std::move(task)); }
     void read_until(const Completion& done, Clock::time_point deadline) override;
+    void read_elsewhere() override;
     void count_woken_callers(int more) override;
 
   private:
@@ -73,6 +77,7 @@ class Connection final : public Session,
     // The caller of these holds the mutex. Those that take the lock may release it meanwhile.
     bool enqueue(std::string_view head, std::string_view tail = {});
     void write(Lock& lock);
+    bool may_hold();
     bool take_queued();
     bool is_pause_short() const;
     void resume_writing(Lock& lock);
@@ -119,12 +124,15 @@ class Connection final : public Session,
     std::string preamble_;               // That of the other side, as far as it has arrived.
     std::array<char, 64 << 10> buffer_;  // Only the reader uses it.
 
-    Backoff polls_, spins_, pauses_;
+    Backoff polls_, spins_, pauses_, holds_;
+    int64_t held_ = 0;  // So many packets wait for further ones.
+    Clock::time_point held_since_;
     std::optional<Clock::time_point> paused_since_;
     size_t last_batch_ = 0;        // The number of packets in the last read.
     bool is_check_due_ = false;    // The Dispatcher will call check_pause().
     bool has_served_ = false;      // The other side has made a call.
     int64_t awaited_replies_ = 0;  // These have not begun to arrive.
+    int64_t owed_replies_ = 0;     // These have not begun to leave.
 
     // The calls of check_alive() since the carrier last gave bytes, and since it last took some.
     uint32_t silent_seconds_ = 0, stuck_seconds_ = 0;

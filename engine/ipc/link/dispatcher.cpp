@@ -102,7 +102,12 @@ void Dispatcher::add_task(Task task, bool is_next) {
     const Lock lock(mutex_);
     CNB_CHECK(!is_closing_);
     tasks_.push_back(std::move(task));
-    if (!is_own_thread() || !(will_run_tasks || is_next)) wake_one();
+    if (!is_own_thread() || !(will_run_tasks || is_next)) return wake_one();
+    if (is_next) set_timer();  // A handler may go on after its answer.
+}
+
+bool Dispatcher::is_polled_here(const Source& source) {
+    return polled_source == &source;
 }
 
 bool Dispatcher::is_own_thread() const {

@@ -31,12 +31,14 @@
 #include "base/completion.hpp"
 #include "cinnabar/result.hpp"
 #include "ipc/link/runners.hpp"
+#include "ipc/session/tasks.hpp"
 #include "os/file.hpp"
 #include "os/thread.hpp"
 
 namespace cinnabar::ipc {
 
-class Dispatcher {
+// NOLINTNEXTLINE(cppcoreguidelines-virtual-class-destructor): the class is final.
+class Dispatcher final : public Tasks {
   public:
     class Source {
       public:
@@ -66,17 +68,15 @@ class Dispatcher {
     void set_interest(int descriptor, bool reads, bool writes) const;
     void remove(int descriptor);
 
-    void post(std::function<void()> task);
-    // The same, from a task that is about to end. Its thread will run this one.
-    void post_next(std::function<void()> task);
-    // A handler may wait for one of those tasks, so it must leave a second thread spare. If there
-    // is none to be had, it is called with false, and must not block.
-    void post_handler(std::function<void(bool has_thread)> handler);
+    void post(std::function<void()> task) override;
+    void post_next(std::function<void()> task) override;
+    void post_handler(std::function<void(bool has_thread)> handler) override;
+    void wake_later(const Wakeups& sleepers) override;
+    // Whether the calling thread will poll the source after its tasks.
+    static bool is_polled_here(const Source& source);
     bool is_own_thread() const;
     // Has the source flushed after the last task. Only a thread of this object may call it.
     void flush_later(std::shared_ptr<Source> source);
-    // The same for threads that must be woken.
-    void wake_later(const Wakeups& sleepers);
     // Has check_pause() called within kPatience.
     void check_later(std::shared_ptr<Source> source);
 

@@ -12,7 +12,7 @@ void ActionRunner::post(node::Actions&& actions) {
     if (actions.has_only_messages() && actions.alarms.empty() &&
         !manager_.node_log().would_wait_for(actions.after))
         return manager_.driver().run(std::move(actions));
-    dispatcher_.post(task_for(std::make_unique<node::Actions>(std::move(actions))));
+    tasks_.post(task_for(std::make_unique<node::Actions>(std::move(actions))));
 }
 
 void ActionRunner::run(node::Actions&& actions) {
@@ -20,7 +20,7 @@ void ActionRunner::run(node::Actions&& actions) {
         put_aside(std::make_unique<node::Actions>(std::move(actions)));
 }
 
-// The Dispatcher runs each task once. With a plain pointer, the function needs no memory.
+// With a plain pointer, the function needs no memory.
 std::function<void()> ActionRunner::task_for(Held actions) {
     return [this, released = actions.release()] {
         Held own(released);
@@ -28,14 +28,14 @@ std::function<void()> ActionRunner::task_for(Held actions) {
         Wakeups::of_this_thread = &owners;
         if (!manager_.driver().run_rounds(*own, true)) put_aside(std::move(own));
         Wakeups::of_this_thread = nullptr;
-        if (owners.count() != 0) dispatcher_.wake_later(owners);
+        if (owners.count() != 0) tasks_.wake_later(owners);
     };
 }
 
 void ActionRunner::put_aside(Held actions) {
     const std::lock_guard lock(mutex_);
     aside_.push_back(std::move(actions));
-    if (!std::exchange(is_forcing_, true)) dispatcher_.post_next([this] { force_for_all(); });
+    if (!std::exchange(is_forcing_, true)) tasks_.post_next([this] { force_for_all(); });
 }
 
 // Each gets a task of its own again, because a participant may block. After a failed force, the
@@ -49,11 +49,11 @@ void ActionRunner::force_for_all() {
     crash_place("force");
     const bool is_durable = manager_.node_log().force(last).has_value();
     for (Held& actions : batch)
-        is_durable ? dispatcher_.post_next(task_for(std::move(actions)))
+        is_durable ? tasks_.post_next(task_for(std::move(actions)))
                    : manager_.driver().run(std::move(*actions));
     lock.lock();
     is_forcing_ = !aside_.empty();
-    if (is_forcing_) dispatcher_.post_next([this] { force_for_all(); });
+    if (is_forcing_) tasks_.post_next([this] { force_for_all(); });
 }
 
 }  // namespace cinnabar::ipc

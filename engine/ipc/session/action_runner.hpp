@@ -7,19 +7,18 @@
 #include <mutex>
 #include <vector>
 
-#include "ipc/link/dispatcher.hpp"
+#include "ipc/session/tasks.hpp"
 #include "node/manager.hpp"
 
 namespace cinnabar::ipc {
 
 class ActionRunner {
   public:
-    ActionRunner(node::Manager& manager, Dispatcher& dispatcher)
-        : manager_(manager), dispatcher_(dispatcher) {}
+    ActionRunner(node::Manager& manager, Tasks& tasks) : manager_(manager), tasks_(tasks) {}
 
     // For a session's reader, which must not block.
     void post(node::Actions&& actions);
-    // For a task of the Dispatcher that ends after this call.
+    // For any other thread. It calls participants, but does not wait for a disk.
     void run(node::Actions&& actions);
 
   private:
@@ -30,7 +29,7 @@ class ActionRunner {
     void force_for_all();
 
     node::Manager& manager_;
-    Dispatcher& dispatcher_;
+    Tasks& tasks_;
     std::mutex mutex_;
     std::vector<Held> aside_;
     bool is_forcing_ = false;  // The task is posted or runs.

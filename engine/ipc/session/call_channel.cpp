@@ -11,160 +11,122 @@ namespace cinnabar::ipc {
 
 namespace {
 
-// A longer time would overflow the clock.
-constexpr std::chrono::milliseconds kCallTimeMax = std::chrono::hours(24 * 365);
 // A call states its transaction's time in whole milliseconds.
 constexpr std::chrono::milliseconds kRounding{1};
-
-OutgoingCall::Clock::time_point deadline_after(std::optional<std::chrono::milliseconds> time) {
-    if (!time) return OutgoingCall::Clock::time_point::max();
-    return OutgoingCall::Clock::now() + std::clamp(*time, {}, kCallTimeMax);
-}
+constexpr uint64_t kCopiedBytesMax = uint64_t{256} << 20;
 
 }  // namespace
-
-// --- One call -----------------------------------------------------------------------------------
-
-Result<std::string> OutgoingCall::wait() {
-    if (auto own = channel_->tags_.check_process(); !own) return fail(std::move(own.error()));
-    if (!wait_until(deadline_)) abandon();
-    return std::move(result_);
-}
-
-bool OutgoingCall::wait_for(std::chrono::milliseconds time) {
-    if (!channel_->tags_.check_process()) return true;
-    return wait_until(std::min(deadline_, deadline_after(time))) || Clock::now() >= deadline_;
-}
-
-bool OutgoingCall::wait_until(Clock::time_point end) {
-    if (done_.is_set()) return true;
-    SessionThreads* const threads = channel_->session().threads();
-    // Only the reader finishes a call for another thread, so no wake-up is missed meanwhile.
-    threads != nullptr ? threads->read_until(done_, end) : announce_blocking();
-    return sleep_until(end);
-}
-
-bool OutgoingCall::sleep_until(Clock::time_point end) {
-    const Completion::Wait wait = done_.wait_until(end);
-    SessionThreads* const threads = channel_->session().threads();
-    if (wait == Completion::Wait::woken && threads != nullptr) threads->count_woken_callers(-1);
-    return wait != Completion::Wait::timed_out;
-}
-
-void OutgoingCall::abandon() {
-    const OnMemoryShortage waits(OnMemoryShortage::wait);
-    if (done_.is_set() || !channel_->tags_.check_process()) return;
-    Wakeups none;
-    finish(none, fail(channel_->timed_out(ends_with_transaction_)));
-    sleep_until(Clock::time_point::max());  // The reader may be finishing it.
-}
-
-void OutgoingCall::finish(Wakeups& sleepers, Result<std::string> result,
-                          std::optional<std::string_view> reply_tag) {
-    if (is_finishing_.exchange(true)) return;
-    if (tag_) channel_->tags_.end_within_session(*tag_, reply_tag);
-    result_ = std::move(result);
-    done_.set(sleepers);
-}
 
 // --- As the caller ------------------------------------------------------------------------------
 
 CallChannel::CallChannel(std::shared_ptr<Session> session, const Peer& peer, const CallTags& tags,
-                         Dispatcher& dispatcher, uint64_t payload_bytes_max)
+                         Tasks& tasks, uint64_t payload_bytes_max)
     : Channel(std::move(session), peer),
       tags_(tags),
-      dispatcher_(dispatcher),
+      tasks_(tasks),
       payload_bytes_max_(payload_bytes_max),
       calls_(tags.manager().life().node, payload_bytes_max) {}
 
-Result<std::shared_ptr<OutgoingCall>> CallChannel::start(std::string_view name,
-                                                         std::string_view payload,
-                                                         const CallTimes& times,
-                                                         bool is_from_handler) {
+Result<std::shared_ptr<OutgoingCall>> CallChannel::start(const CallRequest& request) {
     const OnMemoryShortage waits(OnMemoryShortage::wait);
+    const uint64_t bytes = request.payload.size();
     if (!peer().takes_calls)
         return fail(Errc::unsupported_version,
                     "node " + text_of(peer().life.node) + " takes only gRPC calls: upgrade it");
-    if (payload.size() > payload_bytes_max_)
-        return fail(Errc::record_too_large, "a request of " + std::to_string(payload.size()) +
+    if (bytes > payload_bytes_max_)
+        return fail(Errc::record_too_large, "a request of " + std::to_string(bytes) +
                                                 " bytes; the limit is " +
                                                 std::to_string(payload_bytes_max_) +
                                                 ": raise payload_bytes_max, or split it");
-    auto call = std::make_shared<OutgoingCall>(shared_from_this());
-    call->deadline_ = deadline_after(times.timeout);
+    auto call = std::make_shared<OutgoingCall>(
+        shared_from_this(), current_tid(), tags_.manager().waits().deadline_after(request.timeout));
     Lock lock(mutex_);
-    if (auto room = await_room(*call, payload.size(), times, is_from_handler, lock); !room)
-        return fail(std::move(room.error()));
-    const uint64_t id = calls_.begin_call(payload.size());
+    if (end_) return fail(*end_);
+    const bool has_room = waiting_.empty() && calls_.window().has_room_for(bytes);
+    if (has_room) call->id_ = calls_.begin_call(bytes);
     lock.unlock();
+    Result<void> started =
+        has_room ? send_request(call, request.name, request.payload,
+                                request.may_block ? Urgency::request : Urgency::queued_request)
+                 : await_room(call, request);
+    if (started) return call;
+    send_waiting_calls();
+    return fail(std::move(started.error()));
+}
 
-    // The call is not counted in its transaction before this, so a failure leaves no trace.
+// The call is not counted in its transaction before this, so a failure leaves no trace.
+Result<void> CallChannel::begin_in_transaction(OutgoingCall& call, ProtoWriter& tag) const {
+    if (!call.tid_) return {};
+    return tags_.begin(call.tid_, peer(), call.unsent_ ? &call.unsent_->lineage : nullptr)
+        .map([&](TaggedCall tagged) {
+            const Time end = now() + tagged.call.time_left + kRounding;
+            if (!call.unsent_ && end < call.deadline_) {
+                call.deadline_ = end;
+                call.ends_with_transaction_ = true;
+            }
+            encode(call.tag_.emplace(std::move(tagged)), tag);
+        });
+}
+
+// The call has its id. After an error nothing was sent, and the call has ended.
+Result<void> CallChannel::send_request(const std::shared_ptr<OutgoingCall>& call,
+                                       std::string_view name, std::string_view payload,
+                                       Urgency urgency) {
     std::string long_payload;
     ProtoWriter tag;
-    const Result<void> counted = catch_refusal("send a request", [&]() -> Result<void> {
-        if (payload.size() > kPartBytesMax) long_payload = payload;
-        const Tid tid = current_tid();
-        if (!tid) return {};
-        return tags_.begin(tid, peer()).map([&](TaggedCall tagged) {
-            const auto transaction_ends = deadline_after(tagged.call.time_left + kRounding);
-            call->ends_with_transaction_ = transaction_ends < call->deadline_;
-            call->deadline_ = std::min(call->deadline_, transaction_ends);
-            encode(call->tag_.emplace(std::move(tagged)), tag);
+    Result<void> begun;
+    if (payload.size() > kPartBytesMax)
+        begun = catch_refusal("send a request", [&] {
+            long_payload = payload;
+            return Result<void>();
         });
-    });
-    lock.lock();
-    if (!counted || end_) {
-        const Error error = counted ? *end_ : counted.error();
+    if (begun) begun = begin_in_transaction(*call, tag);
+    if (call->unsent_ && call->tid_) tags_.manager().remote().release(call->tid_);
+    const uint64_t id = call->id_;
+    Lock lock(mutex_);
+    if (begun && end_) begun = fail(*end_);
+    call->stage_ = begun ? Stage::in_flight : Stage::over;
+    if (!begun) {
         calls_.cancel_call(id);
-        has_room_.notify_all();
         lock.unlock();
-        Wakeups none;
-        call->finish(none, fail(error));
-        return fail(error);
+        call->end(begun.error());
+        return begun;
     }
     if (id >= in_flight_.size()) in_flight_.resize(id + 1);
     in_flight_[id] = call;
+    const std::unique_ptr<Error> interruption = std::move(call->interruption_);
     lock.unlock();
 
     CallPart request{CallPart::Kind::request, id, payload, payload.size(), {}, name};
     if (call->tag_) request.tag = tag.view();
-    long_payload.empty() ? send(request, Urgency::request)
-                         : queue(request, std::move(long_payload), 0, current_tid());
-    return call;
-}
-
-Result<void> CallChannel::await_room(const OutgoingCall& call, uint64_t bytes,
-                                     const CallTimes& times, bool is_from_handler, Lock& lock) {
-    const auto may_go_on = [&] { return end_ || calls_.window().has_room_for(bytes); };
-    if (!may_go_on()) {
-        lock.unlock();
-        announce_blocking();
-        node::Manager& manager = tags_.manager();
-        const Tid tid = current_tid();
-        const bool may_be_awaited =
-            is_from_handler || (tid && (tid.birth != manager.life() ||
-                                        manager.remote().has_called(tid, peer().life.node)));
-        const auto deadline = std::min(
-            call.deadline_, deadline_after(tid ? manager.remote().time_left(tid) : kCallTimeMax));
-        lock.lock();
-        if (may_be_awaited && !calls_.window().has_reserve_for(bytes))
-            return fail(Errc::over_limit, "too many calls are in flight to node " +
-                                              text_of(peer().life.node) + ": wait for some first");
-        const auto end = std::min(deadline, deadline_after(times.for_room));
-        if (!may_be_awaited && !has_room_.wait_until(lock, end, may_go_on))
-            return end == deadline ? fail(timed_out(tid && deadline < call.deadline_))
-                                   : fail(Errc::full, "there is no room for another call to node " +
-                                                          text_of(peer().life.node) + " yet");
-    }
-    if (end_) return fail(*end_);
+    long_payload.empty() ? send(request, urgency)
+                         : queue(request, std::move(long_payload), 0, call->tid_);
+    if (interruption) give_up(*call, *interruption);
     return {};
 }
 
-Error CallChannel::timed_out(bool at_deadline) const {
-    return fail(Errc::timed_out,
-                "node " + text_of(peer().life.node) + " has not replied in time" +
-                    (at_deadline ? ": the transaction has passed its deadline" : ""))
-        .value();
+// The notice leaves under the mutex, so it cannot follow a later call with the same id.
+bool CallChannel::give_up(OutgoingCall& call, const Error& error, bool only_if_queued) {
+    const std::shared_ptr<detail::Waiter> owner = call.shared_from_this();
+    Lock lock(mutex_);
+    if (call.stage_ == Stage::queued) {
+        dequeue(call, Stage::over);
+        lock.unlock();
+        if (call.tid_) tags_.manager().remote().release(call.tid_);
+        leave_queue(call, fail(error));
+        send_waiting_calls();
+        return true;
+    }
+    if (only_if_queued) return false;
+    if (call.stage_ == Stage::sending) call.interruption_ = std::make_unique<Error>(error);
+    if (call.stage_ != Stage::in_flight) return false;
+    call.stage_ = Stage::over;
+    ProtoWriter notice;
+    notice.stated_number(v1::Packet::kAbandonedFieldNumber, call.id_);
+    session().send_bytes(notice.view(), {}, Urgency::immediate);
+    lock.unlock();
+    call.end(error);
+    return false;
 }
 
 // A transaction is doomed if the reply is withheld from its caller.
@@ -176,11 +138,14 @@ bool CallChannel::on_response(const CallPart& part, bool is_known, Wakeups& slee
     if (arrival.kind == Kind::malformed || arrival.kind == Kind::incomplete)
         return arrival.kind == Kind::incomplete;
     const std::shared_ptr<OutgoingCall> call = std::move(in_flight_[part.id]);
-    has_room_.notify_all();
+    const bool is_awaited = std::exchange(call->stage_, Stage::over) == Stage::in_flight;
+    const bool has_waiting = !waiting_.empty() || !awaited_.empty();
     lock.unlock();
-    if (arrival.kind == Kind::refused && call->tag_ && !call->is_finishing_)
-        tags_.manager().doom(call->tag_->call.tag.tid);
-    call->finish(sleepers, std::move(arrival.data), is_known ? arrival.head.tag : std::nullopt);
+    if (is_awaited) {
+        if (arrival.kind == Kind::refused && call->tid_) tags_.manager().doom(call->tid_);
+        call->end(sleepers, std::move(arrival.data), is_known ? arrival.head.tag : std::nullopt);
+    }
+    if (has_waiting) send_waiting_calls();
     return true;
 }
 
@@ -197,25 +162,148 @@ void CallChannel::on_session_end(const std::string& why) {
                           .value();
     Lock lock(mutex_);
     end_ = end;
-    const auto lost = std::exchange(in_flight_, {});
-    has_room_.notify_all();
+    std::vector<std::shared_ptr<OutgoingCall>> lost = std::exchange(in_flight_, {});
+    std::erase_if(lost, [](const auto& call) {
+        return !call || std::exchange(call->stage_, Stage::over) == Stage::over;
+    });
+    OutgoingCall::Queue unsent = awaited_;
+    unsent.insert(unsent.end(), waiting_.begin(), waiting_.end());
     lock.unlock();
     release_handlers();
     Wakeups sleepers;
-    for (const auto& call : lost)
-        if (call) call->finish(sleepers, fail(end));
+    for (const auto& call : lost) call->end(sleepers, fail(end));
     wake(sleepers);
+    for (const auto& call : unsent) give_up(*call, end, true);
+}
+
+bool CallChannel::has_ended() {
+    const Lock lock(mutex_);
+    return end_.has_value();
+}
+
+bool CallChannel::is_idle() {
+    const Lock lock(mutex_);
+    return calls_.is_idle() && waiting_.empty() && awaited_.empty();
+}
+
+// --- Waiting for room ---------------------------------------------------------------------------
+
+Result<void> CallChannel::await_room(const std::shared_ptr<OutgoingCall>& call,
+                                     const CallRequest& request) {
+    node::Manager& manager = tags_.manager();
+    const NodeId callee = peer().life.node;
+    const Tid& tid = call->tid_;
+    auto& unsent = *(call->unsent_ = std::make_unique<OutgoingCall::Unsent>());
+    unsent.name = request.name;
+    const Result<void> copied = catch_refusal("send a request", [&] {
+        unsent.payload = request.may_block ? request.payload : (unsent.copy = request.payload);
+        return Result<void>();
+    });
+    if (!copied) return copied;
+    if (tid) {
+        const Result<node::Call> held = manager.remote().hold(tid);
+        if (!held) return fail(held.error());
+        unsent.lineage = tags_.turns().lineage_of_call(tid, callee, held->is_owned_here);
+        const Time end = now() + held->time_left + kRounding;
+        call->ends_with_transaction_ = end < call->deadline_;
+        call->deadline_ = std::min(call->deadline_, end);
+    }
+    const bool may_be_awaited =
+        request.is_from_handler ||
+        (tid && (tid.birth != manager.life() || manager.remote().has_called(tid, callee)));
+    if (auto queued = enqueue(call, request.may_block, may_be_awaited); !queued) {
+        if (tid) manager.remote().release(tid);
+        return queued;
+    }
+    send_waiting_calls();
+    if (!request.may_block) return {};
+
+    if (!unsent.has_left.is_set()) announce_blocking();
+    const Time end =
+        std::min(call->deadline_, manager.waits().deadline_after(request.time_for_room));
+    if (unsent.has_left.wait_until(end) == Completion::Wait::timed_out) {
+        const Error full = fail(Errc::full, "there is no room for another call to node " +
+                                                text_of(callee) + " yet")
+                               .value();
+        give_up(*call, end == call->deadline_ ? call->timed_out() : full, true);
+        unsent.has_left.wait();
+    }
+    return unsent.sent;
+}
+
+// A thread whose call may be awaited must not wait, because it may be what the others wait for.
+Result<void> CallChannel::enqueue(const std::shared_ptr<OutgoingCall>& call, bool may_block,
+                                  bool may_be_awaited) {
+    OutgoingCall::Unsent& unsent = *call->unsent_;
+    const Lock lock(mutex_);
+    if (end_) return fail(*end_);
+    if (may_block ? may_be_awaited && !calls_.window().has_reserve_for(unsent.payload.size())
+                  : copied_bytes_ > 0 && copied_bytes_ + unsent.copy.size() > kCopiedBytesMax)
+        return fail(Errc::over_limit, "too many calls are in flight to node " +
+                                          text_of(peer().life.node) + ": wait for some first");
+    unsent.queue = may_be_awaited ? &awaited_ : &waiting_;
+    unsent.place = unsent.queue->insert(
+        may_block && may_be_awaited ? unsent.queue->begin() : unsent.queue->end(), call);
+    copied_bytes_ += unsent.copy.size();
+    call->stage_ = Stage::queued;
+    return {};
+}
+
+void CallChannel::dequeue(OutgoingCall& call, Stage stage) {
+    CNB_CHECK(call.stage_ == Stage::queued && copied_bytes_ >= call.unsent_->copy.size());
+    call.stage_ = stage;
+    copied_bytes_ -= call.unsent_->copy.size();
+    call.unsent_->queue->erase(call.unsent_->place);
+}
+
+void CallChannel::leave_queue(OutgoingCall& call, const Result<void>& sent) {
+    OutgoingCall::Unsent& unsent = *call.unsent_;
+    std::string().swap(unsent.copy);
+    unsent.sent = sent;
+    if (!sent) call.end(sent.error());
+    Wakeups caller;
+    unsent.has_left.set(caller);
+    caller.wake_all();
+}
+
+void CallChannel::send_waiting_calls() {
+    const auto bytes_of = [](const auto& call) { return call->unsent_->payload.size(); };
+    for (Lock lock(mutex_); !end_; lock.lock()) {
+        std::shared_ptr<OutgoingCall> call;
+        if (!awaited_.empty() && calls_.window().has_reserve_for(bytes_of(awaited_.front())))
+            call = awaited_.front();
+        else if (!waiting_.empty() && calls_.window().has_room_for(bytes_of(waiting_.front())))
+            call = waiting_.front();
+        if (!call) return;
+        call->id_ = calls_.begin_call(bytes_of(call));
+        dequeue(*call, Stage::sending);
+        lock.unlock();
+        const OutgoingCall::Unsent& unsent = *call->unsent_;
+        leave_queue(*call,
+                    send_request(call, unsent.name, unsent.payload, Urgency::queued_request));
+    }
 }
 
 // --- As the callee ------------------------------------------------------------------------------
 
 Calls::Arrival CallChannel::on_request(const CallPart& part) {
     Lock lock(mutex_);
+    if (part.size && part.id < abandoned_.size()) abandoned_.reset(part.id);
     Calls::Arrival arrival = calls_.on_request(part);
     lock.unlock();
     if (arrival.kind == Calls::Arrival::Kind::refused)
-        send(short_response(part.id, arrival.data), Urgency::notice);
+        send(short_response(part.id, arrival.data), Urgency::reply);
     return arrival;
+}
+
+void CallChannel::on_abandoned(uint64_t id) {
+    const Lock lock(mutex_);
+    if (id < abandoned_.size()) abandoned_.set(id);
+}
+
+bool CallChannel::is_abandoned(uint64_t id) {
+    const Lock lock(mutex_);
+    return end_ || (id < abandoned_.size() && abandoned_.test(id));
 }
 
 bool CallChannel::holds_back(const std::function<void(bool)>& handler) {
@@ -231,14 +319,14 @@ void CallChannel::release_handlers() {
     if (has_many_replies_) return;
     auto handlers = std::exchange(held_back_, {});
     lock.unlock();
-    for (auto& handler : handlers) dispatcher_.post_handler(std::move(handler));
+    for (auto& handler : handlers) tasks_.post_handler(std::move(handler));
 }
 
 Result<void> CallChannel::accept_reply(const std::string& reply) {
     if (reply.size() <= kPartBytesMax) return {};
     const Lock lock(mutex_);
     if (end_) return fail(*end_);
-    return calls_.accept_reply(reply.size(), OutgoingCall::Clock::now() - full_since_.load());
+    return calls_.accept_reply(reply.size(), now() - full_since_.load());
 }
 
 void CallChannel::respond(uint64_t id, uint64_t request_bytes, Result<std::string> result,
@@ -250,7 +338,7 @@ void CallChannel::respond(uint64_t id, uint64_t request_bytes, Result<std::strin
     Lock lock(mutex_);
     calls_.end_request(request_bytes);
     lock.unlock();
-    send(response, Urgency::notice);
+    send(response, Urgency::reply);
 }
 
 // --- The link -----------------------------------------------------------------------------------
@@ -270,14 +358,13 @@ void CallChannel::queue(const CallPart& head, std::string data, uint64_t request
     has_unsent_requests_ = !unsent_requests_.empty();
     has_many_replies_ = calls_.has_many_replies();
     if (!std::exchange(is_sending_queued_, true))
-        dispatcher_.post([self = shared_from_this()] { self->send_queued(); });
+        tasks_.post([self = shared_from_this()] { self->send_queued(); });
 }
 
 bool CallChannel::is_sending(std::chrono::milliseconds patience) {
     const Lock lock(mutex_);
     return !end_ && calls_.has_queued() &&
-           std::chrono::floor<std::chrono::milliseconds>(OutgoingCall::Clock::now() -
-                                                         full_since_.load()) < patience;
+           std::chrono::floor<std::chrono::milliseconds>(now() - full_since_.load()) < patience;
 }
 
 bool CallChannel::defers(const Tid& tid, std::function<void()> send_later) {
@@ -303,24 +390,24 @@ void CallChannel::release_messages() {
 }
 
 void CallChannel::send_queued() {
-    using Clock = OutgoingCall::Clock;
     const std::function<void()> later = [weak = weak_from_this()] {
         const auto self = weak.lock();
         if (!self) return;
-        self->full_since_ = Clock::time_point::max();
-        self->dispatcher_.post([self] { self->send_queued(); });
+        self->full_since_ = Time::max();
+        self->tasks_.post([self] { self->send_queued(); });
     };
     for (bool has_more = true; has_more;) {
-        full_since_ = Clock::now();
+        full_since_ = now();
         if (!session().has_room(later)) return;
-        full_since_ = Clock::time_point::max();
+        full_since_ = Time::max();
         Lock lock(mutex_);
         const auto part = end_ ? std::nullopt : calls_.next_part();
         is_sending_queued_ = has_more = part.has_value();
         lock.unlock();
         if (part)
-            send(*part, part->kind == CallPart::Kind::request && part->size ? Urgency::request
-                                                                            : Urgency::immediate);
+            send(*part, !part->size                             ? Urgency::immediate
+                        : part->kind == CallPart::Kind::request ? Urgency::request
+                                                                : Urgency::reply);
         if (has_unsent_requests_) release_messages();
         if (has_many_replies_) release_handlers();
     }

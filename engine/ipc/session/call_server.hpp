@@ -1,7 +1,8 @@
 // The handlers of a node, and the calls that other nodes make to them within sessions.
 //
-// The session's reader admits a request to its transaction. A task runs the handler.
-// The response of a transaction's call then waits for the manager, which may add a vote to it.
+// The session's reader admits a request to its transaction. A task runs the handler, which answers
+// at its return or later (incoming_call.hpp). The response of a transaction's call then waits for
+// the manager, which may add a vote to it.
 // Any thread may call any method. The mutex is never held during a call of another object.
 #pragma once
 
@@ -11,18 +12,19 @@
 #include <mutex>
 #include <string>
 
-#include "cinnabar/rpc.hpp"
 #include "ipc/session/action_runner.hpp"
-#include "ipc/session/call_channel.hpp"
+#include "ipc/session/incoming_call.hpp"
 
 namespace cinnabar::ipc {
 
+// A name comes from another process, and may end up on a terminal.
+std::string quoted_method(std::string name);
+
 class CallServer {
   public:
-    CallServer(const CallTags& tags, uint64_t payload_bytes_max)
-        : tags_(tags), payload_bytes_max_(payload_bytes_max) {}
-    void open(Dispatcher& dispatcher, ActionRunner& runner) {
-        dispatcher_ = &dispatcher;
+    explicit CallServer(const CallTags& tags) : tags_(tags) {}
+    void open(Tasks& tasks, ActionRunner& runner) {
+        tasks_ = &tasks;
         runner_ = &runner;
     }
 
@@ -30,48 +32,40 @@ class CallServer {
     static bool is_in_handler();
 
     // Errors: already_exists.
-    Result<void> add_handler(const std::string& name, RpcHandler handler);
+    Result<void> add_handler(const std::string& name, AnyHandler handler);
 
     // The session's reader calls it. `is_known` says that the manager knows the session.
     void dispatch(CallChannel& channel, const CallPart& head, std::string payload, bool is_known);
+    // Ends the handler of a call, once. `called` says where its participants may be called.
+    void answer(IncomingCall& call, Result<std::string> result, node::Services called);
     // As node::Transport. Returns false if the call is not one of this server's.
     bool reply(const commit::CallTag& call, const commit::ReplyTag& tag);
 
     // Refuses all further requests, and sends the responses that wait for a vote without it.
     void close();
-    // After close(), waits until no handler runs.
+    // After close(), waits until no handler runs or has yet to answer.
     void await_handlers();
     bool has_handlers();
 
   private:
-    using Handlers = std::map<std::string, RpcHandler, std::less<>>;
-    struct Incoming {
-        std::shared_ptr<CallChannel> channel;
-        uint64_t id = 0;
-        std::string payload;
-        const Handlers::value_type* handler = nullptr;  // Without one, the result is set already.
-        std::optional<TaggedCall> tag = {};
-        Result<std::string> result = {};
-    };
-
-    Result<void> admit(Incoming& call, std::optional<std::string_view> stated, bool is_known) const;
-    std::function<void(bool)> task_for(Incoming* call);
-    void run(std::unique_ptr<Incoming> call, bool has_thread);
-    Result<std::string> run_handler(const Incoming& call);
-    static void respond(Incoming& call, std::optional<std::string_view> tag = {});
-    void end_handler();
+    Result<void> admit(IncomingCall& call, std::optional<std::string_view> stated,
+                       bool is_known) const;
+    std::function<void(bool)> task_for(IncomingCall* call);
+    void run(IncomingCall& call, bool has_thread);
+    static void respond(IncomingCall& call, std::optional<std::string_view> tag = {});
+    void end_handler(bool answers_later);
 
     const CallTags& tags_;
-    const uint64_t payload_bytes_max_;
-    Dispatcher* dispatcher_ = nullptr;
+    Tasks* tasks_ = nullptr;
     ActionRunner* runner_ = nullptr;
 
     std::mutex mutex_;
     std::condition_variable all_have_ended_;
-    Handlers handlers_;  // None is ever removed.
-    std::map<CallName, std::unique_ptr<Incoming>> awaiting_votes_;
+    std::map<std::string, AnyHandler, std::less<>> handlers_;  // None is ever removed.
+    std::map<CallName, std::shared_ptr<IncomingCall>> awaiting_votes_;
     SpareNodes<decltype(awaiting_votes_)> spare_;
-    size_t running_ = 0;
+    size_t running_ = 0;  // Each of these may need a thread until its answer.
+    size_t later_ = 0;    // Any other handler counts until it returns, and again until it answers.
     bool is_closed_ = false;
 };
 

@@ -14,12 +14,15 @@ Result<void> CallTags::check_process() const {
     return fail(Errc::forked, "the node belongs to the parent process: open a new one");
 }
 
-Result<TaggedCall> CallTags::begin(const Tid& tid, const Peer& callee) const {
+Result<TaggedCall> CallTags::begin(const Tid& tid, const Peer& callee,
+                                   const Lineage* lineage) const {
     return manager_->remote()
         .make_call(tid, callee.life, callee.can_coordinate)
         .map([&](const node::Call& call) {
             return TaggedCall{call, callee.session,
-                              turns_.lineage_of_call(tid, callee.life.node, call.is_owned_here)};
+                              lineage != nullptr ? *lineage
+                                                 : turns_.lineage_of_call(tid, callee.life.node,
+                                                                          call.is_owned_here)};
         });
 }
 

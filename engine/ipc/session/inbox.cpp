@@ -20,6 +20,8 @@ Result<void> Inbox::read(const Traffic& traffic, Heard& heard) const {
             is_right = is_right && read_part(part, traffic, sleepers, heard);
         } else if (field == v1::Packet::kTurnsFieldNumber) {
             is_right = is_right && tags_.on_turns(from.node, in.bytes());
+        } else if (field == v1::Packet::kAbandonedFieldNumber) {
+            traffic.channel.on_abandoned(in.number());
         } else {
             is_right = is_right && read_messages(packet, traffic);
         }
@@ -40,7 +42,7 @@ bool Inbox::read_part(const CallPart& part, const Traffic& traffic, Wakeups& sle
         heard.replies += part.size ? 1 : 0;
         return traffic.channel.on_response(part, traffic.is_known, sleepers);
     }
-    heard.has_requests = true;
+    heard.requests += part.size ? 1 : 0;
     Calls::Arrival arrival = traffic.channel.on_request(part);
     if (arrival.kind == Calls::Arrival::Kind::whole)
         server_.dispatch(traffic.channel, arrival.head, std::move(*arrival.data), traffic.is_known);

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/blocking.hpp"
 #include "base/memory_shortage.hpp"
 #include "ipc/link/tunnel.hpp"
 
@@ -26,7 +27,8 @@ bool is_traffic(std::string_view packet) {
     const int field = static_cast<unsigned char>(packet.front()) >> 3;
     return field == v1::Packet::kMessagesFieldNumber ||
            field == v1::Packet::kAddressesFieldNumber || field == v1::Packet::kRequestFieldNumber ||
-           field == v1::Packet::kResponseFieldNumber || field == v1::Packet::kTurnsFieldNumber;
+           field == v1::Packet::kResponseFieldNumber || field == v1::Packet::kTurnsFieldNumber ||
+           field == v1::Packet::kAbandonedFieldNumber;
 }
 
 }  // namespace
@@ -125,6 +127,7 @@ bool Peers::hear_control(Session& session, std::string_view bytes, Heard& heard)
         return false;
     }
     const Sessions::Arrival arrival = core_->on_packet(slot.id, *packet, is_serving_);
+    report_arrivals();
     changed_.notify_all();
     if (arrival.kind == Kind::order) host_.on_order(slot.session, packet->order());
     const std::shared_ptr<Session> tunnel =
@@ -230,6 +233,7 @@ void Peers::run_meeting(const Meeting& meeting) {
         encode(*evidence, *packet.mutable_evidence());
         send(meeting.session, packet);
     }
+    report_arrivals();
     changed_.notify_all();
 }
 
@@ -317,6 +321,32 @@ void Peers::hear_of(const Addresses& addresses, NodeId from) {
     }
 }
 
+Result<void> Peers::add(const std::string& address, const std::function<Result<void>()>& prepare) {
+    const OnMemoryShortage waits(OnMemoryShortage::wait);
+    const Lock lock(mutex_);
+    if (core_->routes().status_of(address).is_configured)
+        return fail(Errc::already_exists, "'" + address + "' is a peer of this node already");
+    return prepare().map([&] { core_->routes().add(address); });
+}
+
+// A node that has prepared may know no address of this one, and so depends on being dialled.
+Result<void> Peers::remove(const std::string& address) {
+    Lock lock(mutex_);
+    const std::optional<NodeId> node = core_->routes().retire(address);
+    if (!node) return fail(Errc::not_found, "'" + address + "' is not a peer of this node");
+    if (const auto waits = expected_.extract(address))
+        for (const auto& weak : waits.mapped())
+            if (const auto wait = weak.lock()) wait->end(not_configured(address));
+    lock.unlock();
+    if (const size_t open = manager_->remote().transactions_with(*node); open != 0)
+        return fail(Errc::working, std::to_string(open) + " transactions with node " +
+                                       text_of(*node) + " have not ended: remove '" + address +
+                                       "' again later, or forget the node if it is gone for good");
+    lock.lock();
+    core_->routes().remove(address);
+    return {};
+}
+
 void Peers::give_up(NodeId node) {
     const Lock lock(mutex_);
     if (core_) core_->routes().give_up(node);
@@ -369,12 +399,55 @@ Result<std::shared_ptr<Channel>> Peers::channel_at(const std::string& address) c
     return fail(Errc::unavailable, "no node answers at " + address + cause_of(status));
 }
 
-Result<void> Peers::wait_for(const std::string& address, milliseconds time) const {
-    Lock lock(mutex_);
+Result<std::shared_ptr<detail::SteppedWait>> Peers::expect(const std::string& address) const {
+    auto wait =
+        std::make_shared<detail::SteppedWait>([this, address] { return no_answer_at(address); });
+    const Lock lock(mutex_);
     if (!core_->routes().status_of(address).is_configured) return not_configured(address);
-    if (changed_.wait_for(lock, time, [&] { return ready_at(address).is_ready; })) return {};
-    return fail(Errc::timed_out, "no node answers at '" + address + "'" +
-                                     cause_of(core_->routes().status_of(address)));
+    if (ready_at(address).is_ready) {
+        wait->end({});
+        return wait;
+    }
+    auto& waits = expected_[address];
+    if (waits.size() == waits.capacity()) {
+        std::erase_if(waits, [](const auto& one) { return one.expired(); });
+        waits.reserve(2 * waits.size());
+    }
+    waits.push_back(wait);
+    return wait;
+}
+
+Error Peers::no_answer_at(const std::string& address) const {
+    return fail(Errc::timed_out, "no node answers at '" + address + "'" + last_failure(address))
+        .value();
+}
+
+void Peers::report_arrivals() {
+    std::erase_if(expected_, [this](const auto& expected) {
+        if (!ready_at(expected.first).is_ready) return false;
+        for (const auto& weak : expected.second)
+            if (const auto wait = weak.lock()) wait->end({});
+        return true;
+    });
+}
+
+Result<void> Peers::wait_for(const std::string& address, milliseconds time) const {
+    return expect(address).and_then([&](const auto& wait) -> Result<void> {
+        if (!wait->completion().is_set()) announce_blocking();
+        const auto end = manager_->waits().deadline_after(time);
+        if (wait->completion().wait_until(end) != Completion::Wait::timed_out)
+            return wait->take_result();
+        return fail(no_answer_at(address));
+    });
+}
+
+Result<PendingWait> Peers::wait_for(const std::string& address, milliseconds time,
+                                    detail::SteppedWait::Done done) const {
+    detail::Waits& waits = manager_->waits();
+    return expect(address).and_then([&](const auto& wait) {
+        return waits.enter().map(
+            [&] { return wait->subscribe(waits, std::move(done), waits.deadline_after(time)); });
+    });
 }
 
 bool Peers::during(const NodeLife& peer, uint64_t session, const std::function<void()>& what) {

@@ -94,6 +94,9 @@ class Peers final : public Session::Hearer,
     // Adds the addresses of the nodes that these reports name.
     void introduce(const commit::ReportList& reports, Addresses& addresses) const;
     void hear_of(const Addresses& addresses, NodeId from);
+    // As RpcNode::add_peer and remove_peer. `prepare` is called unless the address is a peer's.
+    Result<void> add(const std::string& address, const std::function<Result<void>()>& prepare);
+    Result<void> remove(const std::string& address);
     // As node::Transport.
     void drains();
     void give_up(NodeId node);
@@ -109,6 +112,8 @@ class Peers final : public Session::Hearer,
     std::string last_failure(const std::string& address) const;
     // Errors: invalid_argument; timed_out, with the last failure.
     Result<void> wait_for(const std::string& address, std::chrono::milliseconds time) const;
+    Result<PendingWait> wait_for(const std::string& address, std::chrono::milliseconds time,
+                                 detail::SteppedWait::Done done) const;
     // Calls `what` while the manager knows the session. Returns false if the session has ended.
     bool during(const NodeLife& peer, uint64_t session, const std::function<void()>& what);
 
@@ -153,6 +158,9 @@ class Peers final : public Session::Hearer,
     void add_slot(SessionId id, const std::function<std::shared_ptr<Session>()>& make);
     Session& session_of(SessionId id) const { return *slots_.at(id)->session; }
     Sessions::Met ready_at(const std::string& address) const;
+    Result<std::shared_ptr<detail::SteppedWait>> expect(const std::string& address) const;
+    Error no_answer_at(const std::string& address) const;
+    void report_arrivals();  // The caller holds the mutex.
 
     Host& host_;
     node::Manager* manager_ = nullptr;
@@ -166,6 +174,8 @@ class Peers final : public Session::Hearer,
     std::optional<Outbox> outbox_;
     std::map<SessionId, std::shared_ptr<SessionSlot>> slots_;
     std::map<std::string, std::unique_ptr<Dialer>> dialers_;
+    // The waits for a node at each address. Those that have ended are removed from time to time.
+    mutable std::map<std::string, std::vector<std::weak_ptr<detail::SteppedWait>>> expected_;
     bool is_closing_ = false;
 };
 

@@ -24,14 +24,15 @@ enum class Urgency : uint8_t {
     immediate,
     request,          // The same, and a reply will follow.
     notice,           // It may wait until the thread has no further task.
+    queued_request,   // The same, and a reply will follow.
+    reply,            // The same, and it begins the answer to a request.
     question,         // The same, and an answer will follow for which no caller reads.
     acknowledgement,  // It may also wait briefly for the next packet.
 };
 
 // What the packets of one read have contained.
 struct Heard {
-    bool has_requests = false;
-    int replies = 0;  // So many have begun.
+    int requests = 0, replies = 0;  // So many have begun.
 };
 
 // A link whose reading threads can do the work that a packet causes, so that no thread is woken.
@@ -44,6 +45,8 @@ class SessionThreads {
     // Reads the session in the calling thread until `done` is set, which only the hearer may do.
     // Returns at once if another thread is reading, and may return early.
     virtual void read_until(const Completion& done, Clock::time_point deadline) = 0;
+    // No caller will read for a reply that is awaited.
+    virtual void read_elsewhere() = 0;
     // Callers that were woken together will send again together, so writes may be held back while
     // this count is positive. A woken thread subtracts 1 as soon as it runs.
     virtual void count_woken_callers(int more) = 0;

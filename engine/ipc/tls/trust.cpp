@@ -119,7 +119,7 @@ Result<Trust> Trust::make(const GrpcOptions& options, CertificateWatcher::Notify
     OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, nullptr);
     Trust trust;
     trust.certificates_ = options.certificates;
-    trust.peer_identities_ = options.peer_identities;
+    trust.peer_identities_->by_address = options.peer_identities;
     if (options.plain_text) return trust;
     auto watcher =
         CertificateWatcher::start(with_absolute_paths(*options.certificates),
@@ -154,8 +154,24 @@ Result<void> Trust::check_caller(std::string caller) const {
 }
 
 std::string Trust::expected_at(const std::string& address) const {
-    const auto configured = peer_identities_.find(address);
-    return configured == peer_identities_.end() ? "" : configured->second;
+    const std::lock_guard lock(peer_identities_->mutex);
+    const auto configured = peer_identities_->by_address.find(address);
+    return configured == peer_identities_->by_address.end() ? "" : configured->second;
+}
+
+// gRPC's credentials are made when the node opens.
+Result<void> Trust::expect_at(const std::string& address, const std::string& name) const {
+    if (name == expected_at(address)) return {};
+    if (!is_direct(address))
+        return fail(Errc::invalid_argument, "the identity at the gRPC address '" + address +
+                                                "' is the one of peer_identities: use tcp://");
+    GrpcOptions options{.peers = {address}, .plain_text = is_plain()};
+    if (!name.empty()) options.peer_identities[address] = name;
+    return check_peer_options(options).map([&] {
+        const std::lock_guard lock(peer_identities_->mutex);
+        name.empty() ? void(peer_identities_->by_address.erase(address))
+                     : void(peer_identities_->by_address[address] = name);
+    });
 }
 
 Result<void> Trust::check_own(NodeId self) const {

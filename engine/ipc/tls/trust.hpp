@@ -61,6 +61,9 @@ class Trust {
     // Returns the name that the options expect at this address, or an empty one.
     std::string expected_at(const std::string& address) const;
 
+    // Changes that name. An empty one accepts any node. Errors: invalid_argument.
+    Result<void> expect_at(const std::string& address, const std::string& name) const;
+
     // May the other end of a session speak for this life?
     bool is(const Identity& other, const NodeLife& life, uint64_t salt) const;
     // Of a call, which has no salt: that it knows the name of the session tells the rest.
@@ -79,7 +82,11 @@ class Trust {
 
   private:
     std::shared_ptr<CertificateWatcher> watcher_;
-    std::map<std::string, std::string> peer_identities_;
+    struct Identities {
+        std::mutex mutex;
+        std::map<std::string, std::string> by_address;
+    };
+    std::shared_ptr<Identities> peer_identities_ = std::make_shared<Identities>();
     std::optional<Certificates> certificates_;
     Identity own_;
     uint64_t salt_ = draw_secret();

@@ -5,8 +5,11 @@
 #include <bit>
 #include <utility>
 
+#include "base/blocking.hpp"
 #include "base/check.hpp"
 #include "base/handler_turns.hpp"
+#include "base/interruption.hpp"
+#include "base/memory_shortage.hpp"
 
 namespace cinnabar::services {
 
@@ -19,6 +22,11 @@ constexpr uint64_t kNarrowBytesMax = 64 * kCellBytes;
 std::array<char, 8> key_of_address(uint64_t address) {
     static_assert(std::endian::native == std::endian::little);
     return std::bit_cast<std::array<char, 8>>(__builtin_bswap64(address));
+}
+
+Result<void> check_range(const LockView& lock) {
+    if (lock.extent != LockView::Extent::bounded || lock.end >= lock.begin) return {};
+    return fail(Errc::invalid_argument, "the range of a lock ends before it begins");
 }
 
 }  // namespace
@@ -75,8 +83,7 @@ void LockManager::split(uint64_t begin, uint64_t end, LockMode mode, const Visit
 
 Result<Work> LockManager::acquire(const Tid& tid, const LockView& lock) {
     const auto enter = [&]() -> Result<Work> {
-        if (lock.extent == LockView::Extent::bounded && lock.end < lock.begin)
-            return fail(Errc::invalid_argument, "the range of a lock ends before it begins");
+        if (auto valid = check_range(lock); !valid) return fail(std::move(valid.error()));
         if (auto* const handler = HandlerTurns::Handler::current(tid); handler && !lock.is_empty())
             if (auto taken = handler->take_turn(this, lock); !taken)
                 return fail(std::move(taken.error()));
@@ -145,23 +152,50 @@ void LockManager::acquire_in_queue(Result<Work>& work, const Request& request) {
     std::unique_lock guard = queue_.lock();
     if (!is_needed(age, request, lock)) return;
 
-    bool has_waited = false;
-    Result<void> verdict = queue_.acquire(age, seniority.is_distributed, lock, guard, [&] {
-        const Work ending = std::move(*work);
-        has_waited = true;
-    });
+    std::condition_variable woken;
+    LockQueue::Waiter waiter{queue_, age, lock, seniority.is_distributed,
+                             [&] { woken.notify_one(); }};
+    if (queue_.try_acquire(waiter)) return note_grant(tid, request.lock);
+    guard.unlock();
+    { const Work ending = std::move(*work); }
+    announce_blocking();
+    guard.lock();
+    await_verdict(waiter, woken, guard);
+    Result<void> verdict = std::move(waiter.verdict).value();
     if (verdict) note_grant(tid, request.lock);
     guard.unlock();
-    if (!has_waited) return;
 
     Result<Work> again = enter_(tid);
-    if (!verdict && again) again->doom();
+    if (!verdict && verdict.error().code == Errc::aborted && again) again->doom();
     // A Work cannot be assigned.
     std::destroy_at(&work);
     if (verdict)
         std::construct_at(&work, std::move(again));
     else
         std::construct_at(&work, fail(std::move(verdict.error())));
+}
+
+void LockManager::await_verdict(LockQueue::Waiter& waiter, std::condition_variable& woken,
+                                std::unique_lock<std::mutex>& guard) {
+    using Clock = std::chrono::steady_clock;
+    const auto next_due = [&] {
+        return waiter.is_distributed ? Clock::now() + queue_.patience() : Clock::time_point::max();
+    };
+    queue_.check(waiter, false);
+    for (Clock::time_point due = next_due(); !waiter.verdict;) {
+        if (is_interrupted == nullptr) {
+            woken.wait_until(guard, due);
+        } else if (woken.wait_until(guard, std::min(due, Clock::now() + kInterruptionInterval)) ==
+                   std::cv_status::timeout) {
+            guard.unlock();
+            const bool must_end = is_interrupted();
+            guard.lock();
+            if (must_end && !waiter.verdict) queue_.withdraw(waiter, interrupted().value());
+        }
+        const bool is_overdue = !waiter.verdict && Clock::now() >= due;
+        if (is_overdue) due = next_due();
+        queue_.check(waiter, is_overdue);
+    }
 }
 
 // Returns false if the transaction has the lock. A repeated request leaves no further claim.
@@ -226,6 +260,120 @@ void LockManager::note_grant(const Tid& tid, const LockView& lock) {
     auto& shard = owners_.of(tid);
     std::lock_guard guard(shard.mutex);
     if (LockOwner* const owner = shard.states.find(tid)) owner->add(lock, true);
+}
+
+// --- Acquiring without a thread -----------------------------------------------------------------
+
+Result<LockManager::Attempt> LockManager::try_acquire(const Tid& tid, const LockView& lock) {
+    return check_range(lock).and_then([&] { return enter_(tid); }).map([&](const Work& work) {
+        auto* const handler = HandlerTurns::Handler::current(tid);
+        const Request request = request_for(lock);
+        return Attempt{waits_of(work),
+                       lock.is_empty() || ((!handler || handler->try_take_turn(this, lock)) &&
+                                           request.range && try_claim(work, request))};
+    });
+}
+
+void LockManager::acquire(const Tid& tid, const Lock& lock, const detail::Waits& waits,
+                          const std::shared_ptr<detail::SteppedWait>& wait, const Next& next) {
+    const auto take_lock = [this, tid, lock, &waits, wait, next](Result<void> turn) {
+        if (!turn) return next(std::move(turn));
+        wait->begin_step([&] { return await_lock(tid, lock, waits, next); });
+    };
+    auto* const handler = HandlerTurns::Handler::current(tid);
+    if (handler == nullptr || handler->try_take_turn(this, LockView::of(lock.keys, lock.mode)))
+        return take_lock({});
+    wait->begin_step([&] { return handler->await_turn(this, lock, waits, take_lock); });
+}
+
+Result<PendingWait> LockManager::acquire_async(const Tid& tid, const Lock& lock,
+                                               detail::SteppedWait::Done done) {
+    const auto attempt = detail::check_completion(done).and_then(
+        [&] { return try_acquire(tid, LockView::of(lock.keys, lock.mode)); });
+    if (!attempt) return fail(attempt.error());
+    if (attempt->has_lock) {
+        attempt->waits.complete(done, Result<void>());
+        return PendingWait();
+    }
+    return attempt->waits.enter().map([&] {
+        const OnMemoryShortage awaits_memory(OnMemoryShortage::wait);
+        const auto wait = std::make_shared<detail::SteppedWait>();
+        acquire(tid, lock, attempt->waits, wait,
+                [wait](Result<void> result) { wait->end(std::move(result)); });
+        return wait->subscribe(attempt->waits, std::move(done));
+    });
+}
+
+// A request in the queue for which tasks do what a waiting thread would. Its Withdraw owns it.
+struct LockManager::Unattended : std::enable_shared_from_this<Unattended> {
+    Unattended(LockManager& owner, const Work& work, Lock wanted, const detail::Waits& tasks,
+               Next then)
+        : manager(owner),
+          waits(tasks),
+          lock(std::move(wanted)),
+          next(std::move(then)),
+          waiter{owner.queue_,
+                 {work.seniority().began, work.tid()},
+                 lock,
+                 work.seniority().is_distributed,
+                 [this] { waits.run_soon([self = shared_from_this()] { self->check(false); }); }} {}
+
+    void check_when_overdue() {
+        waits.run_at(waits.now() + manager.queue_.patience(), [weak = weak_from_this()] {
+            if (const auto self = weak.lock()) self->check(true);
+        });
+    }
+
+    void check(bool is_overdue) {
+        const Tid& tid = waiter.age.tid;
+        std::unique_lock guard = manager.queue_.lock();
+        if (!next) return;
+        manager.queue_.check(waiter, is_overdue);
+        if (!waiter.verdict) return is_overdue ? check_when_overdue() : void();
+        Result<void> verdict = *waiter.verdict;
+        if (verdict) manager.note_grant(tid, LockView::of(lock.keys, lock.mode));
+        const Next then = std::exchange(next, nullptr);
+        guard.unlock();
+        Result<Work> work = manager.enter_(tid);
+        if (work && !verdict && verdict.error().code == Errc::aborted) work->doom();
+        if (verdict && !work) verdict = fail(std::move(work.error()));
+        if (work) const Work ending = std::move(*work);
+        then(std::move(verdict));
+    }
+
+    LockManager& manager;
+    const detail::Waits& waits;
+    const Lock lock;
+    Next next;  // It is empty once it has been called. The queue's mutex guards it.
+    LockQueue::Waiter waiter;
+};
+
+detail::SteppedWait::Withdraw LockManager::await_lock(const Tid& tid, const Lock& lock,
+                                                      const detail::Waits& waits,
+                                                      const Next& next) {
+    Result<void> entered;
+    std::shared_ptr<Unattended> wait;
+    const Request request = request_for(LockView::of(lock.keys, lock.mode));
+    if (const Result<Work> work = enter_(tid); !work) {
+        entered = fail(work.error());
+    } else if (!request.range || !try_claim(*work, request)) {
+        wait = std::make_shared<Unattended>(*this, *work, lock, waits, next);
+        const std::unique_lock guard = queue_.lock();
+        if (!is_needed(wait->waiter.age, request, lock)) {
+            wait.reset();
+        } else if (queue_.try_acquire(wait->waiter)) {
+            note_grant(tid, request.lock);
+            wait.reset();
+        } else {
+            queue_.check(wait->waiter, false);
+            if (wait->waiter.is_distributed) wait->check_when_overdue();
+        }
+    }
+    if (!wait) waits.run_soon([next, entered] { next(entered); });
+    return [this, wait](const Error& error) {
+        const std::unique_lock guard = queue_.lock();
+        if (wait && !wait->waiter.verdict) queue_.withdraw(wait->waiter, error);
+    };
 }
 
 // --- Recovery and release -----------------------------------------------------------------------

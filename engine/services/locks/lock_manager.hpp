@@ -12,10 +12,12 @@
 #pragma once
 
 #include <atomic>
+#include <condition_variable>
 #include <optional>
 #include <vector>
 
 #include "base/lock_list.hpp"
+#include "base/waits.hpp"
 #include "services/locks/claims.hpp"
 #include "services/locks/lock_queue.hpp"
 #include "services/transaction_states.hpp"
@@ -48,6 +50,20 @@ class LockManager {
     // In a handler, it first takes the handler's turn on the keys (base/handler_turns.hpp).
     Result<Work> acquire(const Tid& tid, const LockView& lock);
     void restore(const Tid& tid, const LockView& lock);
+    // The same without a thread, in two halves. The second is for a lock that the first has not
+    // got. It adds steps to the wait, and `next` receives their result unless the wait ends between
+    // them.
+    struct Attempt {
+        detail::Waits& waits;
+        bool has_lock;
+    };
+    using Next = detail::SteppedWait::Next;
+    Result<Attempt> try_acquire(const Tid& tid, const LockView& lock);
+    void acquire(const Tid& tid, const Lock& lock, const detail::Waits& waits,
+                 const std::shared_ptr<detail::SteppedWait>& wait, const Next& next);
+    // Implements LockTable::acquire_async.
+    Result<PendingWait> acquire_async(const Tid& tid, const Lock& lock,
+                                      detail::SteppedWait::Done done);
     // The same for the addresses from `begin` up to, but without, `end`. They take no turns.
     Result<Work> acquire(const Tid& tid, uint64_t begin, uint64_t end, LockMode mode);
     // Returns false if it needs acquire(). It may have locked a first part of the range then.
@@ -75,6 +91,8 @@ class LockManager {
         std::optional<CellRange> range;
     };
 
+    struct Unattended;
+
     template <class Visit>
     static void split(uint64_t begin, uint64_t end, LockMode mode, const Visit& visit);
     static Request request_for(const LockView& lock);
@@ -82,6 +100,10 @@ class LockManager {
     void acquire(Result<Work>& work, const Request& request);
     bool try_claim(const Work& work, const Request& request);
     void acquire_in_queue(Result<Work>& work, const Request& request);
+    void await_verdict(LockQueue::Waiter& waiter, std::condition_variable& woken,
+                       std::unique_lock<std::mutex>& guard);
+    detail::SteppedWait::Withdraw await_lock(const Tid& tid, const Lock& lock,
+                                             const detail::Waits& waits, const Next& next);
     void restore(const Tid& tid, const Request& request);
     // The caller of these holds the queue's mutex.
     bool is_needed(const LockQueue::Age& age, const Request& request, const Lock& lock);

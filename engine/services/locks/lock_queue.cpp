@@ -3,7 +3,6 @@
 #include <atomic>
 #include <utility>
 
-#include "base/blocking.hpp"
 #include "base/check.hpp"
 #include "base/lock_list.hpp"
 
@@ -66,7 +65,7 @@ void LockQueue::dismiss(Waiter& waiter, Result<void> verdict) {
     graph_.waiters.erase(entry);
     if (--waiting_ == 0) graph_.tables.erase(this);
     waiter.verdict = std::move(verdict);
-    waiter.woken.notify_one();
+    waiter.wake();
 }
 
 // --- The waits-for graph ------------------------------------------------------------------------
@@ -147,24 +146,16 @@ void LockQueue::break_deadlocks(Waiter& waiter) {
 
 // Every cycle through several nodes has a distributed transaction that waits for an older one,
 // perhaps by way of local ones. The test is repeated, because such a path can form later.
-void LockQueue::wait(Waiter& waiter, std::unique_lock<std::mutex>& guard) {
-    announce_blocking();
-    for (break_deadlocks(waiter); !waiter.verdict; break_deadlocks(waiter)) {
-        if (!waiter.is_distributed) {
-            waiter.woken.wait(guard);
-            continue;
-        }
-        if (waiter.woken.wait_for(guard, patience_) != std::cv_status::timeout || waiter.verdict)
-            continue;
-        Search search;
-        Tid older;
-        if (reaches(waiter, search, [&](const Age& age) {
-                older = age.tid;
-                return waiter.age.may_be_younger_than(age);
-            }))
-            abort(waiter, "it spans nodes and waited for a lock of the older transaction " +
-                              text_of(older) + ", which may be a deadlock");
-    }
+void LockQueue::check(Waiter& waiter, bool is_overdue) {
+    Search search;
+    Tid older;
+    if (is_overdue && !waiter.verdict && reaches(waiter, search, [&](const Age& age) {
+            older = age.tid;
+            return waiter.age.may_be_younger_than(age);
+        }))
+        abort(waiter, "it spans nodes and waited for a lock of the older transaction " +
+                          text_of(older) + ", which may be a deadlock");
+    break_deadlocks(waiter);
 }
 
 // --- Granting and refusing ----------------------------------------------------------------------
@@ -178,7 +169,7 @@ void LockQueue::grant(const Age& age, const Lock& lock) {
     const auto [first, last] = graph_.waiters.equal_range(age.tid);
     for (auto other = first; other != last; ++other) {
         other->second->may_be_in_cycle = true;
-        other->second->woken.notify_one();
+        other->second->wake();
     }
 }
 
@@ -214,28 +205,24 @@ void LockQueue::grant_in(const Line& line) {
 }
 
 void LockQueue::abort(Waiter& victim, const std::string& why) {
-    dismiss(victim, fail(Errc::aborted, "transaction " + text_of(victim.age.tid) +
-                                            " must abort, and can be retried: " + why));
-    grant_waiters({&victim.lock, 1});
+    withdraw(victim, fail(Errc::aborted, "transaction " + text_of(victim.age.tid) +
+                                             " must abort, and can be retried: " + why)
+                         .value());
 }
 
 // --- The interface ------------------------------------------------------------------------------
 
-Result<void> LockQueue::acquire(const Age& age, bool is_distributed, const Lock& lock,
-                                std::unique_lock<std::mutex>& guard,
-                                const std::function<void()>& before_wait) {
-    CNB_CHECK(guard.mutex() == &graph_.mutex && guard.owns_lock());
-    Waiter waiter{*this, age, lock, is_distributed, is_awaited(age.tid), ++arrivals_};
-    if (!is_blocked(waiter)) {
-        grant(age, lock);
-        return {};
-    }
-    enqueue(waiter);
-    guard.unlock();
-    before_wait();
-    guard.lock();
-    wait(waiter, guard);
-    return std::move(waiter.verdict).value();
+bool LockQueue::try_acquire(Waiter& waiter) {
+    waiter.skips_queue = is_awaited(waiter.age.tid);
+    waiter.arrival = ++arrivals_;
+    const bool is_free = !is_blocked(waiter);
+    is_free ? grant(waiter.age, waiter.lock) : enqueue(waiter);
+    return is_free;
+}
+
+void LockQueue::withdraw(Waiter& waiter, const Error& error) {
+    dismiss(waiter, fail(error));
+    grant_waiters({&waiter.lock, 1});
 }
 
 void LockQueue::release(const Tid& tid) {

@@ -9,7 +9,6 @@
 #include <unistd.h>
 
 #include <chrono>
-#include <condition_variable>
 #include <functional>
 #include <list>
 #include <map>
@@ -38,16 +37,41 @@ class LockQueue {
         }
     };
 
+    struct Line;
+    // A request. It belongs to the waiting thread, or to a wait without one.
+    struct Waiter {
+        LockQueue& table;
+        Age age;
+        const Lock& lock;
+        bool is_distributed;
+        std::function<void()> wake;                // It is called under the mutex.
+        std::optional<Result<void>> verdict = {};  // Set when it leaves the queue.
+
+        bool skips_queue = false;
+        uint64_t arrival = 0;
+        Line* line = nullptr;  // Null until it is in the queue.
+        std::list<Waiter*>::iterator place = {};
+        bool may_be_in_cycle = false;  // Otherwise the graph need not be searched.
+    };
+    struct Line {
+        std::list<Waiter*> waiters;  // The oldest is first. A line is never empty.
+        size_t exclusive = 0;        // So many of them want an exclusive lock,
+        size_t skipping = 0;         // and so many skip the queue.
+    };
+
     explicit LockQueue(std::chrono::milliseconds patience)
         : patience_(patience), graph_(Graph::of_this_process()) {}
 
     std::unique_lock<std::mutex> lock() const { return std::unique_lock(graph_.mutex); }
 
-    // Grants the lock, or waits for it. It calls `before_wait` first, without the mutex.
-    // Errors: aborted.
-    Result<void> acquire(const Age& age, bool is_distributed, const Lock& lock,
-                         std::unique_lock<std::mutex>& guard,
-                         const std::function<void()>& before_wait);
+    // Grants the lock and returns true, or puts the request in the queue.
+    bool try_acquire(Waiter& waiter);
+    // Call it for a request in the queue: at first, whenever it is woken without a verdict, and
+    // with `is_overdue` whenever a distributed one has waited for patience().
+    void check(Waiter& waiter, bool is_overdue);
+    // Ends the request with this error.
+    void withdraw(Waiter& waiter, const Error& error);
+    std::chrono::milliseconds patience() const { return patience_; }
     // Grants the lock, whatever conflicts with it.
     void grant(const Age& age, const Lock& lock);
     // Releases the transaction's locks, and ends its waits.
@@ -61,12 +85,6 @@ class LockQueue {
         Began began;
         std::vector<Lock> locks;
     };
-    struct Waiter;
-    struct Line {
-        std::list<Waiter*> waiters;  // The oldest is first. A line is never empty.
-        size_t exclusive = 0;        // So many of them want an exclusive lock,
-        size_t skipping = 0;         // and so many skip the queue.
-    };
     struct ByKeys {
         using is_transparent = void;  // NOLINT(readability-identifier-naming)
         bool operator()(const KeyRange& one, const KeyRange& other) const {
@@ -77,20 +95,6 @@ class LockQueue {
         }
     };
     using Lines = std::map<KeyRange, Line, ByKeys>;
-    // It is on the stack of the waiting thread.
-    struct Waiter {
-        LockQueue& table;
-        Age age;
-        const Lock& lock;
-        bool is_distributed;
-        bool skips_queue;
-        uint64_t arrival;
-        Line* line = nullptr;  // Null until it is in the queue.
-        std::list<Waiter*>::iterator place = {};
-        bool may_be_in_cycle = false;              // Otherwise the graph need not be searched.
-        std::optional<Result<void>> verdict = {};  // Set when it leaves the queue.
-        std::condition_variable woken = {};
-    };
     struct Graph {
         static Graph& of_this_process();
 
@@ -120,7 +124,6 @@ class LockQueue {
     void dismiss(Waiter& waiter, Result<void> verdict);
     void abort(Waiter& victim, const std::string& why);
     void break_deadlocks(Waiter& waiter);
-    void wait(Waiter& waiter, std::unique_lock<std::mutex>& guard);
 
     const std::chrono::milliseconds patience_;
     Graph& graph_;

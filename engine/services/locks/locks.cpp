@@ -22,6 +22,10 @@ LockTable::~LockTable() = default;
 Result<Work> LockTable::acquire(const Tid& tid, const Lock& lock) {
     return manager_->acquire(tid, LockView::of(lock.keys, lock.mode));
 }
+Result<PendingWait> LockTable::acquire_async(const Tid& tid, const Lock& lock,
+                                             std::function<void(Result<void>)> done) {
+    return manager_->acquire_async(tid, lock, std::move(done));
+}
 void LockTable::restore(const Tid& tid, const Lock& lock) {
     manager_->restore(tid, LockView::of(lock.keys, lock.mode));
 }

@@ -5,9 +5,11 @@
 #include <mutex>
 #include <utility>
 
+#include "base/memory_shortage.hpp"
 #include "base/spinning_mutex.hpp"
 #include "services/log_space.hpp"
 #include "services/state/pending_writes.hpp"
+#include "services/state/space_queue.hpp"
 #include "services/state/state_format.hpp"
 
 namespace cinnabar {
@@ -53,6 +55,7 @@ struct services::StateParts {
 
     services::LockManager locks;
     services::TransactionStates<PendingWrites> pending;
+    services::SpaceQueue short_of_space;
     std::atomic<bool> has_missed_a_commit = false;
     std::mutex checkpointing;
     alignas(kFalseSharingBytes) SpinningMutex subclass;
@@ -76,6 +79,13 @@ Result<void> LoggedState::lock(const Tid& tid, const KeyRange& keys, LockMode mo
     if (auto allowed = InSubclass::refuse(); !allowed) return allowed;
     return parts_->locks.acquire(tid, LockView::of(keys, mode)).and_then([this](const Work&) {
         return check_state();
+    });
+}
+
+Result<PendingWait> LoggedState::lock_async(const Tid& tid, const KeyRange& keys, LockMode mode,
+                                            std::function<void(Result<void>)> done) {
+    return InSubclass::refuse().and_then([this] { return check_state(); }).and_then([&] {
+        return parts_->locks.acquire_async(tid, {keys, mode}, std::move(done));
     });
 }
 
@@ -112,15 +122,66 @@ Result<void> LoggedState::look_up(const Tid& tid, const KeyRange& keys, const Lo
 
 Result<void> LoggedState::write(const Tid& tid, const KeyRange& keys, Fields record) {
     if (auto allowed = InSubclass::refuse(); !allowed) return allowed;
+    return write_with_space(tid, keys, record, {});
+}
+
+Result<void> LoggedState::write_with_space(const Tid& tid, const KeyRange& keys, Fields& record,
+                                           std::chrono::milliseconds waited) {
     uint64_t bytes = keys.begin.size();
     for (const std::string& field : record) bytes += field.size();
     bool is_repeated = false;
-    Result<void> done = services::append_with_space(
-        [&] { return std::exchange(is_repeated, true) ? await_space() : await_space(bytes); },
-        [&] { return try_write(tid, keys, record); });
-    if (!done)
+    return doom_unless(
+        tid,
+        services::append_with_space(
+            [&] { return std::exchange(is_repeated, true) ? await_space() : await_space(bytes); },
+            [&] { return try_write(tid, keys, record); }, waited));
+}
+
+Result<void> LoggedState::doom_unless(const Tid& tid, Result<void> done) {
+    if (!done && done.error().code != Errc::cancelled)
         if (auto work = enter(tid)) work->doom();
     return done;
+}
+
+// The transaction has the lock. Returns nothing if the write must wait for space.
+std::optional<Result<void>> LoggedState::write_at_once(const Tid& tid, const KeyRange& keys,
+                                                       Fields& record) {
+    if (would_await_space()) return {};
+    Result<void> done = try_write(tid, keys, record);
+    if (!done && done.error().code == Errc::full) return {};
+    return doom_unless(tid, std::move(done));
+}
+
+Result<PendingWait> LoggedState::write_async(const Tid& tid, const KeyRange& keys, Fields record,
+                                             std::function<void(Result<void>)> done) {
+    if (auto valid = InSubclass::refuse().and_then([&] { return detail::check_completion(done); });
+        !valid)
+        return fail(std::move(valid.error()));
+    const auto attempt = parts_->locks.try_acquire(tid, LockView::of(keys, LockMode::exclusive));
+    if (!attempt) return fail(doom_unless(tid, fail(attempt.error())).error());
+    detail::Waits& waits = attempt->waits;
+    if (auto written = attempt->has_lock ? write_at_once(tid, keys, record) : std::nullopt) {
+        waits.complete(done, std::move(*written));
+        return PendingWait();
+    }
+    if (auto entered = waits.enter(); !entered) return fail(std::move(entered.error()));
+    const OnMemoryShortage awaits_memory(OnMemoryShortage::wait);
+    const auto wait = std::make_shared<detail::SteppedWait>();
+    const auto kept = std::make_shared<Fields>(std::move(record));
+    const auto await_room = [this, tid, keys, kept, &waits, wait] {
+        const auto write = [this, tid, keys, kept](std::chrono::milliseconds waited) {
+            return write_with_space(tid, keys, *kept, waited);
+        };
+        wait->begin_step([&] { return parts_->short_of_space.add(waits, write, wait); });
+    };
+    const auto with_lock = [this, tid, keys, kept, wait, await_room](Result<void> locked) {
+        const auto written = locked ? write_at_once(tid, keys, *kept) : std::move(locked);
+        written ? wait->end(*written) : await_room();
+    };
+    attempt->has_lock
+        ? await_room()
+        : parts_->locks.acquire(tid, {keys, LockMode::exclusive}, waits, wait, with_lock);
+    return wait->subscribe(waits, std::move(done));
 }
 
 // A record is not deferred while the log is nearly full, because only write() can wait for room.

@@ -13,7 +13,6 @@ namespace {
 
 // Of whatever travels: as a rule, and now and then.
 constexpr uint64_t kDelay = 500, kLongDelay = 5000;
-constexpr microseconds kPatience{200'000};  // of a caller
 
 }  // namespace
 
@@ -129,10 +128,10 @@ void Cluster::take_away(std::span<const NodeId> nodes) {
     bury_the_dead();
 }
 
-void Cluster::bring_back() {
-    away_.clear();
+void Cluster::bring_back(std::span<const NodeId> except) {
+    away_ = {except.begin(), except.end()};
     for (const auto& member : members_)
-        if (!member->is_up()) start(*member);
+        if (!member->is_up() && !away_.contains(member->id())) start(*member);
 }
 
 void Cluster::check_who_waits() {
@@ -297,11 +296,7 @@ void Cluster::begin(const Planned& planned) {
     if (!owner.is_up()) return;
     const Tid tid = owner.begin(planned.deadline);
     say(owner, tid, "begins");
-    work(owner, tid, planned.job);
-    go_on(owner,
-          std::make_shared<Task>(Task{tid, &planned.job, 0, 0, [this, &owner, &planned, tid] {
-                                          end(owner, planned, tid);
-                                      }}));
+    do_job(owner, tid, planned.job, [this, &owner, &planned, tid] { end(owner, planned, tid); });
 }
 
 void Cluster::end(Member& owner, const Planned& planned, const Tid& tid) {
@@ -319,9 +314,10 @@ void Cluster::take_over(Member& owner, const Tid& tid) {
     owner.end(tid, true);
 }
 
-void Cluster::work(Member& member, const Tid& tid, const Job& job) {
+void Cluster::do_job(Member& member, const Tid& tid, const Job& job, std::function<void()> done) {
     for (const List list : job.reads) member.read(tid, list);
     for (uint32_t i = 0; i < job.items; ++i) member.work(tid);
+    go_on(member, std::make_shared<Task>(Task{tid, &job, 0, 0, std::move(done)}));
 }
 
 void Cluster::go_on(Member& member, const std::shared_ptr<Task>& task) {
@@ -334,35 +330,13 @@ void Cluster::go_on(Member& member, const std::shared_ptr<Task>& task) {
 
 // One that fails is left out: the transaction will find out.
 void Cluster::call(Member& member, const std::shared_ptr<Task>& task, const Job& job) {
-    const NodeLife callee = network_->callee(member, job.node);
-    const auto made =
-        callee ? member.manager().remote().make_call(task->tid, callee, callee.node.has_log())
-               : Result<node::Call>(cinnabar::fail(Errc::not_found, ""));
-    if (!made) return go_on(member, task);
-    ++task->open;
-    member.expect(made->tag, [this, &member, task](const auto&) {
+    const auto on_return = [this, &member, task] {
         --task->open;
         go_on(member, task);
-    });
-    network_->call(member, *made, job);
-    world_.after(kPatience, member.in_this_life(
-                                [&member, tag = made->tag] { member.call_returned(tag, {}); }));
-    if (task->job->at_once) go_on(member, task);
-}
-
-bool Cluster::answer(Member& callee, const node::Call& call, const Job& job) {
-    say(callee, call.tag.tid, commit::describe(call.tag));
-    if (const auto admitted = callee.manager().remote().admit(call); !admitted) {
-        take("refuses a call");
-        say(callee, call.tag.tid, "rejects the call: " + admitted.error().message);
-        return false;
-    }
-    work(callee, call.tag.tid, job);
-    const auto leave = [this, &callee, tag = call.tag] {
-        callee.manager().remote().leave(tag, network_->early_vote(callee, tag));
     };
-    go_on(callee, std::make_shared<Task>(Task{call.tag.tid, &job, 0, 0, leave}));
-    return true;
+    if (!network_->call(member, task->tid, job, on_return)) return go_on(member, task);
+    ++task->open;
+    if (task->job->at_once) go_on(member, task);
 }
 
 // --- what members tell --------------------------------------------------------------------------

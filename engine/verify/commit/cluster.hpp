@@ -42,7 +42,7 @@ class Cluster {
     void end_faults();
     // These are gone, until they are brought back.
     void take_away(std::span<const NodeId> nodes);
-    void bring_back();
+    void bring_back(std::span<const NodeId> except = {});
     // Whatever is left waits for somebody who is away.
     void check_who_waits();
     // All nodes have been up and connected for a second: none may still wait for an outcome.
@@ -69,8 +69,8 @@ class Cluster {
     NodeId place_of(NodeId name) const;
     const Faults& faults() const { return faults_; }
     microseconds draw_delay();
-    // Runs the handler of a call. Returns false if the node refuses the call.
-    bool answer(Member& callee, const node::Call& call, const Job& job);
+    // Does the work of an owner or a handler, and makes its calls. `done` is called after the last.
+    void do_job(Member& member, const Tid& tid, const Job& job, std::function<void()> done);
     void may_crash(Member& member, const char* where);
     void may_operate(Member& member);
     void fail(const Member& member, const Tid& tid, const std::string& what);
@@ -109,7 +109,6 @@ class Cluster {
     void start(Member& member);
     void bury_the_dead();
     void end(Member& owner, const Planned& planned, const Tid& tid);
-    static void work(Member& member, const Tid& tid, const Job& job);
     void go_on(Member& member, const std::shared_ptr<Task>& task);
     void call(Member& member, const std::shared_ptr<Task>& task, const Job& job);
 

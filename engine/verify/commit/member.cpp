@@ -70,6 +70,7 @@ bool Member::restore_pool() {
 
 void Member::bury() {
     is_dying_ = true;
+    if (manager_) cluster_.network_->on_dying(*this);
     run_due();
     // The owners go with the process.
     while (!owned_.empty()) end(owned_.begin()->first, false);

@@ -115,13 +115,32 @@ void MessageNetwork::send(Member& from, NodeId name, const commit::Message& mess
     if (world_.chance(faults_.repeat)) carry(from.id(), to, deliver);
 }
 
-void MessageNetwork::call(Member& from, const node::Call& call, const Job& job) {
-    carry(from.id(), job.node, [this, call, &job](Member& callee) {
-        const NodeId caller = cluster_.place_of(call.tag.caller.node);
-        if (cluster_.answer(callee, call, job)) return;
-        carry(callee.id(), caller,
-              [tag = call.tag](Member& there) { there.call_returned(tag, {}); });
-    });
+bool MessageNetwork::call(Member& from, const Tid& tid, const Job& job,
+                          std::function<void()> then) {
+    const NodeLife callee = from.peer(job.node);
+    if (!session(from.id(), job.node).is_up || !callee) return false;
+    const auto made = from.manager().remote().make_call(tid, callee, callee.node.has_log());
+    if (!made) return false;
+    from.expect(made->tag, [then = std::move(then)](const auto&) { then(); });
+    carry(from.id(), job.node,
+          [this, call = *made, &job](Member& there) { answer(there, call, job); });
+    world_.after(kCallTimeout,
+                 from.in_this_life([&from, tag = made->tag] { from.call_returned(tag, {}); }));
+    return true;
+}
+
+void MessageNetwork::answer(Member& callee, const node::Call& call, const Job& job) {
+    const commit::CallTag& tag = call.tag;
+    cluster_.say(callee, tag.tid, commit::describe(tag));
+    const auto admitted = callee.manager().remote().admit(call);
+    if (admitted)
+        return cluster_.do_job(callee, tag.tid, job, [&callee, tag] {
+            callee.manager().remote().leave(tag, EarlyVote::leaf);
+        });
+    cluster_.take("refuses a call");
+    cluster_.say(callee, tag.tid, "rejects the call: " + admitted.error().message);
+    carry(callee.id(), cluster_.place_of(tag.caller.node),
+          [tag](Member& there) { there.call_returned(tag, {}); });
 }
 
 }  // namespace cinnabar::cluster

@@ -19,10 +19,7 @@ class MessageNetwork final : public Network {
     void on_death(Member& member) override { isolate(member.id()); }
     void end_faults() override;
     NodeLife peer(Member& from, NodeId place) override { return from.peer(place); }
-    NodeLife callee(Member& from, NodeId place) override {
-        return session(from.id(), place).is_up ? from.peer(place) : NodeLife{};
-    }
-    void call(Member& from, const node::Call& call, const Job& job) override;
+    bool call(Member& from, const Tid& tid, const Job& job, std::function<void()> then) override;
     void send(Member& from, NodeId name, const commit::Message& message, uint64_t key) override;
     void reply(Member& from, const commit::CallTag& call, const commit::ReplyTag& tag) override;
 
@@ -38,6 +35,7 @@ class MessageNetwork final : public Network {
 
     Session& session(NodeId a, NodeId b) { return sessions_[std::minmax(a, b)]; }
     void carry(NodeId from, NodeId to, const std::function<void(Member&)>& deliver);
+    void answer(Member& callee, const node::Call& call, const Job& job);
     bool is_lost(NodeId from, NodeId to);
     void isolate(NodeId id);
     void connect(NodeId a, NodeId b);

@@ -1,6 +1,7 @@
 // The network between the simulated nodes. Nodes are named by their places (Member::id).
 #pragma once
 
+#include <functional>
 #include <string>
 
 #include "node/manager.hpp"
@@ -10,6 +11,8 @@ namespace cinnabar::cluster {
 
 class Member;
 
+inline constexpr std::chrono::milliseconds kCallTimeout{200};
+
 class Network {
   public:
     Network() = default;
@@ -18,6 +21,8 @@ class Network {
 
     // The member has been opened, or has failed while it opened.
     virtual void on_start(Member& member) = 0;
+    // It has died, and its manager is about to be destroyed.
+    virtual void on_dying(Member& /*member*/) {}
     // Its manager is gone.
     virtual void on_death(Member& member) = 0;
     virtual void on_notice(Member& /*member*/, const std::string& /*text*/) {}
@@ -25,15 +30,11 @@ class Network {
     // All nodes have been up and idle for long. It reports what is wrong to the cluster.
     virtual void check() {}
 
-    // The node at a place as `from` knows it, and the same if it can call that node now. The
-    // result is empty if there is none.
+    // Returns the node at a place as `from` knows it. The result is empty if there is none.
     virtual NodeLife peer(Member& from, NodeId place) = 0;
-    virtual NodeLife callee(Member& from, NodeId place) = 0;
-    // It leads to Cluster::answer, and the reply to Member::call_returned.
-    virtual void call(Member& from, const node::Call& call, const Job& job) = 0;
-    virtual EarlyVote early_vote(Member& /*callee*/, const commit::CallTag& /*call*/) {
-        return EarlyVote::leaf;
-    }
+    // It leads to Cluster::do_job at the callee. Returns false if no call is made. Otherwise it
+    // calls `then` once, in a later event, unless the caller dies.
+    virtual bool call(Member& from, const Tid& tid, const Job& job, std::function<void()> then) = 0;
 
     // As node::Transport.
     virtual void send(Member& from, NodeId name, const commit::Message& message, uint64_t key) = 0;

@@ -1,4 +1,5 @@
 // Work that arrives together shares its force.
+#include "ipc/link/dispatcher.hpp"
 #include "ipc/session/action_runner.hpp"
 #include "linked.hpp"
 

@@ -6,14 +6,16 @@ namespace cinnabar::cluster {
 
 // A node that knows no address depends on the coordinator's record of it, which a restore or an
 // operator removes. A node behind a firewall also depends on the nodes that relay for it.
-void use_sessions(Scenario& scenario, Topology topology) {
+void use_sessions(Scenario& scenario, Topology topology, SimulatedNode::Options options) {
     if (topology != Topology::full) {
         scenario.restore.reset();
         scenario.faults.operate = 0;
     }
     if (topology >= Topology::firewalled) scenario.away.clear();
-    scenario.make_network = [topology, scenario](Cluster& cluster) {
-        return std::make_unique<SessionNetwork>(cluster, scenario, topology);
+    scenario.make_network = [topology, scenario, options](Cluster& cluster) {
+        auto network = std::make_unique<SessionNetwork>(cluster, scenario, topology);
+        network->options = options;
+        return network;
     };
 }
 
@@ -47,6 +49,7 @@ void SessionNetwork::dial(Member& from, const std::shared_ptr<SimulatedLink>& li
     const Reach reach = way == reach_.end() ? Reach::open : way->second;
     if (reach == Reach::silent) return;
     if (world.chance(cluster_.faults().loss)) return cluster_.take("an attempt gets no answer");
+    if (redirections_.contains(place)) place = redirections_[place];
     const bool is_refused = reach == Reach::refused || world.chance(10 * cluster_.faults().cut);
     world.after(cluster_.draw_delay(), [this, link, is_refused, &callee = cluster_.member(place)] {
         if (link->has_ended()) return;
@@ -68,6 +71,10 @@ void SessionNetwork::on_start(Member& member) {
     last_start_ = cluster_.world().now();
     if (member.is_up())
         nodes_[member.id()] = std::make_unique<SimulatedNode>(*this, cluster_, member);
+}
+
+void SessionNetwork::on_dying(Member& member) {
+    if (nodes_.contains(member.id())) node_of(member).end_waits();
 }
 
 void SessionNetwork::on_death(Member& member) {
@@ -97,7 +104,7 @@ void SessionNetwork::check_pair(Member& from, Member& to) {
     if (here && (!there || here->session != there->session))
         violate("has a session that is unknown to");
     const Reach forth = reach_.at({from.id(), to.id()}), back = reach_.at({to.id(), from.id()});
-    if (forth == Reach::configured && callee(from, to.id()) != to.life()) violate("cannot call");
+    if (forth == Reach::configured && peer(from, to.id()) != to.life()) violate("cannot call");
     const bool can_connect = forth <= Reach::open && back <= Reach::open;
     if (can_connect && from.has_log() && to.has_log() &&
         node_of(from).has_relayed_session(to.life().node))
@@ -106,17 +113,14 @@ void SessionNetwork::check_pair(Member& from, Member& to) {
 
 // --- Calls and messages -------------------------------------------------------------------------
 
-NodeLife SessionNetwork::callee(Member& from, NodeId place) {
+NodeLife SessionNetwork::peer(Member& from, NodeId place) {
     const auto channel = node_of(from).peers().channel_at(text_of(place));
     return channel ? (*channel)->peer().life : NodeLife{};
 }
 
-void SessionNetwork::call(Member& from, const node::Call& call, const Job& job) {
-    node_of(from).call(call, job);
-}
-
-EarlyVote SessionNetwork::early_vote(Member& callee, const commit::CallTag& call) {
-    return node_of(callee).tags().early_vote(call, {});
+bool SessionNetwork::call(Member& from, const Tid& tid, const Job& job,
+                          std::function<void()> then) {
+    return node_of(from).call(tid, job, std::move(then));
 }
 
 // What a manager sends while it opens is lost, as in a real node.

@@ -19,11 +19,20 @@ enum class Topology : uint8_t {
 };
 
 // Puts the scenario on such a network, without the faults that would block a node there for good.
-void use_sessions(Scenario& scenario, Topology topology);
+void use_sessions(Scenario& scenario, Topology topology, SimulatedNode::Options options = {});
 
 class SessionNetwork final : public Network {
   public:
+    enum class Reach : uint8_t { configured, open, refused, silent };
+
     SessionNetwork(Cluster& cluster, const Scenario& scenario, Topology topology);
+
+    // For cases that follow a script. A node reads its configured addresses when it starts.
+    void set_reach(NodeId from, NodeId to, Reach reach) { reach_[{from, to}] = reach; }
+    // New connections to the address of `place` arrive at another node.
+    void redirect(NodeId place, NodeId to) { redirections_[place] = to; }
+    SimulatedNode& node_of(const Member& member) { return *nodes_.at(member.id()); }
+    SimulatedNode::Options options;
 
     // For the nodes. The address of a node is its place.
     std::vector<std::string> addresses_of(NodeId place) const;
@@ -37,14 +46,13 @@ class SessionNetwork final : public Network {
     const Job& job_named(const std::string& name) const { return *jobs_.at(std::stoull(name)); }
 
     void on_start(Member& member) override;
+    void on_dying(Member& member) override;
     void on_death(Member& member) override;
     void on_notice(Member& member, const std::string& text) override;
     void end_faults() override {}
     void check() override;
-    NodeLife peer(Member& from, NodeId place) override { return callee(from, place); }
-    NodeLife callee(Member& from, NodeId place) override;
-    void call(Member& from, const node::Call& call, const Job& job) override;
-    EarlyVote early_vote(Member& callee, const commit::CallTag& call) override;
+    NodeLife peer(Member& from, NodeId place) override;
+    bool call(Member& from, const Tid& tid, const Job& job, std::function<void()> then) override;
     void send(Member& from, NodeId name, const commit::Message& message, uint64_t key) override;
     void reply(Member& from, const commit::CallTag& call, const commit::ReplyTag& tag) override;
     uint64_t draw_key() override { return cluster_.world().random()() | 1; }
@@ -52,14 +60,12 @@ class SessionNetwork final : public Network {
     void give_up(Member& member, NodeId node) override;
 
   private:
-    enum class Reach : uint8_t { configured, open, refused, silent };
-
-    SimulatedNode& node_of(const Member& member) { return *nodes_.at(member.id()); }
     void check_pair(Member& from, Member& to);
 
     Cluster& cluster_;
     std::map<std::pair<NodeId, NodeId>, Reach> reach_;  // From the first place to the second.
     std::map<NodeId, std::unique_ptr<SimulatedNode>> nodes_;
+    std::map<NodeId, NodeId> redirections_;
     std::vector<const Job*> jobs_;
     Time last_start_;  // Of any node.
 };

@@ -8,60 +8,38 @@
 
 namespace cinnabar::cluster {
 
-using ipc::CallPart;
-using Arrival = ipc::Calls::Arrival;
-
-struct SimulatedNode::Channel final : ipc::Channel, std::enable_shared_from_this<Channel> {
-    struct Outgoing {
-        commit::CallTag tag;
-        std::string payload;
-    };
-
-    Channel(const std::shared_ptr<ipc::Session>& session, const ipc::Peer& peer, Member& owner)
-        : ipc::Channel(session, peer), member(owner), calls(owner.life().node, 1 << 20) {}
-
-    // It sends all parts at once, so nothing can overtake them.
-    bool defers(const Tid& /*tid*/, std::function<void()> /*send_later*/) override { return false; }
-    bool has_unsent_requests() const override { return false; }
-    void on_session_end(const std::string& /*why*/) override {
-        has_ended = true;
-        for (const auto& [id, call] : std::exchange(in_flight, {}))
-            if (member.is_up()) member.call_returned(call.tag, {});
-    }
-
-    void send(CallPart part, const std::string& payload) {
-        const auto send_part = [this](const CallPart& one) {
-            ipc::ProtoWriter head;
-            encode_head(one, head);
-            session().send_bytes(head.view(), one.data, ipc::Urgency::immediate);
-        };
-        const bool is_response = part.kind == CallPart::Kind::response;
-        if (payload.size() <= ipc::kPartBytesMax) {
-            part.data = payload;
-            part.size = payload.size();
-            if (is_response) calls.end_request(payload.size());
-            return send_part(part);
-        }
-        if (is_response) CNB_CHECK(calls.accept_reply(payload.size(), {}).has_value());
-        calls.queue(part, payload, payload.size());
-        while (const auto next = calls.next_part()) send_part(*next);
-    }
-
-    Member& member;
-    ipc::Calls calls;
-    std::map<uint64_t, Outgoing> in_flight;
-    bool has_ended = false;
-};
-
 SimulatedNode::SimulatedNode(SessionNetwork& network, Cluster& cluster, Member& member)
     : network_(network),
       cluster_(cluster),
       member_(member),
       peers_(std::make_shared<ipc::Peers>(static_cast<ipc::Peers::Host&>(*this))) {
-    tags_.open(member.manager(), [](std::string_view) { return EarlyVote::leaf; });
-    peers_->open(member.manager(), *this,
-                 {{.life = {}, .salt = draw_key()}, network.addresses_of(member.id())});
-    peers_->serves();
+    const Options& options = network.options;
+    tags_.open(member.manager(), [&](std::string_view) { return options.early_vote; });
+    server_.open(*this, runner_);
+    (void)server_.add_handler("job", RpcAsyncHandler(std::bind_front(&SimulatedNode::serve, this)));
+    peers_->open(
+        member.manager(), *this,
+        {{.life = {}, .salt = draw_key()}, network.addresses_of(member.id()), options.peers_only});
+    if (member.has_log() || options.clients_serve) peers_->serves();
+}
+
+void SimulatedNode::post(std::function<void()> task) {
+    tasks_.push_back(std::move(task));
+    if (tasks_.size() == 1 && !member_.is_dying()) run_soon([this] { run_tasks(); });
+}
+
+void SimulatedNode::run_tasks() {
+    while (!tasks_.empty()) {
+        const std::function<void()> task = std::move(tasks_.front());
+        task();
+        tasks_.pop_front();
+    }
+}
+
+void SimulatedNode::end_waits() {
+    member_.manager().waits().interrupt_all();
+    run_tasks();
+    CNB_CHECK(open_calls_ == 0, {"calls", open_calls_});
 }
 
 void SimulatedNode::run_at(Time when, std::function<void()> task) {
@@ -107,10 +85,11 @@ std::shared_ptr<ipc::Channel> SimulatedNode::on_session(
     cluster_.say(member_, {},
                  std::string("takes a ") + (session->is_relayed() ? "relayed" : "direct") +
                      " session with " + text_of(peer.life));
-    const std::shared_ptr<Channel> earlier =
-        std::exchange(latest_[node], std::make_shared<Channel>(session, peer, member_));
+    const auto channel = std::make_shared<ipc::CallChannel>(
+        session, peer, tags_, static_cast<ipc::Tasks&>(*this), 1 << 20);
+    const auto earlier = std::exchange(latest_[node], channel);
     if (session->is_relayed()) cluster_.take("relays a session");
-    if (earlier && !earlier->has_ended) {
+    if (earlier && !earlier->has_ended()) {
         const bool was_relayed = earlier->session().is_relayed();
         cluster_.take(was_relayed ? "replaces a relayed session" : "replaces a direct session");
         if (!was_relayed && session->is_relayed()) violate("gives up a connection for a tunnel");
@@ -120,7 +99,7 @@ std::shared_ptr<ipc::Channel> SimulatedNode::on_session(
         network_.is_flawless())
         violate("needs a second session with node " + text_of(node) + ", though nothing failed");
     if (network_.is_long_quiet()) violate("keeps opening sessions");
-    return latest_[node];
+    return channel;
 }
 
 void SimulatedNode::on_notice(const std::string& text) {
@@ -139,109 +118,86 @@ bool SimulatedNode::has_relayed_session(NodeId node) const {
 void SimulatedNode::check() {
     size_t sessions = 0;
     for (const auto& [node, channel] : latest_) {
-        if (channel->has_ended) continue;
+        if (channel->has_ended()) continue;
         ++sessions;
-        if (!channel->calls.is_idle()) violate("keeps a call with node " + text_of(node));
+        if (!channel->is_idle()) violate("keeps a call with node " + text_of(node));
     }
     if (sessions != met_.size()) violate("has not told its manager of all its sessions");
+    if (open_calls_ != 0 || server_.has_handlers()) violate("has a call that has not ended");
 }
 
 // --- Calls and messages -------------------------------------------------------------------------
 
-Result<void> SimulatedNode::on_traffic(const ipc::Peers::Traffic& traffic, ipc::Heard& /*heard*/) {
-    auto& channel = dynamic_cast<Channel&>(traffic.channel);
+Result<void> SimulatedNode::on_traffic(const ipc::Peers::Traffic& traffic, ipc::Heard& heard) {
+    auto& channel = dynamic_cast<ipc::CallChannel&>(traffic.channel);
     const NodeLife& from = channel.peer().life;
     for (const std::string_view packet : traffic.packets) {
-        if (!member_.is_up()) break;
         bool is_right = true;
-        ipc::ProtoReader in(packet, is_right);
-        const uint64_t field = in.next();
-        if (field == v1::Packet::kReadyFieldNumber) continue;
+        if (ipc::ProtoReader(packet, is_right).next() == v1::Packet::kReadyFieldNumber) continue;
         if (traffic.is_known ? !met_.contains(text_of(from))
                              : latest_.at(from.node).get() == &channel)
             violate("hears from " + text_of(from) + ", which its manager has not met");
-        const auto kind = static_cast<CallPart::Kind>(field);
-        if (kind == CallPart::Kind::request)
-            on_request(channel, decode_part(kind, in.nested()), traffic.is_known);
-        else if (kind == CallPart::Kind::response)
-            on_response(channel, decode_part(kind, in.nested()), traffic.is_known);
-        else if (traffic.is_known)
-            on_messages(channel, packet);
+        tell_messages(from, packet);
     }
-    return {};
+    return inbox_.read({channel, traffic.packets, traffic.is_known}, heard);
 }
 
-void SimulatedNode::on_messages(const Channel& channel, std::string_view packet) {
-    const NodeLife& from = channel.peer().life;
+void SimulatedNode::tell_messages(const NodeLife& from, std::string_view packet) {
     bool is_right = true;
-    peers_->hear_of(ipc::decode_addresses({packet, is_right}), from.node);
+    uint64_t proof = 0;
     ipc::ProtoReader in(packet, is_right);
-    while (const uint64_t field = in.next()) {
-        if (field != v1::Packet::kMessagesFieldNumber || !member_.is_up()) continue;
-        uint64_t proof = 0;
-        const auto message = ipc::decode_message(in.bytes(), proof);
-        if (!message) return violate("cannot read a message of " + text_of(from));
-        cluster_.say(member_, subject_of(*message),
-                     "received from " + text_of(from) + ": " + commit::describe(*message));
-        member_.manager().remote().receive(from, *message, node::Services::in_this_thread, proof);
-    }
+    while (const uint64_t field = in.next())
+        if (field == v1::Packet::kMessagesFieldNumber)
+            if (const auto message = ipc::decode_message(in.bytes(), proof))
+                cluster_.say(member_, subject_of(*message),
+                             "received from " + text_of(from) + ": " + commit::describe(*message));
 }
 
 // The payload names the job. The callee sends it back.
-void SimulatedNode::call(const node::Call& call, const Job& job) {
-    Channel& channel = *latest_.at(call.tag.callee.node);
+bool SimulatedNode::call(const Tid& tid, const Job& job, std::function<void()> then) {
+    World& world = cluster_.world();
+    const auto channel = peers_->channel_at(text_of(job.node));
+    if (!channel || !member_.manager().waits().enter()) return false;
     std::string payload = network_.name_of(job);
-    if (cluster_.world().chance(0.02)) {
+    if (world.chance(0.02)) {
         cluster_.take("sends a payload in parts");
         payload.resize(2 * ipc::kPartBytesMax + 1, ' ');
     }
-    ipc::ProtoWriter tag;
-    encode(ipc::TaggedCall{call, channel.peer().session}, tag);
-    const uint64_t id = channel.calls.begin_call(payload.size());
-    channel.in_flight[id] = {call.tag, payload};
-    channel.send({.id = id, .tag = tag.view()}, payload);
+    const Attachment attached(tid);
+    const auto started =
+        dynamic_cast<ipc::CallChannel&>(**channel).start({"job", payload, kCallTimeout, {}, false});
+    if (!started) return member_.manager().waits().leave(), false;
+    ++open_calls_;
+    const PendingWait pending = (*started)->wait_async(
+        [this, tid, payload, then = std::move(then)](const Result<std::string>& reply) {
+            if (open_calls_-- == 0) violate("reports a call twice");
+            if (reply && *reply != payload) violate("receives a wrong response");
+            if (!reply)
+                cluster_.take("a call ends with " + std::string(name_of(reply.error().code)));
+            cluster_.say(member_, tid, reply ? "gets a reply" : reply.error().message);
+            then();
+        });
+    if (world.chance(network_.options.mishaps))
+        world.after(cluster_.draw_delay(), member_.in_this_life([pending] { pending.cancel(); }));
+    return true;
 }
 
-void SimulatedNode::on_request(Channel& channel, const CallPart& part, bool is_known) {
-    const Arrival arrival = channel.calls.on_request(part);
-    if (arrival.kind == Arrival::Kind::incomplete) return;
-    const auto tagged = ipc::decode_call(arrival.head.tag.value_or(""));
-    if (arrival.kind != Arrival::Kind::whole || !tagged ||
-        tagged->session != channel.peer().session)
-        return violate("cannot read a request");
-    const Incoming call{channel.shared_from_this(), part.id, *arrival.data};
-    const ipc::CallName name = ipc::name_of(tagged->call.tag);
-    incoming_[name] = call;
-    if (is_known && cluster_.answer(member_, tagged->call, network_.job_named(call.payload)))
-        return;
-    incoming_.erase(name);
-    respond(call, {});
+void SimulatedNode::serve(const RpcResponder& responder) {
+    cluster_.say(member_, responder.tid(), "is called by " + text_of(responder.caller()));
+    const std::string payload(responder.payload());
+    cluster_.do_job(member_, responder.tid(), network_.job_named(payload),
+                    [this, responder, payload] {
+                        if (responder.is_caller_gone()) cluster_.take("a caller has gone");
+                        if (cluster_.world().chance(network_.options.mishaps)) return;
+                        const bool is_in_time = responder.time_left().count() > 0;
+                        if (!responder.respond(payload) && is_in_time)
+                            violate("cannot answer a call");
+                        if (responder.respond(payload)) violate("answers a call twice");
+                    });
 }
 
 void SimulatedNode::reply(const commit::CallTag& call, const commit::ReplyTag& tag) {
-    const auto incoming = incoming_.extract(ipc::name_of(call));
-    if (!incoming) return violate("replies twice to " + commit::describe(call));
-    ipc::ProtoWriter bytes;
-    const bool fits = tags_.encode_reply(call.tid, tag, bytes);
-    respond(incoming.mapped(), fits ? std::optional(bytes.view()) : std::nullopt);
-}
-
-void SimulatedNode::respond(const Incoming& call, std::optional<std::string_view> tag) {
-    call.channel->send({.kind = CallPart::Kind::response, .id = call.id, .tag = tag}, call.payload);
-}
-
-void SimulatedNode::on_response(Channel& channel, const CallPart& part, bool is_known) {
-    const Arrival arrival = channel.calls.on_response(part);
-    if (arrival.kind == Arrival::Kind::incomplete) return;
-    const auto call = channel.in_flight.extract(part.id);
-    if (!call || arrival.data != call.mapped().payload) return violate("receives a wrong response");
-    const commit::CallTag& tag = call.mapped().tag;
-    auto reply = is_known && arrival.head.tag ? ipc::decode_reply(*arrival.head.tag) : std::nullopt;
-    if (!reply) return member_.call_returned(tag, {});
-    peers_->hear_of(reply->addresses, tag.callee.node);
-    cluster_.say(member_, tag.tid,
-                 "reply to " + commit::describe(tag) + ": " + commit::describe(reply->tag));
-    member_.call_returned(tag, reply->tag);
+    if (!server_.reply(call, tag)) violate("replies twice to " + commit::describe(call));
 }
 
 }  // namespace cinnabar::cluster

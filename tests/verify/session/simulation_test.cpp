@@ -37,9 +37,11 @@ TEST(SessionSimulation, AllNodesKeepTheSameAndFindEachOtherAgain) {
     ASSERT_FALSE(report.failure) << report.failure.where << ": " << report.failure.what;
     if (runs < usual_runs) return;
     EXPECT_GT(report.committed, 10 * runs);
-    for (const char* path : {"relays a session", "replaces a relayed session",
-                             "replaces a direct session", "an attempt gets no answer",
-                             "sends a payload in parts", "is handed over", "a pool is restored"})
+    for (const char* path :
+         {"relays a session", "replaces a relayed session", "replaces a direct session",
+          "an attempt gets no answer", "sends a payload in parts", "is handed over",
+          "a pool is restored", "a call ends with cancelled", "a call ends with timed_out",
+          "a call ends with failed", "a caller has gone"})
         EXPECT_GT(report.counts.paths[path], 0U) << path;
 }
 
@@ -58,7 +60,7 @@ Scenario chain_of_four() {
     Scenario scenario{.nodes = 4,
                       .transactions = {{Time{} + microseconds(50'000), calls}},
                       .safe_from = Time{} + microseconds(300'000)};
-    use_sessions(scenario, Topology::chain);
+    use_sessions(scenario, Topology::chain, {.mishaps = 0});
     return scenario;
 }
 

@@ -40,6 +40,7 @@ ExitCode exit_code_of(Errc code) {
         case Errc::over_limit:
         case Errc::unsafe_shutdown:
         case Errc::mirror_mismatch:
+        case Errc::cancelled:
         case Errc::pinned: return ExitCode::refused;
         case Errc::gap: return ExitCode::salvaged_with_gaps;
     }

@@ -7,6 +7,7 @@
 // Ownership. Transactions and RpcCalls end before their node. What a handler uses outlives the
 // node. In a forked child, calls fail with `forked`, and destructors leave the parent's sessions
 // alone.
+// The calls whose names end in _async hold no thread while they wait. See cinnabar/wait.hpp.
 // Durability. A call makes nothing durable. Its effects are durable when the transaction commits.
 #pragma once
 
@@ -17,6 +18,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <type_traits>
 
 #include "cinnabar/rpc_options.hpp"
 
@@ -24,6 +26,7 @@ namespace cinnabar {
 
 namespace ipc {
 class Connected;
+class IncomingCall;
 class OutgoingCall;
 }  // namespace ipc
 
@@ -44,6 +47,57 @@ struct RpcRequest {
 // thrown.
 using RpcHandler = std::function<Result<std::string>(const RpcRequest&)>;
 
+// A call that its handler answers later, from any thread. A copy is the same call, and may outlive
+// the node. The transaction cannot commit before the answer. If the last copy is destroyed without
+// one, the caller gets `failed`. At the deadline it gets `timed_out`. Both doom the transaction.
+class RpcResponder {
+  public:
+    // As RpcRequest. The payload is valid while a copy of this object exists.
+    std::string_view payload() const;
+    Tid tid() const;
+    NodeLife caller() const;
+    // Errors: ended (the session has ended, or the call has been answered).
+    Result<Tid> client() const;
+
+    // The time until the transaction's deadline. A call without a transaction has the deadline of
+    // this node's NodeOptions. It is 0 after the answer.
+    std::chrono::milliseconds time_left() const;
+    // True if no caller waits for an answer: it has timed out or cancelled the call, its session or
+    // transaction has ended, or the call has been answered. Answer it all the same.
+    bool is_caller_gone() const;
+
+    // Returns body(), during which this thread works for the handler, as the handler's own thread
+    // does. Take locks and make calls only there or within this function. Elsewhere they are not
+    // ordered with the transaction's other handlers, and can lose their updates.
+    template <class Body>
+    auto within(const Body& body) const {
+        if constexpr (std::is_void_v<decltype(body())>) {
+            run_within(std::cref(body));
+        } else {
+            std::optional<decltype(body())> result;
+            run_within([&] { result.emplace(body()); });
+            return std::move(result).value();
+        }
+    }
+
+    // Answers as the result of an RpcHandler does. Participants may vote within this call, so hold
+    // none of their mutexes. It waits for no disk. Errors: ended (the call has been answered, by
+    // the handler, its deadline or the close of the node); forked.
+    Result<void> respond(Result<std::string> reply) const;
+    // The same, as if the handler had thrown the error.
+    Result<void> doom(Error error) const;
+
+  private:
+    friend class ipc::IncomingCall;
+    explicit RpcResponder(std::shared_ptr<ipc::IncomingCall> call) : call_(std::move(call)) {}
+    void run_within(const std::function<void()>& body) const;
+
+    std::shared_ptr<ipc::IncomingCall> call_;
+};
+
+// It runs as an RpcHandler does, and usually passes the responder on to the program's event loop.
+using RpcAsyncHandler = std::function<void(RpcResponder)>;
+
 // A call in flight, for one thread at a time. Its transaction cannot commit (`working`) until the
 // reply has arrived. If the call is destroyed or times out earlier, the handler may still run, and
 // a commit then waits for it and includes its work.
@@ -62,6 +116,8 @@ class [[nodiscard]] RpcCall {
     Result<std::string> wait();
     // Waits at most this long, and returns true if wait() would now return at once.
     bool wait_for(std::chrono::milliseconds time);
+    // Gives the result of wait() to `done`. After success this object is as after a wait().
+    Result<PendingWait> wait_async(std::function<void(Result<std::string>)> done);
 
   private:
     friend class RpcNode;
@@ -92,6 +148,9 @@ class RpcNode {
     // Register the handlers before serve(). Errors: already_exists; invalid_argument (the handler
     // is empty; the name is empty, is over 255 bytes, or begins with "cinnabar.").
     Result<void> handle(const std::string& name, RpcHandler handler);
+    // The same for a handler that answers later. It does not count against the limit of running
+    // handlers, but against kWaitsMax.
+    Result<void> handle_async(const std::string& name, RpcAsyncHandler handler);
     // Accepts sessions and operators at this address, which selects the link as in
     // RpcOptions::peers. Returns the port, which the system chooses if it is given as 0. A node may
     // serve at several direct addresses, and at one of gRPC. Errors: io (the address is in use, or
@@ -99,9 +158,21 @@ class RpcNode {
     // reach it; the node serves gRPC already); for gRPC, as open().
     Result<int> serve(const std::string& address);
 
+    // Adds an address to RpcOptions::peers, for calls by name, and an entry to peer_identities
+    // unless `identity` is empty. Neither is logged: add the peer again after a restart, or it may
+    // stay in doubt. Errors: already_exists; invalid_argument (as open(); an identity for a gRPC
+    // address).
+    Result<void> add_peer(const std::string& address, const std::string& identity = {});
+    // From now on calls to the address are refused. After success it is not dialled again, but a
+    // session lasts until either node closes. Errors: not_found; working (transactions with that
+    // node have not ended, and it is dialled for them: call this again later).
+    Result<void> remove_peer(const std::string& address);
+
     // Waits until a node answers at this address of RpcOptions::peers. Calls fail before that.
     // Errors: timed_out (with the cause of the last failure); invalid_argument (it is no peer).
     Result<void> wait_for(const std::string& peer, std::chrono::milliseconds time) const;
+    Result<PendingWait> wait_for_async(const std::string& peer, std::chrono::milliseconds time,
+                                       std::function<void(Result<void>)> done);
     // Sends a request in the transaction to which this thread is attached, if any. The call times
     // out after `timeout` or at the transaction's deadline. With 256 calls or 256 MiB of requests
     // in flight to the peer, this waits for a reply first, and fails with `full` after
@@ -116,6 +187,14 @@ class RpcNode {
     // start_call() and RpcCall::wait().
     Result<std::string> call(const std::string& peer, std::string_view name,
                              std::string_view payload, Timeout timeout = {});
+    // The same without a thread. Where start_call() would wait for room or fail with over_limit, a
+    // copy of the request waits, and its transaction cannot commit (`working`). If it is cancelled
+    // or times out there, it is never sent. Once it has been sent, its handler may still run.
+    // Errors: also as start_call(); over_limit (256 MiB of such copies wait for one peer).
+    Result<PendingWait> call_async(const std::string& peer, std::string_view name,
+                                   std::string_view payload,
+                                   std::function<void(Result<std::string>)> done,
+                                   Timeout timeout = {});
 
     Result<Transaction> begin_at(const std::string& coordinator, Timeout deadline = {});
     Result<void> hand_over(Transaction& transaction, const std::string& peer);

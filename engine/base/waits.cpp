@@ -1,0 +1,181 @@
+#include "base/waits.hpp"
+
+#include <algorithm>
+#include <exception>
+#include <vector>
+
+#include "base/check.hpp"
+#include "base/memory_shortage.hpp"
+
+namespace cinnabar {
+
+void PendingWait::cancel() const {
+    if (const auto waiter = waiter_.lock()) waiter->cancel();
+}
+
+namespace detail {
+
+namespace {
+
+// The node whose completion this thread runs.
+thread_local const Waits* completing_waits = nullptr;
+
+}  // namespace
+
+void Waiter::cancel() {
+    if (is_forked()) return;
+    const OnMemoryShortage waits(OnMemoryShortage::wait);
+    const std::lock_guard lock(cancelling_);
+    if (!is_reported_) interrupt(Why::cancelled);
+}
+
+Error Waiter::error_for(Why why) {
+    return (why == Why::cancelled   ? fail(Errc::cancelled, "the wait was cancelled")
+            : why == Why::timed_out ? fail(Errc::timed_out, "the wait has timed out")
+                                    : fail(Errc::unavailable, "this node is shutting down"))
+        .value();
+}
+
+// --- Waits --------------------------------------------------------------------------------------
+
+Waits::Time Waits::deadline_after(std::optional<std::chrono::milliseconds> time) const {
+    constexpr std::chrono::milliseconds kTimeMax = std::chrono::hours(24 * 365);
+    return time ? now() + std::clamp(*time, {}, kTimeMax) : Time::max();
+}
+
+void Waits::run_completion(const std::function<void()>& body) const {
+    const Waits* const outer = std::exchange(completing_waits, this);
+    try {
+        const OnMemoryShortage throws(OnMemoryShortage::fail);
+        body();
+    } catch (const std::exception& thrown) {
+        host_.alarm(std::string("a completion threw: ") + thrown.what());
+    } catch (const Error& thrown) {
+        host_.alarm("a completion threw: " + thrown.message);
+    } catch (...) {
+        host_.alarm("a completion threw");
+    }
+    completing_waits = outer;
+}
+
+// A program may also cancel waits faster than their completions run.
+Result<void> Waits::enter() {
+    const std::lock_guard lock(mutex_);
+    if (is_closed_) return fail(Waiter::error_for(Waiter::Why::closed));
+    if (pending_ >= kWaitsMax || unreported_ >= 2 * kWaitsMax)
+        return fail(Errc::over_limit, std::to_string(kWaitsMax) +
+                                          " waits are pending: let one of them complete first");
+    ++pending_;
+    ++unreported_;
+    return {};
+}
+
+void Waits::watch(Waiter& waiter, Time deadline) {
+    std::unique_lock lock(mutex_);
+    waiter.key_ = {deadline, ++serial_};
+    spare_.find_or_add(watched_, waiter.key_) = waiter.shared_from_this();
+    if (!is_closed_) return set_timer(deadline);
+    lock.unlock();
+    waiter.interrupt(Waiter::Why::closed);
+}
+
+// The caller also owns the waiter, so it is not destroyed under the mutex.
+void Waits::unwatch(const Waiter& waiter) {
+    const std::lock_guard lock(mutex_);
+    CNB_CHECK(pending_ > 0);
+    --pending_;
+    const auto entry = watched_.find(waiter.key_);
+    if (entry == watched_.end()) return;  // It is being interrupted.
+    entry->second.reset();
+    spare_.erase(watched_, entry);
+}
+
+void Waits::on_reported(Waiter& waiter) {
+    {
+        const std::lock_guard lock(waiter.cancelling_);
+        waiter.is_reported_ = true;
+    }
+    const std::lock_guard lock(mutex_);
+    CNB_CHECK(unreported_ > pending_, {"pending", pending_});
+    if (--unreported_ == 0 && is_closed_) all_reported_.notify_all();
+}
+
+void Waits::leave() {
+    const std::lock_guard lock(mutex_);
+    CNB_CHECK(pending_ > 0);
+    --pending_;
+    if (--unreported_ == 0 && is_closed_) all_reported_.notify_all();
+}
+
+// A task of the executor cannot be withdrawn, so all waits share one.
+void Waits::set_timer(Time when) {
+    if (when >= timer_) return;
+    run_at(when, [this, when] { on_timer(when); });
+    timer_ = when;
+}
+
+void Waits::on_timer(Time when) {
+    std::unique_lock lock(mutex_);
+    if (when != timer_ || is_closed_) return;
+    timer_ = Time::max();
+    ++unreported_;  // The close waits for this task too.
+    lock.unlock();
+    interrupt_until(now(), Waiter::Why::timed_out);
+    lock.lock();
+    if (!watched_.empty()) set_timer(watched_.begin()->first.first);
+    if (--unreported_ == 0 && is_closed_) all_reported_.notify_all();
+}
+
+void Waits::interrupt_until(Time time, Waiter::Why why) {
+    std::vector<std::shared_ptr<Waiter>> due;
+    std::unique_lock lock(mutex_);
+    while (!watched_.empty() && watched_.begin()->first.first <= time)
+        due.push_back(std::move(watched_.extract(watched_.begin()).mapped()));
+    lock.unlock();
+    for (const auto& waiter : due) waiter->interrupt(why);
+}
+
+void Waits::interrupt_all() {
+    {
+        const std::lock_guard lock(mutex_);
+        is_closed_ = true;
+    }
+    interrupt_until(Time::max(), Waiter::Why::closed);
+}
+
+void Waits::close() {
+    const bool no_completion_destroys_its_node = completing_waits != this;
+    CNB_CHECK(no_completion_destroys_its_node);
+    interrupt_all();
+    std::unique_lock lock(mutex_);
+    all_reported_.wait(lock, [this] { return unreported_ == 0; });
+}
+
+// --- SteppedWait --------------------------------------------------------------------------------
+
+void SteppedWait::begin_step(const std::function<Withdraw()>& start) {
+    std::unique_lock lock(mutex_);
+    if (!interruption_) return void(withdraw_ = start());
+    const Error error = *interruption_;
+    lock.unlock();
+    end(fail(error));
+}
+
+void SteppedWait::end(Result<void> result) {
+    std::unique_lock lock(mutex_);
+    const Withdraw last = std::exchange(withdraw_, nullptr);  // It refers to this object.
+    lock.unlock();
+    try_finish(std::move(result));
+}
+
+void SteppedWait::interrupt(Why why) {
+    if (is_claimed()) return;
+    const Error error = why == Why::timed_out && timed_out_ ? timed_out_() : error_for(why);
+    const std::lock_guard lock(mutex_);
+    if (interruption_) return;
+    interruption_ = error;
+    withdraw_ ? withdraw_(error) : try_finish(fail(error));
+}
+
+}  // namespace detail
+}  // namespace cinnabar

@@ -1,0 +1,73 @@
+// One call of another node, from its admission until its response. It implements RpcResponder.
+#pragma once
+
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <string>
+#include <variant>
+
+#include "base/waits.hpp"
+#include "cinnabar/rpc.hpp"
+#include "ipc/session/call_channel.hpp"
+
+namespace cinnabar::ipc {
+
+class CallServer;
+
+using AnyHandler = std::variant<RpcHandler, RpcAsyncHandler>;
+using NamedHandler = std::pair<const std::string, AnyHandler>;
+
+class IncomingCall final : public detail::Waiter {
+  public:
+    IncomingCall(CallServer& server, std::shared_ptr<CallChannel> channel, uint64_t id,
+                 std::string payload)
+        : server_(server), channel_(std::move(channel)), id_(id), payload_(std::move(payload)) {}
+
+    // As RpcResponder. They may be called after the node is gone.
+    std::string_view payload() const { return payload_; }
+    Tid tid() const { return tag_ ? tag_->call.tag.tid : Tid{}; }
+    const NodeLife& caller() const { return channel_->peer().life; }
+    std::chrono::milliseconds time_left();
+    bool is_caller_gone();
+    Result<Tid> client();
+    Result<void> respond(Result<std::string> reply, bool dooms);
+    HandlerTurns::Handler* turns() { return turns_ ? &*turns_ : nullptr; }
+
+  private:
+    friend class CallServer;
+
+    bool answers_later() const {
+        return handler_ != nullptr && std::holds_alternative<RpcAsyncHandler>(handler_->second);
+    }
+    // Calls the handler. Returns nothing if that will answer through its responder.
+    std::optional<Result<std::string>> run_handler();
+    std::optional<Result<std::string>> call_handler();
+    RpcResponder make_responder();
+    void interrupt(Why why) override;
+    // Only the first who could answer gets true.
+    bool claim();
+    // Ends a call whose handler has not answered, and dooms its transaction.
+    void give_up(Errc code, const std::string& what);
+    Result<std::string> check_reply(Result<std::string> reply) const;
+    tl::unexpected<Error> doom(Errc code, const std::string& what) const;
+
+    CallServer& server_;
+    const std::shared_ptr<CallChannel> channel_;
+    const uint64_t id_;
+    const std::string payload_;
+    // These do not change once the handler has begun.
+    const NamedHandler* handler_ = nullptr;  // Without one, the result is set already.
+    std::optional<TaggedCall> tag_;
+    std::optional<HandlerTurns::Handler> turns_;
+    std::optional<Time> deadline_;  // It is set if the node's Waits count the call.
+
+    std::mutex mutex_;  // While it is held and the call is not answered, the node exists.
+    bool is_answered_ = false;
+    std::optional<Result<Work>> standing_;  // It keeps the breadcrumbs until the answer.
+
+    Result<std::string> result_;
+    std::shared_ptr<IncomingCall> self_;  // It is set while a task for the call is posted.
+};
+
+}  // namespace cinnabar::ipc

@@ -1,0 +1,131 @@
+// Locks and writes that wait without a thread.
+#include "services/outcomes.hpp"
+
+namespace cinnabar::services_test {
+namespace {
+
+class AsyncLocks : public node_test::NodeTest {
+  protected:
+    void SetUp() override {
+        NodeTest::SetUp();
+        must(Log::create(folder_ / "async", {.pool_bytes = 8 << 20, .segment_bytes = 64 << 10}));
+        NodeOptions options{.services = {&store_}};
+        options.log.emulate = GetParam().emulate;
+        node_ = must(Node::open(folder_ / "async", options));
+    }
+    void TearDown() override {
+        node_.reset();
+        NodeTest::TearDown();
+    }
+    PendingWait lock(const Transaction& transaction, const KeyRange& keys,
+                     LockMode mode = LockMode::exclusive) {
+        return must(store_.lock_async(transaction.tid(), keys, mode, results_.add()));
+    }
+    PendingWait write(const Transaction& transaction, const std::string& key,
+                      const std::string& value) {
+        return must(store_.write_async(transaction.tid(), key, {key, value}, results_.add()));
+    }
+
+    Outcomes<void> results_;
+    Store store_{"store"};
+    std::unique_ptr<Node> node_;
+};
+INSTANTIATE_TEST_SUITE_P(Services, AsyncLocks, testing::Values(log_test::kCacheLine),
+                         log_test::medium_name);
+
+TEST_P(AsyncLocks, ThousandsWaitWithoutThreadsAndAreGrantedInOrder) {
+    constexpr size_t kWaiters = 10'000;
+    std::vector<Transaction> all;
+    const size_t threads = threads_of_process();
+    for (size_t count = 0; count < kWaiters; ++count)
+        write(all.emplace_back(node_->begin(std::chrono::hours(1))), "key", std::to_string(count));
+    EXPECT_EQ(results_.reported(), 1U);
+    EXPECT_EQ(threads_of_process(), threads);
+    for (size_t count = 0; count < 20; ++count) {
+        must(results_.at(count));
+        EXPECT_EQ(results_.reported(), count + 1);
+        must(all[count].commit());
+        EXPECT_EQ(store_.data["key"], std::to_string(count));
+    }
+    while (!all.empty()) all.pop_back();
+    results_.await_all();
+    EXPECT_EQ(code_of(results_.at(kWaiters - 1)), Errc::aborted);
+}
+
+TEST_P(AsyncLocks, ACancelledRequestLeavesTheQueueAndItsTransactionGoesOn) {
+    const Transaction reader = node_->begin(), later = node_->begin();
+    Transaction writer = node_->begin();
+    lock(reader, "key", LockMode::shared);
+    const PendingWait blocked = write(writer, "key", "never");
+    lock(later, "key", LockMode::shared);
+    EXPECT_EQ(results_.reported(), 1U);
+    blocked.cancel();
+    EXPECT_EQ(code_of(results_.at(1)), Errc::cancelled);
+    must(results_.at(2));
+    must(store_.put(writer.tid(), "other", "value"));
+    must(writer.commit());
+    EXPECT_EQ(store_.data, (Data{{"other", "value"}}));
+}
+
+TEST_P(AsyncLocks, ADeadlockAbortsTheYoungerAndADeadlineEndsAWait) {
+    Transaction older = node_->begin();
+    std::this_thread::sleep_for(milliseconds(1));
+    Transaction younger = node_->begin();
+    lock(older, "a");
+    lock(younger, KeyRange::with_prefix("b"));
+    must(results_.at(1));
+    lock(younger, "a");
+    lock(older, "b");
+    EXPECT_TRUE(contains(results_.at(2).error().message, "deadlock"));
+    EXPECT_EQ(code_of(younger.commit()), Errc::aborted);
+    must(results_.at(3));
+    const Transaction hasty = node_->begin(milliseconds(300));
+    if (store_.lock_async(hasty.tid(), "a", LockMode::shared, results_.add())) {
+        EXPECT_EQ(code_of(results_.at(4)), Errc::aborted);
+    }
+}
+
+TEST_P(AsyncLocks, ADistributedTransactionGivesWayToAnOlderOneAndTheCloseEndsTheRest) {
+    node_.reset();
+    Store store("store");
+    auto callee = std::make_unique<Callee>(folder_ / "async", NodeOptions{.services = {&store}});
+    const std::array calls = {callee->admit(1, 1), callee->admit(2, 2), callee->admit(3, 3)};
+    for (const size_t index : {1, 2, 0})
+        must(store.lock_async(calls.at(index).tag.tid, "key", LockMode::exclusive, results_.add()));
+    EXPECT_TRUE(contains(results_.at(1).error().message, "older transaction"));
+    EXPECT_EQ(results_.reported(), 2U);
+    callee.reset();
+    EXPECT_EQ(results_.reported(), 3U);
+    EXPECT_EQ(code_of(results_.at(2)), Errc::unavailable);
+}
+
+TEST_P(AsyncLocks, WritesWaitForACheckpointWithoutThreads) {
+    std::promise<void> may_save;
+    store_.before_save = [saving = may_save.get_future().share()] { saving.wait(); };
+    const std::string value(8000, 'v');
+    std::vector<Transaction> waiting;
+    std::vector<PendingWait> waits;
+    const size_t threads = threads_of_process();
+    // No commit is applied during a checkpoint, so these abort, and fill the log all the same.
+    for (size_t count = 0; waiting.size() < 200 && count < 100'000; ++count) {
+        Transaction change = node_->begin();
+        const size_t before = results_.reported();
+        const PendingWait wait =
+            write(change, std::to_string(count), waiting.empty() ? value : "v");
+        if (results_.reported() > before && waiting.empty()) continue;
+        waiting.push_back(std::move(change));
+        waits.push_back(wait);
+    }
+    ASSERT_EQ(waiting.size(), 200U);
+    EXPECT_LT(threads_of_process(), threads + 20);
+    waits.back().cancel();
+    may_save.set_value();
+    results_.await_all();
+    for (size_t index = 0; index + 1 < results_.reported(); ++index) must(results_.at(index));
+    for (Transaction& change : waiting) must(change.commit());
+    EXPECT_GE(store_.data.size(), 199U);
+    EXPECT_GT(store_.saves, 0);
+}
+
+}  // namespace
+}  // namespace cinnabar::services_test
