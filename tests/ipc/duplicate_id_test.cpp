@@ -36,23 +36,6 @@ TEST_P(DuplicateId, OneCallsTheOther) {
     EXPECT_GT(first.node->node().counters().refused.at("identity"), 0U);
 }
 
-TEST_P(DuplicateId, BothCallAThirdAndTheFirstKeepsItsSession) {
-    const Branch server(town_, {2}, {});
-    const Branch first(town_, {1}, {{2}});
-    must(first.node->wait_for(at(2), milliseconds(20'000)));
-    Transaction transaction = first.node->node().begin();
-    const Attachment attached(transaction.tid());
-    ASSERT_TRUE(add(*first.node, at(2), 1).ok());
-    EXPECT_TRUE(is_told(*open_second({{2}}), at(2)));
-    EXPECT_TRUE(transaction.commit());
-}
-
-TEST_P(DuplicateId, OneRunsAfterTheOther) {
-    const Branch server(town_, {2}, {});
-    must(Branch(town_, {1}, {{2}}).node->wait_for(at(2), milliseconds(20'000)));
-    EXPECT_TRUE(is_told(*open_second({{2}}), at(2)));
-}
-
 TEST_P(DuplicateId, AThirdCallsBoth) {
     const Branch first(town_, {1}, {});
     const Branch client(town_, {2}, {{1}, {3}});

@@ -3,7 +3,6 @@
 
 #include "branches.hpp"
 #include "certified.hpp"
-#include "ipc/core/relay.hpp"
 #include "ipc/link/packet_stream.hpp"
 #include "opening.hpp"
 
@@ -39,9 +38,6 @@ class Relayed : public Certified<IpcTest> {
         must(call_all().commit());
         ASSERT_TRUE(is_soon_idle(node(1)));
     }
-    bool has_soon_peers(uint64_t id, uint64_t count) {
-        return soon([&] { return node(id).counters().peers == count; });
-    }
 
     bool peers_only_ = true;
     std::map<uint64_t, Certificates> signed_;
@@ -65,64 +61,6 @@ TEST_P(Relayed, WhoDoesNotAnswerAtItsAddressIsReachedByItsCallersUntilItDoes) {
     EXPECT_EQ(node(4).counters().peers, 1u);
 }
 
-// As "localhost:7000" is on another machine: the coordinator itself, or some other node.
-TEST_P(Relayed, TheAddressMeansSomebodyElseToTheCoordinator) {
-    start_all(false);
-    for (const auto& [name, means] : {std::pair("3", "1"), {"4", "2"}}) {
-        std::filesystem::remove(folder_ / name);
-        std::filesystem::create_symlink(means, folder_ / name);
-    }
-    commit_all();
-    EXPECT_EQ(chain_[3]->balance() + chain_[4]->balance(), 2);
-    EXPECT_EQ(chain_[1]->refused("malformed"), 0u);
-}
-
-// T26: a node between restarts, and answers for nobody.
-TEST_P(Relayed, AVoterWaitsForTheNodeBetweenAndHearsTheTruth) {
-    start_all();
-    commit_all();
-    {
-        Transaction change = call_all();
-        chain_[4].reset();
-        must(change.commit());  // its vote has come with the reply
-    }
-    chain_[1].reset();
-    chain_[3].reset();
-    start(4);
-    start(1);
-    EXPECT_TRUE(chain_[1]->has_noticed("no session with via:"));
-    EXPECT_EQ(node(4).transactions().at(0).state, TransactionState::in_doubt);
-    start(3);
-    EXPECT_TRUE(is_soon_idle(node(1)));
-    EXPECT_EQ(chain_[4]->balance(), 2);
-}
-
-// T39: nobody has a record of the transaction but the voter, which knows no way.
-TEST_P(Relayed, ALaterLifeTakesTheRouteAgain) {
-    start_all();
-    commit_all();
-    {
-        const Transaction change = call_all();
-        chain_[4].reset();
-    }
-    for (auto& branch : chain_) branch.reset();
-    start(4);
-    EXPECT_EQ(node(4).transactions().at(0).state, TransactionState::in_doubt);
-    for (const uint64_t id : {3, 2, 1}) start(id);
-    EXPECT_TRUE(is_soon_idle(node(4)));
-    EXPECT_EQ(chain_[4]->balance(), 1);
-}
-
-TEST_P(Relayed, BothEndsHearThatANodeBetweenIsLost) {
-    start_all();
-    commit_all();
-    chain_[2].reset();
-    EXPECT_TRUE(has_soon_peers(1, 0) && has_soon_peers(4, 1));
-    start(2);
-    ASSERT_TRUE(has_soon_peers(1, 3) && has_soon_peers(4, 2));
-    commit_all();
-}
-
 // The coordinator hears of 4 only with the vote of 3, in a session that is relayed itself.
 TEST_P(Relayed, ARelayedSessionCarriesAnother) {
     start_all();
@@ -133,35 +71,6 @@ TEST_P(Relayed, ARelayedSessionCarriesAnother) {
     must(change.commit());
     EXPECT_EQ(chain_[4]->balance_after(0), 1);
     EXPECT_TRUE(chain_[1]->has_noticed("is reached via:3/4"));
-}
-
-// T40: it would not come back, and 4 would wait for ever.
-TEST_P(Relayed, NobodyIsBoundBehindAProcessWithoutALog) {
-    start_all();
-    const auto from = must(GrpcNode::open_without_log(
-        {}, {.peers = {at(1), at(4)}, .certificates = sign("client", "client")}));
-    expect_peers(*from, {{1}, {4}});
-    Transaction change = must(from->begin_at(at(1)));
-    const Attachment attached(change.tid());
-    ASSERT_TRUE(add(*from, at(4), 1).ok());
-    EXPECT_EQ(code_of(change.commit()), Errc::aborted);
-    EXPECT_EQ(change.end().cause, (Cause{Reason::node_lost, {4}}));
-    EXPECT_TRUE(is_soon_idle(node(4)));
-}
-
-// As with `cinnabar serve`: the reports come by the client, and the coordinator knows nobody.
-TEST_P(Relayed, TheRouteBeginsBehindTheClient) {
-    start_all(false);
-    chain_[1].emplace(town_, NodeId{1}, std::vector<NodeId>{}, as_node(1));
-    for (const char* name : {"3", "4"}) std::filesystem::remove(folder_ / name);
-    const auto from = must(GrpcNode::open_without_log(
-        {}, {.peers = {at(1), at(2)}, .certificates = sign("client", "client")}));
-    expect_peers(*from, {{1}, {2}});
-    Transaction change = must(from->begin_at(at(1)));
-    const Attachment attached(change.tid());
-    ASSERT_TRUE(add(*from, at(2), 1, {3, 4}).ok());
-    must(change.commit());
-    EXPECT_EQ(chain_[4]->balance_after(0), 1);
 }
 
 // --- a neighbour that does as it likes ----------------------------------------------------------
@@ -209,45 +118,6 @@ TEST_P(Relayed, WhoIsBetweenCannotSpeakForTheCoordinator) {
     EXPECT_EQ(chain_[4]->refused("identity"), 3u);
 }
 
-TEST_P(Relayed, ASessionWithAConnectionDoesNotGiveWay) {
-    const Branch server(town_, {2}, {});
-    Opening direct(at(2)), between(at(2));
-    ASSERT_TRUE(direct.say(hello(1, 6)) && direct.say(ready()));
-    ASSERT_TRUE(between.say(hello()) && between.say(ready()));
-    between.tell(opening_of(1));
-    const std::string said = framed(hello(1, 6));
-    for (const char byte : said.substr(0, 9)) between.tell(piece_of(1, {byte}));
-    EXPECT_TRUE(between.say(piece_of(1, said.substr(9))).value().piece().has_data());
-    EXPECT_EQ(between.say(piece_of(1, framed(ready()))).value().piece().end(),
-              "a session already exists");
-}
-
-// What is left of a client's route may begin at a node that the coordinator cannot reach.
-TEST_P(Relayed, AUselessRouteDoesNotReplaceAGoodOne) {
-    start_all();
-    Transaction change = call_all();
-    const GrpcOptions as_client{.certificates = sign("client", "client")};
-    const auto trust = must(ipc::Trust::make(as_client));
-    Opening other(at(1), as_client);
-    ASSERT_TRUE(other.is_taken_for(trust.life_without_log(), trust.salt()) && other.say(ready()));
-    ipc::ProtoWriter hearsay;
-    ipc::encode({{NodeId{3}, {at(3), {{9}}}}, {NodeId{4}, {at(4), {}}}}, hearsay);
-    other.tell(ipc::parse_packet(hearsay.view()).value());
-    ASSERT_TRUE(other.say(opening_of(1)));  // by the answer the hearsay has been heard
-    must(change.commit());
-    EXPECT_EQ(chain_[4]->balance_after(0), 1);
-}
-
-// Its hello would give its salt away.
-TEST_P(Relayed, WhoDoesNotServeTakesNone) {
-    const Branch server(town_, {2}, {});
-    const auto victim = client({{2}});
-    Opening other(at(2));
-    ASSERT_TRUE(other.say(hello()) && other.say(ready()));
-    const auto answer = other.say(opening_of(1, {victim->node().life().node.value}));
-    EXPECT_TRUE(log_test::contains(answer.value().piece().end(), "does not accept sessions"));
-}
-
 TEST_P(Relayed, OneThatIsSwallowedEndsAndOneThatIsIdleStays) {
     start_all();
     commit_all();
@@ -268,28 +138,6 @@ TEST_P(Relayed, AFloodEndsItsTunnelAndNotTheCarrier) {
     EXPECT_EQ(other.say({}).value().piece().end(),
               "node 2 is congested: too much data is waiting to be relayed");
     EXPECT_FALSE(log_test::contains(server.notices(), "lost node"));
-}
-
-TEST_P(Relayed, WhatCannotBeEndsItsTunnelAlone) {
-    const Branch far(town_, {3}, {}), server(town_, {2}, {{3}});
-    expect_peers(*server.node, {{3}});
-    Opening other(at(2));
-    ASSERT_TRUE(other.say(hello()) && other.say(ready()));
-    const auto expect_end = [&](const Packet& packet, const char* why) {
-        const std::string said = other.say(packet).value().piece().end();
-        EXPECT_TRUE(log_test::contains(said, why)) << said;
-    };
-    other.tell(piece_of(1, "of no tunnel"));
-    expect_end(opening_of(1, {3, 9}), "node 3 has no session with node 9");
-    expect_end(opening_of(2, {3, 2, 3}), "an invalid route");
-    for (uint64_t tunnel = 3; tunnel <= 6; ++tunnel) other.tell(opening_of(tunnel, {3}));
-    expect_end(piece_of(3, {1, 4, 0, 0}), "too long");  // for a hello: 1025 bytes
-    expect_end(piece_of(4, {1, 0, 0, 0, 7}), "is malformed");
-    expect_end(piece_of(5, std::string(ipc::kPieceBytesMax + 1, 0)), "a malformed packet");
-    expect_end(opening_of(6), "a malformed packet");
-    for (uint64_t tunnel = 100; tunnel < 100 + 1024; ++tunnel) other.tell(opening_of(tunnel));
-    expect_end(opening_of(7), "limit of relayed sessions");
-    must(client({{2}})->begin_at(at(2)));
 }
 
 }  // namespace

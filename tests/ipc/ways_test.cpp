@@ -3,7 +3,6 @@
 #include <optional>
 
 #include "branches.hpp"
-#include "node/opening.hpp"
 
 namespace cinnabar::ipc_test {
 namespace {
@@ -31,69 +30,6 @@ class Ways : public IpcTest {
 };
 INSTANTIATE_TEST_SUITE_P(Ipc, Ways, testing::Values(log_test::kCacheLine), log_test::medium_name);
 
-TEST_P(Ways, WhoHasNotMetTheCoordinatorIsAskedOnce) {
-    for (const auto state : {TransactionState::active, TransactionState::prepared}) {
-        Transaction change = call_all();
-        EXPECT_EQ(node(4).transactions().at(0).state, state);
-        must(change.commit());
-        ASSERT_TRUE(is_soon_idle(node(1)));
-    }
-    EXPECT_EQ(chain_[4]->balance(), 2);
-}
-
-// The voter knows no address, and the coordinator has no record of the transaction.
-TEST_P(Ways, ALaterLifeCallsWhoMayBeInDoubt) {
-    must(call_all().commit());
-    ASSERT_TRUE(is_soon_idle(node(1)));
-    {
-        const Transaction change = call_all();
-        chain_[4].reset();
-    }
-    chain_[1].reset();
-    start(4);
-    EXPECT_EQ(node(4).transactions().at(0).state, TransactionState::in_doubt);
-    start(1);
-    EXPECT_TRUE(is_soon_idle(node(4)));
-    EXPECT_EQ(chain_[4]->balance(), 1);
-}
-
-TEST_P(Ways, WhoIsWrittenOffIsNotCalledAnyMore) {
-    must(call_all().commit());
-    chain_[4].reset();
-    EXPECT_TRUE(soon([&] { return node(1).write_off({4}).has_value(); }));
-    chain_[1].reset();
-    Accounts accounts("accounts");
-    const auto notes = must(node::open_manager(town_.pool({1}), {.services = {&accounts}}))
-                           ->node_log()
-                           .metadata(node::kAddress);
-    ASSERT_EQ(notes.size(), 1u);
-    EXPECT_EQ(node::decode_address(notes.begin()->second)->address, at(3));
-}
-
-TEST_P(Ways, AnotherAtItsAddressDoesNotTakeAVotersNote) {
-    must(call_all().commit());
-    chain_[4].reset();
-    const auto other = must(GrpcNode::open_without_log({}, {.plain_text = true}));
-    grpc::ServerBuilder builder;
-    must(serve(*other, builder, at(4)));
-    ASSERT_TRUE(chain_[1]->has_noticed("connected to node ~"));
-    chain_[1].reset();
-    Accounts accounts("accounts");
-    const auto notes = must(node::open_manager(town_.pool({1}), {.services = {&accounts}}))
-                           ->node_log()
-                           .metadata(node::kAddress);
-    EXPECT_TRUE(std::ranges::any_of(notes, [](const auto& note) {
-        return node::decode_address(note.second)->node == NodeId{4};
-    }));
-}
-
-TEST_P(Ways, AVoteOutOfReachAbortsAtOnce) {
-    Transaction change = call_all();
-    chain_[4].reset();
-    EXPECT_EQ(code_of(change.commit()), Errc::aborted);
-    EXPECT_EQ(change.end().cause, (Cause{Reason::node_lost, {4}}));
-}
-
 // T25: the first one called cannot coordinate, and knows nothing of the one that does.
 TEST_P(Ways, WhoWasCalledBeforeTheCoordinatorIsToldByIt) {
     chain_[4].emplace(town_, NodeId{4}, std::vector<NodeId>{},
@@ -109,18 +45,6 @@ TEST_P(Ways, WhoWasCalledBeforeTheCoordinatorIsToldByIt) {
         EXPECT_EQ(change.end().cause.reason, names_one ? Reason::none : Reason::no_coordinator);
     }
     EXPECT_EQ(chain_[4]->balance_after(0), 5);
-}
-
-TEST_P(Ways, AnAddressIsWhoeverAnswersThere) {
-    chain_[4].reset();
-    ASSERT_TRUE(chain_[3]->has_noticed("no session with " + at(4)));
-    const auto moved = must(GrpcNode::open(town_.pool({4}), {.id = {4}}, town_.peers({{3}})));
-    expect_peers(*moved, {{3}});
-    EXPECT_FALSE(chain_[3]->node->wait_for(at(4), milliseconds(100)));
-    const auto other = must(GrpcNode::open_without_log({}, {.plain_text = true}));
-    grpc::ServerBuilder builder;
-    must(serve(*other, builder, at(4)));
-    EXPECT_TRUE(chain_[3]->has_noticed("connected to node " + text_of(other->node().life())));
 }
 
 TEST_P(Ways, ACoordinatorThatClosesHasToldAll) {

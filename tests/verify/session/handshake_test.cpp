@@ -9,10 +9,13 @@
 namespace cinnabar::ipc {
 namespace {
 
-// The core of node 1. The test plays the other nodes.
+// The core of one node. The test plays the other nodes.
 // NOLINTNEXTLINE(cppcoreguidelines-virtual-class-destructor): the class is final.
 class Script final : private SessionEffects {
   public:
+    explicit Script(NodeId id = {1})
+        : core({.life = {id, 1}, .salt = 1, .register_id = 7}, false, *this) {}
+
     // The peer opens a session, and both ends complete the handshake as far as they may.
     SessionId accept(const Peer& peer) { return accept(hello_of(peer, ++secrets_)); }
     SessionId accept(const v1::Packet& hello) {
@@ -29,7 +32,7 @@ class Script final : private SessionEffects {
         while (telling_) std::exchange(telling_, nullptr)();
     }
 
-    Sessions core{{.life = {{1}, 1}, .salt = 1, .register_id = 7}, false, *this};
+    Sessions core;
     bool lacks_memory = false;  // For the next packet.
     std::vector<SessionId> dialled;
     std::map<SessionId, std::string> ended;
@@ -91,6 +94,25 @@ TEST(SessionRule, ARestartedNodeReplacesItsSession) {
     const SessionId second = script.accept({.life = {{2}, 2}, .salt = 9});
     EXPECT_EQ(script.ended[first], "replaced by a new session");
     EXPECT_EQ(script.core.met({2}).session, second);
+}
+
+// Both have opened one. That of the lower node stays, even if the other's Ready comes last.
+TEST(SessionRule, OfTwoSessionsAtOnceThatOfTheLowerNodeStays) {
+    for (const bool is_own_ready_first : {false, true})
+        for (const uint64_t own_id : {1, 9}) {
+            Script script({own_id});
+            script.core.routes().open({"there"}, {});
+            const SessionId own = script.dialled.at(0), other = script.core.on_accepted(false);
+            v1::Packet ready;
+            ready.mutable_ready();
+            script.core.on_packet(own, hello_of(kSecond, 1), true);
+            script.settle();
+            script.core.on_packet(other, hello_of(kSecond, 2), true);
+            if (is_own_ready_first) script.core.on_packet(own, ready, true);
+            script.core.on_packet(other, ready, true);
+            script.settle();
+            EXPECT_EQ(script.core.met({2}).session, own_id == 1 ? own : other);
+        }
 }
 
 TEST(SessionRule, AnAddressIsTriedAgainAfterAnAttemptWithoutMemory) {
