@@ -6,7 +6,7 @@ target_include_directories(cinnabar_handles PUBLIC include)
 target_link_libraries(cinnabar_handles PUBLIC cinnabar::base PRIVATE cinnabar_flags)
 
 add_library(cinnabar_c_static STATIC backup.cpp breadcrumbs.cpp crash.cpp log.cpp memory.cpp
-            node.cpp participant.cpp reports.cpp state.cpp stream.cpp waits.cpp)
+            node.cpp node_waits.cpp participant.cpp reports.cpp state.cpp stream.cpp waits.cpp)
 set_target_properties(cinnabar_handles cinnabar_c_static PROPERTIES POSITION_INDEPENDENT_CODE ON)
 target_include_directories(cinnabar_c_static PRIVATE ${cinnabar_SOURCE_DIR}/engine)
 target_compile_definitions(cinnabar_c_static PRIVATE CINNABAR_VERSION="${PROJECT_VERSION}")
@@ -37,7 +37,7 @@ endif()
 if(NOT TARGET cinnabar_rpc)
     return()
 endif()
-add_library(cinnabar_c_rpc_objects OBJECT rpc.cpp)
+add_library(cinnabar_c_rpc_objects OBJECT responder.cpp rpc.cpp)
 set_target_properties(cinnabar_c_rpc_objects PROPERTIES POSITION_INDEPENDENT_CODE ON)
 target_link_libraries(cinnabar_c_rpc_objects PUBLIC cinnabar_handles cinnabar::rpc
                       PRIVATE cinnabar_flags)

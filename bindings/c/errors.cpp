@@ -57,11 +57,15 @@ void note_close_during_call() noexcept {
     last_error.meets_close = std::uncaught_exceptions() > 0;
 }
 
+int32_t note_error(const Error& error) noexcept {
+    return note(code_of(error.code), error.message.c_str(), error.lsn.value_or(Lsn{CNB_NO_LSN}),
+                error.range.value_or(ByteRange{}));
+}
+
 int32_t note_error() noexcept try { throw; } catch (const Error& error) {
     if (last_error.meets_close && error.code == Errc::not_found)
         return note(CNB_E_CLOSED, "the handle was closed during the call");
-    return note(code_of(error.code), error.message.c_str(), error.lsn.value_or(Lsn{CNB_NO_LSN}),
-                error.range.value_or(ByteRange{}));
+    return note_error(error);
 } catch (const std::bad_alloc&) {
     return note(CNB_E_NO_MEMORY, "out of memory");
 } catch (const std::exception& thrown) {
@@ -76,7 +80,8 @@ const char* cnb_error_name(int32_t code) {
     if (code == CNB_E_CLOSED) return "closed";
     if (code == CNB_E_BUSY) return "busy";
     if (code == CNB_E_NO_MEMORY) return "no_memory";
-    if (code > CNB_E_INVALID_ARGUMENT || code < CNB_E_MIRROR_MISMATCH) return "unknown";
+    if (CNB_PROGRAM_CODE(code) >= 0) return "program";
+    if (code > CNB_E_INVALID_ARGUMENT || code < CNB_E_CANCELLED) return "unknown";
     return name_of(errc_of(code)).data();
 }
 

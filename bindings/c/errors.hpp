@@ -17,9 +17,12 @@ constexpr int32_t code_of(Errc code) {
 }
 // A number that is none of CNB_E_* becomes `failed`.
 constexpr Errc errc_of(int32_t code) {
-    if (code > CNB_E_INVALID_ARGUMENT || code < CNB_E_NO_MEMORY) return Errc::failed;
+    if (CNB_PROGRAM_CODE(code) < 0 && (code > CNB_E_INVALID_ARGUMENT || code < CNB_E_NO_MEMORY))
+        return Errc::failed;
     return static_cast<Errc>(kErrorsFrom - code);
 }
+
+static_assert(code_of(program_errc(7)) == CNB_PROGRAM_ERROR(7));
 
 // With one of CNB_E_*.
 [[noreturn]] void refuse(int32_t code, std::string why);
@@ -43,6 +46,8 @@ Error error_of_callback(int32_t code, uint64_t failed_before);
 // were made from it, so the call reports `closed` in place of `not_found`.
 void note_close_during_call() noexcept;
 
+// Makes it the last error of this thread, and returns its code.
+int32_t note_error(const Error& error) noexcept;
 // Within a handler of any exception.
 int32_t note_error() noexcept;
 

@@ -3,6 +3,7 @@
 #include "cinnabar/retry.hpp"
 #include "log.hpp"
 #include "participant.hpp"
+#include "reports.hpp"
 
 namespace cinnabar::c {
 
@@ -79,6 +80,24 @@ int32_t cnb_node_open(const char* path, const cnb_node_options* options, cnb_nod
 int32_t cnb_node_drain(cnb_node* node, uint32_t timeout_ms) {
     return guarded(
         [&] { must(Pin<HeldNode>(node)->value->drain(std::chrono::milliseconds(timeout_ms))); });
+}
+
+int32_t cnb_node_drain_async(cnb_node* node, uint32_t timeout_ms, cnb_completion done,
+                             void* context) {
+    return guarded([&] {
+        const Pin<HeldNode> held(node);
+        must(held->waits.start(given(done, "done"), context, [&](const auto& report) {
+            return held->value->drain_async(std::chrono::milliseconds(timeout_ms), report);
+        }));
+    });
+}
+
+int32_t cnb_node_cancel(cnb_node* node, const void* context) {
+    return guarded([&] { return Pin<HeldNode>(node)->waits.cancel(context) ? CNB_OK : CNB_END; });
+}
+
+int32_t cnb_node_counters(cnb_node* node, char** json) {
+    return guarded([&] { give_copy(json, json_of(Pin<HeldNode>(node)->value->counters())); });
 }
 
 int32_t cnb_node_outcome(cnb_node* node, cnb_tid tid, uint32_t* outcome) {

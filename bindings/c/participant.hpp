@@ -8,6 +8,7 @@
 
 #include "cinnabar/node.hpp"
 #include "handles.hpp"
+#include "node_waits.hpp"
 
 namespace cinnabar {
 class RpcNode;
@@ -66,9 +67,11 @@ using HeldParticipant = Held<std::shared_ptr<Member>, kParticipant>;
 struct HeldNode final : Object {
     static const Kind kKind;
     ~HeldNode() override {
+        waits.on_node_close();
         for (const auto& one : participants) one->on_node_close();
     }
     std::vector<std::shared_ptr<Member>> participants;  // outlive it
+    NodeWaits waits;
     std::shared_ptr<Node> value;
     RpcNode* rpc = nullptr;  // If it is set, `value` owns it.
 };
@@ -93,6 +96,7 @@ class InNode {
     explicit InNode(cnb_participant* handle)
         : held_(handle), member_(member_as<Type>(*held_->value)), node_(node_of(member_)) {}
     Node& node() const { return *node_->value; }
+    NodeWaits& waits() const { return node_->waits; }
     Type* operator->() const { return &member_; }
 
   private:

@@ -80,6 +80,20 @@ std::string c::json_of(const std::vector<Damage>& damage) {
 std::string c::json_of(const CopyReport& report) {
     return dumped(report);
 }
+std::string c::json_of(const NodeCounters& counters) {
+    return dumped({{"is_draining", counters.is_draining},
+                   {"transactions", counters.transactions},
+                   {"oldest_in_doubt_ms", counters.oldest_in_doubt.count()},
+                   {"peers", counters.peers},
+                   {"committed", counters.committed},
+                   {"aborted", counters.aborted},
+                   {"forces", counters.forces},
+                   {"alarms", counters.alarms},
+                   {"messages_sent", counters.messages_sent},
+                   {"refused", counters.refused},
+                   {"breadcrumbs_held", counters.breadcrumbs_held},
+                   {"breadcrumbs_reclaimed", counters.breadcrumbs_reclaimed}});
+}
 std::string c::json_of(const RepairReport& report) {
     return dumped({{"repaired", report.repaired}, {"rebuilt", report.rebuilt.native()}});
 }

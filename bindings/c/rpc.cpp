@@ -4,7 +4,7 @@
 #include "arguments.hpp"
 #include "cinnabar_rpc.h"
 #include "participant.hpp"
-#include "waits.hpp"
+#include "rpc.hpp"
 
 namespace cinnabar::c {
 
@@ -25,8 +25,19 @@ using HeldRequest = Held<Request*, kRequest>;
 struct HeldCall final : Object {
     static constexpr Kind kKind{"call", Threads::one_at_a_time};
     explicit HeldCall(RpcCall started) : call(std::move(started)) {}
+    ~HeldCall() override {
+        outcome->is_closed = true;
+        wait.cancel();
+    }
+
+    // A completion shares it. It sets the result before it tells the program.
+    struct Outcome {
+        std::optional<Result<std::string>> result;
+        std::atomic<bool> is_awaited = false, is_closed = false;
+    };
     RpcCall call;
-    std::optional<Result<std::string>> result;
+    PendingWait wait;
+    const std::shared_ptr<Outcome> outcome = std::make_shared<Outcome>();
 };
 
 std::string text_or_empty(const char* text) {
@@ -62,11 +73,6 @@ RpcOptions rpc_options_of(const cnb_rpc_options& stated) {
     return options;
 }
 
-RpcNode& rpc_of(const HeldNode& node) {
-    if (node.rpc == nullptr) refuse_argument("node", "was not opened with cnb_rpc_open");
-    return *node.rpc;
-}
-
 // A thrown Error dooms the transaction.
 Result<std::string> run_handler(cnb_handler handler, void* context, const RpcRequest& in) {
     Request request{in};
@@ -91,7 +97,7 @@ milliseconds slice_of(uint32_t wait_ms, uint64_t waited) {
 // Returns false if there is no room within `wait_ms`, unless that is 0.
 bool start_call(cnb_node* node, cnb_tid tid, const char* peer, const char* name, Bytes payload,
                 uint32_t timeout_ms, uint32_t wait_ms, cnb_call*& place) {
-    const std::string_view text(reinterpret_cast<const char*>(payload.data()), payload.size());
+    const std::string_view text = view_of(payload);
     for (uint64_t waited = 0; wait_ms == 0 || waited < wait_ms; waited += kSliceMs) {
         const Pin<HeldNode> held(node);
         const Attachment attached(tid_from(tid));
@@ -111,11 +117,12 @@ template <class Use>
 bool wait_for_reply(cnb_call* call, uint32_t wait_ms, const Use& use) {
     for (uint64_t waited = 0; wait_ms == 0 || waited < wait_ms; waited += kSliceMs) {
         const Pin<HeldCall> held(call);
-        if (!held->result && held->call.wait_for(slice_of(wait_ms, waited)))
-            held->result = held->call.wait();
-        if (held->result) {
-            if (!*held->result) throw Error(held->result->error());
-            use(**held->result);
+        if (held->outcome->is_awaited) refuse(CNB_E_BUSY, "the call is being awaited");
+        std::optional<Result<std::string>>& result = held->outcome->result;
+        if (!result && held->call.wait_for(slice_of(wait_ms, waited))) result = held->call.wait();
+        if (result) {
+            if (!*result) throw Error(result->error());
+            use(**result);
             return true;
         }
     }
@@ -159,6 +166,31 @@ int32_t cnb_rpc_wait_for(cnb_node* node, const char* peer, uint32_t timeout_ms) 
     return guarded([&] {
         const Pin<HeldNode> held(node);
         must(rpc_of(*held).wait_for(given(peer, "peer"), milliseconds(timeout_ms)));
+    });
+}
+
+int32_t cnb_rpc_wait_for_async(cnb_node* node, const char* peer, uint32_t timeout_ms,
+                               cnb_completion done, void* context) {
+    return guarded([&] {
+        const Pin<HeldNode> held(node);
+        must(held->waits.start(given(done, "done"), context, [&](const auto& report) {
+            return rpc_of(*held).wait_for_async(given(peer, "peer"), milliseconds(timeout_ms),
+                                                report);
+        }));
+    });
+}
+
+int32_t cnb_rpc_add_peer(cnb_node* node, const char* address, const char* identity) {
+    return guarded([&] {
+        const Pin<HeldNode> held(node);
+        must(rpc_of(*held).add_peer(given(address, "address"), text_or_empty(identity)));
+    });
+}
+
+int32_t cnb_rpc_remove_peer(cnb_node* node, const char* address) {
+    return guarded([&] {
+        const Pin<HeldNode> held(node);
+        must(rpc_of(*held).remove_peer(given(address, "address")));
     });
 }
 
@@ -217,9 +249,50 @@ int32_t cnb_call_wait(cnb_call* call, uint32_t wait_ms, cnb_bytes* reply) {
 
 int32_t cnb_call_wait_async(cnb_call* call, cnb_completion done, void* context) {
     return guarded([&] {
-        const void* const node = root_of<HeldCall>(call);
-        wait_in_thread(
-            node, [=] { return cnb_call_wait(call, 0, nullptr); }, done, context);
+        given(done, "done");
+        const Pin<HeldNode> node(root_of<HeldCall>(call));
+        const auto outcome = Pin<HeldCall>(call)->outcome;
+        if (outcome->is_awaited) refuse(CNB_E_BUSY, "the call is being awaited");
+        if (outcome->result) return done(context, cnb_call_wait(call, 0, nullptr));
+        // The completion may use the handle, so it must not run before this call has let go of
+        // that.
+        const auto starting = std::make_shared<std::mutex>();
+        const auto report = [=](int32_t code, Result<std::string> result) {
+            { const std::lock_guard has_started(*starting); }
+            outcome->result = std::move(result);
+            outcome->is_awaited = false;
+            done(context, outcome->is_closed
+                              ? guarded([] { refuse(CNB_E_CLOSED, "the call is closed"); })
+                              : code);
+        };
+        const std::lock_guard lock(*starting);
+        const Pin<HeldCall> held(call);
+        const auto begin = [&](const auto& with) {
+            return held->call.wait_async(with).map(
+                [&](const auto& wait) { return held->wait = wait; });
+        };
+        must(node->waits.start<std::string>(context, begin, report));
+        outcome->is_awaited = true;
+    });
+}
+
+int32_t cnb_rpc_call_async(cnb_node* node, cnb_tid tid, const char* peer, const char* name,
+                           const void* data, size_t length, uint32_t timeout_ms,
+                           cnb_reply_completion done, void* context) {
+    return guarded([&] {
+        const Pin<HeldNode> held(node);
+        given(done, "done");
+        const Attachment attached(tid_from(tid));
+        RpcNode::Timeout timeout;
+        if (timeout_ms != 0) timeout = milliseconds(timeout_ms);
+        const auto begin = [&](const auto& report) {
+            return rpc_of(*held).call_async(given(peer, "peer"), given(name, "name"),
+                                            view_of(bytes_of(data, length)), report, timeout);
+        };
+        const auto report = [=](int32_t code, const Result<std::string>& reply) {
+            done(context, code, reply ? cnb_bytes{reply->data(), reply->size()} : cnb_bytes{"", 0});
+        };
+        must(held->waits.start<std::string>(context, begin, report));
     });
 }
 

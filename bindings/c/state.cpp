@@ -8,7 +8,6 @@
 #include "arguments.hpp"
 #include "cinnabar/logged_state.hpp"
 #include "participant.hpp"
-#include "waits.hpp"
 
 namespace cinnabar::c {
 
@@ -167,6 +166,7 @@ class State final : public LoggedState, public ServiceMember {
     using LoggedState::look_up;
     using LoggedState::read;
     using LoggedState::write;
+    using LoggedState::write_async;
 
     Service& service() override { return *this; }
     void use_snapshots(const SnapshotCallbacks& callbacks) {
@@ -221,6 +221,17 @@ class State final : public LoggedState, public ServiceMember {
     SnapshotCallbacks snapshots_;
 };
 
+// What the blocking call would have returned goes to `done`, also if it needs no wait.
+template <class Begin>
+void start_wait(NodeWaits& waits, cnb_completion done, void* context, const Begin& begin) {
+    must(waits.start(given(done, "done"), context, [&](const auto& report) {
+        Result<PendingWait> wait = begin(report);
+        if (wait || wait.error().code == Errc::over_limit) return wait;
+        report(fail(std::move(wait.error())));
+        return Result<PendingWait>();
+    }));
+}
+
 }  // namespace
 
 extern "C" {
@@ -243,11 +254,11 @@ int32_t cnb_state_lock_async(cnb_participant* state, cnb_tid tid, const cnb_keys
                              uint32_t mode, cnb_completion done, void* context) {
     return guarded([&] {
         const InNode<State> held(state);
-        const auto lock = [state, id = tid_from(tid), range = keys_from(keys),
-                           how = lock_mode_from(mode)] {
-            return guarded([&] { must(InNode<State>(state)->lock(id, range, how)); });
-        };
-        wait_in_thread(held->node, lock, done, context);
+        const KeyRange range = keys_from(keys);
+        const LockMode how = lock_mode_from(mode);
+        start_wait(held.waits(), done, context, [&](const auto& report) {
+            return held->lock_async(tid_from(tid), range, how, report);
+        });
     });
 }
 
@@ -316,11 +327,11 @@ int32_t cnb_state_write_async(cnb_participant* state, cnb_tid tid, const cnb_key
                               void* context) {
     return guarded([&] {
         const InNode<State> held(state);
-        auto write = [state, id = tid_from(tid), range = keys_from(keys),
-                      record = fields_from(fields, count)] {
-            return guarded([&] { must(InNode<State>(state)->write(id, range, record)); });
-        };
-        wait_in_thread(held->node, std::move(write), done, context);
+        const KeyRange range = keys_from(keys);
+        Fields record = fields_from(fields, count);
+        start_wait(held.waits(), done, context, [&](const auto& report) {
+            return held->write_async(tid_from(tid), range, std::move(record), report);
+        });
     });
 }
 

@@ -33,7 +33,7 @@ class Pending {
     }
 };
 
-// A pinned child of a log or a node, which makes their close wait.
+// A pinned child of a log, which makes its close wait.
 class Wait {
   public:
     explicit Wait(const void* owner) {

@@ -39,7 +39,7 @@ extern "C" {
 
 // --- versions, errors, handles ------------------------------------------------------------------
 
-#define CNB_ABI_VERSION 11
+#define CNB_ABI_VERSION 12
 // Of the library that runs: it has all that a header of this version or an earlier one names.
 uint32_t cnb_abi_version(void);
 const char* cnb_version(void);  // such as "0.3.0"
@@ -84,10 +84,17 @@ enum {
     CNB_E_DISCARDED = -310034,  // This and the next two exist since ABI version 4.
     CNB_E_MIRROR_LOST = -310035,
     CNB_E_MIRROR_MISMATCH = -310036,
+    CNB_E_CANCELLED = -310037,  // It exists since ABI version 12.
     CNB_E_CLOSED = -310101,
     CNB_E_BUSY = -310102,
     CNB_E_NO_MEMORY = -310103,
 };
+
+// program_errc: the error for a code of the program's own, from 0 to 65535. The second macro gives
+// that code back, or -1 for any other result. Since ABI version 12.
+#define CNB_PROGRAM_ERROR(code) (-1310000 - (int32_t)(uint16_t)(code))
+#define CNB_PROGRAM_CODE(result) \
+    ((result) <= -1310000 && (result) >= -1375535 ? -1310000 - (result) : -1)
 
 #define CNB_NO_LSN UINT64_MAX
 
@@ -110,8 +117,10 @@ int32_t cnb_close(void* handle);
 // and never otherwise. It runs in any thread, perhaps within the call, and at the latest while the
 // log or the node closes. cnb_error_message() describes an error. Since ABI version 8.
 typedef void (*cnb_completion)(void* context, int32_t result);
-// A pending wait for a record, a lock, a write or a reply has a thread of its own, in which its
-// completion may block. A process can have 1,024. Errors: CNB_E_OVER_LIMIT, CNB_E_NO_RESOURCE.
+// The completion of a wait for a record, a lock, a write, a reply, a peer or a drain may block. A
+// wait for a record has a thread, and a process can have 1,024 of those. The others hold no thread
+// (cinnabar/wait.hpp). A node can have 65,536, and its close ends them with CNB_E_CLOSED.
+// Errors: CNB_E_OVER_LIMIT, CNB_E_NO_RESOURCE.
 
 typedef struct cnb_bytes {
     const void* data;
@@ -614,6 +623,14 @@ int32_t cnb_node_on_end(cnb_node* node, cnb_tid tid, uint32_t when,
 int32_t cnb_node_remove_participant(cnb_node* node, const char* name);
 // Node::drain (since ABI version 7).
 int32_t cnb_node_drain(cnb_node* node, uint32_t timeout_ms);
+// The next three exist since ABI version 12. Node::drain_async:
+int32_t cnb_node_drain_async(cnb_node* node, uint32_t timeout_ms, cnb_completion done,
+                             void* context);
+// PendingWait::cancel, for the node's waits that were started with this context. Their completions
+// get CNB_E_CANCELLED unless they have their result. CNB_END: there is none. A commit is no wait.
+int32_t cnb_node_cancel(cnb_node* node, const void* context);
+// Node::counters. `oldest_in_doubt` becomes the key "oldest_in_doubt_ms".
+int32_t cnb_node_counters(cnb_node* node, char** json);
 // back_up of a node, with its regions: durable at return. Since ABI version 10.
 int32_t cnb_backup_node(cnb_node* node, const char* folder, char** json);
 

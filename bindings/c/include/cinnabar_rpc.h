@@ -63,15 +63,20 @@ int32_t cnb_rpc_open(const char* path, const cnb_node_options* options, const cn
 int32_t cnb_rpc_serve(cnb_node* node, const char* address, uint32_t* port);
 // RpcNode::wait_for
 int32_t cnb_rpc_wait_for(cnb_node* node, const char* peer, uint32_t timeout_ms);
+// RpcNode::wait_for_async, add_peer and remove_peer. `identity` may be NULL. Since ABI version 12.
+int32_t cnb_rpc_wait_for_async(cnb_node* node, const char* peer, uint32_t timeout_ms,
+                               cnb_completion done, void* context);
+int32_t cnb_rpc_add_peer(cnb_node* node, const char* address, const char* identity);
+int32_t cnb_rpc_remove_peer(cnb_node* node, const char* address);
 
 // --- handlers -----------------------------------------------------------------------------------
 
 typedef struct cnb_request cnb_request;  // It belongs to the handler and its thread.
 
-// `tid` is the caller's transaction, or all 0. The handler returns CNB_OK, or one of CNB_E_*, which
-// the caller receives and which does not abort the transaction by itself. Its message is the reply,
-// or else that of the handler's last failed call. Any other result dooms the transaction, and the
-// caller gets CNB_E_FAILED.
+// `tid` is the caller's transaction, or all 0. The handler returns CNB_OK, or one of CNB_E_* or a
+// CNB_PROGRAM_ERROR, which the caller receives and which does not abort the transaction by itself.
+// Its message is the reply, or else that of the handler's last failed call. Any other result dooms
+// the transaction, and the caller gets CNB_E_FAILED.
 typedef int32_t (*cnb_handler)(void* context, cnb_request* request, cnb_tid tid, cnb_bytes payload);
 // RpcNode::handle. Handlers run concurrently, in threads of the node, until it is closed.
 int32_t cnb_rpc_handle(cnb_node* node, const char* name, cnb_handler handler, void* context);
@@ -83,6 +88,28 @@ int32_t cnb_request_doom(cnb_request* request);
 int32_t cnb_request_get_caller(cnb_request* request, uint64_t* node, uint32_t* incarnation);
 // RpcRequest::client: breadcrumbs of this transaction last while the caller is connected.
 int32_t cnb_request_client(cnb_request* request, cnb_tid* tid);
+
+// --- handlers that answer later (since ABI version 12) ------------------------------------------
+
+// RpcResponder. It belongs to the program, which closes it, also after the answer or the node's
+// close. The payload is valid until then. Closing it without an answer dooms the transaction.
+typedef struct cnb_responder cnb_responder;
+typedef void (*cnb_async_handler)(void* context, cnb_responder* responder, cnb_tid tid,
+                                  cnb_bytes payload);
+// RpcNode::handle_async
+int32_t cnb_rpc_handle_async(cnb_node* node, const char* name, cnb_async_handler handler,
+                             void* context);
+enum { CNB_RESPOND_DOOM = 1 };
+// RpcResponder::respond, or with that flag RpcResponder::doom. `result` is as a cnb_handler's,
+// and the bytes are the reply or the error's message.
+int32_t cnb_responder_respond(cnb_responder* responder, int32_t result, const void* data,
+                              size_t length, uint32_t flags);
+// RpcResponder::time_left and is_caller_gone; caller; client; within.
+int32_t cnb_responder_get_state(cnb_responder* responder, uint64_t* time_left_ms,
+                                uint32_t* is_caller_gone);
+int32_t cnb_responder_get_caller(cnb_responder* responder, uint64_t* node, uint32_t* incarnation);
+int32_t cnb_responder_client(cnb_responder* responder, cnb_tid* tid);
+int32_t cnb_responder_within(cnb_responder* responder, void (*body)(void* context), void* context);
 
 // --- calls --------------------------------------------------------------------------------------
 
@@ -104,6 +131,11 @@ int32_t cnb_call_wait_async(cnb_call* call, cnb_completion done, void* context);
 int32_t cnb_rpc_call(cnb_node* node, cnb_tid tid, const char* peer, const char* name,
                      const void* data, size_t length, uint32_t timeout_ms, char** reply,
                      size_t* reply_length);
+// RpcNode::call_async. `done` is as a cnb_completion. Since ABI version 12.
+typedef void (*cnb_reply_completion)(void* context, int32_t result, cnb_bytes reply);
+int32_t cnb_rpc_call_async(cnb_node* node, cnb_tid tid, const char* peer, const char* name,
+                           const void* data, size_t length, uint32_t timeout_ms,
+                           cnb_reply_completion done, void* context);
 
 // --- PostgreSQL (cinnabar/postgres.hpp; only in a build that has found libpq) -------------------
 

@@ -27,6 +27,10 @@ ADDED_IN_7 = """
 ADDED_IN_8 = "stream_force_async stream_request_force transaction_commit_async".split()
 ADDED_IN_9 = "reader_wait_async state_lock_async state_write_async".split()
 ADDED_IN_10 = "backup_node backup_pool backup_prune backup_restore backup_verify".split()
+ADDED_IN_12 = "node_cancel node_counters node_drain_async".split()
+ADDED_IN_RPC_3 = """
+    responder_client responder_get_caller responder_get_state responder_respond responder_within
+    rpc_add_peer rpc_call_async rpc_handle_async rpc_remove_peer rpc_wait_for_async""".split()
 
 
 @pytest.fixture
@@ -50,7 +54,8 @@ def test_the_library_shows_what_the_header_names_and_no_more(header, source, lib
     added |= {f"cnb_{name}": 8 for name in ADDED_IN_8}
     added |= {f"cnb_{name}": 9 for name in ADDED_IN_9}
     added |= {f"cnb_{name}": 10 for name in ADDED_IN_10}
-    assert set(shown.split()) == {*(f"CINNABAR_{version}" for version in (1, 2, *range(4, 11))),
+    added |= {f"cnb_{name}": 12 for name in ADDED_IN_12}
+    assert set(shown.split()) == {*(f"CINNABAR_{version}" for version in (1, 2, *range(4, 11), 12)),
                                   *(f"{name}@@CINNABAR_{added.get(name, 1)}" for name in named)}
 
 
@@ -87,7 +92,8 @@ def test_the_library_for_nodes_adds_its_own_header(source, build, library):
         pytest.skip("the calls between nodes were not built")
     text = re.sub("//.*", "", (source / "bindings/c/include/cinnabar_rpc.h").read_text())
     has_postgres = (build / "bindings/postgres/libcinnabar_postgres.a").exists()
-    added = {f"{name}@@CINNABAR_RPC_{2 if name == 'cnb_call_wait_async' else 1}"
+    later = {"cnb_call_wait_async": 2} | {f"cnb_{name}": 3 for name in ADDED_IN_RPC_3}
+    added = {f"{name}@@CINNABAR_RPC_{later.get(name, 1)}"
              for name in re.findall(r"\b(cnb_\w+)\(", text)
              if has_postgres or "postgres" not in name}
     assert shown(nodes) == shown(library._name) | added
