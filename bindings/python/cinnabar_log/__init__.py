@@ -9,27 +9,28 @@ from . import _native
 from .backups import backup, prune_backup, restore_point, verify_backup
 from .breadcrumbs import Breadcrumb, Breadcrumbs
 from .errors import (Aborted, AlreadyExists, BelowLowWater, Closed, Corrupt, Discarded, Error, Full,
-                     Gap, InvalidArgument, Locked, MirrorLost, MirrorMismatch, NotFound, TimedOut,
-                     Unavailable, Undecided)
+                     Gap, InvalidArgument, Locked, MirrorLost, MirrorMismatch, NotFound,
+                     ProgramError, TimedOut, Unavailable, Undecided)
+from .handlers import AsyncRequest, Request
 from .log import Log, Options, copy, create, repair, restore, salvage, set_mirror
 from .memory import Edit, RecoverableMemory
 from .node import Node, Transaction
 from .participant import (CheckpointReader, CheckpointWriter, Outcome, Participant, Question, Tid,
                           Vote, Work, Written)
 from .postgres import Postgres, Rows, sqlstate_of
-from .rpc import Call, Certificates, Etcd, Request, RpcNode
+from .rpc import Call, Certificates, Etcd, RpcNode
 from .state import Fields, KeyPrefix, KeyRange, LoggedState
 from .stream import Pieces, Reader, Record, RecordWriter, Reservation, State, Stream
 
 __version__ = _native.version()
 __all__ = [
-    "Aborted", "AlreadyExists", "BelowLowWater", "Breadcrumb", "Breadcrumbs", "Call",
-    "Certificates", "CheckpointReader", "CheckpointWriter", "Closed", "Corrupt", "Discarded",
-    "Edit", "Error", "Etcd", "Fields", "Full", "Gap", "InvalidArgument", "KeyPrefix", "KeyRange",
-    "Locked", "Log", "LoggedState", "MirrorLost", "MirrorMismatch", "Node", "NotFound", "Options",
-    "Outcome", "Participant", "Pieces", "Postgres", "Question", "Reader", "Record", "RecordWriter",
-    "RecoverableMemory", "Request", "Reservation", "Rows", "RpcNode", "State", "Stream", "Tid",
-    "TimedOut", "Transaction", "Unavailable", "Undecided", "Vote", "Work", "Written", "backup",
-    "copy", "create", "prune_backup", "repair", "restore", "restore_point", "salvage", "set_mirror",
-    "sqlstate_of", "verify_backup",
+    "Aborted", "AlreadyExists", "AsyncRequest", "BelowLowWater", "Breadcrumb", "Breadcrumbs",
+    "Call", "Certificates", "CheckpointReader", "CheckpointWriter", "Closed", "Corrupt",
+    "Discarded", "Edit", "Error", "Etcd", "Fields", "Full", "Gap", "InvalidArgument", "KeyPrefix",
+    "KeyRange", "Locked", "Log", "LoggedState", "MirrorLost", "MirrorMismatch", "Node", "NotFound",
+    "Options", "Outcome", "Participant", "Pieces", "Postgres", "ProgramError", "Question", "Reader",
+    "Record", "RecordWriter", "RecoverableMemory", "Request", "Reservation", "Rows", "RpcNode",
+    "State", "Stream", "Tid", "TimedOut", "Transaction", "Unavailable", "Undecided", "Vote", "Work",
+    "Written", "backup", "copy", "create", "prune_backup", "repair", "restore", "restore_point",
+    "salvage", "set_mirror", "sqlstate_of", "verify_backup",
 ]

@@ -9,7 +9,7 @@ import os
 import threading
 import weakref
 from collections.abc import Callable
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from . import _native
 from .errors import error_of
@@ -17,64 +17,90 @@ from .errors import error_of
 if TYPE_CHECKING:
     import asyncio
 
-#: So many locks, writes, calls and followers can be awaited at once. Further ones are refused.
+#: So many followers can be awaited at once. Further ones are refused.
 WAITS_MAX = 1024
 
 _Result = TypeVar("_Result")
-_Start = Callable[[_native.Completions, int], None]
+#: It starts an operation under a token, and returns True if that has succeeded at once.
+_Start = Callable[[_native.Completions, int], bool | None]
 
 
-class _InFlight:
-    """The forces and commits that one event loop waits for."""
+class InFlight:
+    """What one event loop waits for, and the handlers that it runs."""
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
-        self._completions = _native.Completions()
-        self._tokens = itertools.count()
-        self._futures: dict[int, asyncio.Future[None]] = {}
-        loop.add_reader(self._completions.fileno(), self._deliver)
-
-    def start(self, loop: asyncio.AbstractEventLoop, start: _Start) -> asyncio.Future[None]:
-        token = next(self._tokens)
-        future = self._futures[token] = loop.create_future()
-        try:
-            start(self._completions, token)
-        except BaseException:
-            # A signal handler may have raised after the operation began.
-            del self._futures[token]
-            raise
-        return future
+        self.completions = _native.Completions()
+        self.tokens = itertools.count()
+        self.futures: dict[int, asyncio.Future[Any]] = {}
+        self.handlers: dict[int, Callable[..., None]] = {}
+        # A loop that closes drops its reader, and with it this object.
+        weakref.finalize(self, _close, self.completions, os.getpid())
+        loop.add_reader(self.completions.fileno(), self._deliver)
 
     def _deliver(self) -> None:
-        for token, code, message in self._completions.take():
-            future = self._futures.pop(token, None)
-            if future is None or future.cancelled():  # See start().
+        for token, code, value in self.completions.take():
+            future = self.futures.pop(token, None)
+            if future is None:  # It is a call, or the result of a wait that was given up.
+                if code is None and (handler := self.handlers.get(token)):
+                    handler(*value)
+            elif future.cancelled():
                 continue
-            if code is None:
-                future.set_result(None)
+            elif code is None:
+                future.set_result(value)
             else:
-                future.set_exception(error_of(code, message, None, 0, 0))
+                future.set_exception(error_of(code, value, None, 0, 0))
 
 
-_loops: weakref.WeakKeyDictionary[asyncio.AbstractEventLoop, weakref.ref[_InFlight]] = (
+def _close(completions: _native.Completions, process: int) -> None:
+    if process == os.getpid():
+        completions.close()
+
+
+_loops: weakref.WeakKeyDictionary[asyncio.AbstractEventLoop, weakref.ref[InFlight]] = (
     weakref.WeakKeyDictionary())
 
 
-def completion(start: _Start) -> asyncio.Future[None]:
-    """Starts an operation of the library, and returns a future for its result."""
+def running_loop() -> tuple[asyncio.AbstractEventLoop, InFlight]:
     import asyncio
     loop = asyncio.get_running_loop()
-    in_flight = _loops[loop]() if loop in _loops else None
+    known = _loops.get(loop)
+    in_flight = known() if known else None
     if in_flight is None:
-        in_flight = _InFlight(loop)  # The loop owns it, through its reader.
+        in_flight = InFlight(loop)  # The loop owns it, through its reader.
         _loops[loop] = weakref.ref(in_flight)
-    return in_flight.start(loop, start)
+    return loop, in_flight
+
+
+def completion(start: _Start) -> asyncio.Future[None]:
+    """Starts an operation of the library that goes on if its future is cancelled."""
+    loop, in_flight = running_loop()
+    token = next(in_flight.tokens)
+    start(in_flight.completions, token)
+    future = in_flight.futures[token] = loop.create_future()
+    return future
+
+
+async def wait(node: _native.Handle, start: Callable[..., bool | None], *arguments: object) -> Any:
+    """Returns the result of start(completions, token, *arguments), which is a wait of the node. It
+    is cancelled with its task."""
+    loop, in_flight = running_loop()
+    completions, token = in_flight.completions, next(in_flight.tokens)
+    if start(completions, token, *arguments):
+        return None
+    future = in_flight.futures[token] = loop.create_future()
+    del in_flight  # A suspended task must not keep it from ending with the loop.
+    try:
+        return await future
+    finally:
+        if not future.done() or future.cancelled():
+            completions.cancel(token, node)
 
 
 async def in_thread(wait: Callable[[], _Result]) -> _Result:
     """Makes a blocking call in a thread of its own. It goes on if the task is cancelled.
 
-    A pool of threads would not do: waiters could keep the holder of their lock out of it, and
-    Python would wait for its threads before it closes the node at exit."""
+    A pool of threads would not do: the waiters could fill it, and Python would wait for its threads
+    at exit."""
     import asyncio
     import concurrent.futures
     outcome: concurrent.futures.Future[_Result] = concurrent.futures.Future()

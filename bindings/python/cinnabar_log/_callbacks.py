@@ -20,15 +20,24 @@ def _refusal(what: str, kind: str) -> TypeError:
     return TypeError(f"{what} is {kind}, whose body would never run: make it a plain function")
 
 
-def _kind_of(function: object) -> str | None:
+def _flags_of(function: object) -> int:
     while isinstance(function, (functools.partial, MethodType)):
         function = function.__func__ if isinstance(function, MethodType) else function.func
     if not isinstance(function, FunctionType):
         function = getattr(type(function), "__call__", None)
-    flags = function.__code__.co_flags if isinstance(function, FunctionType) else 0
+    return function.__code__.co_flags if isinstance(function, FunctionType) else 0
+
+
+def _kind_of(function: object) -> str | None:
+    flags = _flags_of(function)
     if flags & (inspect.CO_COROUTINE | inspect.CO_ASYNC_GENERATOR):
         return _ASYNC
     return _GENERATOR if flags & inspect.CO_GENERATOR else None
+
+
+def is_async(function: object) -> bool:
+    """An async generator function does not count."""
+    return bool(_flags_of(function) & inspect.CO_COROUTINE)
 
 
 def check_callback(function: object, what: str, *, may_yield: bool = False) -> None:

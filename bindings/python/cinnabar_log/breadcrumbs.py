@@ -7,7 +7,7 @@ from . import _native
 from ._callbacks import checked
 from ._common import Path
 from .node import Node
-from .participant import Tid
+from .participant import AnyTid
 
 
 class Breadcrumb(NamedTuple):
@@ -21,7 +21,7 @@ class Breadcrumbs:
     """The resources of one transaction at one node. They are reclaimed newest first, however the
     transaction ends. Each method raises Error if it has ended, and then takes nothing."""
 
-    def __init__(self, node: Node, tid: Tid) -> None:
+    def __init__(self, node: Node, tid: AnyTid) -> None:
         self._node, self._tid = node, tid
 
     def user(self, what: str, handler: Callable[[], object]) -> Breadcrumb:

@@ -1,4 +1,6 @@
 """What the library raises. Codes that programs act on have a class of their own."""
+import operator
+
 from . import _native
 
 
@@ -97,12 +99,29 @@ class Undecided(Error):
     code = "undecided"
 
 
+class ProgramError(Error):
+    """An error with a number of the program's own, from 0 to 65535. A handler returns or raises it,
+    and its caller gets the same number."""
+    code = "program"
+
+    def __init__(self, number: int, message: str = "") -> None:
+        if not 0 <= operator.index(number) <= 65535:
+            raise InvalidArgument(f"the number of a ProgramError is 0 to 65535, not {number}")
+        super().__init__(number, message)
+        self.number = operator.index(number)
+
+    def __str__(self) -> str:
+        return str(self.args[1])
+
+
 _CLASSES = {one.code: one for one in Error.__subclasses__()}
 
 
 def error_of(code: str, message: str, lsn: int | None, offset: int, length: int) -> Exception:
     if code == "no_memory":
         return MemoryError(message)
+    if code.startswith("program "):
+        return ProgramError(int(code.split()[1]), message)
     error = _CLASSES.get(code, Error)(message)
     error.code, error.lsn, error.byte_range = code, lsn, range(offset, offset + length) or None
     return error

@@ -7,7 +7,7 @@ from . import _native
 from ._callbacks import check_result
 from ._common import Buffer, Path, choice, uninterrupted
 from .errors import Error, InvalidArgument
-from .participant import Tid
+from .participant import AnyTid
 
 _IN_PLACE, _NO_LOCKS = 1, 2
 _NO_RESTORE = 1
@@ -89,7 +89,7 @@ class RecoverableMemory:
         self._flags = (_IN_PLACE if in_place else 0) | (0 if lock_ranges else _NO_LOCKS)
         self._emulate = choice("emulate", emulate, (None, "cache_line", "byte"))
 
-    def edit(self, tid: Tid, *, no_restore: bool = False) -> Edit:
+    def edit(self, tid: AnyTid, *, no_restore: bool = False) -> Edit:
         """With no_restore, old values are not copied, and an abort is slow."""
         return Edit(_native.memory_edit(self.__handle(), tid, _NO_RESTORE if no_restore else 0))
 

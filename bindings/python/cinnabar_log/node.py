@@ -10,16 +10,16 @@ from collections.abc import Awaitable, Callable, Coroutine, Iterable, MutableMap
 from typing import TYPE_CHECKING, Any, Literal, Self, TypeVar, get_args
 
 from . import _native
-from ._awaiting import completion
+from ._awaiting import completion, in_thread, wait
 from ._callbacks import RUNS_LATER, check_callback, check_result, would_use
 from ._common import (Closing, Path, choice, milliseconds, uninterrupted, unless_forked,
                       wait_in_slices)
-from .errors import Aborted, Closed, Error, InvalidArgument
+from .errors import Aborted, Closed, Error, InvalidArgument, TimedOut, Unavailable, Undecided
 from .log import Options
 from .memory import MemoryOpener, RecoverableMemory
 from .own_records import OwnRecordCache
-from .participant import (CheckpointReader, Outcome, Participant, Question, Role, Tid, Vote,
-                          written_of)
+from .participant import (AnyTid, CheckpointReader, Outcome, Participant, Question, Role, Tid,
+                          Vote, tid_of, written_of)
 from .postgres import Postgres, PostgresOpener
 from .state import LoggedState, StateCallbacks
 
@@ -44,6 +44,7 @@ class Transaction:
     def __init__(self, node: "Node", handle: _native.Handle, tid: Tid) -> None:
         self._handle, self._node, self.tid = handle, node, tid
         self._raised: BaseException | None = None  # by a vote
+        self._commit: asyncio.Future[None] | None = None  # of commit_async()
         self.outcome = Outcome.UNDECIDED
         self.reason = "none"  #: why it has not committed: "refused", "deadline", ...
         self.forces = 0       #: what it has cost
@@ -53,6 +54,10 @@ class Transaction:
         """The commit is durable at return, and the participants of this node have applied it.
         Other nodes may apply it later, and keep its locks until then. Raises Aborted or Undecided;
         and Error, "working", while a Work is open."""
+        if self._commit is not None:
+            if not self._commit.done():
+                raise Undecided("the commit has begun in an event loop: await commit_async() again")
+            return self._commit.result()
         self._node._owned[self.tid] = self
         try:
             _native.transaction_commit(self._handle)
@@ -64,17 +69,19 @@ class Transaction:
 
     async def commit_async(self) -> None:
         """As commit(), while the event loop goes on. If it is cancelled, the commit goes on, and
-        sets `outcome` later. It does not set `reason` and `forces`."""
+        sets `outcome` later. A further call waits for the same commit. It does not set `reason` and
+        `forces`."""
         import asyncio
-        self._node._owned[self.tid] = self
+        if self._commit is None:
+            self._node._owned[self.tid] = self
+            try:
+                self._commit = completion(lambda loop, token: loop.commit(token, self._handle))
+            except BaseException:
+                self._node._owned.pop(self.tid, None)
+                raise
+            self._commit.add_done_callback(self._note_completion)
         try:
-            done = completion(lambda completions, token: completions.commit(token, self._handle))
-        except BaseException:
-            self._node._owned.pop(self.tid, None)
-            raise
-        done.add_done_callback(self._note_completion)
-        try:
-            await asyncio.shield(done)
+            await asyncio.shield(self._commit)
         except Aborted as aborted:
             raise aborted from self._raised
 
@@ -207,6 +214,12 @@ def _check_body(result: object, tid: Tid) -> None:
         check_result(result, _BODY)
 
 
+def _can_retry(error: Error, retry_unavailable: bool) -> bool:
+    if isinstance(error, Aborted):
+        return error.can_retry_help
+    return retry_unavailable and isinstance(error, Unavailable)
+
+
 class Node(Closing):
     """Opens a pool, and lets each participant recover. Without a path it has no log, and they keep
     no records. `restored`: the pool is a copy. Alarms go to the logger "cinnabar_log" as errors,
@@ -247,6 +260,7 @@ class Node(Closing):
         for callbacks in taken.values():
             if isinstance(callbacks, StateCallbacks):
                 callbacks.is_recovering = False
+                callbacks.participant._cinnabar_node = self._handle
                 callbacks.participant._cinnabar_own_records = OwnRecordCache(self._handle)
         self._finalizer = weakref.finalize(
             self, _close_dropped, functools.partial(_close, self._handle, self._participants))
@@ -258,6 +272,28 @@ class Node(Closing):
         """Refuses calls of new transactions from now on, and waits until none is left, so that
         closing the node leaves no other node waiting. Raises TimedOut."""
         wait_in_slices(functools.partial(_native.node_drain, self._handle), timeout)
+
+    async def drain_async(self, timeout: float = 10) -> None:
+        """As drain(), while the event loop goes on."""
+        await wait(self._handle, _native.Completions.drain, self._handle, milliseconds(timeout))
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        """Drains the node and closes it, while the event loop goes on and runs its handlers."""
+        try:
+            await self.drain_async()
+        except TimedOut as error:
+            _logger.warning("%s; closing it all the same", error)
+        except Closed:
+            pass
+        finally:
+            await in_thread(self.close)
+
+    def counters(self) -> dict[str, Any]:
+        """The fields of NodeCounters in cinnabar/status.hpp, such as "committed" and "peers"."""
+        return dict(json.loads(_native.node_counters(self._handle)))
 
     def backup(self, folder: Path) -> dict[str, Any]:
         """Adds a restore point of the running node to the folder, with the regions of its
@@ -282,7 +318,8 @@ class Node(Closing):
                                                 0 if deadline is None else milliseconds(deadline))
         return Transaction(self, handle, Tid(*tid))
 
-    def run_transaction(self, body: Callable[[Tid], _Result], patience: float = 60) -> _Result:
+    def run_transaction(self, body: Callable[[Tid], _Result], patience: float = 60, *,
+                        deadline: float | None = None, retry_unavailable: bool = False) -> _Result:
         """Calls body(tid) in a new transaction, commits durably, and returns the body's result.
 
         While the body or the commit raises Aborted and a retry can help, it starts over after a
@@ -290,12 +327,15 @@ class Node(Closing):
         should have no effect outside its transaction. Any other exception aborts the transaction
         and is passed on. After Undecided, the transaction may yet commit. A signal handler waits
         for a commit that has begun, so after its exception ask outcome() with the body's last tid.
-        It raises TypeError for a body that is an async function or a generator function."""
+        It raises TypeError for a body that is an async function or a generator function.
+
+        Each attempt aborts after `deadline`. With `retry_unavailable` it also starts over after
+        Unavailable, so that it outlasts the restart of a peer."""
         # The loop of cnb_run_transaction would keep the node from closing while the body runs, and
         # signal handlers from running during a pause.
         milliseconds(patience)  # It refuses what is no duration.
         give_up_at, backoff = time.monotonic() + patience, _FIRST_BACKOFF
-        transaction = self.begin()
+        transaction = self.begin(deadline)
         while True:
             try:
                 with transaction:
@@ -308,21 +348,23 @@ class Node(Closing):
                         check_callback(body, _BODY)
                         _check_body(result, transaction.tid)
                     return result
-            except Aborted as aborted:
-                if not aborted.can_retry_help or time.monotonic() >= give_up_at:
+            except Error as error:
+                if not _can_retry(error, retry_unavailable) or time.monotonic() >= give_up_at:
                     raise
             # The module `random` would disturb a sequence that the program has seeded.
             time.sleep(backoff * os.urandom(1)[0] / 256)
             backoff = min(2 * backoff, _LAST_BACKOFF)
-            transaction = self.retry(transaction)
+            transaction = self.retry(transaction, deadline)
 
     async def run_transaction_async(self, body: Callable[[Tid], Awaitable[_Result]],
-                                    patience: float = 60) -> _Result:
-        """As run_transaction(), for a body that is an async function."""
+                                    patience: float = 60, *, deadline: float | None = None,
+                                    retry_unavailable: bool = False) -> _Result:
+        """As run_transaction(), for a body that is an async function. If it is cancelled during the
+        commit, that goes on: await outcome_async() with the body's last tid."""
         import asyncio
         milliseconds(patience)
         give_up_at, backoff = time.monotonic() + patience, _FIRST_BACKOFF
-        transaction = self.begin()
+        transaction = self.begin(deadline)
         while True:
             try:
                 async with transaction:
@@ -330,23 +372,31 @@ class Node(Closing):
                     if isinstance(result, RUNS_LATER):
                         _check_body(result, transaction.tid)
                     return result
-            except Aborted as aborted:
-                if not aborted.can_retry_help or time.monotonic() >= give_up_at:
+            except Error as error:
+                if not _can_retry(error, retry_unavailable) or time.monotonic() >= give_up_at:
                     raise
             await asyncio.sleep(backoff * os.urandom(1)[0] / 256)
             backoff = min(2 * backoff, _LAST_BACKOFF)
-            transaction = self.retry(transaction)
+            transaction = self.retry(transaction, deadline)
 
-    def on_end(self, tid: Tid, handler: Callable[[Outcome], object],
+    def on_end(self, tid: AnyTid, handler: Callable[[Outcome], object],
                when: Literal["immediate", "standard", "delayed"] = "standard") -> None:
         """Has something given back when the transaction ends, however it does; newest first."""
         check_callback(handler, _ON_END)
         _native.node_on_end(self._handle, tid, choice("when", when, get_args(Role)),
                             lambda outcome: check_result(handler(Outcome(outcome)), _ON_END))
 
-    def outcome(self, tid: Tid) -> Outcome:
+    def outcome(self, tid: AnyTid) -> Outcome:
         """Of the last few thousand; after a restart, of those that have committed."""
         return Outcome(_native.node_outcome(self._handle, tid))
+
+    async def outcome_async(self, tid: AnyTid) -> Outcome:
+        """As outcome(), but it first waits for a commit_async() of the transaction."""
+        import asyncio
+        transaction = self._owned.get(tid_of(tid))
+        if transaction is not None and transaction._commit is not None:
+            await asyncio.wait([transaction._commit])
+        return self.outcome(tid)
 
     def remove_participant(self, name: str) -> None:
         """Drops the records of one that is in this node no more, and never will be."""

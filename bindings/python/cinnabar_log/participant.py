@@ -3,7 +3,7 @@ import abc
 import enum
 import io
 from collections.abc import Callable, Iterable, Iterator
-from typing import Any, Literal, NamedTuple
+from typing import Any, Literal, NamedTuple, Protocol
 
 from . import _native
 from ._callbacks import check_result
@@ -19,6 +19,20 @@ class Tid(NamedTuple):
     node: int
     incarnation: int
     sequence: int
+
+
+class HasTid(Protocol):
+    """A Transaction, a Request or a Question."""
+
+    @property
+    def tid(self) -> Tid: ...
+
+
+AnyTid = Tid | HasTid
+
+
+def tid_of(tid: AnyTid) -> Tid:
+    return Tid(*tid) if isinstance(tid, tuple) else tid.tid
 
 
 class Vote(enum.Enum):
@@ -174,7 +188,7 @@ class Participant(abc.ABC):
         What it raises changes no outcome, and goes to sys.unraisablehook. Its state may be wrong
         then, so it can write no checkpoint: open the node again. Signal handlers wait for it."""
 
-    def enter(self, tid: Tid) -> Work:
+    def enter(self, tid: AnyTid) -> Work:
         """It takes part from here on."""
         return Work(_native.participant_enter(self.__handle(), tid))
 

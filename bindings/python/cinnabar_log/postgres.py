@@ -5,7 +5,7 @@ from typing import NamedTuple
 from . import _native
 from ._common import milliseconds, wait_in_slices
 from .errors import Error
-from .participant import Tid
+from .participant import AnyTid
 
 Parameter = str | int | float | bool | bytes | None
 _UTF8 = "client_encoding=UTF8"
@@ -57,7 +57,7 @@ class Postgres:
         self._options = (_with_utf8(connection), milliseconds(timeout), milliseconds(idle_time),
                          connections_max)
 
-    def execute(self, tid: Tid, sql: str, *parameters: Parameter) -> Rows:
+    def execute(self, tid: AnyTid, sql: str, *parameters: Parameter) -> Rows:
         """Runs one statement in the transaction. The parameters replace $1, $2 and so on, and are
         never parsed as SQL. Raises Aborted if the server rejects it: see sqlstate_of(). After an
         Error the transaction can only abort. Signal handlers wait for the statement."""

@@ -1,23 +1,20 @@
 """Calls between nodes that carry a transaction: cinnabar/rpc.hpp."""
-import contextvars
 import functools
-import logging
 import os
-from collections.abc import Callable, Coroutine, Iterable, Mapping
-from typing import Any, NamedTuple
+from collections.abc import Iterable, Mapping
+from typing import Any, NamedTuple, cast
 
 from . import _native
-from ._awaiting import in_thread
-from ._callbacks import check_callback
+from ._awaiting import wait
+from ._callbacks import check_callback, is_async
 from ._common import Buffer, Closing, Path, milliseconds, wait_in_slices
-from .errors import Error, InvalidArgument
+from .errors import InvalidArgument
+from .handlers import (NO_TID, AsyncHandler, Handler as Handler, LoopHandler, Request as Request,
+                       run_in_thread)
 from .node import AnyParticipant, Node
-from .participant import Tid
+from .participant import AnyTid
 
-_in_handler = contextvars.ContextVar("in_handler", default=False)
-_logger = logging.getLogger("cinnabar_log")
 _PLAIN_TEXT, _CANNOT_COORDINATE, _PEERS_ONLY = 1, 2, 4
-_NO_TID = Tid(0, 0, 0)
 
 
 class Certificates(NamedTuple):
@@ -37,36 +34,6 @@ class Etcd(NamedTuple):
     timeout: float = 2
 
 
-class Request:
-    """What a handler is given. Only its thread may use `caller` and client(), until it returns."""
-
-    __slots__ = "_number", "_tid", "payload"
-
-    def __init__(self, number: int, tid: Tid, payload: bytes) -> None:
-        self._number, self._tid, self.payload = number, tid, payload
-
-    @property
-    def has_transaction(self) -> bool:
-        return self._tid != _NO_TID
-
-    @property
-    def tid(self) -> Tid:
-        """The caller's transaction. Without one, participants refuse it, and calls carry none."""
-        return self._tid
-
-    @property
-    def caller(self) -> int:
-        """The id of the node that calls."""
-        return _native.request_caller(self._number)
-
-    def client(self) -> Tid:
-        """Returns a transaction for Breadcrumbs that lasts while the caller is connected."""
-        return Tid(*_native.request_client(self._number))
-
-
-Handler = Callable[[Request], Buffer | Error | None]
-
-
 class Call(Closing):
     """A call in flight, for one thread at a time. Its transaction cannot commit before the reply
     has arrived. If it is closed earlier, the handler may still run, and a commit includes that."""
@@ -74,42 +41,6 @@ class Call(Closing):
     def wait(self) -> bytes:
         """Returns the reply, or raises the handler's Error or that of the call. Ctrl-C ends it."""
         return _native.call_wait(self._handle)
-
-
-def _run(name: str, handler: Handler, request: int, tid: Any,
-         payload: bytes) -> tuple[str | None, Buffer, bool]:
-    in_handler = _in_handler.set(True)
-    try:
-        reply: object = handler(Request(request, Tid(*tid), payload))
-        if isinstance(reply, Error):
-            return reply.code, str(reply).encode(errors="replace"), False
-        if isinstance(reply, Coroutine):
-            reply.close()
-        if reply is not None and not isinstance(reply, bytes):
-            reply = _as_bytes(reply)
-        return None, reply or b"", False
-    except Error as error:
-        return error.code, str(error).encode(errors="replace"), True
-    except BaseException as raised:
-        _logger.exception("the handler %r raised", name)
-        return "failed", f"the handler {name!r} raised {raised!r}".encode(errors="replace"), True
-    finally:
-        _in_handler.reset(in_handler)
-
-
-def _finish(call: "Call") -> bytes:
-    try:
-        return call.wait()
-    finally:
-        call.close()
-
-
-def _as_bytes(reply: Any) -> bytes:
-    try:
-        return bytes(memoryview(reply))
-    except TypeError:
-        raise TypeError("a handler returns bytes, an Error or None, not a "
-                        f"{type(reply).__name__}") from None
 
 
 def _encoded(path: Path | None) -> bytes | None:
@@ -155,19 +86,44 @@ class RpcNode(Node):
     def _open_native(self, path: bytes | None, arguments: tuple[Any, ...]) -> _native.Handle:
         return _native.rpc_open(path, arguments, *self._rpc_options, self._handlers)
 
-    def handle(self, name: str, handler: Handler) -> None:
+    def handle(self, name: str, handler: Handler | AsyncHandler) -> None:
         """Registers a handler, before serve(). Handlers run concurrently, in threads of the node,
-        and may block and call other nodes.
+        and may block and call other nodes. An async function runs in the event loop that registers
+        it instead, as a task that is cancelled at the call's deadline and when the node closes.
 
         The caller receives the bytes that a handler returns, and raises an Error that it returns
         or raises. After a returned Error the transaction can still commit. After any exception it
         can only abort. One that is no Error is logged, and has the code "failed" at the caller."""
         if not callable(handler):
             raise TypeError(f"a handler must be callable, not {handler!r}")
+        if is_async(handler):
+            try:
+                in_loop = LoopHandler(self._handle, name, cast(AsyncHandler, handler))
+            except RuntimeError:
+                raise TypeError(f"the handler {name!r} is an async function, whose body would "
+                                "never run: register it within the event loop") from None
+            self._handlers.append(in_loop)
+            return
         check_callback(handler, f"the handler {name!r}")
-        run = functools.partial(_run, name, handler)
+        run = functools.partial(run_in_thread, name, cast(Handler, handler))
         self._handlers.append(run)
         _native.rpc_handle(self._handle, name, run)
+
+    def close(self) -> None:
+        super().close()
+        for handler in self._handlers:
+            if isinstance(handler, LoopHandler):
+                handler.cancel_all()
+
+    def add_peer(self, address: str, identity: str | None = None) -> None:
+        """Adds an address to `peers` while the node runs. Add it again after a restart, or the node
+        there may stay in doubt. Raises AlreadyExists."""
+        _native.rpc_add_peer(self._handle, address, identity)
+
+    def remove_peer(self, address: str) -> None:
+        """Refuses calls to the address from now on, and stops dialling it. While transactions with
+        that node have not ended, it raises Error, "working": call it again later."""
+        _native.rpc_remove_peer(self._handle, address)
 
     def serve(self, address: str) -> int:
         """Accepts nodes and operators at the address from now on, and returns its port."""
@@ -178,23 +134,32 @@ class RpcNode(Node):
         TimedOut, with the cause of the last failure."""
         wait_in_slices(functools.partial(_native.rpc_wait_for, self._handle, peer), timeout)
 
-    def start_call(self, tid: Tid | None, peer: str, name: str, payload: Buffer = b"", *,
+    async def wait_for_async(self, peer: str, timeout: float = 10) -> None:
+        """As wait_for(), while the event loop goes on."""
+        await wait(self._handle, _native.rpc_wait_for_async, self._handle, peer,
+                   milliseconds(timeout))
+
+    def start_call(self, tid: AnyTid | None, peer: str, name: str, payload: Buffer = b"", *,
                    timeout: float | None = None) -> Call:
         """Sends a request in the transaction, or in none. The call times out after `timeout` or at
         the transaction's deadline. Raises Unavailable if no node answers at the address."""
-        return Call(_native.rpc_start_call(self._handle, tid or _NO_TID, peer, name, payload,
+        return Call(_native.rpc_start_call(self._handle, tid or NO_TID, peer, name, payload,
                                            0 if timeout is None else milliseconds(timeout)))
 
-    def call(self, tid: Tid | None, peer: str, name: str, payload: Buffer = b"", *,
+    def call(self, tid: AnyTid | None, peer: str, name: str, payload: Buffer = b"", *,
              timeout: float | None = None) -> bytes:
         """It is start_call() and Call.wait(). A call makes nothing durable before the commit."""
-        return _finish(self.start_call(tid, peer, name, payload, timeout=timeout))
+        call = self.start_call(tid, peer, name, payload, timeout=timeout)
+        try:
+            return call.wait()
+        finally:
+            call.close()
 
-    async def call_async(self, tid: Tid | None, peer: str, name: str, payload: Buffer = b"", *,
+    async def call_async(self, tid: AnyTid | None, peer: str, name: str, payload: Buffer = b"", *,
                          timeout: float | None = None) -> bytes:
-        """As call(), while the event loop goes on. If it is cancelled, the handler may yet run."""
-        if _in_handler.get():  # The call must leave from its handler's thread, to be part of it.
-            call = self.start_call(tid, peer, name, payload, timeout=timeout)
-            return await in_thread(functools.partial(_finish, call))
-        return await in_thread(functools.partial(self.call, tid, peer, name,
-                                                 bytes(memoryview(payload)), timeout=timeout))
+        """As call(), while the event loop goes on. If it is cancelled or times out while it waits
+        for room, it is never sent. Once it has been sent, the handler may yet run."""
+        reply: bytes = await wait(self._handle, _native.rpc_call_async, self._handle, tid or NO_TID,
+                                  peer, name, payload,
+                                  0 if timeout is None else milliseconds(timeout))
+        return reply

@@ -5,12 +5,12 @@ from collections.abc import Callable, Iterable
 from typing import Any, Literal, NamedTuple, TypeVar, get_args
 
 from . import _native
-from ._awaiting import in_thread
+from ._awaiting import wait
 from ._callbacks import check_callback, check_result
 from ._common import Buffer, choice
 from .errors import Error
 from .own_records import Fields as Fields, OwnRecordCache
-from .participant import Tid
+from .participant import AnyTid, tid_of
 
 LockMode = Literal["shared", "exclusive"]
 Snapshot = Callable[[], Iterable[Iterable[Buffer]]]
@@ -79,6 +79,7 @@ class LoggedState(abc.ABC):
     #: Set it to have snapshot() called. Without it, a subclass may use that name for anything.
     uses_snapshot = False
     _cinnabar_handle: _native.Handle | None = None
+    _cinnabar_node: _native.Handle | None = None
     _cinnabar_own_records = OwnRecordCache()  # A node gives each participant its own.
 
     def __init__(self, name: str) -> None:
@@ -104,16 +105,18 @@ class LoggedState(abc.ABC):
         if (result := apply(record)) is not None:
             check_result(result, f"apply() of '{self.name}'")
 
-    def lock(self, tid: Tid, keys: Keys, mode: LockMode = "exclusive") -> None:
+    def lock(self, tid: AnyTid, keys: Keys, mode: LockMode = "exclusive") -> None:
         """Locks the keys until the transaction ends."""
         _native.state_lock(self.__handle(), tid, _keys(keys), _mode(mode))
 
-    async def lock_async(self, tid: Tid, keys: Keys, mode: LockMode = "exclusive") -> None:
+    async def lock_async(self, tid: AnyTid, keys: Keys, mode: LockMode = "exclusive") -> None:
         """As lock(), while the event loop goes on. Await it before reading or writing the keys,
-        which then need not wait for it. If it is cancelled, the wait ends with the transaction."""
-        await in_thread(functools.partial(self.lock, tid, keys, mode))
+        which then need not wait for it. If it is cancelled, the transaction can go on."""
+        state = self.__handle()
+        await wait(self._cinnabar_node or state, _native.state_lock_async, state, tid, _keys(keys),
+                   _mode(mode))
 
-    def look_up(self, tid: Tid, keys: Keys, look: Callable[[list[Fields]], _Result], *,
+    def look_up(self, tid: AnyTid, keys: Keys, look: Callable[[list[Fields]], _Result], *,
                 mode: LockMode = "shared") -> _Result:
         """Locks the keys, and returns look(own). The state has only committed changes, and `own`
         are the records that this transaction has written for any of these keys, oldest first.
@@ -129,7 +132,7 @@ class LoggedState(abc.ABC):
                                      (keys, b"", _ONE) if type(keys) is bytes else _keys(keys),
                                      _mode(mode), 0, look)
 
-    def read(self, tid: Tid, keys: Keys, look: Callable[[list[Fields]], _Result], *,
+    def read(self, tid: AnyTid, keys: Keys, look: Callable[[list[Fields]], _Result], *,
              mode: LockMode = "shared") -> _Result:
         """As look_up(), but `own` has all records that this transaction has written."""
         if cache := self._cinnabar_own_records:
@@ -137,27 +140,29 @@ class LoggedState(abc.ABC):
         return _native.state_read_after(self.__handle(), cache, tid, _keys(keys), _mode(mode), 0,
                                         look)
 
-    def write(self, tid: Tid, keys: Keys, record: Iterable[Buffer]) -> None:
+    def write(self, tid: AnyTid, keys: Keys, record: Iterable[Buffer]) -> None:
         """Takes an exclusive lock, and logs the record. The commit makes it durable, and applies
         it. After an Error the transaction can only abort."""
         _native.state_write(self.__handle(), tid, _keys(keys), _fields(record))
 
-    async def write_async(self, tid: Tid, keys: Keys, record: Iterable[Buffer]) -> None:
+    async def write_async(self, tid: AnyTid, keys: Keys, record: Iterable[Buffer]) -> None:
         """As write(), while the event loop goes on, which matters if the log is short of space. If
         it is cancelled, the record may yet be written: abort the transaction."""
-        await in_thread(functools.partial(self.write, tid, keys, _fields(record)))
+        state = self.__handle()
+        await wait(self._cinnabar_node or state, _native.state_write_async, state, tid, _keys(keys),
+                   _fields(record))
 
     def write_checkpoint(self) -> None:
         """Saves the state now, so that the next recovery is short. It is durable on return."""
         _native.state_checkpoint(self.__handle())
 
-    def __read_large(self, read: Callable[..., _Result], tid: Tid, keys: Keys, mode: LockMode,
+    def __read_large(self, read: Callable[..., _Result], tid: AnyTid, keys: Keys, mode: LockMode,
                      look: Callable[[list[Fields]], _Result]) -> _Result:
         """Some transaction is large, and it may be this one."""
         cache, stated = self._cinnabar_own_records, _keys(keys)
         read_after: Callable[..., _Result] = functools.partial(read, self.__handle(), cache, tid,
                                                                stated, _mode(mode))
-        if (lists := cache.get(Tid(*tid))) is None:
+        if (lists := cache.get(tid_of(tid))) is None:
             return read_after(0, look)
         which = _hashable(stated) if read is _native.state_look_up else None
         result: _Result = lists.read(which, read_after, look)

@@ -13,6 +13,8 @@ thread_local PyObject* interruption = nullptr;
 
 }  // namespace
 
+AsyncHandlers async_handlers;
+
 void raise_object(const py::object& error) {
     PyErr_SetObject(py::type::handle_of(error).ptr(), error.ptr());
     throw py::error_already_set();
@@ -37,6 +39,11 @@ py::object call_with(py::handle function, std::span<PyObject* const> arguments) 
     return py::reinterpret_steal<py::object>(result);
 }
 
+std::string name_of_error(int32_t result) {
+    const int32_t own = CNB_PROGRAM_CODE(result);
+    return cnb_error_name(result) + (own < 0 ? "" : " " + std::to_string(own));
+}
+
 int32_t check(int32_t result) {
     resume_signals();
     if (interruption != nullptr)
@@ -47,7 +54,7 @@ int32_t check(int32_t result) {
     const py::str message = str_of(cnb_error_message());
     const py::object error =
         py::module_::import("cinnabar_log.errors")
-            .attr("error_of")(cnb_error_name(result), message,
+            .attr("error_of")(name_of_error(result), message,
                               lsn == CNB_NO_LSN ? std::nullopt : std::optional(lsn), offset,
                               length);
     raise_object(error);

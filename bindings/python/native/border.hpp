@@ -6,6 +6,7 @@
 #include <pybind11/stl.h>
 
 #include <array>
+#include <functional>
 #include <memory>
 #include <span>
 #include <string>
@@ -44,6 +45,8 @@ void add_crash_directory(py::module_& module);
 inline constexpr size_t kBytesWithGil = size_t{1} << 20;
 
 [[noreturn]] void raise_object(const py::object& error);
+// The name of a program's own error ends in its number.
+std::string name_of_error(int32_t result);
 // Raises what is an error; and first what a callback of this thread has left.
 int32_t check(int32_t result);
 
@@ -58,10 +61,21 @@ inline void take_gil_back(PyThreadState* state) {
     }
 }
 
+// For rpc.cpp. The tasks of an async handler have its responder in a context variable, and their
+// calls of the library are made within that. `variable` is null until there is such a handler.
+struct AsyncHandlers {
+    PyObject* variable = nullptr;
+    void* (*current)() = nullptr;
+    int32_t (*within)(void* responder, const std::function<int32_t()>& call) = nullptr;
+};
+extern AsyncHandlers async_handlers;  // The GIL guards it.
+
 template <class Call>
 int32_t without_gil(const Call& call) {
+    void* const responder = async_handlers.variable != nullptr ? async_handlers.current() : nullptr;
     PyThreadState* const state = PyEval_SaveThread();
-    const int32_t result = call();
+    const int32_t result =
+        responder == nullptr ? call() : async_handlers.within(responder, std::cref(call));
     take_gil_back(state);
     resume_signals();
     return result;
@@ -207,7 +221,11 @@ size_t write_to(const Handle& writer, py::handle data) {
     return bytes.size();
 }
 
-using Tid = std::tuple<uint64_t, uint64_t, uint64_t>;
+// As an argument it is a tuple, or an object such as a Transaction whose attribute `tid` is one.
+using TidFields = std::tuple<uint64_t, uint64_t, uint64_t>;
+struct Tid : TidFields {
+    using TidFields::TidFields;
+};
 inline cnb_tid c_tid(const Tid& tid) {
     return {std::get<0>(tid), std::get<1>(tid), std::get<2>(tid)};
 }
@@ -243,3 +261,22 @@ py::bytes copy_of(cnb_bytes bytes);
 cnb_open_options open_options_of(const py::tuple& options);
 
 }  // namespace cinnabar::python
+
+template <>
+struct pybind11::detail::type_caster<cinnabar::python::Tid> {
+    using Fields = make_caster<cinnabar::python::TidFields>;
+    PYBIND11_TYPE_CASTER(cinnabar::python::Tid, const_name("Tid"));
+
+    bool load(handle source, bool convert) {
+        Fields fields;
+        if (!fields.load(source, convert) && !fields.load(getattr(source, "tid", none()), convert))
+            return false;
+        static_cast<cinnabar::python::TidFields&>(value) =
+            cast_op<cinnabar::python::TidFields>(fields);
+        return true;
+    }
+    static handle cast(const cinnabar::python::TidFields& tid, return_value_policy policy,
+                       handle parent) {
+        return Fields::cast(tid, policy, parent);
+    }
+};

@@ -1,103 +1,183 @@
-// Carries the results of forces and commits from the library's threads to an event loop. Those
-// threads never take the GIL for it.
+#include "completions.hpp"
+
 #include <sys/eventfd.h>
 #include <unistd.h>
 
-#include <memory>
-#include <mutex>
-#include <string>
-#include <tuple>
 #include <utility>
-#include <vector>
 
-#include "border.hpp"
+#include "base/memory_shortage.hpp"
 
 namespace cinnabar::python {
 
 namespace {
 
-// Each operation in flight shares it, so the descriptor stays open even if the loop is gone.
-class Completions : public std::enable_shared_from_this<Completions> {
-  public:
-    Completions() {
-        if (event_ >= 0) return;
-        PyErr_SetFromErrno(PyExc_OSError);
-        throw py::error_already_set();
-    }
-    Completions(const Completions&) = delete;
-    Completions& operator=(const Completions&) = delete;
-    ~Completions() { ::close(event_); }
+constexpr size_t kUntakenCallsMax = 65536;
 
-    // It is readable while there is something to take.
-    int fileno() const { return event_; }
-
-    // `begin` gets a callback and its context. If it succeeds, take() will list the token once.
-    template <class Begin>
-    void start(uint64_t token, const Begin& begin) {
-        std::unique_ptr<Operation> operation(new Operation{shared_from_this(), token});
-        const int32_t result = begin(&Completions::report, operation.get());
-        if (result >= 0) std::ignore = operation.release();  // report() owns it.
-        check(result);
-    }
-
-    // Returns tuples of a token, the name of its error or None, and the message.
-    py::list take() {
-        std::unique_lock lock(mutex_);
-        eventfd_t count = 0;
-        ::eventfd_read(event_, &count);
-        const std::vector<Done> done = std::exchange(done_, {});
-        lock.unlock();
-        py::list list;
-        for (const Done& one : done)
-            list.append(py::make_tuple(
-                one.token,
-                one.result < 0 ? py::object(py::str(cnb_error_name(one.result))) : py::none(),
-                str_of(one.message.c_str())));
-        return list;
-    }
-
-  private:
-    struct Operation {
-        std::shared_ptr<Completions> owner;
-        uint64_t token = 0;
-    };
-    struct Done {
-        uint64_t token = 0;
-        int32_t result = 0;
-        std::string message;
-    };
-
-    static void report(void* context, int32_t result) {
-        const std::unique_ptr<Operation> operation(static_cast<Operation*>(context));
-        Completions& self = *operation->owner;
-        const std::lock_guard lock(self.mutex_);
-        self.done_.push_back({operation->token, result, result < 0 ? cnb_error_message() : ""});
-        if (self.done_.size() == 1) ::eventfd_write(self.event_, 1);
-    }
-
-    const int event_ = ::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-    std::mutex mutex_;
-    std::vector<Done> done_;
+// The operation that this thread is starting, if it may end at once.
+struct Starting {
+    const void* operation = nullptr;
+    std::optional<int32_t> result;
 };
+thread_local Starting* starting = nullptr;
 
 }  // namespace
+
+Completions::Completions() : event_(::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)) {
+    if (event_ >= 0) return;
+    PyErr_SetFromErrno(PyExc_OSError);
+    throw py::error_already_set();
+}
+
+Completions::~Completions() {
+    ::close(event_);
+}
+
+bool Completions::start(uint64_t token, bool may_end_at_once,
+                        const std::function<int32_t(void* context)>& begin) {
+    std::unique_ptr<Operation> operation(new Operation{shared_from_this(), token});
+    const auto forget = [&] {
+        const std::lock_guard lock(mutex_);
+        pending_.erase(token);
+    };
+    {
+        const std::lock_guard lock(mutex_);
+        pending_.emplace(token, operation.get());
+    }
+    Starting own{may_end_at_once ? operation.get() : nullptr, {}};
+    Starting* const outer = std::exchange(starting, &own);
+    int32_t result = CNB_E_FAILED;
+    try {
+        result = begin(operation.get());
+    } catch (...) {
+        starting = outer;
+        forget();
+        throw;
+    }
+    starting = outer;
+    if (result >= 0 && !own.result)
+        std::ignore = operation.release();  // finish() owns it.
+    else
+        forget();
+    check(own.result.value_or(result));
+    return own.result.has_value();
+}
+
+void Completions::report(void* context, int32_t result) {
+    if (starting != nullptr && starting->operation == context)
+        starting->result = result;
+    else
+        finish(context, {.result = result});
+}
+
+void Completions::report_reply(void* context, int32_t result, cnb_bytes reply) {
+    Done done{.result = result};
+    try {
+        if (result >= 0) done.text.emplace(static_cast<const char*>(reply.data), reply.length);
+    } catch (const std::bad_alloc&) {
+        done = {.result = CNB_E_NO_MEMORY, .text = "out of memory"};
+    }
+    finish(context, std::move(done));
+}
+
+void Completions::finish(void* context, Done done) {
+    const OnMemoryShortage waits(OnMemoryShortage::wait);
+    const std::unique_ptr<Operation> operation(static_cast<Operation*>(context));
+    Completions& self = *operation->owner;
+    done.token = operation->token;
+    if (done.result < 0 && !done.text) done.text = cnb_error_message();
+    const std::lock_guard lock(self.mutex_);
+    self.pending_.erase(done.token);
+    if (!self.is_closed_) self.push(std::move(done));
+}
+
+void Completions::push(Done done) {
+    done_.push_back(std::move(done));
+    if (done_.size() == 1) ::eventfd_write(event_, 1);
+}
+
+// The mutex keeps the context from being freed, and so from naming another operation.
+void Completions::cancel(uint64_t token, const Handle& node) {
+    without_gil([&] {
+        const std::lock_guard lock(mutex_);
+        const auto operation = pending_.find(token);
+        return operation == pending_.end() ? CNB_END : cnb_node_cancel(node, operation->second);
+    });
+}
+
+bool Completions::add_call(uint64_t token, void* responder, cnb_tid tid, cnb_bytes payload) {
+    const OnMemoryShortage waits(OnMemoryShortage::wait);
+    const std::lock_guard lock(mutex_);
+    if (is_closed_ || calls_ == kUntakenCallsMax) return false;
+    ++calls_;
+    push({.token = token, .responder = responder, .tid = tid, .payload = payload});
+    return true;
+}
+
+void Completions::close() {
+    std::unique_lock lock(mutex_);
+    is_closed_ = true;
+    const std::vector<Done> untaken = std::exchange(done_, {});
+    lock.unlock();
+    for (const Done& one : untaken) without_gil([&] { return cnb_close(one.responder); });
+}
+
+py::list Completions::take() {
+    std::unique_lock lock(mutex_);
+    eventfd_t count = 0;
+    ::eventfd_read(event_, &count);
+    const std::vector<Done> done = std::exchange(done_, {});
+    calls_ = 0;
+    lock.unlock();
+    py::list list;
+    for (const Done& one : done) {
+        py::object error = py::none(), value = py::none();
+        try {
+            if (one.responder != nullptr) {
+                const py::object responder = Handle::make(one.responder);
+                value = py::make_tuple(responder, tid_of(one.tid), bytes_of(one.payload));
+            } else if (one.result < 0) {
+                error = py::str(name_of_error(one.result));
+                value = str_of(one.text.value_or("").c_str());
+            } else if (one.text) {
+                value = py::bytes(*one.text);
+            }
+        } catch (const std::exception&) {  // There is no memory for a payload.
+            PyErr_Clear();
+            error = py::str("no_memory");
+            value = py::str("out of memory");
+        }
+        list.append(py::make_tuple(one.token, error, value));
+    }
+    return list;
+}
 
 void add_completions(py::module_& module) {
     py::class_<Completions, std::shared_ptr<Completions>>(module, "Completions")
         .def(py::init<>())
         .def("fileno", &Completions::fileno)
         .def("take", &Completions::take)
+        .def("cancel", &Completions::cancel)
+        .def("close", &Completions::close)
         .def("force",
              [](Completions& self, uint64_t token, const Handle& stream, uint64_t lsn) {
-                 self.start(token, [&](cnb_completion done, void* context) {
-                     return without_gil(
-                         [&] { return cnb_stream_force_async(stream, lsn, done, context); });
+                 self.start(token, false, [&](void* context) {
+                     return without_gil([&] {
+                         return cnb_stream_force_async(stream, lsn, Completions::report, context);
+                     });
+                 });
+             })
+        .def("drain",
+             [](Completions& self, uint64_t token, const Handle& node, uint32_t time_ms) {
+                 self.start(token, false, [&](void* context) {
+                     return without_gil([&] {
+                         return cnb_node_drain_async(node, time_ms, Completions::report, context);
+                     });
                  });
              })
         .def("commit", [](Completions& self, uint64_t token, Handle& transaction) {
-            self.start(token, [&](cnb_completion done, void* context) {
+            self.start(token, false, [&](void* context) {
                 const int32_t result = commit_with(transaction, [&] {
-                    return cnb_transaction_commit_async(transaction, done, context);
+                    return cnb_transaction_commit_async(transaction, Completions::report, context);
                 });
                 stop_keeping_proxies();
                 return result;
@@ -105,6 +185,11 @@ void add_completions(py::module_& module) {
         });
     module.def("stream_request_force", [](const Handle& stream, uint64_t lsn) {
         blocking(cnb_stream_request_force, stream, lsn);
+    });
+    module.def("node_counters", [](const Handle& node) {
+        char* json = nullptr;
+        blocking(cnb_node_counters, node, &json);
+        return take_text(json);
     });
 }
 

@@ -5,8 +5,8 @@
 
 #include <filesystem>
 
-#include "border.hpp"
 #include "cinnabar_rpc.h"
+#include "completions.hpp"
 
 namespace cinnabar::python {
 
@@ -84,10 +84,26 @@ py::object open_rpc_node(const Text& path, const py::tuple& node,
 }
 
 int32_t code_named(const std::string& name) {
-    for (int32_t code = CNB_E_INVALID_ARGUMENT; code >= CNB_E_MIRROR_MISMATCH; --code)
+    if (const std::string_view own = "program "; name.starts_with(own))
+        return CNB_PROGRAM_ERROR(std::stoi(name.substr(own.size())));
+    for (int32_t code = CNB_E_INVALID_ARGUMENT; code >= CNB_E_CANCELLED; --code)
         if (name == cnb_error_name(code)) return code;
     return CNB_E_FAILED;
 }
+
+// Python would discard the state of this thread, with its threading.local, after each callback.
+class ThreadState {
+  public:
+    ThreadState() = default;
+    ThreadState(const ThreadState&) = delete;
+    ~ThreadState() {
+        if (Py_IsInitialized() != 0)
+            called_back([] { return PyGILState_Release(PyGILState_LOCKED), CNB_OK; });
+    }
+
+  private:
+    [[maybe_unused]] const PyGILState_STATE kept_ = PyGILState_Ensure();
+};
 
 // The Python function returns the name of an error or None, the reply or message, and whether the
 // transaction is doomed.
@@ -95,6 +111,7 @@ int32_t run_handler(void* context, cnb_request* request, cnb_tid tid, cnb_bytes 
     constexpr int32_t kDooms = -1;
     int32_t result = kDooms;
     called_back([&] {
+        thread_local const ThreadState state;
         const py::tuple answer =
             call_python(object_at(context), reinterpret_cast<uintptr_t>(request), tid_of(tid),
                         copy_of(payload));
@@ -110,6 +127,115 @@ int32_t run_handler(void* context, cnb_request* request, cnb_tid tid, cnb_bytes 
 // The library lends a request, so Python has only its number, and never closes it.
 cnb_request* request_at(uintptr_t number) {
     return reinterpret_cast<cnb_request*>(number);  // NOLINT(performance-no-int-to-ptr)
+}
+
+// The program's handler is in the loop, under the token.
+struct LoopHandler {
+    std::shared_ptr<Completions> loop;
+    uint64_t token = 0;
+    decltype(&cnb_responder_respond) respond = PLUGIN(cnb_responder_respond);
+};
+
+void pass_to_loop(void* context, cnb_responder* responder, cnb_tid tid, cnb_bytes payload) {
+    constexpr std::string_view kGone = "the event loop of the handler is closed, or does not run";
+    const LoopHandler& handler = *static_cast<LoopHandler*>(context);
+    if (handler.loop->add_call(handler.token, responder, tid, payload)) return;
+    handler.respond(responder, CNB_E_UNAVAILABLE, kGone.data(), kGone.size(), 0);
+    cnb_close(responder);
+}
+
+void* current_responder() {
+    PyObject* value = nullptr;
+    if (PyContextVar_Get(async_handlers.variable, nullptr, &value) != 0 || value == nullptr)
+        return nullptr;
+    const auto owned = py::reinterpret_steal<py::object>(value);
+    return PyLong_CheckExact(value) ? PyLong_AsVoidPtr(value) : nullptr;
+}
+
+decltype(&cnb_responder_within) responder_within = nullptr;
+
+// A task may outlive its handler, whose responder is then closed.
+int32_t call_within(void* responder, const std::function<int32_t()>& call) {
+    struct Run {
+        const std::function<int32_t()>& call;
+        std::optional<int32_t> result = {};
+    } run{call};
+    const auto body = [](void* context) {
+        Run& own = *static_cast<Run*>(context);
+        own.result = own.call();
+    };
+    responder_within(static_cast<cnb_responder*>(responder), body, &run);
+    return run.result ? *run.result : call();
+}
+
+// Returns what must live as long as the node.
+py::capsule handle_in_loop(Completions& loop, uint64_t token, const Handle& node,
+                           const std::string& name, const py::object& variable) {
+    responder_within = PLUGIN(cnb_responder_within);
+    if (async_handlers.variable == nullptr)
+        async_handlers = {variable.inc_ref().ptr(), current_responder, call_within};
+    auto handler = std::make_unique<LoopHandler>(LoopHandler{loop.shared_from_this(), token});
+    py::capsule owner(handler.get(), [](void* one) { delete static_cast<LoopHandler*>(one); });
+    blocking(PLUGIN(cnb_rpc_handle_async), node, c_text(name), pass_to_loop, handler.release());
+    return owner;
+}
+
+void add_responders(py::module_& module) {
+    module.def("rpc_handle_async", handle_in_loop);
+    module.def("responder_number", [](const Handle& responder) {
+        return reinterpret_cast<uintptr_t>(static_cast<cnb_responder*>(responder));
+    });
+    module.def("responder_respond", [](const Handle& responder, const Text& error, py::handle data,
+                                       bool dooms) {
+        const Buffer bytes(data);
+        blocking(PLUGIN(cnb_responder_respond), responder, error ? code_named(*error) : CNB_OK,
+                 bytes.data(), bytes.size(), dooms ? uint32_t{CNB_RESPOND_DOOM} : 0U);
+    });
+    module.def("responder_time_left", [](const Handle& responder) {
+        uint64_t time_ms = 0;
+        check(PLUGIN(cnb_responder_get_state)(responder, &time_ms, nullptr));
+        return time_ms;
+    });
+    module.def("responder_is_caller_gone", [](const Handle& responder) {
+        uint32_t is_gone = 0;
+        blocking(PLUGIN(cnb_responder_get_state), responder, nullptr, &is_gone);
+        return is_gone != 0;
+    });
+    module.def("responder_caller", [](const Handle& responder) {
+        uint64_t node = 0;
+        check(PLUGIN(cnb_responder_get_caller)(responder, &node, nullptr));
+        return node;
+    });
+    module.def("responder_client", [](const Handle& responder) {
+        cnb_tid tid = {};
+        blocking(PLUGIN(cnb_responder_client), responder, &tid);
+        return tid_of(tid);
+    });
+}
+
+void add_waits(py::module_& module) {
+    module.def("rpc_wait_for_async", [](Completions& loop, uint64_t token, const Handle& node,
+                                        const std::string& peer, uint32_t time_ms) {
+        const auto wait_for = PLUGIN(cnb_rpc_wait_for_async);
+        const char* const address = c_text(peer);
+        loop.start(token, false, [&](void* context) {
+            return without_gil(
+                [&] { return wait_for(node, address, time_ms, Completions::report, context); });
+        });
+    });
+    module.def("rpc_call_async", [](Completions& loop, uint64_t token, const Handle& node,
+                                    const Tid& tid, const std::string& peer,
+                                    const std::string& name, py::handle data, uint32_t timeout_ms) {
+        const auto call = PLUGIN(cnb_rpc_call_async);
+        const Buffer bytes(data);
+        const char *const address = c_text(peer), *const method = c_text(name);
+        loop.start(token, false, [&](void* context) {
+            return without_gil([&] {
+                return call(node, c_tid(tid), address, method, bytes.data(), bytes.size(),
+                            timeout_ms, Completions::report_reply, context);
+            });
+        });
+    });
 }
 
 py::bytes wait_for_reply(const Handle& call) {
@@ -147,7 +273,16 @@ py::tuple execute(const Handle& database, const Tid& tid, const std::string& sql
 }  // namespace
 
 void add_rpc(py::module_& module) {
+    add_responders(module);
+    add_waits(module);
     module.def("rpc_open", open_rpc_node);
+    module.def(
+        "rpc_add_peer", [](const Handle& node, const std::string& address, const Text& identity) {
+            blocking(PLUGIN(cnb_rpc_add_peer), node, c_text(address), text_or_null(identity));
+        });
+    module.def("rpc_remove_peer", [](const Handle& node, const std::string& address) {
+        blocking(PLUGIN(cnb_rpc_remove_peer), node, c_text(address));
+    });
     module.def("rpc_serve", [](const Handle& node, const std::string& address) {
         uint32_t port = 0;
         blocking(PLUGIN(cnb_rpc_serve), node, c_text(address), &port);

@@ -9,6 +9,7 @@
 #include <map>
 #include <optional>
 
+#include "base/interruption.hpp"
 #include "border.hpp"
 
 namespace cinnabar::python {
@@ -147,6 +148,15 @@ void reset_in_child() {
     is_deferring = false;
 }
 
+// It leaves the signal pending.
+bool has_interrupt_arrived() {
+    const PyGILState_STATE state = PyGILState_Ensure();
+    const bool has_arrived = PyOS_InterruptOccurred() != 0;
+    if (has_arrived) PyErr_SetInterrupt();
+    PyGILState_Release(state);
+    return has_arrived;
+}
+
 // A wrapper that is written in Python could be interrupted before its first line.
 struct Uninterrupted {
     py::object function;
@@ -192,6 +202,21 @@ void resume_signals() noexcept {
     }
     is_deferring = false;
     if (signals->raised || !signals->noted.empty()) Py_AddPendingCall(run_noted_handlers, nullptr);
+}
+
+int32_t interruptibly(const std::function<int32_t()>& call) {
+    struct Hook {
+        Hook() {
+            is_interrupted = !is_deferring && is_main_thread() ? has_interrupt_arrived : nullptr;
+        }
+        ~Hook() { is_interrupted = nullptr; }
+    };
+    for (;;) {
+        const int32_t result = (Hook(), call());
+        if (result != CNB_E_CANCELLED) return result;
+        resume_signals();
+        if (Py_MakePendingCalls() != 0) throw py::error_already_set();
+    }
 }
 
 void stop_keeping_proxies() noexcept {

@@ -8,6 +8,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 
 namespace cinnabar::python {
 
@@ -28,6 +29,9 @@ class DeferredSignals {
 };
 
 void resume_signals() noexcept;
+// Returns the result of `call`, a call of the library. Ctrl-C ends its wait for a lock or log
+// space. The handler then runs outside the library, and if it raises nothing, the call is repeated.
+int32_t interruptibly(const std::function<int32_t()>& call);
 // Makes the next resume_signals() remove the proxies that were kept.
 void stop_keeping_proxies() noexcept;
 

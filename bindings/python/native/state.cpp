@@ -1,5 +1,5 @@
 // LoggedState. Its calls may wait for a lock, or for a thread that is in a callback.
-#include "border.hpp"
+#include "completions.hpp"
 
 namespace cinnabar::python {
 
@@ -71,6 +71,11 @@ void release_copy(void*, void* copy) {
     called_back_whole([&] { return py::handle(static_cast<PyObject*>(copy)).dec_ref(), CNB_OK; });
 }
 
+template <class Call>
+void with_ctrl_c(const Call& call) {
+    check(interruptibly([&] { return without_gil(call); }));
+}
+
 // Converting fewer records again is cheaper than keeping their list (own_records.py).
 constexpr size_t kReusedFrom = 64;
 
@@ -110,12 +115,17 @@ py::object read_state(const Handle& state, const py::object& hooks, const Tid& t
                       const py::object& look) {
     const cnb_keys range = c_keys(keys);
     Read read{look, hooks, kIsLookUp ? skipped : 0};
-    if constexpr (kIsLookUp)
-        blocking_whole(Proxies::kept, cnb_state_look_up, state, c_tid(tid), &range, mode,
-                       &look_at_state, &read);
-    else
-        blocking_whole(Proxies::kept, cnb_state_read_after, state, c_tid(tid), &range, mode,
-                       skipped, &look_at_state, &read);
+    const auto call = [&] {
+        if constexpr (kIsLookUp)
+            return cnb_state_look_up(state, c_tid(tid), &range, mode, &look_at_state, &read);
+        else
+            return cnb_state_read_after(state, c_tid(tid), &range, mode, skipped, &look_at_state,
+                                        &read);
+    };
+    check(interruptibly([&] {
+        const DeferredSignals deferred(Proxies::kept);
+        return without_gil(call);
+    }));
     if (!read.result) throw std::bad_alloc();  // There was no memory for the callback's arguments.
     if (skipped == 0 && read.count >= kReusedFrom) hooks.attr("add")(tid);
     return read.result;
@@ -138,7 +148,7 @@ void add_state(py::module_& module) {
     module.def("state_lock",
                [](const Handle& state, const Tid& tid, const StatedKeys& keys, uint32_t mode) {
                    const cnb_keys range = c_keys(keys);
-                   blocking(cnb_state_lock, state, c_tid(tid), &range, mode);
+                   with_ctrl_c([&] { return cnb_state_lock(state, c_tid(tid), &range, mode); });
                });
     module.def("state_use_snapshots", [](const Handle& state) {
         check(cnb_state_use_snapshots(state, take_copy, save_copy, release_copy));
@@ -150,7 +160,31 @@ void add_state(py::module_& module) {
                                  const std::vector<std::string>& record) {
         const cnb_keys range = c_keys(keys);
         const std::vector<cnb_bytes> fields = c_fields(record);
-        blocking(cnb_state_write, state, c_tid(tid), &range, fields.data(), fields.size());
+        with_ctrl_c([&] {
+            return cnb_state_write(state, c_tid(tid), &range, fields.data(), fields.size());
+        });
+    });
+    module.def("state_lock_async", [](Completions& loop, uint64_t token, const Handle& state,
+                                      const Tid& tid, const StatedKeys& keys, uint32_t mode) {
+        const cnb_keys range = c_keys(keys);
+        return loop.start(token, true, [&](void* context) {
+            return without_gil([&] {
+                return cnb_state_lock_async(state, c_tid(tid), &range, mode, Completions::report,
+                                            context);
+            });
+        });
+    });
+    module.def("state_write_async", [](Completions& loop, uint64_t token, const Handle& state,
+                                       const Tid& tid, const StatedKeys& keys,
+                                       const std::vector<std::string>& record) {
+        const cnb_keys range = c_keys(keys);
+        const std::vector<cnb_bytes> fields = c_fields(record);
+        return loop.start(token, true, [&](void* context) {
+            return without_gil([&] {
+                return cnb_state_write_async(state, c_tid(tid), &range, fields.data(),
+                                             fields.size(), Completions::report, context);
+            });
+        });
     });
     module.def("state_checkpoint", [](const Handle& state) {
         blocking_whole(Proxies::removed, cnb_state_checkpoint, state);

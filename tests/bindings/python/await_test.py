@@ -3,9 +3,11 @@ import asyncio
 import gc
 import os
 import runpy
+import signal
 import socket
 import subprocess
 import sys
+import threading
 import time
 
 import pytest
@@ -171,25 +173,58 @@ def test_a_cancelled_lock_wait_gives_up_its_place(pool, store):
     assert store.data == {b"key": b"last"}
 
 
-def test_waiters_beyond_the_limit_are_refused_and_hold_up_no_one(pool, store, monkeypatch):
+def test_thousands_of_waiters_hold_no_thread(pool, store):
     async def lock(node):
         async with node.begin() as transaction:
-            await store.lock_async(transaction.tid, b"key")
+            await store.lock_async(transaction, b"key")
 
     async def main(node):
         async with node.begin() as holder:
-            await store.lock_async(holder.tid, b"key")
-            tasks = [asyncio.create_task(lock(node)) for _ in range(5)]
+            await store.lock_async(holder, b"key")
+            threads = len(os.listdir("/proc/self/task"))
+            tasks = [asyncio.create_task(lock(node)) for _ in range(10_000)]
             await asyncio.sleep(0)
-            with pytest.raises(cnb.Error, match="3 waits are pending"):
-                await store.lock_async(holder.tid, b"other")
-        return await asyncio.gather(*tasks, return_exceptions=True)
+            assert len(os.listdir("/proc/self/task")) <= threads
+            for task in tasks[100:]:
+                task.cancel()
+        await asyncio.wait(tasks)
+        return [task.cancelled() or task.result() for task in tasks]
 
-    while cnb._awaiting._waits:
-        time.sleep(0.01)
-    monkeypatch.setattr(cnb._awaiting, "WAITS_MAX", 3)
     with cnb.Node(pool, [store]) as node:
-        assert [one and one.code for one in run(main(node))] == [None] * 3 + ["over_limit"] * 2
+        assert run(main(node)) == [None] * 100 + [True] * 9900
+
+
+def test_a_cancelled_write_leaves_its_transaction_usable(pool, store):
+    async def main(node):
+        async with node.begin() as holder, node.begin() as writer:
+            await store.lock_async(holder, b"key")
+            with pytest.raises(asyncio.TimeoutError):
+                await asyncio.wait_for(store.write_async(writer, b"key", [b"key", b"never"]), 0.02)
+            await store.write_async(writer, b"other", [b"other", b"value"])
+
+    with cnb.Node(pool, [store]) as node:
+        run(main(node))
+    assert store.data == {b"other": b"value"}
+
+
+@pytest.mark.parametrize("wait", [lambda store, tid: store.lock(tid, b"key"),
+                                  lambda store, tid: store.write(tid, b"key", [b"key", b"never"]),
+                                  lambda store, tid: store.look_up(tid, b"key", len)])
+def test_ctrl_c_ends_a_wait_for_a_lock(pool, store, wait):
+    earlier = signal.signal(signal.SIGINT, signal.default_int_handler)
+    with cnb.Node(pool, [store], deadline=3000) as node:
+        holder, waiter = node.begin(), node.begin()
+        store.lock(holder, b"key")
+        with pytest.raises(KeyboardInterrupt):
+            threading.Timer(0.1, os.kill, (os.getpid(), signal.SIGINT)).start()
+            wait(store, waiter)
+        waiter.commit()
+        # A handler that raises nothing lets the wait go on.
+        signal.signal(signal.SIGINT, lambda *_: holder.abort())
+        with node.begin() as patient:
+            threading.Timer(0.1, os.kill, (os.getpid(), signal.SIGINT)).start()
+            wait(store, patient)
+    signal.signal(signal.SIGINT, earlier)
 
 
 def test_a_write_waits_while_the_loop_goes_on(pool, store):

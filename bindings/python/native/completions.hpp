@@ -1,0 +1,70 @@
+// Carries results and incoming calls from the library's threads to an event loop. Those threads
+// never take the GIL for it.
+#pragma once
+
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <string>
+#include <unordered_map>
+#include <vector>
+
+#include "border.hpp"
+
+namespace cinnabar::python {
+
+// Each operation in flight shares it, so the descriptor stays open even if the loop is gone.
+class Completions : public std::enable_shared_from_this<Completions> {
+  public:
+    Completions();
+    Completions(const Completions&) = delete;
+    Completions& operator=(const Completions&) = delete;
+    ~Completions();
+
+    // It is readable while there is something to take.
+    int fileno() const { return event_; }
+
+    // `begin` starts an operation whose completion is one of the next two, with the context that it
+    // is given. If it succeeds, take() will list the token once. But with `may_end_at_once`, a
+    // result that comes within `begin` is raised here, or this returns true.
+    bool start(uint64_t token, bool may_end_at_once,
+               const std::function<int32_t(void* context)>& begin);
+    static void report(void* context, int32_t result);
+    static void report_reply(void* context, int32_t result, cnb_bytes reply);
+    void cancel(uint64_t token, const Handle& node);
+
+    // Gives the loop a call, and with it the responder. Returns false if the loop takes no more.
+    bool add_call(uint64_t token, void* responder, cnb_tid tid, cnb_bytes payload);
+    // The loop is gone. This ends the calls that it has not taken.
+    void close();
+
+    // Returns tuples of a token, the name of its error or None, and the message or the value. The
+    // value of a call is a tuple of its responder, its Tid and its payload.
+    py::list take();
+
+  private:
+    struct Operation {
+        std::shared_ptr<Completions> owner;
+        uint64_t token = 0;
+    };
+    struct Done {
+        uint64_t token = 0;
+        int32_t result = 0;
+        std::optional<std::string> text = {};  // The message or the reply.
+        void* responder = nullptr;
+        cnb_tid tid = {};
+        cnb_bytes payload = {};
+    };
+
+    static void finish(void* context, Done done);
+    void push(Done done);  // The caller holds the mutex.
+
+    const int event_;
+    std::mutex mutex_;
+    std::vector<Done> done_;
+    std::unordered_map<uint64_t, const Operation*> pending_;
+    size_t calls_ = 0;  // So many of `done_` are calls.
+    bool is_closed_ = false;
+};
+
+}  // namespace cinnabar::python

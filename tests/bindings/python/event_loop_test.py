@@ -1,0 +1,328 @@
+"""Event loops as nodes: async handlers, cancelled calls, and what a service needs beside them."""
+import asyncio
+import gc
+import json
+import os
+import pathlib
+import queue
+import random
+import signal
+import subprocess
+import sys
+import threading
+import time
+
+import pytest
+
+import cinnabar_log as cnb
+
+SERVER = "ipc://server.socket"
+
+
+class Counter(cnb.LoggedState):
+    value = 0
+
+    def apply(self, record):
+        self.value = int(record[0])
+
+    def save(self):
+        return [[b"%d" % self.value]]
+
+    async def increment(self, request):
+        await asyncio.wait_for(self.lock_async(request, "value"), 60)  # That makes another task.
+        old = self.look_up(request, "value", lambda own: int(own[-1][0]) if own else self.value)
+        await asyncio.sleep(0)
+        await self.write_async(request, "value", [b"%d" % (old + 1)])
+
+
+def open_server(counter=None, **options):
+    if not os.path.exists("server.pool"):
+        cnb.create("server.pool", pool_bytes=16 << 20)
+    return cnb.RpcNode("server.pool", [counter] if counter else [], plain_text=True, **options)
+
+
+async def connect(server, **handlers):
+    for name, handler in handlers.items():
+        server.handle(name, handler)
+    server.serve(SERVER)
+    client = cnb.RpcNode(None, plain_text=True)
+    client.add_peer(SERVER)
+    await client.wait_for_async(SERVER, 60)
+    return client
+
+
+async def soon(condition):
+    while not condition():
+        await asyncio.sleep(0.005)
+
+
+def in_loop(test):
+    def run():
+        asyncio.run(asyncio.wait_for(test(), 120))
+    run.__name__ = test.__name__
+    return run
+
+
+@pytest.fixture(autouse=True)
+def own_folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+
+@in_loop
+async def test_async_handlers_of_one_transaction_lose_no_update():
+    counter = Counter("counter")
+    server = open_server(counter)
+    async with server, await connect(server, add=counter.increment) as client:
+        async with client.begin() as transaction:
+            calls = [client.call_async(transaction, SERVER, "add") for _ in range(600)]
+            await asyncio.gather(*calls)
+        async with server.begin() as reading:
+            await counter.lock_async(reading, "value")
+            assert counter.value == 600
+        assert server.counters()["peers"] == 1
+
+
+@in_loop
+async def test_an_async_handler_runs_in_the_loop_and_reports_errors():
+    async def work(request):
+        assert threading.current_thread() is threading.main_thread()
+        assert 0 < request.time_left <= 60 and not request.is_caller_gone
+        assert request.caller != 1 and request.client() != request.tid
+        if request.payload == b"return":
+            return cnb.ProgramError(404, "no such seat")
+        raise cnb.ProgramError(7, "sold out") if request.payload == b"raise" else KeyError("seat")
+
+    async with open_server() as server, await connect(server, work=work) as client:
+        for payload, number, outcome in ((b"return", 404, "COMMITTED"), (b"raise", 7, "ABORTED"),
+                                         (b"crash", None, "ABORTED")):
+            transaction = client.begin()
+            with pytest.raises(cnb.Error, match="seat|sold out") as raised:
+                await client.call_async(transaction, SERVER, "work", payload)
+            assert getattr(raised.value, "number", None) == number
+            await asyncio.gather(transaction.commit_async(), return_exceptions=True)
+            assert transaction.outcome.name == outcome
+
+
+@in_loop
+async def test_a_handler_sees_a_cancelled_call_and_is_cancelled_at_its_deadline():
+    seen = []
+
+    async def hang(request):
+        seen.append("begun")
+        try:
+            await soon(lambda: request.is_caller_gone)
+            seen.append("gone")
+            await asyncio.sleep(3600)
+        except asyncio.CancelledError:
+            seen.append("cancelled")
+            raise
+
+    async with open_server(deadline=3) as server, await connect(server, hang=hang) as client:
+        call = asyncio.create_task(client.call_async(None, SERVER, "hang"))
+        await soon(lambda: seen)
+        call.cancel()
+        await soon(lambda: "cancelled" in seen)
+    assert seen == ["begun", "gone", "cancelled"]
+
+
+@in_loop
+async def test_cancelled_calls_hold_no_thread_and_are_not_sent():
+    begun, may_return = [], asyncio.Event()
+
+    async def hold(request):
+        begun.append(request.payload)
+        await may_return.wait()
+
+    async with open_server() as server, await connect(server, hold=hold) as client:
+        calls = [asyncio.create_task(client.call_async(None, SERVER, "hold"))
+                 for _ in range(10_000)]
+        await soon(lambda: len(begun) == 256)
+        assert len(os.listdir("/proc/self/task")) < 100
+        for call in calls:
+            call.cancel()
+        await asyncio.wait(calls)
+        may_return.set()
+        await client.call_async(None, SERVER, "hold", b"last")
+        assert begun == [b""] * 256 + [b"last"]
+
+
+@in_loop
+async def test_a_commit_can_be_awaited_again():
+    may_vote, tids = threading.Event(), []
+
+    class Slow(cnb.Participant):
+        name, role = "slow", "two_phase"
+
+        def vote(self, question):
+            may_vote.wait()
+            return cnb.Vote.VOLATILE
+
+        def end(self, tid, outcome):
+            pass
+
+    def join(request):
+        slow.enter(request).close()
+
+    async def body(tid):
+        tids.append(tid)
+        await client.call_async(tid, SERVER, "join")
+
+    slow = Slow()
+    async with open_server(slow) as server, await connect(server, join=join) as client:
+        transaction = client.begin()
+        await body(transaction.tid)
+        with pytest.raises(asyncio.TimeoutError):
+            await asyncio.wait_for(transaction.commit_async(), 0.05)
+        with pytest.raises(cnb.Undecided, match="await commit_async"):
+            transaction.commit()
+        running = asyncio.create_task(client.run_transaction_async(body))
+        await soon(lambda: len(client._owned) == 2)
+        running.cancel()
+        may_vote.set()
+        await transaction.commit_async()
+        assert await client.outcome_async(tids[-1]) is cnb.Outcome.COMMITTED
+
+
+@in_loop
+async def test_a_transaction_is_retried_across_the_restart_of_a_peer():
+    counter = Counter("counter")
+    server = open_server()
+    async with await connect(server) as client:
+        server.close()
+        running = asyncio.create_task(client.run_transaction_async(
+            lambda tid: client.call_async(tid, SERVER, "add"), deadline=30, retry_unavailable=True))
+        await asyncio.sleep(0.1)
+        with pytest.raises(cnb.Unavailable):
+            client.run_transaction(lambda tid: client.call(tid, SERVER, "add"))
+        async with open_server(counter) as server:
+            server.handle("add", counter.increment)
+            server.serve(SERVER)
+            await running
+        assert counter.value == 1
+        client.remove_peer(SERVER)
+        with pytest.raises(cnb.InvalidArgument):
+            await client.call_async(None, SERVER, "add")
+
+
+@in_loop
+async def test_leaving_async_with_sends_the_replies_of_running_handlers():
+    begun = asyncio.Event()
+
+    async def slow(request):
+        begun.set()
+        await asyncio.sleep(0.2)
+        return b"done"
+
+    async with open_server() as server:
+        client = await connect(server, slow=slow)
+        call = asyncio.create_task(client.call_async(None, SERVER, "slow"))
+        await begun.wait()
+    assert await call == b"done"
+    client.close()
+
+
+def test_a_closed_loop_fails_its_calls_and_hangs_nothing():
+    async def hang(request):
+        begun.set()
+        await asyncio.sleep(3600)
+
+    async def main():
+        client = await connect(server, hang=hang)
+        call = client.start_call(None, SERVER, "hang")
+        while not begun.is_set():
+            await asyncio.sleep(0.005)
+        return client, call
+
+    begun = threading.Event()
+    with open_server(deadline=3000) as server:
+        with pytest.raises(TypeError, match="within the event loop"):
+            server.handle("hang", hang)
+        client, call = asyncio.run(main())
+        gc.collect()
+        with client:
+            with pytest.raises(cnb.Error, match="was cancelled"):
+                call.wait()
+            with pytest.raises(cnb.Unavailable, match="event loop"):
+                client.call(None, SERVER, "hang")
+
+
+def test_a_plain_handler_keeps_its_thread_locals():
+    local, opened = threading.local(), []
+
+    def query(request):
+        if not hasattr(local, "connection"):
+            local.connection = opened.append(threading.get_native_id())
+
+    with open_server() as server, asyncio.run(connect(server, query=query)) as client:
+        for _ in range(100):
+            client.call(None, SERVER, "query")
+    assert len(opened) == len(set(opened))
+
+
+class Branch:
+    """A process of bank_node.py, which adds what it was told to the ledger."""
+
+    def __init__(self, number, seed, ledger):
+        program = pathlib.Path(__file__).with_name("bank_node.py")
+        self.process = subprocess.Popen(
+            [sys.executable, program, str(number), str(seed)],
+            stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, bufsize=1)
+        self.answers = queue.Queue()
+        self.reader = threading.Thread(target=self.read, args=[ledger])
+        self.reader.start()
+
+    def read(self, ledger):
+        for line in self.process.stdout:
+            word, _, rest = line.partition(" ")
+            if word not in ledger:
+                self.answers.put(rest)
+            elif rest.endswith("\n"):
+                ledger[word].add(rest.strip())
+
+    def kill(self):
+        with self.process:
+            self.process.kill()
+            self.reader.join()
+
+
+def test_a_bank_of_event_loops_keeps_its_ledger_under_kills_and_stops():
+    seed = int(os.environ.get("CINNABAR_SEED", 1))
+    print("seed", seed)
+    draw = random.Random(seed)
+    ledger = {"committed": set(), "aborted": set(), "undecided": set()}
+    branches = {number: Branch(number, draw.getrandbits(30), ledger) for number in (1, 2, 3)}
+
+    def await_commits(more):
+        wanted, until = len(ledger["committed"]) + more, time.monotonic() + 120
+        while len(ledger["committed"]) < wanted:
+            assert time.monotonic() < until
+            time.sleep(0.01)
+
+    def ask_all():
+        for branch in branches.values():
+            print(file=branch.process.stdin)
+        return [branch.answers.get(timeout=120) for branch in branches.values()]
+
+    try:
+        for fault in range(int(os.environ.get("CINNABAR_RUNS", 8))):
+            await_commits(10)
+            number = draw.choice(list(branches))
+            if fault % 2 == 0:
+                branches[number].kill()
+                branches[number] = Branch(number, draw.getrandbits(30), ledger)
+            else:
+                branches[number].process.send_signal(signal.SIGSTOP)
+                time.sleep(draw.random() / 2)
+                branches[number].process.send_signal(signal.SIGCONT)
+        await_commits(10)
+        ask_all()
+        states = [json.loads(answer) for answer in ask_all()]
+    finally:
+        for branch in branches.values():
+            branch.kill()
+    kept = sorted(states[0]["transfers"])
+    assert [sorted(state["transfers"]) for state in states] == [sorted(set(kept))] * 3
+    assert ledger["committed"] <= set(kept)
+    assert ledger["aborted"] and ledger["aborted"].isdisjoint(kept)
+    assert sum(state["sum"] for state in states) == 0
+    assert max(state["descriptors"] for state in states) < 40
