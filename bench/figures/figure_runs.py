@@ -116,12 +116,19 @@ class Runs:
         return json.loads(self._run("cinnabar_node_program", "tools/cli/cinnabar/cinnabar-node "
                                     "bench commit --processes --link tcp,ucx --json -"))
 
-    @cached_property
-    def python_nodes(self) -> Json:
+    def _run_with_python(self, name: str) -> Json:
         for target in "cinnabar_python_package", "cinnabar_node_program":
             self._make(target)
-        script = Path(__file__).parent.parent / "nodes/python_nodes.py"
+        script = Path(__file__).parent.parent / "nodes" / name
         return json.loads(output_of(sys.executable, "-B", script, self._build))
+
+    @cached_property
+    def python_nodes(self) -> Json:
+        return self._run_with_python("python_nodes.py")
+
+    @cached_property
+    def python_loops(self) -> Json:
+        return self._run_with_python("python_loops.py")
 
     @cached_property
     def transfer_counts(self) -> list[list[float]]:

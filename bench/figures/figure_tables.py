@@ -173,7 +173,7 @@ def transfers(runs: Runs) -> Table:
     def cells(row: Json, counts: list[float]) -> list[str]:
         allocations, mutexes, switches = counts
         return [{"tcp": "TCP", "ucx": "shared memory"}[row["link"]] + " with TLS" * row["tls"],
-                row["medium"], str(row["clients"]),
+                row["medium"], str(row["clients"]) + " in one loop" * row["event_loops"],
                 *(number(row[key]["median"]) + " µs" for key in ("us", "floor_us", "grpc_us")),
                 times(row["ratio_to_floor"]["median"]), number(allocations),
                 number(mutexes) if row["clients"] > 1 else "", number(switches)]
@@ -193,6 +193,19 @@ def python_nodes(runs: Runs) -> Table:
     return [["Python over TCP", "C++ over gRPC", "rate against gRPC"],
             [number(report["python_us"]) + " µs", number(report["grpc_us"]) + " µs",
              times(report["ratio_to_grpc"])]]
+
+
+def python_loops(runs: Runs) -> Table:
+    report = runs.python_loops
+
+    def cells(case: str, in_loop: str, blocking: str, ratio: str) -> list[str]:
+        return [case, number(report[in_loop]) + " µs", number(report[blocking]) + " µs",
+                times(report[ratio])]
+
+    return [["case", "in a loop", "blocking", "ratio"],
+            cells("processor time of a call", "call_async_cpu_us", "call_cpu_us", "cpu_ratio"),
+            cells("time of a transfer, and the ratio of rates", "tasks_us", "blocking_us",
+                  "rate_ratio")]
 
 
 def calls(runs: Runs) -> Table:
@@ -280,4 +293,5 @@ def readme(runs: Runs) -> Table:
 TABLES: dict[str, Callable[[Runs], Table]] = {
     table.__name__: table for table in (machine, force, batch, recovery, disk, group_commit,
                                         in_flight, local, threads, processes, calls, links,
-                                        transfers, python_nodes, store, memory, readme)}
+                                        transfers, python_nodes, python_loops, store, memory,
+                                        readme)}

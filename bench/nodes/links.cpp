@@ -85,17 +85,19 @@ void print_transfers(const LinksReport& report, std::ostream& out) {
            "is a bare\ntwo-phase commit on the same log and link, without TLS. The disk is "
         << (report.disk.empty() ? "left out: name a folder on one with --directory" : report.disk)
         << ".\n\n"
-        << "link TLS medium   clients       us floor us  gRPC us      time against floor       "
+        << "link TLS medium   clients in            us floor us  gRPC us      time against floor   "
+           "    "
            "rate "
            "against gRPC\n";
     for (const transfer_bench::Row& row : report.transfers) {
         const transfer_bench::Shape& shape = row.shape;
         std::array<char, 200> line = {};
-        std::snprintf(line.data(), line.size(), "%-4s %-3s %-8s %7u %8.1f %8.2f %8.1f %23s %23s\n",
-                      name_of(shape.link), shape.has_tls ? "yes" : "no", medium_of(shape),
-                      shape.clients, row.us.median, row.floor_us.median, row.grpc_us.median,
-                      with_spread(row.ratio_to_floor).c_str(),
-                      with_spread(row.ratio_to_grpc).c_str());
+        std::snprintf(
+            line.data(), line.size(), "%-4s %-3s %-8s %7u %-7s %8.1f %8.2f %8.1f %23s %23s\n",
+            name_of(shape.link), shape.has_tls ? "yes" : "no", medium_of(shape), shape.clients,
+            shape.has_event_loops ? "a loop" : "threads", row.us.median, row.floor_us.median,
+            row.grpc_us.median, with_spread(row.ratio_to_floor).c_str(),
+            with_spread(row.ratio_to_grpc).c_str());
         out << line.data();
     }
 }
@@ -107,6 +109,7 @@ nlohmann::json transfers_to_json(const LinksReport& report) {
                         {"tls", row.shape.has_tls},
                         {"medium", medium_of(row.shape)},
                         {"clients", row.shape.clients},
+                        {"event_loops", row.shape.has_event_loops},
                         {"us", to_json(row.us)},
                         {"floor_us", to_json(row.floor_us)},
                         {"grpc_us", to_json(row.grpc_us)},

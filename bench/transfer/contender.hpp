@@ -21,6 +21,7 @@ struct Shape {
     bool is_on_disk = false;
     uint32_t clients = 1;
     bool has_tls = false;
+    bool has_event_loops = false;  // Each end has one, in place of a thread for each client.
     uint64_t pool_bytes = CreateOptions().pool_bytes;
 };
 

@@ -13,11 +13,12 @@ namespace {
 
 std::string name_of(const Shape& shape) {
     return std::string(shape.has_tls ? "tls" : transfer_bench::name_of(shape.link)) + "-" +
-           medium_of(shape) + "-" + std::to_string(shape.clients);
+           medium_of(shape) + "-" + std::to_string(shape.clients) +
+           (shape.has_event_loops ? "-loop" : "");
 }
 
 int measure_rows(std::string_view chosen, const std::filesystem::path& disk, uint32_t rounds) {
-    std::printf("row                    us  floor us   ratio allocations mutexes switches\n");
+    std::printf("row                        us  floor us   ratio allocations mutexes switches\n");
     bool is_found = false;
     for (const Shape& shape : kShapes) {
         if (chosen != "all" && chosen != name_of(shape)) continue;
@@ -28,7 +29,7 @@ int measure_rows(std::string_view chosen, const std::filesystem::path& disk, uin
         const auto measured = measure(shape, folder, {.rounds = rounds, .counter = count_so_far});
         std::filesystem::remove_all(folder);
         const Row row = value_or_exit(measured);
-        std::printf("%-16s %8.2f %9.2f %7.2f %11.1f %7.1f %8.1f\n", name_of(shape).c_str(),
+        std::printf("%-20s %8.2f %9.2f %7.2f %11.1f %7.1f %8.1f\n", name_of(shape).c_str(),
                     row.us.median, row.floor_us.median, row.ratio_to_floor.median, row.allocations,
                     row.mutexes, row.context_switches);
     }

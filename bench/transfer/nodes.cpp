@@ -2,11 +2,13 @@
 // handler does the same, and the commit.
 #include <unistd.h>
 
+#include <asio/detached.hpp>
 #include <cstring>
 #include <thread>
 #include <unordered_map>
 #include <vector>
 
+#include "asio_node.hpp"
 #include "cinnabar/logged_state.hpp"
 #include "cinnabar/rpc.hpp"
 #include "nodes/certificate.hpp"
@@ -27,6 +29,12 @@ class Values final : public LoggedState {
         Fields record;
         record.emplace_back(value);
         return write(tid, value.substr(0, kKeyBytes), std::move(record));
+    }
+    template <class Done>
+    Result<PendingWait> put_async(const Tid& tid, std::string_view value, const Done& done) {
+        Fields record;
+        record.emplace_back(value);
+        return write_async(tid, value.substr(0, kKeyBytes), std::move(record), done);
     }
 
   private:
@@ -51,17 +59,22 @@ class Nodes final : public Contender {
             std::string(kSchemes.at(static_cast<size_t>(shape.link))) + "127.0.0.1:";
         int port = 0;
         server_ = value_or_exit(start_child([&] {
+            loop_.notify_fork(asio::io_context::fork_child);
             open(1, {});
             value_or_exit(rpc_->handle("put", [this](const RpcRequest& request) {
                 return values_.put(request.tid, request.payload).map([] { return std::string(); });
             }));
+            value_or_exit(rpc_->handle_async(
+                "put in the loop",
+                asio_node::in_loop(loop_, [this](const RpcResponder& call) { return put(call); })));
             value_or_exit(rpc_->handle("counts", [this](const RpcRequest&) {
                 const Counts counts = counter_();
                 return std::string(reinterpret_cast<const char*>(&counts), sizeof counts);
             }));
             port = value_or_exit(rpc_->serve(host + "0"));
             std::ignore = ::write(pipe[1], &port, sizeof port);
-            for (;;) ::pause();
+            const auto for_ever = asio::make_work_guard(loop_);
+            loop_.run();
         }));
         ::close(pipe[1]);
         if (::read(pipe[0], &port, sizeof port) != sizeof port) ::_exit(1);
@@ -77,19 +90,11 @@ class Nodes final : public Contender {
     void run(uint32_t transfers) override {
         std::vector<std::jthread> clients;
         for (uint32_t client = 0; client < shape_.clients; ++client)
-            clients.emplace_back([this, client, transfers] {
-                std::string value(kValueBytes, 'v');
-                for (uint32_t done = 0; done < transfers; ++done) {
-                    const uint32_t key =
-                        client * kKeysPerClient + (first_key_ + done) % kKeysPerClient;
-                    std::memcpy(value.data(), &key, sizeof key);
-                    Transaction transfer = rpc_->node().begin();
-                    const Attachment attached(transfer.tid());
-                    value_or_exit(values_.put(transfer.tid(), value));
-                    value_or_exit(rpc_->call(address_, "put", value));
-                    value_or_exit(transfer.commit());
-                }
-            });
+            shape_.has_event_loops
+                ? asio::co_spawn(loop_, run_in_loop(client, transfers), asio::detached)
+                : void(clients.emplace_back([=, this] { run_in_thread(client, transfers); }));
+        loop_.run();
+        loop_.restart();
         clients.clear();
         first_key_ += transfers;
     }
@@ -104,6 +109,50 @@ class Nodes final : public Contender {
     }
 
   private:
+    void set_key(std::string& value, uint32_t client, uint32_t done) const {
+        const uint32_t key = client * kKeysPerClient + (first_key_ + done) % kKeysPerClient;
+        std::memcpy(value.data(), &key, sizeof key);
+    }
+
+    void run_in_thread(uint32_t client, uint32_t transfers) {
+        std::string value(kValueBytes, 'v');
+        for (uint32_t done = 0; done < transfers; ++done) {
+            set_key(value, client, done);
+            Transaction transfer = rpc_->node().begin();
+            const Attachment attached(transfer.tid());
+            value_or_exit(values_.put(transfer.tid(), value));
+            value_or_exit(rpc_->call(address_, "put", value));
+            value_or_exit(transfer.commit());
+        }
+    }
+
+    asio::awaitable<void> run_in_loop(uint32_t client, uint32_t transfers) {
+        std::string value(kValueBytes, 'v');
+        for (uint32_t count = 0; count < transfers; ++count) {
+            set_key(value, client, count);
+            Transaction transfer = rpc_->node().begin();
+            const auto write = [&](auto done) {
+                return values_.put_async(transfer.tid(), value, done);
+            };
+            const auto call = [&](auto done) {
+                const Attachment attached(transfer.tid());
+                return rpc_->call_async(address_, "put in the loop", value, done);
+            };
+            const auto commit = [&](auto done) { return transfer.commit_async(done); };
+            value_or_exit(co_await asio_node::result_of<void>(write));
+            value_or_exit(co_await asio_node::result_of<std::string>(call));
+            value_or_exit(co_await asio_node::result_of<void>(commit));
+        }
+    }
+
+    asio_node::Async<std::string> put(RpcResponder call) {
+        const auto write = [&](auto done) {
+            return call.within([&] { return values_.put_async(call.tid(), call.payload(), done); });
+        };
+        const Result<void> written = co_await asio_node::result_of<void>(write);
+        co_return written.map([] { return std::string(); });
+    }
+
     void open(uint64_t id, std::vector<std::string> peers) {
         const std::filesystem::path pool = folder_ / std::to_string(id);
         const std::string pem = folder_ / "pem";
@@ -121,6 +170,7 @@ class Nodes final : public Contender {
     std::unique_ptr<os::ChildProcess> server_;
     std::string address_;
     Values values_;
+    asio::io_context loop_{1};
     std::unique_ptr<RpcNode> rpc_;
     uint32_t first_key_ = 0;
 };

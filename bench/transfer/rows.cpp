@@ -35,13 +35,14 @@ uint32_t transfers_of_client(const Shape& shape, uint32_t divisor) {
     return std::max(all / divisor / shape.clients, 2U);
 }
 
+// It runs long enough for checkpoints to have their share.
 void count(const Entry& nodes, Row& row) {
+    const uint32_t transfers = 8 * nodes.transfers;
     const Counts before = nodes.contender->counts();
-    nodes.contender->run(nodes.transfers);
+    nodes.contender->run(transfers);
     const Counts after = nodes.contender->counts();
     const auto each = [&](uint64_t Counts::*count) {
-        return static_cast<double>(after.*count - before.*count) /
-               (nodes.transfers * row.shape.clients);
+        return static_cast<double>(after.*count - before.*count) / (transfers * row.shape.clients);
     };
     row.allocations = each(&Counts::allocations);
     row.mutexes = each(&Counts::mutexes);

@@ -8,10 +8,15 @@
 
 namespace cinnabar::transfer_bench {
 
-inline constexpr std::array kShapes = {
-    Shape{Link::shared_memory, false, 1}, Shape{Link::tcp, false, 1},  Shape{Link::tcp, true, 1},
-    Shape{Link::tcp, false, 16},          Shape{Link::tcp, false, 64}, Shape{Link::tcp, true, 64},
-    Shape{Link::tcp, false, 16, true}};
+inline constexpr std::array kShapes = {Shape{Link::shared_memory, false, 1},
+                                       Shape{Link::tcp, false, 1},
+                                       Shape{Link::tcp, true, 1},
+                                       Shape{Link::tcp, false, 16},
+                                       Shape{Link::tcp, false, 64},
+                                       Shape{Link::tcp, true, 64},
+                                       Shape{Link::tcp, false, 16, true},
+                                       Shape{Link::tcp, false, 64, false, true},
+                                       Shape{Link::tcp, true, 64, false, true}};
 inline constexpr unsigned kPoolsOfRow = 8;
 
 const char* name_of(Link link);

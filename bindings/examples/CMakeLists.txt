@@ -32,6 +32,10 @@ endif()
 if(TARGET cinnabar_rpc)
     add_executable(example_transfer transfer.cpp)
     target_link_libraries(example_transfer PRIVATE cinnabar::rpc cinnabar::cinnabar cinnabar_flags)
+    add_executable(example_event_loop event_loop.cpp)
+    target_include_directories(example_event_loop SYSTEM PRIVATE ${CINNABAR_ASIO_DIR})
+    target_link_libraries(example_event_loop PRIVATE cinnabar::rpc cinnabar::cinnabar
+                          cinnabar_flags)
 endif()
 if(TARGET cinnabar_ipc AND TARGET cinnabar_metrics)
     cinnabar_proto(example_proto ${CMAKE_CURRENT_SOURCE_DIR} files.proto windows.proto

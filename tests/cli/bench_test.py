@@ -215,7 +215,7 @@ class BenchUnderLoad(ProgramTest):
             self.assertEqual(row["forces_per_commit"], servers and servers + 1, row)
         self.assertEqual([(row["tls"], row["clients"]) for row in report["transfers"]
                           if (row["link"], row["medium"]) == ("tcp", "emulated")],
-                         [(False, 1), (False, 16), (False, 64), (True, 16)])
+                         [(False, 1), (False, 16), (False, 64), (True, 16), (False, 64)])
         for row in report["transfers"]:
             self.assertAlmostEqual(row["ratio_to_floor"]["median"] * row["floor_us"]["median"],
                                    row["us"]["median"], delta=row["us"]["median"] / 10)

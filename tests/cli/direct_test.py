@@ -26,6 +26,13 @@ class Direct(NodesTest):
         self.bank()
         self.assertEqual(self.transfer(), (0, "70 here, 130 at the bank\n"))
 
+    def test_event_loops_sell_tickets(self):
+        shop = self.start("shop", f"{EXAMPLES}/example_event_loop", "shop")
+        self.assertEqual(self.start("buyer", f"{EXAMPLES}/example_event_loop").wait(60), 0)
+        shop.send_signal(signal.SIGINT)
+        self.assertEqual(shop.wait(60), 0)
+        self.assertEqual([self.said("shop"), self.said("buyer")], 2 * ["100 tickets\n"])
+
     def test_serve_and_txn(self):
         node = self.serve(CONFIG.replace("unix:9", "tcp://localhost:0"))
         address = self.served["address"]

@@ -1,0 +1,136 @@
+"""What an event loop costs and gains in Python, between two processes over TCP.
+
+Usage: python_loops.py BUILD [ROUNDS [DISK_FOLDER]]
+
+The first figure compares the client's processor time for empty calls, one at a time. The second
+compares the rates of transfers on a disk, as in `cinnabar bench commit --link`: 64 tasks with an
+async handler, against one blocking client with a plain handler. All four take turns.
+"""
+import asyncio
+import json
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Awaitable, Callable, Iterable
+
+sys.path.insert(0, f"{sys.argv[1]}/bindings/python")
+import cinnabar_log as cnb  # noqa: E402
+
+CALLS, TASKS, BLOCKING_TRANSFERS, TRANSFERS_OF_TASK = 4000, 64, 300, 30
+KEY_BYTES, VALUE_BYTES = 8, 56
+
+
+class Values(cnb.LoggedState):
+    def __init__(self) -> None:
+        super().__init__("values")
+        self.values: dict[bytes, bytes] = {}
+
+    def apply(self, record: cnb.Fields) -> None:
+        self.values[record[0][:KEY_BYTES]] = record[0]
+
+    def save(self) -> Iterable[list[bytes]]:
+        return ([value] for value in self.values.values())
+
+    def put(self, tid: cnb.Tid, value: bytes) -> None:
+        self.write(tid, value[:KEY_BYTES], [value])
+
+    async def put_async(self, tid: cnb.Tid, value: bytes) -> None:
+        await self.write_async(tid, value[:KEY_BYTES], [value])
+
+
+def value_of(key: int) -> bytes:
+    return key.to_bytes(KEY_BYTES, "little").ljust(VALUE_BYTES, b"v")
+
+
+def open_node(folder: str, number: int, values: Values, peers: list[str]) -> cnb.RpcNode:
+    cnb.create(pool := f"{folder}/{number}.pool")
+    return cnb.RpcNode(pool, [values], id=number, peers=peers, plain_text=True)
+
+
+async def serve(folder: str) -> None:
+    async def put_async(request: cnb.AsyncRequest) -> None:
+        await values.put_async(request.tid, request.payload)
+
+    def put(request: cnb.Request) -> None:
+        values.put(request.tid, request.payload)
+
+    def nothing(request: cnb.Request) -> None:
+        pass
+
+    async with open_node(folder, 1, values := Values(), []) as node:
+        for handler in nothing, put, put_async:
+            node.handle(handler.__name__, handler)
+        print(node.serve("tcp://127.0.0.1:0"), flush=True)
+        await asyncio.to_thread(sys.stdin.read)
+
+
+class Client:
+    def __init__(self, node: cnb.RpcNode, values: Values, server: str) -> None:
+        self.node, self.values, self.server = node, values, server
+
+    async def call(self) -> int:
+        for _ in range(CALLS):
+            self.node.call(None, self.server, "nothing")
+        return CALLS
+
+    async def call_async(self) -> int:
+        for _ in range(CALLS):
+            await self.node.call_async(None, self.server, "nothing")
+        return CALLS
+
+    async def blocking(self) -> int:
+        for key in range(BLOCKING_TRANSFERS):
+            with self.node.begin() as transfer:
+                self.values.put(transfer.tid, value := value_of(key))
+                self.node.call(transfer, self.server, "put", value)
+        return BLOCKING_TRANSFERS
+
+    async def tasks(self) -> int:
+        async def task(first_key: int) -> None:
+            for key in range(first_key, first_key + TRANSFERS_OF_TASK):
+                async with self.node.begin() as transfer:
+                    await self.values.put_async(transfer.tid, value := value_of(key))
+                    await self.node.call_async(transfer, self.server, "put_async", value)
+
+        await asyncio.gather(*(task(1000 * number) for number in range(TASKS)))
+        return TASKS * TRANSFERS_OF_TASK
+
+
+async def us_each(clock: Callable[[], float], run: Callable[[], Awaitable[int]]) -> float:
+    began = clock()
+    count = await run()
+    return (clock() - began) * 1e6 / count
+
+
+async def measure(client: Client, rounds: int) -> dict[str, float]:
+    """The first round warms up."""
+    cases = {"call_cpu_us": (time.process_time, client.call),
+             "call_async_cpu_us": (time.process_time, client.call_async),
+             "blocking_us": (time.perf_counter, client.blocking),
+             "tasks_us": (time.perf_counter, client.tasks)}
+    rows = [{name: await us_each(*case) for name, case in cases.items()} for _ in range(rounds + 1)]
+    for row in rows:
+        row["cpu_ratio"] = row["call_async_cpu_us"] / row["call_cpu_us"]
+        row["rate_ratio"] = row["blocking_us"] / row["tasks_us"]
+    return {name: statistics.median(row[name] for row in rows[1:]) for name in rows[0]}
+
+
+def main(rounds: int, disk: str) -> None:
+    with (tempfile.TemporaryDirectory(prefix="cinnabar-bench.", dir=disk) as folder,
+          subprocess.Popen([sys.executable, __file__, sys.argv[1], "serve", folder],
+                           stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process):
+        assert process.stdout
+        server = f"tcp://127.0.0.1:{int(process.stdout.readline())}"
+        with open_node(folder, 2, values := Values(), [server]) as node:
+            node.wait_for(server)
+            print(json.dumps(asyncio.run(measure(Client(node, values, server), rounds))))
+            node.drain()
+
+
+if __name__ == "__main__":
+    if sys.argv[2:3] == ["serve"]:
+        asyncio.run(serve(sys.argv[3]))
+    else:
+        main(int(sys.argv[2]) if sys.argv[2:] else 5, sys.argv[3] if sys.argv[3:] else "/var/tmp")
