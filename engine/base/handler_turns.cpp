@@ -189,13 +189,17 @@ HandlerTurns::Handler::Handler(HandlerTurns& turns, Call call)
 
 // The wait comes before any code of the program, so the handler holds none of its mutexes. After a
 // cycle through other nodes only siblings wait: with more, a new cycle would be likely.
-Result<void> HandlerTurns::Handler::attach(std::weak_ptr<void> owner) {
+std::optional<Lock> HandlerTurns::Handler::first_turn() const {
+    if (serial_ == Serial::none) return {};
+    if (serial_ == Serial::all) return kAllKeys.to_lock();
+    return Lock{text_of(caller_) + " " + std::to_string(depth_)};
+}
+
+Result<void> HandlerTurns::Handler::attach() {
     of_this_thread = this;
-    if (!holder_.has_begun) owner_ = std::move(owner);
-    Result<void> done;
-    if (serial_ == Serial::all) done = take_turn(nullptr, kAllKeys);
-    if (serial_ == Serial::siblings)
-        done = take_turn(nullptr, {text_of(caller_) + " " + std::to_string(depth_), {}});
+    const std::optional<Lock> turn = first_turn();
+    Result<void> done =
+        turn ? take_turn(nullptr, LockView::of(turn->keys, turn->mode)) : Result<void>();
     holder_.has_begun.store(true, std::memory_order_relaxed);
     return done;
 }

@@ -121,8 +121,12 @@ class HandlerTurns::Handler {
 
     // Makes the calling thread work for this handler, until it attaches another one or destroys
     // this one. No other thread may destroy it meanwhile. After a deadlock, it waits until the
-    // other handlers have returned. `owner` keeps this object alive. Errors: as take_turn().
-    Result<void> attach(std::weak_ptr<void> owner);
+    // other handlers have returned. Errors: as take_turn().
+    Result<void> attach();
+    // Returns the turn that attach() takes, in the table null.
+    std::optional<Lock> first_turn() const;
+    // await_turn() needs something that keeps this object alive. Set it before the handler begins.
+    void set_owner(std::weak_ptr<void> owner) { owner_ = std::move(owner); }
     // Returns null unless the calling thread works for a handler of this transaction.
     static Handler* current(const Tid& tid) {
         Handler* const handler = of_this_thread;
@@ -172,7 +176,7 @@ class HandlerTurns::Handler {
     const size_t depth_;
     Serial serial_ = Serial::none;
     std::atomic<bool> has_ended_ = false;
-    std::weak_ptr<void> owner_;  // The first attach() sets it.
+    std::weak_ptr<void> owner_;
     // The shard's mutex guards the rest.
     TurnGroup* group_ = nullptr;
     TurnHolder holder_;

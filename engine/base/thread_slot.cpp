@@ -16,7 +16,7 @@ constinit std::atomic<uint64_t> taken{0};
 using detail::slot_of_this_thread;
 
 // Gives the slot back when its thread ends. What the thread still does afterwards, in destructors
-// of other thread_local objects, it does without one: the slot may have its next holder.
+// of other keys, it does without one: the slot may have its next holder.
 void release_slot(void* /*value*/) {
     const uint32_t slot = std::exchange(slot_of_this_thread, kThreadSlots);
     if (slot < kThreadSlots) taken.fetch_and(~(uint64_t{1} << slot), std::memory_order_release);

@@ -49,11 +49,11 @@ void Waits::run_completion(const std::function<void()>& body) const {
         const OnMemoryShortage throws(OnMemoryShortage::fail);
         body();
     } catch (const std::exception& thrown) {
-        host_.alarm(std::string("a completion threw: ") + thrown.what());
+        alarm_(std::string("a completion threw: ") + thrown.what());
     } catch (const Error& thrown) {
-        host_.alarm("a completion threw: " + thrown.message);
+        alarm_("a completion threw: " + thrown.message);
     } catch (...) {
-        host_.alarm("a completion threw");
+        alarm_("a completion threw");
     }
     completing_waits = outer;
 }
@@ -107,17 +107,17 @@ void Waits::leave() {
     if (--unreported_ == 0 && is_closed_) all_reported_.notify_all();
 }
 
-// A task of the executor cannot be withdrawn, so all waits share one.
+// A task cannot be withdrawn, so only the earliest deadline gets one.
 void Waits::set_timer(Time when) {
-    if (when >= timer_) return;
+    if (when >= (timers_.empty() ? Time::max() : *timers_.begin())) return;
     run_at(when, [this, when] { on_timer(when); });
-    timer_ = when;
+    timers_.insert(when);
 }
 
 void Waits::on_timer(Time when) {
     std::unique_lock lock(mutex_);
-    if (when != timer_ || is_closed_) return;
-    timer_ = Time::max();
+    timers_.erase(when);
+    if (is_closed_) return;
     ++unreported_;  // The close waits for this task too.
     lock.unlock();
     interrupt_until(now(), Waiter::Why::timed_out);

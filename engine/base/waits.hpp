@@ -13,12 +13,14 @@
 #include <memory>
 #include <mutex>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 
 #include "base/completion.hpp"
 #include "base/fork_guard.hpp"
 #include "base/spare_nodes.hpp"
+#include "base/task_queue.hpp"
 #include "cinnabar/result.hpp"
 #include "cinnabar/wait.hpp"
 
@@ -53,23 +55,20 @@ class Waiter : public std::enable_shared_from_this<Waiter> {
     bool is_reported_ = false;
 };
 
-// Any thread may call any method. The mutex is held during no call but Host::run_at.
+// Any thread may call any method. The mutex is held during no call but those of the TaskQueue.
 class Waits {
   public:
     using Time = Waiter::Time;
-    struct Host {
-        std::function<Time()> now;
-        std::function<void(Time when, std::function<void()> task)> run_at;
-        std::function<void(const std::string&)> alarm;
-    };
+    using Alarm = std::function<void(const std::string&)>;
 
-    explicit Waits(Host host) : host_(std::move(host)) {}
+    Waits(TaskQueue::Executor executor, Alarm alarm)
+        : tasks_(std::move(executor)), alarm_(std::move(alarm)) {}
 
-    Time now() const { return host_.now(); }
+    Time now() const { return tasks_.now(); }
     // A time that would overflow the clock is cut.
     Time deadline_after(std::optional<std::chrono::milliseconds> time) const;
     void run_at(Time when, std::function<void()> task) const {
-        host_.run_at(when, std::move(task));
+        tasks_.run_at(when, std::move(task));
     }
     void run_soon(std::function<void()> task) const { run_at(now(), std::move(task)); }
     // Runs a completion of the program. An exception raises an alarm.
@@ -102,13 +101,14 @@ class Waits {
     void set_timer(Time when);  // The caller holds the mutex.
     void on_timer(Time when);
 
-    const Host host_;
+    mutable TaskQueue tasks_;
+    const Alarm alarm_;
     std::mutex mutex_;
     std::condition_variable all_reported_;
     Watched watched_;
     SpareNodes<Watched> spare_;
     uint64_t serial_ = 0;
-    Time timer_ = Time::max();
+    std::set<Time> timers_;
     size_t pending_ = 0;     // These have no result yet.
     size_t unreported_ = 0;  // These include the pending ones.
     bool is_closed_ = false;

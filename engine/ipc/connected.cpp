@@ -182,7 +182,7 @@ void Connected::send_last_payloads() {
 
 Result<std::shared_ptr<OutgoingCall>> Connected::start_call(const std::string& address,
                                                             CallRequest request) {
-    request.is_from_handler = CallServer::is_in_handler();
+    request.is_from_handler = IncomingCall::Scope::exists();
     return peers_->channel_at(address).and_then(
         [&](const auto& channel) { return calls_of(*channel).start(request); });
 }

@@ -76,8 +76,7 @@ Result<void> RpcResponder::doom(Error error) const {
 }
 void RpcResponder::run_within(const std::function<void()>& body) const {
     const std::shared_ptr<ipc::IncomingCall> call = call_;  // The body may destroy this object.
-    const Attachment attached(call->tid());
-    const HandlerTurns::Handler::Scope scope(call->turns());
+    const ipc::IncomingCall::Scope scope(*call);
     body();
 }
 

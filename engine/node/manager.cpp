@@ -58,8 +58,8 @@ Manager::Manager(const NodeOptions& options, Setup setup)
       transport_(*setup.surroundings.transport),
       space_(std::move(setup.space)),
       reporter_(options_),
-      waits_({[this] { return executor_.now(); }, std::bind_front(&Executor::run_at, &executor_),
-              std::bind_front(&Reporter::alarm, &reporter_)}),
+      waits_({[this] { return executor_.now(); }, std::bind_front(&Executor::run_at, &executor_)},
+             std::bind_front(&Reporter::alarm, &reporter_)),
       tids_(setup.shares_tids ? TidAllocator::of_this_process(setup.life)
                               : std::make_shared<TidAllocator>(setup.life)),
       outcomes_(setup.life.node),

@@ -9,6 +9,8 @@
 #include <thread>
 #include <vector>
 
+#include "base/thread_exit.hpp"
+
 namespace cinnabar {
 namespace {
 
@@ -42,17 +44,14 @@ TEST(ThreadSlot, EndsWithItsThread) {
     }
 }
 
-// A thread_local object that came before the slot ends after it, and may append a last record.
+// The destructor of a later key runs after the slot's, and may append a last record.
 TEST(ThreadSlot, IsNotUsedAfterItWasGivenBack) {
-    struct Last {
-        uint32_t* slot = nullptr;
-        ~Last() { *slot = thread_slot(); }
-    };
     uint32_t in_life = kThreadSlots, at_the_end = 0;
     std::thread([&] {
-        thread_local Last last;
-        last.slot = &at_the_end;
         in_life = thread_slot();
+        static const AtThreadExit last(
+            [](void* slot) { *static_cast<uint32_t*>(slot) = thread_slot(); });
+        last.set(&at_the_end);
     }).join();
     EXPECT_LT(in_life, kThreadSlots);
     EXPECT_EQ(at_the_end, kThreadSlots);

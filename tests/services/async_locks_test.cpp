@@ -1,4 +1,6 @@
 // Locks and writes that wait without a thread.
+#include <latch>
+
 #include "services/outcomes.hpp"
 
 namespace cinnabar::services_test {
@@ -50,6 +52,22 @@ TEST_P(AsyncLocks, ThousandsWaitWithoutThreadsAndAreGrantedInOrder) {
     while (!all.empty()) all.pop_back();
     results_.await_all();
     EXPECT_EQ(code_of(results_.at(kWaiters - 1)), Errc::aborted);
+}
+
+TEST_P(AsyncLocks, ACompletionThatBlocksHoldsUpNoOther) {
+    constexpr int kReaders = 20;
+    std::latch all_have_begun(kReaders);
+    Transaction writer = node_->begin();
+    std::vector<Transaction> readers;
+    must(store_.put(writer.tid(), "key", "value"));
+    for (int count = 0; count < kReaders; ++count)
+        must(store_.lock_async(readers.emplace_back(node_->begin()).tid(), "key", LockMode::shared,
+                               [&, done = results_.add()](const Result<void>& locked) {
+                                   all_have_begun.arrive_and_wait();
+                                   done(locked);
+                               }));
+    must(writer.commit());
+    results_.await_all();
 }
 
 TEST_P(AsyncLocks, ACancelledRequestLeavesTheQueueAndItsTransactionGoesOn) {

@@ -179,7 +179,7 @@ class Handlers final : private HandlerTurns::Host {
             tid, ++calls_, {}, 0, turns_.lineage_of_call(tid, {2}, is_owner), take_turns_};
         return std::async(std::launch::async, [this, call, handler] {
             HandlerTurns::Handler own(turns_, call);
-            return own.attach({}).and_then(handler);
+            return own.attach().and_then(handler);
         });
     }
     bool is_undecided(const Tid&) const override { return true; }

@@ -8,6 +8,7 @@ import itertools
 import os
 import threading
 import weakref
+from collections import deque
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, TypeVar
 
@@ -33,22 +34,31 @@ class InFlight:
         self.tokens = itertools.count()
         self.futures: dict[int, asyncio.Future[Any]] = {}
         self.handlers: dict[int, Callable[..., None]] = {}
+        self._taken: deque[tuple[int, str | None, Any]] = deque()
         # A loop that closes drops its reader, and with it this object.
         weakref.finalize(self, _close, self.completions, os.getpid())
         loop.add_reader(self.completions.fileno(), self._deliver)
 
     def _deliver(self) -> None:
-        for token, code, value in self.completions.take():
-            future = self.futures.pop(token, None)
-            if future is None:  # It is a call, or the result of a wait that was given up.
+        """A signal handler may raise anywhere, and the loop may be run again after that."""
+        try:
+            self.completions.take(self._taken)
+            while self._taken:
+                token, code, value = self._taken[0]
+                future = self.futures.get(token)
+                if future is not None and not future.done():
+                    if code is None:
+                        future.set_result(value)
+                    else:
+                        future.set_exception(error_of(code, value, None, 0, 0))
+                self.futures.pop(token, None)
+                self._taken.popleft()
                 if code is None and (handler := self.handlers.get(token)):
                     handler(*value)
-            elif future.cancelled():
-                continue
-            elif code is None:
-                future.set_result(value)
-            else:
-                future.set_exception(error_of(code, value, None, 0, 0))
+        except BaseException:
+            import asyncio
+            asyncio.get_running_loop().call_soon(self._deliver)
+            raise
 
 
 def _close(completions: _native.Completions, process: int) -> None:

@@ -135,12 +135,9 @@ class LoopHandler:
 
     def start(self, responder: _native.Handle, tid: Any, payload: bytes) -> None:
         request = AsyncRequest(responder, Tid(*tid), payload)
-        if (time_left := request.time_left) == 0:
-            responder.close()
-            return
         task = self._loop.create_task(self._run(request))
         self._tasks.add(task)
-        deadline = self._loop.call_later(time_left, task.cancel)
+        deadline = self._loop.call_later(request.time_left, task.cancel)
         task.add_done_callback(functools.partial(self._end, responder, deadline))
 
     def cancel_all(self) -> None:

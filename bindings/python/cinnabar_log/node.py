@@ -55,9 +55,7 @@ class Transaction:
         Other nodes may apply it later, and keep its locks until then. Raises Aborted or Undecided;
         and Error, "working", while a Work is open."""
         if self._commit is not None:
-            if not self._commit.done():
-                raise Undecided("the commit has begun in an event loop: await commit_async() again")
-            return self._commit.result()
+            return self._commit.result() if self._commit.done() else self._ask_outcome()
         self._node._owned[self.tid] = self
         try:
             _native.transaction_commit(self._handle)
@@ -80,10 +78,22 @@ class Transaction:
                 self._node._owned.pop(self.tid, None)
                 raise
             self._commit.add_done_callback(self._note_completion)
+        elif not self._commit.done() and self._commit.get_loop() is not asyncio.get_running_loop():
+            return self._ask_outcome()
         try:
             await asyncio.shield(self._commit)
         except Aborted as aborted:
             raise aborted from self._raised
+
+    def _ask_outcome(self) -> None:
+        """The commit has begun in an event loop that does not run here, and may never run again."""
+        self.outcome = self._node.outcome(self.tid)
+        if self.outcome is Outcome.UNDECIDED:
+            raise Undecided("the commit has begun in an event loop and has no outcome yet: await "
+                            "commit_async() in that loop, or ask again later")
+        self._node._owned.pop(self.tid, None)
+        if self.outcome is not Outcome.COMMITTED:
+            raise Aborted("the transaction has aborted") from self._raised
 
     def _note_completion(self, done: "asyncio.Future[None]") -> None:
         self._node._owned.pop(self.tid, None)
@@ -280,10 +290,11 @@ class Node(Closing):
     async def __aenter__(self) -> Self:
         return self
 
-    async def __aexit__(self, *_: object) -> None:
-        """Drains the node and closes it, while the event loop goes on and runs its handlers."""
+    async def __aexit__(self, raised: object, *_: object) -> None:
+        """Drains the node and closes it, while the event loop goes on and runs its handlers. The
+        drain has ten seconds, or one after an exception such as Ctrl-C or a cancellation."""
         try:
-            await self.drain_async()
+            await self.drain_async(1 if raised else 10)
         except TimedOut as error:
             _logger.warning("%s; closing it all the same", error)
         except Closed:
@@ -391,11 +402,12 @@ class Node(Closing):
         return Outcome(_native.node_outcome(self._handle, tid))
 
     async def outcome_async(self, tid: AnyTid) -> Outcome:
-        """As outcome(), but it first waits for a commit_async() of the transaction."""
+        """As outcome(), but it first waits for the transaction's commit_async() in this loop."""
         import asyncio
         transaction = self._owned.get(tid_of(tid))
-        if transaction is not None and transaction._commit is not None:
-            await asyncio.wait([transaction._commit])
+        commit = None if transaction is None else transaction._commit
+        if commit is not None and commit.get_loop() is asyncio.get_running_loop():
+            await asyncio.wait([commit])
         return self.outcome(tid)
 
     def remove_participant(self, name: str) -> None:

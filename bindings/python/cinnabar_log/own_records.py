@@ -14,7 +14,7 @@ from . import _native
 from ._callbacks import finish_read
 from ._common import uninterrupted
 from .errors import Error
-from .participant import Role
+from .participant import Role, Tid
 
 Fields = tuple[bytes, ...]
 _Result = TypeVar("_Result")
@@ -126,7 +126,7 @@ class OwnRecordCache(dict[tuple[int, int, int], TransactionLists]):
     def _add(self, node: _native.Handle, tid: tuple[int, int, int]) -> None:
         self[tid] = TransactionLists()
         try:
-            _native.node_on_end(node, tid, get_args(Role).index("standard"),
+            _native.node_on_end(node, Tid(*tid), get_args(Role).index("standard"),
                                 lambda _: self.pop(tid, None))
         except Error:  # The transaction has ended meanwhile.
             self.pop(tid, None)

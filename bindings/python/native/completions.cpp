@@ -121,14 +121,14 @@ void Completions::close() {
     for (const Done& one : untaken) without_gil([&] { return cnb_close(one.responder); });
 }
 
-py::list Completions::take() {
+void Completions::take(const py::object& queue) {
     std::unique_lock lock(mutex_);
     eventfd_t count = 0;
     ::eventfd_read(event_, &count);
     const std::vector<Done> done = std::exchange(done_, {});
     calls_ = 0;
     lock.unlock();
-    py::list list;
+    const py::object append = queue.attr("append");
     for (const Done& one : done) {
         py::object error = py::none(), value = py::none();
         try {
@@ -146,9 +146,8 @@ py::list Completions::take() {
             error = py::str("no_memory");
             value = py::str("out of memory");
         }
-        list.append(py::make_tuple(one.token, error, value));
+        append(py::make_tuple(one.token, error, value));
     }
-    return list;
 }
 
 void add_completions(py::module_& module) {

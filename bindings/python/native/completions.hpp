@@ -38,9 +38,9 @@ class Completions : public std::enable_shared_from_this<Completions> {
     // The loop is gone. This ends the calls that it has not taken.
     void close();
 
-    // Returns tuples of a token, the name of its error or None, and the message or the value. The
+    // Appends tuples of a token, the name of its error or None, and the message or the value. The
     // value of a call is a tuple of its responder, its Tid and its payload.
-    py::list take();
+    void take(const py::object& queue);
 
   private:
     struct Operation {

@@ -148,11 +148,14 @@ void reset_in_child() {
     is_deferring = false;
 }
 
-// It leaves the signal pending.
+// The handler runs later. Raising the signal again would write to the wakeup descriptor twice.
 bool has_interrupt_arrived() {
     const PyGILState_STATE state = PyGILState_Ensure();
     const bool has_arrived = PyOS_InterruptOccurred() != 0;
-    if (has_arrived) PyErr_SetInterrupt();
+    if (has_arrived) {
+        signals->noted.try_emplace(SIGINT, std::chrono::steady_clock::now());
+        Py_AddPendingCall(run_noted_handlers, nullptr);
+    }
     PyGILState_Release(state);
     return has_arrived;
 }

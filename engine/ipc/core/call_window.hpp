@@ -20,7 +20,7 @@ inline constexpr std::string_view kOwnMethodPrefix = "cinnabar.";
 
 class CallWindow {
   public:
-    bool is_empty() const { return calls_ == 0; }
+    bool is_empty() const { return calls_ == 0 && bytes_ == 0; }
     bool has_room_for(uint64_t request_bytes) const { return fits(request_bytes, 1); }
     bool has_reserve_for(uint64_t request_bytes) const { return fits(request_bytes, 2); }
     void add(uint64_t request_bytes) {
@@ -28,8 +28,12 @@ class CallWindow {
         bytes_ += request_bytes;
     }
     void remove(uint64_t request_bytes) {
-        CNB_CHECK(calls_ > 0 && bytes_ >= request_bytes, {"calls", calls_});
+        CNB_CHECK(calls_ > 0);
         --calls_;
+        remove_bytes(request_bytes);
+    }
+    void remove_bytes(uint64_t request_bytes) {
+        CNB_CHECK(bytes_ >= request_bytes, {"bytes", bytes_});
         bytes_ -= request_bytes;
     }
 
@@ -37,7 +41,7 @@ class CallWindow {
     static constexpr uint64_t kCallsMax = 256, kBytesMax = uint64_t{256} << 20;
 
     bool fits(uint64_t request_bytes, uint64_t windows) const {
-        return calls_ == 0 ||
+        return is_empty() ||
                (calls_ < windows * kCallsMax && bytes_ + request_bytes <= windows * kBytesMax);
     }
 

@@ -57,6 +57,8 @@ class Calls {
     Arrival on_request(const CallPart& part);
     // Call it before the only part of a response is sent.
     void end_request(uint64_t request_bytes) { incoming_window_.remove(request_bytes); }
+    // For bytes that end_request() has left in the window.
+    void free_request_bytes(uint64_t bytes) { incoming_window_.remove_bytes(bytes); }
     // A reply of several parts must be accepted before it is queued. Errors: over_limit.
     Result<void> accept_reply(uint64_t bytes, std::chrono::nanoseconds link_is_full_for);
     bool has_many_replies() const { return reply_bytes_ > kReplyBytesMax / 2; }

@@ -37,7 +37,7 @@ Result<void> attach_thread(const std::shared_ptr<HandlerTurns::Handler>& handler
     thread_local std::shared_ptr<HandlerTurns::Handler> attached;
     if (attached && attached != handler) attached->give_up_turns();
     attached = handler;
-    return handler->attach(handler);
+    return handler->attach();
 }
 
 }  // namespace

@@ -288,7 +288,6 @@ void CallChannel::send_waiting_calls() {
 
 Calls::Arrival CallChannel::on_request(const CallPart& part) {
     Lock lock(mutex_);
-    if (part.size && part.id < abandoned_.size()) abandoned_.reset(part.id);
     Calls::Arrival arrival = calls_.on_request(part);
     lock.unlock();
     if (arrival.kind == Calls::Arrival::Kind::refused)
@@ -296,14 +295,32 @@ Calls::Arrival CallChannel::on_request(const CallPart& part) {
     return arrival;
 }
 
+// The request's bytes count until its handler has answered, because that still holds them.
 void CallChannel::on_abandoned(uint64_t id) {
-    const Lock lock(mutex_);
-    if (id < abandoned_.size()) abandoned_.set(id);
+    Lock lock(mutex_);
+    const auto call = late_answers_.extract(id);
+    if (!call) return;
+    *call.mapped() = true;
+    calls_.end_request(0);
+    lock.unlock();
+    const Result<std::string> result = fail(Errc::cancelled, "the caller has given up the call");
+    send(short_response(id, result), Urgency::reply);
 }
 
-bool CallChannel::is_abandoned(uint64_t id) {
+void CallChannel::expect_late_answer(uint64_t id, std::atomic<bool>& is_abandoned) {
     const Lock lock(mutex_);
-    return end_ || (id < abandoned_.size() && abandoned_.test(id));
+    late_answers_[id] = &is_abandoned;
+}
+
+void CallChannel::begin_late_answer(uint64_t id, const std::atomic<bool>& is_abandoned) {
+    const Lock lock(mutex_);
+    const auto call = late_answers_.find(id);
+    if (call != late_answers_.end() && call->second == &is_abandoned) late_answers_.erase(call);
+}
+
+void CallChannel::end_abandoned(uint64_t request_bytes) {
+    const Lock lock(mutex_);
+    calls_.free_request_bytes(request_bytes);
 }
 
 bool CallChannel::holds_back(const std::function<void(bool)>& handler) {

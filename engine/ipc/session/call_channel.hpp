@@ -3,9 +3,9 @@
 #pragma once
 
 #include <atomic>
-#include <bitset>
 #include <chrono>
 #include <functional>
+#include <map>
 #include <memory>
 #include <mutex>
 #include <vector>
@@ -53,8 +53,11 @@ class CallChannel final : public Channel, public std::enable_shared_from_this<Ca
 
     // While many replies wait for the link, it returns true and posts the handler later.
     bool holds_back(const std::function<void(bool)>& handler);
-    // The caller has given up the call, or the session has ended.
-    bool is_abandoned(uint64_t id);
+    // If the caller gives up the call between these two, the channel sets the flag and responds at
+    // once, which frees the call's place in the window. end_abandoned() then replaces respond().
+    void expect_late_answer(uint64_t id, std::atomic<bool>& is_abandoned);
+    void begin_late_answer(uint64_t id, const std::atomic<bool>& is_abandoned);
+    void end_abandoned(uint64_t request_bytes);
     // Call it for a reply before respond(). Errors: as Calls::accept_reply.
     Result<void> accept_reply(const std::string& reply);
     void respond(uint64_t id, uint64_t request_bytes, Result<std::string> result,
@@ -96,7 +99,7 @@ class CallChannel final : public Channel, public std::enable_shared_from_this<Ca
     // These wait for room in the window's reserve, and in the window (core/call_window.hpp).
     OutgoingCall::Queue awaited_, waiting_;
     uint64_t copied_bytes_ = 0;       // Of their payloads.
-    std::bitset<512> abandoned_;      // By the id of an incoming call.
+    std::map<uint64_t, std::atomic<bool>*> late_answers_;  // By the id of an incoming call.
     std::optional<Error> end_;        // It is set when the session has ended.
     bool is_sending_queued_ = false;  // A task does, or waits for the link.
     // It is in the future unless that task waits for the link.

@@ -11,8 +11,6 @@ namespace {
 // Each may need a thread.
 constexpr size_t kRunningHandlersMax = 768;
 
-thread_local bool runs_handler = false;
-
 }  // namespace
 
 std::string quoted_method(std::string name) {
@@ -60,6 +58,11 @@ void CallServer::dispatch(CallChannel& channel, const CallPart& head, std::strin
     if (call->handler_ == nullptr)
         call->result_ = fail(Errc::not_found, self() + " has no handler named " +
                                                   quoted_method(std::string(head.name)));
+    if (is_later) channel.expect_late_answer(head.id, call->is_abandoned_);
+    post(std::move(call));
+}
+
+void CallServer::post(std::shared_ptr<IncomingCall> call) {
     IncomingCall* const posted = call.get();
     posted->self_ = std::move(call);
     tasks_->post_handler(task_for(posted));
@@ -89,10 +92,6 @@ Result<void> CallServer::admit(IncomingCall& call, std::optional<std::string_vie
 
 // --- Handlers -----------------------------------------------------------------------------------
 
-bool CallServer::is_in_handler() {
-    return runs_handler;
-}
-
 void CallServer::run(IncomingCall& call, bool has_thread) {
     node::Manager& manager = tags_.manager();
     if (call.answers_later()) {
@@ -100,8 +99,7 @@ void CallServer::run(IncomingCall& call, bool has_thread) {
         ++later_;
     }
     std::optional<Result<std::string>> result;
-    runs_handler = true;
-    if (call.handler_ == nullptr)
+    if (!call.result_)
         result = std::move(call.result_);
     else if (has_thread)
         result = call.run_handler();
@@ -111,7 +109,6 @@ void CallServer::run(IncomingCall& call, bool has_thread) {
             "node " + text_of(manager.life().node) +
                 " gets no thread for another handler: call it again later, or raise its limit "
                 "(ulimit -u, pids.max)");
-    runs_handler = false;
     if (result)
         answer(call, std::move(*result),
                has_thread ? node::Services::in_this_thread : node::Services::elsewhere);
@@ -120,6 +117,7 @@ void CallServer::run(IncomingCall& call, bool has_thread) {
 
 void CallServer::answer(IncomingCall& call, Result<std::string> result, node::Services called) {
     node::Manager& manager = tags_.manager();
+    if (call.answers_later()) call.channel_->begin_late_answer(call.id_, call.is_abandoned_);
     if (call.deadline_) manager.waits().unwatch(call);
     if (call.turns_) call.turns_->end();
     call.standing_.reset();
@@ -169,6 +167,7 @@ bool CallServer::reply(const commit::CallTag& call, const commit::ReplyTag& tag)
 }
 
 void CallServer::respond(IncomingCall& call, std::optional<std::string_view> tag) {
+    if (call.is_abandoned_) return call.channel_->end_abandoned(call.payload_.size());
     call.channel_->respond(call.id_, call.payload_.size(), std::move(call.result_), tag);
 }
 

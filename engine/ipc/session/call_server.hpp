@@ -28,14 +28,13 @@ class CallServer {
         runner_ = &runner;
     }
 
-    // True while the calling thread runs a handler.
-    static bool is_in_handler();
-
     // Errors: already_exists.
     Result<void> add_handler(const std::string& name, AnyHandler handler);
 
     // The session's reader calls it. `is_known` says that the manager knows the session.
     void dispatch(CallChannel& channel, const CallPart& head, std::string payload, bool is_known);
+    // Has a task run the call's handler.
+    void post(std::shared_ptr<IncomingCall> call);
     // Ends the handler of a call, once. `called` says where its participants may be called.
     void answer(IncomingCall& call, Result<std::string> result, node::Services called);
     // As node::Transport. Returns false if the call is not one of this server's.

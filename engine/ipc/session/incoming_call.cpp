@@ -8,6 +8,25 @@
 
 namespace cinnabar::ipc {
 
+namespace {
+
+thread_local bool works_for_handler = false;
+
+}  // namespace
+
+IncomingCall::Scope::Scope(IncomingCall& call)
+    : attached_(call.tid()),
+      turns_(call.turns_ ? &*call.turns_ : nullptr),
+      existed_(std::exchange(works_for_handler, true)) {}
+
+IncomingCall::Scope::~Scope() {
+    works_for_handler = existed_;
+}
+
+bool IncomingCall::Scope::exists() {
+    return works_for_handler;
+}
+
 // --- The handler --------------------------------------------------------------------------------
 
 // A transaction is doomed if its handler may have stopped halfway, or if the reply is withheld.
@@ -19,7 +38,8 @@ tl::unexpected<Error> IncomingCall::doom(Errc code, const std::string& what) con
 }
 
 Result<std::string> IncomingCall::check_reply(Result<std::string> reply) const {
-    if (!reply) return reply;
+    if (answers_later()) channel_->begin_late_answer(id_, is_abandoned_);
+    if (!reply || is_abandoned_) return reply;
     if (const uint64_t limit = channel_->payload_bytes_max(); reply->size() > limit)
         return doom(Errc::record_too_large, "returned " + std::to_string(reply->size()) +
                                                 " bytes; the limit is " + std::to_string(limit) +
@@ -36,11 +56,13 @@ std::optional<Result<std::string>> IncomingCall::run_handler() {
     // This copy keeps the unwinding from counting as a dropped responder.
     std::optional<RpcResponder> responder;
     try {
-        const Attachment attached(tid());
-        if (tag_)
+        if (tag_ && !turns_) {
             turns_.emplace(channel_->tags().turns(), CallTags::handler_of(*tag_, handler_->first));
-        const HandlerTurns::Handler::Scope scope(turns());
-        if (auto begun = turns_ ? turns_->attach(weak_from_this()) : Result<void>(); !begun)
+            turns_->set_owner(weak_from_this());
+            if (answers_later() && waits_for_first_turn()) return {};
+        }
+        const Scope scope(*this);
+        if (auto begun = turns_ ? turns_->attach() : Result<void>(); !begun)
             return fail(std::move(begun.error()));
         if (!answers_later()) return call_handler();
         if (auto entered = channel_->tags().manager().waits().enter(); !entered)
@@ -72,6 +94,19 @@ std::optional<Result<std::string>> IncomingCall::call_handler() {
             {payload_, tid(), caller(), [this] { return client(); }});
     }();
     return check_reply(std::move(reply));
+}
+
+// After a deadlock the handlers of a transaction run one at a time. This wait ends with it.
+bool IncomingCall::waits_for_first_turn() {
+    const std::optional<Lock> turn = turns_.value().first_turn();
+    if (!turn || turns_->try_take_turn(nullptr, LockView::of(turn->keys, turn->mode))) return false;
+    const auto resume =
+        [self = std::static_pointer_cast<IncomingCall>(shared_from_this())](Result<void> taken) {
+            if (!taken) self->result_ = fail(std::move(taken.error()));
+            self->server_.post(self);
+        };
+    turns_->await_turn(nullptr, *turn, channel_->tags().manager().waits(), resume);
+    return true;
 }
 
 // A call without a transaction does not state its caller's timeout.
@@ -128,7 +163,7 @@ std::chrono::milliseconds IncomingCall::time_left() {
 bool IncomingCall::is_caller_gone() {
     if (is_forked()) return true;
     const std::lock_guard lock(mutex_);
-    return is_answered_ || channel_->is_abandoned(id_) ||
+    return is_answered_ || is_abandoned_ || channel_->has_ended() ||
            (tag_ && !channel_->tags().manager().remote().is_undecided(tid()));
 }
 

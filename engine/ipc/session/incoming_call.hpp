@@ -1,6 +1,7 @@
 // One call of another node, from its admission until its response. It implements RpcResponder.
 #pragma once
 
+#include <atomic>
 #include <memory>
 #include <mutex>
 #include <optional>
@@ -20,6 +21,20 @@ using NamedHandler = std::pair<const std::string, AnyHandler>;
 
 class IncomingCall final : public detail::Waiter {
   public:
+    // While it exists, the calling thread works for the call's handler.
+    class Scope {
+      public:
+        explicit Scope(IncomingCall& call);
+        Scope(const Scope&) = delete;
+        ~Scope();
+        static bool exists();
+
+      private:
+        const Attachment attached_;
+        const HandlerTurns::Handler::Scope turns_;
+        const bool existed_;
+    };
+
     IncomingCall(CallServer& server, std::shared_ptr<CallChannel> channel, uint64_t id,
                  std::string payload)
         : server_(server), channel_(std::move(channel)), id_(id), payload_(std::move(payload)) {}
@@ -32,7 +47,6 @@ class IncomingCall final : public detail::Waiter {
     bool is_caller_gone();
     Result<Tid> client();
     Result<void> respond(Result<std::string> reply, bool dooms);
-    HandlerTurns::Handler* turns() { return turns_ ? &*turns_ : nullptr; }
 
   private:
     friend class CallServer;
@@ -40,9 +54,10 @@ class IncomingCall final : public detail::Waiter {
     bool answers_later() const {
         return handler_ != nullptr && std::holds_alternative<RpcAsyncHandler>(handler_->second);
     }
-    // Calls the handler. Returns nothing if that will answer through its responder.
+    // Calls the handler. Returns nothing if that will answer through its responder, or begin later.
     std::optional<Result<std::string>> run_handler();
     std::optional<Result<std::string>> call_handler();
+    bool waits_for_first_turn();
     RpcResponder make_responder();
     void interrupt(Why why) override;
     // Only the first who could answer gets true.
@@ -57,7 +72,7 @@ class IncomingCall final : public detail::Waiter {
     const uint64_t id_;
     const std::string payload_;
     // These do not change once the handler has begun.
-    const NamedHandler* handler_ = nullptr;  // Without one, the result is set already.
+    const NamedHandler* handler_ = nullptr;
     std::optional<TaggedCall> tag_;
     std::optional<HandlerTurns::Handler> turns_;
     std::optional<Time> deadline_;  // It is set if the node's Waits count the call.
@@ -66,7 +81,8 @@ class IncomingCall final : public detail::Waiter {
     bool is_answered_ = false;
     std::optional<Result<Work>> standing_;  // It keeps the breadcrumbs until the answer.
 
-    Result<std::string> result_;
+    std::atomic<bool> is_abandoned_ = false;  // The channel has responded to the caller by itself.
+    Result<std::string> result_;          // If it is an error before the handler, none is called.
     std::shared_ptr<IncomingCall> self_;  // It is set while a task for the call is posted.
 };
 

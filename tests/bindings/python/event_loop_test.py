@@ -1,5 +1,6 @@
 """Event loops as nodes: async handlers, cancelled calls, and what a service needs beside them."""
 import asyncio
+import contextlib
 import gc
 import json
 import os
@@ -138,7 +139,7 @@ async def test_cancelled_calls_hold_no_thread_and_are_not_sent():
                  for _ in range(10_000)]
         await soon(lambda: len(begun) == 256)
         assert len(os.listdir("/proc/self/task")) < 100
-        for call in calls:
+        for call in reversed(calls):  # The end of one that was sent makes room for the next.
             call.cancel()
         await asyncio.wait(calls)
         may_return.set()
@@ -244,6 +245,41 @@ def test_a_closed_loop_fails_its_calls_and_hangs_nothing():
                 call.wait()
             with pytest.raises(cnb.Unavailable, match="event loop"):
                 client.call(None, SERVER, "hang")
+
+
+def test_a_commit_outlives_its_loop():
+    async def begin_commit():
+        commit = asyncio.create_task(transaction.commit_async())
+        await asyncio.sleep(0)
+        commit.cancel()
+
+    with open_server() as server, asyncio.run(connect(server, join=lambda _: None)) as client:
+        transaction = client.begin()
+        client.call(transaction, SERVER, "join")
+        asyncio.run(begin_commit())
+        while asyncio.run(client.outcome_async(transaction)) is cnb.Outcome.UNDECIDED:
+            time.sleep(0.01)
+        asyncio.run(transaction.commit_async())
+        transaction.commit()
+        assert transaction.outcome is cnb.Outcome.COMMITTED
+
+
+def test_ctrl_c_within_the_delivery_loses_no_result(monkeypatch):
+    def interrupt(*_):
+        monkeypatch.undo()
+        raise KeyboardInterrupt
+
+    async def wait_thrice():
+        waits = (node.wait_for_async(SERVER, 0.001) for _ in range(3))
+        return await asyncio.wait_for(asyncio.gather(*waits, return_exceptions=True), 60)
+
+    loop = asyncio.new_event_loop()
+    with cnb.RpcNode(None, peers=SERVER, plain_text=True) as node, contextlib.closing(loop):
+        monkeypatch.setattr(cnb._awaiting, "error_of", interrupt)
+        task = loop.create_task(wait_thrice())
+        with pytest.raises(KeyboardInterrupt):
+            loop.run_until_complete(task)
+        assert [error.code for error in loop.run_until_complete(task)] == 3 * ["timed_out"]
 
 
 def test_a_plain_handler_keeps_its_thread_locals():

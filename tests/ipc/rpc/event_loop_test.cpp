@@ -160,7 +160,7 @@ TEST_P(EventLoops, HandlersOfOneTransactionTakeTurnsWithoutThreads) {
 }
 
 TEST_P(EventLoops, AWaitForATurnCanBeCancelledAndADeadlockOfTurnsAborts) {
-    const Transaction change = client_->node().begin(kLong);
+    Transaction change = client_->node().begin(kLong);
     const auto lock = [&](const RpcResponder& call, const char* key) {
         return must(call.within([&] {
             return server_->store.lock_async(call.tid(), key, LockMode::exclusive, results_.add());
@@ -178,6 +178,17 @@ TEST_P(EventLoops, AWaitForATurnCanBeCancelledAndADeadlockOfTurnsAborts) {
     lock(first, "b");
     EXPECT_EQ(code_of(results_.at(3)), Errc::aborted);
     EXPECT_EQ(code_of(results_.at(4)), Errc::aborted);
+
+    // The handlers of the retry begin one at a time.
+    change.abort();
+    const Transaction retry = client_->node().retry(change, kLong);
+    for (int count = 0; count < 200; ++count) call_later(retry.tid());
+    for (size_t count = 1; count <= 200; ++count) {
+        const RpcResponder call = mailbox_.take();
+        EXPECT_EQ(mailbox_.received, 2 + count);
+        EXPECT_LT(threads_of_process(), 100U);
+        must(call.respond(""));
+    }
 }
 
 TEST_P(EventLoops, AnErrorCarriesTheProgramsOwnCode) {
@@ -206,6 +217,33 @@ TEST_P(EventLoops, ACallThatWaitsForRoomIsNotSentOnceItIsCancelledOrTimedOut) {
     for (size_t count = 0; count < kWindow; ++count) must(mailbox_.take().respond(""));
     EXPECT_EQ(mailbox_.take().payload(), "last");
     EXPECT_EQ(mailbox_.received, kWindow + 1);
+}
+
+TEST_P(EventLoops, CallsThatWereGivenUpFreeTheWindowAndTheCommitIncludesTheirWork) {
+    Transaction change = client_->node().begin(kLong);
+    std::vector<RpcResponder> calls;
+    for (size_t count = 0; count < 3 * kWindow; ++count) {
+        const PendingWait wait = call_later(change.tid(), {}, "payload");
+        calls.push_back(mailbox_.take());
+        wait.cancel();
+    }
+    replies_.await_all();
+    must(change.commit_async(results_.add()));
+    must(server_->store.put(calls[0].tid(), "key", "late"));
+    for (const RpcResponder& call : calls) must(call.respond(std::string(200'000, 'x')));
+    must(results_.at(0));
+    EXPECT_EQ(server_->value("key"), "late");
+}
+
+TEST_P(EventLoops, TheCallOfAHandlerPassesAFullWindow) {
+    Mailbox own;
+    must(client_->rpc->handle_async("later", own.handler()));
+    must(server_->rpc->add_peer(client_->address));
+    must(server_->rpc->wait_for(client_->address, kLong));
+    fill_window();
+    must(server_->rpc->call_async(client_->address, "later", "", replies_.add()));
+    own.take().within([&] { call_later(); });
+    EXPECT_TRUE(soon([&] { return mailbox_.received == kWindow + 1; }));
 }
 
 TEST_P(EventLoops, AQueuedCallOfAnAbortedTransactionIsNotSent) {
