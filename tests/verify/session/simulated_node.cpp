@@ -38,6 +38,7 @@ void SimulatedNode::run_tasks() {
 
 void SimulatedNode::end_waits() {
     member_.manager().waits().interrupt_all();
+    for (const auto& channel : peers_->channels()) channel->on_session_end("the node has died");
     run_tasks();
     CNB_CHECK(open_calls_ == 0, {"calls", open_calls_});
 }
