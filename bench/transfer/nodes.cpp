@@ -2,7 +2,6 @@
 // handler does the same, and the commit.
 #include <unistd.h>
 
-#include <asio/detached.hpp>
 #include <cstring>
 #include <thread>
 #include <unordered_map>
@@ -126,6 +125,7 @@ class Nodes final : public Contender {
         }
     }
 
+    // NOLINTBEGIN(clang-analyzer-core.CallAndMessage): it does not construct a coroutine's promise.
     asio::awaitable<void> run_in_loop(uint32_t client, uint32_t transfers) {
         std::string value(kValueBytes, 'v');
         for (uint32_t count = 0; count < transfers; ++count) {
@@ -152,6 +152,7 @@ class Nodes final : public Contender {
         const Result<void> written = co_await asio_node::result_of<void>(write);
         co_return written.map([] { return std::string(); });
     }
+    // NOLINTEND(clang-analyzer-core.CallAndMessage)
 
     void open(uint64_t id, std::vector<std::string> peers) {
         const std::filesystem::path pool = folder_ / std::to_string(id);

@@ -25,7 +25,8 @@ class NodeWaits {
             if (!result && is_closing_ && result.error().code == Errc::unavailable)
                 result = fail(errc_of(CNB_E_CLOSED), "the node is closed");
             const InCallback inside(InCallback::a_node);
-            report(note_result(result), std::move(result));
+            const int32_t code = note_result(result);
+            report(code, std::move(result));
         };
         return begin(done).map([&](const PendingWait& wait) { add(*entry, context, wait); });
     }

@@ -1,11 +1,20 @@
 // Lets the coroutines of an Asio loop await a node.
 #pragma once
 
+// Asio 1.22 does not notice that Clang has coroutines with libstdc++, so include this header first.
+#if defined(__clang__) && !defined(ASIO_HAS_CO_AWAIT)
+#define ASIO_HAS_CO_AWAIT 1       // NOLINT(cppcoreguidelines-macro-usage)
+#define ASIO_HAS_STD_COROUTINE 1  // NOLINT(cppcoreguidelines-macro-usage)
+#endif
+
+#include <asio/associated_cancellation_slot.hpp>
 #include <asio/co_spawn.hpp>
+#include <asio/detached.hpp>
 #include <asio/io_context.hpp>
 #include <asio/post.hpp>
+#include <asio/signal_set.hpp>
 #include <asio/use_awaitable.hpp>
-#include <cinnabar/rpc.hpp>
+#include <cinnabar/result.hpp>
 
 namespace asio_node {
 
@@ -36,10 +45,11 @@ Async<T> result_of(Start start) {
         initiate, asio::use_awaitable);
 }
 
-// Runs `handler`, a coroutine that takes an RpcResponder, in the loop, and answers with its result.
+// Returns an RpcAsyncHandler. It runs `handler`, a coroutine that takes the RpcResponder, in the
+// loop, and answers with its result.
 template <class Handler>
-cinnabar::RpcAsyncHandler in_loop(asio::io_context& loop, Handler handler) {
-    return [&loop, handler](const cinnabar::RpcResponder& call) {
+auto in_loop(asio::io_context& loop, Handler handler) {
+    return [&loop, handler](const auto& call) {
         const auto answer = [call](const std::exception_ptr& thrown,
                                    cinnabar::Result<std::string> reply) {
             if (!thrown) (void)call.respond(std::move(reply));  // Otherwise the call fails.

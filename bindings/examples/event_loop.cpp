@@ -1,8 +1,7 @@
 // A client orders 100 tickets at once, and a shop in another process sells them. Each process has
 // one thread, an Asio loop. Run `example_event_loop shop` and `example_event_loop`.
-#include <asio/detached.hpp>
-#include <asio/signal_set.hpp>
 #include <cinnabar/logged_state.hpp>
+#include <cinnabar/rpc.hpp>
 #include <cstdio>
 #include <set>
 
@@ -25,6 +24,7 @@ struct Tickets final : LoggedState {
 
 const char* const kShop = "ipc://shop.socket";
 
+// NOLINTBEGIN(clang-analyzer-core.CallAndMessage): it does not construct a coroutine's promise.
 Async<std::string> sell(Tickets& sold, RpcResponder call) {
     const std::string seat(call.payload());
     const auto write = [&](auto done) {
@@ -48,6 +48,7 @@ asio::awaitable<void> order(RpcNode& rpc, Tickets& own, std::string seat) {
     value_or_exit(co_await result_of<std::string>(call));
     value_or_exit(co_await result_of<void>(commit));
 }
+// NOLINTEND(clang-analyzer-core.CallAndMessage)
 
 }  // namespace
 

@@ -195,7 +195,7 @@ Result<void> CallChannel::await_room(const std::shared_ptr<OutgoingCall>& call,
     const Tid& tid = call->tid_;
     auto& unsent = *(call->unsent_ = std::make_unique<OutgoingCall::Unsent>());
     unsent.name = request.name;
-    const Result<void> copied = catch_refusal("send a request", [&] {
+    Result<void> copied = catch_refusal("send a request", [&] {
         unsent.payload = request.may_block ? request.payload : (unsent.copy = request.payload);
         return Result<void>();
     });

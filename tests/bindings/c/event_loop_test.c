@@ -74,7 +74,7 @@ static void an_error_has_the_programs_code(Outcome* outcome) {
         OK(cnb_close(transaction));
     }
     OK(cnb_close(call(kNoTid, outcome)));
-    EXPECT(await(outcome) == CNB_E_FAILED);
+    EXPECT(await(outcome) == CNB_E_FAILED && strstr(outcome->text, "the handler") != NULL);
 }
 
 static void a_call_is_cancelled_by_its_context(Outcome* outcome) {

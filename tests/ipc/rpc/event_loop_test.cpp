@@ -290,7 +290,7 @@ TEST_P(EventLoops, ACompletionMayBlockOrThrow) {
         must(rpc.call_async(server_->address, "echo", "", [&, done = replies_.add()](auto) {
             Transaction change = rpc.node().begin(kLong);
             const Attachment attached(change.tid());
-            const auto reply = rpc.call(server_->address, "echo", "inner");
+            auto reply = rpc.call(server_->address, "echo", "inner");
             done(change.commit().and_then([&] { return reply; }));
         }));
     for (size_t count = 0; count < 300; ++count) EXPECT_EQ(must(replies_.at(count)), "inner");

@@ -24,7 +24,7 @@ class Stage : public testing::Test {
             disks_.push_back(std::make_unique<Disk>(files_.emplace_back(folder / name)));
         }
     }
-    ~Stage() override {
+    void TearDown() override {
         if (cluster_ && cluster_->truth().wrong()) ADD_FAILURE() << cluster_->truth().wrong().what;
         if (HasFailure())
             for (const Line& line : world_.story()) std::cout << text_of(line) << "\n";

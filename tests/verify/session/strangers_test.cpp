@@ -82,12 +82,12 @@ class Strangers : public Stage {
         }
         // Returns whether the node has admitted the call.
         bool calls(const Tid& tid, const NodeLife& coordinator, uint32_t items = 0) {
-            static const std::array kJobs = {Job{{1}, 0}, Job{{1}, 1}};
+            static const std::array jobs = {Job{{1}, 0}, Job{{1}, 1}};
             const node::Call call{
                 {tid, life_, test_.member(node_).life(), 1, coordinator}, kLongDeadline, kKey};
             ipc::ProtoWriter tag;
             encode(ipc::TaggedCall{call, kSessionSecret}, tag);
-            const std::string payload = test_.network().name_of(kJobs.at(items));
+            const std::string payload = test_.network().name_of(jobs.at(items));
             ipc::ProtoWriter head;
             encode_head({.data = payload, .size = payload.size(), .tag = tag.view(), .name = "job"},
                         head);
