@@ -60,8 +60,9 @@ async def serve(folder: str) -> None:
         pass
 
     async with open_node(folder, 1, values := Values(), []) as node:
-        for handler in nothing, put, put_async:
-            node.handle(handler.__name__, handler)
+        node.handle("nothing", nothing)
+        node.handle("put", put)
+        node.handle("put_async", put_async)
         print(node.serve("tcp://127.0.0.1:0"), flush=True)
         await asyncio.to_thread(sys.stdin.read)
 

@@ -11,14 +11,14 @@ from .breadcrumbs import Breadcrumb, Breadcrumbs
 from .errors import (Aborted, AlreadyExists, BelowLowWater, Closed, Corrupt, Discarded, Error, Full,
                      Gap, InvalidArgument, Locked, MirrorLost, MirrorMismatch, NotFound,
                      ProgramError, TimedOut, Unavailable, Undecided)
-from .handlers import AsyncRequest, Request
+from .handlers import AsyncRequest
 from .log import Log, Options, copy, create, repair, restore, salvage, set_mirror
 from .memory import Edit, RecoverableMemory
 from .node import Node, Transaction
 from .participant import (CheckpointReader, CheckpointWriter, Outcome, Participant, Question, Tid,
                           Vote, Work, Written)
 from .postgres import Postgres, Rows, sqlstate_of
-from .rpc import Call, Certificates, Etcd, RpcNode
+from .rpc import Call, Certificates, Etcd, Request, RpcNode
 from .state import Fields, KeyPrefix, KeyRange, LoggedState
 from .stream import Pieces, Reader, Record, RecordWriter, Reservation, State, Stream
 

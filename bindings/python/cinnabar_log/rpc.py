@@ -9,8 +9,8 @@ from ._awaiting import wait
 from ._callbacks import check_callback, is_async
 from ._common import Buffer, Closing, Path, milliseconds, wait_in_slices
 from .errors import InvalidArgument
-from .handlers import (NO_TID, AsyncHandler, Handler as Handler, LoopHandler, Request as Request,
-                       run_in_thread)
+from .handlers import NO_TID, AsyncHandler, Handler as Handler, LoopHandler, run_in_thread
+from .handlers import Request as Request  # noqa: F401 (programs may import it from here)
 from .node import AnyParticipant, Node
 from .participant import AnyTid
 
