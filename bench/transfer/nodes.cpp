@@ -86,6 +86,7 @@ class Nodes final : public Contender {
         value_or_exit(rpc_->wait_for(address_, std::chrono::seconds(10)));
     }
 
+    // NOLINTBEGIN(clang-analyzer-core.CallAndMessage): it does not construct a coroutine's promise.
     void run(uint32_t transfers) override {
         std::vector<std::jthread> clients;
         for (uint32_t client = 0; client < shape_.clients; ++client)
@@ -125,7 +126,6 @@ class Nodes final : public Contender {
         }
     }
 
-    // NOLINTBEGIN(clang-analyzer-core.CallAndMessage): it does not construct a coroutine's promise.
     asio::awaitable<void> run_in_loop(uint32_t client, uint32_t transfers) {
         std::string value(kValueBytes, 'v');
         for (uint32_t count = 0; count < transfers; ++count) {
