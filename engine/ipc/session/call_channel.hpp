@@ -98,8 +98,9 @@ class CallChannel final : public Channel, public std::enable_shared_from_this<Ca
     std::vector<std::shared_ptr<OutgoingCall>> in_flight_;  // By id.
     // These wait for room in the window's reserve, and in the window (core/call_window.hpp).
     OutgoingCall::Queue awaited_, waiting_;
-    uint64_t copied_bytes_ = 0;       // Of their payloads.
+    uint64_t copied_bytes_ = 0;                            // Of their payloads.
     std::map<uint64_t, std::atomic<bool>*> late_answers_;  // By the id of an incoming call.
+
     std::optional<Error> end_;        // It is set when the session has ended.
     bool is_sending_queued_ = false;  // A task does, or waits for the link.
     // It is in the future unless that task waits for the link.

@@ -22,6 +22,12 @@ std::string cause_of(const Routes::Status& status) {
     return status.why.empty() ? "" : ": " + std::string(status.why);
 }
 
+Error no_answer_at(const Peers& peers, const std::string& address) {
+    return fail(Errc::timed_out,
+                "no node answers at '" + address + "'" + peers.last_failure(address))
+        .value();
+}
+
 // The first field tells.
 bool is_traffic(std::string_view packet) {
     const int field = static_cast<unsigned char>(packet.front()) >> 3;
@@ -127,7 +133,7 @@ bool Peers::hear_control(Session& session, std::string_view bytes, Heard& heard)
         return false;
     }
     const Sessions::Arrival arrival = core_->on_packet(slot.id, *packet, is_serving_);
-    report_arrivals();
+    arrivals_.end_if([this](const auto& address) { return ready_at(address).is_ready; });
     changed_.notify_all();
     if (arrival.kind == Kind::order) host_.on_order(slot.session, packet->order());
     const std::shared_ptr<Session> tunnel =
@@ -233,7 +239,7 @@ void Peers::run_meeting(const Meeting& meeting) {
         encode(*evidence, *packet.mutable_evidence());
         send(meeting.session, packet);
     }
-    report_arrivals();
+    arrivals_.end_if([this](const auto& address) { return ready_at(address).is_ready; });
     changed_.notify_all();
 }
 
@@ -334,9 +340,7 @@ Result<void> Peers::remove(const std::string& address) {
     Lock lock(mutex_);
     const std::optional<NodeId> node = core_->routes().retire(address);
     if (!node) return fail(Errc::not_found, "'" + address + "' is not a peer of this node");
-    if (const auto waits = expected_.extract(address))
-        for (const auto& weak : waits.mapped())
-            if (const auto wait = weak.lock()) wait->end(not_configured(address));
+    arrivals_.end_if([&](const auto& one) { return one == address; }, not_configured(address));
     lock.unlock();
     if (const size_t open = manager_->remote().transactions_with(*node); open != 0)
         return fail(Errc::working, std::to_string(open) + " transactions with node " +
@@ -400,35 +404,16 @@ Result<std::shared_ptr<Channel>> Peers::channel_at(const std::string& address) c
 }
 
 Result<std::shared_ptr<detail::SteppedWait>> Peers::expect(const std::string& address) const {
-    auto wait =
-        std::make_shared<detail::SteppedWait>([this, address] { return no_answer_at(address); });
+    auto wait = std::make_shared<detail::SteppedWait>(
+        [this, address] { return no_answer_at(*this, address); });
     const Lock lock(mutex_);
     if (!core_->routes().status_of(address).is_configured) return not_configured(address);
     if (ready_at(address).is_ready) {
         wait->end({});
         return wait;
     }
-    auto& waits = expected_[address];
-    if (waits.size() == waits.capacity()) {
-        std::erase_if(waits, [](const auto& one) { return one.expired(); });
-        waits.reserve(2 * waits.size());
-    }
-    waits.push_back(wait);
+    arrivals_.add(address, wait);
     return wait;
-}
-
-Error Peers::no_answer_at(const std::string& address) const {
-    return fail(Errc::timed_out, "no node answers at '" + address + "'" + last_failure(address))
-        .value();
-}
-
-void Peers::report_arrivals() {
-    std::erase_if(expected_, [this](const auto& expected) {
-        if (!ready_at(expected.first).is_ready) return false;
-        for (const auto& weak : expected.second)
-            if (const auto wait = weak.lock()) wait->end({});
-        return true;
-    });
 }
 
 Result<void> Peers::wait_for(const std::string& address, milliseconds time) const {
@@ -437,7 +422,7 @@ Result<void> Peers::wait_for(const std::string& address, milliseconds time) cons
         const auto end = manager_->waits().deadline_after(time);
         if (wait->completion().wait_until(end) != Completion::Wait::timed_out)
             return wait->take_result();
-        return fail(no_answer_at(address));
+        return fail(no_answer_at(*this, address));
     });
 }
 

@@ -18,6 +18,7 @@
 #include <vector>
 
 #include "ipc/core/sessions.hpp"
+#include "ipc/session/arrivals.hpp"
 #include "ipc/session/channel.hpp"
 #include "ipc/session/outbox.hpp"
 #include "ipc/tls/seal.hpp"
@@ -159,8 +160,6 @@ class Peers final : public Session::Hearer,
     Session& session_of(SessionId id) const { return *slots_.at(id)->session; }
     Sessions::Met ready_at(const std::string& address) const;
     Result<std::shared_ptr<detail::SteppedWait>> expect(const std::string& address) const;
-    Error no_answer_at(const std::string& address) const;
-    void report_arrivals();  // The caller holds the mutex.
 
     Host& host_;
     node::Manager* manager_ = nullptr;
@@ -174,8 +173,7 @@ class Peers final : public Session::Hearer,
     std::optional<Outbox> outbox_;
     std::map<SessionId, std::shared_ptr<SessionSlot>> slots_;
     std::map<std::string, std::unique_ptr<Dialer>> dialers_;
-    // The waits for a node at each address. Those that have ended are removed from time to time.
-    mutable std::map<std::string, std::vector<std::weak_ptr<detail::SteppedWait>>> expected_;
+    mutable Arrivals arrivals_;
     bool is_closing_ = false;
 };
 
