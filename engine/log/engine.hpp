@@ -76,6 +76,7 @@ class Engine final : public WritableEngine, public Grower::Target, private Strea
     }
 
     Result<void> add_stream(const StreamInfo& entry, const AddStreamRow& add) override {
+        const OnMemoryShortage waits(OnMemoryShortage::wait);
         std::lock_guard lock(mutex_);
         const bool reserve = entry.reserve == Reserve::yes;
         // Beside what is kept back, the stream stands in one segment and crosses into the next.
@@ -98,6 +99,7 @@ class Engine final : public WritableEngine, public Grower::Target, private Strea
     }
 
     Result<void> remove_stream(const std::string& name, const Change& change) override {
+        const OnMemoryShortage waits(OnMemoryShortage::wait);
         std::lock_guard lock(mutex_);
         const auto found = streams_.find(name);
         if (found == streams_.end()) return no_stream(name);
@@ -124,6 +126,7 @@ class Engine final : public WritableEngine, public Grower::Target, private Strea
     }
 
     Result<void> remove_service(uint32_t stream, ServiceId service, const Change& change) override {
+        const OnMemoryShortage waits(OnMemoryShortage::wait);
         std::lock_guard lock(mutex_);
         if (auto done = change(); !done) return done;
         if (StreamCore<W>* const core = core_of(stream)) {
@@ -134,6 +137,7 @@ class Engine final : public WritableEngine, public Grower::Target, private Strea
     }
 
     Result<void> release(ServiceId service, Lsn to) override {
+        const OnMemoryShortage waits(OnMemoryShortage::wait);
         std::lock_guard lock(mutex_);
         const uint32_t row = row_of(service);
         if (StreamCore<W>* const core = core_of(medium_.space().catalogue->services[row].stream))
@@ -200,6 +204,7 @@ class Engine final : public WritableEngine, public Grower::Target, private Strea
     std::shared_ptr<const pool::Space> space() const override { return medium_.present_space(); }
     Result<void> prepare_growth() override { return medium_.use_feature(format::kGrownFeature); }
     Result<void> add_segments(const pool::Grown& grown) override {
+        const OnMemoryShortage waits(OnMemoryShortage::wait);
         return medium_.adopt(grown).map([&] { segments_.add(grown.space->segments); });
     }
 
@@ -322,6 +327,7 @@ class Engine final : public WritableEngine, public Grower::Target, private Strea
             const Engine* outer;
             ~Restore() { notifying = outer; }
         } restore{std::exchange(notifying, this)};
+        const OnMemoryShortage throws(OnMemoryShortage::fail);
         options_.on_low_space(low_space(stream));
     }
 

@@ -4,6 +4,7 @@
 #include <functional>
 #include <type_traits>
 
+#include "base/memory_shortage.hpp"
 #include "log/log_core_on.hpp"
 #include "log/parallel.hpp"
 #include "log/pmem_world.hpp"
@@ -114,6 +115,7 @@ std::vector<Damage> LogCore::check_mirror_files() const {
 }
 
 Result<void> LogCore::start(std::unique_ptr<log::WritableEngine> engine) {
+    OnMemoryShortage::prepare();
     engine_ = std::move(engine);
     return archiver_.emplace(*pool_, writer()).resume(report_.notes);
 }

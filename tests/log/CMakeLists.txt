@@ -12,6 +12,10 @@ cinnabar_test(log
             stalled_writer_test.cpp
             ../medium/instruction.cpp ../medium/single_step.cpp
     LIBRARIES log UNOPTIMISED)
+# This program replaces operator new, as the sanitizers do.
+if(NOT CINNABAR_SANITIZE)
+    cinnabar_test(log_allocation SOURCES allocation_test.cpp LIBRARIES log UNOPTIMISED)
+endif()
 # This program replaces the calls that sync, so it is separate. It mounts file systems.
 if(NOT CMAKE_CROSSCOMPILING)
     cinnabar_test(log_disk_errors SOURCES disk_errors_test.cpp LIBRARIES log UNOPTIMISED)

@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/memory_shortage.hpp"
 #include "cinnabar/result.hpp"
 
 namespace cinnabar::log {
@@ -18,6 +19,7 @@ using Announcement = std::function<void(Result<Lsn> durable)>;
 class Announcer {
   public:
     void add(uint64_t lsn, Announcement call) {
+        const OnMemoryShortage waits(OnMemoryShortage::wait);
         std::lock_guard lock(mutex_);
         waiting_.emplace(lsn, std::move(call));
     }
@@ -26,6 +28,7 @@ class Announcer {
     uint32_t announce(uint64_t durable) {
         std::vector<Announcement> reached;
         {
+            const OnMemoryShortage waits(OnMemoryShortage::wait);
             std::lock_guard lock(mutex_);
             const auto end = waiting_.lower_bound(durable);
             for (auto at = waiting_.begin(); at != end; ++at)

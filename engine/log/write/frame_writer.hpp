@@ -288,6 +288,7 @@ class FrameWriter {
 
     // The force of the page domain. The thread that leads the group commit counts the sync.
     Result<void> sync_to(uint64_t end, Work& work, bool is_deputy) {
+        const OnMemoryShortage waits(OnMemoryShortage::wait);
         Unforced frames = unforced();
         if (frames.from >= end && !is_deputy) return {};
         CNB_CHECK(end <= frames.to, {"end", end}, {"published", frames.to});

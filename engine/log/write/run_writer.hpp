@@ -42,6 +42,7 @@ class RunWriter {
     // `prefix` is empty, or the CarriedPrefix of a relocated record.
     Result<Lsn> append_large(std::span<const Bytes> parts, NewFrame frame,
                              std::optional<Lsn> previous, Bytes prefix = {}) {
+        const OnMemoryShortage waits(OnMemoryShortage::wait);
         const bool is_copy = !prefix.empty();
         const uint64_t head_lines = is_copy ? 2 : 1;
         if (auto begun = begin(head_lines,
@@ -59,6 +60,7 @@ class RunWriter {
     }
 
     Result<Lsn> append_batch(const Batch& batch) {
+        const OnMemoryShortage waits(OnMemoryShortage::wait);
         const uint64_t first = batch.records.front().size();
         const auto begun =
             begin(batch.has_run_frame || is_large(first) ? 1 : lines_for(first), [&](Fit& fit) {
@@ -75,6 +77,7 @@ class RunWriter {
 
     // These three write a record in several calls, which may come from different threads.
     Result<void> begin_record(const NewFrame& frame, std::optional<Lsn> previous) {
+        const OnMemoryShortage waits(OnMemoryShortage::wait);
         if (auto begun = begin(1, [&](Fit& fit) { fit_frame(fit, 1); }); !begun) return begun;
         run_.frame = frame;
         auto head = lines_back_to(previous, run_.begin).and_then([&](uint32_t lines) {
@@ -87,6 +90,7 @@ class RunWriter {
     }
 
     Result<void> continue_record(Bytes bytes) {
+        const OnMemoryShortage waits(OnMemoryShortage::wait);
         Result<void> done = stream_.writable();
         run_.frame.payload_bytes += bytes.size();
         if (done && run_.frame.payload_bytes > kLargeRecordBytesMax)
@@ -103,6 +107,7 @@ class RunWriter {
     }
 
     Result<Lsn> finish_record() {
+        const OnMemoryShortage waits(OnMemoryShortage::wait);
         if (auto ok = stream_.writable(); !ok) return abandon(std::move(ok.error()));
         store_run_frame(run_.head, run_.frame, {});
         count_record(run_.frame.payload_bytes);
@@ -111,6 +116,7 @@ class RunWriter {
 
     // Takes the run back, and returns the error that the caller reports.
     tl::unexpected<Error> abandon(Error error) {
+        const OnMemoryShortage waits(OnMemoryShortage::wait);
         if (!stream_.is_alive()) return fail(std::move(error));
         const uint64_t written = run_.end - run_.begin;
         std::unique_lock lock(stream_.mutex);

@@ -87,6 +87,7 @@ class StreamCore final : public ReadableStream {
     StreamWriter<W>& parts() { return parts_; }
     template <class Change>
     void with_ring(const Change& change) {
+        const OnMemoryShortage waits(OnMemoryShortage::wait);
         const std::lock_guard lock(stream_.mutex);
         change(frames_.ring());
     }

@@ -178,6 +178,7 @@ class StreamWriter final : public WritableStream {
     }
 
     Result<void> discard_from(uint64_t lsn) override {
+        const OnMemoryShortage waits(OnMemoryShortage::wait);
         std::unique_lock lock(stream_.mutex, std::defer_lock);
         for (;; lock.unlock()) {
             if (auto over = tail_.await_unclaimed(); !over) return over;

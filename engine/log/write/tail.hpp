@@ -6,7 +6,7 @@
 // segment (L17), and a refused append leaves no hole (L4). A frame that does not fit crosses under
 // the stream's lock: it obtains a segment, closes the tail, attaches the segment, and opens the
 // tail after the link. Between taking a place and publishing it there is no lock, user code or
-// error.
+// error. A crossing cannot be undone, so it waits for memory (base/memory_shortage.hpp).
 //
 // A guarded tail sends every append to the lock. It is guarded in a segment of the pool's reserve
 // until the pool has room again, and while one thread has claimed it for a run or a truncation.
@@ -206,6 +206,7 @@ class Tail {
     }
 
     Result<Step> step_locked(const Draw& draw, Place& place) {
+        const OnMemoryShortage waits(OnMemoryShortage::wait);
         const std::lock_guard lock(stream_.mutex);
         if (is_claimed()) return Step::blocked;
         const uint64_t tail = load();
