@@ -41,7 +41,7 @@ class Workload {
 
     // Returns whether an allocation has failed.
     bool run() {
-        for (uint64_t i = 0; i < 40; ++i) append(i, 900);  // The ring of segments grows.
+        for (uint64_t i = 0; i < 40; ++i) append(i, 700);  // The ring of segments grows.
         append(40, 9000);
         append_in_pieces(41);
         append_batch(42);
