@@ -204,8 +204,6 @@ void close_handle(const void* handle) {
     for (Slot* slot : family)  // others are being closed by another thread
         if ((slot->word.fetch_or(kClosed) & kClosed) == 0) marked.push_back(slot);
     destroy_blockers(marked, head, lock);
-    std::ranges::stable_partition(
-        marked, [head](const Slot* slot) { return slot != head && !slot->kind->ends_last; });
     Result<void> last;
     for (Slot* slot : marked) last = destroy(*slot, slot != head, lock);
     must(std::move(last));

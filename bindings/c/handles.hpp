@@ -25,8 +25,7 @@ struct Kind {
     bool lends = false;        // bytes of what it was made from, which stays open therefore
     bool has_threads = false;  // and waits for them when it closes
     bool blocks_calls =
-        false;               // Calls on other handles may wait until it ends. It has no children.
-    bool ends_last = false;  // It may wait for the end of any other child of its parent.
+        false;  // Calls on other handles may wait until it ends. It has no children.
 };
 
 class Object {

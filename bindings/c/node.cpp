@@ -2,6 +2,7 @@
 #include "arguments.hpp"
 #include "cinnabar/retry.hpp"
 #include "log.hpp"
+#include "node/metric_families.hpp"
 #include "participant.hpp"
 #include "reports.hpp"
 
@@ -94,6 +95,10 @@ int32_t cnb_node_drain_async(cnb_node* node, uint32_t timeout_ms, cnb_completion
 
 int32_t cnb_node_cancel(cnb_node* node, const void* context) {
     return guarded([&] { return Pin<HeldNode>(node)->waits.cancel(context) ? CNB_OK : CNB_END; });
+}
+
+int32_t cnb_node_metrics(cnb_node* node, char** text) {
+    return guarded([&] { give_copy(text, node::metrics_as_text(*Pin<HeldNode>(node)->value)); });
 }
 
 int32_t cnb_node_counters(cnb_node* node, char** json) {

@@ -2,10 +2,10 @@
 #include <fcntl.h>
 
 #include <memory_resource>
+#include <mutex>
 
 #include "arguments.hpp"
 #include "log.hpp"
-#include "waits.hpp"
 
 namespace cinnabar::c {
 
@@ -21,8 +21,20 @@ using HeldRecordWriter = Held<RecordWriter, kRecordWriter>;
 
 struct HeldReader final : Object {
     static constexpr Kind kKind{.name = "reader", .threads = Threads::one_at_a_time, .lends = true};
+    // What the completion of a wait shares with the reader.
+    struct Waiting {
+        std::mutex starting;  // The completion may use the handle, which the starting call pins.
+        std::atomic<bool> is_closed = false;
+    };
+
     explicit HeldReader(Reader reader) : value(std::move(reader)) {}
+    Result<void> close() override {
+        if (waiting) waiting->is_closed = true;
+        return {};
+    }
+
     Reader value;
+    std::shared_ptr<Waiting> waiting;
     std::vector<Record> many;  // cnb_reader_next_many reuses it.
 };
 
@@ -340,10 +352,30 @@ int32_t cnb_reader_wait(cnb_reader* reader, int64_t timeout_ns) {
 int32_t cnb_reader_wait_async(cnb_reader* reader, int64_t timeout_ns, cnb_completion done,
                               void* context) {
     return guarded([&] {
+        given(done, "done");
         const void* const log = root_of<HeldReader>(reader);
-        wait_in_thread(
-            log, [=] { return cnb_reader_wait(reader, timeout_ns); }, done, context);
+        const auto waiting = std::make_shared<HeldReader::Waiting>();
+        const auto report = [=](Result<bool> has_next) {
+            { const std::lock_guard has_started(waiting->starting); }
+            // While the log is pinned, a callback cannot close it, which would wait for this one.
+            std::optional<Pin<HeldLog>> pinned;
+            (void)guarded([&] { pinned.emplace(log); });
+            const InCallback inside(InCallback::a_node);
+            done(context, guarded([&] {
+                     if (waiting->is_closed) refuse(CNB_E_CLOSED, "the reader is closed");
+                     return must(std::move(has_next)) ? CNB_OK : CNB_END;
+                 }));
+        };
+        const std::lock_guard lock(waiting->starting);
+        const Pin<HeldReader> held(reader);
+        const std::chrono::nanoseconds timeout(timeout_ns < 0 ? INT64_MAX : timeout_ns);
+        must(held->value.wait_async(timeout, report));
+        held->waiting = waiting;
     });
+}
+
+int32_t cnb_reader_cancel_wait(cnb_reader* reader) {
+    return guarded([&] { (void)Pin<HeldReader>(reader)->value.position(); });  // Any call does it.
 }
 
 int32_t cnb_reader_next_in_pieces(cnb_reader* reader, cnb_record* record, uint64_t* payload_bytes) {

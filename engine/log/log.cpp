@@ -8,7 +8,7 @@
 #include "base/crc32c_path.hpp"
 #include "base/refused_resource.hpp"
 #include "log/log_core.hpp"
-#include "log/read/reader_core.hpp"
+#include "log/read/record_waits.hpp"
 #include "log/space/reserved_space.hpp"
 
 namespace cinnabar {
@@ -32,35 +32,41 @@ Reader& Reader::operator=(Reader&&) noexcept = default;
 Reader::~Reader() = default;
 
 Result<std::optional<Record>> Reader::next() {
-    return core_->next();
+    return core_->take_back().next();
 }
 Result<std::optional<Record>> Reader::next(std::chrono::nanoseconds timeout) {
-    auto record = core_->next();
+    auto record = core_->take_back().next();
     if (!record || *record) return record;
     return core_->wait(timeout).and_then([this](bool has_record) {
         return has_record ? core_->next() : Result<std::optional<Record>>();
     });
 }
 Result<bool> Reader::wait(std::chrono::nanoseconds timeout) {
-    return core_->wait(timeout);
+    return core_->take_back().wait(timeout);
+}
+Result<PendingWait> Reader::wait_async(std::chrono::nanoseconds timeout,
+                                       std::function<void(Result<bool>)> done) {
+    ReadableStream& stream = core_->take_back().stream();
+    if (auto ok = stream.usable(); !ok) return fail(std::move(ok.error()));
+    return stream.record_waits().load()->start(*core_, timeout, std::move(done));
 }
 Result<std::optional<Record>> Reader::next_in_pieces() {
-    return core_->next(ReaderCore::Payload::in_pieces);
+    return core_->take_back().next(ReaderCore::Payload::in_pieces);
 }
 Result<Bytes> Reader::next_piece() {
-    return core_->next_piece();
+    return core_->take_back().next_piece();
 }
 Result<size_t> Reader::next_many(std::span<Record> records) {
-    return core_->next_many(records);
+    return core_->take_back().next_many(records);
 }
 Result<std::optional<Record>> Reader::previous() {
-    return core_->previous();
+    return core_->take_back().previous();
 }
 Result<Record> Reader::at(Lsn lsn) {
-    return core_->record_at(lsn);
+    return core_->take_back().record_at(lsn);
 }
 Lsn Reader::position() const {
-    return Lsn{core_->position()};
+    return Lsn{core_->take_back().position()};
 }
 
 // --- Stream -------------------------------------------------------------------------------------
@@ -258,6 +264,7 @@ Result<Stream> Log::stream(std::string_view name) {
     if (auto ok = core_->usable(); !ok) return fail(std::move(ok.error()));
     auto core = core_->engine().stream(std::string(name));
     if (!core) return log::no_stream(name);
+    core->record_waits() = &core_->record_waits();
     // The stream lives in the log's insides: whoever holds it holds them.
     struct Held {
         std::shared_ptr<LogCore> log;

@@ -242,6 +242,7 @@ void LogCore::leave() {
 Result<void> LogCore::close() {
     if (closed_) return {};
     if (!is_own()) return usable();
+    record_waits_->close();  // Their completions may still use the log.
     closed_ = true;
     if (grower_) grower_->stop();
     if (forcer_) forcer_->stop();

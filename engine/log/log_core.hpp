@@ -3,6 +3,7 @@
 
 #include "base/fork_guard.hpp"
 #include "log/backup/archiver.hpp"
+#include "log/read/record_waits.hpp"
 #include "log/space/grower.hpp"
 #include "log/write/forcer.hpp"
 #include "pool/file/pool_view.hpp"
@@ -41,6 +42,7 @@ class LogCore {
     Result<void> grow(uint64_t pool_bytes) { return grower_->grow_to(pool_bytes); }
     Result<void> check_path() const { return pool_ ? pool_->check_path() : Result<void>{}; }
     log::ReadableEngine& engine() const { return *engine_; }
+    log::RecordWaits& record_waits() const { return *record_waits_; }
 
     // Not in a child after fork. There it is not destroyed either: other threads of the parent may
     // have been changing what it holds, in the middle of which the child has it. leave() unmaps.
@@ -92,6 +94,7 @@ class LogCore {
     const uint64_t segment_bytes_;
     const uint64_t max_pool_bytes_;
     const uint32_t life_ = begin_life();
+    const std::shared_ptr<log::RecordWaits> record_waits_ = std::make_shared<log::RecordWaits>();
     bool closed_ = false;
     std::unique_ptr<log::ReadableEngine> engine_;
 };

@@ -3,66 +3,40 @@
 #include <prometheus/collectable.h>
 #include <prometheus/exposer.h>
 #include <prometheus/metric_family.h>
-#include <prometheus/text_serializer.h>
 
 #include <cstdint>
 #include <cstdlib>
 #include <sstream>
 #include <utility>
 
+#include "node/metric_families.hpp"
+
 namespace cinnabar {
 
 namespace {
 
-using prometheus::MetricFamily;
-
-// A counter if its name says so, else a gauge.
-MetricFamily family(const std::string& name, const char* help, const std::string& label,
-                    const NodeCounters::Counts& counts) {
+prometheus::MetricFamily converted(const node::MetricFamily& from) {
     using enum prometheus::MetricType;
-    MetricFamily family{"cinnabar_" + name, help, name.ends_with("_total") ? Counter : Gauge, {}};
-    for (const auto& [value, count] : counts) {
+    prometheus::MetricFamily family{from.name, from.help, from.is_counter() ? Counter : Gauge, {}};
+    for (const auto& [value, count] : from.counts) {
         prometheus::ClientMetric& metric = family.metric.emplace_back();
-        if (!label.empty()) metric.label = {{label, value}};
+        if (!from.label.empty()) metric.label = {{from.label, value}};
         metric.counter.value = metric.gauge.value = static_cast<double>(count);
     }
     return family;
 }
-MetricFamily family(const std::string& name, const char* help, uint64_t count) {
-    return family(name, help, "", {{"", count}});
-}
 
 class Collector final : public prometheus::Collectable {
   public:
-    explicit Collector(Node& node, std::function<void(NodeCounters&)> amend = {})
+    Collector(Node& node, std::function<void(NodeCounters&)> amend)
         : node_(node), amend_(std::move(amend)) {}
 
-    std::vector<MetricFamily> Collect() const override {
+    std::vector<prometheus::MetricFamily> Collect() const override {
         NodeCounters now = node_.counters();
         if (amend_) amend_(now);
-        const auto oldest_s = static_cast<uint64_t>(now.oldest_in_doubt / std::chrono::seconds(1));
-        std::vector<MetricFamily> families = {
-            family("transactions", "Transactions in progress, by state", "state", now.transactions),
-            family("in_doubt_oldest_seconds", "Age of the oldest in-doubt transaction", oldest_s),
-            family("outcomes_total", "Transactions completed at this node, by outcome", "outcome",
-                   {{"committed", now.committed}, {"aborted", now.aborted}}),
-            family("forces_total", "Log forces by the commit protocol", now.forces),
-            family("messages_sent_total", "Protocol messages sent to other nodes, by type", "type",
-                   now.messages_sent),
-            family("refused_total", "Rejected sessions, calls and messages, by reason", "reason",
-                   now.refused),
-            family("alarms_total", "Events that need an operator's attention", now.alarms),
-            family("breadcrumbs", "Breadcrumbs (resources held for transactions), by kind", "kind",
-                   now.breadcrumbs_held),
-            family("breadcrumbs_reclaimed_total",
-                   "Breadcrumbs (resources held for transactions) reclaimed, by kind", "kind",
-                   now.breadcrumbs_reclaimed),
-            family("peers", "Nodes with an open session", now.peers),
-            family("draining", "1 if the node is draining and accepts no new transactions",
-                   now.is_draining)};
-        if (const Log* log = node_.log())
-            families.push_back(
-                family("log_segments_free", "Free segments in the pool", log->segments_free()));
+        std::vector<prometheus::MetricFamily> families;
+        for (const node::MetricFamily& family : node::metric_families(now, node_.log()))
+            families.push_back(converted(family));
         return families;
     }
 
@@ -84,7 +58,7 @@ bool has_invalid_port(const std::string& address) {
 }  // namespace
 
 std::string metrics_text(Node& node) {
-    return prometheus::TextSerializer().Serialize(Collector(node).Collect());
+    return node::metrics_as_text(node);
 }
 
 // The exposer is destroyed first, which waits for its scrapes.

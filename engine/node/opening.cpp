@@ -1,4 +1,5 @@
 #include "node/opening.hpp"
+#include "log/threads.hpp"
 
 #include <sys/random.h>
 
@@ -7,7 +8,6 @@
 #include <utility>
 
 #include "base/check.hpp"
-#include "node/threads.hpp"
 
 namespace cinnabar::node {
 
@@ -37,7 +37,7 @@ Manager::Setup setup_for(const Surroundings& surroundings) {
     Manager::Setup setup{.surroundings = surroundings};
     if (surroundings.transport == nullptr) setup.surroundings.transport = &no_transport;
     if (surroundings.executor == nullptr) {
-        setup.threads = std::make_unique<Threads>();
+        setup.threads = std::make_unique<log::Threads>();
         setup.surroundings.executor = setup.threads.get();
     }
     return setup;

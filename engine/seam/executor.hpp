@@ -1,4 +1,4 @@
-// Time, and threads that are not the program's. In production node/threads.hpp; in the simulation a
+// Time, and threads that are not the program's. In production log/threads.hpp; in the simulation a
 // queue, so that a run is the same each time.
 #pragma once
 

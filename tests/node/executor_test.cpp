@@ -5,12 +5,12 @@
 #include <thread>
 
 #include "fixture.hpp"
-#include "node/threads.hpp"
+#include "log/threads.hpp"
 
 namespace cinnabar::node_test {
 namespace {
 
-using node::Threads;
+using log::Threads;
 
 // At its end what is due has run, with all that this brought about; nothing else has.
 TEST(Executor, EndsWithWhatIsDue) {

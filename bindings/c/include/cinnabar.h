@@ -355,10 +355,12 @@ int32_t cnb_reader_position(cnb_reader* reader, uint64_t* lsn);
 // over. Both return CNB_E_CLOSED within 50 ms when another thread closes the reader.
 int32_t cnb_reader_next_within(cnb_reader* reader, int64_t timeout_ns, cnb_record* record);
 int32_t cnb_reader_wait(cnb_reader* reader, int64_t timeout_ns);
-// cnb_reader_wait, whose result goes to `done`. Until then, the only call for the reader is
-// cnb_close(). Since ABI version 9.
+// cnb_reader_wait, whose result goes to `done`. Closing the reader ends it with CNB_E_CLOSED, and
+// any other call for the reader with CNB_E_CANCELLED. Since ABI version 9.
 int32_t cnb_reader_wait_async(cnb_reader* reader, int64_t timeout_ns, cnb_completion done,
                               void* context);
+// Does nothing but cancel that wait, if there is one. Since ABI version 12.
+int32_t cnb_reader_cancel_wait(cnb_reader* reader);
 // Reader::next_in_pieces. The record's payload is its first piece, and `payload_bytes` receives the
 // length of all pieces. CNB_END: no more for now.
 int32_t cnb_reader_next_in_pieces(cnb_reader* reader, cnb_record* record, uint64_t* payload_bytes);
@@ -623,7 +625,7 @@ int32_t cnb_node_on_end(cnb_node* node, cnb_tid tid, uint32_t when,
 int32_t cnb_node_remove_participant(cnb_node* node, const char* name);
 // Node::drain (since ABI version 7).
 int32_t cnb_node_drain(cnb_node* node, uint32_t timeout_ms);
-// The next three exist since ABI version 12. Node::drain_async:
+// The next four exist since ABI version 12. Node::drain_async:
 int32_t cnb_node_drain_async(cnb_node* node, uint32_t timeout_ms, cnb_completion done,
                              void* context);
 // PendingWait::cancel, for the node's waits that were started with this context. Their completions
@@ -631,6 +633,8 @@ int32_t cnb_node_drain_async(cnb_node* node, uint32_t timeout_ms, cnb_completion
 int32_t cnb_node_cancel(cnb_node* node, const void* context);
 // Node::counters. `oldest_in_doubt` becomes the key "oldest_in_doubt_ms".
 int32_t cnb_node_counters(cnb_node* node, char** json);
+// The same in Prometheus's text format, for the program's own HTTP server. Free it like the JSON.
+int32_t cnb_node_metrics(cnb_node* node, char** text);
 // back_up of a node, with its regions: durable at return. Since ABI version 10.
 int32_t cnb_backup_node(cnb_node* node, const char* folder, char** json);
 

@@ -3,7 +3,6 @@
 The package imports asyncio only where it is used, because that takes longer than all the rest."""
 from __future__ import annotations
 
-import functools
 import itertools
 import os
 import threading
@@ -17,9 +16,6 @@ from .errors import error_of
 
 if TYPE_CHECKING:
     import asyncio
-
-#: So many followers can be awaited at once. Further ones are refused.
-WAITS_MAX = 1024
 
 _Result = TypeVar("_Result")
 #: It starts an operation under a token, and returns True if that has succeeded at once.
@@ -109,32 +105,20 @@ async def wait(node: _native.Handle, start: Callable[..., bool | None], *argumen
 async def in_thread(wait: Callable[[], _Result]) -> _Result:
     """Makes a blocking call in a thread of its own. It goes on if the task is cancelled.
 
-    A pool of threads would not do: the waiters could fill it, and Python would wait for its threads
-    at exit."""
+    The loop's pool would not do, because handlers that the call waits for could have filled it."""
     import asyncio
     import concurrent.futures
     outcome: concurrent.futures.Future[_Result] = concurrent.futures.Future()
-    if len(_waits) >= WAITS_MAX:
-        raise error_of("over_limit", f"{WAITS_MAX} waits are pending: limit the tasks that run at "
-                       "once, with asyncio.Semaphore for example", None, 0, 0)
 
     def run() -> None:
         try:
-            report = functools.partial(outcome.set_result, wait())
+            outcome.set_result(wait())
         except BaseException as raised:
-            report = functools.partial(outcome.set_exception, raised)
-        _waits.discard(outcome)
-        report()
+            outcome.set_exception(raised)
 
     outcome.set_running_or_notify_cancel()
-    _waits.add(outcome)
     try:
         threading.Thread(target=run, name="cinnabar_log", daemon=True).start()
     except RuntimeError as refused:
-        _waits.discard(outcome)
         raise error_of("no_resource", f"cannot wait: {refused}", None, 0, 0) from None
     return await asyncio.wrap_future(outcome)
-
-
-_waits: set[object] = set()
-os.register_at_fork(after_in_child=_waits.clear)

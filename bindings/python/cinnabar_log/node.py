@@ -306,6 +306,10 @@ class Node(Closing):
         """The fields of NodeCounters in cinnabar/status.hpp, such as "committed" and "peers"."""
         return dict(json.loads(_native.node_counters(self._handle)))
 
+    def metrics_text(self) -> str:
+        """The counters in Prometheus's text format, for the program's own HTTP server."""
+        return _native.node_metrics(self._handle)
+
     def backup(self, folder: Path) -> dict[str, Any]:
         """Adds a restore point of the running node to the folder, with the regions of its
         recoverable memories. Do not call it within an edit, or a participant's callback."""

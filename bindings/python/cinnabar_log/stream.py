@@ -11,11 +11,12 @@ from collections.abc import AsyncIterator, Iterable, Iterator
 from typing import Any, NamedTuple, Self
 
 from . import _native
-from ._awaiting import completion, in_thread
+from ._awaiting import completion
 from ._common import Buffer, Closing, Writer, uninterrupted
 from .errors import Closed, Error, InvalidArgument, NotFound, TimedOut
 
 _WAIT_STEP = 0.05  # Signals and closes are noticed between waits of this many seconds.
+_WAIT_MAX = 1e9    # A longer timeout never ends.
 _TURN = 0.001      # A follower lets other tasks run after this many seconds.
 _MANY_MAX = 4096   # The C library delivers no more records in one call.
 
@@ -283,8 +284,7 @@ class Reader(Closing):
         return record
 
     async def next_async(self, timeout: float = math.inf) -> Record | None:
-        """As next(), while the event loop goes on. Cancelling it loses no record, but the reader's
-        next call may then wait for up to 50 ms."""
+        """As next(), while the event loop goes on. Cancelling it loses no record."""
         if math.isnan(timeout):
             raise InvalidArgument(f"{timeout} is not a valid duration")
         until = time.monotonic() + timeout
@@ -293,8 +293,24 @@ class Reader(Closing):
             await asyncio.sleep(0)
             self._yield_at = time.monotonic() + _TURN
         while (record := next(self, None)) is None and (left := until - time.monotonic()) > 0:
-            await in_thread(functools.partial(self.wait, min(left, _WAIT_STEP)))
+            await self._wait_async(-1 if left > _WAIT_MAX else int(left * 1e9))
         return record
+
+    async def _wait_async(self, timeout_ns: int) -> None:
+        with self._lock:
+            waiting = completion(lambda to, token: to.record(token, self._handle, timeout_ns))
+        try:
+            await waiting
+        except Error as error:
+            if error.code != "cancelled":
+                raise
+            # Another task has used the reader. Without a pause, the two would cancel each other.
+            import asyncio
+            await asyncio.sleep(_WAIT_STEP)
+        finally:
+            if waiting.cancelled() or not waiting.done():
+                with self._lock:
+                    _native.reader_cancel_wait(self._handle)
 
     def follow(self, timeout: float = math.inf) -> Iterator[Record]:
         """The remaining records, and new ones as they arrive. It ends when none has arrived for

@@ -87,6 +87,12 @@ int32_t blocking(int32_t (*function)(Parameters...), const Arguments&... argumen
     return check(without_gil([&] { return function(arguments...); }));
 }
 
+// The same for a call that may wait for a lock or for log space, which Ctrl-C ends.
+template <class Call>
+void with_ctrl_c(const Call& call) {
+    check(interruptibly([&] { return without_gil(call); }));
+}
+
 // The same for a call whose callbacks no signal handler may interrupt.
 template <class... Parameters, class... Arguments>
 int32_t blocking_whole(Proxies afterwards, int32_t (*function)(Parameters...),

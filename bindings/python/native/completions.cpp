@@ -165,6 +165,15 @@ void add_completions(py::module_& module) {
                      });
                  });
              })
+        .def("record",
+             [](Completions& self, uint64_t token, const Handle& reader, int64_t timeout_ns) {
+                 self.start(token, false, [&](void* context) {
+                     return without_gil([&] {
+                         return cnb_reader_wait_async(reader, timeout_ns, Completions::report,
+                                                      context);
+                     });
+                 });
+             })
         .def("drain",
              [](Completions& self, uint64_t token, const Handle& node, uint32_t time_ms) {
                  self.start(token, false, [&](void* context) {
@@ -184,6 +193,14 @@ void add_completions(py::module_& module) {
         });
     module.def("stream_request_force", [](const Handle& stream, uint64_t lsn) {
         blocking(cnb_stream_request_force, stream, lsn);
+    });
+    module.def("reader_cancel_wait", [](const Handle& reader) {
+        without_gil([&] { return cnb_reader_cancel_wait(reader); });  // It may be closed.
+    });
+    module.def("node_metrics", [](const Handle& node) {
+        char* text = nullptr;
+        blocking(cnb_node_metrics, node, &text);
+        return take_text(text);
     });
     module.def("node_counters", [](const Handle& node) {
         char* json = nullptr;

@@ -32,7 +32,7 @@ int32_t run_lazy_body(void* context, cnb_edit* edit) {
 template <auto kFind>
 uint64_t find_block(const Handle& edit, uint32_t region, size_t length) {
     uint64_t offset = 0;
-    blocking(kFind, edit, region, length, &offset);
+    with_ctrl_c([&] { return kFind(edit, region, length, &offset); });
     return offset;
 }
 
@@ -42,7 +42,8 @@ void add_memory(py::module_& module) {
     module.def("memory_open", open_memory);
     module.def("memory_edit", [](const Handle& memory, const Tid& tid, uint32_t flags) {
         cnb_edit* edit = nullptr;
-        blocking(cnb_memory_edit, memory, c_tid(tid), flags, &edit);
+        const cnb_tid of = c_tid(tid);
+        with_ctrl_c([&] { return cnb_memory_edit(memory, of, flags, &edit); });
         return Handle::make_in_transaction(edit);
     });
     module.def("memory_commit_lazily", [](const Handle& memory, uint32_t flags,
@@ -60,18 +61,22 @@ void add_memory(py::module_& module) {
     module.def("edit_write",
                [](const Handle& edit, uint32_t region, uint64_t offset, py::handle data) {
                    const Buffer bytes(data);
-                   blocking(cnb_edit_write, edit, region, offset, bytes.data(), bytes.size());
+                   with_ctrl_c([&] {
+                       return cnb_edit_write(edit, region, offset, bytes.data(), bytes.size());
+                   });
                });
     module.def("edit_read",
                [](const Handle& edit, uint32_t region, uint64_t offset, py::handle into) {
                    const Buffer bytes(into, PyBUF_WRITABLE);
-                   blocking(cnb_edit_read, edit, region, offset, bytes.data(), bytes.size());
+                   with_ctrl_c([&] {
+                       return cnb_edit_read(edit, region, offset, bytes.data(), bytes.size());
+                   });
                });
     module.def("edit_finish", [](const Handle& edit) { blocking(cnb_edit_finish, edit); });
     module.def("edit_root", find_block<cnb_edit_root>);
     module.def("edit_allocate", find_block<cnb_edit_allocate>);
     module.def("edit_free", [](const Handle& edit, uint32_t region, uint64_t offset) {
-        blocking(cnb_edit_free, edit, region, offset);
+        with_ctrl_c([&] { return cnb_edit_free(edit, region, offset); });
     });
 }
 

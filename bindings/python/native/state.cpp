@@ -71,11 +71,6 @@ void release_copy(void*, void* copy) {
     called_back_whole([&] { return py::handle(static_cast<PyObject*>(copy)).dec_ref(), CNB_OK; });
 }
 
-template <class Call>
-void with_ctrl_c(const Call& call) {
-    check(interruptibly([&] { return without_gil(call); }));
-}
-
 // Converting fewer records again is cheaper than keeping their list (own_records.py).
 constexpr size_t kReusedFrom = 64;
 

@@ -5,9 +5,9 @@
 // one is refused, wrong_thread; one that was started when that one had ended may be taken for it).
 // close(), moving and destruction need that no other call is running. The library starts threads
 // only for its parallel recovery, while a pool grows ahead of need, to sync a mirror on a disk, and
-// for request_force and force_lazy_within. It installs no signal handler (bus_error.hpp has one to
-// ask for). In a child process after fork every call on the parent's log fails with `forked`; the
-// child may open logs of its own.
+// for request_force, force_lazy_within and wait_async. It installs no signal handler (bus_error.hpp
+// has one to ask for). In a child process after fork every call on the parent's log fails with
+// `forked`; the child may open logs of its own.
 //
 // Locking. A pool is open for writing in one place at a time, on overlayfs too. A child of fork()
 // does not keep the lock. A copy of the file can be open beside the original. Any number of
@@ -53,6 +53,7 @@
 #include "cinnabar/medium.hpp"
 #include "cinnabar/result.hpp"
 #include "cinnabar/types.hpp"
+#include "cinnabar/wait.hpp"
 
 namespace cinnabar {
 
@@ -274,6 +275,12 @@ class Reader {
     // Waits until the next call has a record or a gap to deliver. Returns false when the time is
     // over. Errors: as next(); replaced also if the file was removed.
     Result<bool> wait(std::chrono::nanoseconds timeout);
+    // The same without a thread for each wait. wait.hpp has the rules, with the log in the place of
+    // the node. Any other call of the reader cancels the wait, and so does its destruction. Closing
+    // the log ends it with `failed`. An exception from `done` is printed to standard error.
+    // Errors: invalid_argument, over_limit, no_resource.
+    Result<PendingWait> wait_async(std::chrono::nanoseconds timeout,
+                                   std::function<void(Result<bool>)> done);
 
     // As next(), in constant memory: the payload of a large record is only its first piece.
     // next_piece() returns the others in order, and then no bytes. Each is valid until the next

@@ -1,14 +1,17 @@
 // The interface for reading a stream, whether this process writes it or another one does.
 #pragma once
 
+#include <atomic>
+
 #include "log/read/segment_source.hpp"
 #include "log/space/copy_index.hpp"
 
 namespace cinnabar {
 
 namespace log {
+class RecordWaits;
 class WritableStream;
-}
+}  // namespace log
 
 // Errors: forked, failed.
 Result<void> check_open(bool is_own_process, bool is_closed, const std::string& stream);
@@ -49,6 +52,13 @@ class ReadableStream {
     virtual Result<void> on_durable(Lsn lsn, std::function<void(Result<Lsn>)> call) = 0;
     // Waits until the frontier is above `lsn`, the stream is no longer usable, or the time is over.
     virtual void wait_above(uint64_t lsn, Frontier frontier, std::chrono::nanoseconds timeout) = 0;
+    // The same without a timeout or a thread. Returns false if the stream has to be polled instead.
+    virtual bool on_frontier_above(uint64_t /*lsn*/, Frontier /*frontier*/,
+                                   const std::function<void(Result<Lsn>)>& /*call*/) {
+        return false;
+    }
+    // The log sets these before it gives out the stream.
+    std::atomic<log::RecordWaits*>& record_waits() { return record_waits_; }
 
     // The segment of the pool that holds `lsn`. It is pinned, or watched if the log is read-only,
     // and must not outlive the stream. Errors: below_low_water, corrupt (it is missing).
@@ -68,6 +78,7 @@ class ReadableStream {
     const Writers writers_;
     const uint64_t segment_bytes_;
     log::CopyIndex copies_;
+    std::atomic<log::RecordWaits*> record_waits_ = nullptr;
 };
 
 }  // namespace cinnabar

@@ -1,6 +1,7 @@
 // Turns the frames of a stream into records, forwards, backwards or by LSN.
 #pragma once
 
+#include "cinnabar/wait.hpp"
 #include "log/read/frame_source.hpp"
 
 namespace cinnabar {
@@ -16,6 +17,18 @@ class ReaderCore {
     static Result<std::unique_ptr<ReaderCore>> open(std::shared_ptr<ReadableStream> stream,
                                                     std::optional<Lsn> from, Frontier frontier);
     ReaderCore(std::shared_ptr<ReadableStream> stream, uint64_t position, Frontier frontier);
+    ReaderCore(const ReaderCore&) = delete;
+    ~ReaderCore() { take_back(); }
+
+    ReadableStream& stream() const { return *stream_; }
+    Frontier frontier() const { return frontier_; }
+    // While a wait is pending, only its tasks use the reader. take_back() cancels it.
+    void set_pending_wait(PendingWait wait) { pending_wait_ = std::move(wait); }
+    ReaderCore& take_back() {
+        if (pending_wait_) [[unlikely]]
+            std::exchange(pending_wait_, std::nullopt)->cancel();
+        return *this;
+    }
 
     // These implement Reader.
     Result<std::optional<Record>> next(Payload payload = Payload::whole);
@@ -73,6 +86,7 @@ class ReaderCore {
     uint64_t position_;
     uint64_t limit_ = 0;                 // The frontier when it was last asked for.
     std::optional<uint64_t> delivered_;  // The last record.
+    std::optional<PendingWait> pending_wait_;
 
     // The large record that is being delivered.
     struct Pieces {

@@ -122,11 +122,11 @@ class Frontiers {
         return false;
     }
 
-    // Has `call` made once the record at `lsn` is durable: by the thread that raises durable, or
-    // here and now.
-    void announce_at(uint64_t lsn, Announcement call) {
+    // Has `call` made once the record at `lsn` is durable, or only published: by the thread that
+    // raises the frontier, or here and now.
+    void announce_at(uint64_t lsn, bool once_durable, Announcement call) {
         waiters_.fetch_add(1, std::memory_order_seq_cst);
-        announcer_.add(lsn, std::move(call));
+        announcer_.add(lsn, once_durable, std::move(call));
         if (!locked_) W::Park::fence_others();
         announce();
     }
@@ -238,7 +238,7 @@ class Frontiers {
     }
 
     void announce() {
-        const uint32_t called = announcer_.announce(std::min(durable(), published()));
+        const uint32_t called = announcer_.announce(std::min(durable(), published()), published());
         if (called != 0) waiters_.fetch_sub(called, std::memory_order_seq_cst);
     }
 

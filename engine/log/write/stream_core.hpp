@@ -50,10 +50,13 @@ class StreamCore final : public ReadableStream {
         if (auto ok = usable(); !ok) return ok;
         if (!call) return fail(Errc::invalid_argument, "on_durable: the callback is empty");
         if (lsn.value >= appended()) return fail(never_appended(name(), lsn, appended()));
-        frontiers_.announce_at(lsn.value, std::move(call));
-        // A thread that failed or closed the stream meanwhile may have missed the callback.
-        if (auto ok = usable(); !ok) frontiers_.give_up(ok.error());
+        announce_at(lsn.value, Frontier::durable, std::move(call));
         return {};
+    }
+
+    bool on_frontier_above(uint64_t lsn, Frontier frontier, const Announcement& call) override {
+        announce_at(lsn, frontier, call);
+        return true;
     }
 
     void wait_above(uint64_t lsn, Frontier frontier, std::chrono::nanoseconds timeout) override {
@@ -115,6 +118,12 @@ class StreamCore final : public ReadableStream {
     }
 
   private:
+    void announce_at(uint64_t lsn, Frontier frontier, Announcement call) {
+        frontiers_.announce_at(lsn, frontier == Frontier::durable, std::move(call));
+        // A thread that failed or closed the stream meanwhile may have missed the callback.
+        if (auto ok = usable(); !ok) frontiers_.give_up(ok.error());
+    }
+
     StreamWriter<W> parts_;
     StreamContext<W>& stream_ = parts_.context();
     FrameWriter<W>& frames_ = parts_.frames();

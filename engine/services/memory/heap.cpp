@@ -10,6 +10,7 @@
 #include <cstddef>
 #include <utility>
 
+#include "base/interruption.hpp"
 #include "cinnabar/memory.hpp"
 #include "services/memory/free_tree.hpp"
 #include "services/memory/heap_blocks.hpp"
@@ -41,6 +42,8 @@ class HeapCall {
         if (region.size() < kHeapBytesMin)
             throw_error(Errc::invalid_argument, "a heap needs an open region of at least 4 KiB");
     }
+    HeapCall(const HeapCall&) = delete;
+    ~HeapCall() { is_interrupted = interruption_; }
 
     void* root(size_t bytes) {
         HeapRoot& root = blocks_.heap().root;
@@ -102,6 +105,7 @@ class HeapCall {
     void begin() {
         claim();
         value_of(user_.edit.declare(state()));
+        is_interrupted = nullptr;  // The call could not be repeated after its first change.
         if (state() == HeapState{}) {
             state().magic = kHeapMagic2;
             state().frontier = kFirstBlock;
@@ -219,6 +223,7 @@ class HeapCall {
                                          " bytes: free blocks, or open it with a larger region");
     }
 
+    const InterruptionHook interruption_ = is_interrupted;
     std::span<std::byte> region_;
     const HeapUser& user_;
     const HeapBlocks blocks_;
@@ -231,7 +236,7 @@ auto call_heap(std::span<std::byte> region, const HeapUser& user, const Call& ca
         HeapCall heap(region, user);
         return call(heap);
     });
-    if (!result) user.edit.abandon();
+    if (!result && result.error().code != Errc::cancelled) user.edit.abandon();
     return result;
 }
 

@@ -19,7 +19,8 @@ template <class Call>
 Result<void> MemoryEdit::run(const Call& call) {
     if (!state_) return fail(Errc::ended, "the edit has finished or failed: begin a new one");
     Result<void> done = services::caught(call);
-    if (!done) abandon();
+    // An interrupted wait has changed nothing, and the call may be repeated.
+    if (!done && done.error().code != Errc::cancelled) abandon();
     return done;
 }
 

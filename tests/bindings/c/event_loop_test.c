@@ -110,6 +110,9 @@ int main(void) {
     OK(cnb_node_counters(server, &counters));
     EXPECT(strstr(counters, "\"committed\":1,") != NULL);
     free(counters);
+    OK(cnb_node_metrics(server, &counters));
+    EXPECT(strstr(counters, "cinnabar_outcomes_total{outcome=\"committed\"} 1\n") != NULL);
+    free(counters);
     cnb_responder* unanswered = call(kNoTid, &outcome);
     OK(cnb_rpc_remove_peer(client, kAddress));
     OK(cnb_close(client));

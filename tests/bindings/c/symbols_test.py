@@ -27,7 +27,7 @@ ADDED_IN_7 = """
 ADDED_IN_8 = "stream_force_async stream_request_force transaction_commit_async".split()
 ADDED_IN_9 = "reader_wait_async state_lock_async state_write_async".split()
 ADDED_IN_10 = "backup_node backup_pool backup_prune backup_restore backup_verify".split()
-ADDED_IN_12 = "node_cancel node_counters node_drain_async".split()
+ADDED_IN_12 = "node_cancel node_counters node_drain_async node_metrics reader_cancel_wait".split()
 ADDED_IN_RPC_3 = """
     responder_client responder_get_caller responder_get_state responder_respond responder_within
     rpc_add_peer rpc_call_async rpc_handle_async rpc_remove_peer rpc_wait_for_async""".split()

@@ -4,7 +4,7 @@
 #include <semaphore.h>
 #include <stdatomic.h>
 
-enum { kWaitsMax = 1024 };
+enum { kWaitsMax = 65536 };
 
 typedef struct {
     atomic_int result, reports;
@@ -52,6 +52,9 @@ static void a_follower_is_told_of_a_record(void) {
     FAILS(INVALID_ARGUMENT, cnb_reader_wait_async(reader, -1, NULL, NULL));
     OK(cnb_reader_wait_async(reader, 1000, report, &outcome));
     EXPECT(await(&outcome) == CNB_END);
+    OK(cnb_reader_wait_async(reader, -1, report, &outcome));
+    OK(cnb_reader_cancel_wait(reader));
+    EXPECT(await(&outcome) == CNB_E_CANCELLED);
     OK(cnb_reader_wait_async(reader, -1, read_and_close, reader));
     EXPECT(is_pending(&closing));
     OK(cnb_stream_append(stream, "news", 4, NULL, NULL));

@@ -93,6 +93,29 @@ def test_lazy_records_become_durable_without_a_force(pool):
         stream.wait_durable(lsn, 50)
 
 
+def test_followers_hold_no_thread_and_may_share_a_reader(pool):
+    async def main(stream):
+        threads = len(os.listdir("/proc/self/task"))
+        shared = stream.read()
+        own = [asyncio.create_task(stream.read().next_async()) for _ in range(2000)]
+        sharing = [asyncio.create_task(shared.next_async()) for _ in range(2)]
+        await asyncio.sleep(0.1)
+        assert len(os.listdir("/proc/self/task")) < threads + 10
+        own.pop().cancel()
+        stream.append(b"one")
+        stream.append(b"two")
+        assert {record.payload for record in await asyncio.gather(*own)} == {b"one"}
+        assert {record.payload for record in await asyncio.gather(*sharing)} == {b"one", b"two"}
+        last = asyncio.create_task(shared.next_async())
+        await asyncio.sleep(0.01)
+        shared.close()
+        with pytest.raises(cnb.Closed):
+            await last
+
+    with cnb.Log(pool) as log:
+        run(main(log.stream("s", create=True)))
+
+
 def test_a_follower_shares_the_loop_with_the_writer(pool):
     async def follow(stream, seen):
         async for record in stream.follow_async():
@@ -224,6 +247,27 @@ def test_ctrl_c_ends_a_wait_for_a_lock(pool, store, wait):
         with node.begin() as patient:
             threading.Timer(0.1, os.kill, (os.getpid(), signal.SIGINT)).start()
             wait(store, patient)
+    signal.signal(signal.SIGINT, earlier)
+
+
+@pytest.mark.parametrize("wait", [lambda edit: edit.write(0, b"2", 1), lambda edit: edit.read(0, 1, 1),
+                                  lambda edit: edit.allocate(10), lambda edit: edit.root(8)])
+def test_ctrl_c_ends_a_wait_in_recoverable_memory(pool, wait):
+    earlier = signal.signal(signal.SIGINT, signal.default_int_handler)
+    memory = cnb.RecoverableMemory("memory", [("heap", 1 << 16), ("plain", 10)])
+    with cnb.Node(pool, [memory], deadline=3000) as node:
+        holder = node.begin()
+        with memory.edit(holder) as edit:
+            edit.root(8)
+            edit.write(0, b"1", 1)
+        with pytest.raises(KeyboardInterrupt), node.begin() as waiter, memory.edit(waiter) as edit:
+            threading.Timer(0.1, os.kill, (os.getpid(), signal.SIGINT)).start()
+            wait(edit)
+        # A handler that raises nothing lets the wait go on.
+        signal.signal(signal.SIGINT, lambda *_: holder.abort())
+        with node.begin() as patient, memory.edit(patient) as edit:
+            threading.Timer(0.1, os.kill, (os.getpid(), signal.SIGINT)).start()
+            wait(edit)
     signal.signal(signal.SIGINT, earlier)
 
 

@@ -81,6 +81,7 @@ async def test_async_handlers_of_one_transaction_lose_no_update():
             await counter.lock_async(reading, "value")
             assert counter.value == 600
         assert server.counters()["peers"] == 1
+        assert "\ncinnabar_peers 1\n" in server.metrics_text()
 
 
 @in_loop
@@ -315,6 +316,12 @@ class Branch:
             elif rest.endswith("\n"):
                 ledger[word].add(rest.strip())
 
+    def usage(self):
+        """Its anonymous memory in KiB, and its threads."""
+        with open(f"/proc/{self.process.pid}/status") as status:
+            fields = dict(line.split(":", 1) for line in status)
+        return int(fields["RssAnon"].split()[0]), int(fields["Threads"])
+
     def kill(self):
         with self.process:
             self.process.kill()
@@ -350,7 +357,11 @@ def test_a_bank_of_event_loops_keeps_its_ledger_under_kills_and_stops():
                 branches[number].process.send_signal(signal.SIGSTOP)
                 time.sleep(draw.random() / 2)
                 branches[number].process.send_signal(signal.SIGCONT)
-        await_commits(10)
+        await_commits(200)
+        early = [branch.usage() for branch in branches.values()]
+        await_commits(int(os.environ.get("CINNABAR_COMMITS", 800)))
+        late = [branch.usage() for branch in branches.values()]
+        print("KiB of memory and threads:", early, "then", late)
         ask_all()
         states = [json.loads(answer) for answer in ask_all()]
     finally:
@@ -361,4 +372,7 @@ def test_a_bank_of_event_loops_keeps_its_ledger_under_kills_and_stops():
     assert ledger["committed"] <= set(kept)
     assert ledger["aborted"] and ledger["aborted"].isdisjoint(kept)
     assert sum(state["sum"] for state in states) == 0
+    for (early_kib, _), (late_kib, late_threads) in zip(early, late):
+        assert late_kib < early_kib + 4096 + len(kept) // 4  # A branch keeps each transfer's name.
+        assert late_threads < 64
     assert max(state["descriptors"] for state in states) < 40

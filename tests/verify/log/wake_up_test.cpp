@@ -48,7 +48,7 @@ void run_durable(uint64_t seed, bool many) {
         }
     });
     bodies.emplace_back([&] {
-        frontiers.announce_at(kLine, [&](Result<Lsn> reached) {
+        frontiers.announce_at(kLine, true, [&](Result<Lsn> reached) {
             EXPECT_TRUE(reached.has_value());
             ++announced;
         });

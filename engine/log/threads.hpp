@@ -13,7 +13,7 @@
 #include "os/thread.hpp"
 #include "seam/executor.hpp"
 
-namespace cinnabar::node {
+namespace cinnabar::log {
 
 class Threads final : public Executor {
   public:
@@ -47,4 +47,4 @@ class Threads final : public Executor {
     std::thread clock_;
 };
 
-}  // namespace cinnabar::node
+}  // namespace cinnabar::log

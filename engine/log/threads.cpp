@@ -1,4 +1,4 @@
-#include "node/threads.hpp"
+#include "log/threads.hpp"
 
 #include <chrono>
 #include <exception>
@@ -7,7 +7,7 @@
 #include "base/memory_shortage.hpp"
 #include "os/thread.hpp"
 
-namespace cinnabar::node {
+namespace cinnabar::log {
 
 namespace {
 
@@ -120,4 +120,4 @@ void Threads::watch_clock() {
     }
 }
 
-}  // namespace cinnabar::node
+}  // namespace cinnabar::log
