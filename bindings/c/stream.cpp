@@ -352,8 +352,8 @@ int32_t cnb_reader_wait(cnb_reader* reader, int64_t timeout_ns) {
 int32_t cnb_reader_wait_async(cnb_reader* reader, int64_t timeout_ns, cnb_completion done,
                               void* context) {
     return guarded([&] {
-        given(done, "done");
         const void* const log = root_of<HeldReader>(reader);
+        given(done, "done");
         const auto waiting = std::make_shared<HeldReader::Waiting>();
         const auto report = [=](Result<bool> has_next) {
             { const std::lock_guard has_started(waiting->starting); }

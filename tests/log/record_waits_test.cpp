@@ -113,6 +113,7 @@ TEST_P(RecordWaits, TenThousandHoldNoThread) {
     std::vector<Reader> readers;
     std::vector<Waiting> waits;
     const auto before = count_threads();
+    readers.reserve(10'000);
     for (int i = 0; i < 10'000; ++i) readers.push_back(must(stream().read()));
     waits.reserve(readers.size());
     for (Reader& reader : readers) waits.emplace_back(reader);

@@ -58,20 +58,18 @@ void add_memory(py::module_& module) {
     });
     module.def("memory_truncate",
                [](const Handle& memory) { blocking(cnb_memory_truncate, memory); });
-    module.def("edit_write",
-               [](const Handle& edit, uint32_t region, uint64_t offset, py::handle data) {
-                   const Buffer bytes(data);
-                   with_ctrl_c([&] {
-                       return cnb_edit_write(edit, region, offset, bytes.data(), bytes.size());
-                   });
-               });
-    module.def("edit_read",
-               [](const Handle& edit, uint32_t region, uint64_t offset, py::handle into) {
-                   const Buffer bytes(into, PyBUF_WRITABLE);
-                   with_ctrl_c([&] {
-                       return cnb_edit_read(edit, region, offset, bytes.data(), bytes.size());
-                   });
-               });
+    module.def(
+        "edit_write", [](const Handle& edit, uint32_t region, uint64_t offset, py::handle data) {
+            const Buffer bytes(data);
+            with_ctrl_c(
+                [&] { return cnb_edit_write(edit, region, offset, bytes.data(), bytes.size()); });
+        });
+    module.def(
+        "edit_read", [](const Handle& edit, uint32_t region, uint64_t offset, py::handle into) {
+            const Buffer bytes(into, PyBUF_WRITABLE);
+            with_ctrl_c(
+                [&] { return cnb_edit_read(edit, region, offset, bytes.data(), bytes.size()); });
+        });
     module.def("edit_finish", [](const Handle& edit) { blocking(cnb_edit_finish, edit); });
     module.def("edit_root", find_block<cnb_edit_root>);
     module.def("edit_allocate", find_block<cnb_edit_allocate>);

@@ -64,7 +64,8 @@ Result<void> RecordWaits::start_threads() {
     if (waits_) return {};
     return catch_refusal("wait for a record", [&]() -> Result<void> {
         threads_ = std::make_unique<Threads>();
-        const auto run_at = [&threads = *threads_](auto when, TaskQueue::Task task) {
+        const auto run_at = [&threads = *threads_](Executor::Clock::time_point when,
+                                                   TaskQueue::Task task) {
             threads.run_at(when, std::move(task));
         };
         waits_.emplace(TaskQueue::Executor{Executor::Clock::now, run_at},

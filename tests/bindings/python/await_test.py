@@ -250,8 +250,9 @@ def test_ctrl_c_ends_a_wait_for_a_lock(pool, store, wait):
     signal.signal(signal.SIGINT, earlier)
 
 
-@pytest.mark.parametrize("wait", [lambda edit: edit.write(0, b"2", 1), lambda edit: edit.read(0, 1, 1),
-                                  lambda edit: edit.allocate(10), lambda edit: edit.root(8)])
+@pytest.mark.parametrize("wait", [
+    lambda edit: edit.write(0, b"2", 1), lambda edit: edit.read(0, 1, 1),
+    lambda edit: edit.allocate(10), lambda edit: edit.root(8)])
 def test_ctrl_c_ends_a_wait_in_recoverable_memory(pool, wait):
     earlier = signal.signal(signal.SIGINT, signal.default_int_handler)
     memory = cnb.RecoverableMemory("memory", [("heap", 1 << 16), ("plain", 10)])
