@@ -93,8 +93,10 @@ void Connection::send_bytes(std::string_view head, std::string_view tail, Urgenc
     }
 }
 
+// Transactions that are committing have no call in progress, but they will send more packets.
 bool Connection::may_hold() {
-    if (kCallsForEachHeld * (held_ + 1) >= awaited_replies_ + owed_replies_) return false;
+    calls_at_peak_ = std::max(calls_at_peak_, awaited_replies_ + owed_replies_);
+    if (kCallsForEachHeld * (held_ + 1) >= calls_at_peak_) return false;
     return held_ > 0 || holds_.should_try();
 }
 
@@ -138,7 +140,11 @@ bool Connection::take_queued() {
 
 void Connection::write(Lock& lock) {
     if (is_writing_ || is_over_ || !carrier_ || backlog() == 0) return;
-    if (std::exchange(held_, 0) > 0) holds_.record(Clock::now() - held_since_ < kHoldTime);
+    if (std::exchange(held_, 0) > 0) {
+        const bool has_paid = Clock::now() - held_since_ < kHoldTime;
+        holds_.record(has_paid);
+        if (!has_paid) calls_at_peak_ /= 2;
+    }
     is_writing_ = true;
     while (!is_full_ && (written_ < writing_.size() || take_queued())) {
         const std::string_view rest = std::string_view(writing_).substr(written_);
@@ -187,9 +193,10 @@ void Connection::on_ready(uint32_t events) {
 }
 
 // Where the other side makes no calls, this thread would only take the reading away from callers.
+// While several replies are owed, it would take a core from the threads that work on them.
 bool Connection::poll() {
     Lock lock(mutex_);
-    if (!has_served_ || !start_reading()) return false;
+    if (!has_served_ || owed_replies_ > 1 || !start_reading()) return false;
     const bool has_read = poll_briefly(nullptr, lock);
     stop_reading(has_read, lock);
     return has_read;

@@ -126,6 +126,7 @@ class Connection final : public Session,
 
     Backoff polls_, spins_, pauses_, holds_;
     int64_t held_ = 0;  // So many packets wait for further ones.
+    int64_t calls_at_peak_ = 0;  // The most calls at once. A hold that does not pay halves it.
     Clock::time_point held_since_;
     std::optional<Clock::time_point> paused_since_;
     size_t last_batch_ = 0;        // The number of packets in the last read.
