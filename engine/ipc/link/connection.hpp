@@ -125,7 +125,7 @@ class Connection final : public Session,
     std::array<char, 64 << 10> buffer_;  // Only the reader uses it.
 
     Backoff polls_, spins_, pauses_, holds_;
-    int64_t held_ = 0;  // So many packets wait for further ones.
+    int64_t held_ = 0;           // So many packets wait for further ones.
     int64_t calls_at_peak_ = 0;  // The most calls at once. A hold that does not pay halves it.
     Clock::time_point held_since_;
     std::optional<Clock::time_point> paused_since_;
