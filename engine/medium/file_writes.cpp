@@ -20,7 +20,8 @@ namespace cinnabar::medium {
 
 namespace {
 
-// From this payload on, the system call costs less than the faults.
+// From this payload on, the system call costs less than the faults. So it does for any frame that
+// is alone in its sync, and cannot share a fault with others.
 constexpr uint64_t kPayloadBytesMin = 4000;
 
 // A small frame this near after a large one, a commit record for example, is likely to lie in a
@@ -77,8 +78,10 @@ bool FileWrites::store_frame(std::byte* to, const FrameWords& header, std::span<
     const bool follows_large = std::ranges::any_of(last_large_ends_, [&](const auto& end) {
         return address - end.load(std::memory_order_relaxed) < kAfterLargeBytes;
     });
+    const bool is_alone = count_frame();
     const uint64_t length = format::padded_bytes(payload_bytes);
-    if (kind == StoreKind::cached && payload_bytes < kPayloadBytesMin && !follows_large)
+    if (kind == StoreKind::cached && payload_bytes < kPayloadBytesMin && !follows_large &&
+        !is_alone)
         return !make_writable(to, length);
     const Target target = target_of(to, length);
     Staging* const staging = target.cache != nullptr ? staging_of_this_thread() : nullptr;
@@ -135,7 +138,17 @@ bool FileWrites::make_writable(const std::byte* to, uint64_t length) {
     return true;
 }
 
-void FileWrites::forget_writable_pages() {
+// Each file has a copy of a frame. Concurrent writers may miscount, which only changes the path.
+bool FileWrites::count_frame() {
+    const size_t earlier = frames_since_sync_.load(std::memory_order_relaxed);
+    if (earlier <= caches_.size()) frames_since_sync_.store(earlier + 1, std::memory_order_relaxed);
+    return earlier < caches_.size() && had_one_frame_.load(std::memory_order_relaxed);
+}
+
+void FileWrites::note_sync() {
+    if (const size_t frames = frames_since_sync_.exchange(0, std::memory_order_relaxed);
+        frames != 0)
+        had_one_frame_.store(frames <= caches_.size(), std::memory_order_relaxed);
     for (std::atomic<uintptr_t>& known : writable_pages_) known.store(0, std::memory_order_relaxed);
 }
 

@@ -37,7 +37,7 @@ class FileWrites {
     // Takes the faults for a store through the mapping. If it returns false, the store is left out.
     bool make_writable(const std::byte* to, uint64_t length);
     // A sync has protected the pages that it has written.
-    void forget_writable_pages();
+    void note_sync();
 
     const std::atomic<bool>& has_failed() const { return has_failed_; }
     // Errors: io (a write has failed).
@@ -49,6 +49,8 @@ class FileWrites {
         uint64_t offset = 0;
     };
 
+    // Returns whether the frame is likely to be the only one of its sync.
+    bool count_frame();
     Target target_of(const std::byte* to, uint64_t length) const;
     void write(const Target& target, uint64_t at, Bytes bytes);
     void record_failure(std::string message);
@@ -58,6 +60,8 @@ class FileWrites {
     std::array<std::atomic<uintptr_t>, 8> last_large_ends_ = {};
     std::atomic<size_t> next_large_{0};
     std::array<std::atomic<uintptr_t>, 31> writable_pages_ = {};  // By their number's remainder.
+    std::atomic<size_t> frames_since_sync_{0};
+    std::atomic<bool> had_one_frame_{false};  // That is about the last sync with any.
     std::atomic<bool> has_failed_{false};
     std::once_flag first_failure_;
     Error failure_ = {};  // It is written before has_failed_.

@@ -36,7 +36,7 @@ Result<void> PmemMedium::sync(Site, const std::byte* from, size_t length) {
     // A leader of a group commit that was cancelled here would leave its followers asleep for ever.
     const os::NoCancellation while_syncing;
     const int number = msync(page, into_page + length, MS_SYNC) == 0 ? 0 : errno;
-    if (files_ != nullptr) files_->forget_writable_pages();
+    if (files_ != nullptr) files_->note_sync();
     if (number == 0) return {};
     return fail(Errc::io, "msync of " + std::to_string(length) +
                               " bytes failed: " + std::generic_category().message(number));

@@ -152,6 +152,21 @@ TEST_P(FileWrites, ASmallRecordAfterALargeOneDoesNotUseTheMapping) {
     EXPECT_LT(faults, 20);
 }
 
+// A pool that refuses system calls shows which way a record takes.
+TEST_P(FileWrites, OnlyAWriterThatForcesEachSmallRecordAvoidsTheMapping) {
+    create(kMegabyte, 16 * kMegabyte);
+    Log log = open();
+    if (is_in_memory(log)) GTEST_SKIP() << "/tmp is not on a disk";
+    Stream stream = must(log.add_stream("s", Writers::one));
+    for (int force = 0; force < 5; ++force) {
+        if (force == 2) full_file = os::status_of(path_)->st_ino;
+        must(stream.append(pattern(1, 100), lazy()));
+        must(stream.append(pattern(2, 100)));
+    }
+    must(stream.append(pattern(3, 100)));
+    EXPECT_EQ(code_of(stream.append(pattern(4, 100))), Errc::io);
+}
+
 TEST_P(FileWrites, AFailedWriteFailsThePoolAndLosesNoAcknowledgedRecord) {
     create(64 << 10);
     for (const Durability durability : {Durability::forced, Durability::lazy})
