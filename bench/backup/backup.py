@@ -7,16 +7,18 @@ on another file system, /dev/shm by default. Each needs 3 GiB.
 import json
 import random
 import shutil
-import statistics
 import subprocess
 import sys
 import tempfile
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
+
+sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "harness"))
+import harness  # noqa: E402
 
 LINES_PER_MIB = 4096  # A line takes a frame of 256 bytes.
 Word = str | Path
@@ -34,17 +36,11 @@ def json_lines(count: int, seed: int) -> bytes:
     }) + "\n" for number in range(count)).encode()
 
 
-def row(case: str, figure: str) -> None:
-    print(f"| {case} | {figure} |", flush=True)
+TABLE = harness.Table()
 
 
-def median_ratio(one: Callable[[], float], other: Callable[[], float], rounds: int) -> float:
-    """The two take turns to go first."""
-    ratios = []
-    for number in range(rounds):
-        found = {call: call() for call in ((one, other), (other, one))[number % 2]}
-        ratios.append(found[one] / found[other])
-    return statistics.median(ratios)
+def row(case: str, figure: object) -> None:
+    TABLE.add(case=case, figure=figure)
 
 
 class Bench:
@@ -81,20 +77,20 @@ class Bench:
     def second_backup(self) -> None:
         pool, folder = self.new_pool(self.disk / "pool", "700M", 10), self.disk / "backup"
         more = json_lines(5 * LINES_PER_MIB, 2)
-        rounds: list[tuple[float, ...]] = []
-        for _ in range(5):
+
+        def both() -> tuple[float, ...]:
             shutil.rmtree(folder, ignore_errors=True)
             first_s, first = self.run("backup", pool, folder)
             self.run("append", pool, "--stream", "s", "--force", "end", data=more)
             second_s, second = self.run("backup", pool, folder)
-            rounds.append((first["bytes_copied"] / first_s, second_s / first_s,
-                           second["bytes_written"] / first["bytes_written"],
-                           first["bytes_written"] / first["bytes_copied"]))
-        rate, of_time, of_bytes, size = (statistics.median(column) for column in zip(*rounds))
-        row("first backup of 500 MiB", f"{rate / 2**20:.0f} MiB/s")
-        row("its size, of the bytes in the pool", f"{size:.2f}")
-        row("a second backup after 1 % more: time, of the first one's", f"{100 * of_time:.1f} %")
-        row("its bytes, of the first one's", f"{100 * of_bytes:.1f} %")
+            return (first["bytes_copied"] / first_s / 2**20,
+                    first["bytes_written"] / first["bytes_copied"], 100 * second_s / first_s,
+                    100 * second["bytes_written"] / first["bytes_written"])
+        for case, column in zip(("first backup of 500 MiB, in MiB/s",
+                                 "its size, of the bytes in the pool",
+                                 "a second backup after 1 % more: % of the first one's time",
+                                 "% of its bytes"), zip(*harness.interleave({0: both}, 5)[0])):
+            row(case, harness.quartiles(column))
 
         with self.following(pool, folder) as follower:
             def state() -> tuple[int, int]:
@@ -103,8 +99,8 @@ class Bench:
             before = state()
             time.sleep(10)
             busy_ns, files = (now - then for now, then in zip(state(), before))
-        row("`--follow` of that pool while it is idle: share of a core", f"{busy_ns / 1e8:.2f} %")
-        row("its new files in 10 s", str(files))
+        row("`--follow` of that pool while it is idle: % of a core", busy_ns / 1e8)
+        row("its new files in 10 s", files)
 
     def peak_heap(self, *words: Word) -> int:
         peak = 0
@@ -131,8 +127,8 @@ class Bench:
                 new.unlink(missing_ok=True)
                 return self.peak_heap(*words, folder)
             for what, measure in ("time", seconds), ("peak heap", heap):
-                ratio = median_ratio(lambda: measure(large), lambda: measure(small), 3)
-                row(f"{name} of 500 MiB, against 50 MiB: {what}", f"{ratio:.1f} ×")
+                row(f"{name} of 500 MiB, against 50 MiB: {what}",
+                    harness.compare(lambda: measure(large), lambda: measure(small), 3)["ratio"])
         compare("`--verify`", "backup", "--verify")
         compare("`restore`", "restore", new, "--from")
         new.unlink()
@@ -147,7 +143,7 @@ class Bench:
             pool = self.new_pool(place / "pool", "1300M")
             with self.following(pool, backups / "backup"):
                 return alone(pool)
-        row(f"rate of {case} under `--follow`", f"{median_ratio(alone, followed, 7):.2f} ×")
+        row(f"rate of {case} under `--follow`", harness.compare(alone, followed, 7)["ratio"])
         (place / "pool").unlink()
 
     def lost_seconds(self, after_s: float) -> float:
@@ -182,7 +178,6 @@ def main() -> None:
     with (tempfile.TemporaryDirectory(dir=on_disk) as disk,
           tempfile.TemporaryDirectory(dir=elsewhere) as other):
         bench = Bench(sys.argv[1], Path(disk), Path(other))
-        print("| case | figure |\n|---|---|")
         bench.second_backup()
         bench.ten_times()
         few, many = Path(disk, "few"), Path(disk, "many")
@@ -192,7 +187,7 @@ def main() -> None:
         bench.writer_rate("one on emulated persistent memory", bench.other, bench.disk, many,
                           "--emulate", "cache_line")
         lost = max(bench.lost_seconds(1.1 + tenths / 10) for tenths in range(10))
-        row("acknowledged records lost with the pool, worst of 10", f"{lost:.1f} s")
+        row("seconds of acknowledged records lost with the pool, worst of 10", lost)
 
 
 if __name__ == "__main__":

@@ -5,12 +5,14 @@ those within a round.
 """
 import ctypes
 import os
-import random
-import statistics
 import sys
 import tempfile
 import time
+from functools import partial
+from pathlib import Path
 
+sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "harness"))
+import harness  # noqa: E402
 sys.path.insert(0, f"{sys.argv[1]}/bindings/python")
 import cinnabar_log as cnb
 
@@ -37,30 +39,27 @@ def measure(folder, rounds):
             ("one for all", "C++"): lambda: loops.append_cpp(buffer, BYTES, COUNT, True),
             ("one for all", "C"): lambda: loops.append_c(buffer, BYTES, COUNT, True),
             ("one for all", "Python, append_many"): lambda: stream.append_many(buffer, BYTES)}
-    times = {way: [] for way in ways}
-    for _ in range(3 + rounds):
-        for way in random.sample(list(ways), len(ways)):
-            began = time.perf_counter_ns()
-            is_done = ways[way]()
-            times[way].append((time.perf_counter_ns() - began) / COUNT)
-            assert is_done and loops.release_both()
-            log.release(1, stream.state.durable)
-    return {way: each[3:] for way, each in times.items()}  # the first ones touch the pages
+
+    def ns_each(way):
+        began = time.perf_counter_ns()
+        is_done = ways[way]()
+        took = time.perf_counter_ns() - began
+        assert is_done and loops.release_both()
+        log.release(1, stream.state.durable)
+        return took / COUNT
+
+    return harness.interleave({way: partial(ns_each, way) for way in ways}, rounds, warm_up=3)
 
 
 def main():
-    rounds = int(sys.argv[2]) if len(sys.argv) > 2 else 201
     with tempfile.TemporaryDirectory(dir="/dev/shm") as folder:
-        times = measure(folder, rounds)
-    print(f"{COUNT} records of {BYTES} B, emulated on tmpfs; medians (quartiles), {rounds} rounds")
+        times = measure(folder, int(sys.argv[2]) if len(sys.argv) > 2 else 201)
+    table = harness.Table()
     for (forces, language), each in times.items():
-        line = f"{forces:17} {language:20} {statistics.median(each):6.0f} ns"
-        if language != "C++":
-            pairs = list(zip(each, times[forces, "C++"]))
-            low, more, high = statistics.quantiles(a - b for a, b in pairs)
-            line += (f" {statistics.median(a / b for a, b in pairs):6.2f} times"
-                     f" {more:+7.1f} ns ({low:+.1f} to {high:+.1f})")
-        print(line)
+        base = times[forces, "C++"]
+        table.add(forces=forces, language=language, ns=harness.quartiles(each)["median"],
+                  ratio_to_cpp=harness.ratio(each, base),
+                  added_ns=harness.quartiles(a - b for a, b in zip(each, base)))
 
 
 if __name__ == "__main__":

@@ -4,13 +4,15 @@
 Usage: bulk.py CINNABAR [FOLDER]. FOLDER is /dev/shm by default, and needs 2 GiB.
 """
 import os
-import statistics
 import struct
 import subprocess
 import sys
 import tempfile
 import time
 from pathlib import Path
+
+sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "harness"))
+import harness  # noqa: E402
 
 RECORD_BYTES = 1024
 Command = list[str | Path]
@@ -30,34 +32,30 @@ def fill(cinnabar: str, pool: Path) -> None:
         records)
 
 
-def compare(case: str, command: Command, name: str, baseline: Command, rounds: int,
-            made: Path) -> None:
-    """Prints the medians of interleaved rounds, in which the two take turns to go first."""
-    times: tuple[list[float], list[float]] = [], []
-    for number in range(rounds):
-        for side in number % 2, 1 - number % 2:
-            times[side].append(run((command, baseline)[side]))
-            made.unlink(missing_ok=True)
-    ratio = statistics.median(theirs / ours for ours, theirs in zip(*times))
-    print(f"| {case} | {statistics.median(times[0]):.2f} s | {name} | {ratio:.2f} × |", flush=True)
-
-
 def main() -> None:
     if len(sys.argv) not in (2, 3):
         sys.exit(__doc__)
     cinnabar = sys.argv[1]
-    print("| command | time | compared with | speed |\n|---|---|---|---|")
+    table = harness.Table()
     with tempfile.TemporaryDirectory(dir=(sys.argv + ["/dev/shm"])[2]) as folder:
         pool, new = Path(folder, "pool"), Path(folder, "new")
         fill(cinnabar, pool)
         check: Command = [cinnabar, "check", pool]
         copy: Command = [cinnabar, "copy", pool, new]
         simulate: Command = [cinnabar, "simulate", "commit", "--seeds", "500"]
-        compare("`check`", check, "`--jobs 1`", [*check, "--jobs", "1"], 15, new)
-        compare("`copy`", copy, "`--jobs 1`", [*copy, "--jobs", "1"], 5, new)
-        compare("`copy`", copy, "`cp`", ["cp", pool, new], 7, new)
-        compare("`simulate commit --seeds 500`", simulate, "`--jobs 1`",
-                [*simulate, "--jobs", "1"], 3, new)
+
+        def seconds(command: Command) -> float:
+            new.unlink(missing_ok=True)
+            return run(command)
+
+        def compare(case: str, own: Command, name: str, baseline: Command, rounds: int) -> None:
+            found = harness.compare(lambda: seconds(baseline), lambda: seconds(own), rounds)
+            table.add(command=case, seconds=found["baseline"], baseline=name, speed=found["ratio"])
+
+        compare("`check`", check, "`--jobs 1`", [*check, "--jobs", "1"], 15)
+        compare("`copy`", copy, "`--jobs 1`", [*copy, "--jobs", "1"], 5)
+        compare("`copy`", copy, "`cp`", ["cp", pool, new], 7)
+        compare("`simulate commit`", simulate, "`--jobs 1`", [*simulate, "--jobs", "1"], 3)
 
 
 if __name__ == "__main__":

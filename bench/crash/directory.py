@@ -11,14 +11,17 @@ figure is the median of three rounds. FOLDER needs 4 GiB.
 import json
 import os
 import shutil
-import statistics
 import subprocess
 import sys
 import tempfile
 from collections.abc import Callable
 from pathlib import Path
 
+sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "harness"))
+import harness  # noqa: E402
+
 ROUNDS = 3
+TABLE = harness.Table()
 # The recovery rolls back the journal, so it writes to the large file too.
 CHECK = 'f() { sqlite3 "$1/db" "select count(*) from t"; }; f'
 # MiB in the database that the workload changes, and the number of other files.
@@ -51,12 +54,10 @@ def crash_run(program: str, folder: Path, commits: int, check: str,
 
 
 def table(title: str, cases: dict[str, Callable[[], float]]) -> None:
-    rounds = [{name: measure() for name, measure in cases.items()} for _ in range(ROUNDS)]
-    medians = {name: statistics.median(one[name] for one in rounds) for name in cases}
-    print(title)
-    for name, median in medians.items():
-        ratio = median / next(iter(medians.values()))
-        print(f"  {name:16} {median:8.1f} {ratio:6.2f} x", flush=True)
+    found = harness.interleave(cases, ROUNDS)
+    for name, values in found.items():
+        TABLE.add(**{"case": name, title: harness.quartiles(values)["median"],
+                     "ratio": harness.ratio(values, next(iter(found.values())))})
 
 
 def main(program: str, parent: str) -> None:

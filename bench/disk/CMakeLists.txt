@@ -4,10 +4,8 @@ if(NOT LIBROCKSDB_FOUND OR NOT BERKELEY_DB)
     return()
 endif()
 
-add_executable(cinnabar_rocksdb_bench rocksdb_bench.cpp cinnabar_contenders.cpp peers.cpp
-               ../store/rounds.cpp)
-target_link_libraries(cinnabar_rocksdb_bench PRIVATE cinnabar_flags cinnabar_bench_force
+add_executable(cinnabar_rocksdb_bench rocksdb_bench.cpp cinnabar_contenders.cpp peers.cpp)
+target_link_libraries(cinnabar_rocksdb_bench PRIVATE cinnabar_flags cinnabar_bench_harness
                       cinnabar::services benchmark::benchmark ${LIBROCKSDB_LINK_LIBRARIES}
                       ${BERKELEY_DB})
-target_include_directories(cinnabar_rocksdb_bench PRIVATE ${cinnabar_SOURCE_DIR}/engine)
 target_include_directories(cinnabar_rocksdb_bench SYSTEM PRIVATE ${LIBROCKSDB_INCLUDE_DIRS})

@@ -8,8 +8,6 @@
 
 #include "cinnabar/logged_state.hpp"
 #include "disk/contenders.hpp"
-#include "force/clock.hpp"
-#include "force/throughput.hpp"
 #include "os/file.hpp"
 
 namespace cinnabar::disk_bench {
@@ -26,10 +24,10 @@ class Window {
         if (completed_++ == 0) ::eventfd_write(event_.get(), 1);
     }
 
-    Result<double> run(const Load& load, const std::function<Result<void>()>& start) {
+    double run(const Load& load, const std::function<Result<void>()>& start) {
         const uint64_t begin_ns = bench::Clock::monotonic_ns();
         uint64_t started = 0, in_flight = 0;
-        Result<void> all;
+        Result<void> all;  // After a failure, the operations in flight must still complete.
         for (;;) {
             const bool goes_on = bench::Clock::monotonic_ns() - begin_ns < kSliceNs &&
                                  started + load.in_flight <= load.operations_max();
@@ -39,9 +37,10 @@ class Window {
             eventfd_t count = 0;
             if (::eventfd_read(event_.get(), &count) == 0) in_flight -= completed_.exchange(0);
         }
-        if (all && has_failed_) all = fail(Errc::io, "an operation in flight has failed");
-        const auto took_ns = static_cast<double>(bench::Clock::monotonic_ns() - begin_ns);
-        return all.map([&] { return static_cast<double>(started) * 1e9 / took_ns; });
+        or_throw(all);
+        if (has_failed_) bench::throw_error(Errc::io, "an operation in flight has failed");
+        return static_cast<double>(started) * 1e9 /
+               static_cast<double>(bench::Clock::monotonic_ns() - begin_ns);
     }
 
   private:
@@ -51,30 +50,33 @@ class Window {
 };
 
 // A default pool whose segments were all written once, as after some time of use.
-Result<void> create_used_pool(const std::string& path) {
-    auto log = Log::create(path).and_then([&] { return Log::open(path); });
-    if (!log) return fail(log.error());
-    if (auto stream = log->add_stream("filler", Writers::one)) {
+const std::string& create_used_pool(const std::string& path) {
+    or_throw(Log::create(path));
+    Log log = or_throw(Log::open(path));
+    {
+        Stream stream = or_throw(log.add_stream("filler", Writers::one));
         const std::vector<std::byte> record(size_t{8} << 10);
-        while (stream->append(record, {.durability = Durability::lazy})) continue;
-        if (auto forced = stream->force(Lsn{stream->appended().value - 1}); !forced) return forced;
+        while (stream.append(record, {.durability = Durability::lazy})) continue;
+        or_throw(stream.force(Lsn{stream.appended().value - 1}));
     }
-    return log->remove_stream("filler");
+    or_throw(log.remove_stream("filler"));
+    return path;
 }
 
 class Appender {
   public:
-    Appender(Log log, Stream stream, ServiceId service, const Load& load)
-        : log_(std::move(log)), stream_(std::move(stream)), service_(service), load_(load) {}
+    Appender(const std::string& path, const Load& load)
+        : log_(or_throw(Log::open(create_used_pool(path)))),
+          stream_(or_throw(log_.add_stream("bench", Writers::many))),
+          service_(or_throw(log_.add_service("bench", "bench"))),
+          load_(load) {}
 
-    Result<double> slice() {
-        auto rate = load_.in_flight != 0
-                        ? window_.run(load_, [this] { return start(); })
-                        : bench::measure_throughput(
-                              load_.threads, kSliceNs, load_.operations_max(),
-                              [this](unsigned) { return stream_.append(record_).map([](Lsn) {}); });
-        if (!rate) return rate;
-        return log_.release(service_, stream_.durable()).map([&] { return *rate; });
+    double slice() {
+        const double rate = load_.in_flight != 0
+                                ? window_.run(load_, [this] { return start(); })
+                                : load_.measure([this] { or_throw(stream_.append(record_)); });
+        or_throw(log_.release(service_, stream_.durable()));
+        return rate;
     }
 
   private:
@@ -129,18 +131,13 @@ class Journal final : public Service {
 template <class Participant>
 class Committer {
   public:
-    explicit Committer(const Load& load) : load_(load) {}
+    Committer(const std::string& path, const Load& load)
+        : load_(load),
+          node_(or_throw(Node::open(create_used_pool(path), {.services = {&participant_}}))) {}
 
-    Result<void> open(const std::string& path) {
-        return create_used_pool(path)
-            .and_then([&] { return Node::open(path, {.services = {&participant_}}); })
-            .map([this](std::unique_ptr<Node> node) { node_ = std::move(node); });
-    }
-
-    Result<double> slice() {
+    double slice() {
         if (load_.in_flight != 0) return window_.run(load_, [this] { return transact(); });
-        return bench::measure_throughput(1, kSliceNs, load_.operations_max(),
-                                         [this](unsigned) { return transact(); });
+        return load_.measure([this] { or_throw(transact()); });
     }
 
   private:
@@ -165,37 +162,24 @@ class Committer {
     std::unique_ptr<Node> node_;
 };
 
-std::string name_for(const Load& load) {
-    return load.in_flight != 0 ? "in_flight" : "cinnabar";
-}
-
-template <class Participant>
-Result<Contender> open_node(const std::string& path, const Load& load) {
-    const auto committer = std::make_shared<Committer<Participant>>(load);
-    return committer->open(path).map([&] {
-        return Contender{name_for(load), [committer] { return committer->slice(); }};
-    });
+template <class Contender>
+Case open_case(const std::string& path, const Load& load) {
+    return {load.in_flight != 0 ? "in_flight" : "cinnabar",
+            [own = std::make_shared<Contender>(path, load)] { return own->slice(); }};
 }
 
 }  // namespace
 
-Result<Contender> open_stream(const std::string& path, const Load& load) {
-    auto log = create_used_pool(path).and_then([&] { return Log::open(path); });
-    if (!log) return fail(log.error());
-    auto stream = log->add_stream("bench", Writers::many);
-    if (!stream) return fail(stream.error());
-    return log->add_service("bench", "bench").map([&](ServiceId service) {
-        const auto appender = std::make_shared<Appender>(std::move(*log), *stream, service, load);
-        return Contender{name_for(load), [appender] { return appender->slice(); }};
-    });
+Case open_stream(const std::string& path, const Load& load) {
+    return open_case<Appender>(path, load);
 }
 
-Result<Contender> open_journal(const std::string& path, const Load& load) {
-    return open_node<Journal>(path, load);
+Case open_journal(const std::string& path, const Load& load) {
+    return open_case<Committer<Journal>>(path, load);
 }
 
-Result<Contender> open_table(const std::string& path, const Load& load) {
-    return open_node<Table>(path, load);
+Case open_table(const std::string& path, const Load& load) {
+    return open_case<Committer<Table>>(path, load);
 }
 
 }  // namespace cinnabar::disk_bench

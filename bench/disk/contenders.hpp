@@ -6,11 +6,13 @@
 #include <cstdint>
 #include <string>
 
-#include "store/rounds.hpp"
+#include "harness/run.hpp"
+#include "harness/throughput.hpp"
 
 namespace cinnabar::disk_bench {
 
-using store_bench::Contender;
+using bench::Case;
+using bench::or_throw;
 
 inline constexpr uint64_t kSliceNs = 100'000'000;
 
@@ -22,17 +24,22 @@ struct Load {
 
     // A slice fills at most half of a default pool.
     uint64_t operations_max() const { return (uint64_t{28} << 20) / (record_bytes + 192); }
+    template <class Operation>
+    double measure(const Operation& operation) const {
+        return bench::measure_throughput(
+            threads, kSliceNs, [&](unsigned) { operation(); }, operations_max());
+    }
 };
 
 // Forced appends to one stream.
-Result<Contender> open_stream(const std::string& path, const Load& load);
+Case open_stream(const std::string& path, const Load& load);
 // Transactions in which one participant logs one record.
-Result<Contender> open_journal(const std::string& path, const Load& load);
+Case open_journal(const std::string& path, const Load& load);
 // Transactions that each lock and write one key of a LoggedState.
-Result<Contender> open_table(const std::string& path, const Load& load);
+Case open_table(const std::string& path, const Load& load);
 // Synced puts. With `recycles`, RocksDB overwrites old WAL files.
-Result<Contender> open_rocksdb(const std::string& path, const Load& load, bool recycles);
+Case open_rocksdb(const std::string& path, const Load& load, bool recycles);
 // log_put with DB_FLUSH, in an environment that has only a log.
-Result<Contender> open_berkeley(const std::string& path, const Load& load);
+Case open_berkeley(const std::string& path, const Load& load);
 
 }  // namespace cinnabar::disk_bench

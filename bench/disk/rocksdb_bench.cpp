@@ -2,7 +2,7 @@
 //
 // Usage: cinnabar_rocksdb_bench [Google Benchmark's options] [DIRECTORY]
 //
-// One iteration is a round: a slice of each contender, in rotating order. store/rounds.hpp
+// One iteration is a round: a slice of each contender, in rotating order. harness/counters.hpp
 // describes the counters. A put of RocksDB also inserts into a memtable, which a log does not have.
 #include <benchmark/benchmark.h>
 #include <rocksdb/version.h>
@@ -12,52 +12,41 @@
 #include <vector>
 
 #include "disk/contenders.hpp"
-#include "force/place.hpp"
+#include "harness/counters.hpp"
 
 namespace cinnabar::disk_bench {
 namespace {
 
-using Contenders = std::vector<Result<Contender>>;
+using Cases = std::vector<Case>;
 
-std::string chosen_directory;
+bench::MediumPlace chosen_place;
 bool any_failed = false;
 
 // `open` gets a new directory.
-void compare(benchmark::State& state, const std::function<Contenders(const std::string&)>& open) {
-    static const bench::StopBySignal stop;  // A signal also ends the later cases.
-    const auto done = stop.go_on().and_then([&]() -> Result<void> {
-        const auto scratch = bench::ScratchDirectory::make(chosen_directory);
-        if (!scratch) return fail(scratch.error());
-        std::vector<Contender> contenders;
-        for (const auto& opened : open(scratch->path())) {
-            if (!opened) return fail(opened.error());
-            contenders.push_back(*opened);
-        }
-        return store_bench::run_rounds(state, contenders, stop);
+void compare(benchmark::State& state, const std::function<Cases(const std::string&)>& open) {
+    any_failed |= !bench::run_case(state, [&](bench::Run& run) {
+        const bench::Scratch scratch(chosen_place);
+        bench::run_rounds(state, run, open(scratch.path()));
     });
-    if (done) return;
-    state.SkipWithError(done.error().message.c_str());
-    any_failed = true;
 }
 
 void against_peers(benchmark::State& state, const Load& load) {
     compare(state, [&](const std::string& folder) {
-        return Contenders{open_stream(folder + "/cinnabar", load),
-                          open_rocksdb(folder + "/rocksdb", load, false),
-                          open_rocksdb(folder + "/recycling", load, true),
-                          open_berkeley(folder + "/berkeley", load)};
+        return Cases{open_stream(folder + "/cinnabar", load),
+                     open_rocksdb(folder + "/rocksdb", load, false),
+                     open_rocksdb(folder + "/recycling", load, true),
+                     open_berkeley(folder + "/berkeley", load)};
     });
     if (!state.counters.contains("ratio_to_rocksdb")) return;
     for (const std::string quartile : {"", "_q1", "_q3"})
         state.counters["ratio" + quartile] = state.counters["ratio_to_rocksdb" + quartile];
 }
 
-void against_blocking(benchmark::State& state,
-                      Result<Contender> (*open)(const std::string&, const Load&)) {
+void against_blocking(benchmark::State& state, Case (*open)(const std::string&, const Load&)) {
     const auto in_flight = static_cast<unsigned>(state.range(0));
     compare(state, [&](const std::string& folder) {
-        return Contenders{open(folder + "/in_flight", {.in_flight = in_flight}),
-                          open(folder + "/blocking", {})};
+        return Cases{open(folder + "/in_flight", {.in_flight = in_flight}),
+                     open(folder + "/blocking", {})};
     });
 }
 
@@ -106,7 +95,7 @@ int run(int argc, char** argv) {
         "file_system",
         place->file_system + (bench::is_memory(place->file_system) ? " (memory, NOT A DISK)" : ""));
     benchmark::AddCustomContext("rocksdb", rocksdb::GetRocksVersionAsString());
-    chosen_directory = place->directory;
+    chosen_place = *place;
     benchmark::RunSpecifiedBenchmarks();
     benchmark::Shutdown();
     return any_failed ? 2 : 0;

@@ -8,11 +8,15 @@ case names another size.
 import argparse
 import os
 import re
-import statistics
 import subprocess
+import sys
 import tempfile
 import time
 from dataclasses import dataclass
+from pathlib import Path
+
+sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "harness"))
+import harness  # noqa: E402
 
 DB_BENCH = "db_bench --db={disk}/db --value_size=256 --seed=1 --benchmarks=fillrandom"
 POOL = "--fs_uri=cinnabar://{disk}/pool"
@@ -75,19 +79,11 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=7)
     parser.add_argument("--cases", default="")
     given = parser.parse_args()
-    print(f"{'case':28} {'per s':>10} {'stock':>10}  ratio (least to most)")
+    table = harness.Table()
     for case in (case for case in CASES if re.search(given.cases, case.name)):
-        ours: list[float] = []
-        stock: list[float] = []
-        sides = [(ours, case.ours, os.path.abspath(given.plugin)), (stock, case.stock, "")]
-        for _ in range(given.rounds):
-            sides.reverse()
-            for rates, flags, plugin in sides:
-                rates.append(rate(case, flags, plugin, given.directory))
-        ratios = [one / other for one, other in zip(ours, stock)]
-        print(f"{case.name:28} {statistics.median(ours):10.2f} {statistics.median(stock):10.2f}  "
-              f"{statistics.median(ratios):.2f} ({min(ratios):.2f} to {max(ratios):.2f})",
-              flush=True)
+        table.add(case=case.name, **harness.compare(
+            lambda: rate(case, case.ours, os.path.abspath(given.plugin), given.directory),
+            lambda: rate(case, case.stock, "", given.directory), given.rounds))
 
 
 if __name__ == "__main__":

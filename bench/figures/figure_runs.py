@@ -1,9 +1,11 @@
 """Builds and runs the benchmarks for tools/figures. Each runs once, when a table first needs it."""
 import json
 import os
+import shutil
 import signal
 import subprocess
 import sys
+import tempfile
 from functools import cached_property
 from pathlib import Path
 from typing import Any
@@ -11,8 +13,11 @@ from typing import Any
 Json = Any
 RECORD_BYTES = (64, 256, 1024, 4096, 65536)
 DISK_RECORD_BYTES = (256, 8192, 65536, 1 << 20)
+DISK_ENGINES = "cinnabar_disk,fdatasync_frames,o_direct_frames,o_direct"
 # A file's physical pages change its speed, so the force benchmark is repeated with new files.
 FORCE_RUNS = 7
+FIO = ("fio --name=etcd --rw=write --ioengine=sync --fdatasync=1 --bs=2300 --size=64m --runtime=1 "
+       "--output-format=json")
 STORE_CASES = ("puts/tmpfs/uniform/threads:1/", "puts/tmpfs/skewed/threads:8/",
                "puts/disk/uniform/threads:1/", "puts/disk/uniform/threads:32/",
                "different_keys/tmpfs/", "transfers/tmpfs/", "checkpoint/tmpfs/")
@@ -85,13 +90,13 @@ class Runs:
     def disk(self) -> Json:
         """Most rounds find a pool that is being reused."""
         sizes = ",".join(map(str, DISK_RECORD_BYTES))
-        return self._bench(f"force --only cinnabar_disk,fdatasync,o_direct --record-bytes {sizes} "
-                           "--segments recycled --rounds 61 --slice-ms 50")
+        return self._bench(f"force --only {DISK_ENGINES} --record-bytes {sizes} "
+                           "--segments recycled --rounds 61 --slice-ms 40")
 
     @cached_property
     def new_disk_pool(self) -> Json:
         """The run ends before any segment is reused."""
-        return self._bench("force --only cinnabar_disk,o_direct --record-bytes 8192 "
+        return self._bench(f"force --only {DISK_ENGINES} --record-bytes 8192 "
                            "--segments recycled --rounds 41 --slice-ms 20")
 
     @cached_property
@@ -131,11 +136,19 @@ class Runs:
         return self._run_with_python("python_loops.py")
 
     @cached_property
-    def transfer_counts(self) -> list[list[float]]:
-        """Allocations, mutexes and context switches, in the order of the links' transfers."""
-        lines = self._run("cinnabar_transfer_bench",
-                          "bench/cinnabar_transfer_bench all /var/tmp 1").splitlines()
-        return [[float(word) for word in line.split()[-3:]] for line in lines[1:]]
+    def transfer_counts(self) -> Json:
+        return json.loads(self._run("cinnabar_transfer_bench",
+                                    "bench/cinnabar_transfer_bench all /var/tmp 1 --json"))
+
+    @cached_property
+    def devices(self) -> list[tuple[Json, Json]]:
+        """Short runs of `bench device` take turns with fio, which makes the same forces."""
+        def fio() -> Json:
+            if not shutil.which("fio"):
+                raise NotMeasured("fio is not installed")
+            with tempfile.TemporaryDirectory(dir="/var/tmp") as folder:
+                return json.loads(output_of(*FIO.split(), f"--directory={folder}"))["jobs"][0]
+        return [(self._bench("device /var/tmp --seconds 2.5"), fio()) for _ in range(5)]
 
     @cached_property
     def rocksdb(self) -> Json:

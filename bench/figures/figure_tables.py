@@ -26,7 +26,7 @@ def force_ratio(runs: Runs, engine: str, size: int) -> str:
 def disk_force(runs: Runs, size: int) -> list[str]:
     row = row_in(runs.disk["results"], engine="cinnabar_disk", record_bytes=size)
     return [number(row["records_per_s"]), "`pwrite` and `fdatasync`",
-            times(1 / row["ratio_to_fdatasync"]["median"])]
+            times(1 / row["ratio_to_fdatasync_frames"]["median"])]
 
 
 def disk_case(runs: Runs, part_of_name: str) -> Json:
@@ -83,17 +83,36 @@ def recovery(runs: Runs) -> Table:
             ["opening a 1 GiB log after a kill", number(reopen["open_ms"]["median"]) + " ms"]]
 
 
+def device(runs: Runs) -> Table:
+    def cells(ours: Json, fio: Json) -> tuple[float, ...]:
+        row = row_in(ours["results"], case="fdatasync")
+        sync, write = fio["sync"]["lat_ns"]["percentile"], fio["write"]["clat_ns"]["percentile"]
+        return (row["records_per_s"]["median"], fio["write"]["iops"],
+                *(ns / 1000 for own, key in (("p50", "50.000000"), ("p99", "99.000000"))
+                  for ns in (row["force_ns_" + own], sync[key] + write["50.000000"])))
+
+    columns = list(zip(*(cells(*pair) for pair in runs.devices)))
+    return [["`write` and `fdatasync`", "`bench device`", "`fio`", "ratio"]] + [
+        [name, number(statistics.median(ours)), number(statistics.median(fio)),
+         times(statistics.median(one / other for one, other in zip(ours, fio)))]
+        for name, ours, fio in zip(("forces a second", "p50 in µs", "p99 in µs"), columns[::2],
+                                   columns[1::2])]
+
+
 def disk(runs: Runs) -> Table:
     def cells(run: Json, size: int) -> list[str]:
-        ours, floor = (row_in(run["results"], engine=engine, record_bytes=size)
-                       for engine in ("cinnabar_disk", "o_direct"))
-        tails = ours["force_ns_p999"], floor["force_ns_p999"]
-        return [number(ours["records_per_s"]), times(1 / ours["ratio_to_direct"]["median"]),
-                times(ours["processor_ns_per_record"] / floor["processor_ns_per_record"]),
+        ours, plain = (row_in(run["results"], engine=engine, record_bytes=size)
+                       for engine in ("cinnabar_disk", "fdatasync_frames"))
+        tails = ours["force_ns_p999"], plain["force_ns_p999"]
+        return [number(ours["records_per_s"]),
+                *(times(1 / ours["ratio_to_" + baseline]["median"])
+                  for baseline in ("fdatasync_frames", "direct_frames", "direct")),
+                times(ours["processor_ns_per_record"] / plain["processor_ns_per_record"]),
                 times(tails[0] / tails[1]) if all(tails) else ""]
 
     names = "256 B", "8 KiB", "64 KiB", "1 MiB"
-    return [["record", "records/s", "rate", "processor time", "p99.9"],
+    return [["record", "records/s", "rate against `fdatasync`", "against direct writes",
+             "against the floor", "processor time", "p99.9"],
             *([name, *cells(runs.disk, size)] for name, size in zip(names, DISK_RECORD_BYTES)),
             ["8 KiB, in a new pool", *cells(runs.new_disk_pool, 8192)]]
 
@@ -170,17 +189,18 @@ def links(runs: Runs) -> Table:
 
 
 def transfers(runs: Runs) -> Table:
-    def cells(row: Json, counts: list[float]) -> list[str]:
-        allocations, mutexes, switches = counts
+    def cells(row: Json, counts: Json) -> list[str]:
         return [{"tcp": "TCP", "ucx": "shared memory"}[row["link"]] + " with TLS" * row["tls"],
                 row["medium"], str(row["clients"]) + " in one loop" * row["event_loops"],
                 *(number(row[key]["median"]) + " µs" for key in ("us", "floor_us", "grpc_us")),
-                times(row["ratio_to_floor"]["median"]), number(allocations),
-                number(mutexes) if row["clients"] > 1 else "", number(switches)]
+                times(row["ratio_to_floor"]["median"]), number(counts["allocations"]),
+                number(counts["mutexes"]) if row["clients"] > 1 else "",
+                number(counts["context_switches"])]
 
     return [["link", "medium", "clients", "transfer", "floor", "over gRPC", "against the floor",
              "allocations", "mutexes", "context switches"]] + [
-        cells(*both) for both in zip(runs.links["transfers"], runs.transfer_counts, strict=True)]
+        cells(*both)
+        for both in zip(runs.links["transfers"], runs.transfer_counts["results"], strict=True)]
 
 
 def one_transfer(runs: Runs, ratio: str, **shape: object) -> str:
@@ -190,9 +210,8 @@ def one_transfer(runs: Runs, ratio: str, **shape: object) -> str:
 
 def python_nodes(runs: Runs) -> Table:
     report = runs.python_nodes
-    return [["Python over TCP", "C++ over gRPC", "rate against gRPC"],
-            [number(report["python_us"]) + " µs", number(report["grpc_us"]) + " µs",
-             times(report["ratio_to_grpc"])]]
+    return [["Python over TCP", "rate against C++ over gRPC"],
+            [number(report["python_us"]) + " µs", times(report["ratio_to_grpc"])]]
 
 
 def python_loops(runs: Runs) -> Table:
@@ -291,7 +310,7 @@ def readme(runs: Runs) -> Table:
 
 
 TABLES: dict[str, Callable[[Runs], Table]] = {
-    table.__name__: table for table in (machine, force, batch, recovery, disk, group_commit,
-                                        in_flight, local, threads, processes, calls, links,
-                                        transfers, python_nodes, python_loops, store, memory,
-                                        readme)}
+    table.__name__: table for table in (machine, force, batch, recovery, device, disk,
+                                        group_commit, in_flight, local, threads, processes, calls,
+                                        links, transfers, python_nodes, python_loops, store,
+                                        memory, readme)}

@@ -3,32 +3,11 @@
 #include <algorithm>
 #include <tuple>
 
-#include "force/environment.hpp"
-#include "force/place.hpp"
 #include "force/text.hpp"
 
 namespace cinnabar::bench {
 
 namespace {
-
-constexpr double kNoisySpread = 1.15;
-
-std::string medium_name(const Environment& e) {
-    if (!e.floor.emulated) return name_of_real_memory(e);
-    if (e.emulate != Emulate::no) return "emulated persistent memory";
-    return e.medium.file_system + " through the page cache";
-}
-
-std::string medium_label(const Environment& e) {
-    const std::string place = "medium: " + e.medium.file_system + " at " + e.medium.directory;
-    if (!e.floor.emulated) return place + ", " + name_of_real_memory(e);
-    if (e.emulate != Emulate::no) {
-        return place + ", EMULATED persistent memory: nothing survives a power failure";
-    }
-    return place + (is_memory(e.medium.file_system)
-                        ? ", page cache without a disk: NOT DURABLE"
-                        : ", page cache: durable by system calls only; the floor is NOT DURABLE");
-}
 
 const Row* verified_row(const ForceBenchReport& report, std::string_view engine, const Cell& cell) {
     const Row* row = report.find(engine, cell);
@@ -55,7 +34,7 @@ std::string memory_finding(const ForceBenchReport& report, const Cell& cell) {
     const Environment& e = report.environment;
     return "On " + medium_name(e) + (e.modelled.any() ? " with modelled latency, " : ", ") +
            cost_of(*row) +
-           (floor_is_meaningful(e) ? compared(row->ratio_to_floor, "the floor") : "") + ".";
+           (e.has_direct_stores() ? compared(row->ratio_to_floor, "the floor") : "") + ".";
 }
 
 std::string batch_finding(const ForceBenchReport& report, Cell cell) {
@@ -108,7 +87,7 @@ std::string group_commit_finding(const ForceBenchReport& report, Cell cell, std:
 bool disk_is_unsteady(const ForceBenchReport& report) {
     constexpr double kSpread = 2;
     return std::ranges::any_of(report.rows, [&](const Row& row) {
-        if (row.engine != "fdatasync" || row.round_record_ns.empty()) return false;
+        if (row.engine != "fdatasync" || row.error) return false;
         const Quartiles rounds = quartiles(row.round_record_ns);
         Cell one_thread = row.cell;
         one_thread.threads = 1;
@@ -118,10 +97,42 @@ bool disk_is_unsteady(const ForceBenchReport& report) {
     });
 }
 
+// Names each reason once, with a line for each group of cells to which it applies.
+std::string skipped_text(const std::vector<Skipped>& all) {
+    std::string text;
+    for (const Skipped& first : all) {
+        const auto is_alike = [&](const Skipped& other) {
+            return other.engine == first.engine && other.reason == first.reason;
+        };
+        if (&*std::ranges::find_if(all, is_alike) != &first) continue;
+        text += "Skipped: " + (first.engine == "all" ? "every engine" : first.engine) + ": " +
+                first.reason + (first.cell ? ", at" : "");
+        std::optional<Cell> last;
+        for (const Skipped& one : all) {
+            if (!is_alike(one) || !one.cell) continue;
+            const bool goes_on = last && same_group(*last, *one.cell);
+            if (last && !goes_on) text += ": " + group_text(*last);
+            text += (goes_on ? ", " : "\n    ") + size_text(one.cell->record_bytes);
+            last = one.cell;
+        }
+        text += last ? ": " + group_text(*last) + "\n" : "\n";
+    }
+    return text;
+}
+
 }  // namespace
 
-bool floor_is_meaningful(const Environment& environment) {
-    return !environment.floor.emulated || environment.emulate != Emulate::no;
+std::string caveats(const ForceBenchReport& report) {
+    std::string text = skipped_text(report.skipped);
+    for (const Row& row : report.rows)
+        if (!row.verified)
+            text += (row.error ? "FAILED: " : "NOT VERIFIED: ") + row.engine + ", " +
+                    size_text(row) + ", " + group_text(row.cell) + ": " +
+                    (row.error ? row.error->message : row.verify_message) + "\n";
+    if (!report.all_verified()) return text + "Rows marked ! failed verification.\n";
+    return text + "Every engine was reopened after every row" +
+           (report.first_failed() == nullptr ? "" : " that was measured") +
+           ", and its data was verified.\n";
 }
 
 Cell headline_cell(const ForceBenchReport& report) {
@@ -134,27 +145,8 @@ Cell headline_cell(const ForceBenchReport& report) {
 }
 
 std::vector<std::string> medium_labels(const ForceBenchReport& report) {
-    const Environment& e = report.environment;
-    std::vector<std::string> labels = {
-        "cinnabar " + e.version + " on " + e.cpu +
-            formatted(", %u core%s, ", e.cores, e.cores == 1 ? "" : "s") + e.kernel,
-        medium_label(e)};
-    if (!e.medium.remark.empty()) labels.push_back("medium: " + e.medium.remark);
-    if (e.modelled.any()) {
-        labels.push_back(formatted("MODELLED latency: %u ns per fence and %u ns per line are added",
-                                   e.modelled.fence_ns, e.modelled.line_ns));
-    }
-    if (e.disk) {
-        labels.push_back(
-            "disk: " + e.disk->file_system + " at " + e.disk->directory +
-            (is_memory(e.disk->file_system) ? ", which is memory and NOT A DISK" : ""));
-    }
-    labels.push_back("checksum path: " + e.checksum_path);
-    if (e.noise.q3 > kNoisySpread * e.noise.q1) {
-        labels.push_back(
-            formatted("NOISY run: the floor's quartiles differ by %.0f%%; is the machine busy?",
-                      100 * (e.noise.q3 / e.noise.q1 - 1)));
-    }
+    std::vector<std::string> labels = labels_of(report.environment);
+    if (const auto warning = noise_warning(report.noise, "the floor's")) labels.push_back(*warning);
     if (disk_is_unsteady(report))
         labels.emplace_back(
             "NOISY disk: the speed of fdatasync changed during the run; is it busy or "

@@ -19,8 +19,7 @@ std::vector<std::string> findings(const ForceBenchReport& report);
 // record and warm segments.
 Cell headline_cell(const ForceBenchReport& report);
 
-// Returns whether the floor's stores reach persistent memory, real or emulated. Otherwise the floor
-// makes nothing durable, and ratios to it mean nothing.
-bool floor_is_meaningful(const Environment& environment);
+// Returns whole lines on what was skipped, what failed, and whether each engine held its records.
+std::string caveats(const ForceBenchReport& report);
 
 }  // namespace cinnabar::bench

@@ -1,13 +1,12 @@
-// The report as JSON, for programs. Keys carry their units; what was not measured is null.
-#include <nlohmann/json.hpp>
-
-#include "force/force_bench.hpp"
+// The report as JSON, for programs and for the page. Keys carry their units; what was not measured
+// is null.
+#include "force/findings.hpp"
+#include "harness/page.hpp"
 
 namespace cinnabar::bench {
 
 namespace {
 
-using bench::to_json;
 using nlohmann::json;
 
 const char* name_of(Segments segments) {
@@ -23,12 +22,9 @@ const char* name_of(Counts counts) {
     return "none";
 }
 
-json or_null(const std::optional<Quartiles>& q) {
-    return q ? to_json(*q) : json(nullptr);
-}
-
-json or_null(const std::optional<double>& number) {
-    return number ? json(*number) : json(nullptr);
+template <class T>
+json or_null(const std::optional<T>& value) {
+    return value ? json(*value) : json(nullptr);
 }
 
 json or_null(const std::optional<Error>& error) {
@@ -42,39 +38,13 @@ json percentile(const Histogram& h, double fraction) {
     return beyond < 0.999 ? json(nullptr) : json(h.percentile(fraction));
 }
 
-json to_json(const MediumPlace& place) {
-    return {{"directory", place.directory},
-            {"file_system", place.file_system},
-            {"free_bytes", place.free_bytes},
-            {"area_bytes", place.area_bytes},
-            {"remark", place.remark.empty() ? json(nullptr) : json(place.remark)}};
-}
+constexpr char kForceScript[] =
+#include "force_page.inc"
+    ;
 
-json medium_json(const Environment& e) {
-    json medium = to_json(e.medium);
-    const bool emulated = e.emulate != Emulate::no;
-    const Domain treated = !e.floor.emulated            ? e.floor.domain
-                           : e.emulate == Emulate::no   ? Domain::page
-                           : e.emulate == Emulate::byte ? Domain::byte
-                                                        : Domain::cache_line;
-    medium["domain"] = cinnabar::name_of(treated);
-    medium["persistent_memory"] = !e.floor.emulated && !e.floor.may_be_volatile;
-    medium["may_be_volatile"] = e.floor.may_be_volatile;
-    medium["emulated"] = emulated;
-    medium["modelled"] = {{"fence_ns", e.modelled.fence_ns}, {"line_ns", e.modelled.line_ns}};
-    return medium;
-}
+}  // namespace
 
-json environment_json(const ForceBenchReport& report) {
-    json environment = to_json(report.environment);
-    environment["quick"] = report.quick;
-    environment["slice_ms"] = report.slice_ms;
-    environment["trace"] = report.trace.empty() ? json(nullptr) : json(report.trace);
-    environment["noise_of_floor"] = to_json(report.environment.noise);
-    return environment;
-}
-
-json row_json(const Row& row) {
+json to_json(const Row& row) {
     const auto per = [&](uint64_t what, uint64_t of, bool known) {
         if (!known || of == 0) return json(nullptr);
         return json(static_cast<double>(what) / static_cast<double>(of));
@@ -82,7 +52,7 @@ json row_json(const Row& row) {
     const bool counted = row.taken.counts != Counts::none;
     const Histogram& h = row.force_ns;
     const auto if_measured = [&](const json& value) { return row.error ? json(nullptr) : value; };
-    return {
+    json all = {
         {"engine", row.engine},
         {"record_bytes",
          row.cell.record_bytes == 0 ? if_measured(row.bytes_mean) : json(row.cell.record_bytes)},
@@ -113,59 +83,46 @@ json row_json(const Row& row) {
         {"bytes_written_per_force", or_null(row.bytes_written_per_force())},
         {"records_per_sync", or_null(row.records_per_sync())},
         {"processor_ns_per_record", or_null(row.processor_ns_per_record())},
-        {"ratio_to_direct", or_null(row.ratio_to_direct)},
-        {"ratio_to_fdatasync", or_null(row.ratio_to_fdatasync)},
-        {"ratio_to_floor", or_null(row.ratio_to_floor)},
-        {"ratio_to_libpmemlog", or_null(row.ratio_to_libpmemlog)},
         {"verified", if_measured(row.verified)},
         {"verify_message", row.verified || row.error ? json(nullptr) : json(row.verify_message)},
         {"error", or_null(row.error)}};
-}
-
-json skipped_json(const Skipped& s) {
-    json j = {{"engine", s.engine}, {"reason", s.reason}};
-    if (s.cell) {
-        j["record_bytes"] = s.cell->record_bytes;
-        j["threads"] = s.cell->threads;
-        j["records_per_force"] = s.cell->records_per_force;
-        j["segments"] = name_of(s.cell->segments);
-    }
-    return j;
-}
-
-}  // namespace
-
-json to_json(const Quartiles& q) {
-    return {{"q1", q.q1}, {"median", q.median}, {"q3", q.q3}};
-}
-
-json to_json(const Environment& e) {
-    return {{"version", e.version},
-            {"cpu", e.cpu},
-            {"cores", e.cores},
-            {"pinned", e.pinned},
-            {"governor", e.governor},
-            {"kernel", e.kernel},
-            {"compiler", e.compiler},
-            {"build_type", e.build_type},
-            {"checksum_path", e.checksum_path},
-            {"clock", e.clock},
-            {"timer_ns", e.timer_ns},
-            {"timer_step_ns", e.timer_step_ns},
-            {"medium", medium_json(e)},
-            {"disk", e.disk ? to_json(*e.disk) : json(nullptr)},
-            {"seconds", e.seconds}};
+    for (const Baseline& baseline : kBaselines) all[baseline.key] = or_null(row.*baseline.ratio);
+    return all;
 }
 
 json to_json(const ForceBenchReport& report) {
-    json results = json::array();
-    for (const Row& row : report.rows) results.push_back(row_json(row));
-    json skipped = json::array();
-    for (const Skipped& s : report.skipped) skipped.push_back(skipped_json(s));
-    return {{"schema", 1},
-            {"environment", environment_json(report)},
-            {"results", results},
-            {"skipped", skipped}};
+    json environment = to_json(report.environment), results = json::array(),
+         skipped = json::array();
+    environment.update({{"quick", report.quick},
+                        {"slice_ms", report.slice_ms},
+                        {"trace", report.trace.empty() ? json(nullptr) : json(report.trace)},
+                        {"noise_of_floor", report.noise}});
+    for (const Row& row : report.rows) results.push_back(to_json(row));
+    for (const auto& [engine, reason, cell] : report.skipped) {
+        skipped.push_back({{"engine", engine}, {"reason", reason}});
+        if (cell)
+            skipped.back().update({{"record_bytes", cell->record_bytes},
+                                   {"threads", cell->threads},
+                                   {"records_per_force", cell->records_per_force},
+                                   {"segments", name_of(cell->segments)}});
+    }
+    return {
+        {"schema", 1}, {"environment", environment}, {"results", results}, {"skipped", skipped}};
+}
+
+std::string page_of(const ForceBenchReport& report) {
+    json data = to_json(report);
+    data.update({{"title", "What a force costs"},
+                 {"labels", medium_labels(report)},
+                 {"findings", findings(report)},
+                 {"caveats", caveats(report)}});
+    const Cell headline = headline_cell(report);
+    for (const Row& row : report.rows)
+        if (row.cell == headline) data["headline"] = to_json(row);
+    for (const EngineInfo& engine : engines())
+        data["engines"].push_back(
+            {{"name", engine.name}, {"on_disk", engine.on_disk}, {"what", engine.what}});
+    return html_page(data, kForceScript);
 }
 
 }  // namespace cinnabar::bench

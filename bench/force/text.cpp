@@ -1,32 +1,6 @@
 #include "force/text.hpp"
 
-#include <cstdarg>
-#include <cstdio>
-
 namespace cinnabar::bench {
-
-std::string formatted(const char* format, ...) {
-    char buffer[512];
-    va_list arguments;
-    va_start(arguments, format);
-    std::vsnprintf(buffer, sizeof buffer, format, arguments);
-    va_end(arguments);
-    return buffer;
-}
-
-std::string duration_text(double ns) {
-    const char* unit = "ns";
-    for (const char* next : {"us", "ms", "s"}) {
-        if (ns < 9995) break;
-        ns /= 1000;
-        unit = next;
-    }
-    return formatted(ns < 9.95 ? "%.1f %s" : "%.0f %s", ns, unit);
-}
-
-std::string factor_text(double ratio) {
-    return formatted(ratio < 9.995 ? "%.2f" : ratio < 99.5 ? "%.1f" : "%.0f", ratio);
-}
 
 std::string size_text(uint32_t record_bytes) {
     if (record_bytes == 0) return "trace";

@@ -1,5 +1,4 @@
-// What the benchmark and its worker processes say to each other: one fixed struct each way, over a
-// socket pair.
+// The messages between the benchmark and a worker process, which runs one engine.
 #pragma once
 
 #include <array>
@@ -9,45 +8,29 @@
 
 namespace cinnabar::bench {
 
-enum class Verb : uint32_t { open, configure, slice, verify, quit };
+enum class Verb : uint32_t { open, configure, slice, verify };
 
+// The engine's name and path are arguments of the worker's program.
 struct Order {
-    Verb verb = Verb::quit;
-    // open
-    std::array<char, 32> engine = {};
-    std::array<char, 1024> path = {};
+    Verb verb = Verb::open;
+    // To open.
     uint64_t area_bytes = 0;
     Emulate emulate = Emulate::no;
-    ModelledLatency modelled;
-    // configure
-    Cell cell;
+    ModelledLatency modelled = {};
+    // To configure.
+    Cell cell = {};
     uint32_t size_count = 0;
     std::array<uint32_t, kTraceCycle> sizes = {};
-    // slice
-    Slice slice;
+    Slice slice = {};
 };
 
 struct Reply {
-    int32_t code = 0;  // an Errc; 0: it went well
-    std::array<char, 512> message = {};
-    Taken taken;  // open
-    // slice
+    std::optional<Errc> error;  // Then its message follows as text.
+    Taken taken;
+    // Of a slice.
     Work work;
     double thread_ns = 0;
     Histogram force_ns;
-
-    void set_error(const Error& error);
-    Error error() const;
 };
-
-// Whole structs; false: the other side is gone.
-bool send_all(int socket, const void* from, size_t bytes);
-bool receive_all(int socket, void* to, size_t bytes);
-
-template <size_t N>
-void put_text(std::array<char, N>& to, std::string_view text) {
-    to = {};
-    text.copy(to.data(), N - 1);
-}
 
 }  // namespace cinnabar::bench

@@ -6,18 +6,19 @@
 
 #include <algorithm>
 #include <barrier>
+#include <climits>
 #include <condition_variable>
 #include <csignal>
 #include <cstdlib>
-#include <ctime>
 #include <fstream>
 #include <memory>
 #include <mutex>
 #include <thread>
 
-#include "force/environment.hpp"
+#include "force/dax_device.hpp"
 #include "force/force_bench.hpp"
 #include "force/wire.hpp"
+#include "harness/child.hpp"
 
 namespace cinnabar::bench {
 
@@ -46,12 +47,6 @@ uint64_t kernel_written_bytes() {
         if (key == "write_bytes:") return value;
     }
     return 0;
-}
-
-uint64_t processor_ns() {
-    timespec used = {};
-    ::clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &used);
-    return static_cast<uint64_t>(used.tv_sec * 1'000'000'000 + used.tv_nsec);
 }
 
 // The measured threads of a cell. They live as long as the cell, since a log may bind its writer,
@@ -150,86 +145,77 @@ class Crew {
 
 class Worker {
   public:
-    Reply obey(const Order& order) {
-        Reply reply;
-        Result<void> done;
+    Worker(const EngineInfo& info, std::string path) : info_(info), path_(std::move(path)) {}
+
+    void obey(const Order& order, Reply& reply) {
+        if (order.verb != Verb::slice) crew_.reset();
         switch (order.verb) {
-            case Verb::open: done = open(order, reply); break;
-            case Verb::configure:
-                done = configure(order);
-                if (done) engine_->describe_cell(taken_);
-                reply.taken = taken_;
-                break;
-            case Verb::slice: done = slice(order, reply); break;
-            case Verb::verify: done = verify(); break;
-            case Verb::quit: break;
+            case Verb::open: open(order); break;
+            case Verb::configure: configure(order); break;
+            case Verb::slice: slice(order, reply); break;
+            case Verb::verify: or_throw(engine_->verify()); break;
         }
-        if (!done) reply.set_error(done.error());
-        return reply;
+        reply.taken = taken_;
     }
 
   private:
-    Result<void> open(const Order& order, Reply& reply) {
-        engine_ = make_engine(order.engine.data());
-        if (!engine_) return fail(Errc::not_found, "no such engine in this build");
-        on_disk_ = engine_named(order.engine.data()).on_disk;
-        auto taken =
-            engine_->open({order.path.data(), order.area_bytes, order.emulate, order.modelled});
-        if (!taken) return fail(taken.error());
-        reply.taken = taken_ = *taken;
-        return {};
+    // libpmem reads the variable once in a process, when it first looks at a mapping.
+    void open(const Order& order) {
+        ::unsetenv("PMEM_IS_PMEM_FORCE");
+        if (order.emulate != Emulate::no) ::setenv("PMEM_IS_PMEM_FORCE", "1", 1);
+        engine_ = make_engine(info_.name);
+        if (!engine_) throw_error(Errc::not_found, "no such engine in this build");
+        taken_ = or_throw(engine_->open({path_, order.area_bytes, order.emulate, order.modelled}));
     }
 
-    Result<void> configure(const Order& order) {
-        crew_.reset();
+    void configure(const Order& order) {
         const auto* sizes = order.sizes.data();
         records_ = Records({sizes, sizes + order.size_count}, order.cell.threads);
-        if (auto ready = engine_->configure(order.cell, records_); !ready) return ready;
-        crew_ = std::make_unique<Crew>(*engine_, order.cell.threads, on_disk_, clock_);
-        return {};
+        or_throw(engine_->configure(order.cell, records_));
+        engine_->describe_cell(taken_);
+        crew_.emplace(*engine_, order.cell.threads, info_.on_disk, clock_);
     }
 
-    Result<void> slice(const Order& order, Reply& reply) {
-        if (auto ready = engine_->prepare(); !ready) return ready;
+    void slice(const Order& order, Reply& reply) {
+        or_throw(engine_->prepare());
         const Work before = engine_->work();
         const uint64_t written_before = kernel_written_bytes();
-        const uint64_t processor_before = processor_ns();
-        SliceResult result = crew_->run(order.slice, reply.force_ns);
-        result.work.processor_ns = processor_ns() - processor_before;
-        if (result.error) return fail(*result.error);
+        SliceResult result;
+        const double processor_us = time_us(
+            [&] { result = crew_->run(order.slice, reply.force_ns); }, CLOCK_PROCESS_CPUTIME_ID);
+        if (result.error) throw Error(*result.error);
         reply.work = engine_->work();
         reply.work -= before;
         reply.work += result.work;
+        reply.work.processor_ns = static_cast<uint64_t>(processor_us * 1e3);
         reply.work.kernel_bytes = std::max(kernel_written_bytes(), written_before) - written_before;
         reply.thread_ns = result.thread_ns;
-        return {};
     }
 
-    Result<void> verify() {
-        crew_.reset();
-        return engine_->verify();
-    }
-
-    Clock clock_ = Clock::calibrated();
+    const EngineInfo& info_;
+    const std::string path_;
+    const Clock clock_ = Clock::calibrated();
     Records records_;
-    bool on_disk_ = false;
     Taken taken_;
     std::unique_ptr<Engine> engine_;
-    std::unique_ptr<Crew> crew_;
+    std::optional<Crew> crew_;
 };
 
-// What is left behind when the benchmark dies under a running slice, by Ctrl-C or worse.
-char file_left[sizeof(Order::path)];
-char directory_left[sizeof(Order::path)];
+// A worker removes these if the benchmark is killed.
+char file_left[PATH_MAX], directory_left[PATH_MAX];
 
 void clean_up_and_leave(int) {
     ::unlink(file_left);
-    ::rmdir(directory_left);  // goes with the last worker; a fuller one stays
+    ::rmdir(directory_left);  // This succeeds for the last worker.
     ::_exit(1);
 }
 
-// A worker outlives a Ctrl-C, which reaches all of the process group, until its benchmark is gone.
-void end_with_the_benchmark() {
+// A worker outlives a Ctrl-C, which reaches the whole process group, until its benchmark is gone.
+void end_with_the_benchmark(const std::string& path) {
+    if (!is_dax_device(path)) {
+        path.copy(file_left, PATH_MAX - 1);
+        path.substr(0, path.rfind('/')).copy(directory_left, PATH_MAX - 1);
+    }
     std::signal(SIGINT, SIG_IGN);
     std::signal(SIGTERM, SIG_IGN);
     std::signal(SIGHUP, clean_up_and_leave);
@@ -238,22 +224,27 @@ void end_with_the_benchmark() {
 
 }  // namespace
 
-int bench_worker_main(int argc, char** argv) {
-    if (argc < 3) return 1;
-    const int socket = std::atoi(argv[2]);
-    end_with_the_benchmark();
-    Worker worker;
-    Order order;
-    while (receive_all(socket, &order, sizeof order) && order.verb != Verb::quit) {
-        if (order.verb == Verb::open) {
-            const std::string path = order.path.data();
-            path.copy(file_left, sizeof file_left - 1);
-            path.substr(0, path.rfind('/')).copy(directory_left, sizeof directory_left - 1);
+// The arguments are the verb, the engine's name and its path.
+int bench_worker_main(int argc, char** argv) try {
+    if (argc != 4) return 1;
+    end_with_the_benchmark(argv[3]);
+    Worker worker(engine_named(argv[2]), argv[3]);
+    for (const Channel benchmark;;) {
+        const auto order = benchmark.receive<Order>(Channel::kForEver);
+        Reply reply;
+        std::string message;
+        try {
+            worker.obey(order, reply);
+        } catch (const Error& error) {
+            reply.error = error.code;
+            message = error.message;
         }
-        const Reply reply = worker.obey(order);
-        if (!send_all(socket, &reply, sizeof reply)) break;
+        benchmark.send(reply);
+        if (reply.error) benchmark.send_text(message);
     }
-    return 0;
+} catch (const Error&) {  // The benchmark has ended.
+    clean_up_and_leave(0);
+    return 1;
 }
 
 }  // namespace cinnabar::bench

@@ -1,9 +1,6 @@
 #include "memory/banks.hpp"
 
 #include <libpmemobj.h>
-#include <sys/socket.h>
-#include <sys/wait.h>
-#include <unistd.h>
 #if CINNABAR_BENCH_SQLITE
 #include <sqlite3.h>
 #endif
@@ -12,6 +9,9 @@
 #include <cstdlib>
 #include <filesystem>
 #include <random>
+
+#include "harness/clock.hpp"
+#include "harness/throughput.hpp"
 
 namespace cinnabar::bench {
 
@@ -68,41 +68,24 @@ struct alignas(128) Clerk {
 
 namespace {
 
-[[noreturn]] void throw_bench_error(const std::string& message) {
-    throw Error{Errc::io, message, std::nullopt, std::nullopt};
-}
-
-// Answers each time in milliseconds with a rate.
-[[noreturn]] void serve_pmemobj(const std::string& path, int socket) {
+// Answers each length of a slice with a rate.
+void serve_pmemobj(const std::string& path, const Channel& parent) {
     ::setenv("PMEM_IS_PMEM_FORCE", "1", 1);
     PMEMobjpool* const pool = pmemobj_create(path.c_str(), "bank", 32 << 20, 0600);
-    void* const bank =
-        pool == nullptr ? nullptr : pmemobj_direct(pmemobj_root(pool, bank_bytes(kAccounts)));
+    if (pool == nullptr) throw_error(Errc::io, pmemobj_errormsg());
+    void* const bank = pmemobj_direct(pmemobj_root(pool, bank_bytes(kAccounts)));
     Clerk clerk;
-    const auto transfer = [&] {
+    const auto transfer = [&](unsigned) {
         pmemobj_tx_begin(pool, nullptr, TX_PARAM_NONE);
         clerk.transfer(bank, kAccounts, 0, pmemobj_tx_add_range_direct);
         pmemobj_tx_commit();
-        if (pmemobj_tx_end() != 0) ::_exit(1);
+        if (pmemobj_tx_end() != 0) throw_error(Errc::io, pmemobj_errormsg());
     };
-    for (int64_t time = 0; bank != nullptr && ::read(socket, &time, sizeof time) > 0;) {
-        const double rate = rate_of(transfer, std::chrono::milliseconds(time));
-        ::send(socket, &rate, sizeof rate, MSG_NOSIGNAL);
-    }
-    ::_exit(0);
+    for (;;)
+        parent.send(measure_throughput(1, parent.receive<uint64_t>(Channel::kForEver), transfer));
 }
 
 }  // namespace
-
-// The clock is read less and less often, so that it does not count for fast steps.
-double rate_of(const std::function<void()>& step, std::chrono::milliseconds time) {
-    const auto start = std::chrono::steady_clock::now();
-    for (uint64_t steps = 0;;) {
-        for (const uint64_t until = steps + 1 + steps / 16; steps < until; ++steps) step();
-        const std::chrono::duration<double> elapsed = std::chrono::steady_clock::now() - start;
-        if (elapsed >= time) return static_cast<double>(steps) / elapsed.count();
-    }
-}
 
 MemoryBank::MemoryBank(std::string stem, MemoryOptions options, uint32_t accounts)
     : stem_(std::move(stem)),
@@ -141,9 +124,7 @@ double MemoryBank::reopen() {
     memory_.emplace("bank", options_);
     NodeOptions options{.services = {&*memory_}};
     options.log.emulate = options_.emulate;
-    const auto start = std::chrono::steady_clock::now();
-    node_ = or_throw(Node::open(stem_ + ".pool", options));
-    return std::chrono::duration<double>(std::chrono::steady_clock::now() - start).count();
+    return time_us([&] { node_ = or_throw(Node::open(stem_ + ".pool", options)); }) / 1e6;
 }
 
 bool MemoryBank::is_balanced() const {
@@ -159,28 +140,12 @@ bool MemoryBank::is_balanced() const {
     return in_accounts == transfers && in_branches == transfers;
 }
 
-PmemobjBank::PmemobjBank(const std::string& path) {
-    int ends[2] = {};
-    if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) != 0)
-        throw_bench_error("cannot create a socket for libpmemobj's process");
-    child_ = ::fork();
-    ::close(ends[child_ == 0 ? 0 : 1]);
-    if (child_ == 0) serve_pmemobj(path, ends[1]);
-    socket_ = ends[0];
-}
+PmemobjBank::PmemobjBank(const std::string& path)
+    : child_([&](const Channel& parent) { serve_pmemobj(path, parent); }) {}
 
-PmemobjBank::~PmemobjBank() {
-    ::close(socket_);
-    if (child_ > 0) ::waitpid(child_, nullptr, 0);
-}
-
-double PmemobjBank::rate(std::chrono::milliseconds time) const {
-    const int64_t count = time.count();
-    double rate = 0;
-    if (::send(socket_, &count, sizeof count, MSG_NOSIGNAL) < 0 ||
-        TEMP_FAILURE_RETRY(::read(socket_, &rate, sizeof rate)) <= 0)
-        throw_bench_error("libpmemobj's process has ended");
-    return rate;
+double PmemobjBank::rate(uint64_t length_ns) const {
+    child_.send(length_ns);
+    return child_.receive<double>();
 }
 
 #if CINNABAR_BENCH_SQLITE
@@ -190,7 +155,7 @@ std::function<void()> sqlite_bank(const std::string& path) {
     const std::shared_ptr<sqlite3> database(opened, sqlite3_close_v2);
     const auto check = [database](int result) {
         if (result != SQLITE_OK && result != SQLITE_DONE)
-            throw_bench_error(std::string("SQLite: ") + sqlite3_errmsg(database.get()));
+            throw_error(Errc::io, std::string("SQLite: ") + sqlite3_errmsg(database.get()));
     };
     std::string setup = "pragma journal_mode=wal; pragma synchronous=full;";
     for (const auto& [table, rows] :

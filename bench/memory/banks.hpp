@@ -2,28 +2,18 @@
 // of 128 bytes, a teller and a branch, and writes an audit record of 64 bytes. Errors are thrown.
 #pragma once
 
-#include <sys/types.h>
-
-#include <chrono>
 #include <functional>
 #include <memory>
 #include <optional>
 #include <string>
 
 #include "cinnabar/memory.hpp"
+#include "harness/child.hpp"
+#include "harness/errors.hpp"
 
 namespace cinnabar::bench {
 
 inline constexpr uint32_t kAccounts = 32'768, kBranches = 32;
-
-template <class T>
-T or_throw(Result<T>&& result) {
-    if (!result) throw Error(std::move(result.error()));
-    if constexpr (!std::is_void_v<T>) return std::move(*result);
-}
-
-// Calls `step` at least once and for about `time`, and returns the calls a second.
-double rate_of(const std::function<void()>& step, std::chrono::milliseconds time);
 
 struct Clerk;
 
@@ -57,14 +47,11 @@ class MemoryBank {
 class PmemobjBank {
   public:
     explicit PmemobjBank(const std::string& path);
-    PmemobjBank(const PmemobjBank&) = delete;
-    ~PmemobjBank();
 
-    double rate(std::chrono::milliseconds time) const;
+    double rate(uint64_t length_ns) const;
 
   private:
-    int socket_ = -1;
-    pid_t child_ = -1;
+    const Child child_;
 };
 
 // Returns a transfer on SQLite with WAL and synchronous=FULL. It is empty in a build without it.

@@ -1,21 +1,11 @@
 #include "memory/memory_bench.hpp"
 
-#include <fcntl.h>
-#include <sys/wait.h>
-#include <unistd.h>
-
-#include <cstdio>
 #include <fstream>
 #include <future>
-#include <nlohmann/json.hpp>
-#include <ostream>
 
 #include "cinnabar/files.hpp"
-#include "force/place.hpp"
-#include "force/stop.hpp"
+#include "harness/throughput.hpp"
 #include "memory/banks.hpp"
-#include "os/child_process.hpp"
-#include "os/file.hpp"
 
 namespace cinnabar::bench {
 
@@ -23,102 +13,87 @@ namespace {
 
 using Rate = std::function<double()>;
 
-void require(bool has_worked, const std::string& action) {
-    if (!has_worked) throw Error{Errc::io, "cannot " + action, std::nullopt, std::nullopt};
-}
-
 void write_and_sync(const std::string& path, int flags, std::string_view content) {
-    const int file = ::open(path.c_str(), flags | O_CLOEXEC, 0600);
-    const bool has_worked =
-        (content.empty() || ::write(file, content.data(), content.size()) > 0) &&
-        ::fsync(file) == 0;
-    ::close(file);
-    require(has_worked, "write '" + path + "'");
+    const os::Descriptor file = os::Descriptor::open(path, flags);
+    or_throw(file.valid() &&
+                 (content.empty() || ::write(file.get(), content.data(), content.size()) > 0) &&
+                 ::fsync(file.get()) == 0,
+             "write", path);
 }
 
-void run_atomic(const std::string& program, const std::string& folder) {
+void run_atomic(const std::string& folder) {
     const os::Descriptor nowhere = os::Descriptor::open("/dev/null", O_WRONLY);
     const auto child =
-        os::ChildProcess::start({.program = program,
-                                 .arguments = {program, "atomic", folder, "--", "sh", "-c",
-                                               "echo more >> \"$CINNABAR_VIEW/0\""},
-                                 .descriptors = {{nowhere.get(), STDERR_FILENO}}});
-    require(child && (*child)->wait() == 0, "run cinnabar atomic in '" + folder + "'");
+        or_throw(os::ChildProcess::start({.arguments = {"cinnabar", "atomic", folder, "--", "sh",
+                                                        "-c", "echo more >> \"$CINNABAR_VIEW/0\""},
+                                          .descriptors = {{nowhere.get(), STDERR_FILENO}}}));
+    if (child->wait() != 0) throw_error(Errc::io, "cannot run cinnabar atomic in '" + folder + "'");
 }
 
 class MemoryRun {
   public:
-    MemoryRun(const MemoryBenchOptions& options, Progress& progress)
-        : options_(options), progress_(progress), slice_(options.quick ? 20 : 300) {}
+    MemoryRun(Run& run, const Options& options)
+        : run_(run), options_(options), slice_ns_(options.quick ? 20'000'000 : 300'000'000) {}
 
-    MemoryBenchReport run() {
-        const AreaWish wish{
-            .memory_bytes = 128 << 20, .disk_bytes = 256 << 20, .exactly = true, .option = ""};
-        const auto places = [](const std::string& given, const std::vector<std::string>& usual) {
-            return given.empty() ? usual : std::vector{given};
-        };
-        const auto scratch_in = [&](const std::vector<std::string>& directories, const char* use) {
-            const MediumPlace place = or_throw(choose_place(directories, 1, wish));
-            report_.notes.push_back(use + place.file_system + " in " + place.directory);
-            return or_throw(ScratchDirectory::make(place.directory));
-        };
-        in_memory(scratch_in(places(options_.directory, usual_directories()),
-                             "persistent memory is emulated on ")
-                      .path());
-        const auto disks = places(options_.disk_directory, usual_disk_directories());
-        if (disks.empty()) {
-            report_.notes.emplace_back("no disk was found: name one with --disk-directory");
+    Report measure() {
+        run_.expect_comparisons(13);
+        in_memory(Scratch(usual_directories(options_.directory), 1, 128 << 20));
+        if (const auto disks = usual_disk_directories(options_.disk_directory); disks.empty()) {
+            notes_.emplace_back("no disk was found: name one with --disk-directory");
         } else {
-            const ScratchDirectory disk = scratch_in(disks, "the disk is ");
+            const Scratch disk(disks, 1, 256 << 20);
+            run_.environment().disk = disk.place();
             on_disk(disk.path());
             with_files(disk.path());
             with_atomic(disk.path());
         }
         if (options_.quick)
-            report_.notes.emplace_back(
+            notes_.emplace_back(
                 "NOISY: a quick run has three short rounds; run without --quick to compare ratios");
-        return std::move(report_);
+        std::string text = table(rows_, {{"case", "case"},
+                                         {"per s", "per_s"},
+                                         {"baseline", "baseline"},
+                                         {"per s", "baseline_per_s"},
+                                         {"ratio", "ratio", as_spread}});
+        for (const std::string& note : notes_) text += note + "\n";
+        return run_.report({{"results", rows_}, {"notes", notes_}, {"verified", is_verified_}},
+                           text, is_verified_ ? "" : "the balances were wrong after a recovery");
     }
 
   private:
-    // The baseline runs first in each round. The first round warms up, and does not count.
     void compare(const std::string& name, const Rate& ours, const std::string& baseline,
                  const Rate& theirs) {
-        constexpr double kRows = 13;
-        progress_.at(static_cast<double>(report_.rows.size()) / kRows, name);
-        std::vector<double> rates, baseline_rates;
-        for (int round = 0; round <= (options_.quick ? 3 : 9); ++round) {
-            or_throw(stop_.go_on());
-            const double baseline_rate = theirs(), rate = ours();
-            if (round == 0) continue;
-            baseline_rates.push_back(baseline_rate);
-            rates.push_back(rate);
-        }
-        report_.rows.push_back({name, baseline, quartiles(rates).median,
-                                quartiles(baseline_rates).median,
-                                ratio_quartiles(rates, baseline_rates)});
+        const Samples samples = run_.interleave(name, {{"ours", ours}, {"theirs", theirs}},
+                                                {options_.round_count(), true});
+        rows_.push_back({{"case", name},
+                         {"per_s", median(samples.of("ours"))},
+                         {"baseline", baseline},
+                         {"baseline_per_s", median(samples.of("theirs"))},
+                         {"ratio", samples.ratio("ours", "theirs")}});
     }
-    Rate timed(const std::function<void()>& step) const {
-        return [this, step] { return rate_of(step, slice_); };
+    template <class Step>
+    Rate timed(const Step& step) const {
+        return [this, step] { return measure_throughput(1, slice_ns_, [&](unsigned) { step(); }); };
     }
     Rate transfers(MemoryBank& bank) const {
         return timed([&bank] { bank.transfer(); });
     }
     void verify(MemoryBank& bank) {
         bank.reopen();
-        report_.verified &= bank.is_balanced();
+        is_verified_ &= bank.is_balanced();
     }
 
-    void in_memory(const std::string& folder) {
-        const PmemobjBank pmemobj(folder + "/pmemobj");
-        pmemobj.rate(std::chrono::milliseconds(200));  // It touches its pages.
-        const Rate baseline = [&] { return pmemobj.rate(slice_); };
+    void in_memory(const Scratch& scratch) {
+        run_.environment().note_emulated_or_disk(scratch, false);
+        const PmemobjBank pmemobj(scratch / "pmemobj");
+        pmemobj.rate(200'000'000);  // It touches its pages.
+        const Rate baseline = [&] { return pmemobj.rate(slice_ns_); };
         for (const auto& [name, in_place, locks] : {std::tuple("in place", true, false),
                                                     {"redo", false, false},
                                                     {"redo with locks", false, true}}) {
-            const ScratchDirectory own = or_throw(ScratchDirectory::make(folder));
+            const Scratch own(scratch.place());
             MemoryBank bank(
-                own.path() + "/bank",
+                own / "bank",
                 {.in_place = in_place, .emulate = Emulate::cache_line, .lock_ranges = locks});
             // Until the log has wrapped, each of its pages and of the region's costs a fault.
             for (int i = 0; i < 70'000; ++i) bank.transfer();
@@ -132,13 +107,8 @@ class MemoryRun {
 
     Rate in_all_branches(MemoryBank& bank) const {
         return [this, &bank] {
-            std::vector<std::future<double>> threads;
-            for (uint32_t branch = 0; branch < kBranches; ++branch)
-                threads.push_back(std::async(std::launch::async,
-                                             timed([&bank, branch] { bank.transfer(branch); })));
-            double sum = 0;
-            for (auto& thread : threads) sum += thread.get();
-            return sum;
+            return measure_throughput(kBranches, slice_ns_,
+                                      [&](unsigned branch) { bank.transfer(branch); });
         };
     }
 
@@ -147,7 +117,7 @@ class MemoryRun {
         if (const auto sqlite = sqlite_bank(folder + "/sqlite"))
             compare("disk, 1 thread", transfers(bank), "SQLite, WAL, FULL", timed(sqlite));
         else
-            report_.notes.emplace_back("this build lacks SQLite (libsqlite3-dev)");
+            notes_.emplace_back("this build lacks SQLite (libsqlite3-dev)");
         compare("disk, 32 threads", in_all_branches(bank), "1 thread", transfers(bank));
         MemoryBank unlocked(folder + "/unlocked", {.lock_ranges = false});
         compare("disk, 32 threads, one phase", in_all_branches(unlocked), "1 thread",
@@ -170,9 +140,11 @@ class MemoryRun {
         verify(large);
     }
 
-    // It truncates what the baseline has just logged.
-    static double during_truncation(MemoryBank& bank) {
-        const auto start = std::chrono::steady_clock::now();
+    // It truncates what a slice has logged.
+    double during_truncation(MemoryBank& bank) const {
+        bank.truncate();
+        transfers(bank)();
+        const double began = now_us();
         auto truncation = std::async(std::launch::async, [&] { bank.truncate(); });
         double commits = 0;
         do {
@@ -180,8 +152,7 @@ class MemoryRun {
             ++commits;
         } while (truncation.wait_for(std::chrono::seconds(0)) != std::future_status::ready);
         truncation.get();
-        return commits /
-               std::chrono::duration<double>(std::chrono::steady_clock::now() - start).count();
+        return commits * 1e6 / (now_us() - began);
     }
 
     void with_files(const std::string& top) {
@@ -211,58 +182,25 @@ class MemoryRun {
             const std::string folder = top + "/among" + std::to_string(count);
             std::filesystem::create_directory(folder);
             for (int i = 0; i < count; ++i) std::ofstream(folder + "/" + std::to_string(i)) << i;
-            return timed([this, folder] { run_atomic(options_.program, folder); });
+            return timed([folder] { run_atomic(folder); });
         };
         const int many = options_.quick ? 1000 : 10'000;
         compare("atomic, 1 of " + std::to_string(many) + " files", runs(many), "1 of 100",
                 runs(100));
     }
 
-    const MemoryBenchOptions& options_;
-    Progress& progress_;
-    const std::chrono::milliseconds slice_;
-    StopBySignal stop_;
-    MemoryBenchReport report_;
+    Run& run_;
+    const Options& options_;
+    const uint64_t slice_ns_;
+    Json rows_;
+    std::vector<std::string> notes_;
+    bool is_verified_ = true;
 };
 
 }  // namespace
 
-Result<MemoryBenchReport> run_memory_bench(const MemoryBenchOptions& options, Progress& progress) {
-    try {
-        return MemoryRun(options, progress).run();
-    } catch (const Error& error) {
-        return fail(error);
-    } catch (const std::filesystem::filesystem_error& error) {
-        return fail(Errc::io, error.what());
-    }
-}
-
-void print_table(const MemoryBenchReport& report, std::ostream& out) {
-    char line[200];
-    std::snprintf(line, sizeof line, "%-28s %10s  %-18s %10s  %s\n", "case", "per s", "baseline",
-                  "per s", "ratio (quartiles)");
-    out << line;
-    for (const MemoryRow& row : report.rows) {
-        std::snprintf(line, sizeof line, "%-28s %10.0f  %-18s %10.0f  %.2f (%.2f to %.2f)\n",
-                      row.name.c_str(), row.per_s, row.baseline.c_str(), row.baseline_per_s,
-                      row.ratio.median, row.ratio.q1, row.ratio.q3);
-        out << line;
-    }
-    for (const std::string& note : report.notes) out << note << '\n';
-}
-
-nlohmann::json to_json(const MemoryBenchReport& report) {
-    nlohmann::json results = nlohmann::json::array();
-    for (const MemoryRow& row : report.rows)
-        results.push_back({{"case", row.name},
-                           {"per_s", row.per_s},
-                           {"baseline", row.baseline},
-                           {"baseline_per_s", row.baseline_per_s},
-                           {"ratio", to_json(row.ratio)}});
-    return {{"schema", 1},
-            {"results", results},
-            {"notes", report.notes},
-            {"verified", report.verified}};
+Report measure_memory(Run& run, const Options& options) {
+    return MemoryRun(run, options).measure();
 }
 
 }  // namespace cinnabar::bench

@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "format/frame.hpp"
+#include "harness/counters.hpp"
 #include "medium/store_frame.hpp"
 
 namespace cinnabar {
@@ -115,11 +116,6 @@ struct Work {
     uint64_t lsn = 0;
 };
 
-double quantile(std::vector<double> values, double q) {
-    std::sort(values.begin(), values.end());
-    return values[static_cast<size_t>(q * static_cast<double>(values.size() - 1))];
-}
-
 void store_frame_to_floor(benchmark::State& state, Crc32cPath path) {
     Tape frame_tape;
     Tape floor_tape;
@@ -128,23 +124,21 @@ void store_frame_to_floor(benchmark::State& state, Crc32cPath path) {
         return;
     }
     Work work(static_cast<size_t>(state.range(0)), path);
-    std::vector<double> frames, floors, ratios;
-    bool floor_first = false;
-    for (auto _ : state) {
-        floor_first = !floor_first;
-        double floor = floor_first ? work.floor_ns(floor_tape) : 0;
-        const double frame = work.frame_ns(frame_tape);
-        if (!floor_first) floor = work.floor_ns(floor_tape);
-        frames.push_back(frame);
-        floors.push_back(floor);
-        ratios.push_back(frame / floor);
-        state.SetIterationTime(frame * static_cast<double>(work.ops) * 1e-9);
-    }
-    state.counters["frame_ns"] = quantile(frames, 0.5);
-    state.counters["floor_ns"] = quantile(floors, 0.5);
-    state.counters["ratio_q1"] = quantile(ratios, 0.25);
-    state.counters["ratio_median"] = quantile(ratios, 0.5);
-    state.counters["ratio_q3"] = quantile(ratios, 0.75);
+    const auto frames = [&] {
+        const double ns = work.frame_ns(frame_tape);
+        state.SetIterationTime(ns * static_cast<double>(work.ops) * 1e-9);
+        return ns;
+    };
+    bench::run_case(state, [&](bench::Run& run) {
+        const bench::Samples ns = run.interleave(
+            "", {{"frame", frames}, {"floor", [&] { return work.floor_ns(floor_tape); }}},
+            {UINT32_MAX, false, [&] { return state.KeepRunning(); }});
+        state.counters["frame_ns"] = bench::median(ns.of("frame"));
+        state.counters["floor_ns"] = bench::median(ns.of("floor"));
+        state.counters["ratio_q1"] = ns.ratio("frame", "floor").q1;
+        state.counters["ratio_median"] = ns.ratio("frame", "floor").median;
+        state.counters["ratio_q3"] = ns.ratio("frame", "floor").q3;
+    });
 }
 
 void stored_frame_sizes(benchmark::internal::Benchmark* bench) {

@@ -1,19 +1,12 @@
 #include "nodes/actor.hpp"
 
-#include <sys/prctl.h>
-
-#include <csignal>
-#include <cstdio>
-
-#include "force/place.hpp"
+#include "harness/child.hpp"
 #include "nodes/nodes_bench.hpp"
-#include "nodes/waiting.hpp"
 
 namespace cinnabar::bench {
 
 void or_throw(const grpc::Status& status) {
-    if (!status.ok())
-        throw Error{Errc::failed, "a call has failed: " + status.error_message(), {}, {}};
+    if (!status.ok()) throw_error(Errc::failed, "a call has failed: " + status.error_message());
 }
 
 // Writes 64 bytes for a transaction, and has no state.
@@ -166,45 +159,36 @@ grpc::Status Actor::Count(Context*, const stage::Depth*, stage::Counted* counted
     return grpc::Status::OK;
 }
 
-// [etcd ENDPOINT PREFIX] [link NAME PEM] ROLE FOLDER NODE PEER...: plays its role, says a line,
-// and lives until its input ends.
-int actor_main(std::vector<std::string> words) try {
-    std::optional<EtcdOptions> etcd;
-    if (words.size() > 3 && words[0] == "etcd") {
-        etcd = EtcdOptions{.endpoints = {words[1]}, .prefix = words[2]};
-        words.erase(words.begin(), words.begin() + 3);
-    }
-    Link link;
-    if (words.size() > 3 && words[0] == "link") {
-        link = {words[1], words[2]};
-        words.erase(words.begin(), words.begin() + 3);
-    }
-    if (words.size() < 3) return 1;
-    std::setvbuf(stdout, nullptr, _IOLBF, 0);
-    ::prctl(PR_SET_PDEATHSIG, SIGKILL);  // A stopped process would not see its input end.
-    const std::string& role = words[0];
-    Actor actor(words[1], parse_node(words[2]).value_or(NodeId{}), {words.begin() + 3, words.end()},
-                etcd, link);
-    if (role != "restart") actor.wait_for_peers();
-    std::optional<Transaction> transaction;
-    if (role == "commit" || role == "hold" || role == "prepare") {
-        const Method method = role == "hold"      ? &Stub::Hold
-                              : role == "prepare" ? &Stub::WriteAndVote
-                                                  : &Stub::Write;
-        const Attachment attached(transaction.emplace(actor.node().begin()).tid());
-        for (size_t peer = 0; peer + 3 < words.size(); ++peer) or_throw(actor.call(peer, method));
-        if (role == "commit") or_throw(transaction->commit());
-    }
-    std::puts(role == "serve" ? actor.serve().c_str() : "done");
-    if (role == "restart") {
-        or_throw(actor.node().drain(std::chrono::seconds(20)));
-        std::puts("drained");
-    }
-    std::getchar();
-    return 0;
-} catch (const Error& error) {
-    std::fprintf(stderr, "cinnabar: %s\n", error.message.c_str());
-    return 1;
+// The words are ETCD_ENDPOINT ETCD_PREFIX LINK PEM ROLE FOLDER NODE PEER..., and some may be empty.
+// The actor plays its role, sends a text, and then waits to be killed.
+int actor_main(std::vector<std::string> words) {
+    return run_as_child([&] {
+        if (words.size() < 7)
+            throw_error(Errc::invalid_argument, "only a benchmark starts an actor");
+        const std::string& role = words[4];
+        const std::vector<std::string> peers(words.begin() + 7, words.end());
+        std::optional<EtcdOptions> etcd;
+        if (!words[0].empty()) etcd = EtcdOptions{.endpoints = {words[0]}, .prefix = words[1]};
+        Actor actor(words[5], parse_node(words[6]).value_or(NodeId{}), peers, etcd,
+                    {words[2], words[3]});
+        if (role != "restart") actor.wait_for_peers();
+        std::optional<Transaction> transaction;
+        if (role == "commit" || role == "hold" || role == "prepare") {
+            const Method method = role == "hold"      ? &Stub::Hold
+                                  : role == "prepare" ? &Stub::WriteAndVote
+                                                      : &Stub::Write;
+            const Attachment attached(transaction.emplace(actor.node().begin()).tid());
+            for (size_t peer = 0; peer < peers.size(); ++peer) or_throw(actor.call(peer, method));
+            if (role == "commit") or_throw(transaction->commit());
+        }
+        const Channel benchmark;
+        benchmark.send_text(role == "serve" ? actor.serve() : "done");
+        if (role == "restart") {
+            or_throw(actor.node().drain(std::chrono::seconds(20)));
+            benchmark.send_text("drained");
+        }
+        for (;;) ::pause();
+    });
 }
 
 }  // namespace cinnabar::bench

@@ -9,17 +9,13 @@
 #include <vector>
 
 #include "cinnabar/grpc.hpp"
+#include "harness/errors.hpp"
 #include "nodes/stage.grpc.pb.h"
 
 namespace cinnabar::bench {
 
 inline constexpr uint64_t kActorPoolBytes = uint64_t{16} << 20;
 
-template <class T>
-T or_throw(Result<T> result) {
-    if (!result) throw std::move(result.error());
-    if constexpr (!std::is_void_v<T>) return std::move(*result);
-}
 void or_throw(const grpc::Status& status);
 
 using Stub = stage::Stage::Stub;

@@ -1,152 +1,151 @@
-#include "nodes/load.hpp"
-
+// Transactions between processes under load, with decisions in the log and in etcd.
 #include <algorithm>
-#include <functional>
 #include <set>
+#include <thread>
 
-#include "force/environment.hpp"
-#include "force/place.hpp"
+#include "nodes/nodes_bench.hpp"
 #include "nodes/rig.hpp"
 #include "nodes/scratch_keys.hpp"
-#include "nodes/waiting.hpp"
 
 namespace cinnabar::bench {
 
 namespace {
 
-// A lone client spends about this time on two calls between its commits.
-constexpr std::chrono::microseconds kIdlePause{400};
+struct Load {
+    uint32_t clients = 1, servers = 1;
 
-// The samples of one row, one for each round, and of what the row is compared with.
-struct RowSamples {
-    LoadRow row;
-    std::vector<Sample> plain = {}, in_log = {}, in_etcd = {};
-    std::vector<double> cas_us = {};
+    std::string operator/(const std::string& what) const {
+        return formatted("%u/%u/%s", clients, servers, what.c_str());
+    }
 };
 
-// The samples for one number of clients and of servers.
-struct CaseSamples {
-    uint32_t clients = 1;
-    uint32_t servers = 1;
-    std::vector<RowSamples> rows = {};
-    std::vector<Sample> read = {}, read_and_vote = {}, forced = {};
-    std::vector<double> decisions_in_cas = {};
-};
-
-std::vector<double> values_of(const std::vector<Sample>& samples, double Sample::*field) {
-    std::vector<double> values(samples.size());
-    std::ranges::transform(samples, values.begin(), std::mem_fn(field));
-    return values;
-}
-
-Quartiles spread_of(const std::vector<Sample>& samples, double Sample::*field) {
-    return quartiles(values_of(samples, field));
-}
-
-LoadRow summarise(const RowSamples& samples, const std::vector<Sample>& own) {
-    LoadRow row = samples.row;
-    row.commit_p50_us = spread_of(own, &Sample::commit_p50_us);
-    row.commits_per_s = spread_of(own, &Sample::per_s);
-    row.ratio_to_plain_calls =
-        ratio_quartiles(values_of(own, &Sample::per_s), values_of(samples.plain, &Sample::per_s));
-    row.cpu_us = spread_of(own, &Sample::cpu_us);
-    row.messages = spread_of(own, &Sample::messages).median;
-    row.forces = spread_of(own, &Sample::forces).median;
-    return row;
-}
-
-LoadRow summarise_etcd(const RowSamples& samples) {
-    std::vector<double> added, rate;
-    for (size_t round = 0; round < samples.in_etcd.size(); ++round) {
-        const Sample& own = samples.in_etcd[round];
-        const double cas_us = samples.cas_us[round];
-        added.push_back((own.commit_p50_us - samples.in_log[round].commit_p50_us) / cas_us);
-        rate.push_back(own.per_s * cas_us / 1e6);
-    }
-    LoadRow row = summarise(samples, samples.in_etcd);
-    row.uses_etcd = true;
-    row.added_in_cas = quartiles(added);
-    row.ratio_to_cas_rate = quartiles(rate);
-    return row;
-}
-
-ProcessorTimes processor_times_of(const CaseSamples& samples) {
-    std::vector<double> plain_us, call_us, message_us, force_us;
-    for (size_t round = 0; round < samples.read.size(); ++round) {
-        const double calls_us = samples.read_and_vote[round].cpu_us;
-        plain_us.push_back(samples.rows.front().plain[round].cpu_us / samples.servers);
-        call_us.push_back(calls_us / samples.servers);
-        message_us.push_back((samples.read[round].cpu_us - calls_us) / (2 * samples.servers));
-        force_us.push_back(samples.forced[round].cpu_us - calls_us);
-    }
-    return {.clients = samples.clients,
-            .servers = samples.servers,
-            .plain_call_us = quartiles(plain_us),
-            .call_us = quartiles(call_us),
-            .message_us = quartiles(message_us),
-            .force_us = quartiles(force_us)};
-}
+// These are the words of `cinnabar simulate scale`.
+constexpr std::array<std::pair<const char*, Method>, 2> kVotes = {
+    {{"requested", &Stub::Write}, {"reply", &Stub::WriteAndVote}}};
 
 class LoadRun {
   public:
-    LoadRun(const std::string& folder, const LoadOptions& load, bool quick,
-            const StopBySignal& stop)
+    LoadRun(const Scratch& scratch, bool quick, std::set<uint32_t> clients, const std::string& etcd)
         : quick_(quick),
-          keys_(load.etcd.empty() ? nullptr : std::make_unique<ScratchKeys>(load.etcd)),
-          rig_(folder + "/log", {}, stop) {
-        std::set<uint32_t> counts(load.clients.begin(), load.clients.end());
-        counts.insert(1);
-        for (const uint32_t clients : counts)
-            for (uint32_t servers = 1; servers <= (quick ? 2 : Rig::kServerCount); servers *= 2)
-                samples_.push_back(
-                    {clients, servers, {{{clients, servers, false}}, {{clients, servers, true}}}});
-        const Workload warm_up{&Stub::Write, Rig::kServerCount};
-        if (keys_) {
-            etcd_rig_.emplace(folder + "/etcd", keys_->options(), stop);
-            etcd_rig_->run(warm_up, *counts.rbegin(), 5);
-        }
-        rig_.run(warm_up, *counts.rbegin(), 5);
+          keys_(etcd.empty() ? nullptr : std::make_unique<ScratchKeys>(etcd)),
+          rig_(scratch / "log", {}) {
+        if (keys_) etcd_rig_.emplace(scratch / "etcd", RigSetup{.etcd = keys_->options()});
+        clients.insert(1);
+        const Workload warm_up{&Stub::Write, RigSetup().servers};
+        rig_.run(warm_up, *clients.rbegin(), 5);
+        if (keys_) etcd_rig_->run(warm_up, *clients.rbegin(), 5);
+        for (const uint32_t count : clients)
+            for (uint32_t servers = 1; servers <= (quick ? 2 : warm_up.servers); servers *= 2)
+                add_cases(loads_.emplace_back(Load{count, servers}));
     }
 
     const MediumInfo& medium() { return rig_.medium(); }
 
-    void measure_round() {
-        for (CaseSamples& samples : samples_) measure(samples);
-        if (!etcd_rig_) return;
-        constexpr uint32_t kKeys = 50;
-        operation_us_.push_back((cas_us(kKeys) - cas_us(1)) / (kKeys - 1));
-        idle_cas_us_.push_back(cas_us(1, kIdlePause));
-        killed_ms_.push_back(etcd_rig_->blocked_ms(SIGKILL));
-        // This takes seconds, and varies little.
-        if (stopped_ms_.size() < (quick_ ? 1 : 3))
-            stopped_ms_.push_back(etcd_rig_->blocked_ms(SIGSTOP));
-    }
-
-    void report_to(LoadReport& report) const {
-        for (const CaseSamples& samples : samples_) {
-            for (const RowSamples& row : samples.rows) {
-                report.rows.push_back(summarise(row, row.in_log));
-                if (etcd_rig_) report.rows.push_back(summarise_etcd(row));
+    // Each round runs every workload once.
+    Json measure(Run& run, uint32_t rounds) {
+        samples_ = run.interleave("commits", cases_, {rounds});
+        // The first only forces the coordinator's log, and the second only asks for a vote.
+        Json json = {
+            {"rounds", rounds},
+            {"medium", medium().sentence()},
+            {"force_us", quartiles(samples_.of(Load() / "forced", "commit_p50_us"))},
+            {"message_round_trip_us", quartiles(samples_.of(Load() / "read", "commit_p50_us"))},
+            {"etcd", keys_ ? measure_etcd(run, rounds) : Json()}};
+        for (const Load& load : loads_) {
+            for (const auto& [votes, method] : kVotes) {
+                json["results"].push_back(row_of(load, votes, "log"));
+                if (keys_) json["results"].push_back(row_of(load, votes, "etcd"));
             }
-            report.processor_times.push_back(processor_times_of(samples));
+            json["processor_times"].push_back(processor_times_of(load));
         }
-        report.force_us = spread_of(samples_.front().forced, &Sample::commit_p50_us);
-        report.round_trip_us = spread_of(samples_.front().read, &Sample::commit_p50_us);
-        if (!etcd_rig_) return;
-        report.etcd = {quartiles(cas_us_),    quartiles(idle_cas_us_), quartiles(operation_us_),
-                       quartiles(killed_ms_), quartiles(stopped_ms_),  {}};
-        for (const CaseSamples& samples : samples_)
-            if (samples.servers == 1)
-                report.etcd->decisions_in_cas[samples.clients] =
-                    quartiles(samples.decisions_in_cas);
+        return json;
     }
 
   private:
     // The outcomes of each client's last transaction are delivered after the timed interval. So
     // each client runs enough transactions for that to be a small part.
-    Sample run(Rig& rig, const Workload& workload, uint32_t clients) const {
-        return rig.run(workload, clients,
-                       quick_ ? std::max(50 / clients, 5U) : std::max(200 / clients, 25U));
+    void add_cases(const Load& load) {
+        const uint32_t operations =
+            quick_ ? std::max(50 / load.clients, 5U) : std::max(200 / load.clients, 25U);
+        const auto add = [&](const std::string& name, Rig& rig, const Workload& workload) {
+            cases_.push_back(
+                {load / name, [=, &rig] { return rig.run(workload, load.clients, operations); }});
+        };
+        add("plain", rig_, {&Stub::Empty, load.servers});
+        add("read", rig_, {&Stub::Read, load.servers});
+        add("read and vote", rig_, {&Stub::ReadAndVote, load.servers});
+        add("forced", rig_, {&Stub::ReadAndVote, load.servers, true});
+        for (const auto& [votes, method] : kVotes) {
+            add(std::string(votes) + "log", rig_, {method, load.servers});
+            if (keys_) add(std::string(votes) + "etcd", *etcd_rig_, {method, load.servers});
+        }
+        if (!keys_) return;
+        cases_.push_back({load / "cas", [this] { return cas_us(1); }});
+        if (load.servers == 1)
+            add("decisions", *etcd_rig_,
+                {.method = &Stub::WriteAndVote, .times_only_commits = true});
+    }
+
+    Json row_of(const Load& load, const std::string& votes, const std::string& decisions) const {
+        const std::string own = load / (votes + decisions);
+        Json row = {{"clients", load.clients},
+                    {"participants", load.servers},
+                    {"votes", votes},
+                    {"decisions", decisions},
+                    {"commit_p50_us", quartiles(samples_.of(own, "commit_p50_us"))},
+                    {"commits_per_s", quartiles(samples_.of(own))},
+                    {"ratio_to_plain_calls", samples_.ratio(own, load / "plain")},
+                    {"cpu_us_per_commit", quartiles(samples_.of(own, "cpu_us"))},
+                    {"messages_per_commit", median(samples_.of(own, "messages"))},
+                    {"forces_per_commit", median(samples_.of(own, "forces"))}};
+        if (decisions == "log") return row;
+        const Series cas = samples_.of(load / "cas"),
+                     in_log = samples_.of(load / (votes + "log"), "commit_p50_us");
+        row["added_latency_in_cas"] = quartiles((samples_.of(own, "commit_p50_us") - in_log) / cas);
+        row["ratio_to_cas_rate"] = quartiles(samples_.of(own) * cas / 1e6);
+        return row;
+    }
+
+    // These count both ends. A message is half of what a requested vote adds to a call.
+    Json processor_times_of(const Load& load) const {
+        const auto cpu_us = [&](const char* name) { return samples_.of(load / name, "cpu_us"); };
+        const Series calls = cpu_us("read and vote");
+        const double servers = load.servers;
+        return {{"clients", load.clients},
+                {"participants", load.servers},
+                {"plain_call_cpu_us", quartiles(cpu_us("plain") / servers)},
+                {"call_cpu_us", quartiles(calls / servers)},
+                {"message_cpu_us", quartiles((cpu_us("read") - calls) / (2 * servers))},
+                {"force_cpu_us", quartiles(cpu_us("forced") - calls)}};
+    }
+
+    Json measure_etcd(Run& run, uint32_t rounds) {
+        constexpr uint32_t kKeys = 50;
+        // A lone client spends about this time on two calls between its commits.
+        static constexpr std::chrono::microseconds kIdlePause{400};
+        const Samples bare = run.interleave("etcd",
+                                            {{"one", [&] { return cas_us(1); }},
+                                             {"many", [&] { return cas_us(kKeys); }},
+                                             {"idle", [&] { return cas_us(1, kIdlePause); }},
+                                             {"killed", [&] { return blocked_ms(SIGKILL); }}},
+                                            {rounds});
+        // This takes seconds, and varies little.
+        const Samples stopped =
+            run.interleave("etcd", {{"stopped", [&] { return blocked_ms(SIGSTOP); }}},
+                           {std::min(rounds, quick_ ? 1U : 3U)});
+        Json json = {
+            {"cas_us", quartiles(samples_.of(Load() / "cas"))},
+            {"idle_cas_us", quartiles(bare.of("idle"))},
+            {"operation_us", quartiles((bare.of("many") - bare.of("one")) / (kKeys - 1.0))},
+            {"blocked_after_kill_ms", quartiles(bare.of("killed"))},
+            {"blocked_after_stop_ms", quartiles(stopped.of("stopped"))}};
+        for (const Load& load : loads_)
+            if (load.servers == 1)
+                json["decisions"].push_back(
+                    {{"clients", load.clients},
+                     {"ratio_to_cas_rate", quartiles(samples_.of(load / "decisions") *
+                                                     samples_.of(load / "cas") / 1e6)}});
+        return json;
     }
 
     double cas_us(uint32_t keys, std::chrono::microseconds pause = {}) {
@@ -158,61 +157,88 @@ class LoadRun {
         return quartiles(times).median;
     }
 
-    void measure(CaseSamples& samples) {
-        const uint32_t clients = samples.clients, servers = samples.servers;
-        samples.read.push_back(run(rig_, {&Stub::Read, servers}, clients));
-        samples.read_and_vote.push_back(run(rig_, {&Stub::ReadAndVote, servers}, clients));
-        const Workload forced{
-            .method = &Stub::ReadAndVote, .servers = servers, .writes_at_coordinator = true};
-        samples.forced.push_back(run(rig_, forced, clients));
-        for (RowSamples& row : samples.rows) measure(row);
-        if (!etcd_rig_ || servers > 1) return;
-        const Workload commits{.method = &Stub::WriteAndVote, .times_only_commits = true};
-        const double per_s = run(*etcd_rig_, commits, clients).per_s;
-        samples.decisions_in_cas.push_back(per_s * cas_us(1) / 1e6);
-    }
-
-    void measure(RowSamples& samples) {
-        const LoadRow& row = samples.row;
-        const Workload writes{row.votes_on_reply ? &Stub::WriteAndVote : &Stub::Write, row.servers};
-        samples.plain.push_back(run(rig_, {&Stub::Empty, row.servers}, row.clients));
-        samples.in_log.push_back(run(rig_, writes, row.clients));
-        if (!etcd_rig_) return;
-        samples.cas_us.push_back(cas_us_.emplace_back(cas_us(1)));
-        samples.in_etcd.push_back(run(*etcd_rig_, writes, row.clients));
+    // Another coordinator has two servers prepare, and gets this signal. Returns the time until
+    // both have finished the transaction.
+    double blocked_ms(int signal) {
+        const Child coordinator = etcd_rig_->start_client("prepare", ++last_id_);
+        coordinator.receive_text();
+        std::filesystem::remove(etcd_rig_->folder() + "/" + std::to_string(last_id_) + ".pool");
+        if (etcd_rig_->owner().count_at(0).open() != 1 ||
+            etcd_rig_->owner().count_at(1).open() != 1)
+            throw_error(Errc::failed, "the servers gave up on a coordinator that was alive");
+        const double began = now_us();
+        coordinator.kill(signal);
+        etcd_rig_->settle(2);
+        return (now_us() - began) / 1000;
     }
 
     const bool quick_;
     const std::unique_ptr<ScratchKeys> keys_;  // It outlives the nodes that use it.
     Rig rig_;
     std::optional<Rig> etcd_rig_;
-    std::vector<CaseSamples> samples_;
-    std::vector<double> cas_us_, idle_cas_us_, operation_us_, killed_ms_, stopped_ms_;
+    uint32_t last_id_ = RigSetup().servers + 1;
+    std::vector<Load> loads_;
+    std::vector<Case> cases_;
+    Samples samples_;
 };
+
+std::string etcd_tables(const Json& json) {
+    return "\n" +
+           listing(json["etcd"],
+                   {{"us for a bare compare-and-set (CAS) in etcd", "cas_us"},
+                    {"the same after a pause", "idle_cas_us"},
+                    {"us for each further key in its request", "operation_us"},
+                    {"ms that SIGKILL of the coordinator blocks", "blocked_after_kill_ms"},
+                    {"the same for SIGSTOP", "blocked_after_stop_ms"}}) +
+           "\n" +
+           table(json["results"],
+                 {{"clients", "clients"},
+                  {"servers", "participants"},
+                  {"votes", "votes"},
+                  {"p50 above the log, in CAS", "added_latency_in_cas", as_spread},
+                  {"commits in the time of a CAS", "ratio_to_cas_rate", as_spread}}) +
+           "\n" +
+           table(json["etcd"]["decisions"], {{"clients", "clients"},
+                                             {"the same, if one server has voted beforehand",
+                                              "ratio_to_cas_rate", as_spread}});
+}
 
 }  // namespace
 
-Result<LoadReport> run_load_bench(const NodesBenchOptions& options, const LoadOptions& load,
-                                  Progress& progress) {
-    return run_until_signal([&](const StopBySignal& stop) {
-        const double began = now_us();
-        LoadReport report;
-        report.environment = find_environment(Clock::calibrated());
-        report.rounds = options.round_count();
-        const unsigned pools = (load.etcd.empty() ? 1 : 2) * (Rig::kServerCount + 2);
-        const MediumPlace place = or_throw(place_for_pools(options, pools));
-        const auto scratch = or_throw(ScratchDirectory::make(place.directory));
-        LoadRun run(scratch.path(), load, options.quick, stop);
-        note_medium(report.environment, place, Emulate::cache_line, run.medium());
-        report.medium = run.medium().sentence();
-        for (uint32_t round = 0; round < report.rounds; ++round) {
-            progress.at(static_cast<double>(round) / report.rounds, "commits");
-            run.measure_round();
-        }
-        run.report_to(report);
-        report.environment.seconds = (now_us() - began) / 1e6;
-        return report;
-    });
+Report measure_load(Run& run, const Options& options, const std::vector<uint32_t>& clients,
+                    const std::string& etcd) {
+    const Scratch scratch(usual_directories(options.directory),
+                          (etcd.empty() ? 1 : 2) * (RigSetup().servers + 2), kActorPoolBytes);
+    LoadRun load(scratch, options.quick, {clients.begin(), clients.end()}, etcd);
+    run.environment().note_medium(scratch, load.medium());
+    run.expect_comparisons(etcd.empty() ? 1 : 3);
+    const Json json = load.measure(run, options.round_count());
+    return run.report(
+        json,
+        "p50 runs from the last reply until the client has the outcome. CPU, messages and forces "
+        "are "
+        "those\nof all nodes for each commit, without etcd's own.\n\n" +
+            table(json["results"], {{"clients", "clients"},
+                                    {"servers", "participants"},
+                                    {"votes", "votes"},
+                                    {"decisions", "decisions"},
+                                    {"p50 us", "commit_p50_us"},
+                                    {"commits/s", "commits_per_s"},
+                                    {"of plain calls", "ratio_to_plain_calls", as_spread},
+                                    {"CPU us", "cpu_us_per_commit"},
+                                    {"messages", "messages_per_commit"},
+                                    {"forces", "forces_per_commit"}}) +
+            "\n" +
+            listing(json, {{"us for a commit with one force and no message", "force_us"},
+                           {"us for a message and its answer", "message_round_trip_us"}}) +
+            "\nus of CPU at both ends\n" +
+            table(json["processor_times"], {{"clients", "clients"},
+                                            {"servers", "participants"},
+                                            {"plain call", "plain_call_cpu_us", as_spread},
+                                            {"in a transaction", "call_cpu_us", as_spread},
+                                            {"message", "message_cpu_us", as_spread},
+                                            {"force", "force_cpu_us", as_spread}}) +
+            (etcd.empty() ? "" : etcd_tables(json)));
 }
 
 }  // namespace cinnabar::bench

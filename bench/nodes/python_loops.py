@@ -8,13 +8,15 @@ async handler, against one blocking client with a plain handler. All four take t
 """
 import asyncio
 import json
-import statistics
 import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Callable, Coroutine, Iterable
+from pathlib import Path
 
+sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "harness"))
+import harness  # noqa: E402
 sys.path.insert(0, f"{sys.argv[1]}/bindings/python")
 import cinnabar_log as cnb  # noqa: E402
 
@@ -99,23 +101,21 @@ class Client:
         return TASKS * TRANSFERS_OF_TASK
 
 
-async def us_each(clock: Callable[[], float], run: Callable[[], Awaitable[int]]) -> float:
-    began = clock()
-    count = await run()
-    return (clock() - began) * 1e6 / count
+def measure(client: Client, rounds: int) -> dict[str, float]:
+    def us_each(clock: Callable[[], float], run: Callable[[], Coroutine[None, None, int]]) -> float:
+        began = clock()
+        count = runner.run(run())
+        return (clock() - began) * 1e6 / count
 
-
-async def measure(client: Client, rounds: int) -> dict[str, float]:
-    """The first round warms up."""
-    cases = {"call_cpu_us": (time.process_time, client.call),
-             "call_async_cpu_us": (time.process_time, client.call_async),
-             "blocking_us": (time.perf_counter, client.blocking),
-             "tasks_us": (time.perf_counter, client.tasks)}
-    rows = [{name: await us_each(*case) for name, case in cases.items()} for _ in range(rounds + 1)]
-    for row in rows:
-        row["cpu_ratio"] = row["call_async_cpu_us"] / row["call_cpu_us"]
-        row["rate_ratio"] = row["blocking_us"] / row["tasks_us"]
-    return {name: statistics.median(row[name] for row in rows[1:]) for name in rows[0]}
+    with asyncio.Runner() as runner:
+        us = harness.interleave(
+            {"call_cpu_us": lambda: us_each(time.process_time, client.call),
+             "call_async_cpu_us": lambda: us_each(time.process_time, client.call_async),
+             "blocking_us": lambda: us_each(time.perf_counter, client.blocking),
+             "tasks_us": lambda: us_each(time.perf_counter, client.tasks)}, rounds, warm_up=1)
+    return {"cpu_ratio": harness.ratio(us["call_async_cpu_us"], us["call_cpu_us"])["median"],
+            "rate_ratio": harness.ratio(us["blocking_us"], us["tasks_us"])["median"],
+            **{name: harness.quartiles(values)["median"] for name, values in us.items()}}
 
 
 def main(rounds: int, disk: str) -> None:
@@ -126,7 +126,7 @@ def main(rounds: int, disk: str) -> None:
         server = f"tcp://127.0.0.1:{int(process.stdout.readline())}"
         with open_node(folder, 2, values := Values(), [server]) as node:
             node.wait_for(server)
-            print(json.dumps(asyncio.run(measure(Client(node, values, server), rounds))))
+            print(json.dumps(measure(Client(node, values, server), rounds)))
             node.drain()
 
 

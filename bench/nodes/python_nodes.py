@@ -6,13 +6,14 @@ A transaction is as in `cinnabar bench commit --processes --link tcp`, which als
 baseline: one call, whose handler logs 64 bytes and votes on its reply. Both take turns.
 """
 import json
-import statistics
 import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Iterator
+from pathlib import Path
 
+sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "harness"))
+import harness  # noqa: E402
 sys.path.insert(0, f"{sys.argv[1]}/bindings/python")
 import cinnabar_log as cnb  # noqa: E402
 
@@ -59,7 +60,7 @@ def python_us(node: cnb.RpcNode, server: str) -> float:
     return (time.perf_counter() - began) * 1e6 / TRANSACTIONS
 
 
-def measure(folder: str, rounds: int) -> Iterator[tuple[float, float]]:
+def measure(folder: str, rounds: int) -> dict[str, object]:
     with subprocess.Popen([sys.executable, __file__, sys.argv[1], "serve", folder],
                           stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
         assert process.stdout
@@ -67,8 +68,11 @@ def measure(folder: str, rounds: int) -> Iterator[tuple[float, float]]:
         with open_node(folder, 2, peers=[server]) as node:
             node.wait_for(server)
             python_us(node, server)
-            for _ in range(rounds):
-                yield python_us(node, server), grpc_us()
+            own, grpc = harness.interleave({0: lambda: python_us(node, server), 1: grpc_us},
+                                           rounds).values()
+    return {"python_us": harness.quartiles(own)["median"],
+            "grpc_us": harness.quartiles(grpc)["median"],
+            "ratio_to_grpc": harness.ratio(grpc, own)["median"]}
 
 
 if __name__ == "__main__":
@@ -76,7 +80,4 @@ if __name__ == "__main__":
         serve(sys.argv[3])
         sys.exit()
     with tempfile.TemporaryDirectory(prefix="cinnabar-bench.", dir="/dev/shm") as scratch:
-        pairs = list(measure(scratch, int(sys.argv[2]) if len(sys.argv) > 2 else 5))
-    print(json.dumps({"python_us": statistics.median(own for own, _ in pairs),
-                      "grpc_us": statistics.median(grpc for _, grpc in pairs),
-                      "ratio_to_grpc": statistics.median(grpc / own for own, grpc in pairs)}))
+        print(json.dumps(measure(scratch, int(sys.argv[2]) if len(sys.argv) > 2 else 5)))

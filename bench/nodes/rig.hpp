@@ -1,5 +1,4 @@
 // Servers in processes of their own, and a coordinator in this one that runs workloads on them.
-// Throws Error.
 #pragma once
 
 #include <deque>
@@ -7,9 +6,9 @@
 #include <string>
 #include <vector>
 
-#include "force/stop.hpp"
+#include "harness/child.hpp"
+#include "harness/run.hpp"
 #include "nodes/actor.hpp"
-#include "nodes/process.hpp"
 
 namespace cinnabar::bench {
 
@@ -21,43 +20,47 @@ struct Workload {
     bool times_only_commits = false;
 };
 
-// What one run of a workload took. An operation is a transaction, or its calls alone.
-struct Sample {
-    double per_s = 0;
-    double commit_p50_us = 0;
-    double cpu_us = 0, messages = 0, forces = 0;  // at all nodes, for each operation
+struct RigSetup {
+    uint32_t servers = 4;
+    uint32_t depth = 1;                    // So many servers form a chain of calls.
+    std::optional<EtcdOptions> etcd = {};  // Then all nodes decide there.
+    Link link = {};
 };
 
 class Rig {
   public:
-    static constexpr uint32_t kServerCount = 4;
+    // Creates the folder for its pools. The servers have the ids from 1, and the owner the next
+    // one.
+    Rig(std::string folder, RigSetup setup);
 
-    // Creates the folder for its pools. With `etcd`, all its nodes decide there.
-    Rig(std::string folder, std::optional<EtcdOptions> etcd, const StopBySignal& stop,
-        Link link = {});
-
-    const Link& link() const { return link_; }
+    const std::string& folder() const { return folder_; }
+    const std::string& first_address() const { return addresses_.front(); }
+    Actor& owner() { return *owner_; }
     const MediumInfo& medium() { return owner_->node().log()->medium(); }
-    // Each client is a thread that runs so many operations. The nodes are idle at return.
+
+    // Each client is a thread that runs so many operations: transactions, or their calls alone.
+    // Returns their rate, commit_p50_us, and the cpu_us, messages and forces of each at all nodes.
     Sample run(const Workload& workload, uint32_t clients, uint32_t operations);
-    // Another coordinator has two servers prepare, and gets this signal. Returns the time until
-    // both servers have finished the transaction. It needs etcd.
-    double blocked_ms(int signal);
+    // Waits until the owner, so many servers and `other` have no transaction, and adds their
+    // counts.
+    stage::Counted settle(uint32_t servers, Actor* other = nullptr);
+    // Starts a node in a role of actor_main() that calls the first two servers. `crash_at` is a
+    // place of base/crash_place.hpp.
+    Child start_client(const char* role, uint32_t id, const std::string& crash_at = {}) const;
 
   private:
     // Returns the transaction, which is ready to commit, or nothing if the workload has none.
     std::optional<Transaction> call_servers(const Workload& workload);
-    stage::Counted settle(uint32_t servers);
     std::vector<std::string> words_of(const char* role, uint32_t id) const;
 
     const std::string folder_;
-    const std::optional<EtcdOptions> etcd_;
-    const Link link_;
-    const StopBySignal& stop_;
-    std::deque<ActorProcess> servers_;
+    const RigSetup setup_;
+    std::deque<Child> servers_;
     std::vector<std::string> addresses_;
     std::optional<Actor> owner_;
-    uint32_t last_id_ = kServerCount + 1;
 };
+
+// It throws after a signal, or after 30 s.
+void wait_until(const std::function<bool()>& is_so);
 
 }  // namespace cinnabar::bench

@@ -1,182 +1,167 @@
-// The run of the benchmark between processes.
+// One transaction at a time between processes, and failures.
 #include <algorithm>
-#include <deque>
 
-#include "force/environment.hpp"
-#include "force/place.hpp"
-#include "force/stop.hpp"
-#include "nodes/actor.hpp"
 #include "nodes/nodes_bench.hpp"
-#include "nodes/process.hpp"
-#include "nodes/waiting.hpp"
+#include "nodes/rig.hpp"
 
 namespace cinnabar::bench {
 
 namespace {
 
 constexpr uint32_t kServers = 8, kDepthMax = 4;
-constexpr size_t kTagBytes = 76;  // between nodes without a log
-constexpr const char* kSteps[] = {"send prepare", "sent prepare", "force",
-                                  "forced",       "send ended",   "sent ended"};
+constexpr std::array kSteps = {"send prepare", "sent prepare", "force",
+                               "forced",       "send ended",   "sent ended"};
 
-std::vector<NodesRow> rows_of(bool quick) {
-    std::vector<NodesRow> rows;
+struct CallTree {
+    uint32_t width = 1;  // The owner calls so many servers, one after the other.
+    uint32_t depth = 1;
+    bool votes_on_reply = false;
+    bool is_relayed = false;  // The owner has a connection only with the first server.
+};
+
+std::vector<CallTree> call_trees(bool quick) {
+    std::vector<CallTree> trees;
     for (const bool on_reply : {false, true}) {
         for (uint32_t width = 1; width <= kServers; ++width)
-            if (!quick || width == 1 || width % 4 == 0) rows.push_back({width, 1, on_reply});
+            if (!quick || width == 1 || width % 4 == 0) trees.push_back({width, 1, on_reply});
         for (uint32_t depth = quick ? kDepthMax : 2; depth <= kDepthMax; ++depth)
             for (const bool is_relayed : {false, true})
-                rows.push_back({1, depth, on_reply, is_relayed});
+                trees.push_back({1, depth, on_reply, is_relayed});
     }
-    return rows;
+    return trees;
 }
 
 class NodesRun {
   public:
-    // Each server can call the one behind it.
-    NodesRun(std::string folder, uint32_t rounds, uint32_t slice, const StopBySignal& stop)
-        : folder_(std::move(folder)), rounds_(rounds), slice_(slice), stop_(stop) {
-        for (uint32_t id = kServers; id > 0; --id) {
-            std::vector<std::string> words = {"serve", folder_, std::to_string(id)};
-            if (id < kDepthMax) words.push_back(addresses_.front());
-            addresses_.insert(addresses_.begin(), servers_.emplace_back(words).line());
-        }
-        owner_.emplace(folder_, NodeId{kServers + 1}, addresses_);
-        owner_->wait_for_peers();
-        far_owner_.emplace(folder_, NodeId{kServers + 3}, std::vector{addresses_.front()});
-        far_owner_->wait_for_peers();
-        transact({.depth = kDepthMax, .is_relayed = true});  // it meets the others
+    NodesRun(Run& run, const Options& options, const Scratch& scratch)
+        : run_(run),
+          rounds_(options.round_count()),
+          slice_(options.quick ? 50 : 200),
+          rig_(scratch / "nodes", {kServers, kDepthMax}),
+          far_owner_(rig_.folder(), NodeId{kServers + 3}, {rig_.first_address()}) {
+        run.environment().note_medium(scratch, rig_.medium());
+        far_owner_.wait_for_peers();
+        transact({.depth = kDepthMax, .is_relayed = true});  // It meets the other servers.
     }
 
-    const MediumInfo& medium() { return owner_->node().log()->medium(); }
-
-    void measure(NodesRow& row) {
-        std::vector<double> all, p50, bare, per_s;
-        const stage::Counted before = settle(kServers);
+    // The times run from the last reply until the owner knows the outcome.
+    Json measure(const CallTree& tree) {
+        const uint32_t servers = tree.width * tree.depth;
+        const stage::Counted before = rig_.settle(kServers, &far_owner_);
         stage::Counted after;
-        for (uint32_t round = 0; round < rounds_; ++round) {
-            const double began = now_us();
-            const std::vector<double> commits = slice([&] { return transact(row); });
-            per_s.push_back(slice_ * 1e6 / (now_us() - began));
-            p50.push_back(quartiles(commits).median);
-            all.insert(all.end(), commits.begin(), commits.end());
-            after = settle(kServers);
-            bare.push_back(quartiles(slice([&] { return call_all(row.participants()); })).median);
-        }
-        std::ranges::sort(all);
-        row.p50_us = quartiles(p50);
-        row.p99_us = all[all.size() * 99 / 100];
-        row.ratio_to_round = ratio_quartiles(p50, bare);
-        row.commits_per_s = quartiles(per_s);
-        row.messages =
-            static_cast<double>(after.messages() - before.messages()) / (rounds_ * slice_);
-        row.forces = static_cast<double>(after.forces() - before.forces()) / (rounds_ * slice_);
-    }
-
-    // The difference is small beside the noise: many short turns, each in another order.
-    void measure_tag(NodesBenchReport& report) const {
-        Actor server(folder_, {}, {});
-        Actor client(folder_, {}, {server.serve()});
-        client.wait_for_peers();
-        enum Kind { untagged, tagged, with_metadata, kKinds };
-        const auto call = [&](int kind) {
-            if (kind != with_metadata) return client.call(0, &Stub::Empty);
-            grpc::ClientContext context;
-            context.AddMetadata("standing-call-bin", std::string(kTagBytes, 'x'));
-            stage::Depth reply;
-            return client.peer(0).Echo(&context, {}, &reply);
-        };
-        std::vector<double> bare, tag, metadata;
-        for (uint32_t turn = 0; turn < 20 * rounds_; ++turn) {
-            or_throw(stop_.go_on());
-            double took[kKinds] = {};
-            for (uint32_t next = turn; next < turn + kKinds; ++next) {
-                const auto kind = static_cast<Kind>(next % kKinds);
-                const Transaction transaction = client.node().begin();
-                const Attachment attached(kind == tagged ? transaction.tid() : Tid{});
-                const double began = now_us(CLOCK_PROCESS_CPUTIME_ID);
-                for (uint32_t i = 0; i < slice_; ++i) or_throw(call(kind));
-                took[kind] = (now_us(CLOCK_PROCESS_CPUTIME_ID) - began) / slice_;
-            }
-            bare.push_back(took[untagged]);
-            tag.push_back(took[tagged] - took[untagged]);
-            metadata.push_back(took[with_metadata] - took[untagged]);
-        }
-        report.untagged_cpu_us = quartiles(bare);
-        report.tag_cpu_us = quartiles(tag);
-        report.metadata_cpu_us = quartiles(metadata);
-    }
-
-    BlockedRow measure_blocked(const std::string& step) {
-        std::vector<double> restart, blocked;
-        for (uint32_t round = 0; round < rounds_; ++round) {
-            ActorProcess(client_words("commit", kServers + 2), step).wait_for_death();
-            const double dead = now_us();
-            const ActorProcess again(client_words("restart", kServers + 2));
-            again.line();
-            const double open = now_us();
-            settle(2);
-            restart.push_back((open - dead) / 1000);
-            blocked.push_back((now_us() - open) / 1000);
-            // Its next life is to die in a new transaction, not in telling of this one.
-            again.line();
-        }
-        return {step, quartiles(restart), quartiles(blocked)};
-    }
-
-    Quartiles measure_reclaimed() {
-        const std::string held = folder_ + "/held";
-        std::filesystem::create_directory(held);
-        std::vector<double> times;
-        for (uint32_t round = 0; round < rounds_; ++round) {
-            const ActorProcess client(client_words("hold", 0));
-            client.line();
-            wait_until(stop_, [&] {
-                return std::distance(std::filesystem::directory_iterator(held), {}) == 2;
+        std::vector<double> all;
+        const auto commits = [&]() -> Sample {
+            const double took_us = time_us([&] {
+                std::generate_n(std::back_inserter(all), slice_, [&] { return transact(tree); });
             });
+            after = rig_.settle(kServers, &far_owner_);
+            return {quartiles(std::span(all).last(slice_)).median,
+                    {{"per_s", slice_ * 1e6 / took_us}}};
+        };
+        const auto bare = [&] {
+            std::vector<double> times(slice_);
+            std::ranges::generate(times, [&] { return call_all(servers); });
+            return quartiles(times).median;
+        };
+        const Samples samples =
+            run_.interleave("commits", {{"commit", commits}, {"bare", bare}}, {rounds_});
+        std::ranges::sort(all);
+        const auto count = static_cast<double>(all.size());
+        return {
+            {"votes", tree.votes_on_reply ? "on reply" : "asked"},
+            {"participants", servers},
+            {"depth", tree.depth},
+            {"way", tree.is_relayed ? "tree" : "flat"},
+            {"p50_us", quartiles(samples.of("commit"))},
+            {"p99_us", all[all.size() * 99 / 100]},
+            {"ratio_to_bare_round", samples.ratio("commit", "bare")},
+            {"commits_per_s", quartiles(samples.of("commit", "per_s"))},
+            {"messages_per_commit",
+             static_cast<double>(after.messages() - before.messages()) / count},
+            {"messages_budget", (tree.votes_on_reply ? 2 : 4) * servers},
+            {"forces_per_commit", static_cast<double>(after.forces() - before.forces()) / count},
+            {"forces_budget", servers + 1}};
+    }
+
+    // Both ends are in this process. The differences are small, so there are many rounds.
+    Json measure_tag() const {
+        constexpr size_t kTagBytes = 76;  // This is so between nodes without a log.
+        Actor server(rig_.folder(), {}, {});
+        Actor client(rig_.folder(), {}, {server.serve()});
+        client.wait_for_peers();
+        const auto cpu_us = [&](bool is_tagged, bool has_metadata) {
+            const Transaction transaction = client.node().begin();
+            const Attachment attached(is_tagged ? transaction.tid() : Tid{});
+            const double began = now_us(CLOCK_PROCESS_CPUTIME_ID);
+            for (uint32_t i = 0; i < slice_; ++i) {
+                grpc::ClientContext context;
+                stage::Depth reply;
+                if (has_metadata)
+                    context.AddMetadata("standing-call-bin", std::string(kTagBytes, 'x'));
+                or_throw((client.peer(0).*(has_metadata ? &Stub::Echo : &Stub::Empty))(&context, {},
+                                                                                       &reply));
+            }
+            return (now_us(CLOCK_PROCESS_CPUTIME_ID) - began) / slice_;
+        };
+        const Samples samples = run_.interleave("tags",
+                                                {{"bare", [&] { return cpu_us(false, false); }},
+                                                 {"tag", [&] { return cpu_us(true, false); }},
+                                                 {"metadata", [&] { return cpu_us(false, true); }}},
+                                                {20 * rounds_});
+        return {{"untagged_call_cpu_us", quartiles(samples.of("bare"))},
+                {"tag_cpu_us", quartiles(samples.of("tag") - samples.of("bare"))},
+                {"metadata_cpu_us", quartiles(samples.of("metadata") - samples.of("bare"))}};
+    }
+
+    // The coordinator is killed at a step, and started again at once.
+    Json measure_blocked(const char* step) {
+        const auto kill_and_restart = [&]() -> Sample {
+            rig_.start_client("commit", kServers + 2, step).expect_death();
+            const double dead = now_us();
+            const Child again = rig_.start_client("restart", kServers + 2);
+            again.receive_text();
+            const double open = now_us();
+            const double blocked_us = time_us([&] { rig_.settle(2); });
+            again.receive_text();  // It has drained, so the next one dies in a new transaction.
+            return {(open - dead) / 1000, {{"blocked", blocked_us / 1000}}};
+        };
+        const Samples samples =
+            run_.interleave("failures", {{"restart", kill_and_restart}}, {rounds_});
+        return {{"step", step},
+                {"restart_ms", quartiles(samples.of("restart"))},
+                {"blocked_ms", quartiles(samples.of("restart", "blocked"))}};
+    }
+
+    // The time runs from a client's kill until its files at two servers are gone.
+    Quartiles measure_reclaimed() {
+        const std::string held = rig_.folder() + "/held";
+        std::filesystem::create_directory(held);
+        const auto kill_client = [&] {
+            const Child client = rig_.start_client("hold", 0);
+            client.receive_text();
+            wait_until(
+                [&] { return std::distance(std::filesystem::directory_iterator(held), {}) == 2; });
             const double killed = now_us();
             client.kill();
-            wait_until(stop_, [&] { return std::filesystem::is_empty(held); });
-            times.push_back((now_us() - killed) / 1000);
-        }
-        return quartiles(times);
+            wait_until([&] { return std::filesystem::is_empty(held); });
+            return (now_us() - killed) / 1000;
+        };
+        return quartiles(
+            run_.interleave("failures", {{"kill", kill_client}}, {rounds_}).of("kill"));
     }
 
   private:
-    std::vector<std::string> client_words(const char* role, uint32_t id) const {
-        return {role, folder_, std::to_string(id), addresses_[0], addresses_[1]};
-    }
-
-    template <class Timed>
-    std::vector<double> slice(const Timed& timed) const {
-        std::vector<double> times(slice_);
-        std::ranges::generate(times, timed);
-        return times;
-    }
-
-    // Waits until the owners and so many servers have no transaction, and adds up their counts.
-    stage::Counted settle(uint32_t servers) {
-        stage::Counted sum;
-        for (Actor* owner : {&*owner_, &*far_owner_})
-            add_when_idle(stop_, sum, [&] { return owner->count(); });
-        for (uint32_t server = 0; server < servers; ++server)
-            add_when_idle(stop_, sum, [&] { return owner_->count_at(server); });
-        return sum;
-    }
-
-    double transact(const NodesRow& row) {
-        Actor& owner = row.is_relayed ? *far_owner_ : *owner_;
+    double transact(const CallTree& tree) {
+        Actor& owner = tree.is_relayed ? far_owner_ : rig_.owner();
         Transaction transaction = owner.node().begin();
         const Attachment attached(transaction.tid());
-        for (uint32_t server = 0; server < row.width; ++server)
-            or_throw(owner.call(server, row.votes_on_reply ? &Stub::WriteAndVote : &Stub::Write,
-                                row.depth - 1));
-        const double began = now_us();
-        or_throw(transaction.commit());
-        return now_us() - began;
+        for (uint32_t server = 0; server < tree.width; ++server)
+            or_throw(owner.call(server, tree.votes_on_reply ? &Stub::WriteAndVote : &Stub::Write,
+                                tree.depth - 1));
+        return time_us([&] { or_throw(transaction.commit()); });
     }
 
-    // By a queue that this thread polls, the fastest way that gRPC has.
+    // This thread polls a queue, which is gRPC's fastest way.
     double call_all(uint32_t servers) {
         struct Call {
             grpc::ClientContext context;
@@ -186,7 +171,8 @@ class NodesRun {
         std::vector<Call> calls(servers);
         const double began = now_us();
         for (uint32_t i = 0; i < servers; ++i)
-            owner_->peer(i)
+            rig_.owner()
+                .peer(i)
                 .AsyncEmpty(&calls[i].context, {}, &queue_)
                 ->Finish(&calls[i].reply, &calls[i].status, this);
         void* tag = nullptr;
@@ -197,53 +183,50 @@ class NodesRun {
         return took;
     }
 
-    const std::string folder_;
+    Run& run_;
     const uint32_t rounds_, slice_;
-    const StopBySignal& stop_;
-    std::deque<ActorProcess> servers_;
-    std::vector<std::string> addresses_;
-    std::optional<Actor> owner_, far_owner_;
+    Rig rig_;
+    Actor far_owner_;
     grpc::CompletionQueue queue_;
 };
 
-NodesBenchReport measure_all(const NodesBenchOptions& options, const StopBySignal& stop,
-                             Progress& progress) {
-    const double began = now_us();
-    NodesBenchReport report;
-    report.environment = find_environment(Clock::calibrated());
-    report.rounds = options.round_count();
-    const MediumPlace place = or_throw(place_for_pools(options, kServers + 3));
-    const auto scratch = or_throw(ScratchDirectory::make(place.directory));
-    NodesRun run(scratch.path(), report.rounds, options.quick ? 50 : 200, stop);
-    note_medium(report.environment, place, Emulate::cache_line, run.medium());
-    report.medium = run.medium().sentence();
-    const std::vector<NodesRow> rows = rows_of(options.quick);
-    for (NodesRow row : rows) {
-        progress.at(
-            0.8 * static_cast<double>(report.rows.size()) / static_cast<double>(rows.size()),
-            "commits");
-        run.measure(row);
-        report.rows.push_back(row);
-    }
-    progress.at(0.8, "tags and failures");
-    run.measure_tag(report);
-    for (const char* step : kSteps) report.blocked.push_back(run.measure_blocked(step));
-    report.reclaimed_ms = run.measure_reclaimed();
-    report.environment.seconds = (now_us() - began) / 1e6;
-    return report;
-}
-
 }  // namespace
 
-Result<MediumPlace> place_for_pools(const NodesBenchOptions& options, unsigned pools) {
-    return choose_place(
-        options.directory.empty() ? usual_directories() : std::vector{options.directory}, pools,
-        {kActorPoolBytes, kActorPoolBytes, true, 0, ""});
-}
-
-Result<NodesBenchReport> run_nodes_bench(const NodesBenchOptions& options, Progress& progress) {
-    return run_until_signal(
-        [&](const StopBySignal& stop) { return measure_all(options, stop, progress); });
+Report measure_nodes(Run& run, const Options& options) {
+    const Scratch scratch(usual_directories(options.directory), kServers + 3, kActorPoolBytes);
+    NodesRun nodes(run, options, scratch);
+    const std::vector<CallTree> trees = call_trees(options.quick);
+    run.expect_comparisons(trees.size() + kSteps.size() + 2);
+    Json json = {{"rounds", options.round_count()}};
+    for (const CallTree& tree : trees) json["results"].push_back(nodes.measure(tree));
+    json.update(nodes.measure_tag());
+    for (const char* step : kSteps)
+        json["coordinator_killed"].push_back(nodes.measure_blocked(step));
+    json["client_reclaimed_ms"] = nodes.measure_reclaimed();
+    return run.report(
+        json,
+        "Times run from the last reply until the owner has the outcome. A round trip is an empty "
+        "call to as\nmany servers at once. On the route `tree`, messages are relayed along the "
+        "calls.\n\n" +
+            table(json["results"], {{"votes", "votes"},
+                                    {"route", "way"},
+                                    {"servers", "participants"},
+                                    {"depth", "depth"},
+                                    {"p50 us", "p50_us", as_spread},
+                                    {"p99 us", "p99_us"},
+                                    {"round trips", "ratio_to_bare_round"},
+                                    {"commits/s", "commits_per_s"},
+                                    {"messages", "messages_per_commit"},
+                                    {"forces", "forces_per_commit"}}) +
+            "\n" +
+            listing(json, {{"us of CPU for an empty call, at both ends", "untagged_call_cpu_us"},
+                           {"added by a transaction", "tag_cpu_us"},
+                           {"added by as much metadata", "metadata_cpu_us"},
+                           {"ms until a killed client's files are gone", "client_reclaimed_ms"}}) +
+            "\n" +
+            table(json["coordinator_killed"], {{"the coordinator is killed at", "step"},
+                                               {"restart ms", "restart_ms", as_spread},
+                                               {"then blocked ms", "blocked_ms", as_spread}}));
 }
 
 }  // namespace cinnabar::bench

@@ -3,8 +3,8 @@
 #include <cstdio>
 #include <random>
 
+#include "harness/run.hpp"
 #include "ipc/etcd/etcd_client.hpp"
-#include "nodes/waiting.hpp"
 
 namespace cinnabar::bench {
 
@@ -12,10 +12,7 @@ namespace {
 
 std::string draw_prefix() {
     std::random_device random;
-    char text[64];
-    std::snprintf(text, sizeof text, "cinnabar-bench-%08x%08x%08x%08x/", random(), random(),
-                  random(), random());
-    return text;
+    return formatted("cinnabar-bench-%08x%08x%08x%08x/", random(), random(), random(), random());
 }
 
 }  // namespace
@@ -25,11 +22,9 @@ ScratchKeys::ScratchKeys(const std::string& endpoint)
           .endpoints = {endpoint}, .prefix = draw_prefix(), .timeout = std::chrono::seconds(10)} {
     auto client = ipc::EtcdClient::make(options_);
     if (!client)
-        throw Error{client.error().code,
+        throw_error(client.error().code,
                     "--etcd takes host:port of an etcd on this machine, without TLS: " +
-                        client.error().message,
-                    {},
-                    {}};
+                        client.error().message);
     client_ = std::move(*client);
     etcd::TxnRequest request;
     request.add_success()->mutable_range()->set_key(options_.prefix);
@@ -62,9 +57,7 @@ double ScratchKeys::compare_and_set(uint32_t keys) {
         put.set_key(key);
         put.set_value("committed");
     }
-    const double began = now_us();
-    or_throw(client_->run(request));
-    return now_us() - began;
+    return time_us([&] { or_throw(client_->run(request)); });
 }
 
 }  // namespace cinnabar::bench

@@ -2,7 +2,7 @@
 
 #include <libpq-fe.h>
 
-#include "cinnabar/result.hpp"
+#include "harness/errors.hpp"
 
 namespace cinnabar::bench {
 
@@ -31,9 +31,8 @@ PostgresClient::PostgresClient(const std::string& connection)
 void PostgresClient::expect(bool is_done) const {
     if (is_done) return;
     const std::string message = PQerrorMessage(connection_.get());
-    throw fail(PQstatus(connection_.get()) == CONNECTION_OK ? Errc::failed : Errc::unavailable,
-               "PostgreSQL: " + message.substr(0, message.find('\n')))
-        .value();
+    throw_error(PQstatus(connection_.get()) == CONNECTION_OK ? Errc::failed : Errc::unavailable,
+                "PostgreSQL: " + message.substr(0, message.find('\n')));
 }
 
 std::vector<std::string> PostgresClient::run(const std::string& sql) {

@@ -1,14 +1,9 @@
 // The run of the PostgreSQL benchmark: its tables, its three drivers and its rounds.
-#include <array>
 #include <deque>
-#include <future>
 #include <random>
-#include <system_error>
 
 #include "cinnabar/postgres.hpp"
-#include "force/environment.hpp"
-#include "force/place.hpp"
-#include "force/stop.hpp"
+#include "harness/throughput.hpp"
 #include "postgres/client.hpp"
 #include "postgres/postgres_bench.hpp"
 
@@ -16,21 +11,8 @@ namespace cinnabar::bench {
 
 namespace {
 
-using SteadyClock = std::chrono::steady_clock;
-
 constexpr uint64_t kPostgresPoolBytes = uint64_t{16} << 20;
 constexpr uint32_t kClientsMax = 1000;
-constexpr size_t kDrivers = 3;
-
-template <class T>
-T value_or_throw(Result<T> result) {
-    if (!result) throw std::move(result.error());
-    if constexpr (!std::is_void_v<T>) return std::move(*result);
-}
-
-double microseconds_since(SteadyClock::time_point start) {
-    return std::chrono::duration<double, std::micro>(SteadyClock::now() - start).count();
-}
 
 // The benchmark's table at one server. Its name is random and needs no quoting.
 class BenchTable {
@@ -48,10 +30,9 @@ class BenchTable {
         PostgresClient client(connection_);
         const std::string allowed = client.run("SHOW max_prepared_transactions").at(0);
         if (std::stoul(allowed) < clients)
-            throw fail(Errc::invalid_argument,
-                       "max_prepared_transactions is " + allowed + ", and the benchmark needs " +
-                           std::to_string(clients) + ": raise it and restart the server")
-                .value();
+            throw_error(Errc::invalid_argument,
+                        "max_prepared_transactions is " + allowed + ", and the benchmark needs " +
+                            std::to_string(clients) + ": raise it and restart the server");
         client.run("CREATE TABLE " + name_ + " (id int PRIMARY KEY, n bigint); INSERT INTO " +
                    name_ + " SELECT generate_series(0, " + std::to_string(clients - 1) + "), 0");
         exists_ = true;
@@ -63,12 +44,7 @@ class BenchTable {
 
     // After a failure, a backend may still be preparing. Then the first attempt times out.
     void drop() const {
-        if (!exists_) return;
-        try {
-            try_to_drop();
-        } catch (const Error&) {
-            try_to_drop();
-        }
+        if (exists_ && !catch_errors([&] { try_to_drop(); })) try_to_drop();
     }
 
   private:
@@ -92,10 +68,6 @@ class BenchTable {
 
 class PostgresRun {
   public:
-    struct Slice {
-        double commits_per_s = 0, p50_us = 0;
-    };
-
     // The participants come first, because they reject a malformed connection string without
     // printing it.
     PostgresRun(const std::vector<BenchTable>& tables, const std::string& pool, Emulate emulate)
@@ -109,10 +81,10 @@ class PostgresRun {
                 .add_to(options);
             updates_.push_back(table.update());
         }
-        value_or_throw(Log::create(pool, {.pool_bytes = kPostgresPoolBytes}));
-        node_ = value_or_throw(Node::open(pool, options));
+        or_throw(Log::create(pool, {.pool_bytes = kPostgresPoolBytes}));
+        node_ = or_throw(Node::open(pool, options));
         for (postgres::Participant& participant : participants_)
-            databases_.push_back(value_or_throw(postgres::Database::open(*node_, participant)));
+            databases_.push_back(or_throw(postgres::Database::open(*node_, participant)));
     }
 
     void connect(uint32_t clients) {
@@ -124,41 +96,36 @@ class PostgresRun {
     const MediumInfo& medium() const { return node_->log()->medium(); }
     uint64_t commits() const { return commits_; }
 
-    Slice measure(PostgresDriver driver, std::chrono::milliseconds time) {
-        const SteadyClock::time_point start = SteadyClock::now();
-        std::vector<std::future<std::vector<double>>> threads;
-        for (size_t client = 0; client < clients_.size(); ++client)
-            threads.push_back(std::async(std::launch::async, [=, this] {
-                return transact_until(start + time, driver, client);
-            }));
-        std::vector<double> all;
-        for (auto& thread : threads)
-            for (const double latency : thread.get()) all.push_back(latency);
-        const double seconds = microseconds_since(start) / 1e6;
-        commits_ += all.size();
-        return {static_cast<double>(all.size()) / seconds, quartiles(all).median};
+    std::vector<Case> drivers(uint64_t slice_ns) {
+        return {
+            {"direct", [=, this] { return measure(&PostgresRun::transact_directly, slice_ns); }},
+            {"overlapped",
+             [=, this] { return measure(&PostgresRun::transact_overlapped, slice_ns); }},
+            {"cinnabar",
+             [=, this] { return measure(&PostgresRun::transact_through_node, slice_ns); }}};
     }
 
   private:
-    std::vector<double> transact_until(SteadyClock::time_point end, PostgresDriver driver,
-                                       size_t client) {
-        const std::string row = std::to_string(client);
-        std::vector<double> latencies;
-        do {
-            const SteadyClock::time_point start = SteadyClock::now();
-            if (driver == PostgresDriver::direct) transact_directly(clients_[client], row);
-            if (driver == PostgresDriver::overlapped) transact_overlapped(clients_[client], row);
-            if (driver == PostgresDriver::cinnabar) transact_through_node(row);
-            latencies.push_back(microseconds_since(start));
-        } while (SteadyClock::now() < end);
-        return latencies;
+    using Driver = void (PostgresRun::*)(std::vector<PostgresClient>&, const std::string&);
+
+    Sample measure(Driver driver, uint64_t slice_ns) {
+        std::vector<std::vector<double>> times(clients_.size());
+        const double per_s = measure_throughput(
+            static_cast<unsigned>(clients_.size()), slice_ns, [&](unsigned client) {
+                times[client].push_back(
+                    time_us([&] { (this->*driver)(clients_[client], std::to_string(client)); }));
+            });
+        std::vector<double> all;
+        for (const std::vector<double>& own : times) all.insert(all.end(), own.begin(), own.end());
+        commits_ += all.size();
+        return {per_s, {{"p50_us", quartiles(all).median}}};
     }
 
     std::string gid(size_t server, const std::string& row) const {
         return " '" + tables_[server].name() + ":" + row + "'";
     }
 
-    void transact_directly(std::vector<PostgresClient>& servers, const std::string& row) const {
+    void transact_directly(std::vector<PostgresClient>& servers, const std::string& row) {
         for (size_t i = 0; i < servers.size(); ++i) {
             servers[i].run("BEGIN");
             servers[i].run(updates_[i], row);
@@ -167,7 +134,7 @@ class PostgresRun {
             for (size_t i = 0; i < servers.size(); ++i) servers[i].run(verb + gid(i, row));
     }
 
-    void transact_overlapped(std::vector<PostgresClient>& servers, const std::string& row) const {
+    void transact_overlapped(std::vector<PostgresClient>& servers, const std::string& row) {
         for (size_t i = 0; i < servers.size(); ++i) servers[i].begin_with(updates_[i], row);
         for (const char* verb : {"PREPARE TRANSACTION", "COMMIT PREPARED"}) {
             for (size_t i = 0; i < servers.size(); ++i) servers[i].send(verb + gid(i, row));
@@ -175,11 +142,11 @@ class PostgresRun {
         }
     }
 
-    void transact_through_node(const std::string& row) {
+    void transact_through_node(std::vector<PostgresClient>& /*servers*/, const std::string& row) {
         Transaction transaction = node_->begin();
         for (size_t i = 0; i < databases_.size(); ++i)
-            value_or_throw(databases_[i].execute(transaction.tid(), updates_[i], {row}));
-        value_or_throw(transaction.commit());
+            or_throw(databases_[i].execute(transaction.tid(), updates_[i], {row}));
+        or_throw(transaction.commit());
     }
 
     const std::vector<BenchTable>& tables_;
@@ -191,88 +158,57 @@ class PostgresRun {
     uint64_t commits_ = 0;
 };
 
-// Round 0 warms up the connections, and is not counted. Each round starts with another driver.
-std::vector<PostgresRow> measure_rounds(PostgresRun& run, uint32_t rounds,
-                                        std::chrono::milliseconds slice, const StopBySignal& stop,
-                                        Progress& progress) {
-    std::array<std::vector<double>, kDrivers> rates, latencies;
-    for (uint32_t round = 0; round <= rounds; ++round) {
-        progress.at(round / (rounds + 1.0), "PostgreSQL");
-        for (size_t turn = 0; turn < kDrivers; ++turn) {
-            value_or_throw(stop.go_on());
-            const size_t driver = (round + turn) % kDrivers;
-            const auto measured = run.measure(static_cast<PostgresDriver>(driver), slice);
-            if (round == 0) continue;
-            rates[driver].push_back(measured.commits_per_s);
-            latencies[driver].push_back(measured.p50_us);
-        }
-    }
-    std::vector<PostgresRow> rows;
-    for (size_t driver = 0; driver < kDrivers; ++driver)
-        rows.push_back({static_cast<PostgresDriver>(driver), quartiles(rates[driver]),
-                        quartiles(latencies[driver]), ratio_quartiles(rates[driver], rates[0]),
-                        ratio_quartiles(rates[driver], rates[1])});
-    return rows;
-}
-
-PostgresBenchReport measure_postgres(const PostgresBenchOptions& options,
-                                     std::vector<BenchTable>& tables, const StopBySignal& stop,
-                                     Progress& progress) {
-    const SteadyClock::time_point start = SteadyClock::now();
-    PostgresBenchReport report;
-    report.environment = find_environment(Clock::calibrated());
-    report.servers = static_cast<uint32_t>(tables.size());
-    report.clients = options.clients;
-    report.rounds = options.rounds != 0 ? options.rounds : options.quick ? 3 : 15;
-    const MediumPlace place = value_or_throw(choose_place(
-        options.directory.empty() ? usual_directories() : std::vector{options.directory}, 1,
-        {kPostgresPoolBytes, kPostgresPoolBytes, true, 0, ""}));
-    const auto scratch = value_or_throw(ScratchDirectory::make(place.directory));
-    const Emulate emulate = is_memory(place.file_system) ? Emulate::cache_line : Emulate::no;
-
-    PostgresRun run(tables, scratch.path() + "/node.pool", emulate);
+Report measure_drivers(Run& run, const PostgresBenchOptions& options,
+                       std::vector<BenchTable>& tables) {
+    const Scratch scratch(usual_directories(options.directory), 1, kPostgresPoolBytes);
+    PostgresRun postgres(tables, scratch / "node.pool", scratch.emulate());
     for (BenchTable& table : tables) table.create(options.clients);
-    run.connect(options.clients);
-    note_medium(report.environment, place, emulate, run.medium());
-    report.medium = run.medium().sentence();
-    report.rows = measure_rounds(
-        run, report.rounds, std::chrono::milliseconds(options.quick ? 50 : 200), stop, progress);
+    postgres.connect(options.clients);
+    run.environment().note_medium(scratch, postgres.medium());
+    const std::vector<Case> drivers = postgres.drivers(options.quick ? 50'000'000 : 200'000'000);
+    const Samples samples = run.interleave("PostgreSQL", drivers, {options.round_count(15), true});
     for (const BenchTable& table : tables)
-        if (table.sum() != run.commits())
-            throw fail(Errc::failed, "the benchmark's table lacks some of its commits").value();
-    report.environment.seconds = microseconds_since(start) / 1e6;
-    return report;
+        if (table.sum() != postgres.commits())
+            throw_error(Errc::failed, "the benchmark's table lacks some of its commits");
+    Json rows;
+    for (const Case& driver : drivers)
+        rows.push_back({{"driver", driver.name},
+                        {"commits_per_s", quartiles(samples.of(driver.name))},
+                        {"p50_us", quartiles(samples.of(driver.name, "p50_us"))},
+                        {"ratio_to_direct", samples.ratio(driver.name, "direct")},
+                        {"ratio_to_overlapped", samples.ratio(driver.name, "overlapped")}});
+    return run.report(
+        {{"servers", tables.size()},
+         {"clients", options.clients},
+         {"rounds", options.round_count(15)},
+         {"results", rows}},
+        "Two-phase commit in PostgreSQL, with " + counted(tables.size(), "server") + " and " +
+            counted(options.clients, "client") +
+            ". direct: libpq, one statement at a time;\noverlapped: libpq, all servers "
+            "at once; cinnabar: the same with recovery.\n\n" +
+            table(rows, {{"driver", "driver"},
+                         {"commits/s", "commits_per_s", as_spread},
+                         {"p50 us", "p50_us"},
+                         {"rate / direct", "ratio_to_direct", as_spread},
+                         {"rate / overlapped", "ratio_to_overlapped", as_spread}}));
 }
 
 }  // namespace
 
-Result<PostgresBenchReport> run_postgres_bench(const PostgresBenchOptions& options,
-                                               Progress& progress) {
+Report measure_postgres(Run& run, const PostgresBenchOptions& options) {
     if (options.connections.empty() || options.connections.size() > 2)
-        return fail(Errc::invalid_argument, "give one or two PostgreSQL connection strings");
+        throw_error(Errc::invalid_argument, "give one or two PostgreSQL connection strings");
     if (options.clients == 0 || options.clients > kClientsMax)
-        return fail(Errc::invalid_argument, "the number of clients must be from 1 to 1000");
-    const StopBySignal stop;
+        throw_error(Errc::invalid_argument, "the number of clients must be from 1 to 1000");
     std::vector<BenchTable> tables(options.connections.begin(), options.connections.end());
-    Result<PostgresBenchReport> report;
-    try {
-        report = measure_postgres(options, tables, stop, progress);
-    } catch (const Error& error) {
-        report = fail(error);
-    } catch (const std::system_error& error) {
-        report = fail(Errc::no_resource, error.what());
-    }
-    for (const BenchTable& table : tables) {
-        try {
-            table.drop();
-        } catch (const Error& error) {
-            report = fail(error.code, (report ? error : report.error()).message + "; table " +
-                                          table.name() +
-                                          " is left: roll back its prepared transactions and "
-                                          "drop it");
-        }
-    }
-    return report;
+    Result<Report> report = catch_errors([&] { return measure_drivers(run, options, tables); });
+    for (const BenchTable& table : tables)
+        if (const auto dropped = catch_errors([&] { table.drop(); }); !dropped)
+            report = fail(dropped.error().code,
+                          (report ? dropped.error() : report.error()).message + "; table " +
+                              table.name() +
+                              " is left: roll back its prepared transactions and drop it");
+    return or_throw(std::move(report));
 }
 
 }  // namespace cinnabar::bench

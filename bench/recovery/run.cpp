@@ -1,325 +1,143 @@
-// The run: makes the logs, has them scanned, killed and opened, and checks what is there.
+// Reopening: a process fills a log, keeps appending and is killed. Then the log is opened for
+// appends. It must hold every acknowledged record, and nothing but a prefix of what was appended.
 #include <algorithm>
-#include <atomic>
-#include <bit>
-#include <cstring>
-#include <filesystem>
-#include <thread>
 
-#include "force/environment.hpp"
-#include "force/place.hpp"
-#include "force/stop.hpp"
+#include "cinnabar/log.hpp"
 #include "format/frame.hpp"
-#include "log/recovery/scan.hpp"
-#include "pool/pool.hpp"
+#include "harness/child.hpp"
 #include "recovery/recovery_bench.hpp"
-#include "recovery/writer.hpp"
-#include "rivals/mapping.hpp"
 
 namespace cinnabar::bench {
 
 namespace {
 
-constexpr uint64_t kFrameBytes = format::padded_bytes(kRecoveryRecordBytes);
-constexpr uint64_t kPoolOverhead = uint64_t{16} << 20;
-constexpr uint64_t kReopenSegment = uint64_t{1} << 20;
-constexpr uint64_t kRecordsPerRound = 10'000;  // that later rounds of reopening add
-constexpr uint32_t kRoundsMax = 100;
-constexpr uint32_t kSpares = 4;  // as OpenOptions has it
-constexpr uint64_t kScanBytesMin = uint64_t{1} << 20;
-constexpr uint64_t kScanBytesMax = uint64_t{2} << 30;
+constexpr uint64_t kMebibyte = uint64_t{1} << 20;
 
-// As recovery's own parallelism, with a stated number of threads.
-ParallelFor by_threads(unsigned threads) {
-    return [threads](size_t count, const std::function<void(size_t)>& piece) {
-        std::atomic<size_t> next{0};
-        const auto work = [&] {
-            for (size_t i = next++; i < count; i = next++) piece(i);
-        };
-        std::vector<std::thread> others;
-        for (unsigned t = 1; t < std::min<size_t>(threads, count); ++t) others.emplace_back(work);
-        work();
-        for (std::thread& other : others) other.join();
-    };
-}
-
-// Reads every word once and does as little with it as can be done.
-uint64_t read_and_sum(Bytes bytes) {
-    std::array<uint64_t, 8> sums = {};
-    for (size_t at = 0; at + sizeof sums <= bytes.size(); at += sizeof sums) {
-        std::array<uint64_t, 8> line;
-        std::memcpy(line.data(), &bytes[at], sizeof line);
-        for (size_t i = 0; i < sums.size(); ++i) sums[i] += line[i];
-    }
-    uint64_t sum = 0;
-    for (const uint64_t part : sums) sum += part;
-    return sum;
-}
-
-template <class Work>
-double time_ns(Work&& work) {
-    const uint64_t from = Clock::monotonic_ns();
-    work();
-    return static_cast<double>(Clock::monotonic_ns() - from);
-}
-
-class Run {
-  public:
-    Run(const RecoveryBenchOptions& options, Progress& progress)
-        : options_(options), progress_(progress) {
-        const bool quick = options_.quick;
-        if (options_.scan_bytes == 0) options_.scan_bytes = uint64_t{quick ? 64u : 256u} << 20;
-        if (options_.log_bytes == 0) options_.log_bytes = uint64_t{quick ? 128u : 1024u} << 20;
-        if (options_.rounds == 0) options_.rounds = quick ? 3 : 9;
-    }
-
-    // A signal from the terminal reaches the writer too, and whatever fails then fails by it.
-    Result<RecoveryBenchReport> run() {
-        auto report = measure();
-        if (auto ok = stop_.go_on(); !ok) return fail(ok.error());
-        return report;
-    }
-
-  private:
-    Result<RecoveryBenchReport> measure() {
-        const uint64_t started = Clock::monotonic_ns();
-        if (auto ok = check(); !ok) return fail(ok.error());
-        report_.quick = options_.quick;
-        report_.environment = find_environment(Clock::calibrated());
-        report_.environment.pinned = false;
-        if (auto ok = choose_place(); !ok) return fail(ok.error());
-        if (auto ok = scan(); !ok) return fail(ok.error());
-        for (Durability durability : {Durability::forced, Durability::lazy})
-            if (auto ok = reopen(durability); !ok) return fail(ok.error());
-        report_.environment.seconds = static_cast<double>(Clock::monotonic_ns() - started) * 1e-9;
-        return std::move(report_);
-    }
-
-    Result<void> check() const {
-        if (options_.rounds > kRoundsMax)
-            return fail(Errc::invalid_argument, "the maximum is 100 rounds");
-        for (const uint64_t bytes : {options_.scan_bytes, options_.log_bytes})
-            if (bytes < kScanBytesMin || bytes > kScanBytesMax)
-                return fail(Errc::invalid_argument, "the log size must be between 1 MiB and 2 GiB");
-        return {};
-    }
-
-    uint64_t scan_segment_bytes() const { return std::bit_floor(options_.scan_bytes / streams_); }
-    uint64_t scan_pool_bytes() const {
-        return std::max<uint64_t>(streams_ + 2, pool::kSegmentsMin) * scan_segment_bytes() +
-               kPoolOverhead;
-    }
-    uint64_t reopen_pool_bytes() const {
-        return options_.log_bytes + options_.log_bytes / 64 + kPoolOverhead +
-               (options_.rounds + 2) * uint64_t{8} * kReopenSegment;
-    }
-
-    Result<void> choose_place() {
-        const uint64_t need = std::max(scan_pool_bytes(), reopen_pool_bytes());
-        const auto directories = options_.directory.empty()
-                                     ? usual_directories()
-                                     : std::vector<std::string>{options_.directory};
-        auto place = bench::choose_place(directories, 1, {need, need, true, 0, ""});
-        if (!place) return fail(place.error());
-        report_.environment.medium = *place;
-        report_.environment.emulate = options_.emulate.value_or(
-            is_memory(place->file_system) ? Emulate::cache_line : Emulate::no);
-        auto scratch = ScratchDirectory::make(place->directory);
-        if (!scratch) return fail(scratch.error());
-        scratch_.emplace(std::move(*scratch));
-        return {};
-    }
-
-    Result<Log> open(const std::string& path, uint32_t spare_segments) {
-        OpenOptions options;
-        options.emulate = report_.environment.emulate;
-        options.spare_segments = spare_segments;
-        return Log::open(path, options);
-    }
-
-    // What the pool found its medium to be goes into the report.
-    void note_medium(const MediumInfo& medium) {
-        Environment& e = report_.environment;
-        e.floor.domain = medium.domain;
-        e.floor.emulated = medium.emulated || medium.domain == Domain::page;
-        e.floor.may_be_volatile = medium.may_be_volatile;
-        if (!medium.emulated) e.emulate = Emulate::no;
-    }
-
-    // --- the scan --------------------------------------------------------------------------------
-    Result<void> scan() {
-        const std::string path = scratch_->path() + "/scan";
-        progress_.at(0, "writing the log to scan");
-        if (auto ok = fill_for_scan(path); !ok) return ok;
-        auto pool = pool::Pool::open(path, {.emulate = report_.environment.emulate});
-        if (!pool) return fail(pool.error());
-        std::vector<Bytes> written;
-        for (const log::ResolvedStream& stream :
-             log::scan_pool(pool->space(), by_threads(1)).streams)
-            written.emplace_back(
-                pool->space().segments[stream.segments.at(0).segment] + format::kFramesOffset,
-                stream.end - stream.verified_from);
-        for (unsigned threads = 1; threads <= streams_; ++threads) {
-            ScanRow row;
-            row.threads = threads;
-            row.verified = true;
-            for (const Bytes& bytes : written) row.bytes += bytes.size();
-            report_.scans.push_back(row);
-        }
-        for (uint32_t round = 0; round < options_.rounds; ++round)
-            for (ScanRow& row : report_.scans) {
-                if (auto ok = stop_.go_on(); !ok) return ok;
-                progress_.at(0.2 + 0.2 * round / options_.rounds, "scanning");
-                scan_once(pool->space(), written, row, round % 2 == 0);
-            }
-        pool->close();
-        std::filesystem::remove(path);
-        return {};
-    }
-
-    Result<void> fill_for_scan(const std::string& path) {
-        if (auto made = Log::create(path, {scan_pool_bytes(), scan_segment_bytes()}); !made)
-            return made;
-        // Recovery also looks through a prepared segment for frames that lost their link: of such
-        // large ones there shall be none.
-        auto log = open(path, 0);
-        if (!log) return fail(log.error());
-        note_medium(log->medium());
-        records_ =
-            (format::frame_space(scan_segment_bytes()) - 2 * format::kLineBytes) / kFrameBytes;
-        for (unsigned i = 0; i < streams_; ++i) {
-            auto stream = log->add_stream("scan-" + std::to_string(i), Writers::one);
-            if (!stream) return fail(stream.error());
-            AppendOptions lazy;
-            lazy.durability = Durability::lazy;
-            for (uint64_t n = 0; n < records_; ++n) {
-                const auto record = recovery_record(n);
-                auto lsn = stream->append(std::as_bytes(std::span(record)), lazy);
-                if (!lsn) return fail(lsn.error());
-            }
-        }
-        return log->close();
-    }
-
-    void scan_once(const pool::Space& space, const std::vector<Bytes>& written, ScanRow& row,
-                   bool scan_first) {
-        const ParallelFor parallel_for = by_threads(row.threads);
-        const auto scan = [&] {
-            log::PoolScan found;
-            row.round_scan_ns.push_back(
-                time_ns([&] { found = log::scan_pool(space, parallel_for); }));
-            row.frames = 0;
-            for (const log::ResolvedStream& stream : found.streams)
-                row.frames += stream.frames_verified;
-            // Beside its records a stream has its link frame and the one of the clean close.
-            row.verified =
-                row.verified && found.damage.empty() && row.frames == streams_ * (records_ + 2);
-        };
-        const auto read = [&] {
-            std::vector<uint64_t> sums(written.size());
-            row.round_read_ns.push_back(time_ns([&] {
-                parallel_for(written.size(), [&](size_t i) { sums[i] = read_and_sum(written[i]); });
-            }));
-            if (sums_.empty()) sums_ = sums;
-            row.verified = row.verified && sums == sums_;
-        };
-        if (scan_first) scan();
-        read();
-        if (!scan_first) scan();
-    }
-
-    // --- reopening -------------------------------------------------------------------------------
-    Result<void> reopen(Durability durability) {
-        const std::string path = scratch_->path() + "/reopen";
-        if (auto made = Log::create(path, {reopen_pool_bytes(), kReopenSegment}); !made)
-            return made;
-        {
-            auto log = open(path, kSpares);
-            if (!log) return fail(log.error());
-            if (auto added = log->add_stream(kRecoveryStream, Writers::one); !added)
-                return fail(added.error());
-            if (auto closed = log->close(); !closed) return closed;
-        }
-        ReopenRow row;
-        row.durability = durability;
-        row.verified = true;
-        WriterOrder order;
-        order.path = std::filesystem::absolute(path).string();
-        order.emulate = report_.environment.emulate;
-        order.durability = durability;
-        order.count = options_.log_bytes / kFrameBytes;
-        row.log_bytes = order.count * kFrameBytes;
-        for (uint32_t round = 0; round < options_.rounds; ++round) {
-            if (auto ok = stop_.go_on(); !ok) return ok;
-            const double done = static_cast<double>(round) / options_.rounds;
-            progress_.at((durability == Durability::forced ? 0.4 : 0.7) + 0.3 * done,
-                         "killing and reopening");
-            if (auto killed = write_and_kill(order); !killed) return killed;
-            if (auto opened = reopen_once(order, row); !opened) return opened;
-            order.count = kRecordsPerRound;
-        }
-        report_.reopens.push_back(std::move(row));
-        std::filesystem::remove(path);
-        return {};
-    }
-
-    Result<void> reopen_once(WriterOrder& order, ReopenRow& row) {
-        std::optional<Log> log;
-        std::optional<Error> error;
-        const double open_ns = time_ns([&] {
-            auto opened = open(order.path, kSpares);
-            if (opened)
-                log.emplace(std::move(*opened));
-            else
-                error = opened.error();
-        });
-        if (error) return fail(std::move(*error));
-        row.round_open_ns.push_back(open_ns);
-        row.round_recovery_ns.push_back(static_cast<double>(log->report().recovery_ns));
-        const StreamReport& stream = log->report().streams.at(0);
-        row.bytes_verified = stream.bytes_verified;
-        row.bytes_flushed = stream.bytes_flushed;
-        auto records = count_records(*log);
-        if (!records) return fail(records.error());
-        row.verified = row.verified && *records >= order.first + order.count;
-        order.first = *records;
-        return log->close();
-    }
-
-    // How many records the log holds; an error unless they are the first so many.
-    static Result<uint64_t> count_records(Log& log) {
-        auto stream = log.stream(kRecoveryStream);
-        if (!stream) return fail(stream.error());
-        auto reader = stream->read();
-        if (!reader) return fail(reader.error());
-        for (uint64_t number = 0;; ++number) {
-            auto record = reader->next();
-            if (!record) return fail(record.error());
-            if (!*record) return number;
-            const auto wanted = recovery_record(number);
-            const Bytes found = (*record)->payload;
-            if (found.size() != sizeof wanted ||
-                std::memcmp(found.data(), wanted.data(), sizeof wanted) != 0)
-                return fail(Errc::corrupt,
-                            "record " + std::to_string(number) + " differs from what was appended");
-        }
-    }
-
-    const StopBySignal stop_;
-    RecoveryBenchOptions options_;
-    Progress& progress_;
-    RecoveryBenchReport report_;
-    std::optional<ScratchDirectory> scratch_;
-    const unsigned streams_ = std::min(cores_allowed(), 2u);
-    uint64_t records_ = 0;  // of each stream that is scanned
-    std::vector<uint64_t> sums_;
+struct WriterOrder {
+    Emulate emulate = Emulate::no;
+    Durability durability = Durability::forced;
+    uint64_t first = 0;  // The number of the first record.
+    uint64_t count = 0;  // So many are acknowledged before the kill.
 };
+
+Log open_log(const std::string& path, Emulate emulate) {
+    OpenOptions options;
+    options.emulate = emulate;
+    return or_throw(Log::open(path, options));
+}
+
+uint64_t reopen_pool_bytes(const RecoveryBenchOptions& options) {
+    return options.log_bytes + options.log_bytes / 64 +
+           (32 + 8 * options.round_count()) * kMebibyte;
+}
+
+// Throws unless the log holds the first records, in their order.
+uint64_t count_records(Log& log) {
+    Reader reader = or_throw(or_throw(log.stream("log")).read());
+    uint64_t count = 0;
+    for (; const auto record = or_throw(reader.next()); ++count)
+        if (const RecoveryRecord wanted = recovery_record(count);
+            !std::ranges::equal(record->payload, std::as_bytes(std::span(wanted))))
+            throw_error(Errc::corrupt,
+                        "record " + std::to_string(count) + " differs from what was appended");
+    return count;
+}
+
+Json reopen_row(Run& run, const RecoveryBenchOptions& options, const std::string& path,
+                Durability durability) {
+    constexpr uint64_t kFrameBytes = format::padded_bytes(sizeof(RecoveryRecord));
+    constexpr uint64_t kRecordsOfLaterRounds = 10'000;
+    WriterOrder order{run.environment().emulate, durability, 0, options.log_bytes / kFrameBytes};
+    or_throw(Log::create(path, {reopen_pool_bytes(options), kMebibyte}));
+    or_throw(open_log(path, order.emulate).add_stream("log", Writers::one));
+    Json row = {{"what", "reopen"},
+                {"durability", durability == Durability::forced ? "forced" : "lazy"},
+                {"record_bytes", sizeof(RecoveryRecord)},
+                {"log_bytes", order.count * kFrameBytes},
+                {"rounds", options.round_count()},
+                {"verified", true}};
+    const auto kill_and_open = [&]() -> Sample {
+        {
+            const Child writer({kRecoveryWriterVerb, path});
+            writer.send(order);
+            writer.receive<bool>(Channel::kForEver);
+        }
+        const double began = now_us();
+        Log log = open_log(path, order.emulate);
+        const double open_ms = (now_us() - began) / 1e3;
+        row["bytes_verified"] = log.report().streams.at(0).bytes_verified;
+        row["bytes_flushed"] = log.report().streams.at(0).bytes_flushed;
+        const uint64_t acknowledged =
+            order.first + std::exchange(order.count, kRecordsOfLaterRounds);
+        order.first = count_records(log);
+        if (order.first < acknowledged) row["verified"] = false;
+        return {open_ms, {{"recovery", static_cast<double>(log.report().recovery_ns) / 1e6}}};
+    };
+    const Samples samples =
+        run.interleave("killing and reopening", {{"open", kill_and_open}}, {options.round_count()});
+    std::filesystem::remove(path);
+    row["open_ms"] = quartiles(samples.of("open"));
+    row["recovery_ms"] = quartiles(samples.of("open", "recovery"));
+    return row;
+}
 
 }  // namespace
 
-Result<RecoveryBenchReport> run_recovery_bench(const RecoveryBenchOptions& options,
-                                               Progress& progress) {
-    return Run(options, progress).run();
+RecoveryRecord recovery_record(uint64_t number) {
+    RecoveryRecord words;
+    for (size_t i = 0; i < words.size(); ++i) words[i] = number * 0x9E3779B97F4A7C15 + i;
+    return words;
+}
+
+int recovery_writer_main(int argc, char** argv) {
+    constexpr uint64_t kRecordsAfterwards = 4096;
+    return run_as_child([&] {
+        const Channel benchmark;
+        const auto order = benchmark.receive<WriterOrder>();
+        Log log = open_log(argv[argc - 1], order.emulate);
+        Stream stream = or_throw(log.stream("log"));
+        for (uint64_t i = 0; i < order.count + kRecordsAfterwards; ++i) {
+            if (i == order.count) benchmark.send(true);
+            const RecoveryRecord record = recovery_record(order.first + i);
+            or_throw(
+                stream.append(std::as_bytes(std::span(record)), {.durability = order.durability}));
+        }
+        for (;;) ::pause();
+    });
+}
+
+Report measure_recovery(Run& run, RecoveryBenchOptions options) {
+    if (options.scan_bytes == 0) options.scan_bytes = (options.quick ? 64 : 256) * kMebibyte;
+    if (options.log_bytes == 0) options.log_bytes = (options.quick ? 128 : 1024) * kMebibyte;
+    if (options.rounds > 100) throw_error(Errc::invalid_argument, "the maximum is 100 rounds");
+    for (const uint64_t bytes : {options.scan_bytes, options.log_bytes})
+        if (bytes < kMebibyte || bytes > 2048 * kMebibyte)
+            throw_error(Errc::invalid_argument, "the log size must be between 1 MiB and 2 GiB");
+    const Scratch scratch(
+        usual_directories(options.directory), 1,
+        std::max(scan_pool_bytes(options.scan_bytes), reopen_pool_bytes(options)));
+    run.expect_comparisons(4);
+    Json rows = measure_scans(run, options, scratch);
+    for (const Durability durability : {Durability::forced, Durability::lazy})
+        rows.push_back(reopen_row(run, options, scratch / "reopen", durability));
+    const bool is_verified =
+        std::ranges::all_of(rows, [](const Json& row) { return row["verified"] == true; });
+    return run.report({{"environment", {{"quick", options.quick}}}, {"results", rows}},
+                      "A scan that verifies records of 256 B, with all pages present\n" +
+                          table(rows, {{"threads", "threads"},
+                                       {"GB/s", "scan_gb_per_s", as_spread},
+                                       {"a bare read", "read_gb_per_s", as_spread},
+                                       {"times its speed", "ratio_to_read", as_spread},
+                                       {"verified", "verified"}}) +
+                          "\nOpening for appends after SIGKILL\n" +
+                          table(rows, {{"appends", "durability"},
+                                       {"bytes", "log_bytes"},
+                                       {"ms", "open_ms", as_spread},
+                                       {"of which recovery", "recovery_ms", as_spread},
+                                       {"bytes read", "bytes_verified"},
+                                       {"flushed", "bytes_flushed"},
+                                       {"verified", "verified"}}),
+                      is_verified ? "" : "the recovered data differs from what was written");
 }
 
 }  // namespace cinnabar::bench

@@ -5,11 +5,15 @@ Each PREFIX is where `cmake --install` has put a build. Both builds need the sam
 """
 import argparse
 import os
-import statistics
 import subprocess
+import sys
 import tempfile
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
+
+sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "harness"))
+import harness  # noqa: E402
 
 PAIRS = 15
 # A file's blocks and physical pages change its speed, so the pairs are repeated with new pools.
@@ -77,15 +81,16 @@ class Installation:
 
 
 def measure(case: Case, sides: list[Installation], place: Path) -> list[list[float]]:
-    """Returns the times of each side. The sides take turns to go first."""
+    """Returns the times of each side."""
     times: list[list[float]] = [[], []]
     for pool in range(POOLS):
         with tempfile.TemporaryDirectory(dir=place) as folder:
             for side in pool % 2, 1 - pool % 2:
                 sides[side].create_pool(case, Path(folder, str(side)))
-            for pair in range(PAIRS):
-                for side in pair % 2, 1 - pair % 2:
-                    times[side].append(sides[side].microseconds(case, Path(folder, str(side))))
+            found = harness.interleave(
+                {side: partial(sides[side].microseconds, case, Path(folder, str(side)))
+                 for side in (0, 1)}, PAIRS)
+            times = [times[side] + found[side] for side in (0, 1)]
     return times
 
 
@@ -100,14 +105,11 @@ def main() -> None:
     with tempfile.TemporaryDirectory() as programs:
         sides = [Installation(given.old, Path(programs, "old")),
                  Installation(given.new, Path(programs, "new"))]
-        print("| case | old time | new time, against the old | quartiles |\n|---|---|---|---|")
-        for case in CASES:
-            if given.only not in case.name:
-                continue
+        table = harness.Table()
+        for case in (case for case in CASES if given.only in case.name):
             old, new = measure(case, sides, places[case.medium])
-            low, median, high = statistics.quantiles(b / a for a, b in zip(old, new))
-            print(f"| {case.name} | {statistics.median(old):,.2f} µs | {median:.2f} × "
-                  f"| {low:.2f} to {high:.2f} |", flush=True)
+            table.add(case=case.name, old_us=harness.quartiles(old)["median"],
+                      ratio_to_old=harness.ratio(new, old))
 
 
 if __name__ == "__main__":

@@ -26,13 +26,13 @@ struct CinnabarVariant {
 };
 
 // A stream with the service that releases it. Lives through all cells.
-struct Lane {
+struct StreamLane {
     Stream stream;
     ServiceId service;
     std::mutex releasing;
     Lsn from;  // records of the present cell that are still there start here
 
-    explicit Lane(Stream s) : stream(std::move(s)) {}
+    explicit StreamLane(Stream s) : stream(std::move(s)) {}
 
     Result<void> release(Log& log) {
         const std::lock_guard lock(releasing);
@@ -56,7 +56,7 @@ class CinnabarWorker {
   public:
     static constexpr bool kBatch = kCalls == Calls::batch;
 
-    CinnabarWorker(Log* log, Lane* lane, uint64_t share_bytes, const Cell& cell)
+    CinnabarWorker(Log* log, StreamLane* lane, uint64_t share_bytes, const Cell& cell)
         : log_(log),
           lane_(lane),
           stream_(lane->stream),
@@ -65,7 +65,7 @@ class CinnabarWorker {
           batch_(kBatch ? cell.records_per_force : 0) {}
 
     void append(Bytes record, bool force) {
-        bytes_ += frame_bytes(record.size());
+        bytes_ += kFrames.framed(record.size());
         if constexpr (kBatch) {
             batch_[batched_++] = record;
             if (!force) return;
@@ -83,7 +83,7 @@ class CinnabarWorker {
     }
 
     uint64_t fits(uint64_t bytes) const {
-        return (share_bytes_ - std::min(bytes_, share_bytes_)) / frame_bytes(bytes);
+        return (share_bytes_ - std::min(bytes_, share_bytes_)) / kFrames.framed(bytes);
     }
     const std::optional<Error>& error() const { return error_; }
     Work work() const { return {}; }
@@ -99,10 +99,9 @@ class CinnabarWorker {
         if (done && waits) done = stream_.wait_durable(*lsn);
         return done.map([&] { return *lsn; });
     }
-    static uint64_t frame_bytes(uint64_t record_bytes) { return (record_bytes + 32 + 63) & ~63u; }
 
     Log* log_;
-    Lane* lane_;
+    StreamLane* lane_;
     Stream stream_;
     uint64_t share_bytes_;
     uint64_t release_bytes_;
@@ -229,7 +228,9 @@ class CinnabarEngine final : public EngineOf<CinnabarWorker<kCalls>> {
 
   private:
     static std::string stream_name(unsigned i) { return "stream-" + std::to_string(i); }
-    Lane* lane_of(unsigned thread) { return lanes_[writers_ == Writers::many ? 0 : thread].get(); }
+    StreamLane* lane_of(unsigned thread) {
+        return lanes_[writers_ == Writers::many ? 0 : thread].get();
+    }
 
     Result<void> open_log() {
         auto log = Log::open(file_.path(), options_);
@@ -243,7 +244,7 @@ class CinnabarEngine final : public EngineOf<CinnabarWorker<kCalls>> {
         if (!stream) return fail(stream.error());
         auto service = log_->add_service(stream_name(i), stream_name(i));
         if (!service) return fail(service.error());
-        lanes_.push_back(std::make_unique<Lane>(std::move(*stream)));
+        lanes_.push_back(std::make_unique<StreamLane>(std::move(*stream)));
         lanes_.back()->service = *service;
         return {};
     }
@@ -251,7 +252,7 @@ class CinnabarEngine final : public EngineOf<CinnabarWorker<kCalls>> {
     Result<void> reopen_lane(unsigned i, Lsn from) {
         auto stream = log_->stream(stream_name(i));
         if (!stream) return fail(stream.error());
-        lanes_.push_back(std::make_unique<Lane>(std::move(*stream)));
+        lanes_.push_back(std::make_unique<StreamLane>(std::move(*stream)));
         lanes_.back()->from = from;
         for (const ServiceInfo& info : log_->services()) {
             if (info.name == stream_name(i)) lanes_.back()->service = info.service;
@@ -285,7 +286,7 @@ class CinnabarEngine final : public EngineOf<CinnabarWorker<kCalls>> {
     FileGuard file_;
     uint64_t area_bytes_ = 0;
     std::optional<Log> log_;
-    std::vector<std::unique_ptr<Lane>> lanes_;
+    std::vector<std::unique_ptr<StreamLane>> lanes_;
 };
 
 }  // namespace

@@ -1,5 +1,8 @@
 // The floor of a disk: one write with O_DIRECT and O_DSYNC over blocks that were written before.
-// The records are laid out in whole blocks beforehand, so a force copies nothing.
+//
+// Without frames, the records are laid out in whole blocks beforehand, so a force copies nothing.
+// With frames, each is copied after the previous one, and a force writes all blocks that it
+// touches.
 #include <array>
 #include <cstring>
 #include <vector>
@@ -15,29 +18,36 @@ constexpr Framing kWholeBlocks{0, kFileBlock};
 
 class DirectWorker {
   public:
-    DirectWorker(int fd, Lane lane, const Records& records, unsigned thread)
+    DirectWorker(int fd, Framing framing, Lane lane, const Records& records, unsigned thread)
         : fd_(fd),
+          framing_(framing),
           lane_(lane),
-          cycle_(records.cycle()),
-          stride_(kWholeBlocks.framed(records.bytes_max()) / kFileBlock),
+          cycle_(has_frames() ? 1 : records.cycle()),
+          stride_(kWholeBlocks.framed(framing.framed(records.bytes_max())) / kFileBlock + 1),
           blocks_(cycle_ * stride_) {
         for (size_t place = 0; place < cycle_; ++place) {
             const Bytes record = records.at(thread, place);
-            std::memcpy(blocks_[place * stride_].bytes.data(), record.data(), record.size());
+            std::memcpy(buffer(place), record.data(), record.size());
         }
     }
 
     void append(Bytes record, bool /*force*/) {
-        const Block& first = blocks_[lane_.next_index() % cycle_ * stride_];
-        const uint64_t length = kWholeBlocks.framed(record.size());
-        if (::pwrite(fd_, &first, length, static_cast<off_t>(lane_.take(length))) !=
-            static_cast<ssize_t>(length))
+        std::byte* const from = buffer(lane_.next_index() % cycle_);
+        const uint64_t length = framing_.framed(record.size()), at = lane_.take(length);
+        const uint64_t before = at % kFileBlock, whole = blocks_bytes(at, length);
+        if (has_frames())
+            std::memcpy(from + before + framing_.header_bytes, record.data(), record.size());
+        if (::pwrite(fd_, from, whole, static_cast<off_t>(at - before)) !=
+            static_cast<ssize_t>(whole))
             error_ = Error{Errc::io, errno_text("pwrite"), {}, {}};
+        // The next frame may begin in the last block.
+        if (has_frames() && whole > kFileBlock)
+            std::memcpy(from, from + whole - kFileBlock, kFileBlock);
         ++work_.fences;
-        work_.medium_bytes += length;
+        work_.medium_bytes += whole;
     }
 
-    uint64_t fits(uint64_t bytes) const { return lane_.left() / kWholeBlocks.framed(bytes); }
+    uint64_t fits(uint64_t bytes) const { return lane_.left() / framing_.framed(bytes); }
     const std::optional<Error>& error() const { return error_; }
     Work work() const { return work_; }
     Lane& lane() { return lane_; }
@@ -47,7 +57,13 @@ class DirectWorker {
         std::array<std::byte, kFileBlock> bytes;
     };
 
+    bool has_frames() const { return framing_.header_bytes != 0; }
+    std::byte* buffer(size_t place) {
+        return reinterpret_cast<std::byte*>(&blocks_[place * stride_]);
+    }
+
     int fd_;
+    Framing framing_;
     Lane lane_;
     size_t cycle_;
     size_t stride_;  // The blocks for each record.
@@ -58,19 +74,19 @@ class DirectWorker {
 
 class DirectEngine final : public FileEngine<DirectWorker> {
   public:
-    DirectEngine()
-        : FileEngine(O_DIRECT | O_DSYNC, "pwrite with O_DIRECT and O_DSYNC", kWholeBlocks) {}
+    explicit DirectEngine(Framing framing)
+        : FileEngine(O_DIRECT | O_DSYNC, "pwrite with O_DIRECT and O_DSYNC", framing) {}
 
   protected:
     Result<DirectWorker> make_worker(Lane lane) override {
-        return DirectWorker(fd(), lane, *records_, static_cast<unsigned>(seats_.size()));
+        return DirectWorker(fd(), framing(), lane, *records_, static_cast<unsigned>(seats_.size()));
     }
 };
 
 }  // namespace
 
-std::unique_ptr<Engine> make_direct() {
-    return std::make_unique<DirectEngine>();
+std::unique_ptr<Engine> make_direct(bool writes_frames) {
+    return std::make_unique<DirectEngine>(writes_frames ? kFrames : kWholeBlocks);
 }
 
 }  // namespace cinnabar::bench

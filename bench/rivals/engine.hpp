@@ -17,9 +17,10 @@
 
 #include "cinnabar/medium.hpp"
 #include "cinnabar/result.hpp"
-#include "force/clock.hpp"
-#include "force/histogram.hpp"
 #include "force/records.hpp"
+#include "harness/clock.hpp"
+#include "harness/environment.hpp"
+#include "harness/histogram.hpp"
 
 namespace cinnabar::bench {
 
@@ -53,13 +54,11 @@ enum class Counts : uint8_t {
 };
 
 // What an engine found its file to be, and what it does there.
-struct Taken {
-    Domain domain = Domain::page;
-    bool emulated = false;         // treated as persistent memory, and is not
-    bool may_be_volatile = false;  // As in MediumInfo.
+struct Taken : MediumKind {
     Counts counts = Counts::none;
     std::array<char, 96> how = {};  // "64-byte non-temporal stores, sfence"
 
+    const MediumKind& kind() const { return *this; }
     void say(std::string_view text) {
         how = {};
         text.copy(how.data(), how.size() - 1);

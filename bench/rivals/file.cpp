@@ -10,10 +10,11 @@ namespace {
 
 class FileWorker {
   public:
-    FileWorker(int fd, FileSync sync, Lane lane) : fd_(fd), sync_(sync), lane_(lane) {}
+    FileWorker(int fd, FileSync sync, Framing framing, Lane lane)
+        : fd_(fd), sync_(sync), framing_(framing), lane_(lane) {}
 
     void append(Bytes record, bool force) {
-        gather_.add(record);
+        gather_.add(record, framing_);
         if (!force) return;
         const uint64_t at = lane_.take(gather_.size(), gather_.records());
         const ssize_t n = ::pwrite(fd_, gather_.data(), gather_.size(), static_cast<off_t>(at));
@@ -28,7 +29,7 @@ class FileWorker {
         gather_.clear();
     }
 
-    uint64_t fits(uint64_t bytes) const { return lane_.left() / bytes; }
+    uint64_t fits(uint64_t bytes) const { return lane_.left() / framing_.framed(bytes); }
     const std::optional<Error>& error() const { return error_; }
     Work work() const { return work_; }
     Lane& lane() { return lane_; }
@@ -36,6 +37,7 @@ class FileWorker {
   private:
     int fd_;
     FileSync sync_;
+    Framing framing_;
     Lane lane_;
     Gather gather_;
     Work work_;
@@ -44,13 +46,16 @@ class FileWorker {
 
 class SyncedFileEngine final : public FileEngine<FileWorker> {
   public:
-    explicit SyncedFileEngine(FileSync sync)
+    SyncedFileEngine(FileSync sync, Framing framing)
         : FileEngine(sync == FileSync::o_dsync ? O_DSYNC : 0,
-                     sync == FileSync::o_dsync ? "pwrite with O_DSYNC" : "pwrite, fdatasync"),
+                     sync == FileSync::o_dsync ? "pwrite with O_DSYNC" : "pwrite, fdatasync",
+                     framing),
           sync_(sync) {}
 
   protected:
-    Result<FileWorker> make_worker(Lane lane) override { return FileWorker(fd(), sync_, lane); }
+    Result<FileWorker> make_worker(Lane lane) override {
+        return FileWorker(fd(), sync_, framing(), lane);
+    }
 
   private:
     FileSync sync_;
@@ -58,8 +63,8 @@ class SyncedFileEngine final : public FileEngine<FileWorker> {
 
 }  // namespace
 
-std::unique_ptr<Engine> make_file(FileSync sync) {
-    return std::make_unique<SyncedFileEngine>(sync);
+std::unique_ptr<Engine> make_file(FileSync sync, Framing framing) {
+    return std::make_unique<SyncedFileEngine>(sync, framing);
 }
 
 }  // namespace cinnabar::bench

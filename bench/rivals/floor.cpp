@@ -3,7 +3,7 @@
 // times every copy that the processor has, and takes the fastest.
 #include <libpmem.h>
 
-#include "force/statistics.hpp"
+#include "harness/statistics.hpp"
 #include "os/dax.hpp"
 #include "rivals/floor_copies.hpp"
 #include "rivals/lane_engine.hpp"
@@ -14,7 +14,7 @@ namespace cinnabar::bench {
 
 namespace {
 
-constexpr uint32_t kLine = kFloorFraming.align_bytes;
+constexpr uint32_t kLine = kFrames.align_bytes;
 
 class FloorWorker {
   public:
@@ -23,7 +23,7 @@ class FloorWorker {
         : area_(area), lane_(lane), modelled_(modelled), clock_(clock), copy_(copy) {}
 
     void append(Bytes record, bool force) {
-        const uint64_t bytes = kFloorFraming.framed(record.size());
+        const uint64_t bytes = kFrames.framed(record.size());
         std::byte* to = area_ + lane_.take(bytes);
         copy_.store(to, kHeader, record);
         bytes_ += bytes;
@@ -34,7 +34,7 @@ class FloorWorker {
             wait_modelled();
     }
 
-    uint64_t fits(uint64_t bytes) const { return lane_.left() / kFloorFraming.framed(bytes); }
+    uint64_t fits(uint64_t bytes) const { return lane_.left() / kFrames.framed(bytes); }
     const std::optional<Error>& error() const { return error_; }
     Work work() const {
         Work work;
@@ -70,7 +70,7 @@ class FloorWorker {
 
 class FloorEngine final : public LaneEngine<FloorWorker> {
   public:
-    FloorEngine() : LaneEngine(kFloorFraming) {}
+    FloorEngine() : LaneEngine(kFrames) {}
 
     Result<Taken> open(const Setup& setup) override {
         file_.own(setup.path);
@@ -99,8 +99,7 @@ class FloorEngine final : public LaneEngine<FloorWorker> {
     Result<void> start_area() override {
         constexpr int kRounds = 15;
         constexpr Slice kTurn = {.length_ns = 400'000};
-        const uint64_t group =
-            kFloorFraming.framed(records_->bytes_max()) * cell_.records_per_force;
+        const uint64_t group = kFrames.framed(records_->bytes_max()) * cell_.records_per_force;
         auto lane = lane_of(area_bytes_, 0, 1, group);
         if (!lane) return fail(lane.error());
         const std::vector<FloorCopy> copies = floor_copies();
@@ -116,7 +115,7 @@ class FloorEngine final : public LaneEngine<FloorWorker> {
                 *lane = worker.lane();
             }
         const auto fastest = std::ranges::min_element(
-            times, {}, [](const auto& rounds) { return quartiles(rounds).median; });
+            times, {}, [](const auto& rounds) { return quartiles(std::span(rounds)).median; });
         copy_ = copies[static_cast<size_t>(fastest - times.begin())];
         return {};
     }

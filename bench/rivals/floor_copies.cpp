@@ -18,11 +18,11 @@ namespace cinnabar::bench {
 namespace {
 
 constexpr size_t kHalfLine = sizeof(FloorHeader);
-constexpr size_t kWholeLine = kFloorFraming.align_bytes;
+constexpr size_t kWholeLine = kFrames.align_bytes;
 static_assert(kWholeLine == 2 * kHalfLine);
 
 void store_and_flush(std::byte* to, const FloorHeader& header, Bytes record) {
-    const uint64_t bytes = kFloorFraming.framed(record.size());
+    const uint64_t bytes = kFrames.framed(record.size());
     std::memset(to + bytes - kWholeLine, 0, kWholeLine);
     std::memcpy(to, header.data(), kHalfLine);
     std::memcpy(to + kHalfLine, record.data(), record.size());
@@ -36,7 +36,7 @@ template <void (*stream)(std::byte*, const void*, size_t)>
 [[gnu::always_inline]] inline void stream_frame(std::byte* to, const FloorHeader& header,
                                                 Bytes record) {
     static constexpr std::array<std::byte, kHalfLine> kZeros = {};
-    const std::byte* const end = to + kFloorFraming.framed(record.size());
+    const std::byte* const end = to + kFrames.framed(record.size());
     const size_t whole = record.size() / kHalfLine * kHalfLine;
     stream(to, header.data(), kHalfLine);
     stream(to + kHalfLine, record.data(), whole);

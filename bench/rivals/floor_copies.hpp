@@ -12,7 +12,7 @@ namespace cinnabar::bench {
 
 // A frame is a header, the record, and zeros up to the end of a cache line.
 using FloorHeader = std::array<uint64_t, 4>;
-inline constexpr Framing kFloorFraming{sizeof(FloorHeader), 64};
+static_assert(sizeof(FloorHeader) == kFrames.header_bytes);
 
 struct FloorCopy {
     const char* name;

@@ -5,16 +5,17 @@
 #include <cstring>
 #include <vector>
 
-#include "cinnabar/types.hpp"
+#include "rivals/lane.hpp"
 
 namespace cinnabar::bench {
 
 class Gather {
   public:
-    void add(Bytes record) {
-        if (length_ + record.size() > buffer_.size()) buffer_.resize(2 * (length_ + record.size()));
-        std::memcpy(buffer_.data() + length_, record.data(), record.size());
-        length_ += record.size();
+    void add(Bytes record, Framing framing = {}) {
+        const size_t end = length_ + framing.framed(record.size());
+        if (end > buffer_.size()) buffer_.resize(2 * end);
+        std::memcpy(buffer_.data() + length_ + framing.header_bytes, record.data(), record.size());
+        length_ = end;
         ++records_;
     }
     void clear() { length_ = records_ = 0; }

@@ -19,6 +19,9 @@ struct Framing {
     }
 };
 
+// As in cinnabar: a header, and padding up to the end of a cache line.
+inline constexpr Framing kFrames{32, 64};
+
 class Lane {
   public:
     Lane() = default;

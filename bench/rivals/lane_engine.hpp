@@ -51,6 +51,8 @@ class LaneEngine : public EngineOf<Worker> {
     // Called before the workers of a cell are made.
     virtual Result<void> start_area() { return {}; }
 
+    Framing framing() const { return framing_; }
+
     uint64_t area_bytes_ = 0;
 
   private:

@@ -9,7 +9,7 @@
 #include <cstring>
 #include <vector>
 
-#include "force/device.hpp"
+#include "force/dax_device.hpp"
 #include "os/mapping.hpp"
 
 namespace cinnabar::bench {

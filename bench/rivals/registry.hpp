@@ -4,6 +4,7 @@
 #include <memory>
 
 #include "rivals/engine.hpp"
+#include "rivals/lane.hpp"
 
 namespace cinnabar {
 enum class Writers : uint8_t;
@@ -22,8 +23,8 @@ enum class FileSync : uint8_t { fdatasync, o_dsync };
 
 std::unique_ptr<Engine> make_floor();
 std::unique_ptr<Engine> make_msync();
-std::unique_ptr<Engine> make_file(FileSync sync);
-std::unique_ptr<Engine> make_direct();
+std::unique_ptr<Engine> make_file(FileSync sync, Framing framing = {});
+std::unique_ptr<Engine> make_direct(bool writes_frames);
 std::unique_ptr<Engine> make_pmemobj_tx();
 std::unique_ptr<Engine> make_pmemlog(bool grouped);  // grouped: pmemlog_appendv, a force each
 std::unique_ptr<Engine> make_io_uring();

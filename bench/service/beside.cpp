@@ -1,8 +1,5 @@
 // Appends beside a reader in another process, beside growth and with a mirror, and the cost of an
 // open.
-#include <sys/wait.h>
-#include <unistd.h>
-
 #include <array>
 #include <cstring>
 #include <fstream>
@@ -10,7 +7,7 @@
 #include <vector>
 
 #include "cinnabar/mirror.hpp"
-#include "force/statistics.hpp"
+#include "harness/child.hpp"
 #include "service/cases.hpp"
 
 namespace cinnabar::service_bench {
@@ -20,63 +17,23 @@ namespace {
 using namespace std::chrono_literals;
 using SmallRecord = std::array<std::byte, 256>;
 
-// Runs `body` in a process of its own, which can send numbers back.
-class Child {
-  public:
-    using Send = std::function<void(double)>;
-
-    explicit Child(const std::function<void(const Send&)>& body) {
-        if (::pipe(pipe_.data()) != 0 || (process_ = ::fork()) < 0)
-            throw std::runtime_error("cannot start a process");
-        if (process_ != 0) {
-            ::close(pipe_[1]);
-            return;
-        }
-        try {
-            body([this](double value) {
-                if (::write(pipe_[1], &value, sizeof value) < 0) ::_exit(1);
-            });
-        } catch (const std::exception&) {
-            ::_exit(1);
-        }
-        ::_exit(0);
-    }
-    Child(const Child&) = delete;
-    Child& operator=(const Child&) = delete;
-    ~Child() {
-        ::close(pipe_[0]);
-        ::waitpid(process_, nullptr, 0);
-    }
-
-    double receive() {
-        double value = 0;
-        if (::read(pipe_[0], &value, sizeof value) != sizeof value)
-            throw std::runtime_error("a child process failed or was overtaken");
-        return value;
-    }
-
-  private:
-    std::array<int, 2> pipe_ = {};
-    pid_t process_ = 0;
-};
-
 // Each record begins with the time at which it was appended, and a short one ends the round. Sends
 // 0 when it is ready, and the median delay in microseconds at the end.
-void follow(const std::filesystem::path& path, OpenOptions options, const Child::Send& send) {
+void follow(const std::filesystem::path& path, OpenOptions options, const bench::Channel& parent) {
     options.read_only = true;
-    Log log = need(Log::open(path, options));
-    const Stream stream = need(log.stream("s"));
-    Reader reader = need(stream.read(stream.durable()));
-    send(0);
+    Log log = or_throw(Log::open(path, options));
+    const Stream stream = or_throw(log.stream("s"));
+    Reader reader = or_throw(stream.read(stream.durable()));
+    parent.send(0.0);
     std::vector<double> delays;
     for (;;) {
-        const Bytes payload = need(reader.next(10s)).value().payload;
+        const Bytes payload = or_throw(reader.next(10s)).value().payload;
         if (payload.size() < sizeof(SmallRecord)) break;
         Clock::time_point sent;
         std::memcpy(&sent, payload.data(), sizeof sent);
         if (sent != Clock::time_point()) delays.push_back(seconds_since(sent) * 1e6);
     }
-    send(bench::quartiles(delays).median);
+    parent.send(bench::quartiles(delays).median);
 }
 
 // Forces 256-byte records for a while, and returns thousands of records a second. It keeps the last
@@ -87,10 +44,10 @@ double force_for(std::chrono::duration<double> time, Log& log, Stream& stream, S
     const auto start = Clock::now();
     uint64_t count = 0;
     while (Clock::now() - start < time) {
-        for (int i = 0; i < 64; ++i, ++count) need(stream.append(record));
+        for (int i = 0; i < 64; ++i, ++count) or_throw(stream.append(record));
         if (const uint64_t end = stream.durable().value;
             end > stream.low_water().value + kRetainedBytes + 4 * kMiB)
-            need(log.release(service, Lsn{end - kRetainedBytes}));
+            or_throw(log.release(service, Lsn{end - kRetainedBytes}));
     }
     return static_cast<double>(count) / 1e3 / seconds_since(start);
 }
@@ -106,17 +63,18 @@ double resident_mebibytes() {
 
 void tailing(const Place& place) {
     const auto path = place.create("tailed", {.pool_bytes = 128 * kMiB});
-    Log log = need(Log::open(path, place.options));
-    Stream stream = need(log.add_stream("s", Writers::one));
-    const ServiceId service = need(log.add_service("s", "bench"));
+    Log log = or_throw(Log::open(path, place.options));
+    Stream stream = or_throw(log.add_stream("s", Writers::one));
+    const ServiceId service = or_throw(log.add_service("s", "bench"));
     const auto alone = [&] { return force_for(400ms, log, stream, service); };
     alone();
     const auto with_reader = [&](const std::function<double()>& write, double& delay) {
-        Child reader([&](const Child::Send& send) { follow(path, place.options, send); });
-        reader.receive();
+        const bench::Child reader(
+            [&](const bench::Channel& parent) { follow(path, place.options, parent); });
+        reader.receive<double>();
         const double result = write();
-        need(stream.append(std::array<std::byte, 1>{}));
-        delay = reader.receive();
+        or_throw(stream.append(std::array<std::byte, 1>{}));
+        delay = reader.receive<double>();
         return result;
     };
     double delay = 0;
@@ -130,7 +88,7 @@ void tailing(const Place& place) {
                 SmallRecord record = {};
                 const auto now = Clock::now();
                 std::memcpy(record.data(), &now, sizeof now);
-                need(stream.append(record));
+                or_throw(stream.append(record));
             }
             return 0;
         },
@@ -143,11 +101,11 @@ void growing(const Place& place) {
     const std::vector<std::byte> record(is_disk ? 16 << 10 : 256);
     const uint64_t total = is_disk ? 64 * kMiB : 512 * kMiB;
     const auto rate_from = [&](const CreateOptions& sizes) {
-        Log log = need(Log::open(place.create("filled", sizes), place.options));
-        Stream stream = need(log.add_stream("s", Writers::one));
+        Log log = or_throw(Log::open(place.create("filled", sizes), place.options));
+        Stream stream = or_throw(log.add_stream("s", Writers::one));
         const auto start = Clock::now();
         uint64_t count = 0;
-        for (; stream.appended().value < total; ++count) need(stream.append(record));
+        for (; stream.appended().value < total; ++count) or_throw(stream.append(record));
         return static_cast<double>(count) / 1e3 / seconds_since(start);
     };
     compare(
@@ -160,21 +118,21 @@ void opening(const Place& place) {
     const std::vector<std::byte> record(4000);
     const auto filled = [&](const std::string& name, uint64_t bytes) {
         auto path = place.create(name, {.pool_bytes = bytes + bytes / 4});
-        Log log = need(Log::open(path, place.options));
-        Stream stream = need(log.add_stream("s", Writers::one));
+        Log log = or_throw(Log::open(path, place.options));
+        Stream stream = or_throw(log.add_stream("s", Writers::one));
         while (stream.appended().value < bytes)
-            need(stream.append(record, {.durability = Durability::lazy}));
+            or_throw(stream.append(record, {.durability = Durability::lazy}));
         return path;
     };
     const auto small = filled("small", 100 * kMiB);
     const auto large = filled("large", 1000 * kMiB);
     const auto cost = [&](const std::filesystem::path& path, bool is_memory) {
-        return Child([&](const Child::Send& send) {
+        return bench::Child([&](const bench::Channel& parent) {
                    const auto start = Clock::now();
-                   const Log log = need(Log::open(path, place.options));
-                   send(is_memory ? resident_mebibytes() : seconds_since(start) * 1e3);
+                   const Log log = or_throw(Log::open(path, place.options));
+                   parent.send(is_memory ? resident_mebibytes() : seconds_since(start) * 1e3);
                })
-            .receive();
+            .receive<double>();
     };
     for (const bool is_memory : {false, true})
         compare(
@@ -189,10 +147,10 @@ void opening(const Place& place) {
 void mirroring(const Place& place) {
     const auto forcing = [&](const std::string& name, bool has_mirror) {
         const auto path = place.create(name, {.pool_bytes = 128 * kMiB});
-        if (has_mirror) need(set_mirror(path, place.folder / "mirror"));
-        const auto log = std::make_shared<Log>(need(Log::open(path, place.options)));
-        Stream stream = need(log->add_stream("s", Writers::one));
-        const ServiceId service = need(log->add_service("s", "bench"));
+        if (has_mirror) or_throw(set_mirror(path, place.folder / "mirror"));
+        const auto log = std::make_shared<Log>(or_throw(Log::open(path, place.options)));
+        Stream stream = or_throw(log->add_stream("s", Writers::one));
+        const ServiceId service = or_throw(log->add_service("s", "bench"));
         auto nanoseconds = [=]() mutable { return 1e6 / force_for(400ms, *log, stream, service); };
         nanoseconds();
         return std::function<double()>(nanoseconds);

@@ -1,18 +1,18 @@
 // The cases of cinnabar_service_bench, and what they share. Each compares two ways of doing one
-// thing in interleaved rounds, and prints the medians and the median ratio.
+// thing in interleaved rounds.
 #pragma once
 
 #include <chrono>
 #include <filesystem>
 #include <functional>
-#include <stdexcept>
 #include <string>
-#include <type_traits>
 
 #include "cinnabar/log.hpp"
+#include "harness/run.hpp"
 
 namespace cinnabar::service_bench {
 
+using bench::or_throw;
 using Clock = std::chrono::steady_clock;
 inline constexpr uint64_t kMiB = uint64_t{1} << 20;
 
@@ -21,22 +21,18 @@ struct Place {
     std::string name;
     std::filesystem::path folder;
     OpenOptions options;
+    bench::Run& run;
+    bench::Json& rows;
 
     // Replaces the pool of this name with a new one.
     std::filesystem::path create(const std::string& pool, const CreateOptions& sizes) const;
 };
 
-template <class T>
-T need(Result<T> result) {
-    if (!result) throw std::runtime_error(result.error().message);
-    if constexpr (!std::is_void_v<T>) return std::move(*result);
-}
-
 inline double seconds_since(Clock::time_point start) {
     return std::chrono::duration<double>(Clock::now() - start).count();
 }
 
-// Prints one row. The ratio is `measured` over `reference`.
+// These add a row. The ratio is `measured` over `reference`.
 void compare(const Place& place, const std::string& what, const char* unit,
              const std::function<double()>& measured, const std::function<double()>& reference);
 void report(const Place& place, const std::string& what, const char* unit, double value);

@@ -1,22 +1,14 @@
-// cinnabar_service_bench [CASE [DISK_FOLDER]]: what large state, growth, live readers and a mirror
-// cost, and how the cost of a participant's calls grows.
-#include <unistd.h>
-
+// cinnabar_service_bench [CASE [DISK_FOLDER]] [--json]: what large state, growth, live readers and
+// a mirror cost, and how the cost of a participant's calls grows.
 #include <array>
-#include <iomanip>
-#include <iostream>
 #include <string_view>
-#include <utility>
-#include <vector>
 
-#include "force/statistics.hpp"
+#include "harness/program.hpp"
 #include "service/cases.hpp"
 
 namespace cinnabar::service_bench {
 
 namespace {
-
-constexpr int kRounds = 7;
 
 constexpr std::array<std::pair<std::string_view, void (*)(const Place&)>, 7> kCases = {{
     {"large", large_records},
@@ -28,72 +20,60 @@ constexpr std::array<std::pair<std::string_view, void (*)(const Place&)>, 7> kCa
     {"scaling", scaling},
 }};
 
-std::ostream& begin_row(const Place& place, const std::string& what) {
-    return std::cout << std::left << std::setw(10) << place.name << std::setw(58) << what
-                     << std::fixed << std::setprecision(2);
-}
-
-bool run(std::string_view chosen, const Place& place) {
-    bool is_known = false;
-    for (const auto& [name, body] : kCases) {
-        if (chosen != "all" && chosen != name) continue;
-        is_known = true;
-        std::filesystem::create_directory(place.folder);
-        body(place);
-        std::filesystem::remove_all(place.folder);
-    }
-    return is_known;
+bench::Report measure_cases(bench::Run& run, const std::vector<std::string>& words) {
+    bench::Json rows;
+    run.expect_comparisons(words[0] == "all" ? 26 : 4);
+    for (const bool is_on_disk : {false, true})
+        for (const auto& [name, body] : kCases) {
+            if (words[0] != "all" && words[0] != name) continue;
+            const bench::Scratch scratch({is_on_disk ? words[1] : "/dev/shm"}, 1, kMiB);
+            run.environment().note_emulated_or_disk(scratch, is_on_disk);
+            Place place{is_on_disk ? "disk" : "emulated", scratch.path(), {}, run, rows};
+            if (!is_on_disk) place.options.emulate = Emulate::cache_line;
+            body(place);
+        }
+    if (rows.empty())
+        bench::throw_error(
+            Errc::invalid_argument,
+            "usage: cinnabar_service_bench [all|large|checkpoint|tail|grow|open|mirror|scaling "
+            "[DISK_FOLDER]] [--json]");
+    return run.report({{"results", rows}}, bench::table(rows, {{"medium", "medium"},
+                                                               {"case", "case"},
+                                                               {"ratio", "ratio", bench::as_spread},
+                                                               {"value", "value"},
+                                                               {"against", "baseline"},
+                                                               {"unit", "unit"}}));
 }
 
 }  // namespace
 
 std::filesystem::path Place::create(const std::string& pool, const CreateOptions& sizes) const {
     std::filesystem::remove(folder / pool);
-    need(Log::create(folder / pool, sizes));
+    or_throw(Log::create(folder / pool, sizes));
     return folder / pool;
 }
 
 void compare(const Place& place, const std::string& what, const char* unit,
              const std::function<double()>& measured, const std::function<double()>& reference) {
-    std::vector<double> values;
-    std::vector<double> references;
-    for (int round = 0; round < kRounds; ++round) {
-        if (round % 2 == 0) values.push_back(measured());
-        references.push_back(reference());
-        if (round % 2 == 1) values.push_back(measured());
-    }
-    begin_row(place, what) << bench::ratio_quartiles(values, references).median << " x  ("
-                           << bench::quartiles(values).median << " against "
-                           << bench::quartiles(references).median << " " << unit << ")"
-                           << std::endl;
+    const bench::Samples samples =
+        place.run.interleave(what, {{"own", measured}, {"other", reference}}, {7});
+    report(place, what, unit, bench::median(samples.of("own")));
+    place.rows.back().update({{"baseline", bench::median(samples.of("other"))},
+                              {"ratio", samples.ratio("own", "other")}});
 }
 
 void report(const Place& place, const std::string& what, const char* unit, double value) {
-    begin_row(place, what) << value << " " << unit << std::endl;
+    place.rows.push_back({{"medium", place.name},
+                          {"case", what},
+                          {"unit", unit},
+                          {"value", value},
+                          {"baseline", nullptr},
+                          {"ratio", nullptr}});
 }
 
 }  // namespace cinnabar::service_bench
 
-int main(int argc, char** argv) {
-    using cinnabar::service_bench::Place;
-    const std::string_view chosen = argc > 1 ? argv[1] : "all";
-    const std::string own = "cinnabar-service-bench." + std::to_string(::getpid());
-    std::array<Place, 2> places = {
-        Place{"emulated", "/dev/shm/" + own, {}},
-        Place{"disk", std::filesystem::path(argc > 2 ? argv[2] : ".") / own, {}}};
-    places[0].options.emulate = cinnabar::Emulate::cache_line;
-    for (const Place& place : places) {
-        try {
-            if (cinnabar::service_bench::run(chosen, place)) continue;
-            std::cerr << "usage: cinnabar_service_bench "
-                         "[all|large|checkpoint|tail|grow|open|mirror|scaling "
-                         "[DISK_FOLDER]]\n";
-        } catch (const std::exception& error) {
-            std::error_code ignored;
-            std::filesystem::remove_all(place.folder, ignored);
-            std::cerr << "cinnabar_service_bench: " << error.what() << "\n";
-        }
-        return 1;
-    }
-    return 0;
+int main(int argc, char** argv) {  // NOLINT(bugprone-exception-escape)
+    return cinnabar::bench::run_program(argc, argv, {"all", "."},
+                                        cinnabar::service_bench::measure_cases);
 }

@@ -15,9 +15,9 @@ class Counters final : public LoggedState {
     Counters() : LoggedState("counters") {}
 
     void update(const Tid& tid, const KeyRange& read, const KeyRange& written) {
-        need(look_up(
+        or_throw(look_up(
             tid, read, [](std::span<const Fields* const>) {}, LockMode::exclusive));
-        need(write(tid, written, {"1"}));
+        or_throw(write(tid, written, {"1"}));
     }
 
   private:
@@ -27,18 +27,12 @@ class Counters final : public LoggedState {
 
 struct CountingNode {
     explicit CountingNode(const Place& place)
-        : node(need(Node::open(place.create("node", {.pool_bytes = 64 * kMiB}),
-                               {.log = place.options, .services = {&counters}}))) {}
+        : node(or_throw(Node::open(place.create("node", {.pool_bytes = 64 * kMiB}),
+                                   {.log = place.options, .services = {&counters}}))) {}
 
     Counters counters;
     std::unique_ptr<Node> node;
 };
-
-double cpu_microseconds() {
-    timespec time = {};
-    ::clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &time);
-    return static_cast<double>(time.tv_sec) * 1e6 + static_cast<double>(time.tv_nsec) / 1e3;
-}
 
 std::string key_of(int number) {
     return std::to_string(1'000'000 + number);
@@ -48,10 +42,10 @@ using Step = std::function<void(Counters&, const Tid&, int)>;
 
 double time_per_step(CountingNode& one, int steps, const Step& step) {
     Transaction transaction = one.node->begin();
-    const double start = cpu_microseconds();
+    const double start = bench::now_us(CLOCK_PROCESS_CPUTIME_ID);
     for (int i = 0; i < steps; ++i) step(one.counters, transaction.tid(), i);
-    need(transaction.commit());
-    return (cpu_microseconds() - start) / steps;
+    or_throw(transaction.commit());
+    return (bench::now_us(CLOCK_PROCESS_CPUTIME_ID) - start) / steps;
 }
 
 double time_per_commit(CountingNode& one, int threads) {
@@ -67,16 +61,16 @@ double time_per_commit(CountingNode& one, int threads) {
             for (int i = 0; i < kCommits / threads; ++i) {
                 Transaction transaction = one.node->begin();
                 one.counters.update(transaction.tid(), "key", "key");
-                need(transaction.commit());
+                or_throw(transaction.commit());
             }
             done.count_down();
             may_end.wait();
         });
     ready.arrive_and_wait();
-    const double start = cpu_microseconds();
-    need(first.commit());
+    const double start = bench::now_us(CLOCK_PROCESS_CPUTIME_ID);
+    or_throw(first.commit());
     done.wait();
-    const double time = cpu_microseconds() - start;
+    const double time = bench::now_us(CLOCK_PROCESS_CPUTIME_ID) - start;
     may_end.count_down();
     return time / kCommits;
 }

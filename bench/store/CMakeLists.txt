@@ -1,9 +1,8 @@
 # A key-value store beside RocksDB and LMDB, which may be missing. The program is not installed.
-add_executable(cinnabar_store_bench main.cpp checkpoint.cpp cinnabar_store.cpp puts.cpp rounds.cpp
+add_executable(cinnabar_store_bench main.cpp checkpoint.cpp cinnabar_store.cpp puts.cpp
                transfers.cpp workload.cpp)
-target_link_libraries(cinnabar_store_bench PRIVATE cinnabar_flags cinnabar_bench_force
+target_link_libraries(cinnabar_store_bench PRIVATE cinnabar_flags cinnabar_bench_harness
                       cinnabar::services benchmark::benchmark)
-target_include_directories(cinnabar_store_bench PRIVATE ${cinnabar_SOURCE_DIR}/engine)
 target_compile_definitions(cinnabar_store_bench PRIVATE
     CINNABAR_BENCH_ROCKSDB=$<BOOL:${LIBROCKSDB_FOUND}> CINNABAR_BENCH_LMDB=$<BOOL:${LMDB_FOUND}>)
 if(LIBROCKSDB_FOUND)

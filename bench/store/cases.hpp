@@ -1,5 +1,5 @@
 // The cases of cinnabar_store_bench. Each starts with new stores in an empty directory, sets the
-// counters of `state`, and fails if a store does not hold what was committed.
+// counters of `state`, and throws if a store does not hold what was committed.
 #pragma once
 
 #include <benchmark/benchmark.h>
@@ -9,12 +9,14 @@
 #include <string>
 #include <vector>
 
-#include "force/stop.hpp"
+#include "harness/counters.hpp"
 #include "store/states.hpp"
 #include "store/store.hpp"
 #include "store/workload.hpp"
 
 namespace cinnabar::store_bench {
+
+using bench::or_throw;
 
 struct StoreKind {
     std::string name;
@@ -25,20 +27,19 @@ struct Setup {
     Site site;
     uint32_t keys = 0;
     uint64_t slice_ns = 0;
-    const bench::StopBySignal& stop;
+    bench::Run& run;
 };
 
 // Compares the first store's rate of transactions with that of the others.
-Result<void> compare_puts(benchmark::State& state, const Setup& setup,
-                          const std::vector<StoreKind>& kinds, Distribution distribution,
-                          unsigned threads);
+void compare_puts(benchmark::State& state, const Setup& setup, const std::vector<StoreKind>& kinds,
+                  Distribution distribution, unsigned threads);
 // Compares two threads that use different keys with one thread.
-Result<void> compare_threads(benchmark::State& state, const Setup& setup);
+void compare_threads(benchmark::State& state, const Setup& setup);
 // Eight threads transfer between four accounts, with exclusive reads and with plain ones.
-Result<void> compare_transfers(benchmark::State& state, const Setup& setup);
+void compare_transfers(benchmark::State& state, const Setup& setup);
 // One thread commits without a pause. An iteration lasts until the node, short of space, has saved
 // the state once more.
-Result<void> time_checkpoints(benchmark::State& state, const Setup& setup,
-                              std::unique_ptr<KeyValueState> participant);
+void time_checkpoints(benchmark::State& state, const Setup& setup,
+                      std::unique_ptr<KeyValueState> participant);
 
 }  // namespace cinnabar::store_bench

@@ -3,65 +3,41 @@
 #include <utility>
 
 #include "cinnabar/retry.hpp"
-#include "force/clock.hpp"
-#include "force/statistics.hpp"
 #include "store/cases.hpp"
 #include "store/cinnabar_store.hpp"
 
 namespace cinnabar::store_bench {
-namespace {
 
-// The time from the end of one save to the end of the next. What a checkpoint does after its save
-// falls into the next cycle.
-struct Cycle {
-    double longest_wait_ms = 0;
-    double commits_per_s = 0;
-    double save_ms = 0;
-};
-
-Result<Cycle> run_cycle(CinnabarStore& store, Workload& workload, const bench::StopBySignal& stop) {
-    const uint64_t saves = store.state().saves();
-    const uint64_t start_ns = bench::Clock::monotonic_ns();
-    uint64_t now_ns = start_ns, longest_ns = 0, commits = 0;
-    do {
-        if (auto ok = stop.go_on(); !ok) return fail(ok.error());
-        if (auto done = workload.commit(store, 0); !done) return fail(done.error());
-        const uint64_t before_ns = std::exchange(now_ns, bench::Clock::monotonic_ns());
-        longest_ns = std::max(longest_ns, now_ns - before_ns);
-        ++commits;
-    } while (store.state().saves() == saves);
-    return Cycle{static_cast<double>(longest_ns) / 1e6,
-                 static_cast<double>(commits) * 1e9 / static_cast<double>(now_ns - start_ns),
-                 static_cast<double>(store.state().last_save_ns()) / 1e6};
-}
-
-}  // namespace
-
-Result<void> time_checkpoints(benchmark::State& state, const Setup& setup,
-                              std::unique_ptr<KeyValueState> participant) {
-    auto store = CinnabarStore::open(setup.site, std::move(participant));
-    if (!store) return fail(store.error());
+// A cycle runs from the end of one save to the end of the next. What a checkpoint does after its
+// save falls into the next cycle.
+void time_checkpoints(benchmark::State& state, const Setup& setup,
+                      std::unique_ptr<KeyValueState> participant) {
+    const auto store = or_throw(CinnabarStore::open(setup.site, std::move(participant)));
     const Draws draws(setup.keys, Distribution::uniform);
     Workload workload(draws);
-    auto filled = run_transaction(
-        (*store)->node(), [&](const Tid& tid) { return (*store)->state().fill(tid, setup.keys); });
-    if (!filled) return filled;
+    or_throw(run_transaction(store->node(),
+                             [&](const Tid& tid) { return store->state().fill(tid, setup.keys); }));
     workload.begin_slice(1, Sharing::same_keys);
-
-    std::vector<double> waits, rates, saves;
-    while (state.KeepRunning()) {
-        const auto cycle = run_cycle(**store, workload, setup.stop);
-        if (!cycle) return fail(cycle.error());
-        waits.push_back(cycle->longest_wait_ms);
-        rates.push_back(cycle->commits_per_s);
-        saves.push_back(cycle->save_ms);
-    }
+    const auto cycle = [&]() -> bench::Sample {
+        const uint64_t saves = store->state().saves();
+        const double began_us = bench::now_us();
+        double longest_us = 0, commits = 0;
+        for (double last_us = began_us; store->state().saves() == saves; ++commits) {
+            bench::throw_if_stopped();
+            or_throw(workload.commit(*store, 0));
+            const double before_us = std::exchange(last_us, bench::now_us());
+            longest_us = std::max(longest_us, last_us - before_us);
+        }
+        return {commits * 1e6 / (bench::now_us() - began_us),
+                {{"wait_ms", longest_us / 1e3},
+                 {"save_ms", static_cast<double>(store->state().last_save_ns()) / 1e6}}};
+    };
+    const bench::Samples samples = bench::run_rounds(state, setup.run, {{"commits", cycle}}, false);
     state.counters["state_mb"] = static_cast<double>(setup.keys * kSavedEntryBytes) / 1e6;
-    state.counters["longest_wait_ms"] = std::ranges::max(waits);
-    state.counters["median_longest_wait_ms"] = bench::quartiles(waits).median;
-    state.counters["commits_per_s"] = bench::quartiles(rates).median;
-    state.counters["save_ms"] = bench::quartiles(saves).median;
-    return workload.check(**store);
+    state.counters["longest_wait_ms"] = samples.of("commits", "wait_ms").max();
+    state.counters["median_longest_wait_ms"] = bench::median(samples.of("commits", "wait_ms"));
+    state.counters["save_ms"] = bench::median(samples.of("commits", "save_ms"));
+    or_throw(workload.check(*store));
 }
 
 }  // namespace cinnabar::store_bench

@@ -7,7 +7,6 @@
 #include <cstdio>
 #include <optional>
 
-#include "force/place.hpp"
 #include "store/cases.hpp"
 #include "store/cinnabar_store.hpp"
 
@@ -141,7 +140,7 @@ class Suite {
     bool has_failed() const { return has_failed_; }
 
   private:
-    using Case = std::function<Result<void>(benchmark::State&, const Setup&)>;
+    using Case = std::function<void(benchmark::State&, const Setup&)>;
     struct Shape {
         bool is_tmpfs;
         uint32_t keys;
@@ -150,10 +149,8 @@ class Suite {
 
     void add([[maybe_unused]] const std::string& name, const Shape& shape, const Case& body) {
         [[maybe_unused]] const auto run_or_report = [=, this](benchmark::State& state) {
-            const auto done = run(state, shape, body);
-            if (done) return;
-            state.SkipWithError(done.error().message.c_str());
-            has_failed_ = true;
+            has_failed_ |=
+                !bench::run_case(state, [&](bench::Run& run) { measure(state, run, shape, body); });
         };
 #ifndef __clang_analyzer__  // It does not see that the library takes ownership of the case.
         benchmark::RegisterBenchmark(name.c_str(), run_or_report)
@@ -163,30 +160,26 @@ class Suite {
 #endif
     }
 
-    Result<void> run(benchmark::State& state, const Shape& shape, const Case& body) const {
-        if (auto ok = stop_.go_on(); !ok) return ok;
+    void measure(benchmark::State& state, bench::Run& run, const Shape& shape,
+                 const Case& body) const {
         const uint32_t keys = (shape.keys + kThreadsMax - 1) / kThreadsMax * kThreadsMax;
         const uint64_t pool_bytes =
             std::max(options_.pool_bytes_min, advised_pool_bytes(keys * kSavedEntryBytes));
         constexpr uint64_t kBaselineBytes = uint64_t{256} << 20;
-        const auto place = bench::choose_place(shape.is_tmpfs ? options_.tmpfs : options_.disk, 1,
-                                               {pool_bytes, pool_bytes, true, kBaselineBytes, ""});
-        if (!place) return fail(place.error());
-        const auto scratch = bench::ScratchDirectory::make(place->directory);
-        if (!scratch) return fail(scratch.error());
+        const bench::Scratch scratch(shape.is_tmpfs ? options_.tmpfs : options_.disk, 1,
+                                     pool_bytes + kBaselineBytes);
         std::string label = shape.is_tmpfs ? "pool emulated on " : "on ";
-        label += place->file_system;
-        if (bench::is_memory(place->file_system) != shape.is_tmpfs)
+        label += scratch.place().file_system;
+        if (bench::is_memory(scratch.place().file_system) != shape.is_tmpfs)
             label += shape.is_tmpfs ? ", NOT TMPFS" : ", NOT A DISK";
         state.SetLabel(label + (options_.is_quick ? ", too quick to mean anything" : ""));
-        const Site site = {scratch->path(), shape.is_tmpfs, pool_bytes};
+        const Site site = {scratch.path(), shape.is_tmpfs, pool_bytes};
         const uint64_t slice_ns = shape.is_tmpfs ? options_.tmpfs_slice_ns : options_.disk_slice_ns;
-        return body(state, {site, keys, slice_ns, stop_});
+        body(state, {site, keys, slice_ns, run});
     }
 
     const Options options_;
     const std::vector<StoreKind> kinds_;
-    const bench::StopBySignal stop_;
     bool has_failed_ = false;
 };
 

@@ -7,7 +7,7 @@
 #include <unordered_map>
 
 #include "cinnabar/logged_state.hpp"
-#include "force/clock.hpp"
+#include "harness/clock.hpp"
 #include "store/store.hpp"
 #include "store/workload.hpp"
 

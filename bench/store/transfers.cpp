@@ -1,15 +1,12 @@
 // Contention: eight threads transfer between four accounts through run_transaction().
 #include <algorithm>
 #include <array>
-#include <limits>
 #include <random>
 
 #include "cinnabar/retry.hpp"
-#include "force/clock.hpp"
-#include "force/throughput.hpp"
+#include "harness/throughput.hpp"
 #include "store/cases.hpp"
 #include "store/cinnabar_store.hpp"
-#include "store/rounds.hpp"
 
 namespace cinnabar::store_bench {
 namespace {
@@ -26,11 +23,11 @@ class Tellers {
             tellers_[thread].random.seed(thread + 1);
     }
 
-    Contender contender(uint64_t slice_ns) {
+    bench::Case as_case(uint64_t slice_ns) {
         return {name_, [=, this] {
-                    return bench::measure_throughput(
-                        kTellers, slice_ns, std::numeric_limits<uint64_t>::max(),
-                        [this](unsigned thread) { return transfer(tellers_[thread]); });
+                    return bench::measure_throughput(kTellers, slice_ns, [this](unsigned thread) {
+                        transfer(tellers_[thread]);
+                    });
                 }};
     }
 
@@ -73,21 +70,19 @@ class Tellers {
         });
     }
 
-    Result<void> transfer(Teller& teller) {
+    void transfer(Teller& teller) {
         const auto from = static_cast<uint32_t>(teller.random() % kAccounts);
         const auto to =
             static_cast<uint32_t>((from + 1 + teller.random() % (kAccounts - 1)) % kAccounts);
         const uint64_t start_ns = bench::Clock::monotonic_ns();
-        auto done = run_transaction(store_.node(), [&](const Tid& tid) {
+        or_throw(run_transaction(store_.node(), [&](const Tid& tid) {
             ++teller.attempts;
             return move_one(tid, key_of(from), key_of(to));
-        });
-        if (!done) return done;
+        }));
         teller.longest_ns = std::max(teller.longest_ns, bench::Clock::monotonic_ns() - start_ns);
         ++teller.commits;
         --teller.paid_to[from];
         ++teller.paid_to[to];
-        return {};
     }
 
     const std::string name_;
@@ -96,38 +91,26 @@ class Tellers {
     std::array<Teller, kTellers> tellers_;
 };
 
-Result<void> check_balance(CinnabarStore& store, uint32_t account, int64_t expected) {
-    const Transaction audit = store.node().begin();
-    const auto balance = store.state().get(audit.tid(), key_of(account), LockMode::shared);
-    if (!balance) return fail(balance.error());
-    if (*balance == std::to_string(expected)) return {};
-    return fail(Errc::corrupt, "account " + std::to_string(account) + " holds " + *balance +
-                                   ", but its committed transfers add up to " +
-                                   std::to_string(expected));
-}
-
 }  // namespace
 
-Result<void> compare_transfers(benchmark::State& state, const Setup& setup) {
-    const auto opened = CinnabarStore::open(setup.site, std::make_unique<MapState>());
-    if (!opened) return fail(opened.error());
-    CinnabarStore& store = **opened;
+void compare_transfers(benchmark::State& state, const Setup& setup) {
+    const auto store = or_throw(CinnabarStore::open(setup.site, std::make_unique<MapState>()));
     for (uint32_t account = 0; account < kAccounts; ++account)
-        if (auto done = store.put(0, std::array{key_of(account)}, "0"); !done) return done;
+        or_throw(store->put(0, std::array{key_of(account)}, "0"));
 
-    Tellers exclusive("exclusive", store, LockMode::exclusive);
-    Tellers plain("plain", store, LockMode::shared);
-    const std::array contenders = {exclusive.contender(setup.slice_ns),
-                                   plain.contender(setup.slice_ns)};
-    if (auto done = run_rounds(state, contenders, setup.stop); !done) return done;
+    Tellers exclusive("exclusive", *store, LockMode::exclusive);
+    Tellers plain("plain", *store, LockMode::shared);
+    bench::run_rounds(state, setup.run,
+                      {exclusive.as_case(setup.slice_ns), plain.as_case(setup.slice_ns)});
     exclusive.report(state);
     plain.report(state);
 
-    for (uint32_t account = 0; account < kAccounts; ++account) {
-        const int64_t expected = exclusive.paid_to(account) + plain.paid_to(account);
-        if (auto right = check_balance(store, account, expected); !right) return right;
-    }
-    return {};
+    const Transaction audit = store->node().begin();
+    for (uint32_t account = 0; account < kAccounts; ++account)
+        if (or_throw(store->state().get(audit.tid(), key_of(account), LockMode::shared)) !=
+            std::to_string(exclusive.paid_to(account) + plain.paid_to(account)))
+            bench::throw_error(Errc::corrupt, "the balance of account " + std::to_string(account) +
+                                                  " is not the sum of its committed transfers");
 }
 
 }  // namespace cinnabar::store_bench

@@ -4,12 +4,12 @@
 #include <bit>
 #include <cmath>
 #include <cstring>
-#include <limits>
 #include <optional>
 #include <random>
 
 #include "base/check.hpp"
-#include "force/throughput.hpp"
+#include "harness/errors.hpp"
+#include "harness/throughput.hpp"
 
 namespace cinnabar::store_bench {
 namespace {
@@ -122,11 +122,11 @@ Result<void> Workload::commit(Store& store, unsigned thread) {
     return store.put(thread, keys, writer.value);
 }
 
-Result<double> Workload::measure(Store& store, unsigned threads, Sharing sharing,
-                                 uint64_t length_ns) {
+double Workload::measure(Store& store, unsigned threads, Sharing sharing, uint64_t length_ns) {
     begin_slice(threads, sharing);
-    return bench::measure_throughput(threads, length_ns, std::numeric_limits<uint32_t>::max(),
-                                     [&](unsigned thread) { return commit(store, thread); });
+    return bench::measure_throughput(
+        threads, length_ns, [&](unsigned thread) { bench::or_throw(commit(store, thread)); },
+        UINT32_MAX);
 }
 
 Result<void> Workload::check(Store& store) const {

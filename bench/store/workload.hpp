@@ -65,8 +65,8 @@ class Workload {
     void begin_slice(unsigned threads, Sharing sharing);
     // Commits the next transaction of one thread of the current slice.
     Result<void> commit(Store& store, unsigned thread);
-    // Runs a slice of the given length, and returns its commits per second.
-    Result<double> measure(Store& store, unsigned threads, Sharing sharing, uint64_t length_ns);
+    // Runs a slice of the given length, and returns its commits per second. It throws Error.
+    double measure(Store& store, unsigned threads, Sharing sharing, uint64_t length_ns);
 
     // Checks that the store has exactly the loaded keys, and that each value is the last that some
     // thread wrote in the last slice that wrote the key. Errors: corrupt; those of the store.

@@ -2,12 +2,11 @@
 #pragma once
 
 #include <filesystem>
-#include <functional>
 #include <memory>
 #include <string>
 
 #include "cinnabar/log.hpp"
-#include "os/child_process.hpp"
+#include "harness/child.hpp"
 
 namespace cinnabar::transfer_bench {
 
@@ -46,9 +45,6 @@ class Contender {
 std::unique_ptr<Contender> make_floor(const Shape& shape, const std::filesystem::path& folder);
 std::unique_ptr<Contender> make_nodes(const Shape& shape, const std::filesystem::path& folder,
                                       Counter counter = nullptr);
-
-// The child is killed with the returned object, or with its parent.
-Result<std::unique_ptr<os::ChildProcess>> start_child(const std::function<void()>& body);
 
 inline OpenOptions log_options(const Shape& shape) {
     OpenOptions options;

@@ -153,10 +153,10 @@ Ring* shared_ring(const Shape& shape) {
 class Floor final : public Contender {
   public:
     Floor(const Shape& shape, std::filesystem::path folder)
-        : shape_(shape), folder_(std::move(folder)), server_(value_or_exit(start_child([this] {
+        : shape_(shape), folder_(std::move(folder)), server_([this](const bench::Channel&) {
               serve_floor({sockets_[1], to_client_, to_server_, !shape_.is_on_disk},
                           Store(folder_ / "server", shape_));
-          }))) {}
+          }) {}
 
     void connect() override { store_.emplace(folder_ / "client", shape_); }
 
@@ -191,7 +191,7 @@ class Floor final : public Contender {
     const std::array<int, 2> sockets_ = connected_sockets();
     Ring *const to_server_ = shared_ring(shape_), *const to_client_ = shared_ring(shape_);
     Wire wire_{sockets_[0], to_server_, to_client_, !shape_.is_on_disk};
-    const std::unique_ptr<os::ChildProcess> server_;
+    const bench::Child server_;
     std::optional<Store> store_;
 };
 

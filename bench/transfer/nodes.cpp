@@ -1,7 +1,5 @@
 // A transfer between two nodes with the default options: a write to a LoggedState, a call whose
 // handler does the same, and the commit.
-#include <unistd.h>
-
 #include <cstring>
 #include <thread>
 #include <unordered_map>
@@ -52,12 +50,9 @@ class Nodes final : public Contender {
     Nodes(const Shape& shape, std::filesystem::path folder, Counter counter)
         : shape_(shape), folder_(std::move(folder)), counter_(counter) {
         if (shape.has_tls) value_or_exit(bench::write_certificate(folder_ / "pem", 2));
-        std::array<int, 2> pipe = {};
-        std::ignore = ::pipe(pipe.data());
         const std::string host =
             std::string(kSchemes.at(static_cast<size_t>(shape.link))) + "127.0.0.1:";
-        int port = 0;
-        server_ = value_or_exit(start_child([&] {
+        server_.emplace([&](const bench::Channel& parent) {
             loop_.notify_fork(asio::io_context::fork_child);
             open(1, {});
             value_or_exit(rpc_->handle("put", [this](const RpcRequest& request) {
@@ -70,15 +65,11 @@ class Nodes final : public Contender {
                 const Counts counts = counter_();
                 return std::string(reinterpret_cast<const char*>(&counts), sizeof counts);
             }));
-            port = value_or_exit(rpc_->serve(host + "0"));
-            std::ignore = ::write(pipe[1], &port, sizeof port);
+            parent.send_text(host + std::to_string(value_or_exit(rpc_->serve(host + "0"))));
             const auto for_ever = asio::make_work_guard(loop_);
             loop_.run();
-        }));
-        ::close(pipe[1]);
-        if (::read(pipe[0], &port, sizeof port) != sizeof port) ::_exit(1);
-        ::close(pipe[0]);
-        address_ = host + std::to_string(port);
+        });
+        address_ = server_->receive_text();
     }
 
     void connect() override {
@@ -168,7 +159,7 @@ class Nodes final : public Contender {
     const Shape shape_;
     const std::filesystem::path folder_;
     const Counter counter_;
-    std::unique_ptr<os::ChildProcess> server_;
+    std::optional<bench::Child> server_;
     std::string address_;
     Values values_;
     asio::io_context loop_{1};

@@ -3,7 +3,7 @@
 
 #include <array>
 
-#include "force/statistics.hpp"
+#include "harness/run.hpp"
 #include "transfer/contender.hpp"
 
 namespace cinnabar::transfer_bench {
@@ -24,25 +24,17 @@ inline const char* medium_of(const Shape& shape) {
     return shape.is_on_disk ? "disk" : "emulated";
 }
 
-// The times are those of a round for each transfer, so those of concurrent ones overlap.
-struct Row {
-    Shape shape;
-    bench::Quartiles us = {}, floor_us = {}, grpc_us = {};
-    bench::Quartiles ratio_to_floor = {}, ratio_to_plain_text = {};  // These compare times.
-    bench::Quartiles ratio_to_grpc = {};                             // This one compares rates.
-    double allocations = 0, mutexes = 0, context_switches = 0;       // They need a Counter.
-};
-
 struct Method {
     uint32_t rounds = 0;
     bool is_quick = false;
     bool with_grpc = false;
     Counter counter = nullptr;
-    std::function<Result<void>()> go_on = [] { return Result<void>(); };
 };
 
-// It forks, so the process must not have used gRPC. The pools stay in the folder.
-// Errors: failed (a process has printed why); as Method::go_on.
-Result<Row> measure(const Shape& shape, const std::filesystem::path& folder, const Method& method);
+// Returns a row. Its times are those of a slice for each transfer, so concurrent ones overlap.
+// ratio_to_grpc compares rates, and the other ratios times. It forks, so the process must not have
+// used gRPC.
+bench::Json measure(bench::Run& run, const Shape& shape, const bench::Scratch& scratch,
+                    const Method& method);
 
 }  // namespace cinnabar::transfer_bench

@@ -2,7 +2,8 @@
 # worker.
 if(TARGET cinnabar_bench_force)
     cinnabar_test(bench
-        SOURCES main.cpp clock_test.cpp histogram_test.cpp plan_test.cpp progress_test.cpp
+        SOURCES main.cpp clock_test.cpp harness_test.cpp
+                histogram_test.cpp plan_test.cpp progress_test.cpp
                 records_test.cpp recovery_test.cpp results_file_test.cpp rivals_test.cpp
                 run_test.cpp statistics_test.cpp summary_test.cpp throughput_test.cpp
         LIBRARIES cinnabar_bench_force log UNOPTIMISED)
@@ -24,7 +25,7 @@ endif()
 if(TARGET cinnabar_store_bench)
     cinnabar_test(bench_store
         SOURCES store_workload_test.cpp ${cinnabar_SOURCE_DIR}/bench/store/workload.cpp
-        LIBRARIES cinnabar_bench_force)
+        LIBRARIES cinnabar_bench_harness)
     add_test(NAME bench.store COMMAND ${Python3_EXECUTABLE} -B
              ${CMAKE_CURRENT_SOURCE_DIR}/store_test.py $<TARGET_FILE:cinnabar_store_bench>)
     set_tests_properties(bench.store PROPERTIES TIMEOUT 300

@@ -1,5 +1,5 @@
 // What a timed force is charged for.
-#include "force/clock.hpp"
+#include "harness/clock.hpp"
 
 #include <gtest/gtest.h>
 

@@ -1,5 +1,5 @@
 // The histogram against exact sorting.
-#include "force/histogram.hpp"
+#include "harness/histogram.hpp"
 
 #include <gtest/gtest.h>
 

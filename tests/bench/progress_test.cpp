@@ -8,7 +8,7 @@
 #include <string>
 #include <thread>
 
-#include "force/force_bench.hpp"
+#include "harness/progress.hpp"
 
 namespace cinnabar::bench {
 namespace {

@@ -4,7 +4,6 @@
 
 #include <filesystem>
 #include <nlohmann/json.hpp>
-#include <sstream>
 
 #include "recovery/recovery_bench.hpp"
 #include "silent.hpp"
@@ -26,9 +25,10 @@ class Recovery : public testing::Test {
         EXPECT_TRUE(std::filesystem::is_empty(directory_)) << "files were left behind";
         std::filesystem::remove_all(directory_);
     }
-    Result<RecoveryBenchReport> run() {
+    Result<Report> run() {
         Silent progress;
-        return run_recovery_bench(options_, progress);
+        return run_benchmark(progress,
+                             [&](bench::Run& run) { return measure_recovery(run, options_); });
     }
 
     std::string directory_;
@@ -38,35 +38,26 @@ class Recovery : public testing::Test {
 TEST_F(Recovery, EveryRowIsMeasuredAndVerified) {
     const auto report = run();
     ASSERT_TRUE(report) << report.error().message;
-    EXPECT_TRUE(report->all_verified());
-    ASSERT_GE(report->scans.size(), 1u);
-    for (const ScanRow& row : report->scans) {
-        EXPECT_EQ(row.round_scan_ns.size(), 2u);
-        EXPECT_GT(row.scan_gb_per_s().median, 0);
-        EXPECT_GT(row.ratio_to_read().median, 0);
-        EXPECT_GT(row.bytes, 3u << 20);
-        EXPECT_LE(row.bytes, 4u << 20);
-    }
-    ASSERT_EQ(report->reopens.size(), 2u);
-    for (const ReopenRow& row : report->reopens) {
-        EXPECT_EQ(row.round_open_ns.size(), 2u);
-        for (size_t i = 0; i < 2; ++i) EXPECT_GT(row.round_open_ns[i], row.round_recovery_ns[i]);
-    }
-}
-
-TEST_F(Recovery, TheReportIsATableAndJson) {
-    const auto report = run();
-    ASSERT_TRUE(report) << report.error().message;
-    const nlohmann::json json = to_json(*report);
+    EXPECT_EQ(report->failure, "");
+    const Json& json = report->json;
     EXPECT_EQ(json.at("schema"), 1);
     EXPECT_EQ(json.at("environment").at("medium").at("domain"), "cache_line");
     EXPECT_EQ(json.at("environment").at("medium").at("emulated"), true);
-    EXPECT_EQ(json.at("results").size(), report->scans.size() + report->reopens.size());
-    for (const auto& row : json.at("results")) EXPECT_EQ(row.at("verified"), true);
-    std::ostringstream table;
-    print_table(*report, table);
-    EXPECT_NE(table.str().find("EMULATED"), std::string::npos);
-    EXPECT_NE(table.str().find("read and checksum"), std::string::npos);
+    ASSERT_EQ(json.at("results").size(), std::min(cores_allowed(), 2U) + 2);
+    for (const Json& row : json.at("results")) {
+        EXPECT_EQ(row.at("verified"), true);
+        EXPECT_EQ(row.at("rounds"), 2);
+        if (row.at("what") == "reopen") {
+            EXPECT_GT(row.at("open_ms").at("median"), row.at("recovery_ms").at("median"));
+            continue;
+        }
+        EXPECT_GT(row.at("scan_gb_per_s").at("median"), 0);
+        EXPECT_GT(row.at("ratio_to_read").at("median"), 0);
+        EXPECT_GT(row.at("bytes"), 3u << 20);
+        EXPECT_LE(row.at("bytes"), 4u << 20);
+    }
+    EXPECT_NE(report->text.find("EMULATED"), std::string::npos);
+    EXPECT_NE(report->text.find("a bare read"), std::string::npos);
 }
 
 TEST_F(Recovery, ImpossibleOptionsAreRefused) {

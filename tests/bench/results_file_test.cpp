@@ -1,5 +1,5 @@
 // Where results go: nothing is touched before there are some, nothing half written is left.
-#include "force/results_file.hpp"
+#include "harness/results_file.hpp"
 
 #include <gtest/gtest.h>
 #include <sys/resource.h>

@@ -215,7 +215,7 @@ TEST(Floor, EveryCopyStoresExactlyTheFrame) {
             alignas(64) std::array<std::byte, 1280> stored, expected;
             stored.fill(std::byte{0xEE});
             expected = stored;
-            std::memset(&expected[64], 0, kFloorFraming.framed(bytes));
+            std::memset(&expected[64], 0, kFrames.framed(bytes));
             std::memcpy(&expected[64], header.data(), sizeof header);
             std::memcpy(&expected[64 + sizeof header], record.data(), bytes);
             copy.store(&stored[64], header, record);

@@ -9,7 +9,7 @@
 #include <sstream>
 
 #include "force/force_bench.hpp"
-#include "force/place.hpp"
+#include "harness/place.hpp"
 #include "silent.hpp"
 
 namespace cinnabar::bench {
@@ -22,7 +22,7 @@ size_t occurrences(const std::string& text, const std::string& what) {
     return count;
 }
 
-class Run : public testing::Test {
+class ForceRun : public testing::Test {
   protected:
     void SetUp() override {
         directory_ = testing::TempDir() + "cinnabar-run-" + std::to_string(::getpid());
@@ -52,13 +52,13 @@ class Run : public testing::Test {
     ForceBenchOptions options_;
 };
 
-TEST_F(Run, EveryEngineHasAVerifiedRowOrAReason) {
+TEST_F(ForceRun, EveryEngineHasAVerifiedRowOrAReason) {
     options_.records_per_force = {1, 4};
     const auto report = run();
     ASSERT_TRUE(report) << report.error().message;
     EXPECT_TRUE(report->all_verified());
     for (const EngineInfo& engine : engines()) {
-        const uint32_t group = std::string_view(engine.name) == "o_direct" ? 1 : 4;
+        const uint32_t group = std::string_view(engine.name).starts_with("o_direct") ? 1 : 4;
         const Row* row = report->find(engine.name, {64, 1, group});
         const auto skipped =
             std::find_if(report->skipped.begin(), report->skipped.end(),
@@ -75,7 +75,7 @@ TEST_F(Run, EveryEngineHasAVerifiedRowOrAReason) {
     EXPECT_LT(batch->work.fences, batch->work.records / 2) << "one fence serves a batch";
 }
 
-TEST_F(Run, JsonHasEveryKeyOfTheSchema) {
+TEST_F(ForceRun, JsonHasEveryKeyOfTheSchema) {
     const auto report = run();
     ASSERT_TRUE(report) << report.error().message;
     const auto json = nlohmann::json::parse(to_json(*report).dump());
@@ -118,7 +118,7 @@ TEST_F(Run, JsonHasEveryKeyOfTheSchema) {
     EXPECT_EQ(floor.at("bytes_written_per_byte"), 2.0);
 }
 
-TEST_F(Run, CinnabarOnTheDiskIsNeverEmulated) {
+TEST_F(ForceRun, CinnabarOnTheDiskIsNeverEmulated) {
     options_.only = {"cinnabar_disk", "cinnabar_disk_shared", "fdatasync"};
     options_.threads = {1, 32};
     const auto report = run();
@@ -135,7 +135,7 @@ TEST_F(Run, CinnabarOnTheDiskIsNeverEmulated) {
 }
 
 // A baseline file in large folios would be charged up to 1 MiB for each force.
-TEST_F(Run, TheBaselineWritesOnlyThePagesThatItTouches) {
+TEST_F(ForceRun, TheBaselineWritesOnlyThePagesThatItTouches) {
     options_.only = {"fdatasync"};
     const auto report = run();
     ASSERT_TRUE(report) << report.error().message;
@@ -148,7 +148,7 @@ TEST_F(Run, TheBaselineWritesOnlyThePagesThatItTouches) {
 }
 
 // libpmem's process-wide switch is set where it was asked for, and every row says what it did.
-TEST_F(Run, EveryRowSaysWhichDomainItReallyTook) {
+TEST_F(ForceRun, EveryRowSaysWhichDomainItReallyTook) {
     options_.only = {"libpmemlog", "pmemobj_tx", "msync"};
     const auto emulated = run();
     options_.emulate = Emulate::no;
@@ -169,37 +169,35 @@ TEST_F(Run, EveryRowSaysWhichDomainItReallyTook) {
     EXPECT_FALSE(emulated->find("msync", {64})->taken.emulated);
 }
 
-TEST_F(Run, TableSaysWhatIsFloorAndWhatIsEmulated) {
+TEST_F(ForceRun, TableSaysWhatIsFloorAndWhatIsEmulated) {
     options_.only = {"msync"};
     const auto report = run();
     ASSERT_TRUE(report) << report.error().message;
-    std::ostringstream out;
-    print_table(*report, out);
-    EXPECT_NE(out.str().find("The floor is the minimum that a force needs"), std::string::npos);
-    EXPECT_EQ(occurrences(out.str(), "memcpy into a mapped file"), 1u) << "what the row is";
-    EXPECT_EQ(occurrences(out.str(), "this log"), 0u) << "an engine without a row";
+    const std::string out = details_of(*report);
+    EXPECT_NE(out.find("The floor is the minimum that a force needs"), std::string::npos);
+    EXPECT_EQ(occurrences(out, "memcpy into a mapped file"), 1u) << "what the row is";
+    EXPECT_EQ(occurrences(out, "this log"), 0u) << "an engine without a row";
     if (report->environment.floor.emulated) {
-        EXPECT_NE(out.str().find("EMULATED"), std::string::npos);
+        EXPECT_NE(out.find("EMULATED"), std::string::npos);
     }
 }
 
 // A page cache that nobody calls persistent memory: the floor is no yardstick, and is not called
 // so.
-TEST_F(Run, TableSaysWhereTheFloorIsNotDurable) {
+TEST_F(ForceRun, TableSaysWhereTheFloorIsNotDurable) {
     options_.only = {"msync"};
     options_.emulate = Emulate::no;
     const auto report = run();
     ASSERT_TRUE(report) << report.error().message;
     if (!report->environment.floor.emulated) GTEST_SKIP() << "real persistent memory";
-    std::ostringstream out;
-    print_table(*report, out);
-    EXPECT_EQ(occurrences(out.str(), "NOT DURABLE on "), 1u) << out.str();
-    EXPECT_EQ(occurrences(out.str(), "NO FLOOR FOR DURABILITY HERE: "), 1u);
-    EXPECT_EQ(occurrences(out.str(), "emulated"), 0u) << out.str();
+    const std::string out = details_of(*report);
+    EXPECT_EQ(occurrences(out, "NOT DURABLE on "), 1u) << out;
+    EXPECT_EQ(occurrences(out, "NO FLOOR FOR DURABILITY HERE: "), 1u);
+    EXPECT_EQ(occurrences(out, "emulated"), 0u) << out;
 }
 
 // Whatever was measured, a line fits a terminal of 120 columns, and every number has its place.
-TEST_F(Run, TableFitsATerminal) {
+TEST_F(ForceRun, TableFitsATerminal) {
     options_.only = {"msync"};
     auto report = run();
     ASSERT_TRUE(report) << report.error().message;
@@ -217,16 +215,16 @@ TEST_F(Run, TableFitsATerminal) {
             }
         }
     }
-    std::ostringstream out;
-    print_table(*report, out);
-    std::istringstream lines(out.str());
+    const std::string out = details_of(*report);
+    std::istringstream lines(out);
     for (std::string line; std::getline(lines, line);) EXPECT_LE(line.size(), 120u) << line;
-    EXPECT_EQ(occurrences(out.str(), "1000 us (8888)!"), report->rows.size() - 14);
-    EXPECT_EQ(occurrences(out.str(), "8887 - 8889"), report->rows.size() / 7);
-    EXPECT_EQ(occurrences(out.str(), "force p50"), 2u) << "details of one size for each group";
+    EXPECT_EQ(occurrences(out, "1000 us (8888)!") + occurrences(out, "1000 us!"),
+              report->rows.size());
+    EXPECT_EQ(occurrences(out, "8888 (8887 to 8889)"), report->rows.size() / 7);
+    EXPECT_EQ(occurrences(out, "force p50"), 2u) << "details of one size for each group";
 }
 
-TEST_F(Run, TableSaysOnceWhatWasSkippedAndWhy) {
+TEST_F(ForceRun, TableSaysOnceWhatWasSkippedAndWhy) {
     options_.only = {"msync"};
     auto report = run();
     ASSERT_TRUE(report) << report.error().message;
@@ -235,29 +233,27 @@ TEST_F(Run, TableSaysOnceWhatWasSkippedAndWhy) {
                        {"all", "no time left", Cell{2048, 2}},
                        {"all", "no time left", Cell{64, 1, 32}},
                        {"msync", "no room", Cell{65536}}};
-    std::ostringstream out;
-    print_table(*report, out);
-    EXPECT_NE(out.str().find("Skipped: io_uring: the kernel forbids it\n"
-                             "Skipped: every engine: no time left, at\n"
-                             "    64 B, 2 KiB: 2 threads, a force every record, warm segments\n"
-                             "    64 B: 1 thread, a force every 32 records, warm segments\n"
-                             "Skipped: msync: no room, at\n"
-                             "    64 KiB: 1 thread, a force every record, warm segments\n"),
+    const std::string out = details_of(*report);
+    EXPECT_NE(out.find("Skipped: io_uring: the kernel forbids it\n"
+                       "Skipped: every engine: no time left, at\n"
+                       "    64 B, 2 KiB: 2 threads, a force every record, warm segments\n"
+                       "    64 B: 1 thread, a force every 32 records, warm segments\n"
+                       "Skipped: msync: no room, at\n"
+                       "    64 KiB: 1 thread, a force every record, warm segments\n"),
               std::string::npos)
-        << out.str();
+        << out;
 }
 
-TEST_F(Run, TableShowsWhatDidNotVerify) {
+TEST_F(ForceRun, TableShowsWhatDidNotVerify) {
     options_.only = {"msync"};
     auto report = run();
     ASSERT_TRUE(report) << report.error().message;
     report->rows.back().verified = false;
     report->rows.back().verify_message = "a byte differs";
-    std::ostringstream out;
-    print_table(*report, out);
+    const std::string out = details_of(*report);
     EXPECT_FALSE(report->all_verified());
-    EXPECT_NE(out.str().find("NOT VERIFIED: msync, 64 B"), std::string::npos);
-    EXPECT_NE(out.str().find("a byte differs"), std::string::npos);
+    EXPECT_NE(out.find("NOT VERIFIED: msync, 64 B"), std::string::npos);
+    EXPECT_NE(out.find("a byte differs"), std::string::npos);
     EXPECT_EQ(to_json(*report).at("results").back().at("verified"), false);
 }
 
@@ -287,7 +283,7 @@ class Killer final : public Progress {
     bool done_ = false;
 };
 
-TEST_F(Run, AnEngineThatFailsLosesThatCellAlone) {
+TEST_F(ForceRun, AnEngineThatFailsLosesThatCellAlone) {
     for (const std::string engine : {"cinnabar", "msync"}) {
         options_.only = {"cinnabar", "msync"};
         options_.record_bytes = {64, 256, 1024};
@@ -302,11 +298,10 @@ TEST_F(Run, AnEngineThatFailsLosesThatCellAlone) {
         ASSERT_EQ(report->first_failed(), report->find(engine, {256}));
         EXPECT_NE(report->first_failed()->error->message.find("Killed"), std::string::npos);
 
-        std::ostringstream table;
-        print_table(*report, table);
-        EXPECT_NE(table.str().find(engine + "   "), std::string::npos);
-        EXPECT_NE(table.str().find("FAILED: " + engine + ", 256 B, 1 thread"), std::string::npos);
-        EXPECT_NE(table.str().find("after every row that was measured"), std::string::npos);
+        const std::string table = details_of(*report);
+        EXPECT_NE(table.find(engine + "   "), std::string::npos);
+        EXPECT_NE(table.find("FAILED: " + engine + ", 256 B, 1 thread"), std::string::npos);
+        EXPECT_NE(table.find("after every row that was measured"), std::string::npos);
         for (const auto& row : to_json(*report).at("results")) {
             const bool failed = row.at("engine") == engine && row.at("record_bytes") == 256;
             EXPECT_EQ(row.at("error").is_null(), !failed);
@@ -319,7 +314,7 @@ TEST_F(Run, AnEngineThatFailsLosesThatCellAlone) {
 }
 
 // Without the floor a cell has no ratios, and the floor that comes back knows the medium still.
-TEST_F(Run, AFloorThatFailsTakesTheRatiosOfItsCell) {
+TEST_F(ForceRun, AFloorThatFailsTakesTheRatiosOfItsCell) {
     options_.only = {"msync"};
     options_.record_bytes = {64, 256, 1024};
     Killer progress(directory_ + "/", "floor", "256 B");
@@ -331,14 +326,13 @@ TEST_F(Run, AFloorThatFailsTakesTheRatiosOfItsCell) {
     EXPECT_TRUE(report->find("msync", {1024})->ratio_to_floor);
     EXPECT_EQ(report->find("floor", {1024})->taken.emulated,
               report->find("floor", {64})->taken.emulated);
-    std::ostringstream table;
-    print_table(*report, table);
-    EXPECT_NE(table.str().find("FAILED: floor, 256 B"), std::string::npos);
-    EXPECT_EQ(occurrences(table.str(), "nan"), 0u) << table.str();
+    const std::string table = details_of(*report);
+    EXPECT_NE(table.find("FAILED: floor, 256 B"), std::string::npos);
+    EXPECT_EQ(occurrences(table, "nan"), 0u) << table;
     EXPECT_TRUE(to_json(*report).at("results").at(3).at("ratio_to_floor").is_null());
 }
 
-TEST_F(Run, TraceGivesTheMeanOfItsLengths) {
+TEST_F(ForceRun, TraceGivesTheMeanOfItsLengths) {
     const std::string trace = directory_ + "/trace";
     std::ofstream(trace) << std::string(99, 'a') << "\n" << std::string(199, 'b') << "\n";
     options_.record_bytes.clear();
@@ -354,7 +348,7 @@ TEST_F(Run, TraceGivesTheMeanOfItsLengths) {
     EXPECT_NEAR(report->find("floor", {0})->bytes_mean, 150, 1);
 }
 
-TEST_F(Run, EnginesThatCannotModelLatencyAreLeftOut) {
+TEST_F(ForceRun, EnginesThatCannotModelLatencyAreLeftOut) {
     options_.only = {"msync"};
     options_.modelled.fence_ns = 100'000;
     const auto report = run();
@@ -365,7 +359,7 @@ TEST_F(Run, EnginesThatCannotModelLatencyAreLeftOut) {
     EXPECT_EQ(report->skipped[0].reason, "cannot add modelled latency");
 }
 
-TEST_F(Run, CellsTooLargeForTheAreaAreSkippedAndNamed) {
+TEST_F(ForceRun, CellsTooLargeForTheAreaAreSkippedAndNamed) {
     options_.only = {"msync"};
     options_.record_bytes = {64, 65536};
     options_.records_per_force = {128};
@@ -377,12 +371,12 @@ TEST_F(Run, CellsTooLargeForTheAreaAreSkippedAndNamed) {
     EXPECT_EQ(report->skipped[1].cell, (Cell{65536, 1, 128}));
 }
 
-TEST_F(Run, RefusesARecordOfNoBytes) {
+TEST_F(ForceRun, RefusesARecordOfNoBytes) {
     options_.record_bytes = {0};
     EXPECT_EQ(refusal(), Errc::invalid_argument);
 }
 
-TEST_F(Run, RefusesADirectoryThatIsNotThere) {
+TEST_F(ForceRun, RefusesADirectoryThatIsNotThere) {
     options_.directory = directory_ + "/nowhere";
     EXPECT_EQ(refusal(), Errc::not_found);
     options_.directory = directory_;
@@ -390,7 +384,7 @@ TEST_F(Run, RefusesADirectoryThatIsNotThere) {
     EXPECT_EQ(refusal(), Errc::not_found);
 }
 
-TEST_F(Run, RefusesAFileForADirectory) {
+TEST_F(ForceRun, RefusesAFileForADirectory) {
     options_.directory = directory_ + "/file";
     std::ofstream(options_.directory) << "x";
     const Errc code = refusal();
@@ -398,7 +392,7 @@ TEST_F(Run, RefusesAFileForADirectory) {
     EXPECT_EQ(code, Errc::not_found);
 }
 
-TEST_F(Run, RefusesAnAreaForWhichThereIsNoRoom) {
+TEST_F(ForceRun, RefusesAnAreaForWhichThereIsNoRoom) {
     options_.area_bytes = uint64_t{1} << 60;
     Silent progress;
     const auto report = run_force_bench(options_, progress);
@@ -407,7 +401,7 @@ TEST_F(Run, RefusesAnAreaForWhichThereIsNoRoom) {
     EXPECT_NE(report.error().message.find(directory_), std::string::npos);
 }
 
-TEST_F(Run, RefusesATraceThatIsNotThere) {
+TEST_F(ForceRun, RefusesATraceThatIsNotThere) {
     options_.trace = directory_ + "/nowhere";
     EXPECT_EQ(refusal(), Errc::not_found);
 }

@@ -3,7 +3,7 @@
 
 #include <gtest/gtest.h>
 
-#include "force/force_bench.hpp"
+#include "harness/progress.hpp"
 
 namespace cinnabar::bench {
 

@@ -1,5 +1,5 @@
 // Quartiles, by examples computed by hand.
-#include "force/statistics.hpp"
+#include "harness/statistics.hpp"
 
 #include <gtest/gtest.h>
 
@@ -13,7 +13,7 @@ void expect(const Quartiles& q, double q1, double median, double q3) {
 }
 
 TEST(Quartiles, OfNothingAreZero) {
-    expect(quartiles({}), 0, 0, 0);
+    expect(quartiles(Series()), 0, 0, 0);
 }
 
 TEST(Quartiles, OfOneValueAreThatValue) {
@@ -31,23 +31,13 @@ TEST(Quartiles, OfAnEvenNumberLieBetween) {
     expect(quartiles(four), 1.75, 2.5, 3.25);
 }
 
-TEST(RatioQuartiles, AreOfEachRoundsOwnRatio) {
-    // A machine that slows down threefold: the ratio stays 2 in every round.
-    const double engine[] = {200, 400, 600};
-    const double floor[] = {100, 200, 300};
-    expect(ratio_quartiles(engine, floor), 2, 2, 2);
+TEST(Quartiles, OfRatiosAreOfEachRoundsOwn) {
+    // The machine slows down threefold, and the ratio stays 2 in every round.
+    expect(quartiles(Series{200, 400, 600} / Series{100, 200, 300}), 2, 2, 2);
 }
 
-TEST(RatioQuartiles, TakeTheRoundsThatBothHave) {
-    const double engine[] = {10, 20, 30, 40};
-    const double floor[] = {10, 10, 10};
-    expect(ratio_quartiles(engine, floor), 1.5, 2, 2.5);
-}
-
-TEST(RatioQuartiles, LeaveOutARoundWithoutReference) {
-    const double engine[] = {10, 20};
-    const double floor[] = {0, 10};
-    expect(ratio_quartiles(engine, floor), 2, 2, 2);
+TEST(Quartiles, LeaveOutARoundWithoutReference) {
+    expect(quartiles(Series{10, 20} / Series{0, 10}), 2, 2, 2);
 }
 
 }  // namespace

@@ -40,12 +40,6 @@ ForceBenchReport planned_report(const ForceBenchOptions& options, unsigned cores
     return report;
 }
 
-std::string summary_of(const ForceBenchReport& report) {
-    std::ostringstream out;
-    print_summary(report, out);
-    return out.str();
-}
-
 void expect_part(const std::string& text, const std::string& part) {
     EXPECT_NE(text.find(part), std::string::npos) << part << " is not in\n" << text;
 }
@@ -90,9 +84,9 @@ TEST(Summary, NamesEachMediumHonestly) {
 
 TEST(Summary, WarnsOfANoisyRun) {
     ForceBenchReport report = planned_report({});
-    report.environment.noise = {0.98, 1, 1.02};
+    report.noise = {0.98, 1, 1.02};
     EXPECT_EQ(summary_of(report).find("NOISY"), std::string::npos);
-    report.environment.noise = {1, 1, 1.5};
+    report.noise = {1, 1, 1.5};
     expect_part(summary_of(report), "NOISY run: the floor's quartiles differ by 50%");
 }
 

@@ -63,7 +63,8 @@ if(TARGET cinnabar_program)
     target_link_libraries(signal_at_fork PRIVATE cinnabar_flags)
     add_library(shifted_clock MODULE shifted_clock.cpp)
     target_link_libraries(shifted_clock PRIVATE cinnabar_flags)
-    foreach(name archive atomic backup backup_copy bad_input bench bench_page byte_class crash
+    foreach(name archive atomic backup backup_copy bad_input bench bench_device bench_page
+                 byte_class crash
                  damage gaps large_records live_pool mirror round_trip salvage sentences simulate
                  system user_text verbs atomic_oracle jobs)
         add_test(NAME integration.${name}

@@ -1,4 +1,4 @@
-"""The page of `cinnabar bench force --html`: its refusals, and what a real browser shows of it."""
+"""The pages of `cinnabar bench --html`: their refusals, and what a real browser shows."""
 import html
 import json
 import os
@@ -64,6 +64,14 @@ class BenchPageTest(ProgramTest):
         self.assertIn("<li>Group commit, 4 threads, one stream: ", dom)
         self.assertEqual(dom.count("<td>yes</td>"), len(results["results"]))
         self.assertIn("Chart.js Contributors", dom)
+
+    def test_the_page_of_a_device_shows_latency_over_time(self):
+        self.ok("bench", "device", "/dev/shm", "--seconds", "0.2", "--html", self.page)
+        dom = self.render()
+        self.assertEqual(re.findall(r"<figcaption>([^<]*)", dom), ["cinnabar", "fdatasync"])
+        self.assertIn("<title>painted true,true</title>", dom)
+        for text in "NOT DURABLE", "etcd asks for", "<td>cinnabar, 32 writers</td>":
+            self.assertIn(text, dom)
 
     def test_a_path_stays_text(self):
         name = "<!--<script></script><img src=x>&amp;\"{{data}}"

@@ -35,6 +35,11 @@ class BenchTest(ProgramTest):
         if b"bench" not in self.ok("--help"):
             self.skipTest("built without the benchmark")
 
+    def test_sizes_may_have_units(self):
+        rows = self.ok_json("bench", "force", "--rounds", 1, "--slice-ms", 1, "--area", "16M",
+                            "--only", "floor", "--record-bytes", "64,8K, 1 KiB")["results"]
+        self.assertEqual([row["record_bytes"] for row in rows], [64, 8192, 1024])
+
     def test_a_word_that_is_no_choice(self):
         done = self.expect(USAGE, "bench", "force", "--segments", "cold")
         self.assertIn(b"--segments: 'cold' is neither 'recycled' nor 'warm'", done.stderr)
@@ -56,7 +61,7 @@ class BenchTest(ProgramTest):
             os.kill(worker, signal.SIGKILL)
         table, talk = process.communicate(timeout=60)
         self.assertEqual(process.returncode, IO, talk)
-        self.assertIn(b"cinnabar failed: the worker process ended by Killed", talk)
+        self.assertIn(b"cinnabar failed: a process of the benchmark ended by Killed", talk)
         self.assertEqual(table.count(b"FAILED: cinnabar, "), 1, table)
         with open(path, "rb") as file:
             rows = json.load(file)["results"]
@@ -186,7 +191,7 @@ class BenchUnderLoad(ProgramTest):
     def test_concurrent_clients(self):
         path = os.path.join(self.folder, "results")
         table = self.ok(*self.WORDS, "--clients", 4, "--directory", self.folder, "--json", path)
-        self.assertRegex(table.decode(), r"(?m)^ +4 +2 reply +log .* 4 +3$")
+        self.assertRegex(table.decode(), r"(?m)^ +4 +2 +reply +log .* 4.00 +3.00$")
         self.assertEqual(os.listdir(self.folder), ["results"])
         with open(path, encoding="utf-8") as file:
             report = json.load(file)

@@ -140,7 +140,7 @@ class Bench(NodesTest):
         pathlib.Path("bench").mkdir()
         table = self.ok("bench", "commit", "--processes", "--quick", "--rounds", 1,
                         "--directory", "bench", "--json", "out.json")
-        self.assertIn(b"emulated", table)
+        self.assertIn(b"EMULATED", table)
         report = json.loads(pathlib.Path("out.json").read_text())
         self.assertEqual((len(report["results"]), len(report["coordinator_killed"])), (10, 6))
         for row in report["results"]:

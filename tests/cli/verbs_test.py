@@ -266,6 +266,11 @@ class Verbs(ProgramTest):
                 self.assertEqual(done.returncode, IO)
                 self.assertIn(b"standard output", done.stderr)
 
+    def test_the_help_has_every_verb_under_a_job(self):
+        text = self.ok("--help")
+        self.assertIn(b"\nInspect a pool:\n  info ", text)
+        self.assertNotIn(b"Subcommands:", text)
+
     def test_bench_force(self):
         bench = ["bench", "force", "--quick", "--rounds", "1", "--slice-ms", "2",
                  "--record-bytes", "256", "--only", "cinnabar", "--area", "16M"]

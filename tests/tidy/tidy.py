@@ -132,7 +132,7 @@ def opening_missing(name, text, kind):
     if kind == "text" or base.name in HEADERLESS or base.suffix in (".in", ".json"):
         return False
     lines = text.split("\n")
-    if base.suffix in (".pml", ".proto"):
+    if base.suffix in (".pml", ".proto", ".js"):
         return not lines[0].startswith("// ")
     if kind == "code":
         own = re.match(r'#include [<"](?:[\w./]*/)?' + re.escape(base.stem) + r'\.hpp[>"]', text)

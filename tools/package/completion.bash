@@ -1,5 +1,5 @@
 # Completion of cinnabar for bash: verbs, options and their choices, as --help lists them.
-_cinnabar_verbs() { sed -n '/^Subcommands:/,/^$/s/^  \([a-z][a-z-]*\).*/\1/p'; }
+_cinnabar_verbs() { sed -n '/^Usage: .*SUBCOMMAND/,$s/^  \([a-z][a-z-]*\).*/\1/p'; }
 
 _cinnabar() {
     local -a command=("${1/#\~/$HOME}")

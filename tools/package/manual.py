@@ -44,7 +44,7 @@ def write_page(words, with_verbs=True):
     others = ["cinnabar"] if name != "cinnabar" else []
     for block in re.split(r"\n\n+", rest.strip()):
         lines += section(block)
-        if with_verbs and block.startswith("Subcommands:"):
+        if with_verbs and usage.endswith("SUBCOMMAND") and re.match(r".*:\n  [a-z]", block):
             others += [write_page([*words, verb]) for verb in re.findall(r"^  (\S+)", block, re.M)]
     lines += [".SH SEE ALSO", ",\n".join(f"\\fB{roff(one)}\\fR(1)" for one in others if one), ""]
     (PAGES / f"{name}.1.gz").write_bytes(gzip.compress("\n".join(lines).encode(), mtime=0))

@@ -1,7 +1,4 @@
 // The benchmark measures all drivers, and leaves the user's database as it was.
-#include <nlohmann/json.hpp>
-#include <sstream>
-
 #include "bindings/postgres/fixture.hpp"
 #include "postgres/postgres_bench.hpp"
 #include "test_program.hpp"
@@ -18,6 +15,12 @@ class AtProgress final : public bench::Progress {
     std::function<void()> action_;
 };
 
+Result<bench::Report> run_bench(const bench::PostgresBenchOptions& options,
+                                bench::Progress& progress) {
+    return bench::run_benchmark(progress,
+                                [&](bench::Run& run) { return measure_postgres(run, options); });
+}
+
 std::string tables_of(const Server& server) {
     return server.sql("SELECT tablename FROM pg_tables WHERE schemaname = 'public' ORDER BY 1");
 }
@@ -26,17 +29,17 @@ TEST_F(Postgres, TheBenchmarkMeasuresEachDriverAndLeavesNothing) {
     server->sql("BEGIN; INSERT INTO items VALUES ('x'); PREPARE TRANSACTION 'of the user'");
     AtProgress quiet;
     for (const size_t servers : {1U, 2U}) {
-        const auto report = must(bench::run_postgres_bench(
-            {std::vector(servers, settings.connection), folder.path(), 2, true}, quiet));
-        const nlohmann::json json = to_json(report);
+        const auto report = must(run_bench({{.directory = folder.path(), .quick = true},
+                                            std::vector(servers, settings.connection),
+                                            2},
+                                           quiet));
+        const bench::Json& json = report.json;
         EXPECT_EQ(json["servers"], servers);
         ASSERT_EQ(json["results"].size(), 3U);
         EXPECT_EQ(json["results"][2]["driver"], "cinnabar");
-        for (const bench::PostgresRow& row : report.rows) EXPECT_GT(row.commits_per_s.q1, 0);
-        EXPECT_EQ(report.rows[0].ratio_to_direct.median, 1);
-        std::ostringstream table;
-        print_table(report, table);
-        EXPECT_TRUE(contains(table.str(), "\noverlapped "));
+        for (const bench::Json& row : json["results"]) EXPECT_GT(row["commits_per_s"]["q1"], 0);
+        EXPECT_EQ(json["results"][0]["ratio_to_direct"]["median"], 1);
+        EXPECT_TRUE(contains(report.text, "\noverlapped "));
         EXPECT_EQ(tables_of(*server), "items");
         EXPECT_EQ(server->prepared(), "of the user");
         EXPECT_TRUE(std::filesystem::is_empty(folder.path()));
@@ -62,22 +65,23 @@ TEST_F(Postgres, TheCommandLineRunsTheBenchmark) {
 TEST_F(Postgres, TheBenchmarkCleansUpAfterAFailure) {
     server->sql("BEGIN; INSERT INTO items VALUES ('x'); PREPARE TRANSACTION 'of the user'");
     const auto failure_of = [&](const bench::PostgresBenchOptions& options, AtProgress progress) {
-        Error error = error_of(bench::run_postgres_bench(options, progress));
+        Error error = error_of(run_bench(options, progress));
         EXPECT_EQ(tables_of(*server), "items");
         EXPECT_EQ(server->prepared(), "of the user");
         return error;
     };
     const std::string& good = settings.connection;
     EXPECT_EQ(failure_of({}, AtProgress()).code, Errc::invalid_argument);
-    EXPECT_TRUE(contains(failure_of({{good}, {}, 41}, AtProgress()).message, "needs 41"));
-    EXPECT_EQ(failure_of({{good, "hostaddr='' host=" + folder.path().string()}}, AtProgress()).code,
-              Errc::unavailable);
-    EXPECT_EQ(failure_of({{good}}, AtProgress([] { ::raise(SIGTERM); })).code, Errc::failed);
+    EXPECT_TRUE(contains(failure_of({{}, {good}, 41}, AtProgress()).message, "needs 41"));
+    EXPECT_EQ(
+        failure_of({{}, {good, "hostaddr='' host=" + folder.path().string()}}, AtProgress()).code,
+        Errc::unavailable);
+    EXPECT_EQ(failure_of({{}, {good}}, AtProgress([] { ::raise(SIGTERM); })).code, Errc::failed);
 
     // One slot is left, so the first branch of the direct driver stays prepared.
     server->crash();
     server->start({"max_prepared_transactions=2"});
-    EXPECT_TRUE(contains(failure_of({{good, good}}, AtProgress()).message,
+    EXPECT_TRUE(contains(failure_of({{}, {good, good}}, AtProgress()).message,
                          "maximum number of prepared transactions"));
 }
 

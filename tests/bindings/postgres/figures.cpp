@@ -13,10 +13,14 @@ int main(int argc, char** argv) try {
     const cinnabar::postgres_test::Server east({"fsync=on"}), west({"fsync=on"});
     for (const uint32_t clients : {1U, 8U}) {
         cinnabar::bench::TerminalProgress progress;
-        const auto report = cinnabar::bench::run_postgres_bench(
-            {{east.connection(), west.connection()}, argc > 1 ? argv[1] : "", clients}, progress);
+        const auto report =
+            cinnabar::bench::run_benchmark(progress, [&](cinnabar::bench::Run& run) {
+                return measure_postgres(
+                    run,
+                    {{argc > 1 ? argv[1] : ""}, {east.connection(), west.connection()}, clients});
+            });
         if (!report) throw std::runtime_error(report.error().message);
-        print_table(*report, std::cout);
+        std::cout << report->text;
     }
 } catch (const std::exception& error) {
     std::cerr << error.what() << "\n";

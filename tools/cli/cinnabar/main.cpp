@@ -1,5 +1,7 @@
 // cinnabar: the command line. Verbs are in files of their own; this one finds which was meant.
 #include <csignal>
+#include <map>
+#include <set>
 
 #include "cinnabar/bus_error.hpp"
 #include "usage.hpp"
@@ -21,6 +23,22 @@ constexpr const char* kFooter =
     "are\n"
     "powers of two: 64K = 64KiB = 65536.\n";
 
+// The help lists the groups in the order of their first verbs.
+void group_by_job(CLI::App& program) {
+    const std::map<std::string, std::set<std::string>> jobs = {
+        {"Create and change a pool", {"create", "stream", "service", "grow", "archive", "mirror"}},
+        {"Inspect a pool", {"info", "dump", "check"}},
+        {"Write and release records", {"append", "release", "truncate"}},
+        {"Back up, move and repair",
+         {"copy", "backup", "restore", "salvage", "import-pmemlog", "export-rocksdb",
+          "accept-shutdown"}},
+        {"Run transactions", {"atomic", "serve", "txn"}},
+        {"Measure and test", {"bench", "crash", "simulate"}}};
+    for (CLI::App* verb : program.get_subcommands({}))
+        for (const auto& [job, verbs] : jobs)
+            if (verbs.contains(verb->get_name())) verb->group(job);
+}
+
 int run(int argc, char** argv) {
     CLI::App program("A write-ahead log with two-phase commit, for persistent memory and disks",
                      "cinnabar");
@@ -38,6 +56,7 @@ int run(int argc, char** argv) {
     add_bench(program, chosen);
 #endif
     add_programs(program);
+    group_by_job(program);
     return run_verb(program, chosen, argc, argv);
 }
 

@@ -1,7 +1,9 @@
 #include "results.hpp"
 
-#include "force/results_file.hpp"
+#include "harness/results_file.hpp"
+#include "harness/run.hpp"
 #include "output.hpp"
+#include "user_text.hpp"
 
 namespace cinnabar::tool {
 
@@ -31,6 +33,25 @@ ExitCode write_results(const std::string& text, const std::string& path) {
         return end_with(done.error(), false);
     say("results are in '" + path + "'");
     return ExitCode::ok;
+}
+
+ExitCode deliver(const bench::Report& report, const std::string& json_path, ExitCode on_failure) {
+    const bool is_json = json_path == "-";
+    if (!is_json) put(inert(report.text, LineBreaks::kept));
+    (void)flush_output();  // end_with() reports a failure.
+    if (const ExitCode code = write_results(bench::json_text(report.json), json_path);
+        code != ExitCode::ok)
+        return code;
+    if (!report.failure.empty()) say(report.failure);
+    return end_with(report.failure.empty() ? ExitCode::ok : on_failure, is_json);
+}
+
+ExitCode run_and_deliver(const std::string& json_path,
+                         const std::function<bench::Report(bench::Run&)>& measure) {
+    if (auto ok = check_results(json_path); !ok) return end_with(ok.error(), false);
+    const Result<bench::Report> report =
+        bench::run_benchmark(*std::make_unique<bench::TerminalProgress>(), measure);
+    return report ? deliver(*report, json_path) : end_with(report.error(), json_path == "-");
 }
 
 }  // namespace cinnabar::tool

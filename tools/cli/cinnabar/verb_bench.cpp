@@ -1,138 +1,165 @@
-// cinnabar bench: what a log force costs on this machine, beside what people use today, and what
-// recovery costs.
+// cinnabar bench: the benchmarks that run in one program.
+#include <charconv>
+#include <cmath>
 #include <filesystem>
-#include <iostream>
 #include <map>
 #include <memory>
 
 #include "commit/commit_bench.hpp"
+#include "device/device_bench.hpp"
 #include "force/force_bench.hpp"
-#include "force/html.hpp"
+#include "harness/page.hpp"
 #include "memory/memory_bench.hpp"
 #include "option_checks.hpp"
 #include "output.hpp"
 #include "pool_options.hpp"
 #include "recovery/recovery_bench.hpp"
 #include "results.hpp"
+#include "times.hpp"
+#include "user_text.hpp"
 
 namespace cinnabar::tool {
 
 namespace {
 
+template <class Options>
 struct BenchVerb {
-    bench::ForceBenchOptions options;
-    std::string json_file;  // empty: a table; "-": the standard output
-    std::string html_file;
-    CLI::Option* html_option = nullptr;
+    Options options;
+    std::string json_file;  // Empty: a table. "-": the standard output.
+    std::optional<std::string> html_file;
     bool verbose = false;
-    Emulate emulate = Emulate::no;
-    CLI::Option* emulate_option = nullptr;
+
+    void add_html_option(CLI::App& app) {
+        app.add_option_function<std::string>(
+               "--html", [this](const std::string& path) { html_file = path; },
+               "Write a self-contained page with charts to FILE")
+            ->type_name("FILE");
+    }
+
+    // After a run it would be too late.
+    Result<void> check_files() const {
+        if (auto ok = check_results(json_file); !ok || !html_file) return ok;
+        if (html_file->empty() || html_file->front() == '-')
+            return fail(Errc::invalid_argument, "--html: '" + *html_file + "' is not a file name");
+        const auto resolved = [](const std::string& path) {
+            std::error_code error;
+            const auto full =
+                std::filesystem::weakly_canonical("." / std::filesystem::path(path), error);
+            return error ? std::filesystem::path(path) : full;
+        };
+        if (!json_file.empty() && resolved(*html_file) == resolved(json_file))
+            return fail(Errc::invalid_argument, "--html and --json name the same file");
+        return bench::check_html_support().and_then([&] { return check_results(*html_file); });
+    }
+
+    // Returns `code`, unless that is a success and the page cannot be written.
+    ExitCode write_page(ExitCode code, const std::function<std::string()>& page) const {
+        const ExitCode written = html_file ? write_results(page(), *html_file) : ExitCode::ok;
+        return code == ExitCode::ok ? written : code;
+    }
 };
 
-struct RecoveryVerb {
-    bench::RecoveryBenchOptions options;
-    std::string json_file;
-    Emulate emulate = Emulate::no;
-    CLI::Option* emulate_option = nullptr;
-};
-
-struct CommitVerb {
-    bench::CommitBenchOptions options;
-    std::string json_file;
-    Emulate emulate = Emulate::no;
-    CLI::Option* emulate_option = nullptr;
-};
-
-// Prints or writes what was measured.
-template <class Report>
-ExitCode deliver(const Report& report, const std::string& json_file, const char* if_not_verified,
-                 void (*print)(const Report&, std::ostream&) = bench::print_table) {
-    const bool json = json_file == "-";
-    if (!json) print(report, std::cout);
-    std::cout.flush();
-    // A path need not be UTF-8.
-    const std::string text =
-        bench::to_json(report).dump(1, ' ', false, nlohmann::json::error_handler_t::replace);
-    const ExitCode code = write_results(text + "\n", json_file);
-    if (code != ExitCode::ok) return code;
-    if (!report.all_verified()) {
-        say(if_not_verified);
-        return end_with(ExitCode::corrupt, json);
-    }
-    return end_with(ExitCode::ok, json);
-}
-
-Result<void> check_html(const BenchVerb& verb) {
-    if (verb.html_option->count() == 0) return {};
-    if (verb.html_file.empty() || verb.html_file.front() == '-') {
-        return fail(Errc::invalid_argument, "--html: '" + verb.html_file + "' is not a file name");
-    }
-    const auto resolved = [](const std::string& path) {
-        std::error_code error;
-        const auto full =
-            std::filesystem::weakly_canonical("." / std::filesystem::path(path), error);
-        return error ? std::filesystem::path(path) : full;
-    };
-    if (!verb.json_file.empty() && resolved(verb.html_file) == resolved(verb.json_file)) {
-        return fail(Errc::invalid_argument, "--html and --json name the same file");
-    }
-    if (auto ok = bench::check_html_support(); !ok) return ok;
-    return check_results(verb.html_file);
-}
-
-ExitCode bench_force(const BenchVerb& verb) {
-    bench::ForceBenchOptions options = verb.options;
-    if (verb.emulate_option->count() != 0) options.emulate = verb.emulate;
-    if (auto ok = check_results(verb.json_file); !ok) return end_with(ok.error(), false);
-    if (auto ok = check_html(verb); !ok) return end_with(ok.error(), verb.json_file == "-");
-    // The progress line is erased before the report is printed.
-    const auto report = [&] {
-        bench::TerminalProgress progress;
-        return bench::run_force_bench(options, progress);
-    }();
+// The progress is a temporary, so that its line is erased before the report is printed.
+ExitCode bench_force(const BenchVerb<bench::ForceBenchOptions>& verb) {
+    const auto report = verb.check_files().and_then([&] {
+        return bench::run_force_bench(verb.options, *std::make_unique<bench::TerminalProgress>());
+    });
     if (!report) return end_with(report.error(), verb.json_file == "-");
-    void (*print)(const bench::ForceBenchReport&, std::ostream&) = bench::print_summary;
-    if (verb.verbose) print = bench::print_table;
-    ExitCode code = deliver(*report, verb.json_file,
-                            "an engine's data failed verification; see the marked rows", print);
-    if (!verb.html_file.empty()) {
-        const ExitCode written = write_results(bench::to_html(*report), verb.html_file);
-        if (code == ExitCode::ok) code = written;
-    }
+    const ExitCode code = verb.write_page(
+        deliver(
+            {bench::to_json(*report),
+             verb.verbose ? bench::details_of(*report) : bench::summary_of(*report),
+             report->all_verified() ? ""
+                                    : "an engine's data failed verification; see the marked rows"},
+            verb.json_file),
+        [&] { return bench::page_of(*report); });
     const bench::Row* failed = report->first_failed();
     if (code != ExitCode::ok || failed == nullptr) return code;
     say(failed->engine + " failed: " + failed->error->message + "; the rows show every failure");
     return exit_code_of(failed->error->code);
 }
 
-ExitCode bench_recovery(const RecoveryVerb& verb) {
-    bench::RecoveryBenchOptions options = verb.options;
-    if (verb.emulate_option->count() != 0) options.emulate = verb.emulate;
-    if (auto ok = check_results(verb.json_file); !ok) return end_with(ok.error(), false);
-    bench::TerminalProgress progress;
-    auto report = bench::run_recovery_bench(options, progress);
+ExitCode bench_device(const BenchVerb<bench::DeviceBenchOptions>& verb) {
+    const auto report = verb.check_files().and_then([&] {
+        return bench::run_benchmark(
+            *std::make_unique<bench::TerminalProgress>(stderr, 30),
+            [&](bench::Run& run) { return bench::measure_device(run, verb.options); });
+    });
     if (!report) return end_with(report.error(), verb.json_file == "-");
-    return deliver(*report, verb.json_file,
-                   "the recovered data differs from what was written; see the marked rows");
+    return verb.write_page(deliver(*report, verb.json_file, ExitCode::violation),
+                           [&] { return bench::device_page(report->json); });
 }
 
-ExitCode bench_commit(const CommitVerb& verb) {
-    bench::CommitBenchOptions options = verb.options;
-    if (verb.emulate_option->count() != 0) options.emulate = verb.emulate;
-    if (auto ok = check_results(verb.json_file); !ok) return end_with(ok.error(), false);
-    bench::TerminalProgress progress;
-    auto report = bench::run_commit_bench(options, progress);
-    if (!report) return end_with(report.error(), verb.json_file == "-");
-    return deliver(*report, verb.json_file,
-                   "a committed transaction was missing when its log was reopened");
+// Replaces a size such as 8K by its bytes.
+CLI::Validator record_size() {
+    return {[](std::string& text) -> std::string {
+                const Result<uint64_t> bytes = parse_size(trimmed(text));
+                if (!bytes) return bytes.error().message;
+                if (*bytes < bench::kRecordBytesMin || *bytes > bench::kRecordBytesMax)
+                    return "'" + text + "' is not between 8 and 1M";
+                text = std::to_string(*bytes);
+                return "";
+            },
+            ""};
+}
+
+// A positive number with a unit, as in 10ms or 0.5 ms. Without a unit it has that of `bare_ns`.
+Result<std::chrono::nanoseconds> parse_short_time(const std::string& text, double bare_ns) {
+    const std::map<std::string, double> units = {
+        {"", bare_ns}, {"ns", 1}, {"us", 1e3}, {"µs", 1e3}, {"μs", 1e3}, {"ms", 1e6}, {"s", 1e9}};
+    const std::string whole = trimmed(text);
+    double number = 0;
+    const char* const end = whole.data() + whole.size();
+    const auto unit = units.find(trimmed({std::from_chars(whole.data(), end, number).ptr, end}));
+    const double ns = unit == units.end() ? 0 : number * unit->second;
+    if (ns >= 1 && ns <= 86'400e9) return std::chrono::nanoseconds(std::llround(ns));
+    return fail(
+        Errc::invalid_argument,
+        "'" + text +
+            "' is not a time of up to a day; write a number and us, ms or s, for example 10ms");
+}
+
+void add_device(CLI::App& group, Chosen& chosen) {
+    auto* app = group.add_subcommand(
+        "device", "Tell whether the storage under a folder is good for a log: about 10 s");
+    auto verb = std::make_shared<BenchVerb<bench::DeviceBenchOptions>>();
+    bench::DeviceBenchOptions& options = verb->options;
+    app->add_option("folder", options.folder,
+                    "A folder on the storage; the run removes its files there")
+        ->required()
+        ->check(not_empty())
+        ->type_name("FOLDER");
+    const auto take_seconds = [&options](const std::string& text) {
+        const auto time = parse_short_time(text, 1e9);
+        options.seconds = static_cast<double>(time.value_or(std::chrono::seconds(0)).count()) / 1e9;
+        if (options.seconds < 0.1)
+            throw CLI::ValidationError("--seconds",
+                                       "'" + text + "' is not a number from 0.1 to 86400");
+    };
+    app->add_option_function<std::string>("--seconds", take_seconds,
+                                          "Duration of the measurement [10]")
+        ->type_name("S");
+    app->add_option("--record-bytes", options.record_bytes, "Size of a record, 8 to 1M [2300]")
+        ->transform(record_size())
+        ->type_name("SIZE");
+    add_parsed_option<std::chrono::nanoseconds>(
+        *app, "--p99-max", options.p99_max,
+        [](const std::string& text) { return parse_short_time(text, 0); },
+        "Exit with 8 if the p99 of cinnabar or of fdatasync is above TIME, such as 10ms, or if "
+        "forces cannot be durable")
+        ->type_name("TIME");
+    add_results_option(*app, verb->json_file);
+    verb->add_html_option(*app);
+    run_when_chosen(*app, chosen, [verb] { return bench_device(*verb); });
 }
 
 void add_cells(CLI::App& app, bench::ForceBenchOptions& options) {
     static const std::map<std::string, bench::Segments> kSegments = {
         {"warm", bench::Segments::warm}, {"recycled", bench::Segments::recycled}};
-    app.add_option("--record-bytes", options.record_bytes, "Record sizes, 8 to 1048576")
+    app.add_option("--record-bytes", options.record_bytes, "Record sizes, 8 to 1M")
         ->delimiter(',')
-        ->type_name("N,...");
+        ->transform(record_size())
+        ->type_name("SIZE,...");
     app.add_option("--threads", options.threads, "Thread counts")
         ->delimiter(',')
         ->type_name("N,...");
@@ -152,19 +179,19 @@ void add_cells(CLI::App& app, bench::ForceBenchOptions& options) {
         ->type_name("NAME,...");
 }
 
-template <class Verb>
-void add_medium(CLI::App& app, Verb& verb) {
+void add_medium(CLI::App& app, bench::Options& options) {
     static const std::map<std::string, Emulate> kEmulate = {
         {"no", Emulate::no}, {"cache_line", Emulate::cache_line}, {"byte", Emulate::byte}};
-    app.add_option("--directory", verb.options.directory,
+    app.add_option("--directory", options.directory,
                    "Directory for temporary files [the first of /dev/shm, $TMPDIR, /var/tmp, /tmp "
                    "with enough space, preferring memory to disk]")
         ->type_name("DIR");
-    verb.emulate_option = app.add_option("--emulate", verb.emulate,
-                                         "Persistence domain to emulate if the medium is not "
-                                         "persistent memory [cache_line on tmpfs, otherwise no]")
-                              ->transform(one_of(kEmulate))
-                              ->type_name("no|cache_line|byte");
+    app.add_option_function<Emulate>(
+           "--emulate", [&options](Emulate chosen) { options.emulate = chosen; },
+           "Persistence domain to emulate if the medium is not "
+           "persistent memory [cache_line on tmpfs, otherwise no]")
+        ->transform(one_of(kEmulate))
+        ->type_name("no|cache_line|byte");
 }
 
 void add_rivals(CLI::App& app, bench::ForceBenchOptions& options) {
@@ -184,11 +211,11 @@ void add_force(CLI::App& group, Chosen& chosen) {
                              "on two cores, a minute more on 16; less than 20 s with --quick");
     app->footer("Engines, one per row of the table:\n" + bench::engine_lines() + "\n" +
                 app->get_footer());
-    auto verb = std::make_shared<BenchVerb>();
+    auto verb = std::make_shared<BenchVerb<bench::ForceBenchOptions>>();
     app->add_flag("--quick", verb->options.quick,
                   "Fewer configurations and smaller logs: less than 20 s");
     add_cells(*app, verb->options);
-    add_medium(*app, *verb);
+    add_medium(*app, verb->options);
     CLI::Option* const directory = app->get_option("--directory");
     directory->description(directory->get_description() + "; or a DAX device");
     add_overwrite_option(*app, verb->options.overwrite_device);
@@ -203,9 +230,7 @@ void add_force(CLI::App& group, Chosen& chosen) {
         ->type_name("MS");
     add_size_option(*app, "--area", verb->options.area_bytes, "Log space of each engine [256M]");
     add_results_option(*app, verb->json_file);
-    verb->html_option = app->add_option("--html", verb->html_file,
-                                        "Write a self-contained page with charts to FILE")
-                            ->type_name("FILE");
+    verb->add_html_option(*app);
     app->add_flag("--verbose", verb->verbose, "Print every table instead of a one-screen summary");
     run_when_chosen(*app, chosen, [verb] { return bench_force(*verb); });
 }
@@ -213,9 +238,9 @@ void add_force(CLI::App& group, Chosen& chosen) {
 void add_recovery(CLI::App& group, Chosen& chosen) {
     auto* app = group.add_subcommand(
         "recovery", "Measure how long it takes to open a log after a crash: about half a minute");
-    auto verb = std::make_shared<RecoveryVerb>();
+    auto verb = std::make_shared<BenchVerb<bench::RecoveryBenchOptions>>();
     app->add_flag("--quick", verb->options.quick, "Smaller logs, fewer rounds");
-    add_medium(*app, *verb);
+    add_medium(*app, verb->options);
     add_size_option(*app, "--scan", verb->options.scan_bytes,
                     "Approximate size of the log to scan [256M]");
     add_size_option(*app, "--log", verb->options.log_bytes, "Size of the log to reopen [1G]");
@@ -223,18 +248,21 @@ void add_recovery(CLI::App& group, Chosen& chosen) {
         ->check(number_from(1))
         ->type_name("N");
     add_results_option(*app, verb->json_file);
-    run_when_chosen(*app, chosen, [verb] { return bench_recovery(*verb); });
+    run_when_chosen(*app, chosen, [verb] {
+        return run_and_deliver(
+            verb->json_file, [&](bench::Run& run) { return measure_recovery(run, verb->options); });
+    });
 }
 
 void add_commit(CLI::App& group, Chosen& chosen) {
     auto* app = group.add_subcommand("commit",
                                      "Measure the cost of a transaction within one process, also "
                                      "on modelled slower media: about 20 s");
-    auto verb = std::make_shared<CommitVerb>();
+    auto verb = std::make_shared<BenchVerb<bench::CommitBenchOptions>>();
     app->add_flag("--quick", verb->options.quick, "Fewer participants and rounds");
     app->add_flag("--processes")
         ->description("Measure between processes instead; add --help for its options");
-    add_medium(*app, *verb);
+    add_medium(*app, verb->options);
     app->add_option("--disk-directory", verb->options.disk_directory,
                     "Directory for the log on a disk [chosen as for --directory, on a disk]")
         ->type_name("DIR");
@@ -248,24 +276,16 @@ void add_commit(CLI::App& group, Chosen& chosen) {
         ->check(number_from(1))
         ->type_name("N");
     add_results_option(*app, verb->json_file);
-    run_when_chosen(*app, chosen, [verb] { return bench_commit(*verb); });
-}
-
-ExitCode bench_memory(bench::MemoryBenchOptions options, const std::string& json_file) {
-    if (auto ok = check_results(json_file); !ok) return end_with(ok.error(), false);
-    options.program = "/proc/self/exe";
-    const auto report = [&] {
-        bench::TerminalProgress progress;
-        return bench::run_memory_bench(options, progress);
-    }();
-    if (!report) return end_with(report.error(), json_file == "-");
-    return deliver(*report, json_file, "the balances were wrong after a recovery");
+    run_when_chosen(*app, chosen, [verb] {
+        return run_and_deliver(
+            verb->json_file, [&](bench::Run& run) { return measure_commits(run, verb->options); });
+    });
 }
 
 void add_memory(CLI::App& group, Chosen& chosen) {
     auto* app = group.add_subcommand(
         "memory", "Measure recoverable memory and transactional files: about 90 s");
-    auto options = std::make_shared<bench::MemoryBenchOptions>();
+    auto options = std::make_shared<bench::Options>();
     auto json_file = std::make_shared<std::string>();
     app->add_flag("--quick", options->quick, "Fewer and shorter rounds, with noisy ratios");
     app->add_option("--directory", options->directory,
@@ -275,14 +295,19 @@ void add_memory(CLI::App& group, Chosen& chosen) {
                     "Directory on a disk [the first of $TMPDIR, /var/tmp, /tmp with enough space]")
         ->type_name("DIR");
     add_results_option(*app, *json_file);
-    run_when_chosen(*app, chosen, [=] { return bench_memory(*options, *json_file); });
+    run_when_chosen(*app, chosen, [=] {
+        return run_and_deliver(*json_file,
+                               [&](bench::Run& run) { return measure_memory(run, *options); });
+    });
 }
 
 }  // namespace
 
 void add_bench(CLI::App& program, Chosen& chosen) {
-    auto* group = program.add_subcommand("bench", "Run benchmarks");
+    auto* group = program.add_subcommand(
+        "bench", "Measure what a force costs; start with: bench device FOLDER");
     group->require_subcommand(1);
+    add_device(*group, chosen);
     add_force(*group, chosen);
     add_recovery(*group, chosen);
     add_commit(*group, chosen);

@@ -15,7 +15,7 @@
 #include "crashkit/crash/printable.hpp"
 #include "crashkit/directory/failures.hpp"
 #include "crashkit/directory/subject.hpp"
-#include "force/force_bench.hpp"
+#include "harness/progress.hpp"
 #include "interruption.hpp"
 #include "os/file.hpp"
 #include "preload/command_verdict.hpp"

@@ -19,7 +19,7 @@
 #include "crashkit/explain/image_file.hpp"
 #include "crashkit/explain/violation.hpp"
 #include "descendants.hpp"
-#include "force/force_bench.hpp"
+#include "harness/progress.hpp"
 #include "interruption.hpp"
 #include "output.hpp"
 #include "preload/settings.hpp"

@@ -9,7 +9,7 @@
 #include "crashkit/explain/image_file.hpp"
 #include "explain_log.hpp"
 #include "folder.hpp"
-#include "force/force_bench.hpp"
+#include "harness/progress.hpp"
 #include "interruption.hpp"
 #include "option_checks.hpp"
 #include "pool_options.hpp"

@@ -1,10 +1,7 @@
 // cinnabar bench commit --processes: what transactions cost between processes, and failures.
-#include <iostream>
 #include <memory>
 
 #include "node_verbs.hpp"
-#include "nodes/links.hpp"
-#include "nodes/load.hpp"
 #include "nodes/nodes_bench.hpp"
 #include "option_checks.hpp"
 #include "output.hpp"
@@ -20,56 +17,31 @@ namespace cinnabar::tool {
 namespace {
 
 struct BenchProcesses {
-    bench::NodesBenchOptions options;
-    bench::LoadOptions load;
-    std::vector<std::string> postgres;
-    std::vector<std::string> links;
+    bench::Options options;
+    std::vector<uint32_t> clients;
+    std::string etcd;
+    std::vector<std::string> postgres, links;
     std::string json_file;
 
-    ExitCode run() const {
-        if (std::ranges::any_of(links, [](const auto& link) { return link != "grpc"; }))
-            return run_links();
-        if (!postgres.empty()) return run_postgres();
-        if (load.clients.empty() && load.etcd.empty())
-            return report_on([&](auto& progress) { return run_nodes_bench(options, progress); });
-        return report_on([&](auto& progress) { return run_load_bench(options, load, progress); });
-    }
-
-    ExitCode run_links() const {
-        if (postgres.empty() && load.clients.empty() && load.etcd.empty())
-            return report_on(
-                [&](auto& progress) { return run_links_bench(options, links, progress); });
-        const char* const why =
-            "--link tcp and ucx cannot be combined with --clients, --etcd or --postgres";
-        return end_with(fail(Errc::invalid_argument, why).value(), json_file == "-");
-    }
-
-    ExitCode run_postgres() const {
+    bench::Report measure(bench::Run& run) const {
+        const bool has_load = !clients.empty() || !etcd.empty();
+        if (std::ranges::any_of(links, [](const auto& link) { return link != "grpc"; })) {
+            if (postgres.empty() && !has_load) return measure_links(run, options, links);
+            bench::throw_error(
+                Errc::invalid_argument,
+                "--link tcp and ucx cannot be combined with --clients, --etcd or --postgres");
+        }
+        if (postgres.empty())
+            return has_load ? measure_load(run, options, clients, etcd)
+                            : measure_nodes(run, options);
 #ifdef CINNABAR_BENCH_POSTGRES
-        const bench::PostgresBenchOptions chosen{postgres, options.directory,
-                                                 load.clients.empty() ? 1 : load.clients.front(),
-                                                 options.quick, options.rounds};
-        if (load.clients.size() <= 1)
-            return report_on([&](auto& progress) { return run_postgres_bench(chosen, progress); });
+        if (clients.size() <= 1)
+            return measure_postgres(run, {options, postgres, clients.empty() ? 1 : clients[0]});
         const char* const why = "with --postgres, --clients takes one number";
 #else
         const char* const why = "this program was built without libpq: install it, and rebuild";
 #endif
-        return end_with(fail(Errc::invalid_argument, why).value(), json_file == "-");
-    }
-
-    template <class Measure>
-    ExitCode report_on(const Measure& measure) const {
-        const bool json = json_file == "-";
-        if (auto ok = check_results(json_file); !ok) return end_with(ok.error(), false);
-        const auto report = [&] {
-            bench::TerminalProgress progress;
-            return measure(progress);
-        }();
-        if (!report) return end_with(report.error(), json);
-        if (!json) bench::print_table(*report, std::cout);
-        if (json_file.empty()) return end_with(ExitCode::ok, json);
-        return end_with(write_results(bench::to_json(*report).dump(1) + "\n", json_file), json);
+        bench::throw_error(Errc::invalid_argument, why);
     }
 };
 
@@ -98,13 +70,13 @@ void add_bench_processes(CLI::App& program, Chosen& chosen) {
         ->delimiter(',')
         ->check(CLI::IsMember({"grpc", "tcp", "ucx"}))
         ->type_name("LINK,...");
-    app->add_option("--clients", verb->load.clients,
+    app->add_option("--clients", verb->clients,
                     "Measure instead the rate with so many concurrent clients, and with one, "
                     "beside the same calls without transactions")
         ->delimiter(',')
         ->check(number_between(1, bench::kClientsMax))
         ->type_name("N,...");
-    app->add_option("--etcd", verb->load.etcd,
+    app->add_option("--etcd", verb->etcd,
                     "Measure as with --clients, and also with decisions in this etcd on this "
                     "machine; the keys are under a random prefix, and are deleted afterwards")
         ->check(not_empty())
@@ -116,7 +88,10 @@ void add_bench_processes(CLI::App& program, Chosen& chosen) {
         ->excludes("--etcd")
         ->type_name("CONNINFO");
     add_results_option(*app, verb->json_file);
-    run_when_chosen(*app, chosen, [verb] { return verb->run(); });
+    run_when_chosen(*app, chosen, [verb] {
+        return run_and_deliver(verb->json_file,
+                               [&](bench::Run& run) { return verb->measure(run); });
+    });
 }
 
 }  // namespace cinnabar::tool

@@ -11,7 +11,7 @@
 #include <utility>
 
 #include "commit/mutant.hpp"
-#include "force/force_bench.hpp"
+#include "harness/progress.hpp"
 #include "interruption.hpp"
 #include "jobs.hpp"
 #include "option_checks.hpp"

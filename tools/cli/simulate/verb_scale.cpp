@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-#include "force/force_bench.hpp"
+#include "harness/progress.hpp"
 #include "jobs.hpp"
 #include "option_checks.hpp"
 #include "output.hpp"

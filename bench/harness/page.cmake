@@ -1,0 +1,22 @@
+# Writes the parts of the benchmarks' pages as C++ string literals, into generated/NAME.inc.
+function(page_literal name text)
+    file(CONFIGURE OUTPUT generated/${name}.inc CONTENT "R\"bench_page(@text@)bench_page\"\n" @ONLY)
+endfunction()
+function(read_page_part variable path)
+    set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${path})
+    file(READ ${path} text)
+    set(${variable} "${text}" PARENT_SCOPE)
+endfunction()
+
+set(page "")    # Without Chart.js it stays empty, and --html reports that.
+if(CINNABAR_CHART_JS)
+    read_page_part(CHART_JS ${CINNABAR_CHART_JS})
+    read_page_part(CHART_JS_LICENCE ${CMAKE_CURRENT_LIST_DIR}/chart_js_licence.txt)
+    read_page_part(page ${CMAKE_CURRENT_LIST_DIR}/page.html.in)
+    string(CONFIGURE "${page}" page @ONLY)
+endif()
+page_literal(page "${page}")
+foreach(benchmark device force)
+    read_page_part(script ${CMAKE_CURRENT_SOURCE_DIR}/${benchmark}/page.js)
+    page_literal(${benchmark}_page "${script}")
+endforeach()

@@ -1,0 +1,16 @@
+// Measures how many operations several threads complete together in a slice of time.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+
+namespace cinnabar::bench {
+
+// Each thread calls `operation` with its own index at least once, and until `length_ns` have passed
+// or it has made its share of `operations_max` calls. The caller is thread 0. Returns the calls per
+// second from the first call's start to the last call's end, or throws what a call has thrown.
+double measure_throughput(unsigned threads, uint64_t length_ns,
+                          const std::function<void(unsigned)>& operation,
+                          uint64_t operations_max = UINT64_MAX);
+
+}  // namespace cinnabar::bench
