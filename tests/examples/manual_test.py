@@ -12,7 +12,8 @@ import pathlib
 import re
 import unittest
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
+# The variable names an installed manual, whose links are then checked.
+ROOT = pathlib.Path(os.getenv("CINNABAR_MANUAL") or pathlib.Path(__file__).resolve().parents[2])
 BLOCK = re.compile(r"^(?:<!-- example: (\S+) -->\n)?```(\w*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 COMPILED = {"c", "cpp", "python"}
 

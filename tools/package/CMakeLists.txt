@@ -11,20 +11,9 @@ if(Python3_FOUND)
 endif()
 install(FILES completion.bash RENAME cinnabar COMPONENT tools
         DESTINATION ${CMAKE_INSTALL_DATADIR}/bash-completion/completions)
-install(DIRECTORY ${cinnabar_SOURCE_DIR}/engine/doc/ TYPE DOC COMPONENT tools
-        PATTERN CHANGELOG.md EXCLUDE)
-# Pages that have moved since 0.1.0 keep their installed names, as symbolic links.
-set(old_names COMMIT DECISIONS FORMAT QUICKSILVER TRAPS)
-set(new_names COMMIT DECISIONS FORMAT TESTING FAILURE_SCENARIOS)
-foreach(old new IN ZIP_LISTS old_names new_names)
-    file(CREATE_LINK internals/${new}.md ${CMAKE_CURRENT_BINARY_DIR}/${old}.md SYMBOLIC)
-    install(FILES ${CMAKE_CURRENT_BINARY_DIR}/${old}.md TYPE DOC COMPONENT tools)
-endforeach()
-install(FILES ${cinnabar_SOURCE_DIR}/README.md TYPE DOC COMPONENT tools)
-foreach(name pmemlog python)
-    install(FILES ${cinnabar_SOURCE_DIR}/bindings/${name}/README.md RENAME README.${name}.md
-            TYPE DOC COMPONENT tools)
-endforeach()
+add_custom_target(cinnabar_pages ALL COMMAND ${CMAKE_COMMAND} -DSOURCE=${cinnabar_SOURCE_DIR}
+    -DTO=${CMAKE_CURRENT_BINARY_DIR}/doc -P ${CMAKE_CURRENT_SOURCE_DIR}/pages.cmake)
+install(DIRECTORY ${CMAKE_CURRENT_BINARY_DIR}/doc/ TYPE DOC COMPONENT tools USE_SOURCE_PERMISSIONS)
 if(NOT PROJECT_IS_TOP_LEVEL OR NOT TARGET cinnabar_python)
     return()
 endif()

@@ -1,0 +1,56 @@
+# cmake -DSOURCE=tree -DTO=folder -P pages.cmake: lays out the manual as it is installed. Each link
+# is rewritten for that layout, and a file to which a page links is copied, so that no link is dead.
+cmake_minimum_required(VERSION 3.25)
+
+# Sets `installed` to the place of a file of the source tree.
+function(place_of path)
+    if(path MATCHES "^(engine/doc/|bindings/examples/|README.md$)")
+        string(REGEX REPLACE "^(engine/doc|bindings)/" "" name ${path})
+        set(installed ${name} PARENT_SCOPE)
+    elseif(path MATCHES "([^/]*)/README.md$")
+        set(installed README.${CMAKE_MATCH_1}.md PARENT_SCOPE)
+    else()
+        set(installed source/${path} PARENT_SCOPE)
+    endif()
+endfunction()
+
+function(write_page path name)
+    file(READ ${SOURCE}/${path} text)
+    cmake_path(GET path PARENT_PATH from)
+    cmake_path(GET name PARENT_PATH to)
+    string(REPLACE "](" "<link>" text "${text}")    # An unmatched bracket would break a list.
+    string(REGEX MATCHALL "<link>[A-Za-z0-9_./-]+[#)]" links "${text}")
+    foreach(link IN LISTS links)
+        string(REGEX MATCH "<link>(.*)(.)" whole ${link})
+        set(end ${CMAKE_MATCH_2})
+        cmake_path(APPEND from ${CMAKE_MATCH_1} OUTPUT_VARIABLE target)
+        cmake_path(NORMAL_PATH target)
+        if(NOT EXISTS ${SOURCE}/${target})    # It is code, such as a lambda.
+            continue()
+        endif()
+        place_of(${target})
+        if(NOT target MATCHES "[.]md$")
+            configure_file(${SOURCE}/${target} ${TO}/${installed} COPYONLY)
+        endif()
+        file(RELATIVE_PATH relative ${TO}/${to} ${TO}/${installed})
+        string(REPLACE "${link}" "](${relative}${end}" text "${text}")
+    endforeach()
+    string(REPLACE "<link>" "](" text "${text}")
+    file(WRITE ${TO}/${name} "${text}")
+endfunction()
+
+file(REMOVE_RECURSE ${TO})
+file(COPY ${SOURCE}/bindings/examples DESTINATION ${TO}
+     PATTERN CMakeLists.txt EXCLUDE PATTERN __pycache__ EXCLUDE)
+file(GLOB_RECURSE pages RELATIVE ${SOURCE} ${SOURCE}/engine/doc/*.md)
+foreach(page README.md bindings/README.md bindings/pmemlog/README.md bindings/python/README.md
+        ${pages})
+    place_of(${page})
+    write_page(${page} ${installed})
+endforeach()
+# Pages that have moved since 0.1.0 also keep their installed names.
+set(old_names COMMIT DECISIONS FORMAT QUICKSILVER TRAPS)
+set(new_names COMMIT DECISIONS FORMAT TESTING FAILURE_SCENARIOS)
+foreach(old new IN ZIP_LISTS old_names new_names)
+    write_page(engine/doc/internals/${new}.md ${old}.md)
+endforeach()
