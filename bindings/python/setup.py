@@ -1,4 +1,4 @@
-"""Has CMake build the module, with what `tools/setup --build` installs. CMAKE_ARGS adds options."""
+"""Has CMake build the module and the program `cinnabar`. CMAKE_ARGS adds options."""
 import os
 import pathlib
 import re
@@ -11,24 +11,37 @@ import setuptools
 from setuptools.command.build_ext import build_ext
 
 SOURCE = pathlib.Path(__file__).resolve().parents[2]
+PACKAGE_OF_TOOL = {"cmake": "cmake", "ninja": "ninja-build", "pkg-config": "pkg-config",
+                   shlex.split(os.environ.get("CXX") or "c++")[0]: "g++"}
+# CMake names the Debian packages that a part which is ON lacks, before it compiles anything.
+PARTS = {"ON": ("BUILD_BINDINGS", "WITH_PYTHON", "WITH_RPC", "BUILD_TOOLS", "PROGRAM_ALONE"),
+         "OFF": ("BUILD_TESTS", "BUILD_BENCH", "BUILD_EXAMPLES", "WITH_ROCKSDB", "INSTALL")}
 
 
 class BuildWithCMake(build_ext):
     def build_extension(self, extension):
-        without = "BUILD_TESTS", "BUILD_BENCH", "BUILD_TOOLS", "BUILD_EXAMPLES"
-        subprocess.run(["cmake", "-S", SOURCE, "-B", self.build_temp, "-G", "Ninja",
-                        "-DCMAKE_BUILD_TYPE=Release", "-DCMAKE_UNITY_BUILD=ON",
-                        f"-DPython_EXECUTABLE={sys.executable}",
-                        "-DCINNABAR_BUILD_BINDINGS=ON", "-DCINNABAR_WITH_PYTHON=ON",
-                        *(f"-DCINNABAR_{option}=OFF" for option in without),
-                        *shlex.split(os.environ.get("CMAKE_ARGS", ""))], check=True)
-        subprocess.run(["cmake", "--build", self.build_temp, "-t", "cinnabar_python_package"],
-                       check=True)
+        if missing := [name for tool, name in PACKAGE_OF_TOOL.items() if not shutil.which(tool)]:
+            sys.exit("Install these Debian packages or their equivalents: " + " ".join(missing))
+        self.cmake("-S", SOURCE, "-B", self.build_temp, "-G", "Ninja",
+                   "-DCMAKE_BUILD_TYPE=Release", "-DCMAKE_CXX_FLAGS_RELEASE=-O2 -DNDEBUG",
+                   "-DCMAKE_UNITY_BUILD=ON", "-DCMAKE_UNITY_BUILD_BATCH_SIZE=16",
+                   f"-DPython_EXECUTABLE={sys.executable}",
+                   *(f"-DCINNABAR_{part}={value}" for value in PARTS for part in PARTS[value]),
+                   *shlex.split(os.environ.get("CMAKE_ARGS", "")))
+        jobs = os.environ.get("CMAKE_BUILD_PARALLEL_LEVEL") or len(os.sched_getaffinity(0))
+        self.cmake("--build", self.build_temp, f"--parallel={jobs}", "-t",
+                   "cinnabar_python_package", "cinnabar_program")
         module = pathlib.Path(self.get_ext_fullpath(extension.name))
         module.parent.mkdir(parents=True, exist_ok=True)
         built = pathlib.Path(self.build_temp, "bindings/python/cinnabar_log")
         for file in built / module.name, *built.glob("_*_plugin.so"):
             shutil.copy(file, module.parent)
+        self.distribution.data_files = [("bin", [f"{self.build_temp}/tools/cli/cinnabar/cinnabar"])]
+
+    def cmake(self, *words):
+        """CMake's own message is the last that the user sees, and not a traceback."""
+        if subprocess.run(["cmake", *words]).returncode != 0:
+            sys.exit("cinnabar could not be built; the errors are above")
 
 
 setuptools.setup(

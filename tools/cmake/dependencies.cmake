@@ -24,7 +24,7 @@ function(cinnabar_part WHAT)
     if(PART_OPTION)
         string(TOUPPER "${${PART_OPTION}}" value)
         if(NOT value STREQUAL "AUTO")
-            message(FATAL_ERROR "${PART_OPTION}=${${PART_OPTION}} needs these Debian packages or "
+            message(SEND_ERROR "${PART_OPTION}=${${PART_OPTION}} needs these Debian packages or "
                     "their equivalents:${missing}. Install them, or pass -D${PART_OPTION}=AUTO.")
         endif()
         set(${PART_OPTION} OFF PARENT_SCOPE)
@@ -148,11 +148,11 @@ if(CINNABAR_BUILD_TOOLS OR CINNABAR_BUILD_BENCH OR CINNABAR_BUILD_TESTS)
     pkg_check_modules(URING QUIET IMPORTED_TARGET GLOBAL liburing>=2.0)
     pkg_check_modules(SQLITE QUIET IMPORTED_TARGET GLOBAL sqlite3)
     find_file(CINNABAR_CHART_JS chart.min.js PATHS /usr/share/javascript/chart.js NO_DEFAULT_PATH
-              DOC "Chart.js 3 for the page of `cinnabar bench force --html`; OFF builds without it")
+              DOC "Chart.js 3 for the pages of `cinnabar bench --html`; OFF builds without it")
     cinnabar_part("the libpmemlog baseline" NEEDS PMEMLOG_FOUND libpmemlog-dev)
     cinnabar_part("the io_uring baseline" NEEDS URING_FOUND liburing-dev)
     cinnabar_part("the SQLite baseline" NEEDS SQLITE_FOUND libsqlite3-dev)
-    cinnabar_part("`cinnabar bench force --html`" NEEDS CINNABAR_CHART_JS libjs-chart.js)
+    cinnabar_part("`cinnabar bench --html`" NEEDS CINNABAR_CHART_JS libjs-chart.js)
     if(PMEMLOG_FOUND)    # PMDK 1.13 deprecates all of it.
         target_compile_options(PkgConfig::PMEMLOG INTERFACE -Wno-deprecated-declarations)
     endif()
