@@ -240,6 +240,10 @@ std::vector<std::string> verdict_on(const Json& rows, const Storage& storage) {
         sentences.push_back("With only " + counted(forces, "force") + ", " +
                             (forces < 100 ? "p99" : "p99.9") +
                             " is just the slowest one. Use --seconds for a longer run.");
+    if (storage.is_hidden)
+        sentences.emplace_back(
+            "Durability was NOT CHECKED: the storage below this file system is not visible from "
+            "here.");
     for (const std::string& reason : storage.not_durable)
         sentences.push_back("WARNING: these forces are NOT DURABLE: " + reason + ".");
     return sentences;
@@ -278,6 +282,7 @@ Report measure_device(Run& run, const DeviceBenchOptions& options) {
           {"mount_options", or_null(storage.mount_options)},
           {"domain", name_of(log.medium().domain)},
           {"write_cache", or_null(storage.write_cache)},
+          {"hidden", storage.is_hidden},
           {"not_durable", storage.not_durable}}},
         {"results", rows},
         {"meets_etcd", storage.not_durable.empty() && rows[1]["force_ns_p99"] <= kEtcdP99Ns},

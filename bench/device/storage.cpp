@@ -71,8 +71,10 @@ void read_device(const std::string& folder, const std::string& source, Storage& 
     storage.write_cache = first_line_of(device / "queue/write_cache");
     for (const char* file : {"device/model", "dm/name", "loop/backing_file"})
         if (storage.model.empty()) storage.model = first_line_of(device / file);
+    // A loop device's file may have been deleted, so its folder is asked.
     if (name.starts_with("zram") || name.starts_with("ram") ||
-        (name.starts_with("loop") && is_memory(file_system_of(storage.model))))
+        (name.starts_with("loop") &&
+         is_memory(file_system_of(fs::path(storage.model).parent_path()))))
         storage.not_durable.push_back(storage.device + " keeps its data in memory");
 }
 
@@ -84,6 +86,7 @@ Storage storage_under(const std::string& folder, bool follows_overlay) {
         return storage;
     }
     read_device(folder, source, storage);
+    bool is_visible = storage.file_system != "overlay";
     std::istringstream options(storage.mount_options);
     for (std::string option; std::getline(options, option, ',');) {
         if (option == "nobarrier" || option == "barrier=0")
@@ -97,10 +100,12 @@ Storage storage_under(const std::string& folder, bool follows_overlay) {
         storage.device = upper.device;
         storage.model = upper.model;
         storage.write_cache = upper.write_cache;
-        if (upper.file_system != "overlay")
+        is_visible = upper.file_system != "overlay" && upper.file_system != "unknown";
+        if (is_visible)
             storage.not_durable.insert(storage.not_durable.end(), upper.not_durable.begin(),
                                        upper.not_durable.end());
     }
+    storage.is_hidden = !is_visible || (storage.device.empty() && storage.not_durable.empty());
     return storage;
 }
 

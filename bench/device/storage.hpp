@@ -14,6 +14,7 @@ struct Storage {
     std::string write_cache;  // "write back" or "write through".
     // Each is a reason why a force may not survive a power failure.
     std::vector<std::string> not_durable;
+    bool is_hidden = false;  // What is below the file system could not be checked.
 };
 
 Storage storage_of(const std::string& folder);

@@ -64,12 +64,13 @@ class Crew {
           start_(threads),
           results_(threads),
           histograms_(threads) {
-        for (unsigned t = 0; t < threads; ++t) members_.emplace_back([this, t] { live(t); });
+        const auto started = catch_errors([&] {
+            for (unsigned t = 0; t < threads; ++t) members_.emplace_back([this, t] { live(t); });
+        });
+        if (!started) give({}, true);
+        or_throw(started);
     }
-    ~Crew() {
-        give({}, true);
-        for (std::thread& member : members_) member.join();
-    }
+    ~Crew() { give({}, true); }
 
     SliceResult run(const Slice& slice, Histogram& force_ns) {
         give(slice, false);
@@ -140,7 +141,7 @@ class Crew {
     uint64_t last_end_ns_ = 0;
     std::vector<SliceResult> results_;
     std::vector<std::unique_ptr<Histogram>> histograms_;
-    std::vector<std::thread> members_;
+    std::vector<std::jthread> members_;
 };
 
 class Worker {

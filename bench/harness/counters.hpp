@@ -28,7 +28,7 @@ inline Samples run_rounds(benchmark::State& state, Run& run, const std::vector<C
 // Runs a case, and reports what it throws. Returns false if it has failed. After a signal, the
 // later cases fail at once.
 inline bool run_case(benchmark::State& state, const std::function<void(Run&)>& body) {
-    static const StopBySignal kAlsoBetweenCases;
+    static const StopBySignal also_between_cases;
     Progress silent;
     const Result<void> done = run_benchmark(silent, [&](Run& run) {
         throw_if_stopped();

@@ -32,6 +32,8 @@ Result<Value> catch_errors(const Body& body) try {
 } catch (const Error& error) {
     return fail(error);
 } catch (const std::system_error& error) {
+    if (error.code() == std::errc::resource_unavailable_try_again)
+        return fail(Errc::no_resource, "cannot start a thread; raise ulimit -u or ulimit -v");
     return fail(os::code_of(error.code().value()), error.what());
 }
 

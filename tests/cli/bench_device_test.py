@@ -37,8 +37,8 @@ class BenchDevice(ProgramTest):
         subprocess.run(["mkfs.ext4", "-q", image, "128M"], check=True, capture_output=True)
         return self.mount("with " + options, "-o", "loop," + options, image)
 
-    def overlay(self, folder, options):
-        parts = {name: tempfile.mkdtemp(" " + name, dir=folder)
+    def overlay(self, folder, options, path_of=os.path.abspath):
+        parts = {name: path_of(tempfile.mkdtemp(" " + name, dir=folder))
                  for name in ("lowerdir", "upperdir", "workdir")}
         return self.mount("over " + os.path.basename(parts["workdir"]), "-t", "overlay", "none",
                           "-o", ",".join([*map("=".join, parts.items()), options]))
@@ -94,7 +94,9 @@ class BenchDevice(ProgramTest):
         self.assertIn("nobarrier", reason)
 
     def test_an_image_in_memory_is_not_durable(self):
-        (reason,) = self.storage(self.ext4(self.folder, "rw"))["not_durable"]
+        place = self.ext4(self.folder, "rw")
+        os.remove(os.path.join(self.folder, "rw.image"))
+        (reason,) = self.storage(place)["not_durable"]
         self.assertIn("keeps its data in memory", reason)
 
     def test_an_overlay_is_judged_by_its_options_and_its_upper_folder(self):
@@ -106,6 +108,11 @@ class BenchDevice(ProgramTest):
         self.assertIn("volatile", reason)
         (reason,) = self.storage(self.overlay(self.folder, "rw"))["not_durable"]
         self.assertIn("tmpfs", reason)
+
+    def test_an_overlay_that_hides_its_upper_folder_is_not_vouched_for(self):
+        self.assertFalse(self.storage(self.overlay(self.folder, "rw"))["hidden"])
+        place = self.overlay(self.folder, "rw", os.path.relpath)
+        self.assertIn(b"NOT CHECKED", self.ok("bench", "device", place, *BRIEFLY))
 
     def test_a_slow_device_still_gets_percentiles(self):
         if not shutil.which("strace"):
