@@ -22,13 +22,14 @@ class Arrivals {
         waits.push_back(wait);
     }
 
-    // Ends the waits at each address that passes the test.
+    // Ends the waits at each address that passes the test, with the error if there is one.
     template <class Test>
-    void end_if(const Test& test, const Result<void>& result = {}) {
+    void end_if(const Test& test, const Error* error = nullptr) {
         std::erase_if(by_address_, [&](const auto& entry) {
             if (!test(entry.first)) return false;
             for (const auto& weak : entry.second)
-                if (const auto wait = weak.lock()) wait->end(result);
+                if (const auto wait = weak.lock())
+                    wait->end(error == nullptr ? Result<void>() : fail(*error));
             return true;
         });
     }

@@ -340,7 +340,8 @@ Result<void> Peers::remove(const std::string& address) {
     Lock lock(mutex_);
     const std::optional<NodeId> node = core_->routes().retire(address);
     if (!node) return fail(Errc::not_found, "'" + address + "' is not a peer of this node");
-    arrivals_.end_if([&](const auto& one) { return one == address; }, not_configured(address));
+    const Error removed = not_configured(address).value();
+    arrivals_.end_if([&](const auto& one) { return one == address; }, &removed);
     lock.unlock();
     if (const size_t open = manager_->remote().transactions_with(*node); open != 0)
         return fail(Errc::working, std::to_string(open) + " transactions with node " +
