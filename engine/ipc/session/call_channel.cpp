@@ -373,7 +373,8 @@ void CallChannel::queue(const CallPart& head, std::string data, uint64_t request
     calls_.queue(head, std::move(data), request_bytes);
     if (tid) unsent_requests_.push_back({head.id, tid});
     has_unsent_requests_ = !unsent_requests_.empty();
-    has_many_replies_ = calls_.has_many_replies();
+    // Only release_handlers() clears it, or the handlers that are held back would never run.
+    if (calls_.has_many_replies()) has_many_replies_ = true;
     if (!std::exchange(is_sending_queued_, true))
         tasks_.post([self = shared_from_this()] { self->send_queued(); });
 }
