@@ -85,10 +85,10 @@ TEST_P(LogInstructions, AForcedRecordIsDurableWhenItsAppendReturns) {
             Steps steps = second_of_two([&](Bytes record) { must(stream.append(record)); });
             SCOPED_TRACE(testing::PrintToString(steps));
             if (GetParam().emulate == Emulate::no) {
-                // The first call takes the fault of the page that the last force has protected.
-                ASSERT_EQ(steps.size(), 2u);
-                EXPECT_EQ(steps[0].address, static_cast<uintptr_t>(SYS_madvise));
-                steps.erase(steps.begin());
+                // A record that is alone in its sync is written with a system call.
+                ASSERT_EQ(steps.size(), 5u);
+                EXPECT_EQ(steps[3].address, static_cast<uintptr_t>(SYS_pwrite64));
+                steps.erase(steps.begin(), steps.begin() + 4);
                 EXPECT_EQ(steps[0].kind, Kind::msync);
                 EXPECT_TRUE(holds(
                     reinterpret_cast<const std::byte*>(steps[0].address + steps[0].bytes - kFrame),
@@ -109,7 +109,8 @@ TEST_P(LogInstructions, AForcedRecordIsDurableWhenItsAppendReturns) {
 TEST_P(LogInstructions, ALazyRecordIsDurableOnceItIsForced) {
     Log log = open();
     Stream stream = must(log.add_stream("s", Writers::many));
-    Lsn last;
+    // The first record after a sync may be written with a system call, and the next takes a fault.
+    Lsn last = must(stream.append(pattern(0, kRecord), lazy()));
     EXPECT_EQ(second_of_two([&](Bytes record) { last = must(stream.append(record, lazy())); }),
               Steps{});
     must(stream.force(last));

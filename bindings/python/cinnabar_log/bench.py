@@ -18,7 +18,7 @@ def run(benchmark: Literal["device", "force", "recovery", "commit", "memory"],
     Only "device" takes a folder. The program is that in PATH, or else the one that pip installed.
     """
     program = shutil.which("cinnabar") or os.path.join(sysconfig.get_path("scripts"), "cinnabar")
-    words = [program, "bench", benchmark, *map(os.path.abspath, folder)]
+    words = [program, "bench", benchmark, *(os.path.abspath(path) for path in folder)]
     for name, value in options.items():
         if isinstance(value, (list, tuple, range)):
             value = ",".join(map(str, value))

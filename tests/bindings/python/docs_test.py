@@ -47,4 +47,4 @@ def test_the_chart(source):
 def test_the_benchmark_of_the_bindings(source, build):
     table = subprocess.check_output(
         [sys.executable, source / "bench/bindings/calls.py", build, "3"], text=True)
-    assert len(re.findall(r"\d ns", table)) >= 8
+    assert len(re.findall(r"\| (?:C|Python)[^|]* \| [1-9][\d,.]* \| \d", table)) == 6
