@@ -58,6 +58,7 @@ endif()
 if(CINNABAR_BUILD_BENCH)
     add_subdirectory(micro)
     add_subdirectory(disk)
+    add_subdirectory(raft)
     add_subdirectory(store)
     add_executable(cinnabar_service_bench service/main.cpp service/large.cpp service/beside.cpp
                    service/scaling.cpp)

@@ -6,7 +6,7 @@ target_include_directories(cinnabar_handles PUBLIC include)
 target_link_libraries(cinnabar_handles PUBLIC cinnabar::base PRIVATE cinnabar_flags)
 
 add_library(cinnabar_c_static STATIC backup.cpp breadcrumbs.cpp crash.cpp log.cpp memory.cpp
-            node.cpp node_waits.cpp participant.cpp reports.cpp state.cpp stream.cpp)
+            node.cpp node_waits.cpp participant.cpp raft.cpp reports.cpp state.cpp stream.cpp)
 set_target_properties(cinnabar_handles cinnabar_c_static PROPERTIES POSITION_INDEPENDENT_CODE ON)
 target_include_directories(cinnabar_c_static PRIVATE ${cinnabar_SOURCE_DIR}/engine)
 target_compile_definitions(cinnabar_c_static PRIVATE CINNABAR_VERSION="${PROJECT_VERSION}")

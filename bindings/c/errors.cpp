@@ -81,7 +81,7 @@ const char* cnb_error_name(int32_t code) {
     if (code == CNB_E_BUSY) return "busy";
     if (code == CNB_E_NO_MEMORY) return "no_memory";
     if (CNB_PROGRAM_CODE(code) >= 0) return "program";
-    if (code > CNB_E_INVALID_ARGUMENT || code < CNB_E_CANCELLED) return "unknown";
+    if (code > CNB_E_INVALID_ARGUMENT || code < CNB_E_COPIED) return "unknown";
     return name_of(errc_of(code)).data();
 }
 

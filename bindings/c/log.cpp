@@ -5,6 +5,16 @@
 
 namespace cinnabar::c {
 
+CreateOptions create_options_of(const cnb_create_options* options) {
+    const cnb_create_options stated =
+        grown_options_of(options, offsetof(cnb_create_options, max_pool_bytes));
+    CreateOptions create;
+    take(create.pool_bytes, stated.pool_bytes);
+    take(create.segment_bytes, stated.segment_bytes);
+    create.max_pool_bytes = stated.max_pool_bytes;
+    return create;
+}
+
 OpenOptions open_options_of(const cnb_open_options* options, InCallback::Of whose) {
     const cnb_open_options stated =
         grown_options_of(options, offsetof(cnb_open_options, force_lazy_within_ms));
@@ -41,15 +51,7 @@ int32_t cnb_close(void* handle) {
 }
 
 int32_t cnb_log_create(const char* path, const cnb_create_options* options) {
-    return guarded([&] {
-        const cnb_create_options stated =
-            grown_options_of(options, offsetof(cnb_create_options, max_pool_bytes));
-        CreateOptions create;
-        take(create.pool_bytes, stated.pool_bytes);
-        take(create.segment_bytes, stated.segment_bytes);
-        create.max_pool_bytes = stated.max_pool_bytes;
-        must(Log::create(given(path, "path"), create));
-    });
+    return guarded([&] { must(Log::create(given(path, "path"), create_options_of(options))); });
 }
 
 int32_t cnb_log_open(const char* path, const cnb_open_options* options, cnb_log** log) {

@@ -13,6 +13,7 @@ struct HeldLog final : Object {
     Log value;
 };
 
+CreateOptions create_options_of(const cnb_create_options* options);
 OpenOptions open_options_of(const cnb_open_options* options, InCallback::Of whose);
 
 }  // namespace cinnabar::c

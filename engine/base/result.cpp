@@ -46,6 +46,8 @@ std::string_view name_of(Errc code) {
         case Errc::mirror_lost: return "mirror_lost";
         case Errc::mirror_mismatch: return "mirror_mismatch";
         case Errc::cancelled: return "cancelled";
+        case Errc::wrong_member: return "wrong_member";
+        case Errc::copied: return "copied";
         case Errc::no_memory: return "no_memory";
     }
     return program_code_of(code) ? "program" : "unknown";

@@ -308,6 +308,7 @@ std::vector<ServiceInfo> Log::services() const {
     for (const pool::ServiceInfo& info : core_->services()) {
         ServiceInfo service{info.service, info.name, "", core_->engine().mark(info.service),
                             info.restored};
+        service.is_copied = LogCore::last_life_in_original(*this, info.service) != 0;
         for (const pool::StreamInfo& stream : core_->streams())
             if (stream.stream == info.stream) service.stream = stream.name;
         services.push_back(std::move(service));

@@ -22,7 +22,7 @@ function(add_bindings_test NAME)
                          SKIP_RETURN_CODE 77)
 endfunction()
 
-set(names backup crash log memory misuse node state waits)
+set(names backup crash log memory misuse node raft state waits)
 if(TARGET cinnabar_c_rpc)
     set(of_rpc event_loop$<SEMICOLON>rpc)
     list(APPEND names event_loop rpc)

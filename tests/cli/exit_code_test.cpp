@@ -8,7 +8,7 @@
 namespace cinnabar::tool {
 namespace {
 
-constexpr int kErrcLast = static_cast<int>(Errc::cancelled);
+constexpr int kErrcLast = static_cast<int>(Errc::copied);
 
 TEST(ExitCode, OfEveryErrorCode) {
     const std::map<Errc, int> expected = {
@@ -48,6 +48,8 @@ TEST(ExitCode, OfEveryErrorCode) {
         {Errc::mirror_lost, 2},
         {Errc::mirror_mismatch, 7},
         {Errc::cancelled, 7},
+        {Errc::wrong_member, 7},
+        {Errc::copied, 7},
         {Errc::gap, 4},
     };
     EXPECT_EQ(expected.size(), static_cast<size_t>(kErrcLast));

@@ -481,6 +481,9 @@ struct ServiceInfo {
     std::string stream;
     Lsn low_water;
     uint32_t restored = 0;  // as skip_lives was told last; 0: never
+    // The pool was made by a copy, a restore or a salvage, and new_life was last called in the
+    // original. It is false in a read-only log.
+    bool is_copied = false;
 };
 
 class Log {

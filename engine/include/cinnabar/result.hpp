@@ -54,6 +54,8 @@ enum class Errc : int32_t {
     mirror_lost = 35,          // one of a mirrored pool's two files is missing or destroyed
     mirror_mismatch = 36,      // the other file is stale, newer, or belongs to another pool
     cancelled = 37,            // the program cancelled the wait
+    wrong_member = 38,         // the Raft log belongs to another member
+    copied = 39,               // the Raft log is a copy, and may lack a vote or entries
     no_memory = 103,           // the system refused memory or address space
 };
 

@@ -28,6 +28,7 @@ ADDED_IN_8 = "stream_force_async stream_request_force transaction_commit_async".
 ADDED_IN_9 = "reader_wait_async state_lock_async state_write_async".split()
 ADDED_IN_10 = "backup_node backup_pool backup_prune backup_restore backup_verify".split()
 ADDED_IN_12 = "node_cancel node_counters node_drain_async node_metrics reader_cancel_wait".split()
+ADDED_IN_13 = "entries get get_group groups info open term write write_async".split()
 ADDED_IN_RPC_3 = """
     responder_client responder_get_caller responder_get_state responder_respond responder_within
     rpc_add_peer rpc_call_async rpc_handle_async rpc_remove_peer rpc_wait_for_async""".split()
@@ -55,7 +56,8 @@ def test_the_library_shows_what_the_header_names_and_no_more(header, source, lib
     added |= {f"cnb_{name}": 9 for name in ADDED_IN_9}
     added |= {f"cnb_{name}": 10 for name in ADDED_IN_10}
     added |= {f"cnb_{name}": 12 for name in ADDED_IN_12}
-    assert set(shown.split()) == {*(f"CINNABAR_{version}" for version in (1, 2, *range(4, 11), 12)),
+    added |= {f"cnb_raft_{name}": 13 for name in ADDED_IN_13}
+    assert set(shown.split()) == {*(f"CINNABAR_{version}" for version in (1, *added.values())),
                                   *(f"{name}@@CINNABAR_{added.get(name, 1)}" for name in named)}
 
 

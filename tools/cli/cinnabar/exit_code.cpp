@@ -41,6 +41,8 @@ ExitCode exit_code_of(Errc code) {
         case Errc::unsafe_shutdown:
         case Errc::mirror_mismatch:
         case Errc::cancelled:
+        case Errc::wrong_member:
+        case Errc::copied:
         case Errc::pinned: return ExitCode::refused;
         case Errc::gap: return ExitCode::salvaged_with_gaps;
     }

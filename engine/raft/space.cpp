@@ -1,0 +1,55 @@
+#include "raft/space.hpp"
+
+#include <algorithm>
+
+namespace cinnabar::raft {
+
+namespace {
+
+constexpr uint64_t kReserveSegments = 3;
+// The oldest and the newest segment are partly used, and a batch may begin a further one.
+constexpr uint64_t kPartialSegments = 3;
+constexpr size_t kHoldersNamed = 3;
+
+}  // namespace
+
+Result<SegmentsWanted> admit(Log& log, const Index& index, const Batch& batch,
+                             std::span<const Bytes> records) {
+    const uint64_t segment = log.segment_bytes();
+    uint64_t bytes = 0, longest = index.record_bytes_max();
+    for (const Bytes record : records) {
+        bytes += charge_for(record.size());
+        longest = std::max<uint64_t>(longest, record.size());
+    }
+    const uint64_t reserve = kReserveSegments + 2 * longest / segment;
+    // New groups and values may go beyond the limit for entries, so that a member can still vote.
+    const uint64_t live = index.live_bytes() + batch.added_bytes();
+    const uint64_t needed =
+        (reserve + kPartialSegments) * segment + (batch.has_entries() ? 2 * live : 7 * live / 4);
+    while (batch.added_bytes() != 0 && log.segments_total() * segment < needed) {
+        const uint64_t before = log.pool_bytes();
+        const uint64_t step =
+            std::max({needed - log.segments_total() * segment, before / 4, 2 * segment});
+        if (before >= log.max_pool_bytes()) return full(log, index);
+        if (auto grown = log.grow(std::min(before + step, log.max_pool_bytes())); !grown)
+            return fail(std::move(grown.error()));
+        if (log.pool_bytes() == before) return full(log, index);
+    }
+    // A quarter is kept free, because a pool grows by itself when less than a fifth is.
+    return SegmentsWanted{4 * bytes / 3 / segment + 1, reserve, log.segments_total() / 4U};
+}
+
+tl::unexpected<Error> full(const Log& log, const Index& index) {
+    std::vector<RaftGroup> groups = index.summaries();
+    std::ranges::stable_sort(groups, std::greater(), &RaftGroup::live_bytes);
+    std::string text = "the Raft log is full: its pool of " + size_text(log.pool_bytes()) +
+                       " has no room for this batch beside " + std::to_string(index.live_bytes()) +
+                       " live bytes";
+    for (const RaftGroup& one : std::span(groups).first(std::min(kHoldersNamed, groups.size())))
+        text += "; group " + std::to_string(one.group) + " holds " +
+                std::to_string(one.live_bytes) + " (entries " + std::to_string(one.first_index) +
+                " to " + std::to_string(one.last_index) + ")";
+    return fail(Errc::full, text + "; compact after a snapshot, or grow the pool (cinnabar grow)");
+}
+
+}  // namespace cinnabar::raft

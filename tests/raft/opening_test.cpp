@@ -1,0 +1,141 @@
+// Pools that must not be opened: another member's, a copy, a corrupt one.
+#include <sstream>
+
+#include "cinnabar/copy.hpp"
+#include "raft/fixture.hpp"
+
+namespace cinnabar::raft_test {
+namespace {
+
+class RaftOpening : public RaftFixture {
+  protected:
+    static std::string marker(uint64_t group, uint64_t index) {
+        return "<" + std::to_string(group) + "." + std::to_string(index) + ">";
+    }
+    // The groups 1 to 3 take turns, and get 200 entries each.
+    void fill() {
+        for (uint64_t index = 1; index <= 200; ++index)
+            for (uint64_t group = 1; group <= 3; ++group)
+                must(append(group, marker(group, index) + std::string(400, '.')));
+    }
+    // A second call undoes the first.
+    void flip(const std::string& text) {
+        std::fstream file(path_, std::ios::in | std::ios::out | std::ios::binary);
+        std::ostringstream all;
+        all << file.rdbuf();
+        const size_t at = all.view().find(text) + text.size();
+        file.seekp(static_cast<std::streamoff>(at));
+        file.put(static_cast<char>(all.view().at(at) ^ 1));
+    }
+};
+
+TEST_F(RaftOpening, AnotherMembersPoolIsRefused) {
+    must(append(1, "before it has a name"));
+    close();
+    options_.member = "first\n";
+    must(append(1, "after"));
+    close();
+    const auto other = RaftLog::open(path_, {.member = "second", .open = options_.open});
+    EXPECT_EQ(code_of(other), Errc::wrong_member);
+    EXPECT_TRUE(contains(message_of(other), "'first\\x0a', not to")) << message_of(other);
+    options_.member = "";
+    EXPECT_EQ(raft().member(), "first\n");
+    expect_equal(raft(), model_);
+}
+
+TEST_F(RaftOpening, APoolInOtherUseIsRefusedAndLeftAlone) {
+    for (const char* const name : {"orders", "raft"}) {
+        std::filesystem::remove(path_);
+        must(Log::create(path_, options_.create));
+        {
+            Log log = must(Log::open(path_));
+            must(must(log.add_stream(name, Writers::many)).append(log_test::pattern(1, 10)));
+        }
+        EXPECT_EQ(code_of(RaftLog::open(path_)), Errc::invalid_argument) << name;
+        const Log log = must(Log::open(path_));
+        EXPECT_EQ(log.streams().size(), 1U);
+        EXPECT_TRUE(log.services().empty());
+    }
+}
+
+TEST_F(RaftOpening, TooFewSegmentsAreRefusedAndLeaveNoFile) {
+    options_.create.segment_bytes = kMegabyte;
+    EXPECT_EQ(code_of(RaftLog::open(path_, options_)), Errc::invalid_argument);
+    EXPECT_FALSE(std::filesystem::exists(path_));
+}
+
+TEST_F(RaftOpening, ACopyIsRefusedUntilItIsAccepted) {
+    must(write({Change::put(1, "vote", "a")}));
+    close();
+    must(copy_pool(path_, folder_ / "copy"));
+    must(salvage_pool(path_, folder_ / "salvaged"));
+    for (const char* const name : {"copy", "salvaged"}) {
+        path_ = folder_ / name;
+        for (int attempt = 0; attempt < 2; ++attempt)
+            EXPECT_EQ(code_of(RaftLog::open(path_, options_)), Errc::copied) << name;
+        must(RaftLog::open(path_, {.accept_copy = true}));
+        expect_equal(raft(), model_);
+        close();
+    }
+}
+
+// Recovery shows no record after corruption at the end of the log, so the one before it is named.
+TEST_F(RaftOpening, CorruptionNamesItsEntryAndNeverShortensTheLog) {
+    fill();
+    close();
+    for (const auto& [group, index, name] : std::vector<std::tuple<int, int, std::string>>{
+             {2, 1, "entry 2 of Raft group 2"},
+             {2, 2, "entry 2 of Raft group 2"},
+             {1, 100, "entry 100 of Raft group 1"},
+             {3, 199, "the record after entry 199 of Raft group 2"},
+             {3, 200, "the record after entry 200 of Raft group 2"}}) {
+        flip(marker(static_cast<uint64_t>(group), static_cast<uint64_t>(index)));
+        for (const bool is_read_only : {false, true}) {
+            RaftOptions options = options_;
+            options.open.read_only = is_read_only;
+            const auto opened = RaftLog::open(path_, options);
+            EXPECT_EQ(code_of(opened), Errc::corrupt);
+            EXPECT_TRUE(contains(message_of(opened), name)) << message_of(opened);
+        }
+        flip(marker(static_cast<uint64_t>(group), static_cast<uint64_t>(index)));
+    }
+    expect_equal(raft(), model_);
+}
+
+TEST_F(RaftOpening, ASalvageWithAGapIsRefusedEvenIfCopiesAreAccepted) {
+    fill();
+    close();
+    flip(marker(2, 50));
+    must(salvage_pool(path_, folder_ / "salvaged"));
+    const auto opened = RaftLog::open(folder_ / "salvaged", {.accept_copy = true});
+    EXPECT_EQ(code_of(opened), Errc::gap);
+    EXPECT_TRUE(contains(message_of(opened), "entry 50 of Raft group 2")) << message_of(opened);
+}
+
+TEST_F(RaftOpening, CorruptionAfterTheOpenIsNamedByReadsAndByTheRelocation) {
+    fill();
+    flip(marker(2, 50));
+    const auto read = raft().entries(2, 1, 201);
+    EXPECT_EQ(code_of(read), Errc::corrupt);
+    EXPECT_TRUE(contains(message_of(read), "entry 50 of Raft group 2")) << message_of(read);
+    Result<void> done;
+    const std::string vote(5000, 'v');
+    for (int i = 0; i < 5000 && done; ++i) done = write({Change::put(1, "vote", vote)});
+    EXPECT_EQ(code_of(done), Errc::corrupt);
+    EXPECT_TRUE(contains(message_of(done), "entry 50 of Raft group 2")) << message_of(done);
+}
+
+TEST_F(RaftOpening, AReadOnlyOneWorksBesideTheWriter) {
+    fill();
+    RaftOptions options = options_;
+    options.open.read_only = true;
+    RaftLog second = must(RaftLog::open(path_, options));
+    EXPECT_TRUE(RaftLog::is_in(second.log()));
+    expect_equal(second, model_);
+    EXPECT_EQ(code_of(second.write({})), Errc::read_only);
+    EXPECT_EQ(code_of(RaftLog::open(path_, options_)), Errc::locked);
+    EXPECT_EQ(code_of(RaftLog::open(folder_ / "missing", options)), Errc::not_found);
+}
+
+}  // namespace
+}  // namespace cinnabar::raft_test
