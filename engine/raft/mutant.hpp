@@ -11,6 +11,8 @@ enum class Mutant : uint8_t {
     batch_not_atomic,
     write_not_forced,
     completion_before_force,
+    member_not_forced,
+    only_copies_forced,         // A release that copies nothing forces nothing.
     release_before_force,       // The copies, and what replaced the other items, may be lost.
     relocated_entry_truncates,  // It is written as an ordinary entry.
     relocated_bounds_stale,     // They keep their old last index.

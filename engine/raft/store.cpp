@@ -118,6 +118,7 @@ Result<void> Store::claim(const RaftOptions& options, bool is_copied) {
     if (options.member.empty() || !member().empty()) return {};
     Batch batch(index_, stream_.record_bytes_max());
     batch.add(name);
+    if (mutant(Mutant::member_not_forced)) return append(batch);
     return append(batch).and_then([this] { return write({}); });
 }
 
@@ -222,9 +223,10 @@ Result<void> Store::make_room(const SegmentsWanted& wanted) {
 
 // An item is dead because of a later record, which must be durable before the release too.
 Result<void> Store::free_oldest_segment() {
-    const Lsn end = stream_.oldest_end();
+    const Lsn end = stream_.oldest_end(), before_copies = stream_.appended();
     if (auto relocated = relocate_below(end); !relocated) return relocated;
-    if (last_record_ && !mutant(Mutant::release_before_force))
+    if (last_record_ && !mutant(Mutant::release_before_force) &&
+        !(mutant(Mutant::only_copies_forced) && stream_.appended() == before_copies))
         if (auto forced = stream_.force(*last_record_); !forced) return forced;
     {
         // Readers take `reading_` under the first mutex, so later ones cannot starve this wait.
