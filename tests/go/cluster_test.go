@@ -295,11 +295,9 @@ func (c *cluster) fallBehind() {
 		c.kill(slot)
 		c.awaitCommands(400)
 		c.start(slot)
-		c.awaitCommands(1)
-		_, upTo := c.ledger.progress()
-		c.awaitStatus(slot, "the catching up", func(status Status) bool {
+		c.awaitStatus(slot, "the first entries", func(status Status) bool {
 			sawGap = status.SawGap
-			return status.LastApplied >= upTo
+			return status.HasStored
 		})
 	}
 }

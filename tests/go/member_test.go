@@ -102,8 +102,8 @@ func (h *history) Restore(source io.ReadCloser) error {
 
 // Status is what a member has seen since its process started.
 type Status struct {
-	IsLeader, WasFull, SawGap bool
-	LastApplied               uint64
+	HasStored, SawGap, WasFull bool
+	LastApplied                uint64
 }
 
 // Member is the service through which the test controls a member.
@@ -115,7 +115,7 @@ type Member struct {
 
 type watchedStore struct {
 	*raftstore.Store
-	wasFull, sawGap atomic.Bool
+	hasStored, sawGap, wasFull atomic.Bool
 }
 
 func (s *watchedStore) StoreLogs(logs []*raft.Log) error {
@@ -123,8 +123,11 @@ func (s *watchedStore) StoreLogs(logs []*raft.Log) error {
 	err := s.Store.StoreLogs(logs)
 	if errors.Is(err, raftstore.ErrFull) {
 		s.wasFull.Store(true)
-	} else if err == nil && last != 0 && logs[0].Index > last+1 {
-		s.sawGap.Store(true)
+	} else if err == nil {
+		if last != 0 && logs[0].Index > last+1 {
+			s.sawGap.Store(true)
+		}
+		s.hasStored.Store(true)
 	}
 	return err
 }
@@ -156,7 +159,7 @@ func (m *Member) SuspendSnapshots(suspend bool, _ *bool) error {
 }
 
 func (m *Member) Status(_ bool, status *Status) error {
-	*status = Status{m.node.State() == raft.Leader, m.store.wasFull.Load(), m.store.sawGap.Load(), 0}
+	*status = Status{m.store.hasStored.Load(), m.store.sawGap.Load(), m.store.wasFull.Load(), 0}
 	if commands := m.history.copy(); len(commands) != 0 {
 		status.LastApplied = commands[len(commands)-1].Index
 	}
