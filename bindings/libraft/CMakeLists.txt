@@ -5,7 +5,7 @@ endif()
 
 add_library(cinnabar_libraft SHARED
     driver.cpp folder.cpp health.cpp raft_io.cpp scheduler.cpp storage.cpp values.cpp
-    write_queue.cpp)
+    write_queue.cpp writer_thread.cpp)
 add_library(cinnabar::libraft ALIAS cinnabar_libraft)
 set_target_properties(cinnabar_libraft PROPERTIES EXPORT_NAME libraft
                       VERSION ${PROJECT_VERSION} SOVERSION 0)

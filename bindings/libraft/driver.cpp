@@ -21,8 +21,11 @@ RaftMemory<raft_snapshot> empty_snapshot(const SnapshotInfo& info) {
 
 }  // namespace
 
-Driver::Driver(uv_loop_t& loop, Storage storage, Health& health)
-    : storage_(std::move(storage)), health_(health), scheduler_(loop, [this] { step(); }) {}
+Driver::Driver(uv_loop_t& loop, Storage storage, std::unique_ptr<WriterThread> writer,
+               Health& health)
+    : storage_(std::move(storage)),
+      health_(health),
+      scheduler_(loop, std::move(writer), [this] { step(); }) {}
 
 // --- libraft's requests -------------------------------------------------------------------------
 
@@ -77,7 +80,7 @@ int Driver::put_snapshot(raft_io_snapshot_put* request, const raft_snapshot& sna
 int Driver::get_snapshot(raft_io_snapshot_get* request) {
     if (snapshot_.info.index == 0) return RAFT_NOTFOUND;
     const auto result = std::make_shared<RaftMemory<raft_snapshot>>(empty_snapshot(snapshot_.info));
-    scheduler_.run_beside(
+    scheduler_.run_in_pool(
         [result, stored = snapshot_] {
             return read_snapshot(stored).map(
                 [&](RaftMemory<raft_snapshot> snapshot) { *result = std::move(snapshot); });
@@ -128,7 +131,7 @@ void Driver::step() {
     if (can_write() && held_ && !put_) deliver_held_message();
     if (can_write() && put_ && put_->stage == Put::Stage::needs_file && !snapshot_waits_)
         write_snapshot_file();
-    if (!can_write() || is_writing_) return;
+    if (!can_write() || scheduler_.is_writing()) return;
     if (put_ && put_->stage == Put::Stage::needs_batch && !snapshot_waits_)
         write_snapshot_batch();
     else if (!is_installing() && !entries_wait_)
@@ -141,7 +144,7 @@ bool Driver::is_installing() const {
 
 // libraft drops old entries when its snapshot completes, so their appends must complete first.
 void Driver::complete_requests() {
-    if (is_writing_) return;
+    if (scheduler_.is_writing()) return;
     while (can_write() && !is_installing()) {
         raft_io_append* const request = queue_->take_durable();
         if (request == nullptr) break;
@@ -158,7 +161,7 @@ void Driver::complete_put() {
     put_.reset();
     // Freeing the blocks of a large file takes long, whether at its removal or at its last close.
     if (old.info.index != 0)
-        scheduler_.run_beside(
+        scheduler_.run_in_pool(
             [file = std::move(old.file)]() mutable {
                 ::unlink(file.path().c_str());
                 file = {};
@@ -183,7 +186,7 @@ void Driver::finish_closing() {
 
 void Driver::write_snapshot_file() {
     put_->stage = Put::Stage::writing_file;
-    scheduler_.run_beside(
+    scheduler_.run_in_pool(
         [this, number = snapshot_.info.file_number + 1] {
             return storage_.folder()
                 .write_snapshot(*put_->snapshot, number)
@@ -229,13 +232,9 @@ void Driver::write_entries() {
     if (held_ || !queue_->is_stored()) scheduler_.step_soon();
 }
 
-void Driver::write(std::vector<RaftChange> batch, std::function<void(Result<void>)> done) {
-    is_writing_ = true;
-    scheduler_.run_beside([this, batch = std::move(batch)] { return storage_.log().write(batch); },
-                          [this, done = std::move(done)](Result<void> written) {
-                              is_writing_ = false;
-                              done(std::move(written));
-                          });
+void Driver::write(std::vector<RaftChange> batch, Scheduler::Done done) {
+    scheduler_.run_in_writer(
+        [this, batch = std::move(batch)] { return storage_.log().write(batch); }, std::move(done));
 }
 
 // Before entries wait for space, smaller batches are tried. Then the entries that the snapshot

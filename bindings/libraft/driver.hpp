@@ -17,7 +17,7 @@ namespace cinnabar::libraft {
 
 class Driver {
   public:
-    Driver(uv_loop_t& loop, Storage storage, Health& health);
+    Driver(uv_loop_t& loop, Storage storage, std::unique_ptr<WriterThread> writer, Health& health);
 
     Storage& storage() { return storage_; }
     bool has_loaded() const { return queue_.has_value(); }
@@ -67,7 +67,7 @@ class Driver {
     void write_snapshot_file();
     void write_snapshot_batch();
     void write_entries();
-    void write(std::vector<RaftChange> batch, std::function<void(Result<void>)> done);
+    void write(std::vector<RaftChange> batch, Scheduler::Done done);
     void note_entries_written(const Result<void>& result, uint64_t bytes);
     void retry_later(const Error& error);
     void finish_closing();
@@ -82,7 +82,6 @@ class Driver {
     std::optional<HeldMessage> held_;
     std::vector<raft_io_send*> dropped_;
     uint64_t batch_bytes_max_ = kBatchBytesMax;
-    bool is_writing_ = false;
     bool entries_wait_ = false;  // These two are set until the next retry.
     bool snapshot_waits_ = false;
     bool is_closing_ = false;

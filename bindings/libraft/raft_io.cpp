@@ -92,8 +92,11 @@ int init(raft_io* io, raft_id id, const char* address) {
             "this libraft is older than 0.18.1, and can lose acknowledged entries on any store: "
             "use libraft 0.22, which Debian 13 has");
 #endif
+        auto writer = std::make_unique<WriterThread>();
+        if (auto started = writer->start(); !started) return refuse(backend, started.error());
         if (const int status = init_network(backend, id, address); status != 0) return status;
-        backend.driver.emplace(backend.loop, std::move(*storage), backend.health);
+        backend.driver.emplace(backend.loop, std::move(*storage), std::move(writer),
+                               backend.health);
         backend.health.note_success();
         return 0;
     });

@@ -9,9 +9,9 @@
 // folder and the pool belong to one member. Strings are copied before a call returns.
 //
 // Threads. Use these calls and the raft_io only in the thread of the loop. Appends and snapshots do
-// not wait for a disk there: libuv's thread pool writes them. The term and the vote are written
-// within the call, as libraft requires. If a callback of the loop cannot allocate memory, the
-// process ends.
+// not wait for a disk there: raft_init starts a thread for the pool, and libuv's thread pool writes
+// the files. The term and the vote are written within the call, as libraft requires. If a callback
+// of the loop cannot allocate memory, the process ends.
 //
 // Durability. A term, a vote, a bootstrap and a recovery are durable at return. Entries and
 // snapshots are durable when libraft is notified. A snapshot and the removal of the entries that it
