@@ -1,8 +1,9 @@
 #!/usr/bin/python3
 """Measures cinnabar backup with JSON lines of about 200 bytes.
 
-Usage: backup.py CINNABAR [DISK [OTHER]]. DISK is a folder on a disk, /var/tmp by default. OTHER is
-on another file system, /dev/shm by default. Each needs 3 GiB.
+Usage: backup.py CINNABAR [DISK [OTHER]] [--quick]. DISK is a folder on a disk, /var/tmp by default.
+OTHER is on another file system, /dev/shm by default. Each needs 3 GiB. --quick measures only a
+first and a second backup, and an idle --follow.
 """
 import json
 import random
@@ -172,13 +173,16 @@ class Bench:
 
 
 def main() -> None:
-    if len(sys.argv) not in (2, 3, 4):
+    words = [word for word in sys.argv[1:] if word != "--quick"]
+    if len(words) not in (1, 2, 3):
         sys.exit(__doc__)
-    on_disk, elsewhere = sys.argv[2:] + ["/var/tmp", "/dev/shm"][len(sys.argv) - 2:]
+    cinnabar, on_disk, elsewhere = words + ["/var/tmp", "/dev/shm"][len(words) - 1:]
     with (tempfile.TemporaryDirectory(dir=on_disk) as disk,
           tempfile.TemporaryDirectory(dir=elsewhere) as other):
-        bench = Bench(sys.argv[1], Path(disk), Path(other))
+        bench = Bench(cinnabar, Path(disk), Path(other))
         bench.second_backup()
+        if "--quick" in sys.argv:
+            return
         bench.ten_times()
         few, many = Path(disk, "few"), Path(disk, "many")
         few.write_bytes(json_lines(25_000, 3))

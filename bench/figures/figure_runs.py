@@ -21,6 +21,7 @@ FIO = ("fio --name=etcd --rw=write --ioengine=sync --fdatasync=1 --bs=2300 --siz
 STORE_CASES = ("puts/tmpfs/uniform/threads:1/", "puts/tmpfs/skewed/threads:8/",
                "puts/disk/uniform/threads:1/", "puts/disk/uniform/threads:32/",
                "different_keys/tmpfs/", "transfers/tmpfs/", "checkpoint/tmpfs/")
+PROGRAM = "tools/cli/cinnabar/cinnabar"
 
 
 class NotMeasured(Exception):
@@ -73,7 +74,7 @@ class Runs:
 
     def _bench(self, words: str) -> Json:
         return json.loads(
-            self._run("cinnabar_program", f"tools/cli/cinnabar/cinnabar bench {words} --json -"))
+            self._run("cinnabar_program", f"{PROGRAM} bench {words} --json -"))
 
     @cached_property
     def forces(self) -> list[Json]:
@@ -121,11 +122,18 @@ class Runs:
         return json.loads(self._run("cinnabar_node_program", "tools/cli/cinnabar/cinnabar-node "
                                     "bench commit --processes --link tcp,ucx --json -"))
 
-    def _run_with_python(self, name: str) -> Json:
-        for target in "cinnabar_python_package", "cinnabar_node_program":
+    def _script(self, targets: str, name: str, *words: str | Path) -> str:
+        for target in targets.split():
             self._make(target)
-        script = Path(__file__).parent.parent / "nodes" / name
-        return json.loads(output_of(sys.executable, "-B", script, self._build))
+        print("figures:", name, *words, file=sys.stderr)
+        return output_of(sys.executable, "-B", Path(__file__).parent.parent / name, *words)
+
+    def _rows(self, targets: str, name: str, *words: str | Path) -> list[Json]:
+        return list(map(json.loads, self._script(targets, name, *words, "--json").splitlines()))
+
+    def _run_with_python(self, name: str) -> Json:
+        return json.loads(self._script("cinnabar_python_package cinnabar_node_program",
+                                       "nodes/" + name, self._build))
 
     @cached_property
     def python_nodes(self) -> Json:
@@ -134,6 +142,32 @@ class Runs:
     @cached_property
     def python_loops(self) -> Json:
         return self._run_with_python("python_loops.py")
+
+    @cached_property
+    def load(self) -> Json:
+        return json.loads(self._script("cinnabar_program cinnabar_node_program", "nodes/scale.py",
+                                       self._build / PROGRAM, "measure", "/var/tmp"))
+
+    @cached_property
+    def backup(self) -> list[Json]:
+        return self._rows("cinnabar_program", "backup/backup.py", self._build / PROGRAM, "--quick")
+
+    @cached_property
+    def bindings(self) -> list[Json]:
+        return self._rows("cinnabar_python_package cinnabar_bench_loops", "bindings/calls.py",
+                          self._build)
+
+    @cached_property
+    def rocksdb_plugin(self) -> list[Json]:
+        return self._rows("cinnabar_rocksdb", "disk/rocksdb_wal.py",
+                          self._build / "bindings/rocksdb/libcinnabar_rocksdb.so", "/var/tmp",
+                          "--rounds=3", "--cases=threads?$|tmpfs")
+
+    @cached_property
+    def features(self) -> list[Json]:
+        command = "bench/cinnabar_service_bench {} /var/tmp --json"
+        return [row for case in ("mirror", "tail", "checkpoint") for row in
+                json.loads(self._run("cinnabar_service_bench", command.format(case)))["results"]]
 
     @cached_property
     def transfer_counts(self) -> Json:

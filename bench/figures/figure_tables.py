@@ -291,6 +291,64 @@ def store(runs: Runs) -> Table:
             checkpoint("snapshot")]
 
 
+def load(runs: Runs) -> Table:
+    def cells(medium: str, decisions: str, votes: str) -> list[str]:
+        one, many = (row_in(runs.load[medium]["results"], clients=clients, participants=2,
+                            decisions=decisions, votes=votes) for clients in (1, 16))
+        return [f"{medium}, {decisions}, {votes.replace('reply', 'piggybacked')}",
+                number(many["commits_per_s"]["median"]),
+                times(many["ratio_to_plain_calls"]["median"]),
+                number(many["cpu_us_per_commit"]["median"]) + " µs",
+                *(times(row["simulated"]["commits_per_s"] / row["commits_per_s"]["median"])
+                  for row in (many, one))]
+
+    return [["medium, decisions, votes", "commits/s", "against plain calls", "CPU for a commit",
+             "model", "model, with one client"]] + [
+        cells(*place, votes)
+        for place in (("emulated", "log"), ("disk", "log"), ("emulated", "etcd"))
+        for votes in ("requested", "reply")]
+
+
+def etcd(runs: Runs) -> Table:
+    report = runs.load["emulated"]
+    own = report["etcd"]
+    lone = row_in(report["results"], decisions="etcd", clients=1, participants=2, votes="reply")
+    return [["case", "result"]] + [[name, number(found["median"]) + unit] for name, found, unit in (
+        ("a bare compare-and-set (CAS)", own["cas_us"], " µs"),
+        ("latency that etcd adds to a lone client's commit", lone["added_latency_in_cas"], " CAS"),
+        ("decisions in the time of one CAS, 16 clients",
+         row_in(own["decisions"], clients=16)["ratio_to_cas_rate"], ""),
+        ("servers blocked after `SIGKILL` of the coordinator", own["blocked_after_kill_ms"], " ms"),
+        ("the same after `SIGSTOP`", own["blocked_after_stop_ms"], " ms"))]
+
+
+def features(runs: Runs) -> Table:
+    def cells(row: Json) -> list[str]:
+        return [times(one["ratio"]["median"]) if one["ratio"] else
+                f"{number(one['value'])} {one['unit'].replace('us', 'µs')}"
+                for one in (row, row_in(runs.features, medium="disk", case=row["case"]))]
+
+    return [["case", "emulated", "disk"]] + [
+        [row["case"], *cells(row)] for row in runs.features if row["medium"] == "emulated"]
+
+
+def backup(runs: Runs) -> Table:
+    return [["case", "result"]] + [
+        [row["case"], number(row["figure"]["median"])] for row in runs.backup[:4]]
+
+
+def rocksdb_plugin(runs: Runs) -> Table:
+    return [["WAL", "puts a second", "against stock RocksDB"]] + [
+        [row["case"], number(row["value"]), times(row["ratio"]["median"])]
+        for row in runs.rocksdb_plugin]
+
+
+def bindings(runs: Runs) -> Table:
+    return [["forces", "language", "time, against C++"]] + [
+        [row["forces"], row["language"], times(row["ratio_to_cpp"]["median"])]
+        for row in runs.bindings if row["language"] != "C++"]
+
+
 def readme(runs: Runs) -> Table:
     return [["case", "compared with", "ratio"],
             ["time of a forced append on emulated persistent memory", "a bare copy and fence",
@@ -312,5 +370,6 @@ def readme(runs: Runs) -> Table:
 TABLES: dict[str, Callable[[Runs], Table]] = {
     table.__name__: table for table in (machine, force, batch, recovery, device, disk,
                                         group_commit, in_flight, local, threads, processes, calls,
-                                        links, transfers, python_nodes, python_loops, store,
-                                        memory, readme)}
+                                        load, etcd, links, transfers, python_nodes, python_loops,
+                                        store, memory, features, backup, rocksdb_plugin, bindings,
+                                        readme)}

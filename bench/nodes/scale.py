@@ -1,24 +1,21 @@
 #!/usr/bin/python3
-"""Compares `cinnabar simulate scale` with measurements, and remakes the figures of SCALE.md.
+"""Compares `cinnabar simulate scale` with measurements, and draws the charts of SCALE.md.
 
     scale.py CINNABAR compare REPORT...
         Simulates each case in reports of `cinnabar bench commit --processes --clients N --json`,
         from the primitives in the same report. The exit code is 8 if a rate, a processor time, or
         the latency of a commit with one client deviates by more than 25 %.
-    scale.py CINNABAR remake FOLDER
-        Runs the benchmarks and the simulations, and rewrites the tables and charts of
-        engine/doc/SCALE.md. It needs a quiet machine for a few minutes. FOLDER must be on a disk.
-        It holds the logs on a disk and the data of a private etcd, and keeps the reports.
-        A report that is already there is not measured again.
-    scale.py CINNABAR links FOLDER
-        Measures only the links, and rewrites their chart. FOLDER is as above.
+    scale.py CINNABAR measure FOLDER
+        Runs that benchmark on a disk, and on emulated persistent memory beside a private etcd.
+        Prints both reports as JSON, with the simulation of each row. FOLDER must be on a disk.
+    scale.py CINNABAR remake
+        Runs the simulations, and redraws the charts in engine/doc/scale.
 """
 import argparse
 import contextlib
 import io
 import json
 import os
-import re
 import socket
 import subprocess
 import sys
@@ -32,7 +29,7 @@ import matplotlib  # type: ignore[import]
 from matplotlib.figure import Figure  # type: ignore[import]
 
 Json = dict[str, Any]
-PAGE = Path(__file__).resolve().parents[2] / "engine/doc/SCALE.md"
+CHARTS = Path(__file__).resolve().parents[2] / "engine/doc/scale"
 TOLERANCE = 0.25
 
 
@@ -40,6 +37,10 @@ def run_json(program: str, *words: object) -> Json:
     done = subprocess.run([program, *map(str, words), "--json"], stdout=subprocess.PIPE, check=True)
     document: Json = json.loads(done.stdout)
     return document
+
+
+def select(rows: list[Json], **wanted: object) -> list[Json]:
+    return [row for row in rows if wanted.items() <= row.items()]
 
 
 @dataclass
@@ -138,122 +139,20 @@ def private_etcd(directory: Path) -> Iterator[str]:
             server.kill()
 
 
-def measure(program: str, folder: Path) -> dict[str, Json]:
-    folder.mkdir(parents=True, exist_ok=True)
-    runs = {"memory": ["--clients=16", "--directory=/dev/shm"],
-            "disk": ["--clients=16", "--rounds=5", f"--directory={folder}"],
-            "etcd": ["--clients=64", "--rounds=5", "--directory=/dev/shm"]}
-    reports = {}
-    for name, words in runs.items():
-        path = folder / f"{name}.json"
-        if not path.exists():
-            with contextlib.ExitStack() as stack:
-                if name == "etcd":
-                    words.append("--etcd=" + stack.enter_context(private_etcd(folder)))
-                subprocess.run([program, "bench", "commit", "--processes", *words,
-                                f"--json={path}"], check=True)
-        reports[name] = json.loads(path.read_text())
-    return reports
+def measure(program: str, folder: Path) -> int:
+    def report(parent: Path, *words: str) -> Json:
+        with tempfile.TemporaryDirectory(dir=parent) as logs:
+            found: Json = json.loads(subprocess.check_output(
+                [program, "bench", "commit", "--processes", "--clients=16", "--rounds=3", *words,
+                 f"--directory={logs}", "--json", "-"]))
+        for row in found["results"]:
+            row["simulated"] = simulate_row(program, found, row)
+        return found
 
-
-# --- Tables ---------------------------------------------------------------------------------------
-
-def table(*rows: list[str]) -> str:
-    lines = ["| " + " | ".join(row) + " |" for row in rows]
-    return "\n".join([lines[0], "|---" * len(rows[0]) + "|", *lines[1:]])
-
-
-def select(rows: list[Json], **wanted: object) -> list[Json]:
-    return [row for row in rows if wanted.items() <= row.items()]
-
-
-QUARTILES = ["lower quartile", "upper quartile"]
-VOTES = {"requested": "requested votes", "reply": "votes on replies"}
-
-
-def spread(quartiles: Json, digits: int = 0) -> list[str]:
-    return [f"{quartiles[key]:.{digits}f}" for key in ("median", "q1", "q3")]
-
-
-def primitives_table(reports: dict[str, Json]) -> str:
-    def cells(report: Json, times: Json) -> list[str]:
-        return [str(times["clients"]), str(report["rounds"]), f"{report['force_us']['median']:.0f}",
-                f"{report['message_round_trip_us']['median']:.0f}",
-                *(str(round(times[key]["median"]))
-                  for key in ("plain_call_cpu_us", "call_cpu_us", "message_cpu_us",
-                              "force_cpu_us")),
-                f"{cores_used(report):.1f}"]
-    return table(["run", "clients", "rounds", "force", "round trip", "plain call",
-                  "call in a transaction", "message", "CPU of a force", "cores used"],
-                 *([name, *cells(report, times)] for name, report in reports.items()
-                   for times in select(report["processor_times"], participants=1)))
-
-
-def load_table(reports: dict[str, Json]) -> str:
-    return table(["logs", "votes", "commits/s", "of the rate of plain calls", *QUARTILES,
-                  "CPU for a commit"],
-                 *([name, row["votes"], f"{row['commits_per_s']['median']:.0f}",
-                    *spread(row["ratio_to_plain_calls"], 2),
-                    f"{row['cpu_us_per_commit']['median']:.0f} µs"]
-                   for name in ("memory", "disk")
-                   for row in select(reports[name]["results"], clients=16, participants=2)))
-
-
-def etcd_table(report: Json) -> str:
-    def by_votes(title: str, key: str, clients: int, servers: int) -> list[list[str]]:
-        rows = select(report["results"], decisions="etcd", clients=clients, participants=servers)
-        return [[f"{title}, {VOTES[row['votes']]}", *spread(row[key], 2)] for row in rows]
-    etcd = report["etcd"]
-    return table(
-        ["figure", "median", *QUARTILES],
-        ["one bare CAS, µs", *spread(etcd["cas_us"])],
-        ["the same after a pause of 400 µs", *spread(etcd["idle_cas_us"])],
-        ["each further key in the same request, µs", *spread(etcd["operation_us"])],
-        *by_votes("latency added to a commit over two servers, in CAS",
-                  "added_latency_in_cas", 1, 2),
-        ["decisions in the time of one CAS, 64 clients",
-         *spread(select(etcd["decisions"], clients=64)[0]["ratio_to_cas_rate"], 1)],
-        *by_votes("whole transactions in that time, 64 clients and one server",
-                  "ratio_to_cas_rate", 64, 1),
-        ["servers blocked after `SIGKILL` of the coordinator, ms",
-         *spread(etcd["blocked_after_kill_ms"], 1)],
-        ["servers blocked after `SIGSTOP`, ms", *spread(etcd["blocked_after_stop_ms"])])
-
-
-def agreement_table(cases: dict[str, list[Case]]) -> str:
-    def rows(title: str, key: str, alone: bool, **wanted: object) -> Iterator[list[str]]:
-        for name, of_run in cases.items():
-            found = [case.deviation(key) for case in of_run
-                     if wanted.items() <= case.measured.items()
-                     and (case.measured["clients"] == 1) == alone]
-            within = sum(abs(deviation) <= TOLERANCE for deviation in found)
-            yield [title, name, f"{min(found):+.0%}", f"{max(found):+.0%}", str(len(found)),
-                   str(within)]
-    return table(["figure", "run", "lowest", "highest", "cases", "within 25 %"],
-                 *rows("rate, one client", "commits_per_s", True),
-                 *rows("rate, under load", "commits_per_s", False),
-                 *rows("processor time, one client", "cpu_us_per_commit", True),
-                 *rows("processor time, under load", "cpu_us_per_commit", False),
-                 *rows("commit latency, requested votes", "commit_p50_us", True, votes="requested"),
-                 *rows("commit latency, votes on replies", "commit_p50_us", True, votes="reply"))
-
-
-def machine_text(report: Json) -> str:
-    cores = report["environment"]["cores"]
-    text = f"The measurements ran on {cores} cores of this kind: {report['environment']['cpu']}."
-    if cores_used(report) < 0.75 * cores:
-        text += (f"\n**The benchmark used only {cores_used(report):.1f} of them, because the"
-                 " machine had other work. The measured rates and\nlatencies include waits for a"
-                 " core, so they neither show the best case nor confirm the model.**")
-    return text
-
-
-def write_tables(tables: dict[str, str]) -> None:
-    text = PAGE.read_text()
-    for name, content in tables.items():
-        before, after = re.split(f"<!-- {name} -->.*?<!-- end -->", text, flags=re.DOTALL)
-        text = f"{before}<!-- {name} -->\n{content}\n<!-- end -->{after}"
-    PAGE.write_text(text)
+    with private_etcd(folder) as address:
+        emulated = report(Path("/dev/shm"), f"--etcd={address}")
+    print(json.dumps({"emulated": emulated, "disk": report(folder)}))
+    return 0
 
 
 # --- Charts ---------------------------------------------------------------------------------------
@@ -273,7 +172,7 @@ def column(rows: list[Json], key: str, **wanted: object) -> list[float]:
 
 
 @contextlib.contextmanager
-def chart(name: str, has_bars: bool = False) -> Iterator[Any]:
+def chart(name: str) -> Iterator[Any]:
     """Yields two panels, and saves them as an SVG file that the same data always reproduces."""
     with matplotlib.rc_context({"svg.fonttype": "none", "svg.hashsalt": name, "font.size": 9,
                                 "axes.titlesize": 9, "axes.grid": True, "grid.color": "0.9",
@@ -284,14 +183,13 @@ def chart(name: str, has_bars: bool = False) -> Iterator[Any]:
         panels = figure.subplots(1, 2)
         yield panels
         for panel in panels:
-            for axis in (panel.xaxis,) if has_bars else (panel.xaxis, panel.yaxis):
+            for axis in panel.xaxis, panel.yaxis:
                 axis.set_major_formatter(lambda value, _: f"{value:,.10g}")
                 axis.set_minor_formatter("")
         text = io.StringIO()
         figure.savefig(text, format="svg", metadata=dict.fromkeys(("Date", "Creator", "Format",
                                                                    "Type")))
-    path = PAGE.parent / "scale" / f"{name}.svg"
-    path.parent.mkdir(exist_ok=True)
+    path = CHARTS / f"{name}.svg"
     path.write_text("".join(line.strip() + "\n" for line in text.getvalue().splitlines()))
 
 
@@ -347,85 +245,23 @@ def draw_etcd(program: str) -> None:
         panels[0].legend()
 
 
-def draw_agreement(cases: dict[str, list[Case]]) -> None:
-    with chart("agreement") as panels:
-        for panel, key, label in zip(panels, ("commits_per_s", "commit_p50_us"),
-                                     ("commits/s", "commit with one client, µs")):
-            panel.axhspan(-100 * TOLERANCE, 100 * TOLERANCE, color="0.92")
-            for (name, of_run), marker in zip(cases.items(), "o+x"):
-                judged = [case for case in of_run if key in case.judged()]
-                panel.semilogx([case.measured[key]["median"] for case in judged],
-                               [100 * case.deviation(key) for case in judged], marker, label=name,
-                               markersize=5)
-            panel.locator_params("x", subs=(1, 3))
-            panel.set(xlabel=f"measured {label}", ylabel="deviation of the simulation, %")
-        panels[1].legend(frameon=True)
-
-
-def draw_links(reports: dict[str, Json]) -> None:
-    """The first panel has one server, and the second four."""
-    with chart("links", has_bars=True) as panels:
-        for panel, servers in zip(panels, (1, 4)):
-            for place, (medium, report) in enumerate(reports.items()):
-                tcp, ucx = select(report["results"], operation="transaction", tls=False, clients=1,
-                                  participants=servers)
-                times = [tcp["grpc_us"]["median"], tcp["us"]["median"], ucx["us"]["median"]]
-                bars = panel.barh([link + 0.4 * place - 0.2 for link in range(3)], times, 0.38,
-                                  label=medium)
-                panel.bar_label(bars, [f"{time:,.0f}" for time in times], padding=2)
-            panel.set(title=f"{servers} server{'s' * (servers > 1)}", xlabel="transaction, µs",
-                      yticks=range(3), ylim=(2.6, -0.6))
-            panel.margins(x=0.12)
-            panel.grid(False)
-            panel.locator_params("x", nbins=5)
-            panel.yaxis.set_major_formatter(lambda link, _: ("gRPC", "TCP", "UCX")[link])
-        panels[0].figure.legend(*panels[0].get_legend_handles_labels(), loc="upper center", ncol=2)
-        panels[0].figure.suptitle(" ")  # It makes room for the legend.
-
-
-def remake_links(program: str, folder: Path) -> int:
-    folder.mkdir(parents=True, exist_ok=True)
-    reports = {}
-    for medium, directory in ("emulated persistent memory", "/dev/shm"), ("disk", str(folder)):
-        path = folder / f"links on {medium}.json"
-        if not path.exists():
-            subprocess.run([program, "bench", "commit", "--processes", "--link=tcp,ucx",
-                            "--rounds=5", f"--directory={directory}", f"--json={path}"], check=True)
-        reports[medium] = json.loads(path.read_text())
-    draw_links(reports)
-    environment = reports["disk"]["environment"]
-    write_tables({"links": f"It was measured on {environment['cores']} cores of this kind: "
-                           f"{environment['cpu']}."})
-    return 0
-
-
-def remake(program: str, folder: Path) -> int:
-    reports = measure(program, folder)
-    cases = {name: cases_of(program, report) for name, report in reports.items()}
-    cases["etcd"] = [case for case in cases["etcd"] if case.measured["decisions"] == "etcd"]
-    write_tables({"primitives": primitives_table(reports), "load": load_table(reports),
-                  "etcd": etcd_table(reports["etcd"]), "agreement": agreement_table(cases),
-                  "machine": machine_text(reports["memory"])})
-    for draw in (draw_forces, draw_votes, draw_etcd):
-        draw(program)
-    draw_agreement(cases)
-    return remake_links(program, folder)
-
-
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("program", metavar="CINNABAR")
     verbs = parser.add_subparsers(dest="verb", required=True)
     verbs.add_parser("compare").add_argument("reports", type=Path, nargs="+")
-    for verb in "remake", "links":
-        verbs.add_parser(verb).add_argument("folder", type=Path)
+    verbs.add_parser("measure").add_argument("folder", type=Path)
+    verbs.add_parser("remake").add_argument("folder", nargs="?", help="is ignored")
     options = parser.parse_args()
     try:
         if options.verb == "compare":
             return compare(options.program, options.reports)
-        chosen = remake if options.verb == "remake" else remake_links
-        return chosen(options.program, options.folder.resolve())
+        if options.verb == "measure":
+            return measure(options.program, options.folder.resolve())
+        for draw in draw_forces, draw_votes, draw_etcd:
+            draw(options.program)
+        return 0
     except (OSError, subprocess.CalledProcessError) as error:
         sys.exit(f"scale.py: {error}")
     except json.JSONDecodeError as error:
