@@ -10,6 +10,8 @@
         Prints both reports as JSON, with the simulation of each row. FOLDER must be on a disk.
     scale.py CINNABAR remake
         Runs the simulations, and redraws the charts in engine/doc/scale.
+    scale.py CINNABAR links FOLDER
+        Measures the links, and leaves the reports and their chart in FOLDER, which is as above.
 """
 import argparse
 import contextlib
@@ -172,7 +174,7 @@ def column(rows: list[Json], key: str, **wanted: object) -> list[float]:
 
 
 @contextlib.contextmanager
-def chart(name: str) -> Iterator[Any]:
+def chart(name: str, folder: Path = CHARTS, has_bars: bool = False) -> Iterator[Any]:
     """Yields two panels, and saves them as an SVG file that the same data always reproduces."""
     with matplotlib.rc_context({"svg.fonttype": "none", "svg.hashsalt": name, "font.size": 9,
                                 "axes.titlesize": 9, "axes.grid": True, "grid.color": "0.9",
@@ -183,13 +185,13 @@ def chart(name: str) -> Iterator[Any]:
         panels = figure.subplots(1, 2)
         yield panels
         for panel in panels:
-            for axis in panel.xaxis, panel.yaxis:
+            for axis in (panel.xaxis,) if has_bars else (panel.xaxis, panel.yaxis):
                 axis.set_major_formatter(lambda value, _: f"{value:,.10g}")
                 axis.set_minor_formatter("")
         text = io.StringIO()
         figure.savefig(text, format="svg", metadata=dict.fromkeys(("Date", "Creator", "Format",
                                                                    "Type")))
-    path = CHARTS / f"{name}.svg"
+    path = folder / f"{name}.svg"
     path.write_text("".join(line.strip() + "\n" for line in text.getvalue().splitlines()))
 
 
@@ -245,20 +247,56 @@ def draw_etcd(program: str) -> None:
         panels[0].legend()
 
 
+def draw_links(reports: dict[str, Json], folder: Path) -> None:
+    """The first panel has one server, and the second four."""
+    with chart("links", folder, has_bars=True) as panels:
+        for panel, servers in zip(panels, (1, 4)):
+            for place, (medium, report) in enumerate(reports.items()):
+                tcp, ucx = select(report["results"], operation="transaction", tls=False, clients=1,
+                                  participants=servers)
+                times = [tcp["grpc_us"]["median"], tcp["us"]["median"], ucx["us"]["median"]]
+                bars = panel.barh([link + 0.4 * place - 0.2 for link in range(3)], times, 0.38,
+                                  label=medium)
+                panel.bar_label(bars, [f"{time:,.0f}" for time in times], padding=2)
+            panel.set(title=f"{servers} server{'s' * (servers > 1)}", xlabel="transaction, µs",
+                      yticks=range(3), ylim=(2.6, -0.6))
+            panel.margins(x=0.12)
+            panel.grid(False)
+            panel.locator_params("x", nbins=5)
+            panel.yaxis.set_major_formatter(lambda link, _: ("gRPC", "TCP", "UCX")[link])
+        panels[0].figure.legend(*panels[0].get_legend_handles_labels(), loc="upper center", ncol=2)
+        panels[0].figure.suptitle(" ")  # It makes room for the legend.
+
+
+def measure_links(program: str, folder: Path) -> int:
+    folder.mkdir(parents=True, exist_ok=True)
+    reports = {}
+    for medium, directory in ("emulated persistent memory", "/dev/shm"), ("disk", str(folder)):
+        path = folder / f"links on {medium}.json"
+        if not path.exists():
+            subprocess.run([program, "bench", "commit", "--processes", "--link=tcp,ucx",
+                            "--rounds=5", f"--directory={directory}", f"--json={path}"], check=True)
+        reports[medium] = json.loads(path.read_text())
+    draw_links(reports, folder)
+    return 0
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("program", metavar="CINNABAR")
     verbs = parser.add_subparsers(dest="verb", required=True)
     verbs.add_parser("compare").add_argument("reports", type=Path, nargs="+")
-    verbs.add_parser("measure").add_argument("folder", type=Path)
+    for verb in "measure", "links":
+        verbs.add_parser(verb).add_argument("folder", type=Path)
     verbs.add_parser("remake").add_argument("folder", nargs="?", help="is ignored")
     options = parser.parse_args()
     try:
         if options.verb == "compare":
             return compare(options.program, options.reports)
-        if options.verb == "measure":
-            return measure(options.program, options.folder.resolve())
+        if options.verb != "remake":
+            chosen = measure if options.verb == "measure" else measure_links
+            return chosen(options.program, options.folder.resolve())
         for draw in draw_forces, draw_votes, draw_etcd:
             draw(options.program)
         return 0
