@@ -4,7 +4,9 @@
 #include <exception>
 #include <vector>
 
+#include "base/blocking.hpp"
 #include "base/check.hpp"
+#include "base/interruption.hpp"
 #include "base/memory_shortage.hpp"
 
 namespace cinnabar {
@@ -34,6 +36,23 @@ Error Waiter::error_for(Why why) {
             : why == Why::timed_out ? fail(Errc::timed_out, "the wait has timed out")
                                     : fail(Errc::unavailable, "this node is shutting down"))
         .value();
+}
+
+void Waiter::sleep_on(Completion& completion, Time deadline) {
+    if (completion.is_set()) return;
+    announce_blocking();
+    const auto next_look = [deadline] {
+        return is_interrupted == nullptr
+                   ? deadline
+                   : std::min(deadline, Time::clock::now() + kInterruptionInterval);
+    };
+    while (completion.wait_until(next_look()) == Completion::Wait::timed_out) {
+        const bool is_due = Time::clock::now() >= deadline;
+        if (!is_due && (is_interrupted == nullptr || !is_interrupted())) continue;
+        const OnMemoryShortage waits(OnMemoryShortage::wait);
+        interrupt(is_due ? Why::timed_out : Why::cancelled);
+        completion.wait();
+    }
 }
 
 // --- Waits --------------------------------------------------------------------------------------

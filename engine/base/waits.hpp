@@ -44,6 +44,9 @@ class Waiter : public std::enable_shared_from_this<Waiter> {
     // is held. It does not block.
     virtual void interrupt(Why why) = 0;
     static Error error_for(Why why);
+    // Returns when the completion is set. The deadline, or a binding (interruption.hpp), interrupts
+    // the wait before that.
+    void sleep_on(Completion& completion, Time deadline);
 
   private:
     friend class Waits;
@@ -135,7 +138,12 @@ class Wait : public Waiter {
         sleepers.wake_all();
     }
 
-    // For a thread that sleeps until the end.
+    // A blocking call waits for the result like this, without any mutex of the node.
+    Result<T> sleep(Time deadline = Time::max()) {
+        sleep_on(completion_, deadline);
+        return take_result();
+    }
+    // For a thread that has work to do until the end.
     Completion& completion() { return completion_; }
     Result<T> take_result() { return std::move(result_); }
 

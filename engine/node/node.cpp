@@ -318,7 +318,7 @@ NodeCounters Node::counters() {
 }
 Result<void> Node::drain(std::chrono::milliseconds time) {
     if (manager_->is_forked()) return fail(forked());
-    return manager_->operations().drain(time);
+    return manager_->operations().drain(time, manager_->waits());
 }
 Result<PendingWait> Node::drain_async(std::chrono::milliseconds time,
                                       std::function<void(Result<void>)> done) {

@@ -20,7 +20,7 @@ class Operations {
     // A change that goes to a decision register is sent, but is not yet durable at return.
     std::vector<TransactionStatus> transactions();
     NodeCounters counters();
-    Result<void> drain(std::chrono::milliseconds time);
+    Result<void> drain(std::chrono::milliseconds time, const detail::Waits& waits);
     Result<PendingWait> drain(std::chrono::milliseconds time, detail::Waits& waits,
                               detail::SteppedWait::Done done);
     Result<void> resolve(const Tid& tid, Outcome outcome, const std::string& reason = {});

@@ -1,6 +1,5 @@
 // The manager's commands for operators: draining, heuristic decisions, and giving up on nodes and
 // participants that will not return.
-#include <thread>
 #include <utility>
 
 #include "base/memory_shortage.hpp"
@@ -36,13 +35,10 @@ Result<void> Operations::try_drain() {
     return {};
 }
 
-Result<void> Operations::drain(std::chrono::milliseconds time) {
-    for (const Time began = to_.executor.now();; std::this_thread::sleep_for(kDrainInterval)) {
-        Result<void> drained = try_drain();
-        if (drained ||
-            std::chrono::floor<std::chrono::milliseconds>(to_.executor.now() - began) >= time)
-            return drained;
-    }
+Result<void> Operations::drain(std::chrono::milliseconds time, const detail::Waits& waits) {
+    const auto wait = std::make_shared<detail::SteppedWait>();
+    drain_until(wait, waits.deadline_after(time));
+    return wait->sleep();
 }
 
 Result<PendingWait> Operations::drain(std::chrono::milliseconds time, detail::Waits& waits,
@@ -57,7 +53,7 @@ Result<PendingWait> Operations::drain(std::chrono::milliseconds time, detail::Wa
     });
 }
 
-// It runs in a task, because the acknowledgements may need a force.
+// It may block, because the acknowledgements may need a force.
 void Operations::drain_until(const std::shared_ptr<detail::SteppedWait>& wait, Time end) {
     if (wait->is_claimed()) return;
     Result<void> drained = try_drain();

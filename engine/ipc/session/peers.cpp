@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/blocking.hpp"
 #include "base/memory_shortage.hpp"
 #include "ipc/link/tunnel.hpp"
 
@@ -418,13 +417,8 @@ Result<std::shared_ptr<detail::SteppedWait>> Peers::expect(const std::string& ad
 }
 
 Result<void> Peers::wait_for(const std::string& address, milliseconds time) const {
-    return expect(address).and_then([&](const auto& wait) -> Result<void> {
-        if (!wait->completion().is_set()) announce_blocking();
-        const auto end = manager_->waits().deadline_after(time);
-        if (wait->completion().wait_until(end) != Completion::Wait::timed_out)
-            return wait->take_result();
-        return fail(no_answer_at(*this, address));
-    });
+    return expect(address).and_then(
+        [&](const auto& wait) { return wait->sleep(manager_->waits().deadline_after(time)); });
 }
 
 Result<PendingWait> Peers::wait_for(const std::string& address, milliseconds time,

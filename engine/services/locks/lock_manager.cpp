@@ -5,10 +5,8 @@
 #include <bit>
 #include <utility>
 
-#include "base/blocking.hpp"
 #include "base/check.hpp"
 #include "base/handler_turns.hpp"
-#include "base/interruption.hpp"
 #include "base/memory_shortage.hpp"
 
 namespace cinnabar::services {
@@ -79,6 +77,92 @@ void LockManager::split(uint64_t begin, uint64_t end, LockMode mode, const Visit
     }
 }
 
+// --- Waiting ------------------------------------------------------------------------------------
+
+// A request in the queue. Tasks of the node check it for deadlocks until it has its verdict. Its
+// owner keeps it until then, and calls conclude() after that.
+class LockManager::Queued : public std::enable_shared_from_this<Queued> {
+  public:
+    // `on_verdict` is called once, under the queue's mutex.
+    Queued(LockManager& manager, std::mutex& mutex, const Work& work, Lock lock,
+           std::function<void(Queued&)> on_verdict)
+        : manager_(manager),
+          mutex_(mutex),
+          waits_(waits_of(work)),
+          lock_(std::move(lock)),
+          on_verdict_(std::move(on_verdict)),
+          waiter_{manager.queue_,
+                  {work.seniority().began, work.tid()},
+                  lock_,
+                  work.seniority().is_distributed,
+                  [this] { wake(); }} {}
+
+    // Returns false if the transaction has the lock without a wait. The caller holds the mutex.
+    bool join(const Request& request) {
+        if (!manager_.is_needed(waiter_.age, request, lock_)) return false;
+        if (manager_.queue_.try_acquire(waiter_)) {
+            manager_.note_grant(waiter_.age.tid, request.lock);
+            return false;
+        }
+        const OnMemoryShortage awaits_memory(OnMemoryShortage::wait);
+        manager_.queue_.check(waiter_, false);
+        if (waiter_.is_distributed && !waiter_.verdict) check_later(true);
+        return true;
+    }
+
+    void withdraw(const Error& error) {
+        const std::lock_guard guard(mutex_);
+        if (!waiter_.verdict) manager_.queue_.withdraw(waiter_, error);
+    }
+
+    // Returns a new enlistment if the lock was granted. The victim of a deadlock is doomed.
+    Result<Work> conclude() {
+        const Tid& tid = waiter_.age.tid;
+        std::unique_lock guard(mutex_);
+        Result<void> verdict = waiter_.verdict.value();
+        if (verdict) manager_.note_grant(tid, LockView::of(lock_.keys, lock_.mode));
+        guard.unlock();
+        Result<Work> work = manager_.enter_(tid);
+        if (verdict) return work;
+        if (work && verdict.error().code == Errc::aborted) work->doom();
+        return fail(std::move(verdict.error()));
+    }
+
+  private:
+    void wake() {
+        const OnMemoryShortage awaits_memory(OnMemoryShortage::wait);
+        waiter_.verdict ? std::exchange(on_verdict_, nullptr)(*this) : check_later(false);
+    }
+
+    // The table may be gone after the verdict, but the mutex never is.
+    void check_later(bool is_overdue) {
+        const auto delay = is_overdue ? manager_.queue_.patience() : std::chrono::milliseconds();
+        waits_.run_at(waits_.now() + delay, [weak = weak_from_this(), is_overdue] {
+            const auto self = weak.lock();
+            if (!self) return;
+            const std::lock_guard guard(self->mutex_);
+            if (!self->waiter_.verdict) self->manager_.queue_.check(self->waiter_, is_overdue);
+            if (is_overdue && !self->waiter_.verdict) self->check_later(true);
+        });
+    }
+
+    LockManager& manager_;
+    std::mutex& mutex_;
+    const detail::Waits& waits_;
+    const Lock lock_;
+    std::function<void(Queued&)> on_verdict_;
+    LockQueue::Waiter waiter_;
+};
+
+// Returns null if the transaction has the lock without a wait.
+std::shared_ptr<LockManager::Queued> LockManager::enqueue(const Work& work, const Request& request,
+                                                          std::function<void(Queued&)> on_verdict) {
+    const std::unique_lock guard = queue_.lock();
+    auto queued = std::make_shared<Queued>(*this, *guard.mutex(), work, request.lock.to_lock(),
+                                           std::move(on_verdict));
+    return queued->join(request) ? queued : nullptr;
+}
+
 // --- Acquiring ----------------------------------------------------------------------------------
 
 Result<Work> LockManager::acquire(const Tid& tid, const LockView& lock) {
@@ -145,57 +229,16 @@ bool LockManager::try_claim(const Work& work, const Request& request) {
 // The wait is without an enlistment, because that would delay Service::end and keep the log from
 // being released.
 void LockManager::acquire_in_queue(Result<Work>& work, const Request& request) {
-    const Tid tid = work->tid();
-    const Seniority seniority = work->seniority();
-    const LockQueue::Age age{seniority.began, tid};
-    const Lock lock = request.lock.to_lock();
-    std::unique_lock guard = queue_.lock();
-    if (!is_needed(age, request, lock)) return;
-
-    std::condition_variable woken;
-    LockQueue::Waiter waiter{queue_, age, lock, seniority.is_distributed,
-                             [&] { woken.notify_one(); }};
-    if (queue_.try_acquire(waiter)) return note_grant(tid, request.lock);
-    guard.unlock();
+    detail::SteppedWait wait;
+    const auto queued = enqueue(*work, request, [&wait](Queued&) { wait.try_finish({}); });
+    if (!queued) return;
     { const Work ending = std::move(*work); }
-    announce_blocking();
-    guard.lock();
-    await_verdict(waiter, woken, guard);
-    Result<void> verdict = std::move(waiter.verdict).value();
-    if (verdict) note_grant(tid, request.lock);
-    guard.unlock();
-
-    Result<Work> again = enter_(tid);
-    if (!verdict && verdict.error().code == Errc::aborted && again) again->doom();
+    wait.begin_step([&] { return [&queued](const Error& error) { queued->withdraw(error); }; });
+    (void)wait.sleep();  // The verdict is the result.
+    Result<Work> again = queued->conclude();
     // A Work cannot be assigned.
     std::destroy_at(&work);
-    if (verdict)
-        std::construct_at(&work, std::move(again));
-    else
-        std::construct_at(&work, fail(std::move(verdict.error())));
-}
-
-void LockManager::await_verdict(LockQueue::Waiter& waiter, std::condition_variable& woken,
-                                std::unique_lock<std::mutex>& guard) {
-    using Clock = std::chrono::steady_clock;
-    const auto next_due = [&] {
-        return waiter.is_distributed ? Clock::now() + queue_.patience() : Clock::time_point::max();
-    };
-    queue_.check(waiter, false);
-    for (Clock::time_point due = next_due(); !waiter.verdict;) {
-        if (is_interrupted == nullptr) {
-            woken.wait_until(guard, due);
-        } else if (woken.wait_until(guard, std::min(due, Clock::now() + kInterruptionInterval)) ==
-                   std::cv_status::timeout) {
-            guard.unlock();
-            const bool must_end = is_interrupted();
-            guard.lock();
-            if (must_end && !waiter.verdict) queue_.withdraw(waiter, interrupted().value());
-        }
-        const bool is_overdue = !waiter.verdict && Clock::now() >= due;
-        if (is_overdue) due = next_due();
-        queue_.check(waiter, is_overdue);
-    }
+    std::construct_at(&work, std::move(again));
 }
 
 // Returns false if the transaction has the lock. A repeated request leaves no further claim.
@@ -304,75 +347,26 @@ Result<PendingWait> LockManager::acquire_async(const Tid& tid, const Lock& lock,
     });
 }
 
-// A request in the queue for which tasks do what a waiting thread would. Its Withdraw owns it.
-struct LockManager::Unattended : std::enable_shared_from_this<Unattended> {
-    Unattended(LockManager& owner, const Work& work, Lock wanted, const detail::Waits& tasks,
-               Next then)
-        : manager(owner),
-          waits(tasks),
-          lock(std::move(wanted)),
-          next(std::move(then)),
-          waiter{owner.queue_,
-                 {work.seniority().began, work.tid()},
-                 lock,
-                 work.seniority().is_distributed,
-                 [this] { waits.run_soon([self = shared_from_this()] { self->check(false); }); }} {}
-
-    void check_when_overdue() {
-        waits.run_at(waits.now() + manager.queue_.patience(), [weak = weak_from_this()] {
-            if (const auto self = weak.lock()) self->check(true);
-        });
-    }
-
-    void check(bool is_overdue) {
-        const Tid& tid = waiter.age.tid;
-        std::unique_lock guard = manager.queue_.lock();
-        if (!next) return;
-        manager.queue_.check(waiter, is_overdue);
-        if (!waiter.verdict) return is_overdue ? check_when_overdue() : void();
-        Result<void> verdict = *waiter.verdict;
-        if (verdict) manager.note_grant(tid, LockView::of(lock.keys, lock.mode));
-        const Next then = std::exchange(next, nullptr);
-        guard.unlock();
-        Result<Work> work = manager.enter_(tid);
-        if (work && !verdict && verdict.error().code == Errc::aborted) work->doom();
-        if (verdict && !work) verdict = fail(std::move(work.error()));
-        if (work) const Work ending = std::move(*work);
-        then(std::move(verdict));
-    }
-
-    LockManager& manager;
-    const detail::Waits& waits;
-    const Lock lock;
-    Next next;  // It is empty once it has been called. The queue's mutex guards it.
-    LockQueue::Waiter waiter;
-};
-
+// The Withdraw owns the request.
 detail::SteppedWait::Withdraw LockManager::await_lock(const Tid& tid, const Lock& lock,
                                                       const detail::Waits& waits,
                                                       const Next& next) {
+    const auto on_verdict = [&waits, next](Queued& decided) {
+        waits.run_soon([self = decided.shared_from_this(), next] {
+            Result<void> result = self->conclude().map([](const Work&) {});
+            next(std::move(result));
+        });
+    };
     Result<void> entered;
-    std::shared_ptr<Unattended> wait;
+    std::shared_ptr<Queued> queued;
     const Request request = request_for(LockView::of(lock.keys, lock.mode));
-    if (const Result<Work> work = enter_(tid); !work) {
+    if (const Result<Work> work = enter_(tid); !work)
         entered = fail(work.error());
-    } else if (!request.range || !try_claim(*work, request)) {
-        wait = std::make_shared<Unattended>(*this, *work, lock, waits, next);
-        const std::unique_lock guard = queue_.lock();
-        if (!is_needed(wait->waiter.age, request, lock)) {
-            wait.reset();
-        } else if (queue_.try_acquire(wait->waiter)) {
-            note_grant(tid, request.lock);
-            wait.reset();
-        } else {
-            queue_.check(wait->waiter, false);
-            if (wait->waiter.is_distributed) wait->check_when_overdue();
-        }
-    }
-    if (!wait) waits.run_soon([next, entered] { next(entered); });
-    return [this, wait](const Error& error) {
-        const std::unique_lock guard = queue_.lock();
-        if (wait && !wait->waiter.verdict) queue_.withdraw(wait->waiter, error);
+    else if (!request.range || !try_claim(*work, request))
+        queued = enqueue(*work, request, on_verdict);
+    if (!queued) waits.run_soon([next, entered] { next(entered); });
+    return [queued](const Error& error) {
+        if (queued) queued->withdraw(error);
     };
 }
 

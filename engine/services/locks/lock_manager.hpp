@@ -12,7 +12,6 @@
 #pragma once
 
 #include <atomic>
-#include <condition_variable>
 #include <optional>
 #include <vector>
 
@@ -91,7 +90,7 @@ class LockManager {
         std::optional<CellRange> range;
     };
 
-    struct Unattended;
+    class Queued;
 
     template <class Visit>
     static void split(uint64_t begin, uint64_t end, LockMode mode, const Visit& visit);
@@ -100,8 +99,8 @@ class LockManager {
     void acquire(Result<Work>& work, const Request& request);
     bool try_claim(const Work& work, const Request& request);
     void acquire_in_queue(Result<Work>& work, const Request& request);
-    void await_verdict(LockQueue::Waiter& waiter, std::condition_variable& woken,
-                       std::unique_lock<std::mutex>& guard);
+    std::shared_ptr<Queued> enqueue(const Work& work, const Request& request,
+                                    std::function<void(Queued&)> on_verdict);
     detail::SteppedWait::Withdraw await_lock(const Tid& tid, const Lock& lock,
                                              const detail::Waits& waits, const Next& next);
     void restore(const Tid& tid, const Request& request);

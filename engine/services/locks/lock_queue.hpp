@@ -38,7 +38,7 @@ class LockQueue {
     };
 
     struct Line;
-    // A request. It belongs to the waiting thread, or to a wait without one.
+    // A request. Its owner keeps it until it has its verdict.
     struct Waiter {
         LockQueue& table;
         Age age;
