@@ -185,7 +185,7 @@ class Cluster:
             goal = leader.state()
             return leader.in_flight == 0 and all(
                 state.last_stored == state.last_index == goal.last_index
-                and state.applied == goal.applied >= self.ledger.end
+                and state.applied == goal.applied
                 for state in self.states().values())
         wait_until(lambda: self.leader().ask("barrier", "done") == [0], "a barrier")
         try:

@@ -34,12 +34,14 @@ deb(TOOLS cinnabar utils "command line" "Benchmarks, crash tests, and tools for 
 deb(PYTHON python3-cinnabar-log python "Python 3" "The package cinnabar_log.")
 deb(RPC libcinnabar-rpc0 libs "C library for nodes" "The C ABI, with calls between nodes.")
 deb(ROCKSDB libcinnabar-rocksdb0 libs "RocksDB plugin" "It keeps the WAL of RocksDB in a pool.")
+deb(LIBRAFT libcinnabar-libraft0 libs "store for libraft" "It keeps the log of libraft in a pool.")
 
 set(CPACK_DEBIAN_DEV_PACKAGE_DEPENDS "libcinnabar0 (= ${PROJECT_VERSION}), libexpected-dev, \
 libpmem-dev, libpmemobj-dev, pkgconf | pkg-config")
 set(CPACK_DEBIAN_DEV_PACKAGE_SUGGESTS "libgrpc++-dev, libpq-dev, libprotobuf-dev, \
 libseccomp-dev, libssl-dev, prometheus-cpp-dev, protobuf-compiler-grpc, libcinnabar-rocksdb0, \
-librocksdb-dev, libcinnabar-rpc0, libxxhash-dev, libzstd-dev")
+librocksdb-dev, libcinnabar-rpc0, libxxhash-dev, libzstd-dev, libcinnabar-libraft0, libraft-dev, \
+libuv1-dev")
 math(EXPR next "${CINNABAR_PYTHON_MINOR} + 1")
 set(CPACK_DEBIAN_PYTHON_PACKAGE_DEPENDS
     "python3 (>= 3.${CINNABAR_PYTHON_MINOR}~), python3 (<< 3.${next})")
@@ -64,6 +66,13 @@ if(TARGET cinnabar_rocksdb)
          "libcinnabar_rocksdb 0 libcinnabar-rocksdb0 (>= ${PROJECT_VERSION})\n")
     set(CPACK_DEBIAN_ROCKSDB_PACKAGE_CONTROL_EXTRA
         ${CMAKE_CURRENT_BINARY_DIR}/rocksdb/shlibs ${CMAKE_CURRENT_BINARY_DIR}/triggers)
+endif()
+if(TARGET cinnabar_libraft)
+    list(APPEND CPACK_COMPONENTS_ALL libraft)
+    file(WRITE ${CMAKE_CURRENT_BINARY_DIR}/libraft/shlibs
+         "libcinnabar_libraft 0 libcinnabar-libraft0 (>= ${PROJECT_VERSION})\n")
+    set(CPACK_DEBIAN_LIBRAFT_PACKAGE_CONTROL_EXTRA
+        ${CMAKE_CURRENT_BINARY_DIR}/libraft/shlibs ${CMAKE_CURRENT_BINARY_DIR}/triggers)
 endif()
 if(TARGET cinnabar_c_rpc)
     list(APPEND CPACK_COMPONENTS_ALL rpc)

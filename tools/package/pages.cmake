@@ -44,7 +44,7 @@ file(COPY ${SOURCE}/bindings/examples DESTINATION ${TO}
      PATTERN CMakeLists.txt EXCLUDE PATTERN __pycache__ EXCLUDE)
 file(GLOB_RECURSE pages RELATIVE ${SOURCE} ${SOURCE}/engine/doc/*.md)
 foreach(page README.md bindings/README.md bindings/pmemlog/README.md bindings/python/README.md
-        bindings/go/README.md ${pages})
+        bindings/go/README.md bindings/libraft/README.md ${pages})
     place_of(${page})
     write_page(${page} ${installed})
 endforeach()
