@@ -27,3 +27,6 @@ foreach(script IN LISTS scripts)
              COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/${script}_test.py)
     set_tests_properties(libraft.${script} PROPERTIES TIMEOUT 1800 ENVIRONMENT "${environment}")
 endforeach()
+if(TEST libraft.power)    # It takes minutes.
+    set_tests_properties(libraft.power PROPERTIES LABELS full)
+endif()

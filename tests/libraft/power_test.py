@@ -11,7 +11,6 @@ import tempfile
 import unittest
 
 COMMANDS = 7
-SECONDS = "120" if os.getenv("CINNABAR_TEST_FULL") == "1" else "4"
 
 
 def start(folder):
@@ -53,7 +52,7 @@ class PowerFailures(unittest.TestCase):
             subprocess.run(
                 [os.environ["CINNABAR_PROGRAM"], "crash", "run", "--dir", data, "--image-dir",
                  images, "--recover-cmd", shlex.join([*script, "recover"]), "--memory", "100G",
-                 "--milliseconds", "120000", "--seconds", SECONDS, "--violations", "1", "--fixes",
+                 "--milliseconds", "120000", "--seconds", "60", "--violations", "1", "--fixes",
                  "0", "--", *script, "workload", data], check=True)
 
 
