@@ -9,6 +9,7 @@ import (
 	"errors"
 	"strings"
 	"sync"
+	"sync/atomic"
 )
 
 const defaultMaxPoolBytes = 64 << 30
@@ -36,7 +37,8 @@ type Options struct {
 
 // Pool is a file that holds the stores of any number of Raft groups.
 type Pool struct {
-	handle handle
+	handle   handle
+	isClosed atomic.Bool
 
 	mutex      sync.Mutex
 	openGroups map[uint64]bool
@@ -90,6 +92,7 @@ func (p *Pool) RemoveGroup(group uint64) error {
 // Close waits for the running calls, and closes the pool with all of its stores. A second Close
 // does nothing.
 func (p *Pool) Close() error {
+	p.isClosed.Store(true)
 	if err := p.handle.close(); !errors.Is(err, ErrClosed) {
 		return err
 	}

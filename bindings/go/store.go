@@ -22,9 +22,10 @@ type Store struct {
 	ownsPool    bool
 	isClosed    atomic.Bool
 	isImporting atomic.Bool
+	recent      recentEntries
 
 	// A write reads the bounds of the log and then changes them, so writes exclude each other.
-	// Reads take no lock.
+	// Reads do not wait for them.
 	writing sync.Mutex
 	batch   batch
 	// This is the last index before a suffix was deleted, until entries are stored again.
@@ -72,7 +73,7 @@ func (s *Store) Close() error {
 }
 
 func (s *Store) checkOpen() error {
-	if s.isClosed.Load() {
+	if s.isClosed.Load() || s.pool.isClosed.Load() {
 		return errorOf(ErrClosed, "the store of Raft group %d is closed", s.group)
 	}
 	return nil
@@ -121,6 +122,10 @@ func (s *Store) GetLog(index uint64, log *raft.Log) error {
 	if err := s.checkUsable(); err != nil {
 		return err
 	}
+	if entry, found := s.recent.find(index); found {
+		*log = raft.Log{Index: index, Term: entry.term, Type: entry.entryType}
+		return decodePayload(entry.payload, s.group, log)
+	}
 	return s.pool.handle.entry(s.group, index, log)
 }
 
@@ -145,8 +150,10 @@ func (s *Store) StoreLogs(logs []*raft.Log) error {
 		return err
 	}
 	first := logs[0].Index
-	restarts := first < state.first || first > state.last+1
-	if restarts {
+	if first != state.last+1 {
+		s.recent.forget()
+	}
+	if first < state.first || first > state.last+1 {
 		s.batch.restartAt(first)
 	}
 	err = s.writeWith(logs)
@@ -158,6 +165,7 @@ func (s *Store) StoreLogs(logs []*raft.Log) error {
 	}
 	if err == nil {
 		s.lastBeforeTruncation = 0
+		s.recent.add(logs)
 	}
 	return err
 }
@@ -212,11 +220,13 @@ func (s *Store) DeleteRange(min, max uint64) error {
 		if max > state.last {
 			max = state.last
 		}
+		s.recent.forget()
 		return s.write(s.batch.compactTo(max))
 	case max >= state.last:
 		if state.last > s.lastBeforeTruncation {
 			s.lastBeforeTruncation = state.last
 		}
+		s.recent.forget()
 		return s.write(s.batch.truncateFrom(min))
 	}
 	return errorOf(ErrInvalid, "deleting entries %d to %d would leave a gap in Raft group %d, "+

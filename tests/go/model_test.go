@@ -136,6 +136,10 @@ func (g *modelGroup) compare() {
 	for _, index := range []uint64{0, first - 1, last + 1, g.last + 1} {
 		wantNoEntry(g.t, g.store, index)
 	}
+	for distance := uint64(2); distance < 10; distance++ { // These may have been there just now.
+		wantNoEntry(g.t, g.store, first-distance)
+		wantNoEntry(g.t, g.store, last+distance)
+	}
 	for index := first; index != 0 && index <= last; index++ {
 		var want raft.Log
 		must(g.t, g.model.GetLog(index, &want))

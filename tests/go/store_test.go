@@ -60,6 +60,15 @@ func TestStoreOverwritesASuffix(t *testing.T) {
 	wantEntries(t, store, entries(3, 10, 3, 20)...)
 }
 
+func TestStoreSharesNoBytesWithItsCaller(t *testing.T) {
+	store, logs := open(t, poolPath(t)), entries(1, 1, 1, 20)
+	must(t, store.StoreLogs(logs))
+	logs[0].Data[0]++
+	must(t, store.GetLog(1, logs[0]))
+	logs[0].Data[1]++
+	wantEntries(t, store, entries(1, 1, 1, 20)...)
+}
+
 func TestStoreTellsEmptyValuesFromMissingOnes(t *testing.T) {
 	store := open(t, poolPath(t))
 	_, err := store.Get(nil)
@@ -242,5 +251,6 @@ func TestStoresOfGroupsShareAPool(t *testing.T) {
 		wantEntries(t, stores[group], entries(group+1, 30, group, 100)...)
 	}
 	must(t, pool.Close())
+	refused(t, stores[0].GetLog(30, new(raft.Log)), raftstore.ErrClosed)
 	refused(t, stores[0].DeleteRange(0, math.MaxUint64), raftstore.ErrClosed)
 }
