@@ -1,5 +1,4 @@
 // The raft_io, driven directly. Several cases come from bug reports of libraft's own store.
-#include <sys/mman.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
 
@@ -27,6 +26,7 @@ std::atomic<Disk> disk = Disk::working;
 }  // namespace
 
 // It takes the place of the system's, also for the library.
+// NOLINTNEXTLINE(readability-inconsistent-declaration-parameter-name)
 extern "C" int msync(void* address, size_t length, int flags) {
     if (Disk slow = Disk::slow; disk.compare_exchange_strong(slow, Disk::has_waiter))
         while (disk == Disk::has_waiter) ::usleep(100);
@@ -45,7 +45,7 @@ std::vector<Entry> entries(size_t count, raft_term term = 1, size_t bytes = 5) {
 }
 
 class RaftIo : public testing::Test {
-  protected:
+  public:
     RaftIo() {
         std::string name = fs::temp_directory_path() / "cinnabar-libraft.XXXXXX";
         folder = ::mkdtemp(name.data());
@@ -78,10 +78,7 @@ class RaftIo : public testing::Test {
         backend.reset();
         const pid_t child = ::fork();
         if (child == 0) {
-            [&]() noexcept {
-                restart();
-                steps();
-            }();
+            EXPECT_NO_THROW((restart(), steps()));
             HasFailure() ? std::_Exit(1) : void(::raise(SIGKILL));
         }
         int status = 0;
