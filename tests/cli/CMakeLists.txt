@@ -63,15 +63,18 @@ if(TARGET cinnabar_program)
     target_link_libraries(signal_at_fork PRIVATE cinnabar_flags)
     add_library(shifted_clock MODULE shifted_clock.cpp)
     target_link_libraries(shifted_clock PRIVATE cinnabar_flags)
+    add_executable(raft_writer raft_writer.cpp)
+    target_link_libraries(raft_writer PRIVATE cinnabar::raft cinnabar_flags)
     foreach(name archive atomic backup backup_copy bad_input bench bench_device bench_page
                  byte_class crash
                  damage gaps large_records live_pool mirror round_trip salvage sentences simulate
-                 system user_text verbs atomic_oracle jobs)
+                 system user_text verbs atomic_oracle jobs raft)
         add_test(NAME integration.${name}
                  COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/${name}_test.py)
         set(programs "CINNABAR_PROGRAM=$<TARGET_FILE:cinnabar_program>"
                      "BLIND_TO_HOLES=$<TARGET_FILE:blind_to_holes>"
                      "SIGNAL_AT_FORK=$<TARGET_FILE:signal_at_fork>"
+                     "RAFT_WRITER=$<TARGET_FILE:raft_writer>"
                      "SHIFTED_CLOCK=$<TARGET_FILE:shifted_clock>"
                      "FAILING_MSYNC=$<TARGET_FILE:failing_msync>")
         list(APPEND programs "CINNABAR_LINKS=tcp$<$<BOOL:${CINNABAR_WITH_UCX}>:,ucx>")

@@ -7,7 +7,7 @@ add_library(cinnabar_tool STATIC
     verb_grow.cpp verb_import.cpp verb_info.cpp verb_mirror.cpp verb_release.cpp verb_service.cpp
     verb_stream.cpp verb_truncate.cpp verb_atomic.cpp private_view.cpp view_changes.cpp
     folder_copy.cpp leftover_processes.cpp view_limits.cpp verb_export.cpp upper_layer.cpp
-    view_choice.cpp jobs.cpp archive_state.cpp times.cpp verb_backup.cpp
+    view_choice.cpp jobs.cpp archive_state.cpp times.cpp verb_backup.cpp raft_output.cpp
     $<$<TARGET_EXISTS:cinnabar_bench_force>:results.cpp>
     $<$<TARGET_EXISTS:cinnabar_bench_force>:verb_bench.cpp>)
 # Each translation unit compiles most of CLI11 again.

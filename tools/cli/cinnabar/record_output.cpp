@@ -2,6 +2,8 @@
 
 #include <utility>
 
+#include "raft_output.hpp"
+
 namespace cinnabar::tool {
 
 void Base64::put(Bytes bytes) {
@@ -33,7 +35,9 @@ void Base64::encode_group() {
 }
 
 RecordOutput::RecordOutput(const Log& log, const std::string& stream, Format format)
-    : head_(document(log)), format_(format) {
+    : head_(document(log)),
+      format_(format),
+      describes_raft_(format != Format::length_prefixed && is_raft_stream(log, stream)) {
     head_["stream"] = stream;
 }
 
@@ -48,6 +52,10 @@ Result<void> RecordOutput::check_fits(const Record& record) const {
 }
 
 Result<void> RecordOutput::put(const Record& record, Reader& rest) {
+    if (describes_raft_ && format_ == Format::plain) {
+        note_raft_fault(put_raft_lines(record));
+        return {};
+    }
     put_head(record);
     put_payload(record.payload);
     Result<Bytes> piece = record.payload;
@@ -67,7 +75,15 @@ Result<void> RecordOutput::put(const Record& record, Reader& rest) {
     return fail(std::move(piece.error()));
 }
 
-void RecordOutput::put_head(const Record& record) const {
+// The first fault is reported at the end of the dump, so only the others are reported here.
+void RecordOutput::note_raft_fault(Result<void> described) {
+    if (raft_fault_)
+        raft_fault_ = std::move(described);
+    else if (!described)
+        say(text_of(described.error()));
+}
+
+void RecordOutput::put_head(const Record& record) {
     if (format_ == Format::length_prefixed) {
         std::array<char, 4> prefix = {};
         for (size_t i = 0; i < prefix.size(); ++i)
@@ -84,6 +100,7 @@ void RecordOutput::put_head(const Record& record) const {
     out["previous_lsn"] = record.previous ? Json(record.previous->value) : Json();
     out["known_durable"] = record.known_durable;
     out["payload_bytes"] = record.payload_bytes;
+    if (describes_raft_) note_raft_fault(add_raft_items(record, out));
     std::string text = line_of(out);
     text.pop_back();  // The document stays open for the payload.
     tool::put(text + ",\"payload_base64\":\"");

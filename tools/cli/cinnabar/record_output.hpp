@@ -36,12 +36,21 @@ class RecordOutput {
     // `rest` the output ends within the record; a JSON document then has "incomplete": true.
     Result<void> put(const Record& record, Reader& rest);
 
+    // A Raft log's records are described item by item, except with a length prefix. They must be
+    // whole then.
+    bool describes_raft() const { return describes_raft_; }
+    // The first record that could not be described to its end. Later ones are still written.
+    const Result<void>& raft_fault() const { return raft_fault_; }
+
   private:
-    void put_head(const Record& record) const;
+    void note_raft_fault(Result<void> described);
+    void put_head(const Record& record);
     void put_payload(Bytes bytes);
 
     Json head_;  // The keys that all documents share.
     Format format_;
+    bool describes_raft_;
+    Result<void> raft_fault_;
     Base64 base64_;
 };
 

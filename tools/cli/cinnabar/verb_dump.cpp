@@ -1,4 +1,5 @@
-// cinnabar dump POOL --stream S: gives back the bytes that were appended. Changes nothing.
+// cinnabar dump POOL --stream S: gives back the bytes that were appended, or describes the records
+// of a Raft log. Changes nothing.
 #include <chrono>
 #include <csignal>
 #include <memory>
@@ -99,12 +100,13 @@ class Dumper {
     // Records that may be durable, although no frame records it.
     uint64_t not_known_durable() const { return not_known_durable_; }
     bool met_gaps() const { return met_gaps_; }
+    const Result<void>& raft_fault() const { return output_.raft_fault(); }
 
   private:
     using Next = Result<std::optional<Record>>;
 
     Next read() {
-        if (!verb_.backwards) return read_verified();
+        if (!verb_.backwards) return output_.describes_raft() ? reader_.next() : read_verified();
         for (;;) {
             Next record = reader_.previous();
             // If `from` is a frontier, the reader starts after the first record beyond it.
@@ -209,8 +211,10 @@ ExitCode dump(const DumpVerb& verb) {
     auto reader = open_reader(verb, *log, *stream);
     if (!reader) return end_with(reader.error(), json);
     Dumper dumper(verb, *log, *stream, std::move(*reader));
-    if (auto done = verb.follow ? follow(dumper) : dumper.run(); !done)
-        return end_with(done.error(), json);
+    const Result<void> done = verb.follow ? follow(dumper) : dumper.run();
+    if (!done && !dumper.raft_fault()) say(text_of(dumper.raft_fault().error()));
+    if (!done) return end_with(done.error(), json);
+    if (!dumper.raft_fault()) return end_with(dumper.raft_fault().error(), json);
     if (dumper.not_known_durable() != 0)
         say("a read-only open cannot determine whether the last " +
             count_text(dumper.not_known_durable(), "record") +
@@ -225,7 +229,9 @@ ExitCode dump(const DumpVerb& verb) {
 
 void add_dump(CLI::App& program, Chosen& chosen) {
     auto* app = program.add_subcommand(
-        "dump", "Write the records of a stream to standard output; works beside a writer");
+        "dump",
+        "Write the records of a stream to standard output, or describe those of a Raft log; works "
+        "beside a writer");
     auto verb = std::make_shared<DumpVerb>();
     add_pool_options(*app, verb->pool);
     app->add_option("--stream", verb->stream, "The stream")->required()->type_name("NAME");

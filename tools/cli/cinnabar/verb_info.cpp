@@ -5,6 +5,7 @@
 #include "archive_state.hpp"
 #include "output.hpp"
 #include "pool_options.hpp"
+#include "raft_output.hpp"
 
 namespace cinnabar::tool {
 
@@ -38,7 +39,7 @@ const StreamReport* report_of(const Log& log, const std::string& stream) {
     return nullptr;
 }
 
-Json json_of(const PoolOptions& options, const Log& log) {
+Json json_of(const PoolOptions& options, const Log& log, const RaftState& raft) {
     Json out = document(log);
     out["pool"] = options.path;
     out["pool_bytes"] = log.pool_bytes();
@@ -66,6 +67,7 @@ Json json_of(const PoolOptions& options, const Log& log) {
                                    {"number", service.service.value},
                                    {"stream", service.stream},
                                    {"low_water_lsn", service.low_water.value}});
+    out["raft"] = raft.json();
     const OpenReport& report = log.report();
     out["recovery"] = {{"duration_ns", report.recovery_ns}, {"clean", report.clean()}};
     out["recovery"]["damage"] = Json::array();
@@ -75,7 +77,7 @@ Json json_of(const PoolOptions& options, const Log& log) {
     return out;
 }
 
-void put_text(const PoolOptions& options, const Log& log) {
+void put_text(const PoolOptions& options, const Log& log, const RaftState& raft) {
     put_line("pool      " + options.path + ", " + size_text(log.pool_bytes()) +
              (log.max_pool_bytes() == 0 ? "" : ", max size " + size_text(log.max_pool_bytes())));
     if (log.report().has_writer)
@@ -110,6 +112,7 @@ void put_text(const PoolOptions& options, const Log& log) {
     for (const ServiceInfo& service : log.services())
         put_line("service   " + service.name + " of stream " + service.stream +
                  ", low-water mark at LSN " + std::to_string(service.low_water.value));
+    raft.put_text();
     const OpenReport& report = log.report();
     if (report.has_writer)
         put_line("recovery  not run beside a writer; to verify the pool: cinnabar check");
@@ -124,20 +127,21 @@ void put_text(const PoolOptions& options, const Log& log) {
 ExitCode info(const PoolOptions& options) {
     auto log = options.open(true);
     if (!log) return end_with(log.error(), options.json);
+    const RaftState raft(options, *log);
     if (options.json)
-        put_json(json_of(options, *log));
+        put_json(json_of(options, *log, raft));
     else
-        put_text(options, *log);
-    return end_with(log->report().clean() ? ExitCode::ok : ExitCode::corrupt, options.json);
+        put_text(options, *log, raft);
+    return end_with(log->report().clean() ? raft.exit_code() : ExitCode::corrupt, options.json);
 }
 
 }  // namespace
 
 void add_info(CLI::App& program, Chosen& chosen) {
     auto* app = program.add_subcommand("info",
-                                       "Show a pool's size, medium, archive, mirror, streams and "
-                                       "services; to find gaps and corruption in records that "
-                                       "recovery does not read, use cinnabar check");
+                                       "Show a pool's size, medium, archive, mirror, streams, "
+                                       "services and Raft groups; to find gaps and corruption in "
+                                       "records that recovery does not read, use cinnabar check");
     auto options = std::make_shared<PoolOptions>();
     add_pool_options(*app, *options);
     run_when_chosen(*app, chosen, [options] { return info(*options); });
