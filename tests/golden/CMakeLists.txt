@@ -13,6 +13,12 @@ if(TARGET pool_teller)
         LABELS format TIMEOUT 120
         ENVIRONMENT "${environment}")
 endif()
+add_executable(golden_raft golden_raft.cpp)
+target_link_libraries(golden_raft PRIVATE cinnabar::raft cinnabar_flags)
+add_test(NAME format.golden_raft
+         COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/golden_raft_test.py)
+set_tests_properties(format.golden_raft PROPERTIES LABELS format TIMEOUT 240
+                     ENVIRONMENT CINNABAR_GOLDEN_RAFT=$<TARGET_FILE:golden_raft>)
 if(TARGET cinnabar_node_program AND TARGET example_editor)
     set(environment PYTHONPATH=${cinnabar_SOURCE_DIR}/tests/cli
         CINNABAR_PROGRAM=$<TARGET_FILE:cinnabar_program>
