@@ -94,6 +94,7 @@ set(cost_long 1000)
 set(folders base os format medium pool log raft node services backup ipc crashkit/sim bench
     property commit verify/commit verify/session verify/log crashkit/crash crashkit/directory
     bindings fuzz)
+list(APPEND folders verify/raft)
 if(CINNABAR_SANITIZE MATCHES fuzzer)
     set(folders fuzz)
 endif()

@@ -1,5 +1,8 @@
 # The Raft log store under the crash testers. Its sources are compiled again with their mutants, so
 # test_raft_crash must not link the room.
+if(CINNABAR_PROCESSOR STREQUAL "aarch64")    # The crash tests of the log do not run there either.
+    return()
+endif()
 get_target_property(store cinnabar_raft SOURCES)
 list(TRANSFORM store PREPEND ${cinnabar_SOURCE_DIR}/engine/raft/)
 add_library(raft_mutants OBJECT ${store})
