@@ -25,8 +25,8 @@ inline bool mutant(Mutant which) {
     return which == switched_on;
 }
 #else
-constexpr bool mutant(Mutant /*which*/) {
-    return false;
+constexpr bool mutant(Mutant which) {
+    return which == Mutant::none;
 }
 #endif
 

@@ -2,7 +2,6 @@
 
 #include <unistd.h>
 
-#include <algorithm>
 #include <utility>
 
 #include "raft/store.hpp"
@@ -53,9 +52,9 @@ Result<RaftLog> RaftLog::open(Log log, const RaftOptions& options) {
 }
 
 bool RaftLog::is_in(const Log& log) {
-    return std::ranges::any_of(log.services(), [](const ServiceInfo& service) {
-        return service.name == raft::kStreamName && service.stream == raft::kStreamName;
-    });
+    const std::vector<ServiceInfo> services = log.services();
+    return log.streams().size() == 1 && services.size() == 1 &&
+           services[0].name == raft::kStreamName && services[0].stream == raft::kStreamName;
 }
 
 Result<void> RaftLog::write(std::span<const RaftChange> batch) {

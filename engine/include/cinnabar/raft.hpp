@@ -119,7 +119,8 @@ struct RaftOptions {
 class RaftLog {
   public:
     // Opens the pool, which is created if it is missing, and rebuilds the index. Everything that it
-    // shows is durable. A read-only one shows the state at the time of the open.
+    // shows is durable. A read-only one shows the state at the time of the open; beside a writer,
+    // the open or a read fails with below_low_water if that has released the records meanwhile.
     // Errors: those of Log::create and Log::open; wrong_member; copied (it was made by a copy, a
     // restore or a salvage, so it may have forgotten a vote or entries); gap (a salvage has lost
     // records); corrupt (the message names the group and the index); invalid_argument (the pool has
