@@ -80,14 +80,17 @@ Json opening(Run& run, const Scratch& scratch) {
             append_to(raft, first_groups(kGroupsInBatch));
     }
     const auto open = [&] {
-        const double before = heap_bytes();
-        std::optional<RaftLog> raft;
-        const double us = time_us([&] { raft = or_throw(RaftLog::open(path)); });
-        return Sample(us / 1e6, {{"memory", (heap_bytes() - before) / kEntries}});
+        const double began_us = now_us(), before = heap_bytes();
+        Log log = or_throw(Log::open(path));
+        const double of_pool = heap_bytes() - before;
+        const RaftLog raft = or_throw(RaftLog::open(std::move(log)));
+        return Sample((now_us() - began_us) / 1e6,
+                      {{"index", (heap_bytes() - before - of_pool) / kEntries}, {"pool", of_pool}});
     };
     const Samples samples = run.interleave("opening", {{"open", open}}, {7});
     return {{"open_s", median(samples.of("open"))},
-            {"memory_bytes_per_entry", median(samples.of("open", "memory"))}};
+            {"index_bytes_per_entry", median(samples.of("open", "index"))},
+            {"pool_heap_bytes", median(samples.of("open", "pool"))}};
 }
 
 Report measure_store(Run& run, const std::vector<std::string>& words) {
