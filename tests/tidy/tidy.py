@@ -132,7 +132,7 @@ def opening_missing(name, text, kind):
     if kind == "text" or base.name in HEADERLESS or base.suffix in (".in", ".json"):
         return False
     lines = text.split("\n")
-    if base.suffix in (".pml", ".proto", ".js"):
+    if base.suffix in (".pml", ".proto", ".js", ".go", ".mod"):
         return not lines[0].startswith("// ")
     if kind == "code":
         own = re.match(r'#include [<"](?:[\w./]*/)?' + re.escape(base.stem) + r'\.hpp[>"]', text)
@@ -163,7 +163,7 @@ def check_lengths(text, kind):
 def check_words(name, text, kind):
     for pattern, why in NOWHERE:
         for match in re.finditer(pattern, text, re.MULTILINE):
-            if why.startswith("a tab") and (kind == "text" or name == "LICENSE"):
+            if why.startswith("a tab") and (kind == "text" or name.endswith((".go", "LICENSE"))):
                 continue
             yield line_of(text, match.start()), f"{why}: {match.group().strip()}"
     if kind != "code":
