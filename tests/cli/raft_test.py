@@ -6,7 +6,7 @@ import re
 import subprocess
 import unittest
 
-from program import CORRUPT, GAPS, OK, TIMEOUT_S, VERSION, ProgramTest, length_prefixed
+from program import CORRUPT, GAPS, OK, TIMEOUT_S, USAGE, VERSION, ProgramTest, length_prefixed
 
 WRITER = os.environ["RAFT_WRITER"]
 LAST_GROUP = 2**64 - 1
@@ -62,6 +62,19 @@ class Sample(RaftTest):
             {"group": LAST_GROUP, "first_index": 42, "last_index": 41, "last_term": 5,
              "live_bytes": 64}]})
         self.assertTrue(self.file_bytes() == before)
+
+    def test_no_command_changes_what_the_member_has_stored(self):
+        before = self.info(OK)[1]
+        for words in (["truncate", self.pool, "--stream", "raft", "--after", 64],
+                      ["release", self.pool, "--service", "raft", "--to", 128],
+                      ["append", self.pool, "--stream", "raft"],
+                      ["service", "add", self.pool, "other", "--stream", "raft"],
+                      ["service", "remove", self.pool, "raft"],
+                      ["stream", "add", self.pool, "other"],
+                      ["stream", "remove", self.pool, "raft"]):
+            with self.subTest(words=words):
+                self.assertIn(b"the pool is a Raft log", self.expect(USAGE, *words).stderr)
+        self.assertEqual(self.info(OK)[1], before)
 
     def test_dump_describes_each_item(self):
         self.assertEqual(items_in(self.run_dump(OK).stdout), ITEMS)

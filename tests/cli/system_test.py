@@ -83,6 +83,9 @@ class UnsafeShutdown(ProgramTest):
         super().setUp()
         self.create()
         self.append(b"kept\n")
+        self.mark_unsafe()
+
+    def mark_unsafe(self):
         state = struct.pack("<QQB39x", 7, 0, 1)
         low = high = 0
         for word in struct.unpack("<16I", state + bytes(8)):
@@ -107,6 +110,13 @@ class UnsafeShutdown(ProgramTest):
         self.assertIs(self.ok_json("accept-shutdown", self.pool)["accepted"], False)
         self.append(b"more\n")
         self.assertEqual(self.dump(), b"kept\nmore\n")
+
+    def test_a_raft_member_cannot_accept_it(self):
+        os.remove(self.pool)
+        subprocess.run([os.environ["RAFT_WRITER"], "sample", self.pool], check=True)
+        self.mark_unsafe()
+        for _ in range(2):
+            self.assertIn(b"a Raft log", self.expect(REFUSED, "accept-shutdown", self.pool).stderr)
 
 
 if __name__ == "__main__":

@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "cinnabar/node.hpp"
+#include "cinnabar/raft.hpp"
 
 namespace cinnabar::tool {
 
@@ -81,6 +82,10 @@ Result<ServiceInfo> find_service_of(const Log& log, const std::string& stream,
 }
 
 Result<void> check_not_of_node(const Log& log, const std::string& stream) {
+    if (RaftLog::is_in(log))
+        return fail(Errc::invalid_argument,
+                    "the pool is a Raft log, whose member would forget votes or entries; it frees "
+                    "space by itself when its Raft library compacts the log");
     if (!is_of_node(log, stream)) return {};
     return fail(Errc::invalid_argument,
                 "stream '" + stream +

@@ -16,7 +16,7 @@ Result<ServiceInfo> find_service_of(const Log& log, const std::string& stream,
                                     const std::string& name);
 
 // For whoever is about to change a stream, or what is released of it. Errors: invalid_argument (it
-// belongs to a node).
+// belongs to a node, or the pool is a Raft log).
 Result<void> check_not_of_node(const Log& log, const std::string& stream);
 
 // The same error, with the streams of the pool if it is that one was not found.

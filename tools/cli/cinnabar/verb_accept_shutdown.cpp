@@ -1,6 +1,7 @@
 // cinnabar accept-shutdown POOL: lets a pool be opened for writing after an unsafe shutdown.
 #include <memory>
 
+#include "cinnabar/raft.hpp"
 #include "output.hpp"
 #include "pool_options.hpp"
 
@@ -8,7 +9,20 @@ namespace cinnabar::tool {
 
 namespace {
 
+// The writable open that follows reports any other error.
+Result<void> check_not_raft(const PoolOptions& options) {
+    OpenOptions reading;
+    reading.read_only = true;
+    reading.emulate = options.emulate;
+    const auto log = Log::open(options.path, reading);
+    if (!log || !log->report().unsafe_shutdown || !RaftLog::is_in(*log)) return {};
+    return fail(Errc::unsafe_shutdown,
+                "the pool is a Raft log, whose member may have forgotten a vote or entries: remove "
+                "it from its cluster, and add it again with a new pool");
+}
+
 ExitCode accept_shutdown(const PoolOptions& options) {
+    if (auto ok = check_not_raft(options); !ok) return end_with(ok.error(), options.json);
     auto log = options.open(false);
     if (!log) return end_with(log.error(), options.json);
     const bool accepted = log->report().unsafe_shutdown;

@@ -2,6 +2,7 @@
 #include <map>
 #include <memory>
 
+#include "cinnabar/raft.hpp"
 #include "names.hpp"
 #include "output.hpp"
 #include "pool_options.hpp"
@@ -55,6 +56,11 @@ ExitCode finish(const StreamVerb& verb, Log& log, const std::string& done) {
 ExitCode add(const StreamVerb& verb) {
     auto log = verb.pool.open(false);
     if (!log) return end_with(log.error(), verb.pool.json);
+    if (RaftLog::is_in(*log))
+        return end_with(fail(Errc::invalid_argument,
+                             "the pool is a Raft log, which cannot share it: create another pool")
+                            .value(),
+                        verb.pool.json);
     const Reserve reserve = verb.reserve ? Reserve::yes : Reserve::no;
     if (auto added = log->add_stream(verb.name, verb.writers, reserve); !added) {
         const ExitCode code = end_with(added.error(), verb.pool.json);
