@@ -32,6 +32,7 @@
 #ifndef CINNABAR_LIBRAFT_H
 #define CINNABAR_LIBRAFT_H
 
+// NOLINTBEGIN(modernize-deprecated-headers,readability-identifier-naming): this is C.
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -98,4 +99,5 @@ int cnb_libraft_status(struct raft_io* io, const char** message);
 }
 #endif
 
+// NOLINTEND(modernize-deprecated-headers,readability-identifier-naming)
 #endif
