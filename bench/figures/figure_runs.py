@@ -164,6 +164,20 @@ class Runs:
                           "--rounds=3", "--cases=threads?$|tmpfs")
 
     @cached_property
+    def raft_store(self) -> Json:
+        return json.loads(self._run("cinnabar_raft_bench",
+                                    "bench/raft/cinnabar_raft_bench /var/tmp --json"))
+
+    @cached_property
+    def hashicorp(self) -> list[Json]:
+        return self._rows("cinnabar_hashicorp_bench", "raft/hashicorp.py", self._build, "/var/tmp")
+
+    @cached_property
+    def libraft(self) -> Json:
+        return json.loads(self._run("cinnabar_libraft_bench",
+                                    "bench/raft/libraft/cinnabar_libraft_bench /var/tmp --json"))
+
+    @cached_property
     def features(self) -> list[Json]:
         command = "bench/cinnabar_service_bench {} /var/tmp --json"
         return [row for case in ("mirror", "tail", "checkpoint") for row in

@@ -343,6 +343,39 @@ def rocksdb_plugin(runs: Runs) -> Table:
         for row in runs.rocksdb_plugin]
 
 
+def raft_engines(runs: Runs) -> Table:
+    def hashicorp(medium: str, in_flight: int, figure: str) -> str:
+        row = row_in(runs.hashicorp, medium=medium, in_flight=in_flight, figure=figure)
+        return times(row["ratio"]["median"])
+
+    def libraft(medium: str, key: str) -> str:
+        return times(row_in(runs.libraft["results"], medium=medium)[key]["median"])
+
+    go, c = "hashicorp/raft", f"libraft {runs.libraft['libraft']}"
+    return [["case", "against", "ratio"],
+            [f"{go}, disk: processor time", "BoltDB", hashicorp("disk", 1, "processor_us")],
+            [f"{go}, disk: rate", "BoltDB", hashicorp("disk", 1, "entries_per_s")],
+            ["the same with 64 in flight", "BoltDB", hashicorp("disk", 64, "entries_per_s")],
+            [f"{go}, emulated: p50", "`InmemStore`", hashicorp("emulated", 1, "p50_us")],
+            [f"{c}, disk: processor time", "its own store", libraft("disk", "cpu_ratio")],
+            ["the same with the kernel's threads", "its own store",
+             libraft("disk", "machine_cpu_ratio")],
+            [f"{c}, disk: p50", "its own store", libraft("disk", "p50_ratio")],
+            [f"{c}, emulated: p50", "no store", libraft("emulated", "p50_ratio")]]
+
+
+def raft_store(runs: Runs) -> Table:
+    return [["case", "result"]] + [
+        [name, number(row_in(runs.raft_store["results"], case=case)["value"]) + unit]
+        for name, case, unit in (
+            ("syncs for a batch over 1,000 groups", "syncs_per_batch", ""),
+            ("further ones, to prepare and free segments", "maintenance_syncs_per_batch", ""),
+            ("bytes stored for a byte of entries, with idle groups", "bytes_per_entry_byte", ""),
+            ("opening a million entries", "open_s", " s"),
+            ("memory of the index for each of them", "index_bytes_per_entry", " B"),
+            ("heap of the open pool, beside that", "pool_heap_bytes", " B"))]
+
+
 def bindings(runs: Runs) -> Table:
     return [["forces", "language", "time, against C++"]] + [
         [row["forces"], row["language"], times(row["ratio_to_cpp"]["median"])]
@@ -371,5 +404,5 @@ TABLES: dict[str, Callable[[Runs], Table]] = {
     table.__name__: table for table in (machine, force, batch, recovery, device, disk,
                                         group_commit, in_flight, local, threads, processes, calls,
                                         load, etcd, links, transfers, python_nodes, python_loops,
-                                        store, memory, features, backup, rocksdb_plugin, bindings,
-                                        readme)}
+                                        store, memory, features, backup, rocksdb_plugin,
+                                        raft_engines, raft_store, bindings, readme)}

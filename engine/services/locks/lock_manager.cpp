@@ -229,7 +229,7 @@ bool LockManager::try_claim(const Work& work, const Request& request) {
 // The wait is without an enlistment, because that would delay Service::end and keep the log from
 // being released.
 void LockManager::acquire_in_queue(Result<Work>& work, const Request& request) {
-    detail::SteppedWait wait;
+    detail::SteppedWait wait;  // It is finished under the queue's mutex, which conclude() takes.
     const auto queued = enqueue(*work, request, [&wait](Queued&) { wait.try_finish({}); });
     if (!queued) return;
     { const Work ending = std::move(*work); }
