@@ -25,7 +25,8 @@ target_link_libraries(cinnabar_c
 cinnabar_shows(cinnabar_c cinnabar.map)
 
 if(CINNABAR_INSTALL)
-    install(FILES include/cinnabar.h DESTINATION ${CMAKE_INSTALL_INCLUDEDIR})
+    install(FILES include/cinnabar.h include/cinnabar_raft.h
+            DESTINATION ${CMAKE_INSTALL_INCLUDEDIR})
     install(TARGETS cinnabar_c EXPORT cinnabar-c LIBRARY COMPONENT runtime NAMELINK_COMPONENT dev
             INCLUDES DESTINATION ${CMAKE_INSTALL_INCLUDEDIR})
     install(EXPORT cinnabar-c NAMESPACE cinnabar:: FILE cinnabar-c-targets.cmake

@@ -3,6 +3,7 @@
 #include <vector>
 
 #include "arguments.hpp"
+#include "cinnabar_raft.h"
 #include "log.hpp"
 #include "reports.hpp"
 

@@ -12,13 +12,13 @@ int main(int argc, char** argv) {  // NOLINT(bugprone-exception-escape)
 
     const cinnabar::RaftGroup before = value_or_exit(raft.group(1));
     const uint64_t index = before.last_index + 1, term = before.last_term + 1;
-    const RaftChange batch[] = {
+    const std::vector<RaftChange> batch = {
         RaftChange::put(1, "vote", "alpha"),
         RaftChange::append(1, index, term, "set x"),
         RaftChange::append(2, index, term, "set y"),
-        RaftChange::compact_to(2, index - 1),  // A snapshot has the earlier entries.
+        RaftChange::compact_to(2, index - 1),
     };
-    value_or_exit(raft.write(batch));  // One force makes all four durable.
+    value_or_exit(raft.write(batch));  // One force makes all four changes durable.
 
     for (const cinnabar::RaftGroup& one : value_or_exit(raft.groups())) {
         const auto entries = raft.entries(one.group, one.first_index, one.last_index + 1);

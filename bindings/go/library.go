@@ -7,7 +7,7 @@ package raftstore
 
 /*
 #cgo pkg-config: cinnabar-c
-#include <cinnabar.h>
+#include <cinnabar_raft.h>
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,6 +1,8 @@
 // The Raft log store, from C.
 #include "expect.h"
 
+#include <cinnabar_raft.h>
+
 static const cnb_create_options kSmall = {sizeof kSmall, 12 << 20, 64 << 10, 0};
 
 static int32_t open_as(const char* path, const char* member, cnb_raft** raft) {

@@ -36,7 +36,9 @@ ADDED_IN_RPC_3 = """
 
 @pytest.fixture
 def header(source):
-    return re.sub("//.*", "", (source / "bindings/c/include/cinnabar.h").read_text())
+    text = "".join((source / "bindings/c/include" / name).read_text()
+                   for name in ("cinnabar.h", "cinnabar_raft.h"))
+    return re.sub("//.*", "", text)
 
 
 @pytest.fixture
