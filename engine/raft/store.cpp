@@ -223,10 +223,11 @@ Result<void> Store::make_room(const SegmentsWanted& wanted) {
 
 // An item is dead because of a later record, which must be durable before the release too.
 Result<void> Store::free_oldest_segment() {
-    const Lsn end = stream_.oldest_end(), before_copies = stream_.appended();
+    const Lsn end = stream_.oldest_end();
+    const std::optional<Lsn> before_copies = last_record_;
     if (auto relocated = relocate_below(end); !relocated) return relocated;
     if (last_record_ && !mutant(Mutant::release_before_force) &&
-        !(mutant(Mutant::only_copies_forced) && stream_.appended() == before_copies))
+        (last_record_ != before_copies || !mutant(Mutant::only_copies_forced)))
         if (auto forced = stream_.force(*last_record_); !forced) return forced;
     {
         // Readers take `reading_` under the first mutex, so later ones cannot starve this wait.

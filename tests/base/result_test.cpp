@@ -13,13 +13,13 @@ namespace {
 
 TEST(ResultTest, EveryCodeHasANameOfItsOwn) {
     std::set<std::string_view> names;
-    for (int32_t number = 1; number <= static_cast<int32_t>(Errc::cancelled); ++number) {
+    for (int32_t number = 1; number <= static_cast<int32_t>(Errc::copied); ++number) {
         const std::string_view name = name_of(static_cast<Errc>(number));
         EXPECT_NE(name, "unknown") << number;
         EXPECT_TRUE(names.insert(name).second) << name;
     }
     EXPECT_EQ(name_of(static_cast<Errc>(0)), "unknown");
-    EXPECT_EQ(name_of(static_cast<Errc>(static_cast<int32_t>(Errc::cancelled) + 1)), "unknown");
+    EXPECT_EQ(name_of(static_cast<Errc>(static_cast<int32_t>(Errc::copied) + 1)), "unknown");
 }
 
 // Released numbers keep their meaning for ever.

@@ -109,8 +109,8 @@ class RaftFixture : public testing::Test {
     void churn(double pools) {
         constexpr uint64_t kGroup = 999;
         const std::string data(raft().log().segment_bytes() / 16, 'c');
-        const auto count = static_cast<uint64_t>(
-            pools * static_cast<double>(raft().log().pool_bytes() / data.size()));
+        const uint64_t for_each_pool = raft().log().pool_bytes() / data.size();
+        const auto count = static_cast<uint64_t>(pools * static_cast<double>(for_each_pool));
         for (uint64_t i = 0; i < count; ++i) {
             const uint64_t index = must(raft().group(kGroup)).last_index + 1;
             must(
