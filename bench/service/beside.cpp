@@ -37,13 +37,14 @@ void follow(const std::filesystem::path& path, OpenOptions options, const bench:
 }
 
 // Forces 256-byte records for a while, and returns thousands of records a second. It keeps the last
-// 96 MiB.
+// 96 MiB and writes less, so it does not overtake a reader that began at the end of the log.
 double force_for(std::chrono::duration<double> time, Log& log, Stream& stream, ServiceId service) {
     constexpr uint64_t kRetainedBytes = 96 * kMiB;
     const SmallRecord record = {};
     const auto start = Clock::now();
+    const uint64_t limit = stream.durable().value + kRetainedBytes - kMiB;
     uint64_t count = 0;
-    while (Clock::now() - start < time) {
+    while (Clock::now() - start < time && stream.durable().value < limit) {
         for (int i = 0; i < 64; ++i, ++count) or_throw(stream.append(record));
         if (const uint64_t end = stream.durable().value;
             end > stream.low_water().value + kRetainedBytes + 4 * kMiB)
