@@ -8,8 +8,10 @@
     scale.py CINNABAR measure FOLDER
         Runs that benchmark on a disk, and on emulated persistent memory beside a private etcd.
         Prints both reports as JSON, with the simulation of each row. FOLDER must be on a disk.
-    scale.py CINNABAR remake
-        Runs the simulations, and redraws the charts in engine/doc/scale.
+    scale.py CINNABAR remake [FOLDER]
+        Runs the simulations, and redraws the charts in engine/doc/scale. With FOLDER it also runs
+        the benchmarks and `links`, keeps their reports there, and prints the comparison. A report
+        that is already there is not measured again.
     scale.py CINNABAR links FOLDER
         Measures the links, and leaves the reports and their chart in FOLDER, which is as above.
 """
@@ -33,6 +35,7 @@ from matplotlib.figure import Figure  # type: ignore[import]
 Json = dict[str, Any]
 CHARTS = Path(__file__).resolve().parents[2] / "engine/doc/scale"
 TOLERANCE = 0.25
+MEMORY = Path("/dev/shm")
 
 
 def run_json(program: str, *words: object) -> Json:
@@ -141,18 +144,28 @@ def private_etcd(directory: Path) -> Iterator[str]:
             server.kill()
 
 
+def run_benchmark(program: str, parent: Path, *words: str) -> bytes:
+    with tempfile.TemporaryDirectory(dir=parent) as logs:
+        return subprocess.check_output([program, "bench", "commit", "--processes", *words,
+                                        f"--directory={logs}", "--json", "-"])
+
+
+def kept_report(program: str, path: Path, parent: Path, *words: str) -> Path:
+    if not path.exists():
+        path.write_bytes(run_benchmark(program, parent, *words))
+    return path
+
+
 def measure(program: str, folder: Path) -> int:
     def report(parent: Path, *words: str) -> Json:
-        with tempfile.TemporaryDirectory(dir=parent) as logs:
-            found: Json = json.loads(subprocess.check_output(
-                [program, "bench", "commit", "--processes", "--clients=16", "--rounds=3", *words,
-                 f"--directory={logs}", "--json", "-"]))
+        found: Json = json.loads(
+            run_benchmark(program, parent, "--clients=16", "--rounds=3", *words))
         for row in found["results"]:
             row["simulated"] = simulate_row(program, found, row)
         return found
 
     with private_etcd(folder) as address:
-        emulated = report(Path("/dev/shm"), f"--etcd={address}")
+        emulated = report(MEMORY, f"--etcd={address}")
     print(json.dumps({"emulated": emulated, "disk": report(folder)}))
     return 0
 
@@ -271,14 +284,23 @@ def draw_links(reports: dict[str, Json], folder: Path) -> None:
 def measure_links(program: str, folder: Path) -> int:
     folder.mkdir(parents=True, exist_ok=True)
     reports = {}
-    for medium, directory in ("emulated persistent memory", "/dev/shm"), ("disk", str(folder)):
-        path = folder / f"links on {medium}.json"
-        if not path.exists():
-            subprocess.run([program, "bench", "commit", "--processes", "--link=tcp,ucx",
-                            "--rounds=5", f"--directory={directory}", f"--json={path}"], check=True)
+    for medium, parent in ("emulated persistent memory", MEMORY), ("disk", folder):
+        path = kept_report(program, folder / f"links on {medium}.json", parent, "--link=tcp,ucx",
+                           "--rounds=5")
         reports[medium] = json.loads(path.read_text())
     draw_links(reports, folder)
     return 0
+
+
+def keep_all_reports(program: str, folder: Path) -> None:
+    measure_links(program, folder)
+    paths = [kept_report(program, folder / "memory.json", MEMORY, "--clients=16"),
+             kept_report(program, folder / "disk.json", folder, "--clients=16", "--rounds=5"),
+             folder / "etcd.json"]
+    if not paths[-1].exists():
+        with private_etcd(folder) as etcd:
+            kept_report(program, paths[-1], MEMORY, "--clients=64", "--rounds=5", f"--etcd={etcd}")
+    compare(program, paths)
 
 
 def main() -> int:
@@ -289,7 +311,7 @@ def main() -> int:
     verbs.add_parser("compare").add_argument("reports", type=Path, nargs="+")
     for verb in "measure", "links":
         verbs.add_parser(verb).add_argument("folder", type=Path)
-    verbs.add_parser("remake").add_argument("folder", nargs="?", help="is ignored")
+    verbs.add_parser("remake").add_argument("folder", nargs="?", type=Path)
     options = parser.parse_args()
     try:
         if options.verb == "compare":
@@ -299,6 +321,8 @@ def main() -> int:
             return chosen(options.program, options.folder.resolve())
         for draw in draw_forces, draw_votes, draw_etcd:
             draw(options.program)
+        if options.folder:
+            keep_all_reports(options.program, options.folder.resolve())
         return 0
     except (OSError, subprocess.CalledProcessError) as error:
         sys.exit(f"scale.py: {error}")
