@@ -138,6 +138,19 @@ void Batch::add(const Item& item) {
         added_bytes_ += charge - std::min(charge, index_.place_of(item).charge());
 }
 
+uint64_t Batch::discarded_bytes() const {
+    uint64_t bytes = 0;
+    for (const auto& [id, view] : views_) {
+        const Group& stored = index_.group(id);
+        const uint64_t last_kept = std::min(view.last_index, view.appended_from - 1);
+        uint64_t first = stored.first_index, last = stored.last_index();
+        while (first <= last && first < view.first_index)
+            bytes += stored.slot(first++).place.charge();
+        while (first <= last && last > last_kept) bytes += stored.slot(last--).place.charge();
+    }
+    return bytes;
+}
+
 std::vector<Bytes> Batch::records() const {
     std::vector<Bytes> records(record_starts_.size());
     std::string_view rest = bytes_;

@@ -22,6 +22,8 @@ class Batch {
     std::vector<Bytes> records() const;
     // At most so much is added to the live bytes.
     uint64_t added_bytes() const { return added_bytes_; }
+    // The stored entries that the batch discards take so much.
+    uint64_t discarded_bytes() const;
     bool has_entries() const { return has_entries_; }
 
   private:

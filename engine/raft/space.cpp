@@ -23,9 +23,11 @@ Result<SegmentsWanted> admit(Log& log, const Index& index, const Batch& batch,
     }
     const uint64_t reserve = kReserveSegments + 2 * longest / segment;
     // New groups and values may go beyond the limit for entries, so that a member can still vote.
+    // So may the entries that this batch discards, which stay live until it is written.
     const uint64_t live = index.live_bytes() + batch.added_bytes();
+    const uint64_t for_entries = batch.has_entries() ? 2 * (live - batch.discarded_bytes()) : 0;
     const uint64_t needed =
-        (reserve + kPartialSegments) * segment + (batch.has_entries() ? 2 * live : 7 * live / 4);
+        (reserve + kPartialSegments) * segment + std::max(for_entries, 7 * live / 4);
     while (batch.added_bytes() != 0 && log.segments_total() * segment < needed) {
         const uint64_t before = log.pool_bytes();
         const uint64_t step =

@@ -60,6 +60,18 @@ TEST_F(RaftSpace, AReleaseMayCutABatchOfSeveralSegments) {
     EXPECT_GT(raft().log().services().at(0).low_water.value, 600 * data.size());
 }
 
+TEST_F(RaftSpace, AFullPoolTakesEntriesWhoseBatchDiscardsAsMuch) {
+    const std::string data(1000, 'n');
+    ASSERT_EQ(fill(1, data.size()).code, Errc::full);
+    const uint64_t count = model_[1].last_index();
+    must(write({Change::append(1, count, 2, data)}));
+    for (uint64_t index = 1; index <= 3 * count; ++index)
+        must(write({Change::compact_to(1, index), Change::append(1, count + index, 2, data)}));
+    EXPECT_EQ(code_of(append(1, data, 2)), Errc::full);
+    must(write({Change::reset(1, 5 * count, 3), Change::append(1, 5 * count + 1, 3, data)}));
+    expect_model_also_after_reopening();
+}
+
 class RaftFullPool : public RaftSpace, public testing::WithParamInterface<size_t> {};
 
 // The sizes are tiny, just above a quarter of a segment's space, just below that, and several
