@@ -28,8 +28,27 @@ type Store struct {
 	// Reads do not wait for them.
 	writing sync.Mutex
 	batch   batch
-	// This is the last index before a suffix was deleted, until entries are stored again.
-	lastBeforeTruncation uint64
+	deleted deletedSuffix
+}
+
+// deletedSuffix is the end of the log that DeleteRange has removed, until entries are stored again.
+//
+// If hashicorp/raft deletes a suffix and then fails to store its replacement, it goes on with the
+// old last index. No snapshot covers that gap, so a reset would discard committed entries.
+type deletedSuffix struct {
+	// The deletion of a whole log may be a compaction. Then first is 0, until a failed attempt to
+	// replace the entries shows that it was none.
+	first, last uint64
+}
+
+func (d *deletedSuffix) extendTo(last uint64) {
+	if last > d.last {
+		d.last = last
+	}
+}
+
+func (d *deletedSuffix) leavesGapBefore(index uint64) bool {
+	return d.first != 0 && d.first < index && index <= d.last+1
 }
 
 var (
@@ -158,14 +177,16 @@ func (s *Store) StoreLogs(logs []*raft.Log) error {
 	}
 	err = s.writeWith(logs)
 	if errors.Is(err, ErrFull) && first > state.last+1 && state.hasEntries() {
-		// The entries before the gap count against the pool until their removal is written.
+		// A large batch may not fit beside the entries that it discards.
 		if err = s.write(s.batch.restartAt(first)); err == nil {
 			err = s.writeWith(logs)
 		}
 	}
 	if err == nil {
-		s.lastBeforeTruncation = 0
+		s.deleted = deletedSuffix{}
 		s.recent.add(logs)
+	} else if first <= s.deleted.last && s.deleted.first == 0 {
+		s.deleted.first = first
 	}
 	return err
 }
@@ -188,19 +209,14 @@ func (s *Store) checkIndexes(logs []*raft.Log, state groupState) error {
 				log.Index, s.group, logs[i-1].Index)
 		}
 	}
-	if !state.hasEntries() {
-		return nil
-	}
 	first, last := logs[0].Index, logs[len(logs)-1].Index
-	if last < state.last {
+	if state.hasEntries() && last < state.last {
 		return errorOf(ErrInvalid, "entries %d to %d of Raft group %d end before its last entry, %d: "+
 			"delete that suffix first", first, last, s.group, state.last)
 	}
-	// If hashicorp/raft deletes a suffix and then fails to store its replacement, it goes on with the
-	// old last index. No snapshot covers that gap, so a reset would discard committed entries.
-	if first > state.last+1 && first <= s.lastBeforeTruncation+1 {
+	if s.deleted.leavesGapBefore(first) {
 		return errorOf(ErrInvalid, "entry %d of Raft group %d would follow entries that were deleted "+
-			"after index %d: restart this member", first, s.group, state.last)
+			"after index %d: restart this member", first, s.group, s.deleted.first-1)
 	}
 	return nil
 }
@@ -217,15 +233,16 @@ func (s *Store) DeleteRange(min, max uint64) error {
 	case min > max || !state.hasEntries() || max < state.first || min > state.last:
 		return nil
 	case min <= state.first:
-		if max > state.last {
+		if max >= state.last {
 			max = state.last
+			s.deleted.first = 0
+			s.deleted.extendTo(state.last)
 		}
 		s.recent.forget()
 		return s.write(s.batch.compactTo(max))
 	case max >= state.last:
-		if state.last > s.lastBeforeTruncation {
-			s.lastBeforeTruncation = state.last
-		}
+		s.deleted.first = min
+		s.deleted.extendTo(state.last)
 		s.recent.forget()
 		return s.write(s.batch.truncateFrom(min))
 	}
