@@ -60,6 +60,7 @@ int32_t cnb_raft_open(const char* path, const cnb_raft_options* options, cnb_raf
         RaftOptions open;
         take(open.member, stated.member);
         open.accept_copy = stated.accept_copy != 0;
+        open.must_exist = stated.must_exist != 0;
         if (stated.create != nullptr) open.create = create_options_of(stated.create);
         open.open = open_options_of(stated.open, InCallback::a_call);
         make_handle<HeldRaft>(place, nullptr, must(RaftLog::open(given(path, "path"), open)));

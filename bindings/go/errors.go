@@ -21,7 +21,8 @@ var (
 	ErrLocked = errors.New("open already")
 	// ErrWrongMember means that the pool was first opened with another Options.Member.
 	ErrWrongMember = errors.New("the pool belongs to another member")
-	// ErrCopied means that the pool was made by a copy, a restore or a salvage.
+	// ErrCopied means that the pool was made by a copy, a restore or a salvage, or from one file of
+	// a mirrored pool.
 	ErrCopied = errors.New("the pool is a copy")
 	// ErrNotAPool means that the file has another format, such as that of BoltDB.
 	ErrNotAPool = errors.New("not a pool")

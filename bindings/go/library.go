@@ -24,11 +24,13 @@ static status status_of(int32_t code) {
 // A handle is a number and not an address, so Go must not hold it in a pointer.
 typedef struct { status status; uintptr_t raft; } open_result;
 
-static open_result open_pool(const char* path, const char* member, uint64_t accept_copy,
+static open_result open_pool(const char* path, cnb_raft_options options,
                              cnb_create_options create, cnb_open_options open) {
     create.size = sizeof create;
     open.size = sizeof open;
-    const cnb_raft_options options = {sizeof options, member, accept_copy, &create, &open};
+    options.size = sizeof options;
+    options.create = &create;
+    options.open = &open;
     cnb_raft* raft = NULL;
     const status opened = status_of(cnb_raft_open(path, &options, &raft));
     return (open_result){opened, (uintptr_t)raft};
@@ -153,11 +155,14 @@ func openHandle(path string, options Options) (handle, error) {
 	if options.EmulatePersistentMemory {
 		open.emulate = C.CNB_EMULATE_CACHE_LINE
 	}
-	var acceptCopy C.uint64_t
+	stated := C.cnb_raft_options{member: cMember}
 	if options.AcceptCopy {
-		acceptCopy = 1
+		stated.accept_copy = 1
 	}
-	result := C.open_pool(cPath, cMember, acceptCopy, create, open)
+	if options.MustExist {
+		stated.must_exist = 1
+	}
+	result := C.open_pool(cPath, stated, create, open)
 	return handle(result.raft), takeError(result.status)
 }
 

@@ -30,6 +30,9 @@ type Options struct {
 	// AcceptCopy opens a pool that is otherwise refused with ErrCopied. That is safe only if the
 	// original has not been written since the copy was made.
 	AcceptCopy bool
+	// MustExist makes the open fail with fs.ErrNotExist instead of starting an empty log. Set it for
+	// every start but the member's first, so that a missing mount does not make it forget its vote.
+	MustExist bool
 	// EmulatePersistentMemory treats the file as persistent memory, for tests and benchmarks.
 	// Nothing survives a power failure then.
 	EmulatePersistentMemory bool

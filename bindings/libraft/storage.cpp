@@ -39,10 +39,10 @@ Result<Value> get_value(const RaftLog& log, std::string_view key,
 Result<Storage> Storage::open(Settings settings, raft_id member) {
     const Result<bool> is_marked = settings.folder.is_marked(member);
     if (!is_marked) return fail(is_marked.error());
-    if (*is_marked && ::access(settings.pool.c_str(), F_OK) != 0 && errno == ENOENT)
-        return lost_pool(settings.pool);
+    settings.options.must_exist = *is_marked;
     settings.options.member = "libraft " + std::to_string(member);
     Result<RaftLog> log = RaftLog::open(settings.pool, settings.options);
+    if (!log && *is_marked && log.error().code == Errc::not_found) return lost_pool(settings.pool);
     if (!log) return fail(std::move(log.error()));
 
     Storage storage(std::move(settings.folder), std::move(*log));

@@ -108,7 +108,7 @@ inline constexpr uint32_t kStreamReserve = 2;  // the pool keeps a restart reser
 struct ServiceRow {
     uint32_t stream = 0;   // the stream whose space it holds; 0: the row is free
     uint16_t service = 0;  // row index + 1
-    uint16_t zero0 = 0;
+    uint16_t flags = 0;
     std::array<char, kNameBytesMax + 1> name = {};
     uint32_t lives = 0;     // begun: Log::new_life
     uint32_t restored = 0;  // the last of them before the pool was restored: Log::skip_lives
@@ -120,6 +120,8 @@ struct ServiceRow {
     friend bool operator==(const ServiceRow&, const ServiceRow&) = default;
 };
 static_assert(sizeof(ServiceRow) == 128);
+
+inline constexpr uint16_t kServiceOwnsPool = 1;  // See Log::claim.
 
 // What the medium was when the pool was last opened for writing.
 struct MediumRow {

@@ -337,7 +337,17 @@ class Engine final : public WritableEngine, public Grower::Target, private Strea
         return medium_.space().catalogue->services[row_of(service)].stream == stream;
     }
 
-    bool is_of_node(const std::string& stream) const override {
+    Result<void> check_truncation(const std::string& stream) const override {
+        if (is_of_node(stream))
+            return fail(Errc::invalid_argument,
+                        "stream '" + stream +
+                            "' belongs to a node, and cannot be truncated: other "
+                            "nodes rely on its votes and outcomes");
+        std::lock_guard lock(mutex_);
+        return pool::check_no_owner(medium_.space(), "truncate stream '" + stream + "'");
+    }
+
+    bool is_of_node(const std::string& stream) const {
         std::lock_guard lock(mutex_);
         const auto found = streams_.find(std::string(format::kNodeStream));
         if (found == streams_.end() || !format::is_node_stream(stream)) return false;

@@ -297,6 +297,10 @@ Result<uint32_t> Log::new_life(ServiceId service) {
     return core_->pool().new_life(service);
 }
 
+Result<uint32_t> Log::claim(ServiceId service) {
+    return core_->claim(service);
+}
+
 Result<void> Log::skip_lives(ServiceId service, uint32_t last) {
     if (auto ok = core_->writable(); !ok) return ok;
     return core_->pool().skip_lives(service, last);
@@ -309,6 +313,7 @@ std::vector<ServiceInfo> Log::services() const {
         ServiceInfo service{info.service, info.name, "", core_->engine().mark(info.service),
                             info.restored};
         service.is_copied = LogCore::last_life_in_original(*this, info.service) != 0;
+        service.owns_pool = info.owns_pool;
         for (const pool::StreamInfo& stream : core_->streams())
             if (stream.stream == info.stream) service.stream = stream.name;
         services.push_back(std::move(service));

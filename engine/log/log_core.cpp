@@ -160,11 +160,21 @@ std::optional<uint64_t> LogCore::lowest_mark_without(const pool::ServiceInfo& se
     return lowest;
 }
 
+Result<uint32_t> LogCore::claim(ServiceId service) {
+    if (auto ok = writable(); !ok) return fail(std::move(ok.error()));
+    const auto lock = archiver_->lock();
+    auto incarnation = pool_->new_life(service, true);
+    if (incarnation) has_claimed_ = true;
+    return incarnation;
+}
+
 Result<void> LogCore::release(ServiceId service, Lsn to) {
     if (auto ok = writable(); !ok) return ok;
     const auto lock = archiver_->lock();
     const auto info = find_service(service);
     if (!info) return fail(info.error());
+    if (info->owns_pool && !has_claimed_)
+        return pool::check_no_owner(pool_->space(), "release records");
     const uint64_t mark = std::min(to.value, lowest_mark_without(*info).value_or(UINT64_MAX));
     return archiver_->archive_then(info->stream, mark,
                                    [&] { return writer().release(service, to); });

@@ -56,6 +56,7 @@ class LogCore {
     Result<pool::StreamInfo> find_stream(std::string_view name) const;
     Result<pool::ServiceInfo> find_service(ServiceId service) const;
 
+    Result<uint32_t> claim(ServiceId service);
     // These implement the calls of Log that may let the pool reuse segments.
     Result<void> release(ServiceId service, Lsn to);
     Result<ServiceId> add_service(std::string_view stream, std::string_view name, HoldFrom from);
@@ -96,6 +97,7 @@ class LogCore {
     const uint32_t life_ = begin_life();
     const std::shared_ptr<log::RecordWaits> record_waits_ = std::make_shared<log::RecordWaits>();
     bool closed_ = false;
+    bool has_claimed_ = false;  // The archiver's lock guards it.
     std::unique_ptr<log::ReadableEngine> engine_;
 };
 

@@ -53,6 +53,14 @@ Result<void> check_replaceable(const pool::Pairing& pairing, Side side,
                  loss->lsn, loss->range});
 }
 
+// The pair has an error, and the file `kept` is to go on alone or with a new partner.
+Result<void> note_separation(const pool::Pairing& pairing, const std::filesystem::path& kept,
+                             const MirrorOptions& options) {
+    const bool is_known_newer = pairing.error->code == Errc::mirror_mismatch &&
+                                pairing.replaceable && pool::is_same_file(kept, pairing.pool.path);
+    return is_known_newer ? Result<void>() : pool::mark_possibly_stale(kept, options.lock_timeout);
+}
+
 Result<RepairReport> repair(const std::filesystem::path& path, const MirrorOptions& options) {
     const auto pairing = pool::Pairing::find(path);
     if (!pairing)
@@ -68,8 +76,11 @@ Result<RepairReport> repair(const std::filesystem::path& path, const MirrorOptio
     if (auto safe = check_replaceable(*pairing, side, options); !safe)
         return fail(std::move(safe.error()));
     const std::filesystem::path& target = pairing->of(side).path;
-    return pool::make_partner(pairing->of(opposite(side)).path, target, side,
-                              pairing->of(side).open_error == 0, options.lock_timeout)
+    const std::filesystem::path& source = pairing->of(opposite(side)).path;
+    if (auto noted = note_separation(*pairing, source, options); !noted)
+        return fail(std::move(noted.error()));
+    return pool::make_partner(source, target, side, pairing->of(side).open_error == 0,
+                              options.lock_timeout)
         .map([&] {
             return RepairReport{{}, target};
         });
@@ -97,6 +108,8 @@ Result<void> set(const std::filesystem::path& named, const std::filesystem::path
         return pool::adopt_partner(path, mirror, options.lock_timeout);
     if (is_paired)
         if (auto done = repair_both(path, options); !done) return fail(std::move(done.error()));
+    if (pairing && pairing->error)
+        if (auto noted = note_separation(*pairing, path, options); !noted) return noted;
     return mirror.empty()
                ? pool::drop_partner(path, options.lock_timeout)
                : pool::make_partner(path, mirror, Side::mirror, false, options.lock_timeout);

@@ -468,7 +468,9 @@ bool Pool::had_unsafe_shutdown() const {
 Result<uint32_t> Pool::add_stream(std::string_view name, bool shared, bool reserve) {
     const std::lock_guard lock(impl_->tables);
     Catalogue& catalogue = impl_->catalogue();
-    const auto free = impl_->free_row(catalogue.streams, "stream", name);
+    const auto free = check_no_owner(space(), "add a stream").and_then([&] {
+        return impl_->free_row(catalogue.streams, "stream", name);
+    });
     if (!free) return fail(free.error());
     const uint32_t key = format::register_key(RegisterRole::last_stream);
     const auto last = read_register(id(), key, catalogue.last_stream);
@@ -500,6 +502,7 @@ Result<void> Pool::remove_stream(uint32_t stream) {
 Result<ServiceId> Pool::add_service(uint32_t stream, std::string_view name, uint64_t mark) {
     const std::lock_guard lock(impl_->tables);
     Catalogue& catalogue = impl_->catalogue();
+    if (auto ok = check_no_owner(space(), "add a service"); !ok) return fail(std::move(ok.error()));
     const auto free = impl_->find_stream(stream).and_then(
         [&](auto*) { return impl_->free_row(catalogue.services, "service", name); });
     if (!free) return fail(free.error());
@@ -523,13 +526,14 @@ Result<void> Pool::remove_service(ServiceId service) {
     });
 }
 
-Result<uint32_t> Pool::new_life(ServiceId service) {
+Result<uint32_t> Pool::new_life(ServiceId service, bool claims_pool) {
     uint32_t incarnation = 0;
     const auto done = impl_->change_service(service, [&](ServiceRow& row) -> Result<void> {
         if (row.lives == UINT32_MAX)
             return fail(Errc::full,
                         "service '" + name_in(row) + "' has run out of incarnation numbers");
         incarnation = ++row.lives;
+        if (claims_pool) row.flags |= format::kServiceOwnsPool;
         if (superblock().copied_from != format::PoolId{})
             std::copy_n(id().begin(), row.begun_in.size(), row.begun_in.begin());
         return {};
@@ -552,8 +556,10 @@ Result<void> Pool::skip_lives(ServiceId service, uint32_t last) {
 uint32_t Pool::last_life_in_original(ServiceId service) const {
     const std::lock_guard lock(impl_->tables);
     const size_t index = service.value - size_t{1};
-    if (index >= format::kServiceRows || superblock().copied_from == format::PoolId{}) return 0;
+    if (index >= format::kServiceRows) return 0;
     const ServiceRow& row = impl_->catalogue().services[index];
+    if (owns_pool(row) && row.restored == row.lives) return row.lives;
+    if (superblock().copied_from == format::PoolId{}) return 0;
     return std::equal(row.begun_in.begin(), row.begun_in.end(), id().begin()) ? 0 : row.lives;
 }
 

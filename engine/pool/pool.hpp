@@ -67,6 +67,7 @@ struct ServiceInfo {
     uint32_t stream = 0;
     std::string name;
     uint32_t restored = 0;  // skip_lives
+    bool owns_pool = false;
 };
 
 // The rows that are in use and verify.
@@ -165,7 +166,7 @@ class Pool {
     Result<void> remove_service(ServiceId service);
 
     // The number of the service's new life: 1, then 2. not_found, full.
-    Result<uint32_t> new_life(ServiceId service);
+    Result<uint32_t> new_life(ServiceId service, bool claims_pool = false);
 
     // The next life gets a greater number than `last`, which `services()` tells from then on as
     // `restored`. not_found, invalid_argument (not above the lives that were begun).

@@ -4,6 +4,7 @@
 
 #include <utility>
 
+#include "os/file.hpp"
 #include "raft/store.hpp"
 
 namespace cinnabar {
@@ -14,6 +15,7 @@ namespace {
 Result<Log> open_or_create(const std::filesystem::path& path, const RaftOptions& options) {
     Result<Log> log = Log::open(path, options.open);
     if (log || log.error().code != Errc::not_found || options.open.read_only) return log;
+    if (options.must_exist) return raft::missing(quoted(path) + " does not exist");
     const Result<void> made = Log::create(path, options.create);
     if (!made && made.error().code != Errc::already_exists) return fail(made.error());
     Result<Log> fresh = Log::open(path, options.open);
@@ -53,8 +55,7 @@ Result<RaftLog> RaftLog::open(Log log, const RaftOptions& options) {
 
 bool RaftLog::is_in(const Log& log) {
     const std::vector<ServiceInfo> services = log.services();
-    return log.streams().size() == 1 && services.size() == 1 &&
-           services[0].name == raft::kStreamName && services[0].stream == raft::kStreamName;
+    return services.size() == 1 && services[0].owns_pool && services[0].name == raft::kStreamName;
 }
 
 Result<void> RaftLog::write(std::span<const RaftChange> batch) {

@@ -25,6 +25,7 @@ Result<void> check_pool(const Log& log, const RaftOptions& options) {
             return foreign("stream '" + stream.name + "'");
     for (const ServiceInfo& service : log.services())
         if (service.name != kStreamName) return foreign("service '" + service.name + "'");
+    if (options.must_exist && log.services().empty()) return missing("the pool is empty");
     if (log.segments_total() < kRaftSegmentsMin)
         return fail(Errc::invalid_argument,
                     "the pool has " + std::to_string(log.segments_total()) +
@@ -70,6 +71,13 @@ class ItemSource {
 
 // --- Opening and closing ------------------------------------------------------------------------
 
+tl::unexpected<Error> missing(const std::string& reason) {
+    return fail(Errc::not_found,
+                "the member has no Raft log, because " + reason +
+                    ": check the path and its mount; if the pool is lost, remove this member from "
+                    "its cluster and add it again with a new pool");
+}
+
 Store::Store(Log log, Stream stream, ServiceId service, bool is_read_only)
     : log_(std::move(log)),
       stream_(std::move(stream)),
@@ -111,10 +119,11 @@ Result<void> Store::claim(const RaftOptions& options, bool is_copied) {
     if (is_read_only_) return {};
     if (is_copied && !options.accept_copy)
         return fail(Errc::copied,
-                    "the pool was made by a copy, a restore or a salvage, so it may have forgotten "
-                    "a vote or entries: remove this member from its cluster and add it again with "
-                    "a new pool, or set accept_copy if the original was never written again");
-    if (auto begun = log_.new_life(service_); !begun) return fail(std::move(begun.error()));
+                    "the pool was made by a copy, a restore or a salvage, or from one file of a "
+                    "mirrored pool, so it may have forgotten a vote or entries: remove this member "
+                    "from its cluster and add it again with a new pool, or set accept_copy if the "
+                    "member has not run on the other file since the two were equal");
+    if (auto begun = log_.claim(service_); !begun) return fail(std::move(begun.error()));
     if (options.member.empty() || !member().empty()) return {};
     Batch batch(index_, stream_.record_bytes_max());
     batch.add(name);

@@ -14,6 +14,9 @@
 
 namespace cinnabar::raft {
 
+// The error for RaftOptions::must_exist.
+tl::unexpected<Error> missing(const std::string& reason);
+
 class Store {
   public:
     using Done = std::function<void(Result<void>)>;

@@ -138,6 +138,7 @@ class Sample(RaftTest):
 class OtherPools(RaftTest):
     def test_the_name_of_a_stream_does_not_make_a_raft_log(self):
         self.create(stream="raft")
+        self.expect(OK, "service", "add", self.pool, "raft", "--stream", "raft")
         self.append(b"plain\n", stream="raft")
         self.assertEqual(self.dump(stream="raft"), b"plain\n")
         text, raft = self.info(OK)

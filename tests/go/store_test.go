@@ -177,6 +177,29 @@ func TestStoreRefusesAGapThatNoSnapshotCovers(t *testing.T) {
 	wantBounds(t, store, 1, last-1)
 }
 
+// The conflict is at the first entry, so its deletion looks like a compaction of the whole log.
+func TestStoreRefusesAGapAfterAConflictAtItsFirstEntry(t *testing.T) {
+	store := open(t, poolPath(t))
+	must(t, store.StoreLogs(entries(5, 9, 1, 20)))
+	must(t, store.DeleteRange(5, 9))
+	refused(t, store.StoreLogs(entries(5, 5, 2, 32<<20)), raftstore.ErrFull)
+	refused(t, store.StoreLogs(entries(10, 10, 3, 0)), raftstore.ErrInvalid)
+	must(t, store.StoreLogs(entries(5, 6, 2, 20)))
+	must(t, store.DeleteRange(5, 6))
+	refused(t, store.StoreLogs(entries(7, 7, 2, 32<<20)), raftstore.ErrFull)
+	must(t, store.StoreLogs(entries(7, 7, 2, 20)))
+}
+
+func TestStoreThatMustExistIsNotCreated(t *testing.T) {
+	path := poolPath(t)
+	_, err := raftstore.Open(path, raftstore.Options{MustExist: true})
+	refused(t, err, fs.ErrNotExist)
+	must(t, open(t, path).Close())
+	store, err := raftstore.Open(path, raftstore.Options{MustExist: true})
+	must(t, err)
+	must(t, store.Close())
+}
+
 func TestStoreCanBeClosedDuringCalls(t *testing.T) {
 	store := open(t, poolPath(t))
 	must(t, store.StoreLogs(entries(1, 1, 1, 20)))

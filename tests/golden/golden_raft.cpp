@@ -4,6 +4,7 @@
 //   golden_raft read POOL     opens it read-only, and prints all that it holds, with bytes in hex
 //   golden_raft append POOL   opens it for writing, adds an entry to group 0, and then reuses every
 //                             segment, which relocates all live items
+//   golden_raft claimed POOL  prints 1 if the Raft log owns the pool, and otherwise 0
 #include <cstdlib>
 #include <iostream>
 #include <string>
@@ -127,8 +128,11 @@ int main(int argc, char** argv) {
         cinnabar::golden::read(argv[2]);
     } else if (verb == "append") {
         cinnabar::golden::append(argv[2]);
+    } else if (verb == "claimed") {
+        const auto log = cinnabar::Log::open(argv[2]);
+        std::cout << (log && cinnabar::RaftLog::is_in(*log)) << "\n";
     } else {
-        std::cerr << "usage: golden_raft make|read|append POOL\n";
+        std::cerr << "usage: golden_raft make|read|append|claimed POOL\n";
         return 1;
     }
 }

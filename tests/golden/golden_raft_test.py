@@ -51,12 +51,15 @@ def reader_lines(pool):
 
 
 class GoldenRaft(unittest.TestCase):
+    NAME = "raft-1.pool.xz"
+    IS_CLAIMED = False
+
     def setUp(self):
         memory = "/dev/shm" if os.access("/dev/shm", os.W_OK) else None
         folder = self.enterContext(tempfile.TemporaryDirectory(prefix="cinnabar-golden.",
                                                                dir=memory))
         self.pool = Path(folder, "pool")
-        self.data = lzma.decompress((HERE / "raft-1.pool.xz").read_bytes())
+        self.data = lzma.decompress((HERE / self.NAME).read_bytes())
         self.pool.write_bytes(self.data)
         self.expected = [line for line in EXPECTED.read_text().splitlines() if line[0] != "#"]
 
@@ -85,6 +88,16 @@ class GoldenRaft(unittest.TestCase):
         self.expected.insert(after, "entry 4 2 0 b'appended'")
         self.assertEqual(engine_lines(self.pool), self.expected)
         self.assertEqual(reader_lines(self.pool), self.expected)
+
+    def test_the_service_owns_the_pool_after_an_open_for_writing(self):
+        self.assertEqual(run_engine("claimed", self.pool), f"{self.IS_CLAIMED:d}\n")
+        run_engine("append", self.pool)
+        self.assertEqual(run_engine("claimed", self.pool), "1\n")
+
+
+class GoldenClaimedRaft(GoldenRaft):
+    NAME = "raft-1-claimed.pool.xz"
+    IS_CLAIMED = True
 
 
 if __name__ == "__main__":

@@ -2,6 +2,7 @@
 #include <sstream>
 
 #include "cinnabar/copy.hpp"
+#include "cinnabar/mirror.hpp"
 #include "raft/fixture.hpp"
 
 namespace cinnabar::raft_test {
@@ -77,6 +78,82 @@ TEST_F(RaftOpening, ACopyIsRefusedUntilItIsAccepted) {
         expect_equal(raft(), model_);
         close();
     }
+}
+
+TEST_F(RaftOpening, APoolThatMustExistIsNotCreated) {
+    options_.must_exist = true;
+    EXPECT_EQ(code_of(RaftLog::open(path_, options_)), Errc::not_found);
+    must(Log::create(path_, options_.create));
+    EXPECT_EQ(code_of(RaftLog::open(path_, options_)), Errc::not_found);
+    EXPECT_TRUE(must(Log::open(path_)).streams().empty());
+    must(RaftLog::open(path_));
+    must(append(1, "entry"));
+}
+
+TEST_F(RaftOpening, TheCallsOfTheLogCannotMakeItForget) {
+    fill();
+    close();
+    must(copy_pool(path_, folder_ / "copy"));
+    for (const auto& path : {path_, folder_ / "copy"}) {
+        Log log = must(Log::open(path));
+        Stream stream = must(log.stream("raft"));
+        const ServiceId service = log.services().at(0).service;
+        EXPECT_EQ(code_of(stream.truncate_after({})), Errc::invalid_argument);
+        EXPECT_EQ(code_of(log.release(service, stream.durable())), Errc::invalid_argument);
+        EXPECT_EQ(code_of(log.add_stream("other", Writers::one)), Errc::invalid_argument);
+        EXPECT_EQ(code_of(log.add_service("raft", "other")), Errc::invalid_argument);
+        EXPECT_EQ(code_of(log.remove_service(service)), Errc::pinned);
+    }
+    expect_equal(raft(), model_);
+}
+
+TEST_F(RaftOpening, AProgramsOwnPoolWithTheSameNamesStaysItsOwn) {
+    must(Log::create(path_, options_.create));
+    {
+        Log log = must(Log::open(path_));
+        must(must(log.add_stream("raft", Writers::many)).append(log_test::pattern(1, 10)));
+        must(log.new_life(must(log.add_service("raft", "raft"))));
+    }
+    EXPECT_FALSE(RaftLog::open(path_));
+    Log log = must(Log::open(path_));
+    EXPECT_FALSE(RaftLog::is_in(log));
+    must(must(log.stream("raft")).truncate_after({}));
+}
+
+TEST_F(RaftOpening, ADetachedMirrorIsACopyHoweverItComesBack) {
+    const auto mirror = folder_ / "mirror", second = folder_ / "second";
+    const std::vector<std::function<void()>> revivals = {
+        [&] { must(repair_pool(mirror)); },
+        [&] { must(set_mirror(mirror, {})); },
+        [&] { must(set_mirror(mirror, second)); },
+    };
+    for (const auto& revive : revivals) {
+        must(write({Change::put(1, "vote", "a")}));
+        close();
+        must(set_mirror(path_, mirror));
+        must(repair_pool(path_));
+        must(set_mirror(path_, {}));
+        must(write({Change::put(1, "vote", "b")}));  // The pool itself is no copy.
+        close();
+        std::filesystem::remove(path_);
+        revive();
+        for (int attempt = 0; attempt < 2; ++attempt)
+            EXPECT_EQ(code_of(RaftLog::open(mirror, options_)), Errc::copied);
+        must(RaftLog::open(mirror, {.accept_copy = true}));
+        EXPECT_EQ(must(must(RaftLog::open(mirror, options_)).get(1, "vote")), "a");
+        for (const auto& file : {path_, mirror, second}) std::filesystem::remove(file);
+    }
+}
+
+TEST_F(RaftOpening, APoolThatIsProvedNewerThanItsMirrorIsNoCopy) {
+    close();
+    must(set_mirror(path_, folder_ / "mirror"));
+    std::filesystem::copy_file(folder_ / "mirror", folder_ / "old");
+    must(write({Change::put(1, "vote", "a")}));
+    close();
+    std::filesystem::rename(folder_ / "old", folder_ / "mirror");
+    EXPECT_FALSE(must(repair_pool(path_)).rebuilt.empty());
+    expect_equal(raft(), model_);
 }
 
 // Recovery shows no record after corruption at the end of the log, so the one before it is named.

@@ -19,6 +19,7 @@ typedef struct cnb_raft_options {
     uint64_t accept_copy;
     const cnb_create_options* create;  // NULL: 64 MiB, which grow up to 64 GiB.
     const cnb_open_options* open;
+    uint64_t must_exist;
 } cnb_raft_options;
 
 enum {
@@ -56,7 +57,7 @@ typedef struct cnb_raft_group {
     uint64_t live_bytes;
 } cnb_raft_group;
 
-// RaftLog::open: it creates a pool that is missing.
+// RaftLog::open: it creates a pool that is missing, unless must_exist is set.
 int32_t cnb_raft_open(const char* path, const cnb_raft_options* options, cnb_raft** raft);
 // RaftLog::write: durable at return.
 int32_t cnb_raft_write(cnb_raft* raft, const cnb_raft_change* changes, size_t count);

@@ -482,8 +482,9 @@ struct ServiceInfo {
     Lsn low_water;
     uint32_t restored = 0;  // as skip_lives was told last; 0: never
     // The pool was made by a copy, a restore or a salvage, and new_life was last called in the
-    // original. It is false in a read-only log.
+    // original. Log::claim has further cases. It is false in a read-only log.
     bool is_copied = false;
+    bool owns_pool = false;  // See Log::claim.
 };
 
 class Log {
@@ -556,6 +557,13 @@ class Log {
     // (pinned).
     // Errors: not_found, full (2^32 - 1 lives), read_only.
     Result<uint32_t> new_life(ServiceId service);
+
+    // As new_life, for a service that must never forget a record, such as a RaftLog. It also makes
+    // the service the pool's owner, permanently. truncate_after, add_stream and add_service then
+    // fail with invalid_argument, and so does release in a Log that has not made this call. The
+    // owner is_copied after skip_lives, and after one file of a mirrored pool has gone on without
+    // the other, which may have had later records.
+    Result<uint32_t> claim(ServiceId service);
 
     // For a pool that was restored from a copy: lives that were begun after the copy was made are
     // not in it. The next one gets a greater number than `last`, which has to be above all of

@@ -111,6 +111,9 @@ struct RaftOptions {
     // written since the copy was made, as after `cinnabar copy` of a stopped member. The acceptance
     // is durable.
     bool accept_copy = false;
+    // Fails with not_found instead of starting an empty Raft log. Set it for every start but the
+    // member's first, so that a wrong path or a missing mount does not make it forget its vote.
+    bool must_exist = false;
     // These two are for an open by path. The pool needs kRaftSegmentsMin segments.
     CreateOptions create = {.max_pool_bytes = uint64_t{64} << 30};
     OpenOptions open = {};
@@ -122,14 +125,14 @@ class RaftLog {
     // shows is durable. A read-only one shows the state at the time of the open; beside a writer,
     // the open or a read fails with below_low_water if that has released the records meanwhile.
     // Errors: those of Log::create and Log::open; wrong_member; copied (it was made by a copy, a
-    // restore or a salvage, so it may have forgotten a vote or entries); gap (a salvage has lost
-    // records); corrupt (the message names the group and the index); invalid_argument (the pool has
-    // other streams, or too few segments; the member's name is too long); unsupported_version. No
-    // record is changed then.
+    // restore or a salvage, or from one file of a mirrored pool, so it may have forgotten a vote or
+    // entries); gap (a salvage has lost records); corrupt (the message names the group and the
+    // index); invalid_argument (the pool has other streams, or too few segments; the member's name
+    // is too long); unsupported_version; not_found (must_exist). No record is changed then.
     static Result<RaftLog> open(const std::filesystem::path& path, const RaftOptions& options = {});
     // The same for a pool that is open.
     static Result<RaftLog> open(Log log, const RaftOptions& options = {});
-    // Whether a RaftLog has been opened in this pool.
+    // Whether a RaftLog has claimed this pool (Log::claim), as each open for writing does.
     static bool is_in(const Log& log);
 
     RaftLog(RaftLog&& other) noexcept;

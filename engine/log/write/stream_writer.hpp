@@ -170,11 +170,7 @@ class StreamWriter final : public WritableStream {
     }
 
     Result<void> check_truncation() override {
-        if (auto ok = writable(); !ok || !stream_.host.is_of_node(stream_.name)) return ok;
-        return fail(Errc::invalid_argument,
-                    "stream '" + stream_.name +
-                        "' belongs to a node, and cannot be truncated: other "
-                        "nodes rely on its votes and outcomes");
+        return writable().and_then([this] { return stream_.host.check_truncation(stream_.name); });
     }
 
     Result<void> discard_from(uint64_t lsn) override {

@@ -37,7 +37,7 @@ class WritableStream {
     virtual Result<uint64_t> reserve(uint64_t record_bytes, uint32_t records, bool again) = 0;
     virtual void unreserve(uint64_t bytes) = 0;
 
-    // Errors: invalid_argument (the stream belongs to a node), and those of writable().
+    // Errors: invalid_argument (the pool is a node's, or has an owner), and those of writable().
     virtual Result<void> check_truncation() = 0;
     // Discards all frames from the one at `lsn` on.
     virtual Result<void> discard_from(uint64_t lsn) = 0;
@@ -61,7 +61,7 @@ class StreamHost {
     // since, or grows now.
     virtual bool grow(uint32_t total, uint64_t needed) = 0;
     virtual bool owns(uint32_t stream, ServiceId service) const = 0;
-    virtual bool is_of_node(const std::string& stream) const = 0;
+    virtual Result<void> check_truncation(const std::string& stream) const = 0;
 };
 
 }  // namespace cinnabar::log

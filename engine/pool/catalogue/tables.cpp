@@ -136,9 +136,19 @@ std::vector<ServiceInfo> services_in(const Space& space) {
     for (uint32_t i = 0; i < format::kServiceRows; ++i) {
         const ServiceRow row = space.catalogue->services[i];
         if (in_use(row) && service_row_verifies(space, i) && row == space.catalogue->services[i])
-            found.push_back({ServiceId{row.service}, row.stream, name_in(row), row.restored});
+            found.push_back(
+                {ServiceId{row.service}, row.stream, name_in(row), row.restored, owns_pool(row)});
     }
     return found;
+}
+
+Result<void> check_no_owner(const Space& space, std::string_view action) {
+    const auto owner = find_row(space.catalogue->services, owns_pool);
+    if (!owner) return {};
+    return fail(Errc::invalid_argument,
+                "cannot " + std::string(action) + ": the service '" +
+                    name_in(space.catalogue->services[*owner]) +
+                    "' owns the pool, and manages its records and its space; use another pool");
 }
 
 std::optional<uint64_t> ceiling_of(const Space& space) {

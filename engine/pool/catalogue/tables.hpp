@@ -20,6 +20,10 @@ bool in_use(const Row& row) {
     return row.stream != 0;
 }
 
+inline bool owns_pool(const format::ServiceRow& row) {
+    return (row.flags & format::kServiceOwnsPool) != 0;
+}
+
 template <class Row>
 std::string name_in(const Row& row) {
     return std::string(row.name.data(), ::strnlen(row.name.data(), row.name.size()));
@@ -50,6 +54,9 @@ std::optional<uint32_t> find_free(const std::array<Row, kRows>& rows) {
 
 // 1 to 63 bytes of UTF-8 without control characters and '/'.
 Result<void> check_name(std::string_view name);
+
+// Errors: invalid_argument, which says that the pool's owner forbids `action`.
+Result<void> check_no_owner(const Space& space, std::string_view action);
 
 // What FORMAT.md asks of a row, its sum and all it says; a free one is zero throughout. A stream
 // number that stands in no row is let pass while some stream row does not verify: it may be that.

@@ -143,6 +143,27 @@ Result<void> adopt_partner(const std::filesystem::path& path, const std::filesys
     });
 }
 
+// Other pools are not opened, because a corrupt one can be unpaired too.
+Result<void> mark_possibly_stale(const std::filesystem::path& path,
+                                 std::chrono::milliseconds lock_timeout) {
+    const Member own = Member::read(path);
+    if (!own.catalogue) return {};
+    const auto file = os::File::open(path);
+    if (!file) return fail(file.error());
+    const auto rows = file->read_value<decltype(format::Catalogue::services)>(
+        own.catalogue->offset + offsetof(format::Catalogue, services));
+    const auto is_owner = [&](const format::ServiceRow& row) {
+        return owns_pool(row) && row.sum == format::row_sum(*own.id(), row);
+    };
+    if (!rows || !find_row(*rows, is_owner)) return {};
+    auto pool = Pool::open(path, {.lock_timeout = lock_timeout, .mirror_scope = std::nullopt});
+    if (!pool) return fail(std::move(pool.error()));
+    for (const format::ServiceRow& row : pool->space().catalogue->services)
+        if (owns_pool(row))
+            if (auto done = pool->skip_lives({row.service}, row.lives + 1); !done) return done;
+    return pool->close();
+}
+
 // The epoch rises, so that the old partner is stale from now on.
 Result<void> drop_partner(const std::filesystem::path& path,
                           std::chrono::milliseconds lock_timeout) {

@@ -18,6 +18,11 @@ Result<void> make_partner(const std::filesystem::path& source, const std::filesy
 Result<void> adopt_partner(const std::filesystem::path& path, const std::filesystem::path& partner,
                            std::chrono::milliseconds lock_timeout);
 
+// The file is about to go on without its partner, which may have later records. If the pool has an
+// owner, this skips an incarnation of it, as after a restore.
+Result<void> mark_possibly_stale(const std::filesystem::path& path,
+                                 std::chrono::milliseconds lock_timeout);
+
 // Makes the file a pool without a mirror.
 Result<void> drop_partner(const std::filesystem::path& path,
                           std::chrono::milliseconds lock_timeout);

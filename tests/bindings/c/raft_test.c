@@ -68,7 +68,8 @@ static void a_copy_needs_acceptance(void) {
     cnb_raft* raft = NULL;
     OK(cnb_log_copy("pool", "copy", 0, NULL));
     FAILS(COPIED, cnb_raft_open("copy", NULL, &raft));
-    const cnb_raft_options accept = {.size = sizeof accept, .accept_copy = 1};
+    const cnb_raft_options accept = {.size = sizeof accept, .accept_copy = 1, .must_exist = 1};
+    FAILS(NOT_FOUND, cnb_raft_open("missing", &accept, &raft));
     OK(cnb_raft_open("copy", &accept, &raft));
     OK(cnb_close(raft));
 }
