@@ -3,12 +3,15 @@ if(NOT SECCOMP_FOUND)
     return()
 endif()
 cinnabar_room(crash_directory
-    SOURCES attributes.cpp call_sites.cpp call_text.cpp channels.cpp crash_point.cpp
-            directory_image.cpp directory_state.cpp driver.cpp examination.cpp explanation.cpp
-            failing_calls.cpp file_call.cpp file_rows.cpp fixes.cpp function_subject.cpp
-            injection.cpp links.cpp live_files.cpp recorder.cpp recording.cpp recoveries.cpp
-            recovery_crashes.cpp recovery_worker.cpp replies.cpp rounds.cpp run.cpp search.cpp
-            sector_store.cpp similar_names.cpp snapshot.cpp submission.cpp timeline.cpp tracer.cpp
-            workload.cpp
+    SOURCES driver.cpp function_subject.cpp run.cpp
+            model/attributes.cpp model/call_text.cpp model/crash_point.cpp model/directory_state.cpp
+            model/recording.cpp model/sector_store.cpp model/similar_names.cpp model/timeline.cpp
+            record/call_sites.cpp record/channels.cpp record/file_call.cpp record/injection.cpp
+            record/links.cpp record/live_files.cpp record/recorder.cpp record/replies.cpp
+            record/snapshot.cpp record/submission.cpp record/tracer.cpp record/workload.cpp
+            recover/directory_image.cpp recover/recoveries.cpp recover/recovery_worker.cpp
+            search/examination.cpp search/explanation.cpp search/failing_calls.cpp
+            search/file_rows.cpp search/fixes.cpp search/recovery_crashes.cpp search/rounds.cpp
+            search/search.cpp
     USES crash LIBRARIES PkgConfig::SECCOMP)
 target_compile_definitions(cinnabar_crash_directory INTERFACE CINNABAR_WITH_CRASH_DIRECTORY)

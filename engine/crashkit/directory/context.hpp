@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "cinnabar/crash_directory.hpp"
-#include "crashkit/directory/tracer.hpp"
+#include "crashkit/directory/record/tracer.hpp"
 
 namespace cinnabar::crash::directory {
 

@@ -17,11 +17,11 @@
 
 #include "crashkit/crash/inside.hpp"
 #include "crashkit/crash/message.hpp"
-#include "crashkit/directory/directory_image.hpp"
-#include "crashkit/directory/examination.hpp"
 #include "crashkit/directory/failures.hpp"
 #include "crashkit/directory/paths.hpp"
+#include "crashkit/directory/recover/directory_image.hpp"
 #include "crashkit/directory/run.hpp"
+#include "crashkit/directory/search/examination.hpp"
 #include "crashkit/explain/image_file.hpp"
 #include "os/file.hpp"
 

@@ -7,10 +7,10 @@
 #include <cstring>
 #include <filesystem>
 
-#include "crashkit/directory/failing_calls.hpp"
 #include "crashkit/directory/failures.hpp"
 #include "crashkit/directory/paths.hpp"
-#include "crashkit/directory/recovery_crashes.hpp"
+#include "crashkit/directory/search/failing_calls.hpp"
+#include "crashkit/directory/search/recovery_crashes.hpp"
 #include "crashkit/explain/explain.hpp"
 #include "crashkit/explain/violation.hpp"
 

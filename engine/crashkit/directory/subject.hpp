@@ -6,7 +6,7 @@
 #include <string_view>
 
 #include "cinnabar/crash_directory.hpp"
-#include "crashkit/directory/tracer.hpp"
+#include "crashkit/directory/record/tracer.hpp"
 #include "crashkit/sim/trace.hpp"
 
 namespace cinnabar::crash::directory {

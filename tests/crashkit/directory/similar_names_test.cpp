@@ -1,5 +1,5 @@
 // Which names share a budget and a fix.
-#include "crashkit/directory/similar_names.hpp"
+#include "crashkit/directory/model/similar_names.hpp"
 
 #include <gtest/gtest.h>
 

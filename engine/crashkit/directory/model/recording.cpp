@@ -1,0 +1,162 @@
+// A saved recording holds the number of the build, the length and checksum of its description, the
+// description, and then the sector contents, whose checksum is part of the description.
+#include "crashkit/directory/model/recording.hpp"
+
+#include <algorithm>
+#include <filesystem>
+#include <fstream>
+#include <numeric>
+
+#include "base/crc32c.hpp"
+#include "crashkit/directory/failures.hpp"
+#include "crashkit/directory/fields.hpp"
+#include "crashkit/directory/paths.hpp"
+#include "crashkit/explain/replay.hpp"
+
+namespace cinnabar::crash::directory {
+
+void each_field(Recording& value, auto& each) {
+    each(value.root, value.nodes, value.initial_nodes, value.changes, value.namings, value.syncs,
+         value.calls, value.output, value.outputs, value.outward_links, value.operations,
+         value.attribute_changes, value.sites, value.has_output_dated_back, value.asks_for_io_uring,
+         value.workload_end);
+}
+void each_field(Call& value, auto& each) {
+    each(value.action, value.function, value.path, value.source, value.node, value.printed,
+         value.modified, value.site);
+}
+void each_field(Node& value, auto& each) {
+    each(value.kind, value.attributes, value.target, value.size, value.sectors, value.entries);
+}
+void each_field(Attributes& value, auto& each) {
+    each(value.mode, value.owner, value.group, value.device, value.modified, value.extended);
+}
+void each_field(AttributeChange& value, auto& each) {
+    each(value.call, value.node, value.attributes);
+}
+void each_field(Sector& value, auto& each) {
+    each(value.number, value.content);
+}
+void each_field(Change& value, auto& each) {
+    each(value.kind, value.appends, value.allocates, value.call, value.node, value.content,
+         value.position);
+}
+void each_field(Naming& value, auto& each) {
+    each(value.names, value.replaces);
+}
+void each_field(Sync& value, auto& each) {
+    each(value.kind, value.time, value.covers, value.node, value.range.first, value.range.end,
+         value.has_failed, value.too_late);
+}
+
+namespace {
+
+uint32_t checksum_of_bytes(std::string_view bytes, uint32_t before = ~uint32_t{0}) {
+    return crc32c(before, bytes.data(), bytes.size());
+}
+
+uint32_t checksum_of_contents(const SectorStore& store) {
+    uint32_t checksum = 1;
+    for (ContentId id = 1; id < store.size(); ++id)
+        checksum = checksum_of_bytes(store[id], checksum);
+    return checksum;
+}
+
+std::string description_of(const Recording& recording) {
+    FieldWriter write;
+    write(recording.store.sector_bytes(), checksum_of_contents(recording.store), recording);
+    return write.message.bytes();
+}
+
+}  // namespace
+
+void move_prints(Recording& recording, const std::vector<uint64_t>& dates) {
+    std::vector<Call>& calls = recording.calls;
+    std::vector<uint64_t> keys;
+    keys.reserve(calls.size());
+    auto date = dates.begin();
+    for (const Call& call : calls)
+        keys.push_back(call.action == Call::Action::print ? 2 * *date++ : 2 * keys.size() + 1);
+    std::vector<uint32_t> order(calls.size()), place(calls.size());
+    std::iota(order.begin(), order.end(), 0U);
+    std::ranges::stable_sort(order, {}, [&](uint32_t call) { return keys[call]; });
+    std::vector<Call> moved;
+    moved.reserve(calls.size());
+    for (const uint32_t call : order) {
+        place[call] = static_cast<uint32_t>(moved.size());
+        if (calls[call].action != Call::Action::print)
+            calls[call].printed = moved.empty() ? 0 : moved.back().printed;
+        moved.push_back(std::move(calls[call]));
+    }
+    calls = std::move(moved);
+    const auto move_time = [&](Time& time) { time = time_of(place[time / 2]) + time % 2; };
+    for (Change& change : recording.changes) change.call = place[change.call];
+    for (AttributeChange& change : recording.attribute_changes) change.call = place[change.call];
+    for (Sync& sync : recording.syncs) move_time(sync.time);
+    std::ranges::for_each(recording.outputs, move_time);
+}
+
+uint32_t checksum_of(const Recording& recording, FileModel model) {
+    return checksum_of_bytes(description_of(recording)) + static_cast<uint32_t>(model);
+}
+
+void save(const Recording& recording, const std::string& path) {
+    const std::string description = description_of(recording);
+    std::ofstream file(path, std::ios::binary);
+    // It holds the content of files that may be private.
+    std::error_code ignored;
+    using std::filesystem::perms;
+    std::filesystem::permissions(path, perms::owner_read | perms::owner_write, ignored);
+    file << MessageWriter()
+                .add(explain::build_of_program())
+                .add(description.size())
+                .add(checksum_of_bytes(description))
+                .bytes()
+         << description;
+    for (ContentId id = 1; id < recording.store.size(); ++id) file << recording.store[id];
+    file.close();
+    if (file) return;
+    const int error = errno;
+    std::filesystem::remove(path, ignored);
+    errno = error;
+    throw_system_error(in_quotes(path) + " cannot be written");
+}
+
+Recording load(const std::string& path) {
+    std::ifstream file(path, std::ios::binary);
+    if (!file)
+        throw Failed(Errc::not_found, "there is no recording at " + in_quotes(path) +
+                                          "; name the image directory of the run that made it");
+    const auto check = [&](bool is_intact) {
+        if (!is_intact)
+            throw Failed(Errc::corrupt, in_quotes(path) +
+                                            " is incomplete or corrupt; run the "
+                                            "test again");
+    };
+    const auto read = [&](std::string& bytes) {
+        return !file.read(bytes.data(), static_cast<std::streamsize>(bytes.size())).fail();
+    };
+    std::string header(3 * sizeof(uint64_t), '\0');
+    check(read(header));
+    MessageReader numbers(header);
+    if (numbers.number() != explain::build_of_program())
+        throw Failed(Errc::invalid_argument,
+                     in_quotes(path) +
+                         " was not recorded by this build of the program; use the "
+                         "build that made it, or run the workload again");
+    const uint64_t length = numbers.number();
+    check(length <= std::filesystem::file_size(path));
+    std::string description(length, '\0');
+    check(read(description) && checksum_of_bytes(description) == numbers.number());
+
+    FieldReader take{MessageReader(description)};
+    Recording recording(take.message.number());
+    uint32_t contents = 0;
+    take(contents, recording);
+    for (std::string sector(recording.store.sector_bytes(), '\0'); read(sector);)
+        recording.store.add(sector);
+    check(checksum_of_contents(recording.store) == contents);
+    return recording;
+}
+
+}  // namespace cinnabar::crash::directory

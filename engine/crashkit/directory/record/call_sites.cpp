@@ -1,0 +1,89 @@
+#include "crashkit/directory/record/call_sites.hpp"
+
+#if __has_include(<elfutils/libdwfl.h>)
+
+#include <dlfcn.h>
+#include <elfutils/libdwfl.h>
+
+#include <algorithm>
+#include <vector>
+
+#include "crashkit/crash/source_line.hpp"
+#include "crashkit/directory/record/file_call.hpp"
+
+#define LIBDWFL(name) reinterpret_cast<decltype(&(name))>(::dlsym(libdw(), #name))
+
+namespace cinnabar::crash::directory {
+
+namespace {
+
+constexpr size_t kFramesMax = 24;
+constexpr size_t kLinesMax = 3;
+
+// The standard callback could ask a debuginfod server.
+int find_no_debug_file(Dwfl_Module*, void**, const char*, Dwarf_Addr, const char*, const char*,
+                       GElf_Word, char**) {
+    return -1;
+}
+
+std::shared_ptr<Dwfl> unwinder_for(pid_t thread) {
+    const auto is_debuggable = [](const MappedRange& range) {
+        return range.is_executable && has_source_lines(range.path);
+    };
+    if (std::ranges::none_of(mapped_ranges(thread), is_debuggable)) return nullptr;
+    static const Dwfl_Callbacks callbacks{LIBDWFL(dwfl_linux_proc_find_elf), find_no_debug_file,
+                                          nullptr, nullptr};
+    std::shared_ptr<Dwfl> unwinder(LIBDWFL(dwfl_begin)(&callbacks), LIBDWFL(dwfl_end));
+    const bool is_ready = unwinder &&
+                          LIBDWFL(dwfl_linux_proc_report)(unwinder.get(), thread) == 0 &&
+                          LIBDWFL(dwfl_report_end)(unwinder.get(), nullptr, nullptr) == 0 &&
+                          LIBDWFL(dwfl_linux_proc_attach)(unwinder.get(), thread, true) == 0;
+    return is_ready ? unwinder : nullptr;
+}
+
+// Each address lies just after its call.
+int add_frame(Dwfl_Frame* frame, void* found) {
+    auto& addresses = *static_cast<std::vector<Dwarf_Addr>*>(found);
+    Dwarf_Addr address = 0;
+    if (!LIBDWFL(dwfl_frame_pc)(frame, &address, nullptr)) return DWARF_CB_ABORT;
+    addresses.push_back(address - 1);
+    return addresses.size() < kFramesMax ? DWARF_CB_OK : DWARF_CB_ABORT;
+}
+
+}  // namespace
+
+std::string CallSites::of(pid_t thread) {
+    const auto [known, is_new] = unwinders_.try_emplace(thread);
+    if (is_new) known->second = unwinder_for(thread);
+    Dwfl* const unwinder = known->second.get();
+    if (unwinder == nullptr) return "";
+    std::vector<Dwarf_Addr> addresses;
+    LIBDWFL(dwfl_getthread_frames)(unwinder, thread, add_frame, &addresses);
+    std::string text;
+    size_t count = 0;
+    for (const Dwarf_Addr address : addresses) {
+        Dwfl_Module* const module = LIBDWFL(dwfl_addrmodule)(unwinder, address);
+        Dwarf_Addr bias = 0;
+        if (module == nullptr || LIBDWFL(dwfl_module_getelf)(module, &bias) == nullptr) continue;
+        const std::string path = LIBDWFL(dwfl_module_info)(module, nullptr, nullptr, nullptr,
+                                                           nullptr, nullptr, nullptr, nullptr);
+        const auto [line, is_unknown] = lines_.try_emplace({path, address - bias});
+        if (is_unknown) line->second = source_line(path, address - bias);
+        if (line->second.empty()) continue;
+        text += (text.empty() ? "" : ", called") + line->second;
+        if (++count == kLinesMax) break;
+    }
+    return text;
+}
+
+}  // namespace cinnabar::crash::directory
+
+#undef LIBDWFL
+
+#else
+
+std::string cinnabar::crash::directory::CallSites::of(pid_t) {
+    return "";
+}
+
+#endif

@@ -1,0 +1,22 @@
+// Changes the system call at whose start a traced thread has stopped.
+#pragma once
+
+#include <sys/types.h>
+
+#include <cstdint>
+#include <functional>
+#include <span>
+
+#include "crashkit/directory/record/file_call.hpp"
+
+namespace cinnabar::crash::directory {
+
+// The call is not executed, and returns this error. Throws Failed.
+void fail_call(pid_t thread, int error);
+
+// Makes a write pass only about half of its bytes to the kernel. The result restores the thread's
+// arguments, and must be called when the write returns. It is empty if the write cannot be made
+// shorter. Throws Failed.
+std::function<void()> shorten_write(const FileCall& call, std::span<const uint64_t, 6> arguments);
+
+}  // namespace cinnabar::crash::directory

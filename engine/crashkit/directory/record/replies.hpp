@@ -1,0 +1,109 @@
+// Dates the output of a client to the reply that led to it.
+//
+// A server that replies before its sync has acknowledged too early, even if its client happens to
+// print only after the sync. So each process has a logical clock: the number of recorded calls that
+// can have influenced it. Messages on sockets and pipes carry the sender's clock. A process that
+// has received a reply could have printed as soon as its clock allows, and its output is dated so.
+//
+// A clock that is too high only hides a violation, and one that is too low invents one. So any
+// other sign of communication sets the clock to the present: shared memory, signals, locks, a look
+// at the tested directory, or data from a sender that is not traced.
+#pragma once
+
+#include <cstdint>
+#include <deque>
+#include <map>
+#include <optional>
+#include <string>
+
+#include "crashkit/directory/model/recording.hpp"
+#include "crashkit/directory/record/channels.hpp"
+
+namespace cinnabar::crash::directory {
+
+class Replies {
+  public:
+    // The recording outlives it.
+    explicit Replies(const Recording& recording) : recording_(recording) {}
+
+    // A shell reaps its background jobs unasked, which cannot be told from waiting for them. So a
+    // server that has synced after its reply should end only when the shell has printed. This is
+    // true of the exit of the first such process, and only once.
+    bool should_postpone(const FileCall& call);
+    // Any traced call is about to begin. Returns whether end() must follow.
+    bool begin(const FileCall& call);
+    void end(const FileCall& call, std::optional<int64_t> result);
+    // A call of this thread has just been added to the recording.
+    void note_recorded(pid_t thread);
+    // A process may die of a signal, and close its descriptors unseen.
+    void note_signal() { last_kill_ = now(); }
+    void thread_ended(pid_t thread);
+
+    // How many recorded calls must precede what this call prints.
+    uint64_t date_of_output(const FileCall& call);
+
+  private:
+    static constexpr uint64_t kPresent = UINT64_MAX;  // at the time when it is received
+
+    struct Clock {
+        uint64_t calls = 0;
+        bool follows_reply = false;
+    };
+    // How far a process has come with a request. A new request does not undo the last two stages.
+    enum class Stage : uint8_t { idle, asked, replied, synced_after_reply, signalled };
+    struct Process {
+        pid_t number = 0;
+        pid_t parent = 0;
+        Clock clock;
+        bool is_writer = false;  // It has changed the directory, or a child of it has.
+        bool shares_memory = false;
+        bool has_exited = false;
+        Stage stage = Stage::idle;
+        // A thread's look has surely returned when that thread makes its next call.
+        std::map<pid_t, FileCall> looks = {};
+        std::map<pid_t, Clock> children_ended = {};  // It has not waited for them yet.
+    };
+    struct Message {
+        Clock clock;  // It is not lower than that of an earlier message.
+        pid_t thread = 0;
+        std::optional<uint64_t> bytes = {};
+    };
+    struct Messages {
+        std::deque<Message> sent;       // the last ones
+        std::optional<Clock> released;  // It is the clock of the end of the stream.
+        bool is_shut_down = false;
+    };
+
+    uint64_t now() const { return recording_.calls.size(); }
+    Process& process_of(pid_t thread);
+    bool shares_memory(Process& process);
+    Clock clock_of(Process& process);
+    Clock message_from(Process& process, const Channel& channel);
+    void advance(Process& process, Clock to) const;
+
+    void send(Process& process, const FileCall& call);
+    void end_send(Process& process, const FileCall& call, int64_t result);
+    void receive(Process& process, const FileCall& call, int64_t result);
+    void signal(Process& process, const FileCall& call);
+    void reap(Process& process, const FileCall& call, int64_t result);
+    void change_outside(Process& process, const FileCall& call);
+    void release(Process& process, int descriptor, const struct stat& status, bool shuts_down);
+    void release_all(Process& process, pid_t thread);
+    void exit(Process& process, uint64_t calls);
+    void look(Process& process, const FileCall& call);
+    Process& caller_of(const FileCall& call);
+
+    const Recording& recording_;
+    Channels channels_;
+    std::map<pid_t, pid_t> threads_;  // and their processes
+    std::map<pid_t, Process> processes_;
+    std::map<Channel, Messages> messages_;
+    // The clocks of the last changes outside of the directory. A path that ends with a slash stands
+    // for the list of a directory's names.
+    std::map<std::string, uint64_t> paths_;
+    uint64_t floor_ = 0;      // Any process may know of so many calls.
+    uint64_t last_kill_ = 0;  // The end of any stream may tell of so many.
+    bool has_postponed_ = false;
+};
+
+}  // namespace cinnabar::crash::directory

@@ -1,0 +1,117 @@
+#include "crashkit/directory/record/submission.hpp"
+
+#include <fcntl.h>
+#include <linux/aio_abi.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <chrono>
+#include <map>
+
+#include "crashkit/directory/failures.hpp"
+
+namespace cinnabar::crash::directory {
+
+namespace {
+
+constexpr std::chrono::seconds kCompletionPatience(60);
+
+// A context is the address of this header, which the events follow. It is `struct aio_ring` of
+// fs/aio.c, on which libaio relies too.
+struct RingHeader {
+    uint32_t id = 0;
+    uint32_t events = 0;
+    uint32_t head = 0;
+    uint32_t tail = 0;
+    uint32_t magic = 0;
+    uint32_t compatible_features = 0;
+    uint32_t incompatible_features = 0;
+    uint32_t header_bytes = 0;
+};
+
+// A ring that is gone holds no events.
+RingHeader ring_at(pid_t thread, uint64_t context) {
+    constexpr uint32_t kMagic = 0xa10a10a1;
+    RingHeader ring;
+    return read_memory(thread, context, &ring, sizeof ring) && ring.magic == kMagic ? ring
+                                                                                    : RingHeader();
+}
+
+bool holds_event(const RingHeader& ring, uint32_t place) {
+    return ring.head <= ring.tail ? ring.head <= place && place < ring.tail
+                                  : ring.head <= place || place < ring.tail;
+}
+
+// Linux waits for the writes of a process that ends.
+bool ends_with(const FileCall& call, pid_t thread) {
+    return call.verb == Verb::exit &&
+           (call.thread == thread ||
+            ::access((process_path(call.thread) + "/task/" + std::to_string(thread)).c_str(),
+                     F_OK) == 0);
+}
+
+}  // namespace
+
+uint32_t next_completion(const FileCall& submission) {
+    return ring_at(submission.thread, submission.offset).tail;
+}
+
+// The events stay in the ring even if another thread reaps them, because nothing else is submitted.
+void await_parts(FileCall& submission, uint64_t accepted, uint32_t first_completion) {
+    std::vector<FileCall>& parts = submission.parts;
+    parts.resize(std::min<uint64_t>(parts.size(), accepted));
+    std::erase_if(parts, [](const FileCall& part) { return part.path.empty(); });
+    std::map<uint64_t, std::pair<int64_t, uint32_t>> results;  // and the places of their events
+    const auto is_done = [&](const FileCall& part) { return results.contains(part.control_block); };
+    const auto end = std::chrono::steady_clock::now() + kCompletionPatience;
+    for (uint32_t at = first_completion; !std::ranges::all_of(parts, is_done);) {
+        const RingHeader ring = ring_at(submission.thread, submission.offset);
+        io_event event = {};
+        if (ring.events == 0 || std::chrono::steady_clock::now() > end)
+            throw NotModelled("the result of an io_submit cannot be read; run the test again");
+        if (ring.tail == at) {
+            ::usleep(20);
+            continue;
+        }
+        read_memory(submission.thread, submission.offset + ring.header_bytes + at * sizeof event,
+                    &event, sizeof event);
+        results[event.obj] = {event.res, at};
+        at = (at + 1) % ring.events;
+    }
+    std::erase_if(parts,
+                  [&](const FileCall& part) { return results[part.control_block].first < 0; });
+    for (FileCall& part : parts) {
+        part.length = static_cast<uint64_t>(results[part.control_block].first);
+        part.completion = results[part.control_block].second;
+    }
+}
+
+bool may_outlast_submission(const FileCall& part) {
+    return part.control_block != 0 && !part.has_eventfd &&
+           (part.is_sync() || (part.flags & O_DIRECT) != 0);
+}
+
+// Both io_getevents and a program that reads the ring itself advance its head.
+std::vector<PartsInProgress::Part> PartsInProgress::take_completed(const FileCall& call) {
+    std::map<std::pair<pid_t, uint64_t>, RingHeader> rings;
+    const auto completed =
+        std::stable_partition(parts_.begin(), parts_.end(), [&](const Part& part) {
+            const auto [ring, is_new] = rings.try_emplace({part.thread, part.context});
+            if (is_new && !ends_with(call, part.thread))
+                ring->second = ring_at(part.thread, part.context);
+            return holds_event(ring->second, part.completion);
+        });
+    std::vector<Part> taken(completed, parts_.end());
+    parts_.erase(completed, parts_.end());
+    return taken;
+}
+
+std::vector<uint32_t> PartsInProgress::sectors_of(NodeId node) const {
+    std::vector<uint32_t> sectors;
+    for (const Part& part : parts_)
+        if (node == 0 || part.node == node)
+            sectors.insert(sectors.end(), part.sectors.begin(), part.sectors.end());
+    return sectors;
+}
+
+}  // namespace cinnabar::crash::directory

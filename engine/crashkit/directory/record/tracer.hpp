@@ -1,0 +1,88 @@
+// Runs a function in a child process, and reports the file calls of that process and of all its
+// threads and descendants.
+#pragma once
+
+#include <sys/stat.h>
+
+#include <chrono>
+#include <csignal>
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "crashkit/directory/record/file_call.hpp"
+
+namespace cinnabar::crash::directory {
+
+// What the tracer does to a call. A write that cannot be made shorter fails with ENOSPC.
+enum class Fault : uint8_t { none, io, no_space, short_write, unsupported };
+
+// If one of its functions throws, all traced processes are killed, and a call that is about to
+// begin is not executed.
+class Observer {
+  public:
+    enum class Next : uint8_t {
+        ignore,
+        follow,        // end() is called when the call returns.
+        follow_alone,  // Likewise, and no other traced call begins until then.
+        postpone,      // Its thread waits for up to two seconds, and begin() is then called again.
+    };
+
+    virtual ~Observer() = default;
+    virtual Next begin(const FileCall& call) = 0;
+    // Asked after begin(), of a call that is followed.
+    virtual Fault fault_for(const FileCall&) { return Fault::none; }
+    // The result is a negative error number on failure, and nothing if the thread died in the call.
+    virtual void end(const FileCall& call, std::optional<int64_t> result) = 0;
+    // Output is delivered before any call that its writer makes later.
+    virtual void output(std::string_view bytes) = 0;
+    virtual void before_output(const FileCall&) {}
+    virtual void before_signal(int) {}
+    virtual void thread_ended(pid_t) {}
+};
+
+// For the output of a job. It gives up if the descriptor fails.
+void write_all(int descriptor, std::string_view bytes);
+
+struct Job {
+    // Runs in the child, with the descriptor for its output, and returns the exit code.
+    std::function<int(int output)> body;
+    std::string watched;  // the directory
+    const Filter& filter;
+    std::chrono::milliseconds time_max{0};
+    // Otherwise the descendants are killed when the first process ends.
+    bool waits_for_descendants = false;
+    // Polled several times a second. If it returns false, all processes are killed.
+    std::function<bool()> goes_on;
+};
+
+struct Ending {
+    enum class Kind : uint8_t { exited, signalled, timed_out, stopped };
+
+    Kind kind = Kind::exited;
+    int number = 0;  // the exit code or the signal of the first process
+    // The names of the programs that a job which waits for its descendants has timed out on.
+    std::string running = {};
+
+    // NOLINTNEXTLINE(modernize-use-nullptr): clang-tidy 14 takes the implicit 0 for a pointer.
+    friend auto operator<=>(const Ending&, const Ending&) = default;
+};
+
+// The process that owns it must have one thread and no other children. It blocks SIGCHLD and the
+// usual signals that end a process, in that process for good, and restores the mask in each child.
+class Tracer {
+  public:
+    Tracer();
+
+    // No process of the job is left when it returns or throws. Throws Failed.
+    Ending run(const Job& job, Observer& observer) const;
+    // Waits until all descendants of this process have ended. They have been killed.
+    static void reap_descendants();
+
+  private:
+    sigset_t mask_ = {};
+};
+
+}  // namespace cinnabar::crash::directory

@@ -1,0 +1,25 @@
+// One traced run of the workload in the tested directory.
+#pragma once
+
+#include <chrono>
+#include <vector>
+
+#include "crashkit/directory/context.hpp"
+#include "crashkit/directory/record/recorder.hpp"
+#include "crashkit/directory/subject.hpp"
+
+namespace cinnabar::crash::directory {
+
+struct WorkloadRun {
+    Recording recording;
+    Ending ending = {};
+    std::vector<FallibleCall> fallible_calls = {};
+    std::chrono::milliseconds time{0};
+};
+
+// With an injection, the run's standard error is discarded. A recording that the caller has stopped
+// is incomplete. Throws NotModelled and Failed.
+WorkloadRun record_workload(Context& context, Subject& subject, std::chrono::milliseconds time_max,
+                            const Injection& injection = {});
+
+}  // namespace cinnabar::crash::directory

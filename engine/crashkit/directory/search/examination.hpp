@@ -1,0 +1,49 @@
+// Tests one recording: searches it, tries fixes, and writes the files of its violations. A run
+// examines the recording of its workload, and then those of recoveries and of runs with a failing
+// call.
+#pragma once
+
+#include <functional>
+#include <optional>
+#include <vector>
+
+#include "crashkit/directory/search/search.hpp"
+
+namespace cinnabar::crash::directory {
+
+inline constexpr const char* kRecordingFile = "cinnabar-recording";
+// The recording of a recovery, or of a run with a failing call, in which a violation was found.
+inline constexpr const char* kSecondRecordingFile = "cinnabar-recording.2";
+
+// A second recording gets little time, and at least so many of its likely images.
+inline constexpr uint64_t kSecondImagesMin = 16;
+
+struct Examination {
+    const Recording& recording;
+    Subject& subject;
+    Options options = {};
+    Scope scope = {};
+    uint32_t jobs = 1;
+    std::optional<bool> may_refuse = {};  // as for Recoveries
+    std::string stage = {};               // It begins the progress.
+    // Set for a second recording, which is saved with its violations. It adds their circumstances.
+    std::function<void(Violation&)> annotate = {};
+};
+
+struct Examined {
+    Report report;
+    std::chrono::milliseconds time_max{0};  // that the search was given
+    std::vector<RepairedImage> repaired = {};
+    uint64_t repaired_count = 0;  // The list has only some of them.
+    bool has_completed_rounds = true;
+    uint64_t refusals = 0;
+    bool has_opened_an_image = false;
+};
+
+// For the sentence on the rounds: "; failing calls: 20 of 24, 3 of them with unfinished rounds".
+std::string text_of_stage(const char* name, uint64_t searched, uint64_t all, uint64_t unfinished);
+
+// If the caller ends the run, the report has `stopped` set. Throws Failed.
+Examined examine(Context& context, const Examination& examination);
+
+}  // namespace cinnabar::crash::directory

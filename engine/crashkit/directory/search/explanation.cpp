@@ -1,0 +1,178 @@
+#include "crashkit/directory/search/explanation.hpp"
+
+#include <algorithm>
+#include <set>
+
+#include "crashkit/crash/budget.hpp"
+#include "crashkit/directory/model/call_text.hpp"
+#include "crashkit/explain/earlier.hpp"
+#include "crashkit/explain/reduce.hpp"
+#include "crashkit/explain/violation.hpp"
+
+namespace cinnabar::crash::directory {
+
+namespace {
+
+constexpr size_t kPromisesMax = 16;  // So many of the last acknowledgements can be named.
+
+}  // namespace
+
+bool is_same_failure(const Verdict& verdict, const Violation& violation) {
+    return verdict.kind == violation.kind &&
+           explain::differ_in_data_alone(verdict.what, violation.what);
+}
+
+Explanation Explainer::explain(size_t index, CrashPoint& point, Verdict verdict,
+                               bool keeps_failure) {
+    hung_ = 0;
+    point.deselect_dependents();
+    if (!keeps_failure && explain::is_reducible(verdict.kind) && options_.reduction_images_max > 0)
+        verdict = simplest_failure(point, verdict);
+    Violation violation = unexplained(index, verdict);
+    const Violation target = violation;
+    explain::Finding finding = explain::explain(failure_of(point, target), violation);
+    if (is_early_survivor_incidental(point, finding)) {
+        finding.surviving_store.reset();
+        violation.order = finding.lost_store->where + " must be durable before " +
+                          deadline_of(point, *finding.lost_store);
+    }
+    violation.source = source_of(finding);
+    Explanation explanation{std::move(violation), point.state(), point.time()};
+    const std::vector<bool> survives = point.survivors();
+    for (size_t at = 0; at < survives.size(); ++at)
+        if (!survives[at]) explanation.lost_changes.push_back(point.pending()[at]);
+    if (finding.lost_store) {
+        explanation.blamed_change = finding.lost_store->sequence;
+        explanation.blamed_call = finding.lost_store->call;
+    }
+    explanation.has_fix = finding.fix.has_value();
+    if (!options_.page_folder.empty())
+        explanation.page = page_content(timeline_, point, finding, subject_);
+    return explanation;
+}
+
+Verdict Explainer::judge(const CrashPoint& point) {
+    Verdict verdict = recoveries_.judge(point.state(), timeline_.output_before(point.time()));
+    hung_ += verdict.kind == ViolationKind::hung ? 1 : 0;
+    return verdict;
+}
+
+// An image may have several faults. This leaves one of them in it.
+Verdict Explainer::simplest_failure(CrashPoint& point, const Verdict& verdict) {
+    const auto fails = [&] {
+        const Verdict other = hung_ < kHungImagesMax ? judge(point) : Verdict();
+        return other.kind == verdict.kind && !other.what.empty();
+    };
+    explain::Reducer(point.lines(), point.image(), fails, options_.reduction_images_max, true)
+        .fewest(true, point.selection());
+    return judge(point);
+}
+
+Violation Explainer::unexplained(size_t index, const Verdict& verdict) const {
+    const Time time = timeline_.crash_points()[index];
+    const Recording& recording = timeline_.recording();
+    Violation violation;
+    violation.kind = verdict.kind;
+    violation.what = verdict.what;
+    violation.images = 0;
+    violation.crash_point = index + 1;
+    violation.where = text_of_time(recording, time);
+    violation.operations = static_cast<uint64_t>(
+        std::ranges::lower_bound(recording.operations, time) - recording.operations.begin());
+    const std::string begun =
+        violation.operations == 0 ? "" : "operation " + std::to_string(violation.operations - 1);
+    violation.since = explain::since_text(violation.crash_point, begun, false);
+    return violation;
+}
+
+// Only images that fail in the same words count, so that each statement is about this failure.
+explain::Failure Explainer::failure_of(CrashPoint& point, const Violation& violation) {
+    return {
+        .pending = point.lines(),
+        .image = point.image(),
+        .wrong =
+            [this, &point, &violation] {
+                const Verdict verdict = judge(point);
+                return is_same_failure(verdict, violation) ? verdict.what : "";
+            },
+        .outcome = {},
+        .has_enough = [this] { return hung_ >= kHungImagesMax; },
+        .tries_max = explain::is_reducible(violation.kind) ? options_.reduction_images_max : 0,
+        .name = {},
+        .workload = workload_,
+        .until = [this,
+                  &point](const explain::Finding::Store& lost) { return deadline_of(point, lost); },
+        .why_none_helps =
+            [this, &point] {
+                const auto promise = broken_promise(point, 0);
+                return promise
+                           ? *promise +
+                                 ", but every image fails: is the acknowledged data "
+                                 "written by then?"
+                           : "the durable state already fails, whichever unsynced calls survive";
+            },
+        .describe =
+            [this](const sim::Unit& unit, size_t word) {
+                const bool has_word = (unit.mask & 1U << word) != 0;
+                return describe_change(
+                    timeline_.recording(),
+                    has_word ? CrashPoint::change_in(unit, word) : unit.sequence);
+            }};
+}
+
+// The acknowledgement without which, and without all later ones, the image is correct. Lines up to
+// the time `after` are not considered.
+std::optional<std::string> Explainer::broken_promise(const CrashPoint& point, Time after) {
+    const DirectoryState state = point.state();
+    std::string printed(timeline_.output_before(point.time()));
+    size_t promises = 0;
+    for (size_t end = printed.size();
+         end > timeline_.printed_by(after) && promises < kPromisesMax;) {
+        const size_t begin = end < 2 ? 0 : printed.rfind('\n', end - 2) + 1;
+        const std::string line = printed.substr(begin, end - begin);
+        const std::string promise = subject_.meaning_of(line.substr(0, line.find('\n'))).promise;
+        end = begin;
+        if (promise.empty()) continue;
+        ++promises;
+        printed.erase(begin, line.size());
+        if (recoveries_.judge(state, printed).what.empty()) return promise;
+    }
+    return std::nullopt;
+}
+
+// If possible it asks with the earlier calls surviving, so that they break no promise of their own.
+std::string Explainer::deadline_of(CrashPoint& point, const explain::Finding::Store& lost) {
+    const explain::Lines selection = point.selection();
+    point.lose([&](uint32_t change) { return change >= lost.sequence; });
+    if (judge(point).what.empty()) point.select(selection);
+    const auto promise = broken_promise(point, time_of(lost.call));
+    point.select(selection);
+    return promise.value_or("what was durable or acknowledged by then");
+}
+
+// An earlier call may have to survive only so that the failure has these words and not others.
+bool Explainer::is_early_survivor_incidental(CrashPoint& point, const explain::Finding& finding) {
+    if (!finding.lost_store || !finding.surviving_store ||
+        finding.surviving_store->call >= finding.lost_store->call)
+        return false;
+    const explain::Lines selection = point.selection();
+    point.lose([](uint32_t) { return true; });
+    const bool fails_anyway = !judge(point).what.empty();
+    point.select(selection);
+    return fails_anyway;
+}
+
+std::string Explainer::source_of(const explain::Finding& finding) const {
+    const Recording& recording = timeline_.recording();
+    std::set<uint64_t> told;
+    std::string text;
+    for (const auto& store : {finding.lost_store, finding.surviving_store}) {
+        if (!store || !told.insert(store->call).second) continue;
+        if (const std::string& site = recording.sites[recording.calls[store->call].site];
+            !site.empty())
+            text += (text.empty() ? "call " : "; call ") + std::to_string(store->call + 1) + site;
+    }
+    return text;
+}
+
+}  // namespace cinnabar::crash::directory

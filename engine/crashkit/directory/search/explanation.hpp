@@ -1,0 +1,62 @@
+// Reduces a failing image, and says which calls are to blame.
+#pragma once
+
+#include <optional>
+#include <vector>
+
+#include "crashkit/directory/model/crash_point.hpp"
+#include "crashkit/directory/recover/recoveries.hpp"
+#include "crashkit/directory/search/file_rows.hpp"
+#include "crashkit/explain/explain.hpp"
+
+namespace cinnabar::crash::directory {
+
+// A violation, and what is needed to try its fix and to write its files.
+struct Explanation {
+    Violation violation;
+    DirectoryState state;
+    Time time = 0;
+    std::vector<uint32_t> lost_changes = {};  // All that the state lacks, in order.
+    std::optional<size_t> blamed_change = {};
+    std::optional<uint64_t> blamed_call = {};
+    bool has_fix = false;  // A sync of that change may help.
+    std::optional<PageContent> page = {};
+};
+
+// Whether two verdicts differ only in numbers and quoted data.
+bool is_same_failure(const Verdict& verdict, const Violation& violation);
+
+class Explainer {
+  public:
+    // Everything outlives it. `workload` identifies the recording in replay tokens.
+    Explainer(const Timeline& timeline, Recoveries& recoveries, const Subject& subject,
+              const Options& options, uint32_t workload)
+        : timeline_(timeline),
+          recoveries_(recoveries),
+          subject_(subject),
+          options_(options),
+          workload_(workload) {}
+
+    // The image of the crash point with this index has failed with that verdict, and is changed.
+    // The result may be about a simpler failure, unless `keeps_failure` is set.
+    Explanation explain(size_t index, CrashPoint& point, Verdict verdict, bool keeps_failure);
+
+  private:
+    Verdict judge(const CrashPoint& point);
+    Verdict simplest_failure(CrashPoint& point, const Verdict& verdict);
+    Violation unexplained(size_t index, const Verdict& verdict) const;
+    explain::Failure failure_of(CrashPoint& point, const Violation& violation);
+    std::optional<std::string> broken_promise(const CrashPoint& point, Time after);
+    std::string deadline_of(CrashPoint& point, const explain::Finding::Store& lost);
+    bool is_early_survivor_incidental(CrashPoint& point, const explain::Finding& finding);
+    std::string source_of(const explain::Finding& finding) const;
+
+    const Timeline& timeline_;
+    Recoveries& recoveries_;
+    const Subject& subject_;
+    const Options& options_;
+    const uint32_t workload_;
+    uint64_t hung_ = 0;  // recoveries of the present explanation
+};
+
+}  // namespace cinnabar::crash::directory
