@@ -16,17 +16,21 @@ ROUNDS = int(os.environ.get("CINNABAR_ROUNDS", 8))
 CONTROL_ROUNDS = 200  # A control stops at its first loss.
 
 
-def run_rounds(name, series, file_system, workloads, rounds, control="none", program=None):
-    """Returns the tally of each workload (faults/rounds.hpp)."""
+def run_faults(name, series, file_system, words, seconds, program=None):
     programs = [program or os.environ["DAX_FAULTS"],
                 "mkfs.xfs" if file_system == "xfs" else "mke2fs"]
     a_machine = suite.new_machine(f"{name}.{series}.{file_system}", series, programs,
                                   modules=["brd", "loop", "dm_delay", file_system])
-    lines = a_machine.run(
-        f"faults rounds {file_system} {control} {suite.seed_of_run()} {rounds} "
-        + " ".join(workloads) + " || { dmesg | tail -n 20; false; }",
-        memory_mib=1024, seconds=60 * rounds + 200, prints="^{|: refused |: loss: ",
+    return a_machine.run(
+        f"faults {words} || {{ dmesg | tail -n 20; false; }}",
+        memory_mib=1024, seconds=seconds, prints="^{|^rule |: refused |: loss: ",
         arguments="loglevel=0 brd.rd_nr=1 brd.rd_size=327680")
+
+
+def run_rounds(name, series, file_system, workloads, rounds, control="none", program=None):
+    """Returns the tally of each workload (faults/rounds.hpp)."""
+    words = f"rounds {file_system} {control} {suite.seed_of_run()} {rounds} {' '.join(workloads)}"
+    lines = run_faults(name, series, file_system, words, 60 * rounds + 200, program)
     tallies = [json.loads(line) for line in lines if line.startswith("{")]
     expect(len(tallies) == len(workloads), "a workload has not reported")
     return tallies
@@ -53,6 +57,16 @@ def controls(series, file_system):
                    f"{tally['workload']} has lost nothing with {control}")
 
 
+def rules(series, file_system):
+    """The kernel does what the directory crash tester assumes. Rule P10 is that of one kernel."""
+    lines = run_faults("rules", series, file_system, f"rules {file_system}", 250)
+    found = dict(line.split()[1:] for line in lines if line.startswith("rule "))
+    expect(len(found) == 17, "a rule was not observed")
+    false = [name for name, holds in found.items() if holds != "1"]
+    loses_blocks = (series, file_system) == ("6.12", "ext4")
+    expect(false == ["store_saves_a_preallocated_page"] * loses_blocks, f"these are false: {false}")
+
+
 def released():
     """Release 0.3.0 trusts the page cache after a failed write, which ext4 of 6.12 punishes."""
     program = os.environ["DAX_RELEASED_FAULTS"]
@@ -63,4 +77,4 @@ def released():
 
 
 if __name__ == "__main__":
-    suite.main(faults, controls, released)
+    suite.main(faults, controls, rules, released)

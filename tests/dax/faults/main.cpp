@@ -6,6 +6,10 @@
 //   faults write WORKLOAD STEPS
 //       Opens the workload's files in the current directory and prints "holds N". It then does so
 //       many more steps, and prints "forced N" for each one that is acknowledged.
+//   faults create WORKLOAD
+//       Creates those files.
+//   faults rules FILE_SYSTEM
+//       Prints the observations of rules.hpp.
 #include <sched.h>
 
 #include <chrono>
@@ -15,6 +19,7 @@
 #include <vector>
 
 #include "rounds.hpp"
+#include "rules.hpp"
 
 namespace cinnabar::faults {
 namespace {
@@ -41,6 +46,16 @@ void rounds_command(const std::vector<std::string>& words) {
     }
 }
 
+void rules_command(const std::string& file_system) {
+    Disk disk(file_system);
+    observe_rules(disk);
+}
+
+void create_command(const std::string& name) {
+    Progress progress;
+    make_workload(name, progress)->create();
+}
+
 void write_command(const std::string& name, uint64_t steps) {
     Progress progress;
     const auto workload = make_workload(name, progress);
@@ -62,6 +77,10 @@ int main(int argc, char** argv) try {
         cinnabar::faults::rounds_command(words);
     else if (words.size() == 3 && words[0] == "write")
         cinnabar::faults::write_command(words[1], std::stoull(words[2]));
+    else if (words.size() == 2 && words[0] == "create")
+        cinnabar::faults::create_command(words[1]);
+    else if (words.size() == 2 && words[0] == "rules")
+        cinnabar::faults::rules_command(words[1]);
     else
         throw std::invalid_argument("the arguments are not those at the top of main.cpp");
     return 0;
